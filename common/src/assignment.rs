@@ -198,8 +198,20 @@ pub struct Hello {
     pub pool: PoolName,
     /// The fleet that it copies for; `None` before its first snapshot.
     pub fleet: Option<FleetId>,
-    /// Whether it can copy whole batches. Earlier releases cannot.
+    pub abilities: Abilities,
+}
+
+/// What a worker can do that earlier releases cannot.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Abilities {
     pub copies_batches: bool,
+    /// See `RouteSettings::marks_origin`.
+    pub marks_origin: bool,
+}
+
+impl Abilities {
+    /// Those of this release.
+    pub const ALL: Self = Self { copies_batches: true, marks_origin: true };
 }
 
 /// All partitions that a session runs, and the snapshot that it has applied. It confirms releases: a partition is

@@ -1,7 +1,7 @@
 //! The settings of clusters and routes, as stored in the table and sent to workers. Client properties are stored as the
 //! user wrote them; the `kafka` crate translates and validates them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::time::Duration;
 
@@ -94,22 +94,45 @@ pub struct RouteSettings {
     pub commit_interval: Duration,
     /// The consumer groups whose offsets are kept at the target.
     pub groups: Option<NameFilter>,
-    /// The names of topics at the target, with `{topic}` for their names at the source. `None`: they keep their names.
+    /// The names of topics at the target, with `{topic}` for their names at the source, and `{1}` to `{9}` for the captures of
+    /// the pattern that includes them. `None`: they keep their names.
     pub rename: Option<String>,
+    /// Whether records name the clusters that they came through, so that routes in both directions can copy topics with equal
+    /// names.
+    pub marks_origin: bool,
+    pub on_delete: OnDelete,
+    /// How long a source topic must be missing before `on_delete` applies. `None`: `ON_DELETE_AFTER`.
+    pub on_delete_after: Option<Duration>,
+    /// Whether target topics get the ACLs of their source topics.
+    pub copies_acls: bool,
+    /// Whether the offsets of groups at the target may also go back.
+    pub rewinds_groups: bool,
+    /// Whether the offsets of groups are also written to the topics of MirrorMaker 2.
+    pub writes_checkpoints: bool,
+    /// The route in the opposite direction whose work this one has taken over in a switch.
+    pub way_back_of: Option<RouteName>,
 }
+
+/// What a route does when one of its source topics is deleted.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum OnDelete {
+    /// The topic waits for an operator.
+    #[default]
+    Stop,
+    /// The route forgets the topic. The target topic remains.
+    Keep,
+    /// The route deletes the target topic, and forgets the topic.
+    Delete,
+}
+
+/// The default of `RouteSettings::on_delete_after`: time enough to notice a mistake.
+pub const ON_DELETE_AFTER: Duration = Duration::from_secs(24 * 3_600);
 
 /// The place of the name in `RouteSettings::rename`.
 pub const TOPIC: &str = "{topic}";
 
 impl RouteSettings {
-    /// The name at the target of a topic that no operator named. `None` if it would be too long.
-    pub fn target_of(&self, topic: &TopicName) -> Option<TopicName> {
-        match &self.rename {
-            None => Some(topic.clone()),
-            Some(template) => TopicName::new(template.replace(TOPIC, topic.as_str())).ok(),
-        }
-    }
-
     /// The name at the source of a topic that this route has renamed. `None` if it has not.
     pub fn source_of(&self, renamed: &TopicName) -> Option<TopicName> {
         let (start, end) = self.rename.as_ref()?.split_once(TOPIC)?;
@@ -137,4 +160,6 @@ pub struct RouteConfig {
     pub accept_foreign_offsets: bool,
     /// The interval of offset commits.
     pub commit_interval: Duration,
+    /// If set, records name the clusters that they came through, and those that were produced in these clusters are left out.
+    pub left_out: Option<BTreeSet<ClusterName>>,
 }

@@ -15,6 +15,7 @@ pub mod lag;
 pub mod member;
 pub mod net;
 pub mod offsets;
+pub mod pace;
 pub mod reason;
 pub mod shown;
 pub mod telemetry;

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use common::ids::{TopicId, TopicName, TopicPartition};
 use common::offsets::NextOffset;
 
-use crate::error::Error;
+use crate::error::{Error, ErrorKind};
 use crate::offsets::GroupOffset;
 
 /// The administration of one cluster.
@@ -49,6 +49,22 @@ pub trait ClusterAdmin: Send + Sync {
     /// Grows a topic to `partitions` in all.
     fn grow_topic(&self, topic: &TopicName, partitions: u32) -> Result<(), Error>;
 
+    /// Deletes a topic with its records.
+    fn delete_topic(&self, topic: &TopicName) -> Result<(), Error>;
+
+    /// The ACLs of all topics.
+    ///
+    /// # Errors
+    /// If the cluster has no authorizer.
+    fn topic_acls(&self) -> Result<Vec<TopicAcl>, Error> {
+        Err(no_acls())
+    }
+
+    /// Adds ACLs. Those that exist stay as they are.
+    fn add_topic_acls(&self, _acls: &[TopicAcl]) -> Result<(), Error> {
+        Err(no_acls())
+    }
+
     /// Sets single settings of a topic and leaves all others (KIP-339).
     fn set_topic_configs(&self, topic: &TopicName, configs: &BTreeMap<String, String>) -> Result<(), Error>;
 
@@ -77,6 +93,24 @@ pub trait ClusterAdmin: Send + Sync {
     /// Deletes a consumer group with its offsets (KIP-229). One that does not exist is deleted already; one with members
     /// is refused (`GroupHasMembers`).
     fn delete_group(&self, group: &str) -> Result<(), Error>;
+}
+
+fn no_acls() -> Error {
+    Error::new(ErrorKind::Unsupported, "the cluster has no ACLs")
+}
+
+/// An entry of the access control list of topics.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct TopicAcl {
+    /// A topic, `*` for all topics, or a prefix.
+    pub name: String,
+    pub is_prefix: bool,
+    pub principal: String,
+    pub host: String,
+    /// Kafka's number of the operation (`AclOperation`).
+    pub operation: i8,
+    /// Whether it allows or denies the operation.
+    pub allows: bool,
 }
 
 /// A topic as its cluster describes it.

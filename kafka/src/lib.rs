@@ -13,6 +13,7 @@
 
 pub mod admin;
 pub mod batch;
+pub mod checkpoints;
 pub mod clients;
 pub mod engines;
 pub mod error;

@@ -1,5 +1,6 @@
 //! The real MirrorMaker 2 in its dedicated mode, with the best settings that were found for copying one topic fast.
 
+use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use crate::jars::Jars;
@@ -50,6 +51,11 @@ const SETTINGS: &[(&str, &str)] = &[
 
 /// Starts to copy a topic from the first cluster to the second, with this codec. It does not know the offsets of earlier instances.
 pub fn start(source: &str, target: &str, topic: &str, codec: &str) -> MirrorMaker {
+    start_with(source, target, topic, &[("dst.producer.compression.type", codec)])
+}
+
+/// The same with other settings.
+pub fn start_with(source: &str, target: &str, topic: &str, settings: &[(&str, &str)]) -> MirrorMaker {
     static STARTED: AtomicU32 = AtomicU32::new(0);
     let offsets = format!("mm2-offsets-{}", STARTED.fetch_add(1, Ordering::Relaxed));
     let scratch = Scratch::new("mirror-maker-2");
@@ -57,11 +63,11 @@ pub fn start(source: &str, target: &str, topic: &str, codec: &str) -> MirrorMake
         ("src.bootstrap.servers", source),
         ("dst.bootstrap.servers", target),
         ("src->dst.topics", topic),
-        ("dst.producer.compression.type", codec),
         ("dst.offset.storage.topic", &offsets),
     ];
+    let all: BTreeMap<&str, &str> = [SETTINGS, &own, settings].concat().into_iter().collect();
     let mut java = Jars::Connect.java(1_024);
     java.arg("org.apache.kafka.connect.mirror.MirrorMaker");
-    java.arg(scratch.write_properties("mm2.properties", &[SETTINGS, &own].concat()));
+    java.arg(scratch.write_properties("mm2.properties", &all.into_iter().collect::<Vec<_>>()));
     MirrorMaker::spawn(java, scratch)
 }

@@ -25,7 +25,7 @@ pub mod tether;
 
 use std::sync::Arc;
 
-use common::assignment::{Hello, PROTOCOL};
+use common::assignment::{Abilities, Hello, PROTOCOL};
 use common::ids::{PoolName, SessionId, WorkerId};
 use common::weight::Weight;
 use kafka::clients::Clients;
@@ -86,7 +86,7 @@ pub async fn run<C: Clients>(
             weight: config.weight,
             pool: config.pool.clone(),
             fleet: None,
-            copies_batches: true,
+            abilities: Abilities::ALL,
         };
         let supervisor = Supervisor::new(engine.clone(), session);
         let session = Session {

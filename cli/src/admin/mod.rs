@@ -32,6 +32,8 @@ mod read;
 mod reason;
 mod rebalance;
 mod route;
+mod route_options;
+mod route_plan;
 #[cfg(test)]
 mod rows_test;
 mod search;

@@ -60,23 +60,6 @@ pub fn change(format: Format, reply: &ChangeReply, what: &str, exists: &str) -> 
     }
 }
 
-/// Prints the result of a switch to another cluster.
-pub fn switched(format: Format, cluster: &str, back: &str, what: &str) -> Result<(), Failure> {
-    match format {
-        Format::Json => json(&Switched { cluster, back }),
-        Format::Table => output::result(format!(
-            "{what}: use cluster {cluster} now; route {back} copies new records to the other cluster"
-        )),
-    }
-}
-
-/// A switch in JSON output.
-#[derive(Serialize)]
-struct Switched<'a> {
-    cluster: &'a str,
-    back: &'a str,
-}
-
 /// Prints the notes of the controller on a change.
 pub fn notes(reply: &ChangeReply) {
     for note in &reply.notes {

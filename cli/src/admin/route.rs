@@ -10,6 +10,8 @@ use serde::Serialize;
 
 use super::lag::LagFields;
 use super::print::{self, Row};
+use super::route_options::{OptionArgs, Options};
+use super::route_plan::plan;
 use super::switch::{SwitchArgs, switch};
 use super::topic::{TopicRow, topics};
 use super::{Admin, Fleet, FleetArgs, apply, start, units};
@@ -40,6 +42,12 @@ enum Verb {
         Example:\n  replisome route update west-east --include 'orders.*' --include 'payments'"
     )]
     Update(UpdateArgs),
+    /// Show what a route would change at its target; change nothing
+    #[command(
+        after_help = "It takes the flags of `route update`. For a route that does not exist yet, add --source and --target.\n\n\
+        Example:\n  replisome route plan west-east --include 'orders.*' --include 'payments'"
+    )]
+    Plan(UpdateArgs),
     /// List all routes
     #[command(visible_alias = "ls")]
     List,
@@ -136,13 +144,17 @@ struct AddArgs {
     #[arg(long, value_name = "REGEX")]
     exclude_groups: Vec<String>,
 
-    /// Names of topics at the target, such as 'west.{topic}'; without it, topics keep their names
+    /// Names of topics at the target, such as 'west.{topic}'; {1} to {9} are the captures of --include. Without it, topics
+    /// keep their names
     #[arg(long, value_name = "TEMPLATE", default_value = "", hide_default_value = true)]
     rename: String,
 
     /// Continue where this consumer group of the source stands, such as that of MirrorMaker 1
     #[arg(long, value_name = "GROUP", default_value = "", hide_default_value = true)]
     take_over_group: String,
+
+    #[command(flatten)]
+    options: OptionArgs,
 }
 
 #[derive(clap::Args)]
@@ -221,6 +233,9 @@ struct UpdateArgs {
     /// Names at the target of topics that are not copied yet, such as 'west.{topic}'. '{topic}' keeps the names
     #[arg(long, value_name = "TEMPLATE")]
     rename: Option<String>,
+
+    #[command(flatten)]
+    options: OptionArgs,
 }
 
 /// The delivery guarantee of a route.
@@ -256,7 +271,8 @@ impl RouteCommand {
     pub fn run(self) -> Result<(), Failure> {
         match self.verb {
             Verb::Add(args) => self.fleet.run(async |fleet| add(fleet, args).await),
-            Verb::Update(args) => self.fleet.run(async |fleet| update(fleet, args).await),
+            Verb::Update(args) => self.fleet.run(async |fleet| update(fleet, request(args)).await),
+            Verb::Plan(args) => self.fleet.run(async |fleet| plan(fleet, request(args)).await),
             Verb::List => self.fleet.run(list),
             Verb::Export => self.fleet.run(apply::export),
             Verb::Describe { name } => self.fleet.run(async |fleet| describe(fleet, &name).await),
@@ -279,6 +295,7 @@ pub struct RouteRow {
     delivery: &'static str,
     engine: &'static str,
     state: String,
+    switched: bool,
     topics: u32,
     partitions: u32,
     #[serde(flatten)]
@@ -294,6 +311,8 @@ pub struct RouteRow {
     groups: Vec<String>,
     exclude_groups: Vec<String>,
     rename: Option<String>,
+    #[serde(flatten)]
+    options: Options,
 }
 
 impl From<Route> for RouteRow {
@@ -307,12 +326,14 @@ impl From<Route> for RouteRow {
             proto::v1::Engine::Batches => "batches",
         };
         Self {
+            options: Options::of(&route),
             name: route.name,
             source: route.source,
             target: route.target,
             delivery,
             engine,
             state: route.state,
+            switched: route.switched,
             topics: route.topics,
             partitions: route.partitions,
             lag: LagFields::new(route.lag, route.lag_records, route.lag_state),
@@ -355,6 +376,7 @@ impl Row for RouteRow {
 struct RouteDetails {
     #[serde(flatten)]
     route: RouteRow,
+    engine_reason: String,
     topic_list: Vec<TopicRow>,
 }
 
@@ -377,8 +399,14 @@ async fn add(fleet: Fleet, args: AddArgs) -> Result<(), Failure> {
         exclude_groups: args.exclude_groups,
         rename: args.rename,
         take_over_group: args.take_over_group,
+        options: args.options.given(),
+        way_back_of: String::new(),
     };
-    if !(request.groups.is_empty() && request.rename.is_empty() && request.take_over_group.is_empty()) {
+    if !(request.groups.is_empty()
+        && request.rename.is_empty()
+        && request.take_over_group.is_empty()
+        && request.options.is_none())
+    {
         check_leader(&fleet).await?;
     }
     let call = async |mut admin: Admin, context| {
@@ -388,15 +416,14 @@ async fn add(fleet: Fleet, args: AddArgs) -> Result<(), Failure> {
     fleet.change(&format!("replisome route describe {name}"), &format!("route {name} added"), &exists, call).await
 }
 
-async fn update(fleet: Fleet, args: UpdateArgs) -> Result<(), Failure> {
-    let name = args.name.to_string();
+fn request(args: UpdateArgs) -> UpdateRouteRequest {
     let patterns = |patterns: Vec<String>, none: bool| {
         (none || !patterns.is_empty()).then_some(proto::v1::TopicPatterns { patterns })
     };
     let accepts = args.accept_foreign_offsets || args.refuse_foreign_offsets;
-    let request = UpdateRouteRequest {
+    UpdateRouteRequest {
         context: None,
-        name: name.clone(),
+        name: args.name.into(),
         source: args.source.map(String::from).unwrap_or_default(),
         target: args.target.map(String::from).unwrap_or_default(),
         include: patterns(args.include, args.no_include),
@@ -410,8 +437,17 @@ async fn update(fleet: Fleet, args: UpdateArgs) -> Result<(), Failure> {
         groups: patterns(args.groups, args.no_groups),
         exclude_groups: patterns(args.exclude_groups, args.no_exclude_groups || args.no_groups),
         rename: args.rename,
-    };
-    if request.groups.is_some() || request.exclude_groups.is_some() || request.rename.is_some() {
+        options: args.options.given(),
+    }
+}
+
+async fn update(fleet: Fleet, request: UpdateRouteRequest) -> Result<(), Failure> {
+    let name = &request.name;
+    if request.groups.is_some()
+        || request.exclude_groups.is_some()
+        || request.rename.is_some()
+        || request.options.is_some()
+    {
         check_leader(&fleet).await?;
     }
     let call = async |mut admin: Admin, context| {
@@ -421,37 +457,43 @@ async fn update(fleet: Fleet, args: UpdateArgs) -> Result<(), Failure> {
     fleet.change(&format!("replisome route describe {name}"), &format!("route {name} updated"), &exists, call).await
 }
 
-/// Checks that the leader knows consumer groups and new names. An earlier release would ignore them.
+/// Checks that the leader knows consumer groups, new names and the options of routes. An earlier release would ignore them.
 pub async fn check_leader(fleet: &Fleet) -> Result<(), Failure> {
     let nothing = ListGroupsRequest { route: String::new(), group: "-".to_owned() };
     fleet.client.read(async |mut admin| admin.list_groups(nothing.clone()).await).await.map(drop)
 }
 
-async fn routes(fleet: &Fleet, name: &str) -> Result<Vec<RouteRow>, Failure> {
-    let request = ListRoutesRequest { name: name.to_owned() };
-    let reply = fleet.client.read(async |mut admin| admin.list_routes(request.clone()).await).await?;
-    Ok(reply.routes.into_iter().map(RouteRow::from).collect())
+pub async fn routes(fleet: &Fleet) -> Result<Vec<Route>, Failure> {
+    Ok(fleet.client.read(async |mut admin| admin.list_routes(ListRoutesRequest::default()).await).await?.routes)
 }
 
 async fn list(fleet: Fleet) -> Result<(), Failure> {
     let empty = "no routes; add one with: replisome route add NAME --source CLUSTER --target CLUSTER";
-    print::list(fleet.format, &routes(&fleet, "").await?, empty)
+    let rows: Vec<RouteRow> = routes(&fleet).await?.into_iter().map(RouteRow::from).collect();
+    print::list(fleet.format, &rows, empty)
 }
 
 async fn describe(fleet: Fleet, name: &RouteName) -> Result<(), Failure> {
-    let route = print::only(routes(&fleet, name.as_str()).await?, &format!("route {name}"))?;
+    let request = ListRoutesRequest { name: name.to_string(), with_engine_reason: true };
+    let reply = fleet.client.read(async |mut admin| admin.list_routes(request.clone()).await).await?;
+    let route = print::only(reply.routes, &format!("route {name}"))?;
     let request = ListTopicsRequest { route: name.to_string(), topic: String::new() };
-    let details = RouteDetails { route, topic_list: topics(&fleet, request).await? };
+    let details = RouteDetails {
+        engine_reason: route.engine_reason.clone(),
+        route: route.into(),
+        topic_list: topics(&fleet, request).await?,
+    };
     print::object(fleet.format, &details, || {
-        let RouteDetails { route, topic_list } = &details;
-        let page = print::page(&[
+        let RouteDetails { route, engine_reason, topic_list } = &details;
+        let settings = [
             ("Name", route.name.clone()),
             ("Source", route.source.clone()),
             ("Target", route.target.clone()),
-            ("State", route.state.clone()),
+            ("State", format!("{}{}", route.state, if route.switched { ", after a switch" } else { "" })),
             ("Trouble", route.trouble.clone().unwrap_or_default()),
             ("Delivery", route.delivery.to_owned()),
             ("Engine", route.engine.to_owned()),
+            ("Engine reason", engine_reason.clone()),
             ("Start", route.start.clone()),
             ("Pool", route.pool.clone()),
             ("Group", route.group.clone()),
@@ -461,11 +503,13 @@ async fn describe(fleet: Fleet, name: &RouteName) -> Result<(), Failure> {
             ("Groups", units::names(&route.groups)),
             ("Exclude groups", units::names(&route.exclude_groups)),
             ("Manage topics", if route.manage_topics { "on" } else { "off" }.to_owned()),
+        ];
+        let progress = [
             ("Lag", route.lag.cell()),
             ("Topics", route.topics.to_string()),
             ("Partitions", route.partitions.to_string()),
-        ]);
-        print::page_above(page, topic_list)
+        ];
+        print::page_above(print::page(&[&settings[..], &route.options.lines(), &progress].concat()), topic_list)
     })
 }
 

@@ -1,7 +1,7 @@
 //! `replisome route switch`: moves the work of a route to its target cluster, and prepares the way back.
 //!
 //! ```text
-//! quiet? all copied, groups level ──> pause ──> still all copied? ──> route back, from the latest records on ──> done
+//! quiet? all copied, groups level ──> pause ──> still all copied? ──> route back, after the copies ──> done
 //!    └── no: wait, name the topics              └── no: resume
 //! ```
 //!
@@ -11,10 +11,16 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use common::ids::RouteName;
-use proto::v1::{Assignment, Group, ListAssignmentsRequest, ListGroupsRequest, ListRoutesRequest, Route};
+use proto::v1::{
+    AddRouteRequest, Assignment, ChangeReply, Group, ListAssignmentsRequest, ListGroupsRequest, ListTopicsRequest,
+    Route, Topic,
+};
+use serde::Serialize;
 use tokio::time::sleep;
 
 use super::apply::{self, RouteFile, Step, TopicFile};
+use super::route::routes;
+use super::route_options::{Options, Provenance};
 use super::{Fleet, print};
 use crate::failure::{Exit, Failure};
 use crate::output;
@@ -22,7 +28,7 @@ use crate::output;
 /// For how long nothing may change before the producers count as stopped. Offsets are stored and read every few seconds.
 const QUIET: Duration = Duration::from_secs(6);
 const LOOK_EVERY: Duration = Duration::from_millis(500);
-/// How long the new route may take to look at its topics.
+/// How long workers may take to give up the partitions of a route.
 const READY_MAX: Duration = Duration::from_secs(60);
 
 #[derive(clap::Args)]
@@ -40,6 +46,25 @@ pub struct SwitchArgs {
     now: bool,
 }
 
+/// The result in JSON output.
+#[derive(Serialize)]
+struct Switched<'a> {
+    cluster: &'a str,
+    back: &'a str,
+    /// As far as known. `None` if an earlier command has switched.
+    missing_records: Option<u64>,
+    /// Empty if an earlier command has switched.
+    partitions: Vec<Copied>,
+}
+
+/// How far a partition was copied at least.
+#[derive(Serialize)]
+struct Copied {
+    topic: String,
+    partition: u32,
+    next_offset: Option<i64>,
+}
+
 /// What can be missing at the target.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 struct Scene {
@@ -47,17 +72,22 @@ struct Scene {
     next: BTreeMap<(String, u32), Option<i64>>,
     /// Topics with records that are not at the target, or not certainly.
     behind: BTreeSet<String>,
+    /// Topics that do not continue by themselves.
+    waiting: BTreeSet<String>,
     /// How many records are known to be missing.
     missing: u64,
     /// Groups whose offsets are not at the target, with their states.
     groups: BTreeMap<String, String>,
     positions: BTreeMap<(String, String, u32), i64>,
+    /// Whether a worker has one of the partitions.
+    has_workers: bool,
 }
 
 impl Scene {
     fn new(partitions: Vec<Assignment>, groups: Vec<Group>) -> Self {
         let mut scene = Self::default();
-        for Assignment { partition, next_offset, lag, lag_records, .. } in partitions {
+        for Assignment { partition, next_offset, lag, lag_records, worker, .. } in partitions {
+            scene.has_workers |= !worker.is_empty();
             let partition = partition.unwrap_or_default();
             if lag != Some(0) {
                 scene.behind.insert(partition.topic.clone());
@@ -88,6 +118,10 @@ impl Scene {
         if !topics.is_empty() {
             texts.push(format!("these topics still receive records or are being copied: {}", listed(topics)));
         }
+        if !self.waiting.is_empty() {
+            let topics = listed(&self.waiting);
+            texts.push(format!("these topics wait (see replisome status, or drop them with topic remove): {topics}"));
+        }
         if !self.groups.is_empty() {
             texts
                 .push(format!("the offsets of these groups are not at the target yet: {}", listed(self.groups.keys())));
@@ -115,94 +149,122 @@ pub async fn switch(fleet: Fleet, args: SwitchArgs) -> Result<(), Failure> {
     let missing = || Failure { exit: Exit::NotFound, text: format!("route {name} does not exist") };
     let route = find(name).ok_or_else(missing)?;
     let known = find(&back);
-    if !route.rename.is_empty() {
+    if Options::of(&route).provenance == Provenance::Header {
         return Err(Failure::conflict(format!(
-            "route {name} renames topics, so the way back cannot be prepared: pause it, and add a route back yourself"
+            "route {name} has --provenance header and needs no switch: with a route in the opposite direction, applications can \
+             use both clusters"
         )));
     }
     match &known {
         Some(known) if (&known.source, &known.target) != (&route.target, &route.source) => {
             return Err(Failure::conflict(format!("route {back} has other clusters: choose another name with --back")));
         }
-        Some(known) if known.state != "paused" && route.state == "paused" => {
-            return print::switched(fleet.format, &route.target, &back, "was switched before; nothing was changed");
-        }
-        Some(known) if known.state != "paused" => {
+        Some(known) if known.state != "paused" && !route.switched => {
             return Err(Failure::conflict(format!("route {back} copies in the opposite direction already")));
+        }
+        None if route.switched => {
+            return Err(Failure::conflict(format!(
+                "route {name} was switched before, and its way back is not route {back}"
+            )));
         }
         _ => {}
     }
-    if args.now {
-        let scene = scene(&fleet, name).await?;
-        output::note(format!(
-            "note: at least {} records are missing at cluster {}, and {} groups are not level",
-            scene.missing,
-            route.target,
-            scene.groups.len()
-        ));
-    } else if route.state != "paused" {
-        wait_until_quiet(&fleet, name, args.wait).await?;
+    let mut last = None;
+    if !route.switched {
+        last = Some(stop(&fleet, &route, &args).await?);
+        add_way_back(&fleet, &route, &back, known).await?;
     }
-    if route.state != "paused" {
-        make(&fleet, Step::PauseRoute(name.to_owned())).await?;
+    let added: BTreeSet<String> =
+        topics(&fleet, &back).await?.into_iter().filter(|topic| topic.by_name).map(|topic| topic.topic).collect();
+    for Topic { topic, target_topic, by_name, .. } in topics(&fleet, name).await? {
+        if (by_name || topic != target_topic) && !added.contains(&target_topic) {
+            make(&fleet, Step::AddTopic(back.clone(), target_topic, TopicFile { target: Some(topic), start: None }))
+                .await?;
+        }
     }
+    let missing_records = last.as_ref().map(|scene| scene.missing);
+    let copied = |((topic, partition), next_offset)| Copied { topic, partition, next_offset };
+    let partitions = last.unwrap_or_default().next.into_iter().map(copied).collect();
+    let switched = Switched { cluster: &route.target, back: &back, missing_records, partitions };
+    print::object(fleet.format, &switched, || {
+        let what = if route.switched { "switched before" } else { "switched" };
+        format!("{what}: use cluster {} now; route {back} copies new records to the other cluster", route.target)
+    })
+}
+
+/// Pauses the route, and waits until no worker writes any more. Returns the state before the pause.
+async fn stop(fleet: &Fleet, route: &Route, args: &SwitchArgs) -> Result<Scene, Failure> {
+    let (name, was_paused) = (&route.name, route.state == "paused");
+    if !was_paused && !args.now {
+        wait_until_quiet(fleet, route, args.wait).await?;
+    }
+    let before = scene(fleet, name).await?.0;
+    if !was_paused {
+        make(fleet, Step::PauseRoute(name.clone())).await?;
+    }
+    let late = format!("workers still copy route {name}: see replisome status, then repeat the command");
+    wait_until(&late, async || Ok(!scene(fleet, name).await?.0.has_workers)).await?;
     if !args.now {
-        check_paused(&fleet, &route, route.state == "paused").await?;
+        return check_paused(fleet, route, was_paused).await.map(|()| Scene { missing: 0, ..before });
     }
+    output::note(format!(
+        "note: at least {} records are missing at cluster {}, as far as the source has told; {} topics and {} groups may be behind",
+        before.missing,
+        route.target,
+        before.behind.len(),
+        before.groups.len()
+    ));
+    Ok(before)
+}
+
+/// Adds the same route in the opposite direction, for the records that the route has not written. It replaces `known`, whose offsets
+/// are from before these records.
+async fn add_way_back(fleet: &Fleet, route: &Route, back: &str, known: Option<Route>) -> Result<(), Failure> {
+    let settings = match known.clone().filter(|known| !known.rename.is_empty()) {
+        Some(known) => apply::of_route(known)?,
+        None => reversed(apply::of_route(route.clone())?, &topics(fleet, &route.name).await?),
+    };
+    // The first source has the originals, perhaps with records that were never copied.
+    let on_delete = known.as_ref().map(|known| Options::of(known).on_delete).unwrap_or_default();
+    let settings = RouteFile { on_delete, ..settings };
     if known.is_some() {
-        // Its offsets are from before the records that came over the other route.
-        make(&fleet, Step::RemoveRoute(back.clone())).await?;
-        let text = format!("route {back} is still being removed: repeat the command");
-        wait_for_routes(&fleet, &text, |routes| routes.iter().all(|route| route.name != back)).await?;
+        make(fleet, Step::RemoveRoute(back.to_owned())).await?;
     }
-    let topics = apply::topics_of(&fleet, name).await?;
-    make(&fleet, Step::AddRoute(back.clone(), Box::new(way_back(route.clone())?))).await?;
-    for (topic, TopicFile { target, .. }) in topics {
-        let (from, to) = (target.unwrap_or_else(|| topic.clone()), topic);
-        let settings = TopicFile { target: Some(to), start: Some("latest".to_owned()) };
-        make(&fleet, Step::AddTopic(back.clone(), from, settings)).await?;
-    }
-    let text =
-        format!("route {back} has not read its topics yet: wait until `replisome route list` shows it as running");
-    wait_for_routes(&fleet, &text, |routes| routes.iter().any(|route| route.name == back && route.state == "running"))
-        .await?;
-    print::switched(fleet.format, &route.target, &back, "switched")
+    let late = format!("route {back} is still being removed: repeat the command");
+    wait_until(&late, async || Ok(routes(fleet).await?.iter().all(|route| route.name != back))).await?;
+    let request = AddRouteRequest { start: None, way_back_of: route.name.clone(), ..settings.request(back.to_owned()) };
+    report(format!("add route {back}"), apply::add_route(fleet, request).await)
 }
 
 fn name_of_way_back(name: &str) -> String {
     name.strip_suffix("-back").map_or_else(|| format!("{name}-back"), str::to_owned)
 }
 
-/// The same route in the opposite direction, for records that arrive from now on.
-fn way_back(route: Route) -> Result<RouteFile, Failure> {
-    let route = apply::of_route(route)?;
-    Ok(RouteFile {
-        source: route.target,
-        target: route.source,
-        start: Some("latest".to_owned()),
-        paused: false,
-        ..route
-    })
+/// A route in the opposite direction. Its patterns select no renamed topics: those are added by name.
+fn reversed(mut route: RouteFile, topics: &[Topic]) -> RouteFile {
+    std::mem::swap(&mut route.source, &mut route.target);
+    if !route.rename.is_empty() {
+        return RouteFile { include: Vec::new(), exclude: Vec::new(), rename: String::new(), ..route };
+    }
+    let renamed = topics.iter().filter(|topic| topic.topic != topic.target_topic);
+    let names = renamed.flat_map(|topic| [&topic.topic, &topic.target_topic]).map(|name| regex::escape(name));
+    let exclude: BTreeSet<String> = route.exclude.into_iter().chain(names).collect();
+    RouteFile { exclude: exclude.into_iter().collect(), ..route }
 }
 
 async fn make(fleet: &Fleet, step: Step) -> Result<(), Failure> {
-    let what = step.to_string();
-    let reply = apply::make(fleet, step)
-        .await
-        .map_err(|Failure { exit, text }| Failure { exit, text: format!("{what}: {text}") })?;
-    print::notes(&reply);
+    report(step.to_string(), apply::make(fleet, step).await)
+}
+
+fn report(what: String, outcome: Result<ChangeReply, Failure>) -> Result<(), Failure> {
+    print::notes(&outcome.map_err(|Failure { exit, text }| Failure { exit, text: format!("{what}: {text}") })?);
     output::note(what);
     Ok(())
 }
 
-async fn routes(fleet: &Fleet) -> Result<Vec<Route>, Failure> {
-    let request = ListRoutesRequest::default();
-    Ok(fleet.client.read(async |mut admin| admin.list_routes(request.clone()).await).await?.routes)
-}
-
-async fn wait_for_routes(fleet: &Fleet, late: &str, is_so: impl Fn(&[Route]) -> bool) -> Result<(), Failure> {
+async fn wait_until(late: &str, is_so: impl AsyncFn() -> Result<bool, Failure>) -> Result<(), Failure> {
     let deadline = Instant::now() + READY_MAX;
-    while !is_so(&routes(fleet).await?) {
+    while !is_so().await? {
         if Instant::now() > deadline {
             return Err(Failure::conflict(late));
         }
@@ -211,21 +273,35 @@ async fn wait_for_routes(fleet: &Fleet, late: &str, is_so: impl Fn(&[Route]) -> 
     Ok(())
 }
 
-async fn scene(fleet: &Fleet, route: &str) -> Result<Scene, Failure> {
+async fn topics(fleet: &Fleet, route: &str) -> Result<Vec<Topic>, Failure> {
+    let request = ListTopicsRequest { route: route.to_owned(), topic: String::new() };
+    let reply = fleet.client.read(async |mut admin| admin.list_topics(request.clone()).await).await?;
+    Ok(reply.topics.into_iter().filter(|topic| topic.state != "leaving").collect())
+}
+
+/// The state of a route, and how long ago the offsets of its groups were read.
+async fn scene(fleet: &Fleet, route: &str) -> Result<(Scene, Option<Duration>), Failure> {
     let partitions = ListAssignmentsRequest { route: route.to_owned(), ..ListAssignmentsRequest::default() };
     let partitions = fleet.client.read(async |mut admin| admin.list_assignments(partitions.clone()).await).await?;
     let groups = ListGroupsRequest { route: route.to_owned(), group: String::new() };
     let groups = fleet.client.read(async |mut admin| admin.list_groups(groups.clone()).await).await?;
-    Ok(Scene::new(partitions.assignments, groups.groups))
+    let mut scene = Scene::new(partitions.assignments, groups.groups);
+    // A topic that waits can have records without having partitions in the table.
+    let waiting =
+        topics(fleet, route).await?.into_iter().filter(|topic| topic.reason.is_some() && topic.lag != Some(0));
+    scene.waiting = waiting.map(|topic| topic.topic).collect();
+    scene.behind.extend(scene.waiting.clone());
+    Ok((scene, groups.age_ms.map(Duration::from_millis)))
 }
 
 /// Waits until everything is copied and nothing has changed for a while.
-async fn wait_until_quiet(fleet: &Fleet, route: &str, wait: Duration) -> Result<(), Failure> {
+async fn wait_until_quiet(fleet: &Fleet, route: &Route, wait: Duration) -> Result<(), Failure> {
+    let (has_groups, route) = (!route.groups.is_empty(), route.name.as_str());
     let deadline = Instant::now() + wait.max(QUIET);
-    let (mut last, mut since, mut told) = (scene(fleet, route).await?, Instant::now(), String::new());
+    let (mut last, mut since, mut told) = (scene(fleet, route).await?.0, Instant::now(), String::new());
     loop {
         sleep(LOOK_EVERY).await;
-        let now = scene(fleet, route).await?;
+        let (now, groups_age) = scene(fleet, route).await?;
         if !now.is_level() || now != last {
             let obstacles = now.obstacles(&last);
             if Instant::now() > deadline {
@@ -240,7 +316,17 @@ async fn wait_until_quiet(fleet: &Fleet, route: &str, wait: Duration) -> Result<
             }
             (last, since) = (now, Instant::now());
         } else if since.elapsed() >= QUIET {
-            return Ok(());
+            // Nothing changes either while the leader cannot read the clusters.
+            let runs = routes(fleet).await?.iter().any(|found| found.name == route && found.state == "running");
+            if runs && (!has_groups || groups_age.is_some_and(|age| age < since.elapsed())) {
+                return Ok(());
+            }
+            if Instant::now() > deadline {
+                return Err(Failure::conflict(format!(
+                    "the topics or groups of route {route} were not read in time: see replisome status; if the source is lost, \
+                     add --now; nothing was changed"
+                )));
+            }
         }
     }
 }
@@ -249,7 +335,7 @@ async fn wait_until_quiet(fleet: &Fleet, route: &str, wait: Duration) -> Result<
 async fn check_paused(fleet: &Fleet, route: &Route, was_paused: bool) -> Result<(), Failure> {
     let deadline = Instant::now() + READY_MAX;
     loop {
-        let scene = scene(fleet, &route.name).await?;
+        let scene = scene(fleet, &route.name).await?.0;
         if scene.behind.is_empty() {
             return Ok(());
         }

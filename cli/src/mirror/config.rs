@@ -3,7 +3,7 @@
 
 use std::path::Path;
 
-use common::config::{ClientProperties, ClusterConfig, Delivery, NameFilter, RouteSettings};
+use common::config::{ClientProperties, ClusterConfig, Delivery, NameFilter, OnDelete, RouteSettings};
 use common::ids::{ClusterName, FleetId, InvalidName, PoolName, RouteName};
 use common::offsets::StartPosition;
 use controller::leader::topics::NameMatcher;
@@ -79,6 +79,13 @@ impl MirrorConfig {
             commit_interval: args.commit_interval(),
             groups: None,
             rename: None,
+            marks_origin: false,
+            on_delete: OnDelete::Stop,
+            on_delete_after: None,
+            copies_acls: false,
+            rewinds_groups: false,
+            writes_checkpoints: false,
+            way_back_of: None,
         };
         let (fleet, route) = (FleetId::new("mirror").map_err(name)?, RouteName::new("mirror").map_err(name)?);
         Ok(Self { fleet, route, source, target, settings, topics, needs_stored_offset, notes })

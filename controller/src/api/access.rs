@@ -22,6 +22,8 @@ const CALLS: &[(&str, &[Role], &[&str])] = &[
             "RemoveRoute",
             "PauseRoute",
             "ResumeRoute",
+            // It shows topics that no route copies.
+            "PlanRoute",
             "AddTopic",
             "RemoveTopic",
             "PauseTopic",

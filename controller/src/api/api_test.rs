@@ -131,7 +131,12 @@ async fn what_is_paused_is_given_back_and_granted_again() {
     admin.pause_route(pause).await.unwrap();
     let row = served.assignment(|row| row.state == "releasing").await;
     assert!(row.reason.unwrap().text.contains("gives it back"));
-    let routes = admin.list_routes(v1::ListRoutesRequest { name: "r".into() }).await.unwrap().into_inner().routes;
+    let routes = admin
+        .list_routes(v1::ListRoutesRequest { name: "r".into(), with_engine_reason: false })
+        .await
+        .unwrap()
+        .into_inner()
+        .routes;
     assert_eq!(routes[0].state, "paused");
     let revision = served.assignment(|_| true).await;
     assert_eq!(revision.worker, "w1");
@@ -190,7 +195,7 @@ async fn each_kind_of_mistake_has_its_status_and_names_what_is_wrong() {
     refused!(remove_route(remove), NotFound, "route no");
     let long = v1::PauseRouteRequest { context: context(), name: "r".into(), reason: "x".repeat(2_000) };
     refused!(pause_route(long), InvalidArgument, "reason");
-    refused!(list_routes(v1::ListRoutesRequest { name: "no".into() }), NotFound, "route no");
+    refused!(list_routes(v1::ListRoutesRequest { name: "no".into(), with_engine_reason: false }), NotFound, "route no");
 
     refused!(add_topic(v1::AddTopicRequest { route: "no".into(), ..add_topic("t") }), NotFound, "route no");
     refused!(add_topic(add_topic("__consumer_offsets")), InvalidArgument, "__consumer_offsets");

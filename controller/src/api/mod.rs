@@ -56,6 +56,7 @@ use certificates::Certificates;
 use errors::ApiError;
 use probes::Probes;
 
+pub use admin::check_new_route;
 pub use seat::{Leading, Seat};
 
 /// How long a request waits for a leadership that is starting on this node.

@@ -33,6 +33,17 @@ impl Probes {
         Self { clusters, threads: Arc::new(Semaphore::new(QUESTIONS_MAX)) }
     }
 
+    /// Sends requests to both clusters of a route.
+    pub async fn ask_both<T: Send + 'static>(
+        &self,
+        (source, target): (ClusterConfig, ClusterConfig),
+        patience: Duration,
+        question: impl FnOnce(&dyn ClusterAdmin, &dyn ClusterAdmin) -> Result<T, Error> + Send + 'static,
+    ) -> Result<T, Error> {
+        let clusters = self.clusters.clone();
+        self.ask(source, patience, move |source| question(source, &*clusters.admin(&target)?)).await
+    }
+
     /// Sends a request to one cluster.
     pub async fn ask<T: Send + 'static>(
         &self,

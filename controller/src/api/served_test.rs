@@ -5,7 +5,7 @@ use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use common::assignment::{Down, Hello, Inventory, PROTOCOL, Phase, Progress, Running, Snapshot, Up};
+use common::assignment::{Abilities, Down, Hello, Inventory, PROTOCOL, Phase, Progress, Running, Snapshot, Up};
 use common::ids::{ClusterName, PoolName, SessionId, WorkerId};
 use common::weight::Weight;
 use kafka::memory::{MemoryClients, MemoryCluster};
@@ -206,7 +206,7 @@ impl Served {
             weight,
             pool,
             fleet: None,
-            copies_batches: true,
+            abilities: Abilities::ALL,
         };
         let worker = Worker { session, up, down };
         worker.say(Up::Hello(hello)).await;

@@ -16,7 +16,7 @@ pub(crate) type Incarnation = (RouteName, Revision);
 pub(crate) async fn each_route<T>(
     context: &Context,
     which: impl Fn(&State) -> BTreeSet<Incarnation>,
-    task: impl Fn(Incarnation) -> T,
+    mut task: impl FnMut(Incarnation) -> T,
 ) -> Option<End>
 where
     T: Future<Output = Option<End>> + Send + 'static,

@@ -4,8 +4,10 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, RwLockReadGuard};
 use std::time::Duration;
 
-use common::assignment::{Down, Heartbeat, Hello, Inventory, PROTOCOL, Phase, Progress, Running, Snapshot, Up};
-use common::config::{ClientProperties, ClusterConfig, Delivery, NameFilter, RouteSettings};
+use common::assignment::{
+    Abilities, Down, Heartbeat, Hello, Inventory, PROTOCOL, Phase, Progress, Running, Snapshot, Up,
+};
+use common::config::{ClientProperties, ClusterConfig, Delivery, NameFilter, OnDelete, RouteSettings};
 use common::identity::{Identity, Owner, StoredBy, StoredOffset};
 use common::ids::{
     ClusterName, Epoch, FleetId, Partition, PoolName, Revision, RouteName, RoutePartition, SessionId, TopicId,
@@ -52,7 +54,17 @@ pub struct Worker {
 pub fn hello(worker: &str, session: SessionId) -> Hello {
     let (address, software, worker) = ("here".into(), "0".into(), WorkerId::new(worker).unwrap());
     let (weight, pool) = (Weight::default(), PoolName::default());
-    Hello { protocol: PROTOCOL, worker, session, address, software, weight, pool, fleet: None, copies_batches: true }
+    Hello {
+        protocol: PROTOCOL,
+        worker,
+        session,
+        address,
+        software,
+        weight,
+        pool,
+        fleet: None,
+        abilities: Abilities::ALL,
+    }
 }
 
 pub fn route() -> RouteName {
@@ -82,6 +94,13 @@ pub fn settings() -> RouteSettings {
         commit_interval: Duration::from_secs(1),
         groups: None,
         rename: None,
+        marks_origin: false,
+        on_delete: OnDelete::Stop,
+        on_delete_after: None,
+        copies_acls: false,
+        rewinds_groups: false,
+        writes_checkpoints: false,
+        way_back_of: None,
     }
 }
 

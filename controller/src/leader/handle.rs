@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::sync::RwLockReadGuard;
 use std::time::Duration;
 
-use common::assignment::{Phase, Progress, RELEASE_TIMEOUT};
+use common::assignment::{Abilities, Phase, Progress, RELEASE_TIMEOUT};
 use common::ids::{Epoch, FleetId, Revision, RouteName, RoutePartition, SessionId, TopicName, WorkerId};
 use common::lag::{Basis, Lag};
 use tokio::sync::watch;
@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use super::command_log::ProposeError;
 use super::context::{Context, LeaderConfig, envelope};
-use super::groups::GroupStatus;
+use super::groups::Looked;
 use super::lag;
 use super::sessions::board::Liveness;
 use super::table_work::TableWork;
@@ -57,9 +57,9 @@ impl LeaderHandle {
         self.context.board.liveness(Instant::now())
     }
 
-    /// The workers that cannot copy whole batches.
-    pub fn workers_without_batches(&self) -> Vec<WorkerId> {
-        let older = self.context.board.without_batches();
+    /// The workers that lack an ability.
+    pub fn workers_without(&self, ability: fn(Abilities) -> bool) -> Vec<WorkerId> {
+        let older = self.context.board.without(ability);
         let state = self.state();
         older.iter().filter_map(|session| Some(state.sessions().get(session)?.worker.clone())).collect()
     }
@@ -151,7 +151,7 @@ impl LeaderHandle {
     }
 
     /// The consumer groups whose offsets are kept at the target, by route.
-    pub fn groups(&self) -> BTreeMap<RouteName, Vec<GroupStatus>> {
+    pub fn groups(&self) -> BTreeMap<RouteName, Looked> {
         self.context.groups.all()
     }
 

@@ -81,7 +81,8 @@ async fn delete_late_offsets(
         };
         match stored {
             _ if is_named => return,
-            Ok(stored) if stored.is_empty() => return,
+            // Offsets without metadata are not a worker's: they are the start of a route that is being added.
+            Ok(stored) if stored.iter().all(|(_, offset)| offset.metadata.is_empty()) => return,
             Ok(_) => {}
             Err(_) => continue,
         }

@@ -1,6 +1,6 @@
 //! The audit log: which change an operator requested, and the value before and after it.
 
-use common::config::{ClusterConfig, RouteSettings};
+use common::config::{ClusterConfig, OnDelete, RouteSettings};
 use common::ids::RoutePartition;
 use common::offsets::StartPosition;
 use serde_json::{Value, json};
@@ -140,6 +140,23 @@ fn settings(settings: &RouteSettings) -> Value {
     }
     if let Some(rename) = &settings.rename {
         value["rename"] = json!(rename);
+    }
+    if settings.marks_origin {
+        value["provenance"] = json!("header");
+    }
+    if settings.on_delete != OnDelete::Stop {
+        value["on_delete"] = json!(settings.on_delete);
+    }
+    if let Some(after) = settings.on_delete_after {
+        value["on_delete_after_seconds"] = json!(after.as_secs());
+    }
+    let switches = [
+        ("acls", settings.copies_acls),
+        ("rewind_groups", settings.rewinds_groups),
+        ("mm2_checkpoints", settings.writes_checkpoints),
+    ];
+    for (key, _) in switches.into_iter().filter(|(_, is_on)| *is_on) {
+        value[key] = json!(true);
     }
     value
 }

@@ -37,7 +37,7 @@ impl State {
         let name = to.name.clone();
         *known = to;
         self.events.record(stamp, NewEvent::new(EventKind::Admin, format!("cluster {name} updated")));
-        self.routes.renew(stamp.revision, |route| route.uses(&name));
+        self.routes.renew(stamp.revision, |_, route| route.uses(&name));
         Ok(Effect::Done)
     }
 

@@ -238,6 +238,11 @@ pub enum Command {
     RemoveToken {
         name: MemberName,
     },
+    /// Removes a topic that the source has deleted. The route's filter can add a new topic with this name.
+    ForgetTopic {
+        route: RouteName,
+        topic: TopicName,
+    },
 }
 
 impl Command {

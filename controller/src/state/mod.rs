@@ -75,6 +75,7 @@ mod tokens;
 #[cfg(test)]
 mod tokens_test;
 mod topics;
+pub mod ways;
 mod wish;
 pub mod workers;
 
@@ -250,6 +251,7 @@ impl State {
             engine: settings.engine,
             accept_foreign_offsets: settings.accept_foreign_offsets,
             commit_interval: settings.commit_interval,
+            left_out: self.left_out(name),
         })
     }
 }

@@ -36,7 +36,7 @@ impl State {
         }
         // Some may have been revoked after the backup.
         self.tokens.clear();
-        self.routes.renew(revision, |_| true);
+        self.routes.renew(revision, |_, _| true);
         self.incarnation = FleetIncarnation(beyond(self.incarnation.0, time_ms));
         self.revision = revision;
     }

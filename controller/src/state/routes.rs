@@ -37,7 +37,12 @@ impl State {
         let RouteSettings { source, target, pool, .. } = &settings;
         let text = format!("route {name} added from {source} to {target}, for the workers of pool {pool}");
         self.events.record(stamp, NewEvent::new(EventKind::Admin, text).on_route(&name));
+        if let Some(other) = settings.way_back_of.as_ref().filter(|other| self.routes.contains_key(*other)) {
+            self.routes.set_switched(other);
+        }
+        let before = self.ways();
         self.routes.add(name, settings, stamp.revision);
+        self.renew_ways(stamp, &before);
         Ok(Effect::Done)
     }
 
@@ -62,7 +67,9 @@ impl State {
             return Err(Rejection::RouteChanged(name.clone()));
         }
         let is_other_pool = from.pool != to.pool;
+        let before = self.ways();
         self.routes.update(name, to, stamp.revision);
+        self.renew_ways(stamp, &before);
         let text = format!("route {name} updated");
         self.events.record(stamp, NewEvent::new(EventKind::Admin, text).on_route(name));
         if is_other_pool {
@@ -104,7 +111,9 @@ impl State {
         if route.settings.rename.is_some() {
             self.keep_copies_away(name);
         }
+        let before = self.ways();
         self.routes.leave(name, keep_offsets);
+        self.renew_ways(stamp, &before);
         let text = format!("route {name} removed, its offsets are {}", if keep_offsets { "kept" } else { "deleted" });
         self.events.record(stamp, NewEvent::new(EventKind::Admin, text).on_route(name));
         let topics: Vec<TopicName> = self.topics_of(name).map(|(topic, _)| topic.clone()).collect();

@@ -1,6 +1,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
-use common::config::{ClientProperties, ClusterConfig, Delivery, NameFilter, RouteSettings};
+use common::config::{ClientProperties, ClusterConfig, Delivery, NameFilter, OnDelete, RouteSettings};
 use common::ids::{
     ClusterName, Epoch, FleetId, FleetIncarnation, Partition, PoolName, Revision, RouteName, RoutePartition, SessionId,
     TopicId, TopicName, WorkerId,
@@ -48,6 +48,13 @@ pub(super) fn settings() -> RouteSettings {
         commit_interval: std::time::Duration::from_secs(1),
         groups: None,
         rename: None,
+        marks_origin: false,
+        on_delete: OnDelete::Stop,
+        on_delete_after: None,
+        copies_acls: false,
+        rewinds_groups: false,
+        writes_checkpoints: false,
+        way_back_of: None,
     }
 }
 

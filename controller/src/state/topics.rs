@@ -112,6 +112,12 @@ impl State {
         let text = format!("topic {name} removed from route {route}");
         self.events.record(stamp, NewEvent::new(EventKind::Admin, text).on_topic(route, name));
         self.routes.exclude(route, name);
+        self.forget_topic(route, name)
+    }
+
+    /// The same, but the route's filter can add the topic again.
+    pub(super) fn forget_topic(&mut self, route: &RouteName, name: &TopicName) -> Result<Effect, Rejection> {
+        self.topic(route, name)?;
         self.topics.leave(route, name);
         self.drop_unwanted(route, name);
         Ok(Effect::Done)

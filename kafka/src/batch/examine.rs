@@ -1,8 +1,9 @@
 //! Handles bytes as an answer of a broker, in all ways in which batches are used. For random tests and the fuzz targets.
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
+use common::ids::{ClusterName, TopicName};
 
-use super::{Batch, Builder, Codec, Number, RawRecord, Transactions, body};
+use super::{Batch, Builder, Codec, Number, Provenance, RawRecord, Transactions, body};
 use crate::record::Record;
 
 /// Reads the batches in these bytes, and builds them anew.
@@ -17,6 +18,7 @@ pub fn answer(mut bytes: Bytes) {
         let found = records.as_ref().map(|records| records.iter().map_while(Result::ok).collect());
         let found: Vec<RawRecord<'_>> = found.unwrap_or_default();
         found.iter().for_each(|record| _ = (record.has_key(), record.read(|_| ())));
+        found.iter().for_each(mark);
         if batch.check().is_ok() && batch.header.is_forwardable() {
             let stamped = batch.stamped(Number { producer: 1 << 62, sequence: u64::MAX });
             let stamped = [&stamped.header[..], &stamped.records].concat();
@@ -33,6 +35,18 @@ pub fn answer(mut bytes: Bytes) {
             let content = |record: RawRecord<'_>| (record.timestamp_ms, record.body.to_vec());
             assert!(again.map(content).eq(found.into_iter().map(content)), "records have changed");
         }
+    }
+}
+
+/// Adds a provenance header, and checks that the copy is not sent back.
+fn mark(record: &RawRecord<'_>) {
+    let topic = TopicName::new("t").expect("a valid name");
+    let [there, back] = [["a", "b"], ["b", "a"]].map(|names| {
+        let [source, target] = names.map(|name| ClusterName::new(name).expect("a valid name"));
+        Provenance { source, target, left_out: [].into() }.marker(&topic, &topic)
+    });
+    if let Ok(Some(copy)) = there.mark(record, &mut BytesMut::new()) {
+        assert_eq!(back.mark(&copy, &mut BytesMut::new()), Ok(None), "a copy has returned");
     }
 }
 

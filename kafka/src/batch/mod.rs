@@ -23,6 +23,7 @@ mod codec;
 pub mod examine;
 mod header;
 mod legacy;
+mod provenance;
 mod records;
 mod transactions;
 pub(crate) mod varint;
@@ -32,6 +33,7 @@ use bytes::Bytes;
 pub use builder::Builder;
 pub use codec::Codec;
 pub use header::{HEADER_BYTES, Header};
+pub use provenance::{Marker, Provenance};
 pub use records::{RawRecord, Records, body};
 pub use transactions::{Aborted, Transactions};
 

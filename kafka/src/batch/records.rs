@@ -88,7 +88,7 @@ impl RawRecord<'_> {
 
 /// Reads a field off the start. The inner `None` is null.
 #[expect(clippy::option_option, reason = "a field that is null differs from one that is missing")]
-fn field<'a>(from: &mut &'a [u8]) -> Option<Option<&'a [u8]>> {
+pub(super) fn field<'a>(from: &mut &'a [u8]) -> Option<Option<&'a [u8]>> {
     let size = varint::take(from)?;
     if size == NULL {
         return Some(None);
@@ -111,7 +111,7 @@ pub fn body(record: &Record<'_>) -> Bytes {
     body.freeze()
 }
 
-fn put(field: Option<&[u8]>, into: &mut BytesMut) {
+pub(super) fn put(field: Option<&[u8]>, into: &mut BytesMut) {
     varint::put(field.map_or(NULL, |bytes| bytes.len() as i64), into);
     into.put_slice(field.unwrap_or_default());
 }

@@ -1,4 +1,4 @@
-//! Topics: described, created, grown.
+//! Topics: described, created, grown, deleted.
 
 use std::ffi::{CString, c_char, c_int};
 use std::{ptr, slice};
@@ -146,6 +146,28 @@ pub fn grow(request: &Request<'_>, name: &str, partitions: u32) -> Result<(), Fa
             let mut count = 0;
             (!result.is_null())
                 .then(|| only(sys::rd_kafka_CreatePartitions_result_topics(result, &mut count), &count))?
+        },
+    )?
+}
+
+/// Deletes a topic.
+pub fn delete(request: &Request<'_>, name: &str) -> Result<(), Failure> {
+    let name = c_text(name)?;
+    // SAFETY: the name is copied.
+    let topic = unsafe { Owned::new(sys::rd_kafka_DeleteTopic_new(name.as_ptr()), sys::rd_kafka_DeleteTopic_destroy) };
+    let topic = topic.ok_or_else(|| Failure::of(Code::INVALID_ARG))?;
+    request.ask(
+        sys::rd_kafka_admin_op_t::RD_KAFKA_ADMIN_OP_DELETETOPICS,
+        // SAFETY: options and queue are alive by `ask`'s promise, the one topic lives here and is copied.
+        |options, queue| unsafe {
+            request.wait_until_done(options);
+            sys::rd_kafka_DeleteTopics(request.client.handle(), &mut topic.handle.clone(), 1, options, queue);
+        },
+        // SAFETY: the event is alive by `ask`'s promise, and its outcomes with it.
+        |event| unsafe {
+            let result = sys::rd_kafka_event_DeleteTopics_result(event);
+            let mut count = 0;
+            (!result.is_null()).then(|| only(sys::rd_kafka_DeleteTopics_result_topics(result, &mut count), &count))?
         },
     )?
 }

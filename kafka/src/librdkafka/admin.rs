@@ -17,7 +17,9 @@ use common::offsets::NextOffset;
 use super::admin_offsets::{self, Found};
 use super::causes::Causes;
 use super::{errors, offsets, topic_defaults};
-use crate::admin::{ClusterAdmin, GroupMember, NewTopic, OffsetQuery, TopicConfig, TopicConfigs, TopicDescription};
+use crate::admin::{
+    ClusterAdmin, GroupMember, NewTopic, OffsetQuery, TopicAcl, TopicConfig, TopicConfigs, TopicDescription,
+};
 use crate::error::{Error, ErrorKind};
 use crate::ffi::admin::{self, Metadata, Request};
 use crate::ffi::admin_topics::{Named, Topic};
@@ -350,6 +352,21 @@ impl ClusterAdmin for LibrdkafkaAdmin {
             .map_err(|failure| self.error(doing, &failure).needing("Alter"))
     }
 
+    fn delete_topic(&self, topic: &TopicName) -> Result<(), Error> {
+        self.causes.listen(&self.client);
+        let doing = format_args!("deleting topic {topic}");
+        let request = self.to_controller(ORDER_TIMEOUT, doing)?;
+        admin_topics::delete(&request, topic.as_str()).map_err(|failure| self.error(doing, &failure).needing("Delete"))
+    }
+
+    fn topic_acls(&self) -> Result<Vec<TopicAcl>, Error> {
+        wire::acls::read(&self.settings, QUESTION_TIMEOUT).map_err(|error| named("listing ACLs", error))
+    }
+
+    fn add_topic_acls(&self, acls: &[TopicAcl]) -> Result<(), Error> {
+        wire::acls::add(&self.settings, acls, ORDER_TIMEOUT).map_err(|error| named("adding ACLs", error))
+    }
+
     fn set_topic_configs(&self, topic: &TopicName, configs: &BTreeMap<String, String>) -> Result<(), Error> {
         self.causes.listen(&self.client);
         let doing = format_args!("setting up topic {topic}");
@@ -414,7 +431,7 @@ impl ClusterAdmin for LibrdkafkaAdmin {
     fn group_offsets(&self, group: &str) -> Result<Vec<(TopicPartition, GroupOffset)>, Error> {
         self.causes.listen(&self.client);
         let doing = format_args!("listing the offsets of group {group}");
-        match self.with_groups(|groups| groups.read(group, QUESTION_TIMEOUT)) {
+        match self.with_groups(|groups| groups.read(group, None, QUESTION_TIMEOUT)) {
             Err(error) if error.kind == ErrorKind::Unsupported => {}
             found => return found.map_err(|error| named(doing, error).needing("Describe")),
         }

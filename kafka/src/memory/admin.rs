@@ -87,6 +87,14 @@ impl ClusterAdmin for MemoryAdmin {
         Ok(())
     }
 
+    fn delete_topic(&self, topic: &TopicName) -> Result<(), Error> {
+        let mut state = self.0.state();
+        check_change(&state, "delete", topic)?;
+        find_mut(&mut state, topic)?;
+        state.delete(topic);
+        Ok(())
+    }
+
     fn set_topic_configs(&self, topic: &TopicName, configs: &BTreeMap<String, String>) -> Result<(), Error> {
         let mut state = self.0.state();
         check_change(&state, "set up", topic)?;

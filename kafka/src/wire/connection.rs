@@ -128,10 +128,10 @@ fn unreachable(why: impl std::fmt::Display) -> Error {
 }
 
 /// Connects to the first broker that answers.
-pub(super) async fn check(settings: &Settings) -> Result<(), Error> {
+pub(super) async fn connect_to_any(settings: &Settings) -> Result<Box<dyn Stream>, Error> {
     let mut outcome = Err(unreachable("no broker is named"));
     for address in &settings.bootstrap {
-        outcome = connect(address, settings).await.map(drop);
+        outcome = connect(address, settings).await.map(|(stream, _)| stream);
         if !matches!(&outcome, Err(error) if error.kind != ErrorKind::Unsupported) {
             break;
         }

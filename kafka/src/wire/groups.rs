@@ -8,6 +8,7 @@ use std::time::Duration;
 use common::ids::TopicPartition;
 use common::offsets::{LeaderEpoch, NextOffset};
 use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
+use kafka_protocol::messages::offset_fetch_request::OffsetFetchRequestTopic;
 use kafka_protocol::messages::{
     DescribeGroupsRequest, FindCoordinatorRequest, OffsetCommitRequest, OffsetFetchRequest,
 };
@@ -53,18 +54,29 @@ impl Groups {
     /// # Errors
     /// A certificate or a key that cannot be used.
     pub fn new(values: &BTreeMap<String, String>) -> Result<Self, Error> {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let runtime =
-            runtime.map_err(|error| Error::new(ErrorKind::Other, format_args!("cannot start I/O: {error}")))?;
+        let runtime = super::runtime()?;
         Ok(Self { settings: Settings::read(values)?, runtime: Some(runtime), connections: Connections::default() })
     }
 
-    /// All offsets of a group.
+    /// The offsets of a group for some partitions, or for all.
     ///
     /// # Errors
     /// `Unsupported` if the brokers are older than Kafka 2.8.
-    pub fn read(&mut self, group: &str, wait: Duration) -> Result<Vec<(TopicPartition, GroupOffset)>, Error> {
-        let request = OffsetFetchRequest::default().with_group_id(text(group).into()).with_topics(None);
+    pub fn read(
+        &mut self,
+        group: &str,
+        partitions: Option<&[TopicPartition]>,
+        wait: Duration,
+    ) -> Result<Vec<(TopicPartition, GroupOffset)>, Error> {
+        let topics = partitions.map(|partitions| {
+            let sorted: BTreeMap<_, _> = partitions.iter().map(|partition| (partition, ())).collect();
+            let topics = by_topic(sorted).map(|(topic, partitions)| {
+                let numbers = partitions.into_iter().map(|(number, ())| number).collect();
+                OffsetFetchRequestTopic::default().with_name(wire_name(topic)).with_partition_indexes(numbers)
+            });
+            topics.collect()
+        });
+        let request = OffsetFetchRequest::default().with_group_id(text(group).into()).with_topics(topics);
         self.ask(group, wait, &request, |answer| {
             check(answer.error_code)?;
             let mut found = Vec::new();

@@ -8,9 +8,9 @@ use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::{
-    ApiVersionsRequest, BrokerId, DescribeGroupsRequest, FetchRequest, FindCoordinatorRequest, ListOffsetsRequest,
-    MetadataRequest, OffsetCommitRequest, OffsetFetchRequest, ProduceRequest, RequestHeader, SaslAuthenticateRequest,
-    SaslHandshakeRequest,
+    ApiVersionsRequest, BrokerId, CreateAclsRequest, DescribeAclsRequest, DescribeGroupsRequest, FetchRequest,
+    FindCoordinatorRequest, ListOffsetsRequest, MetadataRequest, OffsetCommitRequest, OffsetFetchRequest,
+    ProduceRequest, RequestHeader, SaslAuthenticateRequest, SaslHandshakeRequest,
 };
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request, StrBytes};
 
@@ -51,6 +51,14 @@ impl Versioned for OffsetFetchRequest {
 }
 impl Versioned for OffsetCommitRequest {
     const VERSION: i16 = 8;
+}
+
+// Only for routes that copy ACLs.
+impl Versioned for DescribeAclsRequest {
+    const VERSION: i16 = 2;
+}
+impl Versioned for CreateAclsRequest {
+    const VERSION: i16 = 2;
 }
 
 // These are sent before the versions are known, and differ in nothing that matters here.

@@ -14,6 +14,7 @@
 //!
 //! It uses the properties of the cluster in librdkafka's words, so that both clients connect in the same way.
 
+pub(crate) mod acls;
 mod broker;
 mod cluster;
 mod connection;
@@ -75,9 +76,7 @@ impl WireRelay {
     /// # Errors
     /// A certificate or a key that cannot be used.
     pub fn new(source: &BTreeMap<String, String>, target: &BTreeMap<String, String>) -> Result<Self, Error> {
-        let builder = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let runtime =
-            builder.map_err(|error| Error::new(ErrorKind::Other, format_args!("cannot start I/O: {error}")))?;
+        let runtime = runtime()?;
         let (sender, news) = channel(NEWS_MAX);
         let cluster = |side, values| {
             let settings = Arc::new(Settings::read(values)?);
@@ -153,14 +152,21 @@ impl Drop for WireRelay {
 /// `Unsupported` if a broker lacks one; other kinds if no broker answers.
 pub fn check(values: &BTreeMap<String, String>, wait: Duration) -> Result<(), Error> {
     let settings = Settings::read(values)?;
-    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-    let runtime = runtime.map_err(|error| Error::new(ErrorKind::Other, format_args!("cannot start I/O: {error}")))?;
-    let late = || Err(Error::new(ErrorKind::Unreachable, "no broker answers in time"));
-    let outcome = runtime
-        .block_on(async { tokio::time::timeout(wait, connection::check(&settings)).await.unwrap_or_else(|_| late()) });
+    within(wait, async { connection::connect_to_any(&settings).await.map(drop) })
+}
+
+/// Runs requests on a runtime of their own. Blocks.
+fn within<T>(wait: Duration, requests: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
+    let runtime = runtime()?;
+    let outcome = runtime.block_on(async { tokio::time::timeout(wait, requests).await });
     // Do not wait for a name server.
     runtime.shutdown_background();
-    outcome
+    outcome.unwrap_or_else(|_| Err(Error::new(ErrorKind::Unreachable, "no broker answers in time")))
+}
+
+fn runtime() -> Result<Runtime, Error> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    runtime.map_err(|error| Error::new(ErrorKind::Other, format_args!("cannot start I/O: {error}")))
 }
 
 impl Relay for WireRelay {

@@ -2,8 +2,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use common::assignment::{
-    Down, Grant, Heartbeat, Hello, Inventory, PROTOCOL, Phase, Progress, Refusal, RefusalKind, Renewal, Running,
-    Snapshot, UncleanRelease, Up, Version,
+    Abilities, Down, Grant, Heartbeat, Hello, Inventory, PROTOCOL, Phase, Progress, Refusal, RefusalKind, Renewal,
+    Running, Snapshot, UncleanRelease, Up, Version,
 };
 use common::config::{ClusterConfig, Delivery, RouteConfig};
 use common::ids::{
@@ -58,7 +58,7 @@ fn messages_of_a_worker_survive_the_round_trip() {
         weight: Weight::try_from(3).unwrap(),
         pool: PoolName::new("near").unwrap(),
         fleet: Some(FleetId::new("f").unwrap()),
-        copies_batches: true,
+        abilities: Abilities { copies_batches: true, marks_origin: false },
     };
     let unclean = vec![UncleanRelease { partition: partition(), epoch: Epoch(8) }];
     for up in [
@@ -98,6 +98,7 @@ fn messages_of_a_leader_survive_the_round_trip() {
         engine: common::config::Engine::Records,
         accept_foreign_offsets: true,
         commit_interval: Duration::from_secs(1),
+        left_out: None,
     };
     let snapshot = Snapshot {
         session: SessionId::from_number(77),

@@ -5,7 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use common::assignment::{
-    Down, Heartbeat, Hello, Inventory, Phase, Progress, Refusal, RefusalKind, Renewal, Running, UncleanRelease, Up,
+    Abilities, Down, Heartbeat, Hello, Inventory, Phase, Progress, Refusal, RefusalKind, Renewal, Running,
+    UncleanRelease, Up,
 };
 use common::ids::{Epoch, InvalidName};
 use common::offsets::NextOffset;
@@ -29,7 +30,8 @@ impl From<Up> for v1::WorkerMessage {
                 weight: hello.weight.number(),
                 fleet: hello.fleet.map(String::from).unwrap_or_default(),
                 pool: hello.pool.into(),
-                copies_batches: hello.copies_batches,
+                copies_batches: hello.abilities.copies_batches,
+                marks_origin: hello.abilities.marks_origin,
             }),
             Up::Inventory(inventory) => FromWorker::Inventory(v1::Inventory {
                 applied: Some(inventory.applied.into()),
@@ -63,7 +65,7 @@ impl TryFrom<v1::WorkerMessage> for Up {
                 weight: weight(hello.weight)?,
                 pool: given("pool", &hello.pool)?.unwrap_or_default(),
                 fleet: given("fleet", &hello.fleet)?,
-                copies_batches: hello.copies_batches,
+                abilities: Abilities { copies_batches: hello.copies_batches, marks_origin: hello.marks_origin },
             }),
             FromWorker::Inventory(inventory) => Self::Inventory(Inventory {
                 applied: inventory.applied.ok_or_else(|| Malformed::missing("applied"))?.into(),

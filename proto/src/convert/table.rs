@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use common::assignment::{Grant, Snapshot};
-use common::config::RouteConfig;
+use common::config::{OnDelete, RouteConfig};
 use common::ids::{Epoch, Revision};
 use common::offsets::NextOffset;
 
@@ -57,6 +57,9 @@ impl From<RouteConfig> for v1::RouteConfig {
             engine: v1::Engine::from(from.engine).into(),
             accept_foreign_offsets: from.accept_foreign_offsets,
             commit_interval_ms: u64::try_from(from.commit_interval.as_millis()).unwrap_or(u64::MAX),
+            origins: from
+                .left_out
+                .map(|left_out| v1::Origins { left_out: left_out.into_iter().map(Into::into).collect() }),
         }
     }
 }
@@ -78,6 +81,10 @@ impl TryFrom<v1::RouteConfig> for RouteConfig {
             engine,
             accept_foreign_offsets: from.accept_foreign_offsets,
             commit_interval: Duration::from_millis(from.commit_interval_ms),
+            left_out: from
+                .origins
+                .map(|origins| origins.left_out.iter().map(|cluster| name("left_out", cluster)).collect())
+                .transpose()?,
         })
     }
 }
@@ -106,5 +113,25 @@ impl TryFrom<v1::Snapshot> for Snapshot {
             routes: from.routes.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
             grants: from.grants.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
         })
+    }
+}
+
+impl From<OnDelete> for v1::OnDelete {
+    fn from(from: OnDelete) -> Self {
+        match from {
+            OnDelete::Stop => Self::Stop,
+            OnDelete::Keep => Self::Keep,
+            OnDelete::Delete => Self::Delete,
+        }
+    }
+}
+
+impl From<v1::OnDelete> for OnDelete {
+    fn from(from: v1::OnDelete) -> Self {
+        match from {
+            v1::OnDelete::Stop => Self::Stop,
+            v1::OnDelete::Keep => Self::Keep,
+            v1::OnDelete::Delete => Self::Delete,
+        }
     }
 }

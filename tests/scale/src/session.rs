@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use common::assignment::{
-    Down, Heartbeat, Hello, Inventory, PROTOCOL, Phase, Progress, Running, Snapshot, Up, Version,
+    Abilities, Down, Heartbeat, Hello, Inventory, PROTOCOL, Phase, Progress, Running, Snapshot, Up, Version,
 };
 use common::ids::{PoolName, SessionId};
 use common::net::{Closed, LeaderLink};
@@ -41,7 +41,7 @@ impl Session {
             weight: Weight::default(),
             pool: PoolName::default(),
             fleet: None,
-            copies_batches: true,
+            abilities: Abilities::ALL,
         };
         let (sender, told) = watch::channel(None);
         let begun = Instant::now();

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::hint::black_box;
 
 use anyhow::{Result, ensure};
-use common::config::{ClientProperties, ClusterConfig, Delivery, NameFilter, RouteSettings};
+use common::config::{ClientProperties, ClusterConfig, Delivery, NameFilter, OnDelete, RouteSettings};
 use common::ids::{Epoch, FleetId, FleetIncarnation, Partition, PoolName, RoutePartition, SessionId, TopicId};
 use common::offsets::{NextOffset, StartPosition};
 use common::weight::Weight;
@@ -81,6 +81,13 @@ fn build(shape: Shape) -> Result<State> {
         commit_interval: Duration::from_secs(1),
         groups: None,
         rename: None,
+        marks_origin: false,
+        on_delete: OnDelete::Stop,
+        on_delete_after: None,
+        copies_acls: false,
+        rewinds_groups: false,
+        writes_checkpoints: false,
+        way_back_of: None,
     };
     let route = shape::route();
     done(&mut state, Command::BeginLeadership)?;

@@ -8,25 +8,27 @@ use replisome_tests::admin::{Admin, client_config};
 use replisome_tests::compare::assert_equal;
 use replisome_tests::contents::{self, Record};
 use replisome_tests::fleet::{Fleet, PATIENCE, run_cli};
+use replisome_tests::jars::Jars;
 use replisome_tests::kafka_cluster::{KafkaCluster, shared};
 use replisome_tests::load::{Load, STEADY, fill};
 use replisome_tests::mirror_maker::MirrorMaker;
 use replisome_tests::mirror_maker_2;
 use replisome_tests::produce::{NewRecord, Producer, compacted_topic};
 use replisome_tests::random::Random;
+use replisome_tests::scratch::Scratch;
 use replisome_tests::wait;
 
 const GROUPS: usize = 10;
 const CONFLICT: i32 = 4;
-const FROZEN: [(&str, &str); 2] = [("cleanup.policy", "compact"), ("min.compaction.lag.ms", "86400000")];
+pub const FROZEN: [(&str, &str); 2] = [("cleanup.policy", "compact"), ("min.compaction.lag.ms", "86400000")];
 
-fn records(what: &str, count: usize) -> Vec<NewRecord> {
+pub fn records(what: &str, count: usize) -> Vec<NewRecord> {
     (0..count).map(|number| NewRecord::new(0, format!("key {number}"), format!("{what} {number}"))).collect()
 }
 
 /// Records of committed and aborted transactions, and plain ones between them.
-fn write_ledger(bootstrap: &str, topic: &str, rounds: usize) {
-    let (good, bad) = (Producer::transactional(bootstrap, "good"), Producer::transactional(bootstrap, "bad"));
+pub fn write_ledger(bootstrap: &str, topic: &str, rounds: usize) {
+    let [good, bad] = ["good", "bad"].map(|name| Producer::transactional(bootstrap, &format!("{topic}-{name}")));
     let plain = Producer::new(bootstrap);
     for round in 0..rounds {
         good.begin();
@@ -40,7 +42,7 @@ fn write_ledger(bootstrap: &str, topic: &str, rounds: usize) {
 }
 
 /// Stores a random offset for each group, not before the last one.
-fn advance(random: &mut Random, cluster: &KafkaCluster, topics: &[&str], groups: &[String]) {
+pub fn advance(random: &mut Random, cluster: &KafkaCluster, topics: &[&str], groups: &[String]) {
     let admin = Admin::new(cluster.bootstrap());
     for topic in topics {
         let (start, end) = admin.offsets(topic, 0, false);
@@ -53,12 +55,12 @@ fn advance(random: &mut Random, cluster: &KafkaCluster, topics: &[&str], groups:
 }
 
 /// The first record from an offset on, without its offset.
-fn next_record(records: &[Record], offset: i64) -> Option<Record> {
+pub fn next_record(records: &[Record], offset: i64) -> Option<Record> {
     records.iter().find(|record| record.offset >= offset).map(|record| Record { offset: 0, ..record.clone() })
 }
 
 /// Waits until the route reports that all groups are in this state.
-fn wait_for_state(fleet: &Fleet, groups: &[String], state: &str) {
+pub fn wait_for_state(fleet: &Fleet, groups: &[String], state: &str) {
     let mut last = serde_json::Value::Null;
     let found = wait::until_or_none(PATIENCE, || {
         last = fleet.json_or_none(&["group", "list"])?;
@@ -159,10 +161,61 @@ fn groups_that_are_used_at_the_target_are_left_alone() {
     wait_for_state(&fleet, &groups[1..], "ahead");
     assert_eq!(at_target.committed(&groups[0], topic).get(&0), None);
     assert_eq!(at_target.committed(&groups[1], topic)[&0].offset, 90);
+    fleet.ok(&["route", "update", "moves", "--rewind-groups", "on"]);
+    wait_for_state(&fleet, &groups[1..], "synced");
+    assert_eq!(at_target.committed(&groups[1], topic)[&0].offset, 50, "it goes back on request");
+    assert_eq!(at_target.committed(&groups[0], topic).get(&0), None);
     fleet.ok(&["route", "update", "moves", "--no-groups"]);
     wait::until_true("no groups are kept", PATIENCE, || fleet.json(&["group", "list"]) == serde_json::json!([]));
     let refused = fleet.cli(&["route", "update", "moves", "--groups", "x", "--engine", "records"]);
     refused.expect(4, &["--groups needs whole batches"]);
+}
+
+/// Prints what MirrorMaker's own classes read from its topics.
+const TRANSLATE: &str = r#"
+    import java.time.Duration;
+    import java.util.*;
+    import org.apache.kafka.clients.consumer.KafkaConsumer;
+    import org.apache.kafka.common.TopicPartition;
+    import org.apache.kafka.common.serialization.ByteArrayDeserializer;
+    import org.apache.kafka.connect.mirror.*;
+
+    public class Translate {
+        public static void main(String[] args) throws Exception {
+            Map<String, Object> config = Map.of("bootstrap.servers", args[0], "auto.offset.reset", "earliest");
+            RemoteClusterUtils.translateOffsets(config, "west", args[1], Duration.ofSeconds(30))
+                .forEach((partition, next) -> System.out.println("checkpoint " + partition + " " + next.offset()));
+            var consumer = new KafkaConsumer<>(config, new ByteArrayDeserializer(), new ByteArrayDeserializer());
+            consumer.assign(List.of(new TopicPartition("mm2-offset-syncs.west.internal", 0)));
+            for (var record : consumer.poll(Duration.ofSeconds(30))) {
+                var sync = OffsetSync.deserializeRecord(record);
+                System.out.println("sync " + sync.topicPartition() + " " + sync.upstreamOffset() + " " + sync.downstreamOffset());
+            }
+        }
+    }
+"#;
+
+#[test]
+fn the_client_of_mirror_maker_2_reads_exact_checkpoints() {
+    let (source, target) = shared();
+    let (admin, topic, group) = (Admin::new(source.bootstrap()), "checked", "checked-group");
+    admin.create_topic(topic, 1, &[]);
+    fill(source.bootstrap(), topic, 1, 1_000, 0);
+    admin.delete_records(topic, 0, 300);
+    let fleet = Fleet::start(1, 1);
+    let flags = ["--include", topic, "--rename", "west.{topic}", "--groups", group, "--mm2-checkpoints", "on"];
+    fleet.add_route("checked", source, target, &flags);
+    admin.commit(group, topic, 0, 600, "");
+    wait_for_state(&fleet, &[group.to_owned()], "synced");
+    let files = Scratch::new("checkpoints");
+    let mut java = Jars::Connect.java(256);
+    let output = java
+        .arg(files.write("Translate.java", TRANSLATE))
+        .args([target.bootstrap(), group])
+        .output()
+        .expect("run java");
+    let text = String::from_utf8_lossy(&output.stdout) + String::from_utf8_lossy(&output.stderr);
+    assert!(text.contains("checkpoint west.checked-0 300\n") && text.contains("sync checked-0 599 299\n"), "{text}");
 }
 
 #[test]

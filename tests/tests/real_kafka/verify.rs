@@ -1,9 +1,10 @@
 //! `replisome verify` finds what differs between the clusters of a route.
 
 use replisome_tests::admin::Admin;
-use replisome_tests::fleet::Fleet;
+use replisome_tests::fleet::{Fleet, PATIENCE};
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::load::{Load, STEADY, fill};
+use replisome_tests::process::{Replisome, is_full};
 use replisome_tests::produce::{NewRecord, Producer};
 use serde_json::json;
 
@@ -52,7 +53,8 @@ fn each_difference_is_named_with_its_offsets() {
         let record = NewRecord::new(0, format!("key {number}"), format!("value {number}"));
         NewRecord { timestamp: Some(1_700_000_000_000 + number as i64), ..record }
     };
-    let mut records: Vec<NewRecord> = (0..RECORDS).map(record).collect();
+    let count = if is_full() { 10_000_000 } else { RECORDS };
+    let mut records: Vec<NewRecord> = (0..count).map(record).collect();
     Producer::new(source.bootstrap()).send_all(topic, &records);
     records[90_000].value = Some(b"another value".to_vec());
     records.swap(70_000, 70_001);
@@ -63,9 +65,13 @@ fn each_difference_is_named_with_its_offsets() {
     let fleet = Fleet::start(1, 1);
     fleet.add_route("damaged", source, target, &["--include", topic, "--start", "latest"]);
     fleet.wait_until_copying(1);
-    let found = fleet.cli(&["verify", "--route", "damaged", "-o", "json"]);
-    found.expect(1, &["the clusters differ in 4 places"]);
-    let report = found.json();
+    let mut verify =
+        Replisome::start(["verify", "--route", "damaged", "-o", "json", "--controllers", &fleet.addresses()[0]]);
+    let cpu = verify.wait_for_code(1, PATIENCE).cpu;
+    assert!(verify.stderr().contains("the clusters differ in 4 places"), "{}", verify.tail());
+    let report: serde_json::Value = serde_json::from_str(&verify.stdout()).expect("JSON");
+    let gigabytes = report["bytes"].as_f64().expect("a number") / 1e9;
+    eprintln!("{count} records, {gigabytes:.3} GB read: {:.1} CPU-seconds per GB", cpu.as_secs_f64() / gigabytes);
     let found: Vec<_> = report["differences"].as_array().expect("a list").iter().collect();
     let places = [
         ("missing", json!(10_000), json!(null)),

@@ -11,7 +11,9 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use common::assignment::Grant;
 use common::config::RouteConfig;
 use common::ids::RoutePartition;
+use common::pace::report_interval;
 use crossbeam_channel::{Receiver, Sender, TryRecvError, unbounded};
+use kafka::batch::Provenance;
 use kafka::clients::Clients;
 use kafka::error::Error;
 use kafka::form::{Form, InBatches, OneByOne};
@@ -27,8 +29,6 @@ use crate::engine::lane::{Lane, LaneBounds, Now, PartitionStatus, Wait};
 use crate::engine::source_ends::SourceEnds;
 use crate::host::{Host, Turn, Work};
 
-/// How often progress is reported to the board.
-const REPORT_EVERY: Duration = Duration::from_millis(200);
 /// The maximum batch size in bytes, unless a topic accepts less. This is librdkafka's default (`batch.size`).
 const BATCH_BYTES: usize = 1_000_000;
 /// The codec for records that are otherwise too large for the target. No other codec of Kafka makes smaller batches.
@@ -99,7 +99,8 @@ impl<C: Clients> Kit for ByBatches<C> {
 
     fn make(&self, route: &RouteConfig, memory_bytes: usize) -> Result<(Self::Source, Self::Sink), Error> {
         let bounds = SourceBounds { queued_bytes: memory_bytes };
-        self.0.relay(&route.source, &route.target, bounds).map(batches::connect)
+        let relay = self.0.relay(&route.source, &route.target, bounds)?;
+        Ok(batches::connect(relay, Provenance::of(route)))
     }
 
     fn replace(&self, _: &RouteConfig, _: SinkBounds) -> Result<Self::Sink, Error> {
@@ -277,7 +278,7 @@ impl<K: Kit> Copying<K> {
             }
         }
         let wait = lane.step(now, patience, source, sink, &mut setup.ledger);
-        let due = now.instant.saturating_duration_since(self.reported) >= REPORT_EVERY;
+        let due = now.instant.saturating_duration_since(self.reported) >= report_interval(lane.slots());
         if due {
             lane.see_ends(|partition| setup.ends.of(partition));
         }

@@ -117,6 +117,7 @@ mod tests {
             engine: common::config::Engine::Records,
             accept_foreign_offsets: false,
             commit_interval: Duration::from_secs(1),
+            left_out: None,
         };
         let (clients, board) = (Arc::new(MemoryClients::new(clusters)), Arc::default());
         assert!(Secrets::watch(&clients, &route, &board, "secrets").is_none(), "there are no secrets");

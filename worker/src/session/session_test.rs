@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
 
-use common::assignment::{Grant, Inventory, PROTOCOL, Phase, Renewal, Running, Snapshot, UncleanRelease, Version};
+use common::assignment::{
+    Abilities, Grant, Inventory, PROTOCOL, Phase, Renewal, Running, Snapshot, UncleanRelease, Version,
+};
 use common::config::{ClientProperties, ClusterConfig, Delivery, RouteConfig};
 use common::ids::{
     ClusterName, ControllerEpoch, Epoch, FleetId, FleetIncarnation, Partition, PoolName, Revision, RouteName,
@@ -117,6 +119,7 @@ fn snapshot_of(fleet: &str, revision: u64, session: SessionId, grants: &[(u32, u
         engine: common::config::Engine::Records,
         accept_foreign_offsets: false,
         commit_interval: Duration::from_secs(1),
+        left_out: None,
     };
     let grant = |(number, epoch): &(u32, u64)| Grant {
         partition: partition(*number),
@@ -163,7 +166,7 @@ fn rig(engine: Books) -> Rig {
         weight: Weight::default(),
         pool: PoolName::default(),
         fleet: None,
-        copies_batches: true,
+        abilities: Abilities::ALL,
     };
     let (for_session, stop) = (engine.clone(), shutdown.clone());
     let (tether, readiness) = (Arc::new(Tether::new(Moment::now())), watch::channel(Some("starting".to_owned())).0);

@@ -2,13 +2,15 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use common::config::{ClientProperties, NameFilter};
-use common::ids::{ClusterName, PoolName, RouteName, TopicName};
-use controller::leader::topics::NameMatcher;
+use common::config::ClientProperties;
+use common::ids::{ClusterName, PoolName, TopicName};
+use controller::api::check_new_route;
 use kafka::properties;
+use proto::v1::{AddRouteRequest, Engine, RouteOptions};
 use serde::{Deserialize, Serialize};
 use toml::Value;
 
+use super::super::route_options::{Grace, OnDelete, Provenance};
 use super::super::start;
 
 /// Clusters and routes, by name. Keys that are missing have their defaults.
@@ -50,11 +52,26 @@ pub struct RouteFile {
     pub exclude_groups: Vec<String>,
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub rename: String,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub provenance: Provenance,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub on_delete: OnDelete,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub on_delete_after: Grace,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub acls: bool,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub rewind_groups: bool,
+    #[serde(default, skip_serializing_if = "is_default")]
+    pub mm2_checkpoints: bool,
     /// Counts only when the route is added.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub take_over_group: String,
     #[serde(default, skip_serializing_if = "is_default")]
     pub paused: bool,
+    /// Only for a route of the fleet.
+    #[serde(skip)]
+    pub switched: bool,
     /// Topics that are copied by name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub topics: BTreeMap<String, TopicFile>,
@@ -142,16 +159,46 @@ impl RouteFile {
         Self { source, target, ..toml::from_str(text).expect("all other keys have defaults") }
     }
 
+    /// The request that adds the route.
+    pub fn request(self, name: String) -> AddRouteRequest {
+        let engine = match self.engine.as_deref() {
+            Some("records") => Engine::Records,
+            Some("batches") => Engine::Batches,
+            _ => Engine::Unspecified,
+        };
+        AddRouteRequest {
+            name,
+            engine: engine.into(),
+            start: self.start.as_deref().and_then(|text| start::parse(text).ok()),
+            source: self.source,
+            target: self.target,
+            include: self.include,
+            exclude: self.exclude,
+            leave_topics: !self.manage_topics,
+            accept_foreign_offsets: self.accept_foreign_offsets,
+            pool: self.pool.into(),
+            groups: self.groups,
+            exclude_groups: self.exclude_groups,
+            rename: self.rename,
+            take_over_group: self.take_over_group,
+            options: Some(RouteOptions {
+                provenance_header: Some(self.provenance == Provenance::Header),
+                on_delete: Some(self.on_delete.into()),
+                on_delete_after_ms: Some(self.on_delete_after.millis()),
+                acls: Some(self.acls),
+                rewind_groups: Some(self.rewind_groups),
+                mm2_checkpoints: Some(self.mm2_checkpoints),
+            }),
+            ..AddRouteRequest::default()
+        }
+    }
+
     fn mistakes(&self, name: &str, is_known: impl Fn(&str) -> bool) -> Vec<String> {
-        let mut wrong: Vec<String> = RouteName::new(name).err().map(|error| error.to_string()).into_iter().collect();
+        let mut wrong: Vec<String> = check_new_route(self.clone().request(name.to_owned())).err().into_iter().collect();
         for (key, cluster) in [("source", &self.source), ("target", &self.target)] {
             if !is_known(cluster) {
                 wrong.push(format!("{key}: there is no cluster {cluster:?} in the file or in the fleet"));
             }
-        }
-        for (include, exclude) in [(&self.include, &self.exclude), (&self.groups, &self.exclude_groups)] {
-            let filter = NameFilter { include: include.clone(), exclude: exclude.clone() };
-            wrong.extend(NameMatcher::new(&filter).err().map(|error| error.to_string()));
         }
         if !matches!(self.engine.as_deref(), None | Some("auto" | "records" | "batches")) {
             wrong.push("engine: must be auto, records or batches".to_owned());
@@ -189,6 +236,8 @@ mod tests {
         target = "east"
         include = ["orders.*"]
         pool = "near"
+        on-delete = "keep"
+        on-delete-after = "90m"
 
         [routes.west-east.topics]
         customers = { target = "clients" }
@@ -216,6 +265,10 @@ mod tests {
             (&route("includes = []"), "unknown field `includes`"),
             (&route("include = ['(']"), "pattern \"(\" is not a valid regular expression"),
             (&route("engine = 'fast'"), "engine: must be auto, records or batches"),
+            (&route("rename = 'fixed'"), "it must contain {topic} once"),
+            (&route("on-delete-after = 'soon'"), "on-delete-after \"soon\": give a time"),
+            (&route("provenance = 'header'\ngroups = ['a']"), "--groups does not work with --provenance header"),
+            (&route("provenance = 'header'\nengine = 'records'"), "--provenance header needs whole batches"),
             (&route("start = 'now'"), "start: give earliest, latest or a time"),
             (&route("topics = { 'a b' = {} }"), "topics: "),
             (&route(""), "source: there is no cluster \"a\""),

@@ -9,7 +9,7 @@
 mod file;
 mod plan;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::io::Read;
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
@@ -17,14 +17,14 @@ use std::time::{Duration, Instant};
 use kafka::properties::is_needless_secret;
 use proto::v1::{
     AddClusterRequest, AddRouteRequest, AddTopicRequest, ChangeReply, Cluster, Engine, ListClustersRequest,
-    ListRoutesRequest, ListTopicsRequest, PauseRouteRequest, RemoveClusterRequest, RemoveRouteRequest,
-    RemoveTopicRequest, RequestContext, ResumeRouteRequest, Route, Topic, TopicPatterns, UpdateClusterRequest,
-    UpdateRouteRequest,
+    ListTopicsRequest, PauseRouteRequest, RemoveClusterRequest, RemoveRouteRequest, RemoveTopicRequest, RequestContext,
+    ResumeRouteRequest, Route, Topic, TopicPatterns, UpdateClusterRequest, UpdateRouteRequest,
 };
 use serde::Serialize;
 use tonic::{Response, Status};
 
 use super::print::{self, Format};
+use super::route_options::Options;
 use super::{Admin, Fleet, FleetArgs, route, start};
 use crate::failure::Failure;
 use crate::output;
@@ -131,17 +131,11 @@ pub async fn export(fleet: Fleet) -> Result<(), Failure> {
     output::result(current(&fleet).await?.to_text().trim_end())
 }
 
-/// The topics of a route that an operator added by name.
-pub async fn topics_of(fleet: &Fleet, route: &str) -> Result<BTreeMap<String, TopicFile>, Failure> {
-    let mut routes = current(fleet).await?.routes;
-    Ok(routes.remove(route).map(|route| route.topics).unwrap_or_default())
-}
-
 /// Reads the fleet.
 async fn current(fleet: &Fleet) -> Result<FleetFile, Failure> {
-    let (clusters, routes) = (ListClustersRequest::default(), ListRoutesRequest::default());
+    let clusters = ListClustersRequest::default();
     let clusters = fleet.client.read(async |mut admin| admin.list_clusters(clusters.clone()).await).await?.clusters;
-    let routes = fleet.client.read(async |mut admin| admin.list_routes(routes.clone()).await).await?.routes;
+    let routes = route::routes(fleet).await?;
     let topics = ListTopicsRequest::default();
     let topics = fleet.client.read(async |mut admin| admin.list_topics(topics.clone()).await).await?.topics;
     let clusters = clusters.into_iter().filter_map(|status| status.cluster);
@@ -167,6 +161,7 @@ pub fn of_route(route: Route) -> Result<RouteFile, Failure> {
     let start = Some(start::shown(route.start.as_ref())).filter(|start| start != "earliest");
     // Topics that an operator removed are excluded by name.
     let removed = route.removed_topics.iter().map(|topic| regex::escape(topic));
+    let Options { provenance, on_delete, on_delete_after, acls, rewind_groups, mm2_checkpoints } = Options::of(&route);
     Ok(RouteFile {
         exclude: route.exclude.into_iter().chain(removed).collect(),
         include: route.include,
@@ -178,7 +173,14 @@ pub fn of_route(route: Route) -> Result<RouteFile, Failure> {
         groups: route.groups,
         exclude_groups: route.exclude_groups,
         rename: route.rename,
+        provenance,
+        on_delete,
+        on_delete_after,
+        acls,
+        rewind_groups,
+        mm2_checkpoints,
         paused: route.state == "paused",
+        switched: route.switched,
         ..RouteFile::between(route.source, route.target)
     })
 }
@@ -201,41 +203,21 @@ pub async fn make(fleet: &Fleet, step: Step) -> Result<ChangeReply, Failure> {
             };
             fleet.client.change(find_out, call).await
         }
-        Step::AddRoute(name, route) => {
-            let request = AddRouteRequest {
-                name,
-                engine: engine(route.engine.as_deref()).into(),
-                start: route.start.as_deref().and_then(|text| start::parse(text).ok()),
-                source: route.source,
-                target: route.target,
-                include: route.include,
-                exclude: route.exclude,
-                leave_topics: !route.manage_topics,
-                accept_foreign_offsets: route.accept_foreign_offsets,
-                pool: route.pool.into(),
-                groups: route.groups,
-                exclude_groups: route.exclude_groups,
-                rename: route.rename,
-                take_over_group: route.take_over_group,
-                ..AddRouteRequest::default()
-            };
-            let call = async |mut admin: Admin, context| {
-                admin.add_route(AddRouteRequest { context: Some(context), ..request.clone() }).await
-            };
-            fleet.client.change(find_out, call).await
-        }
+        Step::AddRoute(name, route) => add_route(fleet, route.request(name)).await,
         Step::UpdateRoute(name, route, keys) => {
             let patterns = |key: &str, patterns: Vec<String>| keys.contains(&key).then_some(TopicPatterns { patterns });
+            let route = route.request(name);
             let request = UpdateRouteRequest {
-                name,
-                engine: keys.contains(&"engine").then(|| engine(route.engine.as_deref()).into()),
+                name: route.name,
+                options: route.options,
+                engine: keys.contains(&"engine").then_some(route.engine),
                 include: patterns("include", route.include),
                 exclude: patterns("exclude", route.exclude),
                 groups: patterns("groups", route.groups),
                 exclude_groups: patterns("exclude-groups", route.exclude_groups),
-                leave_topics: Some(!route.manage_topics),
+                leave_topics: Some(route.leave_topics),
                 accept_foreign_offsets: Some(route.accept_foreign_offsets),
-                pool: route.pool.into(),
+                pool: route.pool,
                 rename: keys.contains(&"rename").then_some(route.rename),
                 ..UpdateRouteRequest::default()
             };
@@ -287,6 +269,13 @@ pub async fn make(fleet: &Fleet, step: Step) -> Result<ChangeReply, Failure> {
     }
 }
 
+pub async fn add_route(fleet: &Fleet, request: AddRouteRequest) -> Result<ChangeReply, Failure> {
+    let call = async |mut admin: Admin, context| {
+        admin.add_route(AddRouteRequest { context: Some(context), ..request.clone() }).await
+    };
+    fleet.client.change("replisome route export", call).await
+}
+
 /// Sends a change that consists of a name.
 async fn named(
     fleet: &Fleet,
@@ -301,21 +290,12 @@ async fn named(
 async fn wait_for_routes(fleet: &Fleet, cluster: &str) -> Result<(), Failure> {
     let deadline = Instant::now() + ROUTES_GONE_MAX;
     loop {
-        let request = ListRoutesRequest::default();
-        let routes = fleet.client.read(async |mut admin| admin.list_routes(request.clone()).await).await?.routes;
+        let routes = route::routes(fleet).await?;
         let uses = |route: &&Route| route.state == "leaving" && (route.source == cluster || route.target == cluster);
         let Some(route) = routes.iter().find(uses) else { return Ok(()) };
         if Instant::now() > deadline {
             return Err(Failure::conflict(format!("route {} still uses it: see replisome status", route.name)));
         }
         tokio::time::sleep(LOOK_EVERY).await;
-    }
-}
-
-fn engine(name: Option<&str>) -> Engine {
-    match name {
-        Some("records") => Engine::Records,
-        Some("batches") => Engine::Batches,
-        _ => Engine::Unspecified,
     }
 }

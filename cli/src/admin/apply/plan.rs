@@ -3,6 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use common::config::TOPIC;
+
 use super::file::{FleetFile, Properties, RouteFile, TopicFile};
 
 /// A change, in the order in which it is made.
@@ -45,7 +47,7 @@ impl fmt::Display for Step {
 /// The changes, and what exists only in the fleet. With `prune` that is removed.
 ///
 /// # Errors
-/// If a route would get other clusters.
+/// If a route would get other clusters, or be resumed after a switch.
 pub fn plan(fleet: &FleetFile, wanted: &FleetFile, prune: bool) -> Result<(Vec<Step>, Vec<String>), Vec<String>> {
     let (mut steps, mut left, mut wrong) = (Vec::new(), Vec::new(), Vec::new());
     let mut remove = |what: String, step: Step| if prune { steps.push(step) } else { left.push(what) };
@@ -58,7 +60,10 @@ pub fn plan(fleet: &FleetFile, wanted: &FleetFile, prune: bool) -> Result<(Vec<S
             Some(known) => update_cluster(name, known, properties),
         });
     }
-    for (name, route) in &wanted.routes {
+    // Paused routes first: others may copy in the opposite direction.
+    let mut routes: Vec<_> = wanted.routes.iter().collect();
+    routes.sort_by_key(|(_, route)| !route.paused);
+    for (name, route) in routes {
         let known = fleet.routes.get(name);
         match known {
             None => steps.push(Step::AddRoute(name.clone(), Box::new(route.clone()))),
@@ -67,12 +72,18 @@ pub fn plan(fleet: &FleetFile, wanted: &FleetFile, prune: bool) -> Result<(Vec<S
                  first: replisome route remove {name}",
                 known.source, known.target
             )),
+            Some(known) if known.switched && !route.paused => wrong.push(format!(
+                "routes.{name}: it was switched and cannot be resumed: get the current routes with replisome route export"
+            )),
             Some(known) => {
                 let keys = differences(known, route);
                 if !keys.is_empty() {
                     steps.push(Step::UpdateRoute(name.clone(), Box::new(route.clone()), keys));
                 }
             }
+        }
+        if route.paused && known.is_none_or(|known| !known.paused) {
+            steps.push(Step::PauseRoute(name.clone()));
         }
         let no_topics = BTreeMap::new();
         let topics = known.map_or(&no_topics, |known| &known.topics);
@@ -86,10 +97,8 @@ pub fn plan(fleet: &FleetFile, wanted: &FleetFile, prune: bool) -> Result<(Vec<S
                 left.push(format!("topic {topic} of route {name}"));
             }
         }
-        match (known.is_some_and(|known| known.paused), route.paused) {
-            (false, true) => steps.push(Step::PauseRoute(name.clone())),
-            (true, false) => steps.push(Step::ResumeRoute(name.clone())),
-            _ => {}
+        if known.is_some_and(|known| known.paused) && !route.paused {
+            steps.push(Step::ResumeRoute(name.clone()));
         }
     }
     let used: BTreeSet<&String> = wanted.routes.values().flat_map(|route| [&route.source, &route.target]).collect();
@@ -125,7 +134,13 @@ fn differences(known: &RouteFile, wanted: &RouteFile) -> Vec<&'static str> {
         ("continue", known.accept_foreign_offsets != wanted.accept_foreign_offsets),
         ("groups", is_other(&known.groups, &wanted.groups)),
         ("exclude-groups", is_other(&known.exclude_groups, &wanted.exclude_groups)),
-        ("rename", known.rename != wanted.rename),
+        ("rename", known.rename != wanted.rename && !(known.rename.is_empty() && wanted.rename == TOPIC)),
+        ("provenance", known.provenance != wanted.provenance),
+        ("on-delete", known.on_delete != wanted.on_delete),
+        ("on-delete-after", known.on_delete_after != wanted.on_delete_after),
+        ("acls", known.acls != wanted.acls),
+        ("rewind-groups", known.rewind_groups != wanted.rewind_groups),
+        ("mm2-checkpoints", known.mm2_checkpoints != wanted.mm2_checkpoints),
     ];
     all.into_iter().filter_map(|(key, is_other)| is_other.then_some(key)).collect()
 }
@@ -199,8 +214,8 @@ mod tests {
             "remove route gone",
             changes[0],
             changes[1],
-            "remove topic one from route r",
             changes[2],
+            "remove topic one from route r",
             "remove cluster old",
         ];
         assert_eq!(shown(FLEET, wanted, true), (pruned.map(String::from).into(), Vec::new()));

@@ -18,9 +18,9 @@ use common::ids::{Partition, RouteName, TopicName, TopicPartition};
 use common::reason::Side;
 use jiff::Timestamp;
 use kafka::admin::{ClusterAdmin, OffsetQuery};
-use kafka::batch::Batch;
+use kafka::batch::{Batch, Marker, Provenance};
 use kafka::clients::Clients;
-use kafka::error::Error;
+use kafka::error::{Error, ErrorKind};
 use kafka::librdkafka::LibrdkafkaClients;
 use kafka::reader::Reader;
 use proto::v1::{Assignment, ListAssignmentsRequest, ListClustersRequest, ListRoutesRequest, ListTopicsRequest};
@@ -64,6 +64,7 @@ struct Plan {
     partitions: Vec<Assignment>,
     /// Topics that are copied from their first record on.
     complete: BTreeSet<String>,
+    provenance: Option<Provenance>,
 }
 
 /// The result in JSON output.
@@ -146,7 +147,7 @@ impl VerifyCommand {
 
     async fn plan(&self, fleet: Fleet) -> Result<Plan, Failure> {
         let name = self.route.to_string();
-        let request = ListRoutesRequest { name: name.clone() };
+        let request = ListRoutesRequest { name: name.clone(), with_engine_reason: false };
         let routes = fleet.client.read(async |mut admin| admin.list_routes(request.clone()).await).await?.routes;
         let route = print::only(routes, &format!("route {name}"))?;
         let request = ListClustersRequest::default();
@@ -174,7 +175,12 @@ impl VerifyCommand {
             let what = if topic.is_empty() { "no topic".to_owned() } else { format!("no topic {topic}") };
             return Err(Failure { exit: Exit::NotFound, text: format!("route {name} copies {what}") });
         }
-        Ok(Plan { format: fleet.format, source, target, partitions, complete })
+        let provenance = route.options.is_some_and(|options| options.provenance_header()).then(|| Provenance {
+            source: source.name.clone(),
+            target: target.name.clone(),
+            left_out: route.left_out.iter().filter_map(|cluster| cluster.parse().ok()).collect(),
+        });
+        Ok(Plan { format: fleet.format, source, target, partitions, complete, provenance })
     }
 
     fn compare(&self, plan: &Plan) -> Result<Report, Failure> {
@@ -213,7 +219,14 @@ impl VerifyCommand {
             let is_complete = plan.complete.contains(&place.topic);
             let copied_until = assignment.next_offset.or(assignment.stored_offset).unwrap_or_default();
             let compared = self
-                .partition(&admins, &mut throttled, sides, (is_complete, copied_until), progress)
+                .partition(
+                    &admins,
+                    &mut throttled,
+                    sides,
+                    (is_complete, copied_until),
+                    plan.provenance.as_ref(),
+                    progress,
+                )
                 .map_err(failed)?;
             report.equal += compared.equal;
             if compared.is_cut {
@@ -238,6 +251,7 @@ impl VerifyCommand {
         throttled: &mut Throttled,
         (source, target): (TopicPartition, TopicPartition),
         (is_complete, copied_until): (bool, i64),
+        provenance: Option<&Provenance>,
         progress: impl FnMut(u64),
     ) -> Result<Compared, Error> {
         let offset = |side, query| {
@@ -264,9 +278,10 @@ impl VerifyCommand {
                 _ => starts,
             }
         };
+        let marker = provenance.map(|provenance| provenance.marker(&source.topic, &target.topic));
         let source = Span::new(Side::Source, source, (starts.0, source_end));
         let target = Span::new(Side::Target, target, (starts.1, target_end));
-        compare(&mut Sides { throttled, source, target, progress }, Terms { copied_until, starts_alike })
+        compare(&mut Sides { throttled, source, target, marker, progress }, Terms { copied_until, starts_alike })
     }
 }
 
@@ -275,6 +290,8 @@ struct Sides<'a, P> {
     throttled: &'a mut Throttled,
     source: Span,
     target: Span,
+    /// Set if both sides also have records that the route does not copy.
+    marker: Option<Marker>,
     /// Called with the number of bytes that were read.
     progress: P,
 }
@@ -282,12 +299,19 @@ struct Sides<'a, P> {
 impl<P: FnMut(u64)> Feed for Sides<'_, P> {
     fn next(&mut self, side: Side) -> Result<Option<Batch>, Error> {
         let span = if side == Side::Source { &mut self.source } else { &mut self.target };
-        let before = self.throttled.reader.bytes;
-        let batch = span.next(self.throttled)?;
-        if self.throttled.reader.bytes > before {
-            (self.progress)(self.throttled.reader.bytes);
+        loop {
+            let before = self.throttled.reader.bytes;
+            let batch = span.next(self.throttled)?;
+            if self.throttled.reader.bytes > before {
+                (self.progress)(self.throttled.reader.bytes);
+            }
+            let (Some(batch), Some(marker)) = (&batch, &self.marker) else { return Ok(batch) };
+            if let Some(copies) =
+                marker.copies_in(side, batch).map_err(|error| Error::new(ErrorKind::Corrupt, error))?
+            {
+                return Ok(Some(copies));
+            }
         }
-        Ok(batch)
     }
 
     fn take_gap(&mut self) -> bool {

@@ -1,7 +1,9 @@
 //! Chooses how a route copies records.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
+use common::assignment::Abilities;
 use common::config::{ClusterConfig, Engine, RouteSettings};
 use common::ids::TopicName;
 use kafka::admin::{ClusterAdmin, TopicDescription};
@@ -9,9 +11,10 @@ use kafka::engines::{Wanted, choose, obstacle};
 use kafka::error::{Error, ErrorKind};
 use proto::v1;
 
-use super::super::Api;
 use super::super::errors::ApiError;
-use super::super::probes::PATIENCE;
+use super::super::probes::{BRIEFLY, PATIENCE};
+use super::super::{Api, parse};
+use super::{clusters, route_settings};
 use crate::leader::topics::NameMatcher;
 use crate::state::stored::MESSAGES;
 
@@ -45,7 +48,7 @@ pub struct Written {
 
 impl Written {
     pub fn new(settings: &RouteSettings, known: BTreeSet<TopicName>) -> Result<Self, ApiError> {
-        let matcher = NameMatcher::new(&settings.filter).map_err(|error| ApiError::Invalid(error.to_string()))?;
+        let matcher = route_settings::matcher(&settings.filter)?;
         Ok(Self { settings: settings.clone(), matcher, known })
     }
 
@@ -67,16 +70,7 @@ pub async fn find(
     if wanted == Wanted::Only(Engine::Records) {
         return Ok(Engine::Records);
     }
-    let look = |cluster: &ClusterConfig| api.probes.ask(cluster.clone(), PATIENCE, |admin| admin.check_batches());
-    let (of_source, of_target) = tokio::join!(look(source), look(target));
-    let mut obstacles: Vec<String> = obstacle(&target.properties).into_iter().collect();
-    for (cluster, answer) in [(source, of_source), (target, of_target)] {
-        if let Err(error) = answer
-            && error.kind == ErrorKind::Unsupported
-        {
-            obstacles.push(format!("cluster {}: {error}", cluster.name));
-        }
-    }
+    let obstacles = obstacles(api, source, target, PATIENCE).await?;
     if let Some(exact) = exact
         && let Some(topic) = unreadable(api, target, exact).await
     {
@@ -87,20 +81,58 @@ pub async fn find(
         );
         return Err(ApiError::Conflict(text));
     }
-    let older = api.look(|leading| leading.handle.workers_without_batches()).await?;
-    if !older.is_empty() {
-        let names: Vec<&str> = older.iter().map(|worker| worker.as_str()).collect();
-        obstacles.push(format!("these workers have an older release, upgrade them first: {}", names.join(", ")));
-    }
-    let behind = api.controllers_before(MESSAGES).await;
-    if !behind.is_empty() {
-        obstacles.push(format!("these controllers have an older release, upgrade them first: {}", behind.join(", ")));
-    }
     let (engine, why) = choose(wanted, &obstacles).map_err(ApiError::Conflict)?;
     if engine == Engine::Records {
         tracing::info!(source = %source.name, target = %target.name, why, "records are copied one by one");
     }
     Ok(engine)
+}
+
+/// Why a route has its engine, by the current state of its clusters and of the fleet.
+pub async fn reason(api: &Api, route: &v1::Route) -> Result<String, ApiError> {
+    if route.engine() == v1::Engine::Batches {
+        return Ok("both clusters support it".to_owned());
+    }
+    let leading = api.leading().await?;
+    let cluster = |name: &str| clusters::find(&leading.handle.state(), &parse::name(name)?);
+    let obstacles = obstacles(api, &cluster(&route.source)?, &cluster(&route.target)?, BRIEFLY).await?;
+    Ok(match obstacles.is_empty() {
+        true => format!("it was chosen earlier; to choose again: replisome route update {} --engine auto", route.name),
+        false => obstacles.join("; "),
+    })
+}
+
+/// Why whole batches cannot be copied between these clusters.
+async fn obstacles(
+    api: &Api,
+    source: &ClusterConfig,
+    target: &ClusterConfig,
+    patience: Duration,
+) -> Result<Vec<String>, ApiError> {
+    let look = |cluster: &ClusterConfig| api.probes.ask(cluster.clone(), patience, |admin| admin.check_batches());
+    let (of_source, of_target) = tokio::join!(look(source), look(target));
+    let mut obstacles: Vec<String> = obstacle(&target.properties).into_iter().collect();
+    for (cluster, answer) in [(source, of_source), (target, of_target)] {
+        if let Err(error) = answer
+            && error.kind == ErrorKind::Unsupported
+        {
+            obstacles.push(format!("cluster {}: {error}", cluster.name));
+        }
+    }
+    obstacles.extend(older_workers(api, |worker| worker.copies_batches).await?);
+    let behind = api.controllers_before(MESSAGES).await;
+    if !behind.is_empty() {
+        obstacles.push(format!("these controllers have an older release, upgrade them first: {}", behind.join(", ")));
+    }
+    Ok(obstacles)
+}
+
+/// Names the workers that lack an ability, if there are any.
+pub async fn older_workers(api: &Api, ability: fn(Abilities) -> bool) -> Result<Option<String>, ApiError> {
+    let older = api.look(move |leading| leading.handle.workers_without(ability)).await?;
+    let names: Vec<&str> = older.iter().map(|worker| worker.as_str()).collect();
+    Ok((!names.is_empty())
+        .then(|| format!("these workers have an older release, upgrade them first: {}", names.join(", "))))
 }
 
 /// One of the existing topics that must not be read.

@@ -15,11 +15,13 @@ pub async fn list(api: &Api, asked: v1::ListGroupsRequest) -> Result<v1::ListGro
         routes::find(&leading.handle.state(), route)?;
     }
     let wanted = |group: &GroupStatus| asked.group.is_empty() || group.name == asked.group;
-    let all = leading.handle.groups().into_iter().filter(|(name, _)| route.as_ref().is_none_or(|route| route == name));
-    let groups = all.flat_map(|(route, groups)| {
-        groups.into_iter().filter(wanted).map(move |group| row(&route, group)).collect::<Vec<_>>()
+    let all = leading.handle.groups();
+    let age_ms = route.as_ref().and_then(|route| all.get(route)?.begun).map(|begun| begun.elapsed().as_millis() as u64);
+    let all = all.into_iter().filter(|(name, _)| route.as_ref().is_none_or(|route| route == name));
+    let groups = all.flat_map(|(route, looked)| {
+        looked.groups.into_iter().filter(wanted).map(move |group| row(&route, group)).collect::<Vec<_>>()
     });
-    Ok(v1::ListGroupsReply { groups: groups.collect() })
+    Ok(v1::ListGroupsReply { groups: groups.collect(), age_ms })
 }
 
 fn row(route: &RouteName, group: GroupStatus) -> v1::Group {

@@ -11,6 +11,9 @@ mod problems;
 #[cfg(test)]
 mod problems_test;
 mod rebalance;
+mod route_plan;
+mod route_settings;
+mod route_start;
 mod routes;
 mod same_cluster;
 mod status;
@@ -23,6 +26,8 @@ use tls::Peer;
 use tonic::{Request, Response, Status};
 
 use super::Api;
+
+pub use route_settings::check_new_route;
 
 /// The gRPC service for operators.
 pub struct Service(pub Api);
@@ -81,6 +86,7 @@ service! {
     reads {
         list_clusters: ListClustersRequest => ListClustersReply by clusters::list;
         list_routes: ListRoutesRequest => ListRoutesReply by routes::list;
+        plan_route: PlanRouteRequest => PlanRouteReply by route_plan::plan;
         list_topics: ListTopicsRequest => ListTopicsReply by topics::list;
         list_groups: ListGroupsRequest => ListGroupsReply by groups::list;
         list_assignments: ListAssignmentsRequest => ListAssignmentsReply by assignments::list;

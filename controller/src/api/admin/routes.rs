@@ -1,28 +1,21 @@
 //! Routes: added, updated, removed, paused, resumed, listed.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
 
-use common::config::{ClusterConfig, Delivery, Engine, NameFilter, RouteSettings, TOPIC};
-use common::ids::{ClusterName, FleetId, PoolName, RouteName, TopicId, TopicName};
-use common::offsets::StartPosition;
-use kafka::admin::ClusterAdmin;
+use common::config::{ClusterConfig, Engine, RouteSettings};
+use common::ids::{ClusterName, PoolName, RouteName, TopicId, TopicName};
 use kafka::error::Error;
-use proto::{Malformed, v1};
+use proto::v1;
 
 use super::super::errors::ApiError;
-use super::super::probes::PATIENCE;
 use super::super::view::{Observed, Sum};
 use super::super::{Api, parse};
-use super::clusters;
 use super::engines::{self, Written};
+use super::route_settings::{self, matcher};
 use super::same_cluster::{self, Comparison};
-use crate::leader::topics::NameMatcher;
+use super::{clusters, route_start};
 use crate::leader::topics::loops::{ASKED_FOR, Flow, Flows, Place};
 use crate::state::{Command, Route, State, Topic};
-
-/// How often offsets are stored.
-const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The troubles of routes, as the leader keeps them.
 pub type Troubles = BTreeMap<RouteName, Error>;
@@ -36,60 +29,72 @@ pub async fn add(api: &Api, asked: v1::AddRouteRequest) -> Result<v1::ChangeRepl
         return Ok(reply);
     }
     let route: RouteName = parse::name(&asked.name)?;
-    let (source, target): (ClusterName, ClusterName) = (parse::name(&asked.source)?, parse::name(&asked.target)?);
-    if source == target {
-        return Err(ApiError::Invalid(format!("route {route}: source and target are both cluster {source}")));
-    }
-    let wanted = engines::wanted(asked.engine, asked.delivery)?;
-    let is_exact = engines::is_exact(asked.delivery);
     let group = asked.take_over_group.clone();
-    let leading = api.leading().await?;
-    let (mut settings, source, target, is_served, exists) = {
+    let (settings, mut notes) = check_new(api, &route, asked).await?;
+    let (source, exists) = {
+        let leading = api.leading().await?;
         let state = leading.handle.state();
-        let clusters = (clusters::find(&state, &source)?, clusters::find(&state, &target)?);
-        let settings = settings(&route, state.fleet(), asked)?;
-        // Whoever names no pool is about to start workers, or has some.
-        let is_served = settings.pool == PoolName::default() || state.served_pools().contains(&settings.pool);
-        (settings, clusters.0, clusters.1, is_served, state.routes().contains_key(&route))
+        (clusters::find(&state, &settings.source)?, state.routes().contains_key(&route))
     };
-    let (mut notes, topics) = compare(api, &route, &settings, source.clone(), target.clone()).await?;
-    let exact = is_exact.then(|| Written::new(&settings, BTreeSet::new())).transpose()?;
-    settings.engine = engines::find(api, wanted, &source, &target, exact).await?;
-    check_groups(&route, &settings)?;
-    let asked_for = (route.clone(), settings.clone());
-    api.look(move |leading| check_for_loops(&leading.handle.state(), &asked_for.0, &asked_for.1, &topics)).await??;
-    if !is_served {
-        notes.push(unserved(&settings.pool));
-    }
     if exists && !group.is_empty() {
         notes.push(format!("the route exists and keeps its own offsets, not those of group {group}"));
     } else if !group.is_empty() {
-        notes.push(take_over(api, group, settings.group.clone(), source).await?);
+        route_start::wait_for_deletion(api, &route).await?;
+        notes.push(route_start::take_over(api, group, settings.group.clone(), source).await?);
+    } else if let Some(paused) = settings.way_back_of.as_ref().filter(|_| !exists) {
+        route_start::wait_for_deletion(api, &route).await?;
+        route_start::after_copies(api, paused, &settings, source).await?;
     }
     api.change(context, Command::AddRoute { route, settings }, notes).await
 }
 
-/// Lets a new route continue at the offsets of a consumer group.
-async fn take_over(api: &Api, group: String, own: String, source: ClusterConfig) -> Result<String, ApiError> {
-    let failed = |text: String| ApiError::Conflict(format!("--take-over-group {group}: {text}"));
-    let (from, cluster) = (group.clone(), source.name.clone());
-    let question = move |admin: &dyn ClusterAdmin| {
-        if !admin.group_members(&from)?.is_empty() {
-            return Ok(None);
-        }
-        let offsets = admin.group_offsets(&from)?;
-        let offsets: Vec<_> = offsets.into_iter().map(|(place, offset)| (place, offset.next_offset)).collect();
-        if !offsets.is_empty() {
-            admin.set_group_offsets(&own, &offsets)?;
-        }
-        Ok(Some(offsets.len()))
+/// The settings of a new route, and notes on it.
+pub async fn check_new(
+    api: &Api,
+    route: &RouteName,
+    asked: v1::AddRouteRequest,
+) -> Result<(RouteSettings, Vec<String>), ApiError> {
+    let wanted = engines::wanted(asked.engine, asked.delivery)?;
+    let is_exact = engines::is_exact(asked.delivery);
+    let leading = api.leading().await?;
+    let (mut settings, source, target, is_served) = {
+        let state = leading.handle.state();
+        let settings = route_settings::added(route, state.fleet(), asked)?;
+        let clusters = (clusters::find(&state, &settings.source)?, clusters::find(&state, &settings.target)?);
+        // Whoever names no pool is about to start workers, or has some.
+        let is_served = settings.pool == PoolName::default() || state.served_pools().contains(&settings.pool);
+        (settings, clusters.0, clusters.1, is_served)
     };
-    match api.probes.ask(source, PATIENCE, question).await {
-        Ok(Some(0)) => Err(failed(format!("it has no offsets on cluster {cluster}"))),
-        Ok(Some(count)) => Ok(format!("{count} partitions continue at the offsets of group {group}")),
-        Ok(None) => Err(failed("it has members: stop the other tool first, so that it stores its last offsets".into())),
-        Err(error) => Err(failed(error.to_string())),
+    let exact = is_exact.then(|| Written::new(&settings, BTreeSet::new())).transpose()?;
+    // At the same time, because each waits for a cluster that does not answer.
+    let (compared, engine) = tokio::join!(
+        compare(api, route, &settings, source.clone(), target.clone()),
+        engines::find(api, wanted, &source, &target, exact)
+    );
+    let (mut notes, topics) = compared?;
+    settings.engine = engine?;
+    check_workers(api, route, &settings).await?;
+    check_topics(api, route, &settings, topics).await?;
+    if !is_served {
+        notes.push(unserved(&settings.pool));
     }
+    Ok((settings, notes))
+}
+
+/// Refuses settings that the route's engine or a worker does not support.
+async fn check_workers(api: &Api, route: &RouteName, settings: &RouteSettings) -> Result<(), ApiError> {
+    route_settings::check_engine(route, settings)?;
+    if settings.marks_origin
+        && let Some(older) = engines::older_workers(api, |worker| worker.marks_origin).await?
+    {
+        return Err(ApiError::Conflict(format!("--provenance header: {older}")));
+    }
+    Ok(())
+}
+
+async fn check_topics(api: &Api, route: &RouteName, settings: &RouteSettings, topics: Topics) -> Result<(), ApiError> {
+    let (route, settings) = (route.clone(), settings.clone());
+    api.look(move |leading| check_for_conflicts(&leading.handle.state(), &route, &settings, topics)).await?
 }
 
 /// Changes settings of a route.
@@ -98,6 +103,12 @@ pub async fn update(api: &Api, asked: v1::UpdateRouteRequest) -> Result<v1::Chan
     if let Some(reply) = api.repeated(&context).await? {
         return Ok(reply);
     }
+    let (command, notes) = check_update(api, asked).await?;
+    api.change(context, command, notes).await
+}
+
+/// The command for an update, and notes on it.
+pub async fn check_update(api: &Api, asked: v1::UpdateRouteRequest) -> Result<(Command, Vec<String>), ApiError> {
     let route: RouteName = parse::name(&asked.name)?;
     let has_start = asked.start.is_some();
     // Both engines deliver at least once, so that alone changes no engine.
@@ -110,7 +121,7 @@ pub async fn update(api: &Api, asked: v1::UpdateRouteRequest) -> Result<v1::Chan
         let state = leading.handle.state();
         let known = find(&state, &route)?;
         let from = known.settings.clone();
-        let to = updated(&route, &from, asked)?;
+        let to = route_settings::updated(&route, &from, asked)?;
         let clusters = (clusters::find(&state, &from.source)?, clusters::find(&state, &from.target)?);
         let mut notes = Vec::new();
         if has_start && known.surveyed {
@@ -132,16 +143,20 @@ pub async fn update(api: &Api, asked: v1::UpdateRouteRequest) -> Result<v1::Chan
         let exact = is_exact.then(|| Written::new(&to, targets)).transpose()?;
         to.engine = engines::find(api, wanted, &clusters.0, &clusters.1, exact).await?;
     }
-    check_groups(&route, &to)?;
-    if from.filter != to.filter {
+    check_workers(api, &route, &to).await?;
+    if (&from.filter, &from.rename, from.marks_origin) != (&to.filter, &to.rename, to.marks_origin) {
         let (more, mut topics) = compare(api, &route, &to, clusters.0, clusters.1).await?;
         notes.extend(more);
         // Topics that are copied already were checked when they were added.
-        let known = NameMatcher::new(&from.filter).map_err(|error| ApiError::Invalid(error.to_string()))?;
-        topics.retain(|topic, _| !known.matches(topic));
-        let asked_for = (route.clone(), to.clone());
-        api.look(move |leading| check_for_loops(&leading.handle.state(), &asked_for.0, &asked_for.1, &topics))
-            .await??;
+        let known = matcher(&from.filter)?;
+        topics.retain(|topic, _| !known.matches(topic) || from.marks_origin != to.marks_origin);
+        check_topics(api, &route, &to, topics).await?;
+    }
+    if to.marks_origin && !from.marks_origin {
+        notes.push(
+            "earlier copies have no provenance header: add a route in the opposite direction with --start latest"
+                .into(),
+        );
     }
     // Topics that are not copied yet are found again, under their new names.
     let renamed = if from.rename == to.rename { BTreeSet::new() } else { unseen };
@@ -155,77 +170,11 @@ pub async fn update(api: &Api, asked: v1::UpdateRouteRequest) -> Result<v1::Chan
         notes.push("its partitions restart at their stored offsets".to_owned());
     }
     let unmatched = unmatched.into_iter().chain(renamed).collect();
-    api.change(context, Command::UpdateRoute { route, from, to, unmatched }, notes).await
+    Ok((Command::UpdateRoute { route, from, to, unmatched }, notes))
 }
 
 fn unserved(pool: &PoolName) -> String {
     format!("no worker of pool {pool} takes work yet: nothing is copied until one does")
-}
-
-/// The settings after an update.
-fn updated(route: &RouteName, from: &RouteSettings, asked: v1::UpdateRouteRequest) -> Result<RouteSettings, ApiError> {
-    for (side, asked, known) in [("source", &asked.source, &from.source), ("target", &asked.target, &from.target)] {
-        if !asked.is_empty() && asked != known.as_str() {
-            return Err(ApiError::Conflict(format!(
-                "route {route}: its {side} cluster is {known} and cannot be changed, because the stored offsets belong to \
-                 its clusters; if only the address has changed: replisome cluster update {known}; otherwise add another \
-                 route"
-            )));
-        }
-    }
-    let mut to = from.clone();
-    let patterns = |asked: Option<v1::TopicPatterns>, known| asked.map_or(known, |asked| asked.patterns);
-    to.filter.include = patterns(asked.include, to.filter.include);
-    to.filter.exclude = patterns(asked.exclude, to.filter.exclude);
-    NameMatcher::new(&to.filter).map_err(|error| ApiError::Invalid(error.to_string()))?;
-    if let Some(asked) = asked.delivery {
-        to.delivery = delivery(asked)?;
-    }
-    to.start = start(asked.start)?.unwrap_or(to.start);
-    to.manage_topics = asked.leave_topics.map_or(to.manage_topics, |leaves| !leaves);
-    to.accept_foreign_offsets = asked.accept_foreign_offsets.unwrap_or(to.accept_foreign_offsets);
-    to.pool = parse::filter(&asked.pool)?.unwrap_or(to.pool);
-    let known = to.groups.unwrap_or_default();
-    to.groups = groups(patterns(asked.groups, known.include), patterns(asked.exclude_groups, known.exclude))?;
-    to.rename = asked.rename.map_or(Ok(to.rename), rename)?;
-    Ok(to)
-}
-
-/// The consumer groups to keep at the target.
-fn groups(include: Vec<String>, exclude: Vec<String>) -> Result<Option<NameFilter>, ApiError> {
-    let filter = NameFilter { include, exclude };
-    NameMatcher::new(&filter).map_err(|error| ApiError::Invalid(error.to_string()))?;
-    match (filter.include.is_empty(), filter.exclude.is_empty()) {
-        (false, _) => Ok(Some(filter)),
-        (true, true) => Ok(None),
-        (true, false) => Err(ApiError::Invalid("--exclude-groups has no effect without --groups".into())),
-    }
-}
-
-/// The template for names at the target.
-fn rename(template: String) -> Result<Option<String>, ApiError> {
-    let invalid = |why: &str| Err(ApiError::Invalid(format!("--rename {template:?}: {why}")));
-    if template.is_empty() || template == TOPIC {
-        return Ok(None);
-    }
-    let Some((start, end)) = template.split_once(TOPIC).filter(|(_, end)| !end.contains(TOPIC)) else {
-        return invalid("it must contain {topic} once, such as 'west.{topic}'");
-    };
-    match TopicName::new(format!("{start}x{end}")) {
-        Ok(_) => Ok(Some(template)),
-        Err(error) => invalid(&error.to_string()),
-    }
-}
-
-/// Only whole batches show where the records of the source are at the target.
-fn check_groups(route: &RouteName, settings: &RouteSettings) -> Result<(), ApiError> {
-    match (&settings.groups, settings.engine) {
-        (Some(_), Engine::Records) => Err(ApiError::Conflict(format!(
-            "route {route}: --groups needs whole batches, but the route copies one record at a time: add --engine batches to \
-             learn why, or leave out --groups"
-        ))),
-        _ => Ok(()),
-    }
 }
 
 /// The topics that a route copies because of its previous patterns, and that no new pattern matches.
@@ -238,70 +187,45 @@ fn unmatched(
     if from.filter == to.filter {
         return Ok(BTreeSet::new());
     }
-    let matcher = NameMatcher::new(&to.filter).map_err(|error| ApiError::Invalid(error.to_string()))?;
+    let matcher = matcher(&to.filter)?;
     let topics =
         state.topics_of(route).filter(|(name, topic)| !topic.by_name && !topic.leaving && !matcher.matches(name));
     Ok(topics.map(|(name, _)| name.clone()).collect())
 }
 
-fn delivery(asked: i32) -> Result<Delivery, ApiError> {
-    match v1::Delivery::try_from(asked) {
-        Ok(_) => Ok(Delivery::AtLeastOnce),
-        Err(_) => Err(ApiError::Invalid("delivery: only at-least-once and exactly-once are there".into())),
-    }
-}
-
-/// What was asked for, as the table keeps it.
-fn settings(route: &RouteName, fleet: &FleetId, asked: v1::AddRouteRequest) -> Result<RouteSettings, ApiError> {
-    let delivery = delivery(asked.delivery)?;
-    let filter = NameFilter { include: asked.include, exclude: asked.exclude };
-    NameMatcher::new(&filter).map_err(|error| ApiError::Invalid(error.to_string()))?;
-    Ok(RouteSettings {
-        source: parse::name(&asked.source)?,
-        target: parse::name(&asked.target)?,
-        pool: parse::filter(&asked.pool)?.unwrap_or_default(),
-        group: format!("replisome.{fleet}.{route}"),
-        delivery,
-        engine: Engine::Records,
-        filter,
-        start: start(asked.start)?.unwrap_or(StartPosition::Earliest),
-        manage_topics: !asked.leave_topics,
-        accept_foreign_offsets: asked.accept_foreign_offsets,
-        commit_interval: COMMIT_INTERVAL,
-        groups: groups(asked.groups, asked.exclude_groups)?,
-        rename: rename(asked.rename)?,
-    })
-}
-
-/// Reads where partitions begin, if that is said.
-pub fn start(asked: Option<v1::StartPosition>) -> Result<Option<StartPosition>, Malformed> {
-    asked.map(TryInto::try_into).transpose()
-}
-
 /// The topics of the source with their ids there and at the target, as far as they are known.
 type Topics = BTreeMap<TopicName, (TopicId, TopicId)>;
 
-/// Refuses a route that would copy the copies of another one, or the same as another one.
-fn check_for_loops(
+/// Refuses a route that would copy the copies of another one, the same as another one, or two topics to one.
+fn check_for_conflicts(
     state: &State,
     route: &RouteName,
     settings: &RouteSettings,
-    topics: &Topics,
+    mut topics: Topics,
 ) -> Result<(), ApiError> {
-    let matcher = NameMatcher::new(&settings.filter).map_err(|error| ApiError::Invalid(error.to_string()))?;
-    let mut topics = topics.clone();
+    let matcher = matcher(&settings.filter)?;
     // What other routes bring to the source may not be there yet.
     let incoming = state.routes().values().filter(|other| other.settings.target == settings.source);
     for topic in incoming.flat_map(|other| other.sources.keys()) {
         topics.entry(topic.clone()).or_default();
     }
-    let flows = Flows::of(state);
+    let (flows, known) = (Flows::of(state), state.routes().get(route));
+    let mut sources = known.map(|known| known.sources.clone()).unwrap_or_default();
     let place =
         |cluster: &ClusterName, topic: &TopicName, id| Place { cluster: cluster.clone(), topic: topic.clone(), id };
-    let conflicts = topics.iter().filter(|(topic, _)| matcher.matches(topic)).filter_map(|(topic, ids)| {
-        let target = settings.target_of(topic)?;
+    let conflicts = topics.iter().filter_map(|(topic, ids)| {
+        let is_matched = matcher.matches(topic) && known.is_none_or(|known| !known.removed_topics.contains(topic));
+        let target = match state.topics().get(&(route.clone(), topic.clone())) {
+            Some(row) if row.by_name || is_matched => row.target.clone(),
+            _ => matcher.renamed(settings.rename.as_deref(), topic).filter(|_| is_matched)?,
+        };
+        let other = sources.entry(target.clone()).or_insert_with(|| topic.clone());
+        if other != topic && settings.rename.is_some() {
+            return Some((topic, format!("topics {other} and {topic} would both be copied to topic {target}")));
+        }
         let (source, target) = (place(&settings.source, topic, ids.0), place(&settings.target, &target, ids.1));
-        Some((topic, flows.conflict(&Flow { route: route.clone(), rank: ASKED_FOR, source, target })?))
+        let flow = Flow { route: route.clone(), rank: ASKED_FOR, source, target, marks_origin: settings.marks_origin };
+        Some((topic, flows.conflict(&flow)?))
     });
     let conflicts: Vec<(&TopicName, String)> = conflicts.collect();
     let Some((topic, conflict)) = conflicts.first() else { return Ok(()) };
@@ -324,8 +248,11 @@ async fn compare(
     let names = (source.name.clone(), target.name.clone());
     match same_cluster::compare(&api.probes, source, target).await {
         Comparison::Two(source, target) => {
+            let matcher = matcher(&settings.filter)?;
             let at_target = |topic: &TopicName| {
-                let id = settings.target_of(topic).and_then(|renamed| target.topics.get(&renamed).copied());
+                let id = matcher
+                    .renamed(settings.rename.as_deref(), topic)
+                    .and_then(|renamed| target.topics.get(&renamed).copied());
                 id.unwrap_or_default()
             };
             let topics = source.topics.iter().map(|(topic, id)| (topic.clone(), (*id, at_target(topic))));
@@ -364,6 +291,12 @@ pub async fn resume(api: &Api, asked: v1::ResumeRouteRequest) -> Result<v1::Chan
     let resumed = route.clone();
     api.look(move |leading| {
         let state = leading.handle.state();
+        if state.routes().get(&resumed).is_some_and(|route| route.switched) {
+            return Err(ApiError::Conflict(format!(
+                "route {resumed} was switched, and would copy the records of its target back to it; to return, run replisome \
+                 route switch with the route in the opposite direction"
+            )));
+        }
         let topics = state.topics_of(&resumed).filter(|(_, topic)| !topic.paused);
         check_resumed(&state, &resumed, topics.map(|(name, _)| name))
     })
@@ -387,7 +320,7 @@ pub fn check_resumed<'a>(
 /// Lists routes.
 pub async fn list(api: &Api, asked: v1::ListRoutesRequest) -> Result<v1::ListRoutesReply, ApiError> {
     let only: Option<RouteName> = parse::filter(&asked.name)?;
-    api.look(move |leading| {
+    let listed = api.look(move |leading| {
         let (observed, troubles) = (Observed::of(&leading.handle), leading.handle.troubles());
         let state = leading.handle.state();
         if let Some(only) = &only {
@@ -395,9 +328,13 @@ pub async fn list(api: &Api, asked: v1::ListRoutesRequest) -> Result<v1::ListRou
         }
         let mut routes = all(&state, &observed, &observed.sums(&state, |_| ()), &troubles);
         routes.retain(|route| only.as_ref().is_none_or(|only| route.name == only.as_str()));
-        Ok(v1::ListRoutesReply { routes })
-    })
-    .await?
+        Ok::<_, ApiError>(routes)
+    });
+    let mut routes = listed.await??;
+    for route in routes.iter_mut().filter(|_| asked.with_engine_reason) {
+        route.engine_reason = engines::reason(api, route).await?;
+    }
+    Ok(v1::ListRoutesReply { routes })
 }
 
 /// A route of the table.
@@ -421,7 +358,8 @@ pub fn all(
     let row = |(name, route): (&RouteName, &Route)| {
         let (topics, mut sum) = by_route.get(name).copied().unwrap_or_default();
         sum.add(0, observed.lag_of_new_topics(state, name));
-        row(name, route, topics, sum, troubles.get(name))
+        let left_out = state.left_out(name).into_iter().flatten().map(String::from).collect();
+        v1::Route { left_out, ..row(name, route, topics, sum, troubles.get(name)) }
     };
     state.routes().iter().map(row).collect()
 }
@@ -463,5 +401,8 @@ fn row(name: &RouteName, route: &Route, topics: u32, sum: Sum, trouble: Option<&
         rename: settings.rename.unwrap_or_default(),
         accept_foreign_offsets: settings.accept_foreign_offsets,
         removed_topics: route.removed_topics.iter().map(ToString::to_string).collect(),
+        options: Some(route_settings::options(&route.settings)),
+        switched: route.switched,
+        ..v1::Route::default()
     }
 }

@@ -10,7 +10,7 @@ use super::super::errors::ApiError;
 use super::super::probes::BRIEFLY;
 use super::super::view::{Observed, Sum};
 use super::super::{Api, Leading, parse};
-use super::{clusters, routes};
+use super::{clusters, route_settings, routes};
 use crate::leader::topics::notes;
 use crate::state::{Command, State, Topic, TopicState};
 
@@ -23,7 +23,7 @@ pub async fn add(api: &Api, asked: v1::AddTopicRequest) -> Result<v1::ChangeRepl
         "" => default_target(api, &route, &topic).await?,
         target => copyable(target)?,
     };
-    let start = routes::start(asked.start)?;
+    let start = route_settings::start(asked.start)?;
     let command = Command::AddTopic { route: route.clone(), topic: topic.clone(), target, start };
     let (reply, note) = tokio::join!(api.change(context, command, Vec::new()), look_for(api, route, topic));
     let mut reply = reply?;
@@ -39,9 +39,11 @@ async fn default_target(api: &Api, route: &RouteName, topic: &TopicName) -> Resu
         return Ok(known.target.clone());
     }
     let Some(route) = state.routes().get(route) else { return Ok(topic.clone()) };
-    let too_long =
-        || ApiError::Invalid(format!("topic {topic}: its name at the target would be too long: add --target"));
-    route.settings.target_of(topic).ok_or_else(too_long)
+    let invalid =
+        || ApiError::Invalid(format!("topic {topic}: --rename gives it no valid name at the target: add --target"));
+    route_settings::matcher(&route.settings.filter)?
+        .renamed(route.settings.rename.as_deref(), topic)
+        .ok_or_else(invalid)
 }
 
 /// A topic's name; Kafka's own topics are nobody's to copy.

@@ -6,7 +6,7 @@
 //! ```
 //!
 //! - The next record that a group reads at the target is the next one that it would read at the source.
-//! - A group that has members at the target is left alone, and offsets there never go back.
+//! - A group that has members at the target is left alone, and offsets there go back only on request.
 //! - Nothing is stored in the table: a new leader finds out everything again.
 
 mod places;
@@ -38,7 +38,15 @@ const LOOK_REST: u32 = 2;
 
 /// The results, by route.
 #[derive(Debug, Default)]
-pub(crate) struct Groups(Mutex<BTreeMap<RouteName, Vec<GroupStatus>>>);
+pub(crate) struct Groups(Mutex<BTreeMap<RouteName, Looked>>);
+
+/// The groups of a route.
+#[derive(Clone, Debug, Default)]
+pub struct Looked {
+    pub groups: Vec<GroupStatus>,
+    /// When the last successful look began.
+    pub begun: Option<Instant>,
+}
 
 /// A consumer group of the source.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -79,21 +87,21 @@ impl GroupStatus {
 }
 
 impl Groups {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<RouteName, Vec<GroupStatus>>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<RouteName, Looked>> {
         self.0.lock().expect("nothing panics while it is locked")
     }
 
     /// The groups of each route.
-    pub fn all(&self) -> BTreeMap<RouteName, Vec<GroupStatus>> {
+    pub fn all(&self) -> BTreeMap<RouteName, Looked> {
         self.lock().clone()
     }
 
-    fn set(&self, route: &RouteName, found: Result<Vec<GroupStatus>, Error>) {
+    fn set(&self, route: &RouteName, begun: Instant, found: Result<Vec<GroupStatus>, Error>) {
         let mut all = self.lock();
         let known = all.entry(route.clone()).or_default();
         match found {
-            Ok(found) => *known = found,
-            Err(error) => known.iter_mut().for_each(|group| group.state = GroupState::Failing(error.clone())),
+            Ok(groups) => *known = Looked { groups, begun: Some(begun) },
+            Err(error) => known.groups.iter_mut().for_each(|group| group.state = GroupState::Failing(error.clone())),
         }
     }
 }
@@ -105,14 +113,20 @@ pub(super) struct View {
     /// The group with the route's own offsets.
     pub own_group: String,
     pub filter: NameFilter,
+    /// Whether offsets at the target may go back. Not while the route is paused: the groups may work there.
+    pub rewinds: bool,
+    pub writes_checkpoints: bool,
     /// The copied topics, and their names at the target.
     pub topics: BTreeMap<TopicName, TopicName>,
 }
 
 impl View {
-    /// `None` if the route is gone, or keeps no groups.
+    /// `None` if the route is gone or switched, or keeps no groups.
     fn of(state: &State, (name, incarnation): &Incarnation) -> Option<Self> {
-        let route = state.routes().get(name).filter(|route| route.incarnation == *incarnation && !route.leaving)?;
+        let route = state
+            .routes()
+            .get(name)
+            .filter(|route| route.incarnation == *incarnation && !route.leaving && !route.switched)?;
         let cluster = |name| state.clusters().get(name).cloned();
         let copied = state.topics_of(name).filter(|(_, topic)| topic.facts.is_some() && !topic.leaving);
         Some(Self {
@@ -120,6 +134,8 @@ impl View {
             target: cluster(&route.settings.target)?,
             own_group: route.settings.group.clone(),
             filter: route.settings.groups.clone()?,
+            rewinds: route.settings.rewinds_groups && !route.paused,
+            writes_checkpoints: route.settings.writes_checkpoints,
             topics: copied.map(|(name, topic)| (name.clone(), topic.target.clone())).collect(),
         })
     }
@@ -153,7 +169,7 @@ async fn watch(context: Context, access: Arc<dyn ClusterAccess>, incarnation: In
         let looked = call(&*access, move || {
             let known = known.filter(|known| known.is_for(&view));
             let mut syncer = known.map_or_else(|| Syncer::new(&*clusters, &view), Ok)?;
-            let found = syncer.look(&view);
+            let found = syncer.look(&*clusters, &view);
             Ok((syncer, found))
         });
         let found = looked.await.expect("a look does not panic").and_then(|(looked, found)| {
@@ -168,7 +184,7 @@ async fn watch(context: Context, access: Arc<dyn ClusterAccess>, incarnation: In
             Some(error) => context.group_troubles.note(&incarnation.0, "keeping consumer groups at the target", error),
             None => context.group_troubles.clear(&incarnation.0),
         }
-        context.groups.set(&incarnation.0, found);
+        context.groups.set(&incarnation.0, begun, found);
         sleep(LOOK_EVERY.max(begun.elapsed() * LOOK_REST)).await;
     }
 }

@@ -11,10 +11,13 @@ use common::offsets::NextOffset;
 use common::trail::Mark;
 use kafka::admin::{ClusterAdmin, OffsetQuery};
 use kafka::batch::Number;
+use kafka::checkpoints::{Checkpoint, CheckpointWriter};
 use kafka::error::{Error, ErrorKind};
+use kafka::offsets::GroupOffset;
 use tokio::time::Instant;
 use tracing::debug;
 
+use super::super::now_ms;
 use super::super::topics::{ClusterAccess, NameMatcher};
 use super::places::{Place, Places};
 use super::scan::Scanner;
@@ -25,6 +28,9 @@ use super::{GroupState, GroupStatus, Position, View};
 const RENEW_EVERY: Duration = Duration::from_secs(3_600);
 /// How long the result of a search counts. Compaction can change it.
 const SEARCH_EVERY: Duration = Duration::from_secs(30);
+
+/// The start of the names of the groups in which routes store their offsets. A copy that came back would move a route.
+const OWN_GROUPS: &str = "replisome.";
 
 /// What is known of one route.
 pub(super) struct Syncer {
@@ -38,6 +44,8 @@ pub(super) struct Syncer {
     /// The first available offsets at the target.
     starts: BTreeMap<TopicPartition, i64>,
     stored: BTreeMap<String, Stored>,
+    /// The writer for the topics of MirrorMaker 2, and the current checkpoints in them.
+    checkpoints: Option<(CheckpointWriter, BTreeSet<Checkpoint>)>,
 }
 
 /// What was last stored at the target for a group.
@@ -63,6 +71,7 @@ impl Syncer {
             searched,
             starts,
             stored,
+            checkpoints: None,
         })
     }
 
@@ -72,7 +81,7 @@ impl Syncer {
     }
 
     /// Brings the offsets of all groups to the target.
-    pub fn look(&mut self, view: &View) -> Result<Vec<GroupStatus>, Error> {
+    pub fn look(&mut self, access: &dyn ClusterAccess, view: &View) -> Result<Vec<GroupStatus>, Error> {
         let groups = self.find(view)?;
         // Read after the offsets of the groups, so that it tells more.
         self.learn(view, &groups)?;
@@ -81,14 +90,47 @@ impl Syncer {
             Ok(offsets) => self.sync(view, name, offsets),
             Err(error) => GroupStatus { name, state: GroupState::Failing(error), positions: Vec::new() },
         };
-        Ok(groups.into_iter().map(sync).collect())
+        let groups: Vec<GroupStatus> = groups.into_iter().map(sync).collect();
+        if view.writes_checkpoints {
+            self.write_checkpoints(access, view, &groups)?;
+        }
+        Ok(groups)
+    }
+
+    /// Writes the positions that have changed to the topics of MirrorMaker 2.
+    fn write_checkpoints(
+        &mut self,
+        access: &dyn ClusterAccess,
+        view: &View,
+        groups: &[GroupStatus],
+    ) -> Result<(), Error> {
+        let (mut writer, written) = match self.checkpoints.take() {
+            Some(known) => known,
+            None => {
+                let relay = access.relay(&view.source, &view.target)?;
+                (CheckpointWriter::new(&view.source.name, &*self.target, relay)?, BTreeSet::new())
+            }
+        };
+        let mut current = BTreeSet::new();
+        for group in groups {
+            for Position { source, target, next_at_source: source_offset, next_at_target } in
+                group.positions.iter().cloned()
+            {
+                let is_copied = self.places.get(&source).is_some_and(|places| places.has_copied(source_offset));
+                let Some(target_offset) = next_at_target.filter(|_| is_copied) else { continue };
+                current.insert(Checkpoint { source, source_offset, target, target_offset, group: group.name.clone() });
+            }
+        }
+        writer.write(&current.difference(&written).collect::<Vec<_>>(), now_ms())?;
+        self.checkpoints = Some((writer, current));
+        Ok(())
     }
 
     /// The selected groups that read copied topics.
     fn find(&self, view: &View) -> Result<Vec<Found>, Error> {
         let matcher = NameMatcher::new(&view.filter).map_err(|error| Error::new(ErrorKind::Config, error))?;
         let mut names = self.source.groups()?;
-        names.retain(|name| *name != view.own_group && matcher.matches_name(name));
+        names.retain(|name| !name.starts_with(OWN_GROUPS) && matcher.matches_name(name));
         names.sort();
         let mut groups: Vec<Found> = Vec::new();
         for name in names {
@@ -96,6 +138,8 @@ impl Syncer {
                 // Probably the whole cluster does not answer.
                 Err(error) if error.kind == ErrorKind::Unreachable && groups.is_empty() => return Err(error),
                 Err(error) => Err(error),
+                // The group of a mirror.
+                Ok(offsets) if offsets.iter().any(|(_, offset)| parsed(offset).owner().is_some()) => continue,
                 Ok(offsets) => {
                     let copied = offsets.into_iter().filter(|(place, _)| view.topics.contains_key(&place.topic));
                     Ok(copied.map(|(place, offset)| (place, offset.next_offset.0)).collect::<Vec<_>>())
@@ -111,12 +155,11 @@ impl Syncer {
 
     /// Reads how far each partition is copied, and where it begins at the target.
     fn learn(&mut self, view: &View, groups: &[Found]) -> Result<(), Error> {
-        let own = self.source.group_offsets(&view.own_group)?;
-        self.places.retain(|place, _| own.iter().any(|(known, _)| known == place));
+        let own: BTreeMap<_, _> = self.source.group_offsets(&view.own_group)?.into_iter().collect();
+        self.places.retain(|place, _| own.contains_key(place));
         for (place, offset) in own {
             let next_offset = offset.next_offset.0;
-            let stored = StoredOffset::parse(offset.next_offset, offset.leader_epoch, &offset.metadata);
-            if let Some(trail) = stored.trail {
+            if let Some(trail) = parsed(&offset).trail {
                 self.places.entry(place).or_default().learn(next_offset, &trail);
             }
         }
@@ -145,7 +188,7 @@ impl Syncer {
             is_copied &= has_copied && found.is_some();
             positions.push(Position { source, target, next_at_source: next, next_at_target: found });
         }
-        let state = self.store(&name, &positions).unwrap_or_else(|error| match error.kind {
+        let state = self.store(&name, &positions, view.rewinds && is_copied).unwrap_or_else(|error| match error.kind {
             ErrorKind::GroupHasMembers => GroupState::InUse,
             _ => GroupState::Failing(error),
         });
@@ -157,8 +200,9 @@ impl Syncer {
         GroupStatus { name, state, positions }
     }
 
-    /// Stores the offsets of a group at the target, except those that would go back, or that somebody has set back.
-    fn store(&mut self, name: &str, positions: &[Position]) -> Result<GroupState, Error> {
+    /// Stores the offsets of a group at the target. Without `rewinds`, it leaves out those that would go back, or that somebody
+    /// has set back.
+    fn store(&mut self, name: &str, positions: &[Position], rewinds: bool) -> Result<GroupState, Error> {
         let there: BTreeMap<_, _> = self.target.group_offsets(name)?.into_iter().collect();
         let known = self.stored.entry(name.to_owned()).or_default();
         let is_due = known.renewed.is_none_or(|renewed| renewed.elapsed() >= RENEW_EVERY);
@@ -166,6 +210,7 @@ impl Syncer {
         for Position { target, next_at_target, .. } in positions {
             let Some(next) = next_at_target.map(NextOffset) else { continue };
             match there.get(target).map(|offset| offset.next_offset) {
+                Some(offset) if rewinds && offset != next => offsets.push((target.clone(), next)),
                 Some(offset) if offset > next => state = GroupState::Ahead,
                 Some(offset) if known.offsets.get(target).is_some_and(|stored| offset < *stored) => {
                     state = GroupState::InUse;
@@ -178,7 +223,7 @@ impl Syncer {
             debug!(group = name, ?offsets, "storing the offsets of a group at the target");
             self.target.set_group_offsets(name, &offsets)?;
             known.offsets.extend(offsets);
-            known.renewed = Some(Instant::now());
+            known.renewed = is_due.then(Instant::now).or(known.renewed);
         }
         Ok(state)
     }
@@ -250,4 +295,8 @@ impl Syncer {
         }
         Ok(first.target)
     }
+}
+
+fn parsed(offset: &GroupOffset) -> StoredOffset {
+    StoredOffset::parse(offset.next_offset, offset.leader_epoch, &offset.metadata)
 }

@@ -5,7 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
-use common::assignment::{Down, Heartbeat, Inventory, Phase, Progress, Refusal, RefusalKind, Renewal, Snapshot};
+use common::assignment::{
+    Abilities, Down, Heartbeat, Inventory, Phase, Progress, Refusal, RefusalKind, Renewal, Snapshot,
+};
 use common::bug::{self, Bug};
 use common::ids::{Epoch, Revision, RoutePartition, SessionId};
 use common::net::ToWorker;
@@ -29,8 +31,8 @@ struct Live {
     /// When something was last heard of it, or when it began to be expected.
     heard: Instant,
     rss_bytes: u64,
-    /// Whether the worker can copy whole batches; `None` until it has connected.
-    copies_batches: Option<bool>,
+    /// What the worker can do; `None` until it has connected.
+    abilities: Option<Abilities>,
     link: Option<Link>,
     /// How many connections it had.
     links: u64,
@@ -133,16 +135,16 @@ impl Board {
         number
     }
 
-    /// Records whether a session's worker can copy whole batches.
-    pub fn set_copies_batches(&self, session: SessionId, copies_batches: bool) {
+    /// Records what a session's worker can do.
+    pub fn set_abilities(&self, session: SessionId, abilities: Abilities) {
         if let Some(live) = self.live().get_mut(&session) {
-            live.copies_batches = Some(copies_batches);
+            live.abilities = Some(abilities);
         }
     }
 
-    /// The sessions whose workers cannot copy whole batches.
-    pub fn without_batches(&self) -> BTreeSet<SessionId> {
-        let lacks = |(_, live): &(&SessionId, &Live)| live.copies_batches == Some(false);
+    /// The sessions whose workers lack an ability.
+    pub fn without(&self, ability: fn(Abilities) -> bool) -> BTreeSet<SessionId> {
+        let lacks = |(_, live): &(&SessionId, &Live)| live.abilities.is_some_and(|abilities| !ability(abilities));
         self.live().iter().filter(lacks).map(|(session, _)| *session).collect()
     }
 
@@ -380,9 +382,9 @@ impl Board {
 impl Live {
     fn until(deadline: Instant) -> Self {
         let (link, links, held_until, has_come, was_overdue, reports, rss_bytes) = Default::default();
-        let copies_batches = None;
+        let abilities = None;
         let heard = Instant::now();
-        Self { deadline, heard, rss_bytes, copies_batches, link, links, held_until, has_come, was_overdue, reports }
+        Self { deadline, heard, rss_bytes, abilities, link, links, held_until, has_come, was_overdue, reports }
     }
 
     fn has(&self, number: u64) -> bool {

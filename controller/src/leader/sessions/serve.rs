@@ -3,7 +3,7 @@
 use std::pin::pin;
 
 use common::assignment::{Down, Hello, PROTOCOL, Refusal, RefusalKind, Running, Up};
-use common::ids::{SessionId, WorkerId};
+use common::ids::{RouteName, SessionId, WorkerId};
 use common::net::WorkerLink;
 use futures_util::future::OptionFuture;
 use tokio::sync::mpsc;
@@ -17,7 +17,7 @@ use super::super::tasks::{End, Tasks};
 use super::leave::leave;
 use super::quick_returns::{RETURNS_MAX, Return};
 use crate::metrics::{MOVES_TOTAL, QUICK_RETURNS_TOTAL};
-use crate::state::{Cause, Command, Effect, EventKind, NewEvent, Outcome, Rejection, State};
+use crate::state::{Cause, Command, Effect, EventKind, NewEvent, Outcome, Rejection, Route, State};
 
 /// Accepts connections and serves each one in its own task.
 pub(crate) async fn accept(context: Context, mut net: Box<dyn Net>) -> Option<End> {
@@ -43,7 +43,7 @@ async fn serve(context: Context, link: WorkerLink) -> Option<End> {
         }
         Ok(None) | Err(_) => return None,
     };
-    let (session, worker, copies_batches) = (hello.session, hello.worker.clone(), hello.copies_batches);
+    let (session, worker, abilities) = (hello.session, hello.worker.clone(), hello.abilities);
     // The worker is connected, so its session must not expire during the registration.
     context.board.hold(session, Instant::now() + context.config.lease);
     match register(&context, hello).await {
@@ -66,7 +66,7 @@ async fn serve(context: Context, link: WorkerLink) -> Option<End> {
     let config = &context.config;
     down.send(Down::Renewed(context.renewal(0)));
     let number = context.board.attach(session, down, Instant::now() + config.lease);
-    context.board.set_copies_batches(session, copies_batches);
+    context.board.set_abilities(session, abilities);
     let (end, leaves) = listen(&context, session, number, &mut up).await;
     context.board.detach(session, number, Instant::now() + config.reconnect_grace);
     info!(%worker, %session, "a worker disconnected");
@@ -193,7 +193,7 @@ async fn is_flapping(context: &Context, worker: &WorkerId, before: SessionId) ->
 /// Registers a session if the table does not contain it. A worker that restarted in the same pool gets its own
 /// partitions back at once, unless its previous process is still connected or it restarts repeatedly.
 async fn register(context: &Context, hello: Hello) -> Result<(), Unregistered> {
-    let Hello { protocol, worker, session, address, software, weight, pool, fleet, .. } = hello;
+    let Hello { protocol, worker, session, address, software, weight, pool, fleet, abilities } = hello;
     if protocol.abs_diff(PROTOCOL) > 1 {
         let text = format!(
             "worker {worker} (version {software}) uses protocol {protocol}, but this controller uses {PROTOCOL}; run \
@@ -208,6 +208,16 @@ async fn register(context: &Context, hello: Hello) -> Result<(), Unregistered> {
             warn!(%worker, "{text}");
         }
         return Err(Unregistered::Refused(RefusalKind::OtherFleet, text));
+    }
+    // An earlier release would ignore the marks of records, and send them back.
+    let marking = |(_, route): &(&RouteName, &Route)| route.settings.marks_origin && route.settings.pool == pool;
+    let needs_marks = context.log.read().routes().iter().find(marking).map(|(name, _)| name.clone());
+    if let Some(route) = needs_marks.filter(|_| !abilities.marks_origin) {
+        let text = format!(
+            "worker {worker} (version {software}) does not support --provenance header, which route {route} uses; upgrade the \
+             worker"
+        );
+        return Err(Unregistered::Refused(RefusalKind::Fatal, text));
     }
     let replaces = context.log.read().session_of(&worker).filter(|current| *current != session);
     if let Some(current) = replaces {

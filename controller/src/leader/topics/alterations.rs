@@ -8,13 +8,13 @@ use common::ids::TopicName;
 use kafka::admin::{ClusterAdmin, TopicConfigs};
 use tokio::time::Instant;
 
-use super::configs::{comparable, is_compacted, replaces_timestamps};
+use super::configs::{comparable, is_compacted, listed, replaces_timestamps};
 
 /// How many topics one look reads the settings of.
 const TOPICS_MAX: usize = 200;
 
 /// How long the settings of a topic are not read again.
-const GOOD_FOR: Duration = Duration::from_secs(60);
+const GOOD_FOR: Duration = Duration::from_secs(10);
 
 /// What is known of the target topics, by source topic.
 #[derive(Debug, Default)]
@@ -29,8 +29,10 @@ struct Known {
     restamps: bool,
     /// Whether it drops older records of a key, and the source topic does not.
     compacts: bool,
-    /// The settings of the source topic.
+    /// The settings of the source topic when the target topic last followed them.
     source: BTreeMap<String, String>,
+    /// Whether the last attempt to follow failed.
+    is_refused: bool,
 }
 
 /// The news of one look, by source topic.
@@ -43,13 +45,13 @@ pub struct News {
 
 impl Alterations {
     /// Reads settings of these topics and their target topics, those first that were not read for the longest time. `follows` tells
-    /// whether to change target topics.
+    /// whether to change the target of a topic now.
     pub fn look<'a>(
         &mut self,
         source: &dyn ClusterAdmin,
         target: &dyn ClusterAdmin,
         topics: impl Iterator<Item = (&'a TopicName, &'a TopicName)>,
-        follows: bool,
+        follows: impl Fn(&TopicName) -> bool,
     ) -> News {
         let (topics, now): (BTreeMap<_, _>, _) = (topics.collect(), Instant::now());
         self.0.retain(|topic, _| topics.contains_key(topic));
@@ -62,28 +64,32 @@ impl Alterations {
         let at_source = settings(source, due.iter().map(|(_, topic, _)| *topic));
         let mut news = News::default();
         for (_, topic, name) in due {
-            let new = || Known { read: now, restamps: false, compacts: false, source: BTreeMap::new() };
+            let new =
+                || Known { read: now, restamps: false, compacts: false, source: BTreeMap::new(), is_refused: false };
             let known = self.0.entry(topic.clone()).or_insert_with(new);
             known.read = now;
             // Without an answer, the last one stays valid.
             let Some(configs) = at_target.get(name) else { continue };
-            if let Some(now) = at_source.get(topic).map(comparable) {
-                let changed = known.changed(&now, configs);
-                let outcome =
-                    if changed.is_empty() || !follows { Ok(()) } else { target.set_topic_configs(name, &changed) };
-                let list =
-                    || changed.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(", ");
-                match outcome {
-                    Ok(()) if changed.is_empty() || !follows => {}
-                    Ok(()) => news
-                        .followed
-                        .push((topic.clone(), format!("target topic {name} follows its source: {}", list()))),
-                    Err(error) => {
-                        let text = format!("target topic {name} cannot follow its source ({}): {error}", list());
-                        news.warnings.push((topic.clone(), text));
+            if let Some(of_source) = at_source.get(topic) {
+                let changed = known.changed(of_source, configs);
+                if changed.is_empty() {
+                    known.source = comparable(of_source);
+                } else if follows(topic) {
+                    let (outcome, list) = (target.set_topic_configs(name, &changed), listed(&changed));
+                    let was_refused = std::mem::replace(&mut known.is_refused, outcome.is_err());
+                    match outcome {
+                        Ok(()) => {
+                            known.source = comparable(of_source);
+                            news.followed
+                                .push((topic.clone(), format!("target topic {name} follows its source: {list}")));
+                        }
+                        Err(_) if was_refused => {}
+                        Err(error) => {
+                            let text = format!("target topic {name} cannot follow its source ({list}): {error}");
+                            news.warnings.push((topic.clone(), text));
+                        }
                     }
                 }
-                known.source = now;
             }
             let before = known.clone();
             known.restamps = replaces_timestamps(configs);
@@ -114,18 +120,20 @@ impl Alterations {
 }
 
 impl Known {
-    /// The settings that have changed at the source since the last look, without those that somebody has set at the target.
-    fn changed(&self, now: &BTreeMap<String, String>, target: &TopicConfigs) -> BTreeMap<String, String> {
-        let is_changed = |(key, value): &(&String, &String)| {
-            let before = self.source.get(*key);
-            before.is_some_and(|before| before != *value && target.value(key) == Some(before))
-        };
-        now.iter().filter(is_changed).map(|(key, value)| (key.clone(), value.clone())).collect()
+    /// The settings that have changed at the source and differ at the target, without those that somebody has set there.
+    fn changed(&self, source: &TopicConfigs, target: &TopicConfigs) -> BTreeMap<String, String> {
+        let mut changed = comparable(source);
+        changed.retain(|key, value| {
+            let (Some(before), Some(there)) = (self.source.get(key), target.0.get(key)) else { return false };
+            let is_ours = there.value.as_ref() == Some(before) || !there.is_override && source.0[key].is_override;
+            before != value && there.value.as_ref() != Some(value) && is_ours
+        });
+        changed
     }
 }
 
 /// The settings of topics, as far as the cluster tells them.
-fn settings<'a>(
+pub(super) fn settings<'a>(
     cluster: &dyn ClusterAdmin,
     topics: impl Iterator<Item = &'a TopicName>,
 ) -> BTreeMap<TopicName, TopicConfigs> {

@@ -26,7 +26,7 @@ async fn every_altering_target_topic_is_found_however_many_topics_there_are() {
     }
     let (mut alterations, mut warned) = (Alterations::default(), 0);
     for _ in 0..3 {
-        warned += alterations.look(&*at_source, &*at_target, topics.iter().zip(&topics), true).warnings.len();
+        warned += alterations.look(&*at_source, &*at_target, topics.iter().zip(&topics), |_| true).warnings.len();
         advance(GOOD_FOR).await;
     }
     assert_eq!((warned, alterations.restamped().len()), (topics.len(), topics.len()));
@@ -46,7 +46,9 @@ async fn an_alteration_is_reported_once_although_the_clusters_do_not_always_answ
     for (source_answers, target_answers) in [(true, false), (false, true), (true, true), (false, false), (true, true)] {
         source.set_unreachable(!source_answers);
         target.set_unreachable(!target_answers);
-        warned.push(alterations.look(&*at_source, &*at_target, std::iter::once((&topic, &topic)), true).warnings.len());
+        warned.push(
+            alterations.look(&*at_source, &*at_target, std::iter::once((&topic, &topic)), |_| true).warnings.len(),
+        );
         advance(GOOD_FOR).await;
     }
     assert_eq!(warned, [0, 1, 1, 0, 0]);
@@ -65,7 +67,7 @@ async fn a_target_topic_follows_its_source_except_where_somebody_has_set_it() {
     }
     let mut alterations = Alterations::default();
     let mut look = |follows| {
-        let news = alterations.look(&*at_source, &*at_target, std::iter::once((&topic, &topic)), follows);
+        let news = alterations.look(&*at_source, &*at_target, std::iter::once((&topic, &topic)), |_| follows);
         assert!(news.warnings.is_empty(), "{news:?}");
         news.followed
     };
@@ -84,4 +86,6 @@ async fn a_target_topic_follows_its_source_except_where_somebody_has_set_it() {
     source.set_config("t", "retention.ms", "3");
     advance(GOOD_FOR).await;
     assert!(look(false).is_empty(), "the route leaves target topics alone");
+    advance(GOOD_FOR).await;
+    assert!(look(true)[0].1.ends_with("retention.ms=3"), "a change during a pause is made after it");
 }

@@ -124,6 +124,11 @@ pub fn comparable(source: &TopicConfigs) -> BTreeMap<String, String> {
     values.filter_map(|(key, config)| Some((key.clone(), config.value.clone()?))).collect()
 }
 
+/// Settings as text.
+pub fn listed(settings: &BTreeMap<String, String>) -> String {
+    settings.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(", ")
+}
+
 /// Whether a topic replaces the timestamps of the records that are written to it.
 pub fn replaces_timestamps(topic: &TopicConfigs) -> bool {
     topic.value(TIMESTAMP_TYPE).is_some_and(|value| value != CREATE_TIME)

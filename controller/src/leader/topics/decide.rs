@@ -93,6 +93,12 @@ pub fn is_first_start<'a>(stored: impl IntoIterator<Item = &'a StoredOffset>) ->
 /// Decides.
 pub fn decide(sight: &Sight<'_>) -> Decision {
     let Sight { source, target, known, stored, manage, accept_recreated, .. } = *sight;
+    if !source.may_read {
+        return Decision::Wait(Reason::Denied { side: Side::Source });
+    }
+    if target.is_some_and(|target| !target.may_write) {
+        return Decision::Wait(Reason::Denied { side: Side::Target });
+    }
     let accept_foreign = sight.accept_foreign || accept_recreated;
     let accepted = |ids: &BTreeSet<TopicId>| if accept_foreign { BTreeSet::new() } else { ids.clone() };
     // A source topic that is recreated while it is copied always waits, because the offset belongs to the old topic.

@@ -1,6 +1,7 @@
-//! Which source topics a route copies without their being named, and the offsets of which groups.
+//! Which source topics a route copies without their being named, what they are called at the target, and the offsets
+//! of which groups.
 
-use common::config::NameFilter;
+use common::config::{NameFilter, TOPIC};
 use common::ids::TopicName;
 use regex::Regex;
 
@@ -51,6 +52,33 @@ impl NameMatcher {
         let any = |patterns: &[Pattern], otherwise| patterns.iter().any(|one| one.matches(name).unwrap_or(otherwise));
         any(&self.include, false) && !any(&self.exclude, true)
     }
+
+    /// The name at the target of a topic that no operator named: see `RouteSettings::rename`. `None` if that is no valid name, or
+    /// if it needs captures and no pattern matches.
+    pub fn renamed(&self, template: Option<&str>, topic: &TopicName) -> Option<TopicName> {
+        let Some(template) = template else { return Some(topic.clone()) };
+        let mut name = template.replace(TOPIC, topic.as_str());
+        if name.contains('{') {
+            name = filled(name, self.include.iter().find_map(|pattern| pattern.captures(topic.as_str()))?);
+        }
+        TopicName::new(name).ok()
+    }
+
+    /// Checks a template for names at the target.
+    pub fn check_template(&self, template: &str) -> Result<(), String> {
+        let captures = self.include.iter().map(Pattern::capture_count).min().unwrap_or_default();
+        let example = filled(template.replacen(TOPIC, "x", 1), vec!["x"; captures]);
+        if example == template || example.contains(['{', '}']) {
+            return Err("it must contain {topic} once, such as 'west.{topic}', or {1} to {9} for parentheses that each --include \
+                        pattern has".to_owned());
+        }
+        TopicName::new(example).map(drop).map_err(|error| error.to_string())
+    }
+}
+
+/// Replaces `{1}` to `{9}`.
+fn filled(template: String, captures: Vec<&str>) -> String {
+    (1..=9).zip(captures).fold(template, |name, (number, capture)| name.replace(&format!("{{{number}}}"), capture))
 }
 
 impl Pattern {
@@ -70,6 +98,22 @@ impl Pattern {
             }
             Err(error) => Err(bad(error.to_string())),
         }
+    }
+
+    fn capture_count(&self) -> usize {
+        match self {
+            Self::Linear(regex) => regex.captures_len() - 1,
+            Self::Backtracking(regex) => regex.captures_len() - 1,
+        }
+    }
+
+    /// What each pair of parentheses matches. `None` if the pattern does not match.
+    fn captures<'a>(&self, name: &'a str) -> Option<Vec<&'a str>> {
+        let places: Vec<_> = match self {
+            Self::Linear(regex) => regex.captures(name)?.iter().map(|found| Some(found?.range())).collect(),
+            Self::Backtracking(regex) => regex.captures(name).ok()??.iter().map(|found| Some(found?.range())).collect(),
+        };
+        Some(places.into_iter().skip(1).map(|place| &name[place.unwrap_or_default()]).collect())
     }
 
     /// `None` if it takes too many steps to find out.
@@ -116,6 +160,26 @@ mod tests {
             assert_eq!(filter(&["fine"], &[bad]).unwrap_err().pattern, bad);
         }
         assert!(!filter(&[], &[]).unwrap().matches(&TopicName::new("a").unwrap()), "nothing is included by default");
+    }
+
+    #[test]
+    fn names_at_the_target_can_use_the_captures_of_the_first_matching_pattern() {
+        let include = [r"prod\.(\w+)(-v2)?", r"(?!x)(.)(.*)"].map(str::to_owned).into();
+        let matcher = NameMatcher::new(&NameFilter { include, exclude: Vec::new() }).unwrap();
+        for (template, topic, expected) in [
+            ("west.{topic}", "x", Some("west.x")),
+            ("{1}{2}.dr", "prod.orders", Some("orders.dr")),
+            ("{2}.{1}.{topic}", "abc", Some("bc.a.abc")),
+            ("{2}", "prod.orders", None),
+            ("{1}", "x", None),
+        ] {
+            assert_eq!(matcher.check_template(template), Ok(()));
+            let renamed = matcher.renamed(Some(template), &TopicName::new(topic).unwrap());
+            assert_eq!(renamed.as_ref().map(TopicName::as_str), expected, "{template} {topic}");
+        }
+        for bad in ["fixed", "{3}", "{0}", "{name}", "{topic}{topic}", "a b{1}"] {
+            assert!(matcher.check_template(bad).is_err(), "{bad}");
+        }
     }
 
     #[test]

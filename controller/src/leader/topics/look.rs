@@ -2,7 +2,7 @@
 //! outside of the runtime's threads.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use common::identity::StoredOffset;
@@ -16,14 +16,16 @@ use tokio::time::Instant;
 use tracing::debug;
 
 use super::super::off_runtime::OffRuntime;
+use super::acls::Acls;
 use super::alterations::Alterations;
 use super::clusters::{ClusterAccess, RouteClients};
 use super::configs::select;
 use super::create::create;
 use super::decide::{Decision, Sight, StoredIds, copy_what_fits, decide, is_first_start, is_ours, not_created};
-use super::filter::NameMatcher;
+use super::deletions::Deletions;
 use super::notes::{self, Notes};
 use super::opposite::{Opposite, Verdict};
+use super::selection::{Found, Selected, describe};
 use super::state_topics;
 use super::view::RouteView;
 use crate::state::command::{Finding, TopicReport};
@@ -46,6 +48,8 @@ pub(crate) struct Look {
     pub again: bool,
     /// Topics to stop, because they are copied back.
     pub stop: BTreeSet<TopicName>,
+    /// Topics to forget, because the source has deleted them.
+    pub forget: Vec<TopicName>,
     /// When the first topic was created or grown.
     changing_since: Option<Instant>,
 }
@@ -63,7 +67,10 @@ pub(crate) struct Looker {
     opposite: Opposite,
     /// Whether there was a look before.
     has_looked: bool,
-    alterations: Alterations,
+    /// Shared with the next incarnation of the route.
+    alterations: Arc<Mutex<Alterations>>,
+    deletions: Deletions,
+    acls: Acls,
     /// Topics of tools that were already reported.
     named: BTreeSet<TopicName>,
 }
@@ -90,9 +97,6 @@ struct FirstLook {
     ends: BTreeMap<TopicPartition, NextOffset>,
 }
 
-/// A topic of a cluster: `Ok(None)` if it does not exist.
-type Found = Result<Option<TopicDescription>, Error>;
-
 /// The answers of both clusters.
 struct Answers {
     source: BTreeMap<TopicName, Found>,
@@ -104,7 +108,7 @@ struct Answers {
 
 impl Look {
     /// Whether this look may create or grow one more topic. If not, the next look follows soon.
-    fn may_change(&mut self) -> bool {
+    pub(super) fn may_change(&mut self) -> bool {
         let may = self.changing_since.get_or_insert_with(Instant::now).elapsed() < CHANGES_MAX;
         self.again |= !may;
         may
@@ -112,7 +116,7 @@ impl Look {
 }
 
 impl Looker {
-    pub fn new(access: Arc<dyn ClusterAccess>, may_have_rival: bool) -> Self {
+    pub fn new(access: Arc<dyn ClusterAccess>, may_have_rival: bool, alterations: Arc<Mutex<Alterations>>) -> Self {
         let clients = OffRuntime::new(access.clone());
         Self {
             access,
@@ -124,7 +128,9 @@ impl Looker {
             noted: BTreeSet::new(),
             opposite: Opposite::default(),
             has_looked: false,
-            alterations: Alterations::default(),
+            alterations,
+            deletions: Deletions::default(),
+            acls: Acls::default(),
             named: BTreeSet::new(),
         }
     }
@@ -137,36 +143,24 @@ impl Looker {
         };
         let look = self.look_with(view, &mut clients);
         self.clients.put_after(clients, &look);
+        if look.is_err() {
+            // Time without answers does not count for a grace period.
+            self.deletions = Deletions::default();
+        }
         look
     }
 
     fn look_with(&mut self, view: &RouteView, clients: &mut RouteClients) -> Result<Look, Error> {
         let mut look = Look { is_complete: true, ..Look::default() };
         let listing = clients.source.topics()?;
-        let topics = select_topics(view, &listing)?;
+        let Selected { topics, misnamed } = Selected::of(view, &listing)?;
         let answers = self.ask(view, clients, &listing, &topics, &mut look)?;
         self.name_new_names(view, &topics, &answers, &mut look);
-        let exist = |(topic, target): &(&TopicName, &TopicName)| {
-            matches!((&answers.source[*topic], &answers.target[*target]), (Ok(Some(_)), Ok(Some(_))))
-        };
-        let follows = view.settings.manage_topics;
-        let news = self.alterations.look(&*clients.source, &*clients.target, topics.iter().filter(exist), follows);
-        let event = |(topic, text)| NewEvent::new(EventKind::Topic, text).on_topic(&view.route, &topic);
-        look.events.extend(news.followed.into_iter().map(event));
-        look.warnings.extend(news.warnings.into_iter().map(event));
-        look.notes.restamped = self.alterations.restamped();
+        self.follow(view, clients, &topics, &answers, &mut look);
         self.search_opposite(view, clients, &topics, &answers);
         for (topic, target) in &topics {
             let finding = match (&answers.source[topic], &answers.target[target]) {
-                _ if written_by_other(view, topic, target).is_some() => written_by_other(view, topic, target),
-                _ if is_too_long(view, topic) => {
-                    let text = format!(
-                        "its name at the target would be too long; choose a shorter one with replisome route update {} --rename, \
-                         or leave the topic out: replisome topic remove --route {} {topic}",
-                        view.route, view.route
-                    );
-                    Some(Finding::Waiting(Reason::Waiting { text }))
-                }
+                _ if misnamed.contains_key(topic) => Some(Finding::Waiting(misnamed[topic].clone())),
                 (Ok(Some(source)), Ok(found)) => {
                     self.settle(view, clients, &answers, (topic, target), (source, found.as_ref()), &mut look)
                 }
@@ -194,6 +188,42 @@ impl Looker {
         }
         look.again |= view.topics.is_empty() && !look.is_complete;
         Ok(look)
+    }
+
+    /// Lets the target topics follow their source topics: settings, ACLs and deletion.
+    fn follow(
+        &mut self,
+        view: &RouteView,
+        clients: &RouteClients,
+        topics: &BTreeMap<TopicName, TopicName>,
+        answers: &Answers,
+        look: &mut Look,
+    ) {
+        let (source, target) = (&*clients.source, &*clients.target);
+        let existing = topics.iter().filter(|(topic, target)| {
+            matches!((&answers.source[*topic], &answers.target[*target]), (Ok(Some(_)), Ok(Some(_))))
+        });
+        let may_change = |topic: &TopicName| {
+            let is_copied = |known: &Topic| known.facts.is_some() && known.waiting.is_none() && !known.paused;
+            !view.paused && view.topics.get(topic).is_some_and(is_copied)
+        };
+        let mut alterations = self.alterations.lock().unwrap_or_else(PoisonError::into_inner);
+        let news = alterations
+            .look(source, target, existing.clone(), |topic| view.settings.manage_topics && may_change(topic));
+        let event = |(topic, text)| NewEvent::new(EventKind::Topic, text).on_topic(&view.route, &topic);
+        look.events.extend(news.followed.into_iter().map(event));
+        look.warnings.extend(news.warnings.into_iter().map(event));
+        look.notes.restamped = alterations.restamped();
+        if view.settings.copies_acls {
+            self.acls.look(
+                &view.route,
+                source,
+                target,
+                existing.filter(|(topic, _)| may_change(topic)).collect(),
+                look,
+            );
+        }
+        self.deletions.look(view, target, (&answers.source, &answers.target), look);
     }
 
     /// Warns of topics that earlier versions did not copy: those that begin with `__` but are not Kafka's own.
@@ -378,12 +408,6 @@ impl Looker {
         (source, target): (&TopicDescription, Option<&TopicDescription>),
         look: &mut Look,
     ) -> Option<Finding> {
-        if !source.may_read {
-            return Some(Finding::Waiting(Reason::Denied { side: Side::Source }));
-        }
-        if target.is_some_and(|target| !target.may_write) {
-            return Some(Finding::Waiting(Reason::Denied { side: Side::Target }));
-        }
         let all =
             TopicPartition::new(topic.clone(), Partition(0))..=TopicPartition::new(topic.clone(), Partition(u32::MAX));
         let sight = Sight {
@@ -544,58 +568,6 @@ impl Looker {
     }
 }
 
-/// The topics to look at, with their target names: topics that match the filter and topics of the table, except those that an
-/// operator removed.
-fn select_topics(
-    view: &RouteView,
-    listing: &BTreeMap<TopicName, u32>,
-) -> Result<BTreeMap<TopicName, TopicName>, Error> {
-    let matcher = NameMatcher::new(&view.settings.filter).map_err(|error| Error::new(ErrorKind::Config, error))?;
-    let matched = listing.keys().filter(|name| {
-        matcher.matches(name) && !view.removed_topics.contains(*name) && !view.origins.returns(&view.settings, name)
-    });
-    let renamed = |name: &TopicName| (name.clone(), view.settings.target_of(name).unwrap_or_else(|| name.clone()));
-    let mut topics: BTreeMap<TopicName, TopicName> = matched.map(renamed).collect();
-    for (name, topic) in &view.topics {
-        if topic.leaving {
-            topics.remove(name);
-        } else {
-            topics.insert(name.clone(), topic.target.clone());
-        }
-    }
-    Ok(topics)
-}
-
-/// Describes topics. If the cluster does not support that, uses its list of topics, which has no ids, and sets the flag.
-fn describe<'a>(
-    admin: &dyn ClusterAdmin,
-    names: impl Iterator<Item = &'a TopicName>,
-) -> Result<(BTreeMap<TopicName, Found>, bool), Error> {
-    let names: Vec<TopicName> = names.cloned().collect();
-    if names.is_empty() {
-        return Ok((BTreeMap::new(), false));
-    }
-    match admin.describe_topics(&names) {
-        Ok(described) => {
-            let found = described.into_iter().map(|found| match found {
-                Ok(description) => Ok(Some(description)),
-                Err(error) if error.kind == ErrorKind::UnknownTopic => Ok(None),
-                Err(error) => Err(error),
-            });
-            Ok((names.into_iter().zip(found).collect(), false))
-        }
-        Err(error) if error.kind == ErrorKind::Unsupported => {
-            let listing = admin.topics()?;
-            let found = |name: &TopicName| {
-                let partitions = *listing.get(name)?;
-                Some(TopicDescription { id: TopicId::NONE, partitions, may_read: true, may_write: true })
-            };
-            Ok((names.into_iter().map(|name| (name.clone(), Ok(found(&name)))).collect(), true))
-        }
-        Err(error) => Err(error),
-    }
-}
-
 /// The result for a topic that could not be described. `None` if the failure is temporary.
 fn failed(side: Side, error: &Error) -> Option<Finding> {
     match error.kind {
@@ -605,22 +577,6 @@ fn failed(side: Side, error: &Error) -> Option<Finding> {
             Some(Finding::Waiting(Reason::Waiting { text: format!("the {side} cluster cannot describe it: {error}") }))
         }
     }
-}
-
-/// Whether a topic that no operator added cannot be renamed.
-fn is_too_long(view: &RouteView, topic: &TopicName) -> bool {
-    view.topics.get(topic).is_none_or(|known| !known.by_name) && view.settings.target_of(topic).is_none()
-}
-
-/// Makes a topic wait if another source topic is already copied to its target topic.
-fn written_by_other(view: &RouteView, topic: &TopicName, target: &TopicName) -> Option<Finding> {
-    let other = view.sources.get(target).filter(|other| *other != topic)?;
-    let route = &view.route;
-    let text = format!(
-        "topic {other} is already copied to target topic {target}; choose another target topic: replisome topic add --route \
-         {route} {topic} --target NAME, or remove one of the two"
-    );
-    Some(Finding::Waiting(Reason::Waiting { text }))
 }
 
 /// Whether the table contains this finding already.

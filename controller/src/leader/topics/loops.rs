@@ -2,6 +2,8 @@
 //! routes that copy a topic to the same target topic, which would contain each record twice. Pure.
 //!
 //! Compares the names of clusters and topics, and known topic ids, because two cluster names may mean the same Kafka cluster.
+//! A loop is no conflict if all its routes add a provenance header.
+//!
 //! In a conflict one topic waits: one that is not copied yet, otherwise that of the newest route.
 
 use std::cell::OnceCell;
@@ -14,7 +16,7 @@ use super::filter::NameMatcher;
 use super::look::{Look, is_known};
 use super::origins::Origins;
 use crate::state::command::{Finding, TopicReport};
-use crate::state::{Route, State, Topic};
+use crate::state::{Route, State, Topic, ways};
 
 /// A topic that a route copies or will copy.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -27,6 +29,8 @@ pub struct Flow {
     pub source: Place,
     /// The target topic.
     pub target: Place,
+    /// Whether records get a provenance header.
+    pub marks_origin: bool,
 }
 
 /// Whether the topic is not copied yet, then the age of its route.
@@ -61,13 +65,13 @@ impl Place {
 }
 
 impl<'a> Flows<'a> {
-    /// The flows of this table, except paused ones.
+    /// The flows of this table.
     pub fn of(state: &'a State) -> Self {
-        let flowing = state.routes().iter().filter(|(_, route)| !route.leaving && !route.paused);
+        let staying = state.routes().iter().filter(|(_, route)| !route.leaving);
         Self {
             state,
             origins: Origins::of(state),
-            matchers: flowing.map(|(name, _)| (name, OnceCell::new())).collect(),
+            matchers: staying.map(|(name, _)| (name, OnceCell::new())).collect(),
         }
     }
 
@@ -78,7 +82,7 @@ impl<'a> Flows<'a> {
             let back = back.iter().map(RouteName::as_str).collect::<Vec<_>>().join(", then ");
             return Some(format!(
                 "route {route} would copy topic {} back to cluster {}, where it comes from (route {back}), and each record \
-                 would be copied without end",
+                 would be copied without end (unless all these routes have --provenance header)",
                 source.topic, target.cluster
             ));
         }
@@ -94,49 +98,76 @@ impl<'a> Flows<'a> {
     pub fn conflict_of_resumed(&self, route: &RouteName, topic: &TopicName) -> Option<String> {
         let row = self.state.topics().get(&(route.clone(), topic.clone())).filter(|row| !row.leaving)?;
         let rank = (false, Revision(u64::MAX));
-        self.conflict(&Flow { rank, ..flow(route, self.state.routes().get(route)?, topic, Some(row)) })
+        self.conflict(&Flow { rank, ..flow(route, self.state.routes().get(route)?, topic, &row.target, Some(row)) })
+    }
+
+    /// Describes what would go wrong because the records of a topic take other ways than the patterns of the routes suggest: see
+    /// `state/ways.rs`.
+    fn wrong_way(&self, flow: &Flow) -> Option<String> {
+        let Flow { route, source, target, .. } = flow;
+        let left_out = self.state.left_out(route)?;
+        let copies_topic = |(name, other): &(&RouteName, &Route)| {
+            other.settings.marks_origin && self.flow_of(name, &source.topic).is_some()
+        };
+        let own = (&source.cluster, &target.cluster);
+        let others = self.state.routes().iter().filter(copies_topic).map(|(_, other)| ways::hop(&other.settings));
+        let needed = ways::left_out(&others.chain([own]).collect(), own);
+        let origin = needed.symmetric_difference(&left_out).next()?;
+        Some(format!(
+            "records of cluster {origin} could {} cluster {}; give the same patterns and topics to all routes with --provenance \
+             header that connect these clusters",
+            if needed.contains(origin) { "arrive twice at" } else { "be missing at" },
+            target.cluster
+        ))
     }
 
     /// The routes that bring a record back from a flow's target to its source.
     fn way_back(&self, flow: &Flow) -> Option<Vec<RouteName>> {
         let mut seen = BTreeSet::new();
-        let mut open = vec![(flow.target.clone(), Vec::new())];
-        while let Some((place, way)) = open.pop() {
+        // The header stops a record only if each route adds to it, and each cluster has one name.
+        let mut open = vec![(flow.target.clone(), Vec::new(), flow.marks_origin)];
+        while let Some((place, way, is_marked)) = open.pop() {
             for next in self.from(&place).filter(|next| comes_first(next, flow)) {
                 let mut way = way.clone();
                 way.push(next.route.clone());
+                let is_marked = is_marked && next.marks_origin && next.source.cluster == place.cluster;
                 if next.target.is(&flow.source) {
-                    return Some(way);
-                }
-                if seen.insert((next.route.clone(), next.source.topic.clone())) {
-                    open.push((next.target, way));
+                    if !is_marked || next.target.cluster != flow.source.cluster {
+                        return Some(way);
+                    }
+                } else if seen.insert((next.route.clone(), next.source.topic.clone(), is_marked)) {
+                    open.push((next.target, way, is_marked));
                 }
             }
         }
         None
     }
 
-    /// The flows that read a topic.
+    /// The flows that read a topic, except paused ones.
     fn from<'p>(&'p self, place: &'p Place) -> impl Iterator<Item = Flow> + 'p {
-        self.matchers.iter().filter_map(move |(name, matcher)| {
-            let route = &self.state.routes()[*name];
+        let may_read = |(name, route): &(&RouteName, &Route)| {
             let row = self.state.topics().get(&((*name).clone(), place.topic.clone()));
-            if row.is_some_and(|row| row.leaving || row.paused) {
-                return None;
-            }
-            let is_by_name = route.settings.source == place.cluster;
-            let matches = || {
-                let matcher = matcher.get_or_init(|| NameMatcher::new(&route.settings.filter).ok());
-                matcher.as_ref().is_some_and(|matcher| matcher.matches(&place.topic))
-                    && !self.origins.returns(&route.settings, &place.topic)
-            };
-            let is_copied = match row {
-                Some(_) => true,
-                None => is_by_name && !route.removed_topics.contains(&place.topic) && matches(),
-            };
-            let found = is_copied.then(|| flow(name, route, &place.topic, row))?;
-            found.source.is(place).then_some(found)
-        })
+            !route.paused && row.map_or(route.settings.source == place.cluster, |row| !row.paused)
+        };
+        let flows =
+            self.state.routes().iter().filter(may_read).filter_map(|(name, _)| self.flow_of(name, &place.topic));
+        flows.filter(|flow| flow.source.is(place))
+    }
+
+    /// The flow of a topic that a route copies or will copy.
+    fn flow_of(&self, name: &RouteName, topic: &TopicName) -> Option<Flow> {
+        let (matcher, route) = (self.matchers.get(name)?, &self.state.routes()[name]);
+        if let Some(row) = self.state.topics().get(&(name.clone(), topic.clone())) {
+            return (!row.leaving).then(|| flow(name, route, topic, &row.target, Some(row)));
+        }
+        let matcher = matcher.get_or_init(|| NameMatcher::new(&route.settings.filter).ok()).as_ref()?;
+        if route.removed_topics.contains(topic)
+            || !matcher.matches(topic)
+            || self.origins.returns(&route.settings, topic)
+        {
+            return None;
+        }
+        Some(flow(name, route, topic, &matcher.renamed(route.settings.rename.as_deref(), topic)?, None))
     }
 }
 
@@ -148,11 +179,10 @@ pub(super) fn hold_back(state: &State, route: &RouteName, look: &mut Look, is_th
     let known = |topic: &TopicName| state.topics().get(&(route.clone(), topic.clone()));
     for report in &mut look.reports {
         let Finding::Ready { facts, .. } = &report.finding else { continue };
-        let mut flow = flow(route, row, &report.topic, known(&report.topic));
+        let mut flow = flow(route, row, &report.topic, &report.target, known(&report.topic));
         (flow.source.id, flow.target.id) = facts.ids();
-        flow.target.topic = report.target.clone();
-        if let Some(conflict) = flows.conflict(&flow) {
-            report.finding = waits(&flow, &conflict);
+        if let Some(finding) = waits(&flows, &flow) {
+            report.finding = finding;
             look.stop.insert(report.topic.clone());
         }
     }
@@ -163,14 +193,14 @@ pub(super) fn hold_back(state: &State, route: &RouteName, look: &mut Look, is_th
         let running = state.topics_of(route).filter(|(name, topic)| is_copied(topic) && !reported.contains(name));
         let conflicts: Vec<TopicReport> = running
             .filter_map(|(name, topic)| {
-                let flow = flow(route, row, name, Some(topic));
+                let flow = flow(route, row, name, &topic.target, Some(topic));
                 Some(TopicReport {
                     route: route.clone(),
                     incarnation: row.incarnation,
                     seen: state.revision(),
                     topic: name.clone(),
                     target: topic.target.clone(),
-                    finding: waits(&flow, &flows.conflict(&flow)?),
+                    finding: waits(&flows, &flow)?,
                 })
             })
             .collect();
@@ -180,11 +210,13 @@ pub(super) fn hold_back(state: &State, route: &RouteName, look: &mut Look, is_th
     look.reports.retain(|report| !is_known(known(&report.topic), &report.finding));
 }
 
-fn waits(flow: &Flow, conflict: &str) -> Finding {
+fn waits(flows: &Flows<'_>, flow: &Flow) -> Option<Finding> {
     let Flow { route, source: Place { topic, .. }, .. } = flow;
-    let text =
-        format!("{conflict}; remove the topic from one of the routes: replisome topic remove --route {route} {topic}");
-    Finding::Waiting(Reason::Waiting { text })
+    let with_fix = |conflict| {
+        format!("{conflict}; remove the topic from one of the routes: replisome topic remove --route {route} {topic}")
+    };
+    let text = flows.conflict(flow).map(with_fix).or_else(|| flows.wrong_way(flow))?;
+    Some(Finding::Waiting(Reason::Waiting { text }))
 }
 
 fn comes_first(other: &Flow, flow: &Flow) -> bool {
@@ -192,11 +224,9 @@ fn comes_first(other: &Flow, flow: &Flow) -> bool {
 }
 
 /// The flow of a topic on a route.
-fn flow(name: &RouteName, route: &Route, topic: &TopicName, row: Option<&Topic>) -> Flow {
+fn flow(name: &RouteName, route: &Route, topic: &TopicName, target: &TopicName, row: Option<&Topic>) -> Flow {
     let ids = row.and_then(|row| row.facts).map_or((TopicId::NONE, TopicId::NONE), |facts| facts.ids());
     let is_running = row.is_some_and(|row| row.facts.is_some() && row.waiting.is_none());
-    let renamed = || route.settings.target_of(topic).unwrap_or_else(|| topic.clone());
-    let target = &row.map_or_else(renamed, |row| row.target.clone());
     let place =
         |cluster: &ClusterName, topic: &TopicName, id| Place { cluster: cluster.clone(), topic: topic.clone(), id };
     Flow {
@@ -204,6 +234,7 @@ fn flow(name: &RouteName, route: &Route, topic: &TopicName, row: Option<&Topic>)
         rank: (!is_running, route.offsets_since),
         source: place(&route.settings.source, topic, ids.0),
         target: place(&route.settings.target, target, ids.1),
+        marks_origin: route.settings.marks_origin,
     }
 }
 

@@ -19,6 +19,7 @@
 //! - `latest` is looked up once and stored as an offset. So it stays the same if a partition is claimed late, or again.
 //! - If a cluster does not support an admin call, the leader works without it and adds a note.
 
+mod acls;
 mod alterations;
 mod clusters;
 pub mod configs;
@@ -26,20 +27,23 @@ mod create;
 pub mod decide;
 #[cfg(test)]
 mod decide_test;
+mod deletions;
 mod filter;
 mod look;
 pub(crate) mod loops;
 pub mod notes;
 mod opposite;
 mod origins;
+pub(crate) mod preview;
+mod selection;
 mod state_topics;
 #[cfg(test)]
 mod topics_test;
 mod view;
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use common::blocking::call;
@@ -53,6 +57,7 @@ use super::entries::entries;
 use super::tasks::End;
 use crate::state::command::{Finding, TopicReport};
 use crate::state::{Cause, Command, Effect, Life, Move, Outcome, Slot, State, Step};
+use alterations::Alterations;
 use look::{Look, Looker};
 use view::{RouteView, Wishes};
 
@@ -73,12 +78,25 @@ const COMPARISONS: (u32, u32) = (3, 20);
 
 /// Watches each route of the table.
 pub(crate) async fn run(context: Context, access: Arc<dyn ClusterAccess>) -> Option<End> {
-    each_route(&context, each_route::all, |route| watch(context.clone(), access.clone(), route)).await
+    // Outlives the updates of a route, so that no change of a topic's settings is missed.
+    let mut alterations = BTreeMap::<(RouteName, Option<Revision>), Arc<Mutex<Alterations>>>::new();
+    each_route(&context, each_route::all, |route| {
+        let added = |name: &RouteName| context.log.read().routes().get(name).map(|known| known.offsets_since);
+        alterations.retain(|(name, revision), _| added(name) == *revision);
+        let known = alterations.entry((route.0.clone(), added(&route.0))).or_default().clone();
+        let looker = Looker::new(access.clone(), context.config.may_have_rival, known);
+        watch(context.clone(), access.clone(), looker, route)
+    })
+    .await
 }
 
 /// Watches one route until it is gone.
-async fn watch(context: Context, access: Arc<dyn ClusterAccess>, (route, incarnation): Incarnation) -> Option<End> {
-    let mut looker = Looker::new(access.clone(), context.config.may_have_rival);
+async fn watch(
+    context: Context,
+    access: Arc<dyn ClusterAccess>,
+    mut looker: Looker,
+    (route, incarnation): Incarnation,
+) -> Option<End> {
     let mut revisions = context.log.revisions();
     let mut work = context.table_work();
     let (mut failures, mut looks) = (0, 0);
@@ -177,7 +195,7 @@ fn is_awaited(state: &State, route: &RouteName, incarnation: Revision, open: &Wi
 
 /// Reports the results of a look to the table.
 async fn report(context: &Context, route: &RouteName, incarnation: Revision, look: Look) -> Result<(), End> {
-    let Look { reports, mut events, warnings, stop, is_complete, .. } = look;
+    let Look { reports, mut events, warnings, stop, forget, is_complete, .. } = look;
     for event in &events {
         info!(%route, topic = event.topic.as_ref().map(tracing::field::display), "{}", event.text);
     }
@@ -212,6 +230,9 @@ async fn report(context: &Context, route: &RouteName, incarnation: Revision, loo
     let releases = releases(&context.log.read(), route, &stop);
     for entry in entries(releases, |_| 1) {
         context.propose_or_log(Command::Moves(entry)).await?;
+    }
+    for topic in forget {
+        context.propose_or_log(Command::ForgetTopic { route: route.clone(), topic }).await?;
     }
     let surveyed = context.log.read().routes().get(route).is_none_or(|route| route.surveyed);
     if is_complete && all_stand && !surveyed {

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use common::config::{ClusterConfig, RouteSettings};
+use common::config::{ClusterConfig, OnDelete, RouteSettings};
 use common::ids::{Revision, RouteName, SessionId, TopicName};
 
 use super::origins::Origins;
@@ -20,6 +20,7 @@ pub(crate) struct RouteView {
     pub revision: Revision,
     pub settings: RouteSettings,
     pub surveyed: bool,
+    pub paused: bool,
     pub removed_topics: BTreeSet<TopicName>,
     /// Which source topic writes each target topic.
     pub sources: BTreeMap<TopicName, TopicName>,
@@ -30,20 +31,26 @@ pub(crate) struct RouteView {
     pub sessions: BTreeMap<TopicName, SessionId>,
     /// The consumer groups of the fleet's own routes on the target cluster.
     pub groups_at_target: BTreeSet<String>,
+    /// The topics of the target cluster that other routes write, if this route deletes topics.
+    pub written_by_others: BTreeSet<TopicName>,
     /// Where topics come from, if a route renames topics.
     pub origins: Origins,
 }
 
 impl RouteView {
-    /// The route, if it is still there and still the same incarnation.
+    /// The route, if it is still there, still the same incarnation, and not switched.
     pub fn of(state: &State, name: &RouteName, incarnation: Revision) -> Option<Self> {
-        let route = state.routes().get(name).filter(|route| route.incarnation == incarnation && !route.leaving)?;
+        let route = state
+            .routes()
+            .get(name)
+            .filter(|route| route.incarnation == incarnation && !route.leaving && !route.switched)?;
         let cluster = |name| state.clusters().get(name).cloned();
         Some(Self {
             route: name.clone(),
             incarnation,
             revision: state.revision(),
             surveyed: route.surveyed,
+            paused: route.paused,
             removed_topics: route.removed_topics.clone(),
             sources: route.sources.clone(),
             source: cluster(&route.settings.source)?,
@@ -58,6 +65,13 @@ impl RouteView {
                 .values()
                 .filter(|other| other.settings.source == route.settings.target)
                 .map(|other| other.settings.group.clone())
+                .collect(),
+            written_by_others: state
+                .routes()
+                .iter()
+                .filter(|_| route.settings.on_delete == OnDelete::Delete)
+                .filter(|(other, row)| *other != name && row.settings.target == route.settings.target)
+                .flat_map(|(_, other)| other.sources.keys().cloned())
                 .collect(),
             origins: Origins::of(state),
             settings: route.settings.clone(),

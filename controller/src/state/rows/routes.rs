@@ -17,6 +17,9 @@ pub struct Route {
     /// The first incarnation whose stored offsets belong to this route: the revision that added it.
     pub offsets_since: Revision,
     pub paused: bool,
+    /// Whether a route in the opposite direction has taken over. This one stays paused and changes nothing at its target: its source
+    /// now gets copies from there.
+    pub switched: bool,
     /// Whether the table contains all topics from the first complete inspection of the source. Topics found later are
     /// new, so they are copied from the earliest record.
     pub surveyed: bool,
@@ -55,6 +58,7 @@ impl Rows<RouteName, Route> {
             incarnation: revision,
             offsets_since: revision,
             paused: false,
+            switched: false,
             surveyed: false,
             removed_topics: BTreeSet::new(),
             sources: BTreeMap::new(),
@@ -76,9 +80,9 @@ impl Rows<RouteName, Route> {
 
     /// Makes workers restart the partitions of the selected routes with the current settings and clusters. The stored
     /// offsets stay valid.
-    pub fn renew(&mut self, revision: Revision, is_meant: impl Fn(&Route) -> bool) {
-        for route in self.0.values_mut() {
-            if is_meant(route) {
+    pub fn renew(&mut self, revision: Revision, is_meant: impl Fn(&RouteName, &Route) -> bool) {
+        for (name, route) in &mut self.0 {
+            if is_meant(name, route) {
                 route.incarnation = revision;
             }
         }
@@ -86,6 +90,11 @@ impl Rows<RouteName, Route> {
 
     pub fn set_paused(&mut self, name: &RouteName, paused: bool) {
         self.row(name).paused = paused;
+    }
+
+    pub fn set_switched(&mut self, name: &RouteName) {
+        let route = self.row(name);
+        (route.paused, route.switched) = (true, true);
     }
 
     /// Records that the table contains all topics from the first complete inspection.

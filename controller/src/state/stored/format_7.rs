@@ -60,7 +60,10 @@ frozen! {
         manage_topics: bool,
         accept_foreign_offsets: bool,
         commit_interval: Duration,
-    } new { engine, groups, rename };
+    } new {
+        engine, groups, rename, marks_origin, on_delete, on_delete_after, copies_acls, rewinds_groups, writes_checkpoints,
+        way_back_of
+    };
 
     enum Side { Source, Target };
 
@@ -98,7 +101,7 @@ frozen! {
         epoch_floor: Epoch,
         leaving: bool,
         keep_offsets: bool,
-    } new { later };
+    } new { switched, later };
 
     struct Topic {
         target: TopicName,
@@ -232,7 +235,7 @@ frozen! {
         RaiseEpoch { partition: RoutePartition, granted: Epoch, stored: Epoch },
         NoteOffsets(noted: Vec<NotedOffset>),
         RecordEvents(events: Vec<NewEvent>),
-    } new { UpdateCluster, UpdateRoute, AddToken, RemoveToken };
+    } new { UpdateCluster, UpdateRoute, AddToken, RemoveToken, ForgetTopic };
 
     struct Move { partition: RoutePartition, planned_on: Epoch, step: Step, cause: Cause };
 

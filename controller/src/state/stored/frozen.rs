@@ -162,6 +162,10 @@ impl<'de, K: Deserialize<'de>, T: Frozen + Deserialize<'de>> Visitor<'de> for Ro
     }
 }
 
+pub(super) fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
+
 /// Defines frozen copies of types in the module `live`, which have the same names. `new` lists what the format cannot
 /// express: fields that differ from their default, and variants.
 macro_rules! frozen {
@@ -178,7 +182,7 @@ macro_rules! frozen {
 
             fn freeze(live: &live::$name) -> Result<Self, Newer> {
                 let live::$name { $($field,)+ $($($new,)+)? } = live;
-                $($(if *$new != Default::default() {
+                $($(if !super::frozen::is_default($new) {
                     return Err(Newer(concat!(stringify!($name), ".", stringify!($new))));
                 })+)?
                 Ok(Self { $($field: Frozen::freeze($field)?),+ })

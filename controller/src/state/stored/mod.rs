@@ -21,7 +21,7 @@ mod stored_test;
 
 use std::io;
 
-use common::config::RouteSettings;
+use common::config::{OnDelete, RouteSettings};
 
 use super::State;
 use super::command::{Command, Envelope};
@@ -33,7 +33,7 @@ pub const OLDEST: u8 = 7;
 pub const MESSAGES: u8 = 8;
 /// The messages have tokens and audited changes.
 pub const TOKENS: u8 = 9;
-/// Routes keep consumer groups at the target, or rename topics.
+/// Routes have settings for consumer groups, names, provenance, deleted topics or ACLs.
 pub const GROUPS: u8 = 10;
 /// The newest format that this release reads and writes.
 pub const NEWEST: u8 = GROUPS;
@@ -100,7 +100,11 @@ impl State {
     pub fn to_bytes(&self) -> Vec<u8> {
         format_7::encode_table(self, vec![OLDEST]).unwrap_or_else(|_| {
             let has_tokens = !self.tokens.is_empty() || self.events.by_kind.contains_key(&EventKind::Audit);
-            let of_routes = self.routes.values().map(|route| format_of_settings(&route.settings)).max();
+            let of_routes = self
+                .routes
+                .values()
+                .map(|route| if route.switched { GROUPS } else { format_of_settings(&route.settings) })
+                .max();
             let format = of_routes.unwrap_or(OLDEST).max(if has_tokens { TOKENS } else { MESSAGES });
             format_8::encode_table(self, vec![format])
         })
@@ -124,6 +128,7 @@ impl State {
 pub fn format_of(command: &Command, is_audited: bool) -> u8 {
     let of_command = match command {
         Command::AddToken { .. } | Command::RemoveToken { .. } => TOKENS,
+        Command::ForgetTopic { .. } => GROUPS,
         Command::AddRoute { settings, .. } => format_of_settings(settings),
         Command::UpdateRoute { from, to, .. } => format_of_settings(from).max(format_of_settings(to)),
         _ => OLDEST,
@@ -133,7 +138,16 @@ pub fn format_of(command: &Command, is_audited: bool) -> u8 {
 }
 
 fn format_of_settings(settings: &RouteSettings) -> u8 {
-    if settings.groups.is_some() || settings.rename.is_some() { GROUPS } else { OLDEST }
+    let is_new = settings.groups.is_some()
+        || settings.rename.is_some()
+        || settings.marks_origin
+        || settings.on_delete != OnDelete::Stop
+        || settings.on_delete_after.is_some()
+        || settings.copies_acls
+        || settings.rewinds_groups
+        || settings.writes_checkpoints
+        || settings.way_back_of.is_some();
+    if is_new { GROUPS } else { OLDEST }
 }
 
 /// The same for the commands of a log entry.

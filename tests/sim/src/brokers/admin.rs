@@ -54,6 +54,10 @@ impl ClusterAdmin for ViewedAdmin {
         self.reached()?.check_new_topic(topic)
     }
 
+    fn delete_topic(&self, topic: &TopicName) -> Result<(), Error> {
+        self.reached()?.delete_topic(topic)
+    }
+
     fn grow_topic(&self, topic: &TopicName, partitions: u32) -> Result<(), Error> {
         self.reached()?.grow_topic(topic, partitions)
     }

@@ -64,7 +64,7 @@ impl Caller {
 
     async fn look(&mut self, flag: &str) -> Option<Found> {
         while self.site.phase() == Phase::Trouble {
-            let asked = v1::ListRoutesRequest { name: flag.to_owned() };
+            let asked = v1::ListRoutesRequest { name: flag.to_owned(), with_engine_reason: false };
             let call = |mut admin: v1::admin_client::AdminClient<_>| {
                 let asked = asked.clone();
                 async move { admin.list_routes(asked).await }

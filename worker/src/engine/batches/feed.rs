@@ -1,13 +1,14 @@
 //! Turns what the source returns into batches that the target accepts. Pure.
 //!
 //! Most batches are forwarded as they are. Others are built anew: if copying resumes within a batch, if compaction has left gaps,
-//! if the source has set the timestamps, or if the target refuses larger batches.
+//! if the source has set the timestamps, if the target refuses larger batches, or if records get a provenance header.
 
 use std::collections::VecDeque;
 
+use bytes::BytesMut;
 use common::bug::{self, Bug};
 use common::offsets::LeaderEpoch;
-use kafka::batch::{Batch, Builder, Codec, Damaged, Header, RawRecord, Transactions};
+use kafka::batch::{Batch, Builder, Codec, Damaged, Header, Marker, RawRecord, Transactions};
 use kafka::form::Piece;
 use kafka::relay::Fetched;
 
@@ -120,6 +121,11 @@ impl Feed {
         self.skip.is_some()
     }
 
+    /// One past the last offset that the lane was told about.
+    pub(super) fn taken(&self) -> i64 {
+        self.taken.0
+    }
+
     pub(super) fn ready_bytes(&self) -> usize {
         self.ready_bytes
     }
@@ -143,8 +149,13 @@ impl Feed {
     }
 
     /// Takes in an answer of the source. Returns the offset after the records that the target already has, if the answer
-    /// contains the last of them.
-    pub(super) fn take(&mut self, fetched: Fetched, size: Size) -> Result<Option<i64>, Trouble> {
+    /// contains the last of them. `marker` marks records, or leaves them out.
+    pub(super) fn take(
+        &mut self,
+        fetched: Fetched,
+        size: Size,
+        marker: Option<&Marker>,
+    ) -> Result<Option<i64>, Trouble> {
         let mut passed = None;
         let Fetched { mut batches, aborted, .. } = fetched;
         let mut transactions = Transactions::new(aborted);
@@ -170,7 +181,7 @@ impl Feed {
                 skip.miscount(header.records.unsigned_abs().into());
             }
             if is_shown && header.records > 0 {
-                passed = self.add(&batch, size)?.or(passed);
+                passed = self.add(&batch, size, marker)?.or(passed);
             }
             self.next = batch.header.next_offset();
             self.leader_epoch = batch.header.known_leader_epoch();
@@ -182,10 +193,10 @@ impl Feed {
         Ok(passed)
     }
 
-    fn add(&mut self, batch: &Batch, size: Size) -> Result<Option<i64>, Trouble> {
+    fn add(&mut self, batch: &Batch, size: Size, marker: Option<&Marker>) -> Result<Option<i64>, Trouble> {
         let header = &batch.header;
         let fits = header.records.unsigned_abs() <= size.records && batch.size() <= size.bytes;
-        let is_whole = self.skip.is_none() && header.base_offset >= self.next;
+        let is_whole = self.skip.is_none() && header.base_offset >= self.next && marker.is_none();
         let is_forwarded = is_whole && header.is_forwardable() && fits;
         // The target checks the checksum of several records. If it refuses the batch, they are checked here.
         let is_read = !is_forwarded || header.records == 1;
@@ -193,7 +204,7 @@ impl Feed {
             batch.check()?;
         }
         if !is_forwarded {
-            return self.rebuild(batch, size);
+            return self.rebuild(batch, size, marker);
         }
         let has_key = !is_read || first_has_key(batch)?;
         self.push(Piece { batch: batch.clone(), last_offset: header.next_offset() - 1, has_key });
@@ -201,7 +212,7 @@ impl Feed {
     }
 
     /// Builds batches from the records that are still to be copied.
-    fn rebuild(&mut self, batch: &Batch, size: Size) -> Result<Option<i64>, Trouble> {
+    fn rebuild(&mut self, batch: &Batch, size: Size, marker: Option<&Marker>) -> Result<Option<i64>, Trouble> {
         let mut passed = None;
         let header = batch.header;
         if let Some(skip) = self.skip.as_mut().filter(|_| !header.is_gapless()) {
@@ -209,12 +220,17 @@ impl Feed {
         }
         let codec = header.codec().unwrap_or(Codec::None);
         let records = batch.records()?;
-        let mut open = Open::new(codec);
+        let (mut open, mut buffer) = (Open::new(codec), BytesMut::new());
         for record in records.iter() {
             let record = record?;
             if record.offset < self.next {
                 continue;
             }
+            let copy = match marker {
+                Some(marker) => marker.mark(&record, &mut buffer)?,
+                None => Some(record),
+            };
+            let Some(record) = copy else { continue };
             if let Some(skip) = &mut self.skip {
                 match skip.pass(&record) {
                     Comparison::Incomplete => {}

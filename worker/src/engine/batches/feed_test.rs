@@ -28,7 +28,7 @@ fn piece(bytes: Vec<u8>) -> Piece {
 }
 
 fn take(feed: &mut Feed, batches: Vec<u8>) -> Result<Option<i64>, Trouble> {
-    feed.take(Fetched { batches: batches.into(), ..Fetched::default() }, Size::MAX)
+    feed.take(Fetched { batches: batches.into(), ..Fetched::default() }, Size::MAX, None)
 }
 
 #[test]

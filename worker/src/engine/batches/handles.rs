@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use common::ids::TopicPartition;
 use common::offsets::Position;
 use common::trail::Trail;
+use kafka::batch::Provenance;
 use kafka::error::Error;
 use kafka::form::{InBatches, Piece};
 use kafka::record::Slot;
@@ -17,8 +18,8 @@ use super::Copier;
 use super::outbox::Outbox;
 
 /// The source and the sink of a lane that copies whole batches. Both belong to one thread.
-pub(crate) fn connect<R: Relay>(relay: R) -> (Intake<R>, Outlet<R>) {
-    let copier = Arc::new(Mutex::new(Copier::new(relay)));
+pub(crate) fn connect<R: Relay>(relay: R, provenance: Option<Provenance>) -> (Intake<R>, Outlet<R>) {
+    let copier = Arc::new(Mutex::new(Copier::new(relay, provenance)));
     (Intake(copier.clone()), Outlet(copier))
 }
 
@@ -131,7 +132,9 @@ impl<R: Relay> Sink<InBatches> for Outlet<R> {
 
     fn trail(&mut self, slot: Slot) -> Option<Trail> {
         let mut copier = lock(&self.0);
-        let trail = copier.lines.get_mut(&slot)?.trail.as_mut()?;
+        let line = copier.lines.get_mut(&slot)?;
+        line.pass_left_out();
+        let trail = line.trail.as_mut()?;
         trail.keep();
         Some(*trail)
     }

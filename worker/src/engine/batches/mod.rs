@@ -29,7 +29,7 @@ use common::reason::Side;
 use common::trail::{Mark, Trail};
 use feed::{Feed, Ready, Size, Trouble};
 pub(crate) use handles::{Intake, Outlet, connect};
-use kafka::batch::Number;
+use kafka::batch::{Marker, Number, Provenance};
 use kafka::error::{Error, ErrorKind};
 use kafka::form::InBatches;
 use kafka::record::Slot;
@@ -57,6 +57,8 @@ const PATIENCE: Duration = Duration::from_secs(10);
 
 struct Copier<R> {
     relay: R,
+    /// Set if records get a provenance header.
+    provenance: Option<Provenance>,
     lines: BTreeMap<Slot, Line>,
     /// Slots that may have something for the lane, in turns.
     turns: VecDeque<Slot>,
@@ -77,6 +79,7 @@ struct Copier<R> {
 struct Line {
     source: Option<TopicPartition>,
     target: TopicPartition,
+    marker: Option<Marker>,
     trail: Option<Trail>,
     stage: Stage,
     /// The open request for batches, of either cluster.
@@ -141,6 +144,18 @@ impl Line {
         self.silence = Some(Silence { since, last: now, why: why.or(known) });
     }
 
+    /// Moves the newest mark past the records that were left out, if the target has all others. Otherwise the next owner would read
+    /// them again, and copy them if the route's rules have changed.
+    fn pass_left_out(&mut self) {
+        let (Some(_), Some(trail), Stage::Reading { feed, .. }) = (&self.marker, &mut self.trail, &self.stage) else {
+            return;
+        };
+        let mark = trail.newest();
+        if !self.is_taken && self.outbox.is_empty() && self.outbox.sequence() == mark.sequence {
+            trail.reach(Mark { source: mark.source.max(feed.taken()), ..mark });
+        }
+    }
+
     /// What to read next, and from which cluster.
     fn next_read(&self) -> Option<(Side, TopicPartition, From)> {
         match &self.stage {
@@ -165,10 +180,11 @@ impl Line {
 }
 
 impl<R: Relay> Copier<R> {
-    fn new(relay: R) -> Self {
+    fn new(relay: R, provenance: Option<Provenance>) -> Self {
         let (lines, turns, stirred, requests, deliveries) = Default::default();
         Self {
             relay,
+            provenance,
             lines,
             turns,
             stirred,
@@ -193,6 +209,7 @@ impl<R: Relay> Copier<R> {
         let line = Line {
             source: None,
             target: target.clone(),
+            marker: None,
             trail: None,
             stage: Stage::Idle,
             request: None,
@@ -215,6 +232,7 @@ impl<R: Relay> Copier<R> {
         // The keeper finds or begins a trail with each claim.
         let trail = *line.trail.get_or_insert_with(|| Trail::begin(&format!("{source} {}", line.target), next, 0));
         let (search, next) = Search::new(trail);
+        line.marker = self.provenance.as_ref().map(|provenance| provenance.marker(&source.topic, &line.target.topic));
         line.source = Some(source.clone());
         (line.is_paused, line.is_taken) = (false, false);
         line.note_silence(self.now, None);
@@ -238,6 +256,7 @@ impl<R: Relay> Copier<R> {
 
     fn stop_reading(&mut self, slot: Slot) {
         let Some(line) = self.lines.get_mut(&slot) else { return };
+        line.pass_left_out();
         line.stage = Stage::Idle;
         if let Some(ticket) = line.request.take() {
             self.relay.cancel(ticket);
@@ -473,7 +492,7 @@ impl<R: Relay> Copier<R> {
                 if !is_at_end {
                     *lacks_since = None;
                 }
-                match feed.take(fetched, line.size) {
+                match feed.take(fetched, line.size, line.marker.as_ref()) {
                     Ok(_) if is_at_end && feed.is_skipping() => {
                         // The source lacks records that the target has.
                         let now = self.now;

@@ -47,6 +47,7 @@ impl Rig {
             engine: common::config::Engine::Records,
             accept_foreign_offsets: false,
             commit_interval: Duration::from_secs(1),
+            left_out: None,
         };
         let source = self.clients.admin(&route.source).expect("known");
         let target = self.clients.admin(&route.target).expect("known");

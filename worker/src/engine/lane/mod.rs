@@ -315,6 +315,11 @@ impl<F: Form> Lane<F> {
         std::mem::take(&mut self.released)
     }
 
+    /// The greatest number of partitions that the lane has had at a time.
+    pub fn slots(&self) -> usize {
+        self.partitions.len()
+    }
+
     /// Whether the lane has no partitions.
     pub fn is_empty(&self) -> bool {
         self.partitions.iter().all(Option::is_none)

@@ -109,6 +109,7 @@ pub(super) fn route() -> RouteConfig {
         engine: Engine::Records,
         accept_foreign_offsets: false,
         commit_interval: Duration::from_secs(1),
+        left_out: None,
     }
 }
 

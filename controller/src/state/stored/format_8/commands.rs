@@ -63,6 +63,7 @@ choices! {
         UpdateRoute as UpdateRoute { route, from, to, unmatched },
         AddToken as AddToken { name, role, hash, expires_ms },
         RemoveToken as RemoveToken { name },
+        ForgetTopic as ForgetTopic { route, topic },
     }
 }
 

@@ -27,7 +27,7 @@ use crate::state::tokens::Token;
 messages! {
     Route as Route {
         settings, incarnation, offsets_since, paused, surveyed, removed_topics, sources, slots, epoch_floor, leaving,
-        keep_offsets,
+        keep_offsets, switched,
     } + later;
     Topic as Topic {
         target, by_name, start, paused, paused_partitions, facts, waiting, beyond, leaving, accepting,

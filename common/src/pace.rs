@@ -1,0 +1,8 @@
+//! How often work that visits every partition is repeated.
+
+use std::time::Duration;
+
+/// The interval for so many partitions. Up to a thousand partitions, the cost per second stays about that of two hundred.
+pub fn report_interval(partitions: usize) -> Duration {
+    Duration::from_millis(partitions.clamp(200, 1_000) as u64)
+}

@@ -1,0 +1,68 @@
+//! Shows what a new or changed route would do. The command is checked as usual, but applied to a copy of the table.
+
+use common::ids::RouteName;
+use proto::v1;
+
+use super::super::errors::ApiError;
+use super::super::probes::PATIENCE;
+use super::super::{Api, parse};
+use super::routes;
+use crate::leader::now_ms;
+use crate::leader::topics::preview::{Change, Preview};
+use crate::state::{Command, Envelope, State};
+
+pub async fn plan(api: &Api, asked: v1::PlanRouteRequest) -> Result<v1::PlanRouteReply, ApiError> {
+    let asked = asked.route.unwrap_or_default();
+    let route: RouteName = parse::name(&asked.name)?;
+    let exists = api.confirmed().await?.handle.state().routes().contains_key(&route);
+    let command = if exists {
+        routes::check_update(api, asked).await?.0
+    } else if asked.source.is_empty() || asked.target.is_empty() {
+        return Err(ApiError::NotFound(format!(
+            "there is no route {route}; to plan a new one, add --source and --target"
+        )));
+    } else {
+        Command::AddRoute { route: route.clone(), settings: routes::check_new(api, &route, as_new(asked)).await?.0 }
+    };
+    let preview = api.look(move |leading| preview(&leading.handle.state(), &route, command)).await??;
+    let clusters = (preview.view.source.clone(), preview.view.target.clone());
+    let changes = api.probes.ask_both(clusters, PATIENCE, move |source, target| preview.changes(source, target)).await;
+    let changes = changes.map_err(|error| ApiError::Conflict(format!("a plan needs both clusters: {error}")))?;
+    let row = |Change { topic, target, action, detail }| v1::TopicChange {
+        topic: topic.into(),
+        target_topic: target.into(),
+        action: action.to_owned(),
+        detail,
+    };
+    Ok(v1::PlanRouteReply { changes: changes.into_iter().map(row).collect() })
+}
+
+fn preview(before: &State, route: &RouteName, command: Command) -> Result<Preview, ApiError> {
+    let mut after = before.clone();
+    let envelope = Envelope { request: None, actor: "plan".into(), address: None, time_ms: now_ms(), command };
+    after.apply(before.revision().next(), envelope).map_err(|rejection| ApiError::Conflict(rejection.to_string()))?;
+    Preview::of(before, &after, route)
+        .ok_or_else(|| ApiError::Conflict(format!("route {route} was switched or is being removed")))
+}
+
+fn as_new(asked: v1::UpdateRouteRequest) -> v1::AddRouteRequest {
+    let patterns = |asked: Option<v1::TopicPatterns>| asked.unwrap_or_default().patterns;
+    v1::AddRouteRequest {
+        name: asked.name,
+        source: asked.source,
+        target: asked.target,
+        include: patterns(asked.include),
+        exclude: patterns(asked.exclude),
+        delivery: asked.delivery.unwrap_or_default(),
+        start: asked.start,
+        leave_topics: asked.leave_topics.unwrap_or_default(),
+        accept_foreign_offsets: asked.accept_foreign_offsets.unwrap_or_default(),
+        pool: asked.pool,
+        engine: asked.engine.unwrap_or_default(),
+        groups: patterns(asked.groups),
+        exclude_groups: patterns(asked.exclude_groups),
+        rename: asked.rename.unwrap_or_default(),
+        options: asked.options,
+        ..v1::AddRouteRequest::default()
+    }
+}

@@ -1,0 +1,209 @@
+//! Turns requests into the settings of a route, and checks that they fit together. Pure.
+
+use std::time::Duration;
+
+use common::config::{Delivery, Engine, NameFilter, ON_DELETE_AFTER, OnDelete, RouteSettings, TOPIC};
+use common::ids::{FleetId, RouteName};
+use common::offsets::StartPosition;
+use proto::{Malformed, v1};
+
+use super::super::errors::ApiError;
+use super::super::parse;
+use crate::leader::topics::NameMatcher;
+
+/// How often offsets are stored.
+const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
+
+/// The longest grace period for deleted topics. It starts again with each leader, so a longer one would never end.
+const ON_DELETE_AFTER_MAX: Duration = Duration::from_secs(365 * 86_400);
+
+/// What was asked for, as the table keeps it.
+pub fn added(route: &RouteName, fleet: &FleetId, asked: v1::AddRouteRequest) -> Result<RouteSettings, ApiError> {
+    if asked.source == asked.target {
+        return Err(ApiError::Invalid(format!("route {route}: source and target are both cluster {}", asked.source)));
+    }
+    let delivery = delivery(asked.delivery)?;
+    let filter = NameFilter { include: asked.include, exclude: asked.exclude };
+    let settings = RouteSettings {
+        source: parse::name(&asked.source)?,
+        target: parse::name(&asked.target)?,
+        pool: parse::filter(&asked.pool)?.unwrap_or_default(),
+        group: format!("replisome.{fleet}.{route}"),
+        delivery,
+        engine: Engine::Records,
+        filter,
+        start: start(asked.start)?.unwrap_or(StartPosition::Earliest),
+        manage_topics: !asked.leave_topics,
+        accept_foreign_offsets: asked.accept_foreign_offsets,
+        commit_interval: COMMIT_INTERVAL,
+        groups: groups(asked.groups, asked.exclude_groups)?,
+        rename: rename(asked.rename),
+        marks_origin: false,
+        on_delete: OnDelete::Stop,
+        on_delete_after: None,
+        copies_acls: false,
+        rewinds_groups: false,
+        writes_checkpoints: false,
+        way_back_of: parse::filter(&asked.way_back_of)?,
+    };
+    checked(with_options(settings, asked.options.unwrap_or_default())?)
+}
+
+/// Reads where partitions begin, if that is said.
+pub fn start(asked: Option<v1::StartPosition>) -> Result<Option<StartPosition>, Malformed> {
+    asked.map(TryInto::try_into).transpose()
+}
+
+/// The settings after an update.
+pub fn updated(
+    route: &RouteName,
+    from: &RouteSettings,
+    asked: v1::UpdateRouteRequest,
+) -> Result<RouteSettings, ApiError> {
+    for (side, asked, known) in [("source", &asked.source, &from.source), ("target", &asked.target, &from.target)] {
+        if !asked.is_empty() && asked != known.as_str() {
+            return Err(ApiError::Conflict(format!(
+                "route {route}: its {side} cluster is {known} and cannot be changed, because the stored offsets belong to \
+                 its clusters; if only the address has changed: replisome cluster update {known}; otherwise add another \
+                 route"
+            )));
+        }
+    }
+    let mut to = from.clone();
+    let patterns = |asked: Option<v1::TopicPatterns>, known| asked.map_or(known, |asked| asked.patterns);
+    to.filter.include = patterns(asked.include, to.filter.include);
+    to.filter.exclude = patterns(asked.exclude, to.filter.exclude);
+    if let Some(asked) = asked.delivery {
+        to.delivery = delivery(asked)?;
+    }
+    to.start = start(asked.start)?.unwrap_or(to.start);
+    to.manage_topics = asked.leave_topics.map_or(to.manage_topics, |leaves| !leaves);
+    to.accept_foreign_offsets = asked.accept_foreign_offsets.unwrap_or(to.accept_foreign_offsets);
+    to.pool = parse::filter(&asked.pool)?.unwrap_or(to.pool);
+    let known = to.groups.unwrap_or_default();
+    to.groups = groups(patterns(asked.groups, known.include), patterns(asked.exclude_groups, known.exclude))?;
+    to.rename = asked.rename.map_or(to.rename, rename);
+    checked(with_options(to, asked.options.unwrap_or_default())?)
+}
+
+/// The consumer groups to keep at the target.
+fn groups(include: Vec<String>, exclude: Vec<String>) -> Result<Option<NameFilter>, ApiError> {
+    let filter = NameFilter { include, exclude };
+    matcher(&filter)?;
+    match (filter.include.is_empty(), filter.exclude.is_empty()) {
+        (false, _) => Ok(Some(filter)),
+        (true, true) => Ok(None),
+        (true, false) => Err(ApiError::Invalid("--exclude-groups has no effect without --groups".into())),
+    }
+}
+
+fn delivery(asked: i32) -> Result<Delivery, ApiError> {
+    match v1::Delivery::try_from(asked) {
+        Ok(_) => Ok(Delivery::AtLeastOnce),
+        Err(_) => Err(ApiError::Invalid("delivery: only at-least-once and exactly-once are there".into())),
+    }
+}
+
+/// The template for names at the target.
+fn rename(template: String) -> Option<String> {
+    Some(template).filter(|template| !template.is_empty() && template != TOPIC)
+}
+
+pub fn matcher(filter: &NameFilter) -> Result<NameMatcher, ApiError> {
+    NameMatcher::new(filter).map_err(|error| ApiError::Invalid(error.to_string()))
+}
+
+/// Sets the options that a request contains.
+fn with_options(mut to: RouteSettings, asked: v1::RouteOptions) -> Result<RouteSettings, ApiError> {
+    to.marks_origin = asked.provenance_header.unwrap_or(to.marks_origin);
+    to.copies_acls = asked.acls.unwrap_or(to.copies_acls);
+    to.rewinds_groups = asked.rewind_groups.unwrap_or(to.rewinds_groups && to.groups.is_some());
+    to.writes_checkpoints = asked.mm2_checkpoints.unwrap_or(to.writes_checkpoints && to.groups.is_some());
+    if let Some(on_delete) = asked.on_delete {
+        let unknown = |_| ApiError::Invalid("--on-delete: must be stop, keep or delete".into());
+        to.on_delete = v1::OnDelete::try_from(on_delete).map_err(unknown)?.into();
+    }
+    if let Some(after) = asked.on_delete_after_ms.map(Duration::from_millis) {
+        to.on_delete_after = Some(after).filter(|after| *after != ON_DELETE_AFTER);
+    }
+    Ok(to)
+}
+
+/// The options of a route.
+pub fn options(settings: &RouteSettings) -> v1::RouteOptions {
+    v1::RouteOptions {
+        provenance_header: Some(settings.marks_origin),
+        on_delete: Some(v1::OnDelete::from(settings.on_delete).into()),
+        on_delete_after_ms: Some(settings.on_delete_after.unwrap_or(ON_DELETE_AFTER).as_millis() as u64),
+        acls: Some(settings.copies_acls),
+        rewind_groups: Some(settings.rewinds_groups),
+        mm2_checkpoints: Some(settings.writes_checkpoints),
+    }
+}
+
+/// Refuses settings that contradict each other.
+fn checked(settings: RouteSettings) -> Result<RouteSettings, ApiError> {
+    let matcher = matcher(&settings.filter)?;
+    if let Some(template) = &settings.rename {
+        matcher.check_template(template).map_err(|why| ApiError::Invalid(format!("--rename {template:?}: {why}")))?;
+    }
+    let has_groups = settings.groups.is_some();
+    let mistakes = [
+        (
+            settings.marks_origin && settings.on_delete == OnDelete::Delete,
+            "--on-delete delete does not work with --provenance header: the target has records of its own; use keep or stop",
+        ),
+        (settings.rewinds_groups && !has_groups, "--rewind-groups has no effect without --groups"),
+        (settings.writes_checkpoints && !has_groups, "--mm2-checkpoints has no effect without --groups"),
+        (
+            settings.marks_origin && has_groups,
+            "--groups does not work with --provenance header: the clusters have the records in different orders, so a group \
+             would skip some; leave out one of the two",
+        ),
+        (
+            settings.marks_origin && settings.rename.is_some(),
+            "--provenance header is for topics with equal names, and renamed topics do not return anyway; leave out --rename \
+             or --provenance",
+        ),
+        (
+            settings.on_delete == OnDelete::Delete && !settings.manage_topics,
+            "--on-delete delete needs --manage-topics on",
+        ),
+        (
+            settings
+                .on_delete_after
+                .is_some_and(|after| !(Duration::from_secs(1)..=ON_DELETE_AFTER_MAX).contains(&after)),
+            "--on-delete-after: give a time from 1s to 365d",
+        ),
+    ];
+    match mistakes.into_iter().find(|(is_made, _)| *is_made) {
+        Some((_, text)) => Err(ApiError::Invalid(text.to_owned())),
+        None => Ok(settings),
+    }
+}
+
+/// Refuses settings that only the engine for whole batches supports.
+pub fn check_engine(route: &RouteName, settings: &RouteSettings) -> Result<(), ApiError> {
+    let flag = match settings.engine {
+        Engine::Records if settings.groups.is_some() => "--groups",
+        Engine::Records if settings.marks_origin => "--provenance header",
+        _ => return Ok(()),
+    };
+    Err(ApiError::Conflict(format!(
+        "route {route}: {flag} needs whole batches, but the route copies one record at a time: add --engine batches to learn \
+         why, or leave out {flag}"
+    )))
+}
+
+/// Checks a new route as far as that is possible without a fleet.
+///
+/// # Errors
+/// With the first mistake.
+pub fn check_new_route(asked: v1::AddRouteRequest) -> Result<(), String> {
+    let check = || {
+        let route: RouteName = parse::name(&asked.name)?;
+        let engine = if asked.engine() == v1::Engine::Records { Engine::Records } else { Engine::Batches };
+        check_engine(&route, &RouteSettings { engine, ..added(&route, &parse::name("any")?, asked)? })
+    };
+    check().map_err(|error| error.to_string())
+}

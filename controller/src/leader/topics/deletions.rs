@@ -1,0 +1,139 @@
+//! Follows the deletion of source topics, for routes that ask for it.
+//!
+//! ```text
+//! copied ── missing at the source ──> grace period ── over ──> target topic kept or deleted, topic forgotten
+//!    ^                                   │    ^  │
+//!    └── back, paused, or no answer ─────┘    └──┘ the target topic gets records
+//! ```
+//!
+//! The grace period is kept in memory. With a new leader or new settings it starts again, so it is never too short.
+
+use std::collections::BTreeMap;
+
+use common::config::{ON_DELETE_AFTER, OnDelete};
+use common::ids::{Partition, TopicId, TopicName, TopicPartition};
+use kafka::admin::{ClusterAdmin, OffsetQuery, TopicDescription};
+use tokio::time::Instant;
+
+use super::look::Look;
+use super::selection::Found;
+use super::view::RouteView;
+use crate::state::{EventKind, NewEvent, Topic};
+
+/// What the source and the target say about their topics.
+pub(super) type Sides<'a> = (&'a BTreeMap<TopicName, Found>, &'a BTreeMap<TopicName, Found>);
+
+/// The topics in their grace period.
+#[derive(Debug, Default)]
+pub(super) struct Deletions(BTreeMap<TopicName, Missing>);
+
+#[derive(Debug)]
+struct Missing {
+    since: Instant,
+    /// The end offsets of the target topic then.
+    target_ends: Vec<i64>,
+    /// The last warning.
+    told: String,
+}
+
+/// What becomes of a topic that the source has deleted.
+pub(super) enum Fate<'a> {
+    Forget,
+    /// Delete this target topic, then forget the topic.
+    Delete(&'a TopicDescription),
+    /// It waits for an operator, for this reason.
+    Wait(&'static str),
+}
+
+/// The fates of the topics that were copied and are missing at the source. Paused topics have none: after a switch, the old cluster is
+/// cleared while applications use the target.
+pub(super) fn fates<'a>(view: &'a RouteView, (source, target): Sides<'a>) -> BTreeMap<&'a TopicName, Fate<'a>> {
+    if view.settings.on_delete == OnDelete::Stop || view.paused {
+        return BTreeMap::new();
+    }
+    let copied = view.topics.iter().filter(|(_, topic)| topic.facts.is_some() && !topic.leaving);
+    // Producers create topics again on a cluster that has lost them.
+    let is_left = |(name, topic): (&TopicName, &Topic)| {
+        let id = topic.facts.map(|facts| facts.source_topic_id);
+        matches!(source.get(name), Some(Ok(Some(found))) if Some(found.id) == id)
+    };
+    let is_wiped = copied.clone().count() > 1 && !copied.clone().any(is_left);
+    let missing = copied.filter(|(name, _)| matches!(source.get(*name), Some(Ok(None))));
+    let fate = |topic: &Topic| {
+        Some(match target.get(&topic.target)?.as_ref().ok()? {
+            None => Fate::Forget,
+            Some(_) if view.settings.on_delete == OnDelete::Keep => Fate::Forget,
+            Some(_) if is_wiped => Fate::Wait("no topic of the route is left, so the source may have lost its data"),
+            Some(_) if view.written_by_others.contains(&topic.target) => Fate::Wait("another route writes to it"),
+            Some(found) if found.id == TopicId::NONE || found.id != topic.facts?.target_topic_id => {
+                Fate::Wait("its id does not show that it is the copy")
+            }
+            Some(found) => Fate::Delete(found),
+        })
+    };
+    missing.filter(|(_, topic)| !topic.paused).filter_map(|(name, topic)| Some((name, fate(topic)?))).collect()
+}
+
+impl Deletions {
+    pub fn look(&mut self, view: &RouteView, admin: &dyn ClusterAdmin, sides: Sides<'_>, look: &mut Look) {
+        let (fates, route) = (fates(view, sides), &view.route);
+        self.0.retain(|topic, _| fates.contains_key(topic));
+        let grace = view.settings.on_delete_after.unwrap_or(ON_DELETE_AFTER);
+        for (topic, fate) in fates {
+            let target = &view.topics[topic].target;
+            let new = || Missing { since: Instant::now(), target_ends: Vec::new(), told: String::new() };
+            let missing = self.0.entry(topic.clone()).or_insert_with(new);
+            let outcome = match fate {
+                Fate::Wait(why) => {
+                    missing.since = Instant::now();
+                    Err(format!("target topic {target} is not deleted: {why}"))
+                }
+                Fate::Forget if missing.since.elapsed() < grace => continue,
+                Fate::Forget => Ok(format!("route {route} copies it no longer")),
+                Fate::Delete(found) => {
+                    let Some(ends) = ends(admin, target, found.partitions) else { continue };
+                    if ends != missing.target_ends {
+                        (missing.since, missing.target_ends) = (Instant::now(), ends);
+                    }
+                    if missing.since.elapsed() < grace {
+                        Err(format!(
+                            "target topic {target} will be deleted after {grace:?} without new records; to keep it: replisome \
+                             topic remove --route {route} {topic}"
+                        ))
+                    } else if look.may_change() {
+                        let deleted = admin.delete_topic(target).map_err(|error| error.text);
+                        deleted.map(|()| format!("target topic {target} was deleted"))
+                    } else {
+                        continue;
+                    }
+                }
+            };
+            let event = |text: &str| {
+                let text = format!("topic {topic} was deleted at the source; {text}");
+                NewEvent::new(EventKind::Topic, text).on_topic(route, topic)
+            };
+            match outcome {
+                Ok(text) => {
+                    look.events.push(event(&text));
+                    if view.topics[topic].by_name {
+                        look.warnings
+                            .push(event("it was added by name, so a new topic with this name must be added again"));
+                    }
+                    look.forget.push(topic.clone());
+                }
+                Err(text) if text == missing.told => {}
+                Err(text) => {
+                    look.warnings.push(event(&text));
+                    missing.told = text;
+                }
+            }
+        }
+    }
+}
+
+/// The end offsets of a topic, if all are known.
+fn ends(admin: &dyn ClusterAdmin, topic: &TopicName, partitions: u32) -> Option<Vec<i64>> {
+    let query = |number| (TopicPartition::new(topic.clone(), Partition(number)), OffsetQuery::HighWatermark);
+    let ends = admin.offsets(&(0..partitions).map(query).collect::<Vec<_>>()).ok()?;
+    ends.into_iter().map(|end| Some(end.ok()?.0)).collect()
+}

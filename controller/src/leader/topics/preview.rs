@@ -1,0 +1,111 @@
+//! Shows what looks at a route would do, by the same decisions. Changes nothing. Blocks.
+
+use std::collections::BTreeMap;
+
+use common::ids::{RouteName, TopicName};
+use common::reason::{Reason, Side};
+use kafka::admin::{ClusterAdmin, TopicConfigs};
+use kafka::error::Error;
+
+use super::alterations::settings;
+use super::configs::{comparable, listed, select};
+use super::decide::{Decision, Sight, StoredIds, decide};
+use super::deletions::{Fate, fates};
+use super::selection::{Selected, describe};
+use super::view::RouteView;
+use crate::state::State;
+
+/// A route after a change of the table.
+pub(crate) struct Preview {
+    pub view: RouteView,
+    /// The topics that it copied before, with their target names.
+    before: BTreeMap<TopicName, TopicName>,
+}
+
+/// What would happen to a topic: see `TopicChange` in `admin.proto`.
+pub(crate) struct Change {
+    pub topic: TopicName,
+    pub target: TopicName,
+    pub action: &'static str,
+    pub detail: String,
+}
+
+impl Preview {
+    pub fn of(before: &State, after: &State, route: &RouteName) -> Option<Self> {
+        let view = RouteView::of(after, route, after.routes().get(route)?.incarnation)?;
+        let before = before.topics_of(route).filter(|(_, topic)| !topic.leaving);
+        Some(Self { view, before: before.map(|(name, topic)| (name.clone(), topic.target.clone())).collect() })
+    }
+
+    /// The changes, by topic.
+    pub fn changes(&self, source: &dyn ClusterAdmin, target: &dyn ClusterAdmin) -> Result<Vec<Change>, Error> {
+        let view = &self.view;
+        let Selected { topics, misnamed } = Selected::of(view, &source.topics()?)?;
+        let (at_source, at_target) = (describe(source, topics.keys())?.0, describe(target, topics.values())?.0);
+        let (source_settings, target_settings) = (settings(source, topics.keys()), settings(target, topics.values()));
+        let (defaults, unknown) = (target.topic_defaults().ok(), TopicConfigs::default());
+        let fates = fates(view, (&at_source, &at_target));
+        let wait = |reason: &Reason| Some(("wait", reason.to_string()));
+        let action = |topic: &TopicName, name: &TopicName| {
+            let (source, target) = match (&at_source[topic], &at_target[name]) {
+                _ if misnamed.contains_key(topic) => return wait(&misnamed[topic]),
+                (Err(error), _) | (_, Err(error)) => return Some(("wait", error.to_string())),
+                (Ok(None), _) => return Some(of_missing(fates.get(topic))),
+                (Ok(Some(source)), Ok(target)) => (source, target.as_ref()),
+            };
+            let known = view.topics.get(topic).and_then(|known| known.facts);
+            let configs = source_settings.get(topic).unwrap_or(&unknown);
+            let sight = Sight {
+                target_name: name,
+                source,
+                target,
+                known,
+                stored: &StoredIds::default(),
+                is_created_by_us: false,
+                manage: view.settings.manage_topics,
+                accept_foreign: view.settings.accept_foreign_offsets,
+                accept_recreated: false,
+            };
+            let partitions = format!("{} partitions", source.partitions);
+            match decide(&sight) {
+                Decision::Create => {
+                    Some(("create", format!("{partitions}, {}", listed(&select(configs, &defaults).configs()))))
+                }
+                Decision::Grow => Some(("grow", partitions)),
+                Decision::Wait(reason) | Decision::Copy { beyond: Some(reason), .. } => wait(&reason),
+                Decision::Copy { .. } if known.is_none() => Some(("copy", partitions)),
+                Decision::Copy { .. } => Some(("differs", differences(configs, target_settings.get(name)?)?)),
+            }
+        };
+        let all: BTreeMap<_, _> = self.before.iter().chain(&topics).collect();
+        let changes = all.into_iter().filter_map(|(topic, name)| {
+            let (action, detail) = match topics.contains_key(topic) {
+                true => action(topic, name)?,
+                false => ("remove", "no pattern matches it; the target topic remains".to_owned()),
+            };
+            Some(Change { topic: topic.clone(), target: name.clone(), action, detail })
+        });
+        Ok(changes.collect())
+    }
+}
+
+fn of_missing(fate: Option<&Fate<'_>>) -> (&'static str, String) {
+    let later = "after the grace period, because the source topic was deleted".to_owned();
+    match fate {
+        None => ("wait", Reason::TopicMissing { side: Side::Source }.to_string()),
+        Some(Fate::Wait(why)) => ("wait", format!("the target topic is not deleted: {why}")),
+        Some(Fate::Forget) => ("remove", later),
+        Some(Fate::Delete(_)) => ("delete", later),
+    }
+}
+
+/// The settings that are set on one of both topics and differ. `None` if there are none.
+fn differences(source: &TopicConfigs, target: &TopicConfigs) -> Option<String> {
+    let difference = |(key, value): (String, String)| {
+        let there = target.value(&key).filter(|there| *there != value)?;
+        let is_set = source.0[&key].is_override || target.0[&key].is_override;
+        is_set.then(|| format!("{key} is {value} at the source and {there} at the target"))
+    };
+    let all: Vec<String> = comparable(source).into_iter().filter_map(difference).collect();
+    (!all.is_empty()).then(|| all.join("; "))
+}

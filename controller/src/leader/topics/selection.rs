@@ -1,0 +1,92 @@
+//! Which topics a route copies, under which names, and what a cluster says about them.
+
+use std::collections::BTreeMap;
+
+use common::ids::{TopicId, TopicName};
+use common::reason::Reason;
+use kafka::admin::{ClusterAdmin, TopicDescription};
+use kafka::error::{Error, ErrorKind};
+
+use super::filter::NameMatcher;
+use super::view::RouteView;
+
+/// A topic of a cluster: `Ok(None)` if it does not exist.
+pub(super) type Found = Result<Option<TopicDescription>, Error>;
+
+/// The topics that match the filter and the topics of the table, except those that an operator removed.
+pub(super) struct Selected {
+    /// With their target names.
+    pub topics: BTreeMap<TopicName, TopicName>,
+    /// Those that have to wait because of their target names.
+    pub misnamed: BTreeMap<TopicName, Reason>,
+}
+
+impl Selected {
+    pub fn of(view: &RouteView, listing: &BTreeMap<TopicName, u32>) -> Result<Self, Error> {
+        let matcher = NameMatcher::new(&view.settings.filter).map_err(|error| Error::new(ErrorKind::Config, error))?;
+        let matched = listing.keys().filter(|name| {
+            !view.topics.contains_key(*name)
+                && matcher.matches(name)
+                && !view.removed_topics.contains(*name)
+                && !view.origins.returns(&view.settings, name)
+        });
+        let known = view.topics.iter().filter(|(_, topic)| !topic.leaving).map(|(name, _)| name);
+        let (route, mut sources) = (&view.route, view.sources.clone());
+        let (mut topics, mut misnamed) = (BTreeMap::new(), BTreeMap::new());
+        for topic in known.chain(matched) {
+            let known = view.topics.get(topic);
+            let renamed = match known {
+                Some(known) if known.by_name || known.facts.is_some() => Some(known.target.clone()),
+                _ => matcher.renamed(view.settings.rename.as_deref(), topic),
+            };
+            let target = known.map(|known| &known.target).or(renamed.as_ref()).unwrap_or(topic);
+            topics.insert(topic.clone(), target.clone());
+            let other = sources.entry(target.clone()).or_insert_with(|| topic.clone());
+            let text = if other != topic {
+                format!(
+                    "topic {other} is already copied to target topic {target}; choose another target topic: replisome topic add \
+                     --route {route} {topic} --target NAME, or remove one of the two"
+                )
+            } else if renamed.is_none() {
+                format!(
+                    "its name at the target would be too long or empty; choose another one with replisome route update {route} \
+                     --rename, or leave the topic out: replisome topic remove --route {route} {topic}"
+                )
+            } else {
+                continue;
+            };
+            misnamed.insert(topic.clone(), Reason::Waiting { text });
+        }
+        Ok(Self { topics, misnamed })
+    }
+}
+
+/// Describes topics. If the cluster does not support that, uses its list of topics, which has no ids, and sets the flag.
+pub(super) fn describe<'a>(
+    admin: &dyn ClusterAdmin,
+    names: impl Iterator<Item = &'a TopicName>,
+) -> Result<(BTreeMap<TopicName, Found>, bool), Error> {
+    let names: Vec<TopicName> = names.cloned().collect();
+    if names.is_empty() {
+        return Ok((BTreeMap::new(), false));
+    }
+    match admin.describe_topics(&names) {
+        Ok(described) => {
+            let found = described.into_iter().map(|found| match found {
+                Ok(description) => Ok(Some(description)),
+                Err(error) if error.kind == ErrorKind::UnknownTopic => Ok(None),
+                Err(error) => Err(error),
+            });
+            Ok((names.into_iter().zip(found).collect(), false))
+        }
+        Err(error) if error.kind == ErrorKind::Unsupported => {
+            let listing = admin.topics()?;
+            let found = |name: &TopicName| {
+                let partitions = *listing.get(name)?;
+                Some(TopicDescription { id: TopicId::NONE, partitions, may_read: true, may_write: true })
+            };
+            Ok((names.into_iter().map(|name| (name.clone(), Ok(found(&name)))).collect(), true))
+        }
+        Err(error) => Err(error),
+    }
+}

@@ -1,0 +1,199 @@
+//! A record header with the clusters that a record came through. With it, routes in both directions can copy topics with equal
+//! names.
+//!
+//! Its value is `west,east/orders`: the record was produced in `west`, was copied to `east`, and from there to the topic `orders`
+//! that contains it now. No record is copied to a cluster that it came through, so every loop ends.
+//!
+//! Applications often pass headers on to the records that they write to other topics. The topic shows that these are new records.
+
+use std::collections::BTreeSet;
+use std::ops::Range;
+
+use bytes::{BufMut, BytesMut};
+use common::config::RouteConfig;
+use common::ids::{ClusterName, TopicName};
+use common::reason::Side;
+
+use super::records::{field, put};
+use super::{Batch, Builder, Codec, Damaged, RawRecord, varint};
+
+const HEADER: &[u8] = b"replisome-provenance";
+
+/// The rules of a route.
+#[derive(Clone, Debug)]
+pub struct Provenance {
+    pub source: ClusterName,
+    pub target: ClusterName,
+    /// The clusters whose records reach the target over other routes.
+    pub left_out: BTreeSet<ClusterName>,
+}
+
+/// Marks the records of one topic.
+#[derive(Clone, Debug)]
+pub struct Marker {
+    route: Provenance,
+    source_topic: TopicName,
+    target_topic: TopicName,
+}
+
+/// The parts of a record's body.
+struct Parts<'a> {
+    key_and_value: &'a [u8],
+    header_count: i64,
+    headers: &'a [u8],
+    /// The last provenance header: its place in `headers`, and its value.
+    mark: Option<(Range<usize>, &'a [u8])>,
+}
+
+impl Provenance {
+    /// `None` if the route does not mark records.
+    pub fn of(route: &RouteConfig) -> Option<Self> {
+        let left_out = route.left_out.clone()?;
+        Some(Self { source: route.source.name.clone(), target: route.target.name.clone(), left_out })
+    }
+
+    pub fn marker(&self, source_topic: &TopicName, target_topic: &TopicName) -> Marker {
+        Marker { route: self.clone(), source_topic: source_topic.clone(), target_topic: target_topic.clone() }
+    }
+}
+
+impl Marker {
+    /// The copy of a source record, with its body in `buffer`. `None` if the record is left out.
+    ///
+    /// # Errors
+    /// If the record cannot be read.
+    pub fn mark<'a>(&self, record: &RawRecord<'_>, buffer: &'a mut BytesMut) -> Result<Option<RawRecord<'a>>, Damaged> {
+        let parts = Parts::of(record)?;
+        let path = parts.path(&self.source_topic);
+        if path.is_some_and(|path| self.leaves_out(path)) {
+            return Ok(None);
+        }
+        let replaced = parts.mark.as_ref().map_or(0..0, |(place, _)| place.clone());
+        let before = path.map_or(["", ""], |path| [path, ","]);
+        let value = [before[0], before[1], self.route.source.as_str(), "/", self.target_topic.as_str()];
+        buffer.clear();
+        buffer.put_slice(parts.key_and_value);
+        varint::put(parts.header_count + i64::from(replaced.is_empty()), buffer);
+        buffer.put_slice(&parts.headers[..replaced.start]);
+        buffer.put_slice(&parts.headers[replaced.end..]);
+        put(Some(HEADER), buffer);
+        varint::put(value.iter().map(|part| part.len() as i64).sum(), buffer);
+        value.iter().for_each(|part| buffer.put_slice(part.as_bytes()));
+        Ok(Some(RawRecord { offset: record.offset, timestamp_ms: record.timestamp_ms, body: buffer }))
+    }
+
+    /// The route's records in a batch of either cluster, as the target must have them and at their own offsets. `None` if there
+    /// are none.
+    ///
+    /// # Errors
+    /// If the batch cannot be read.
+    pub fn copies_in(&self, side: Side, batch: &Batch) -> Result<Option<Batch>, Damaged> {
+        batch.check()?;
+        let header = &batch.header;
+        let (mut builder, mut buffer) = (Builder::new(Codec::None), BytesMut::new());
+        for record in batch.records()?.iter() {
+            let record = record?;
+            let copy = match side {
+                Side::Source => self.mark(&record, &mut buffer)?,
+                Side::Target => self.has_written(&record)?.then_some(record),
+            };
+            if let Some(copy) = copy {
+                let delta = i32::try_from(copy.offset.wrapping_sub(header.base_offset)).ok();
+                let delta = delta.filter(|delta| (0..i32::MAX).contains(delta));
+                builder.push_at(delta.ok_or_else(|| Damaged::new(header.base_offset, "an offset is invalid"))?, &copy);
+            }
+        }
+        let built = (builder.count() > 0).then(|| builder.finish(header.base_offset, header.leader_epoch));
+        built.transpose().map_err(|why| Damaged::new(header.base_offset, why))
+    }
+
+    fn leaves_out(&self, path: &str) -> bool {
+        let Provenance { source, target, left_out } = &self.route;
+        let origin = path.split(',').next();
+        path.split(',').any(|cluster| cluster == target.as_str() || cluster == source.as_str())
+            || left_out.iter().any(|cluster| Some(cluster.as_str()) == origin)
+    }
+
+    /// Whether a record of the target came from the route's source.
+    fn has_written(&self, record: &RawRecord<'_>) -> Result<bool, Damaged> {
+        let last = Parts::of(record)?.path(&self.target_topic).and_then(|path| path.rsplit(',').next());
+        Ok(last == Some(self.route.source.as_str()))
+    }
+}
+
+impl<'a> Parts<'a> {
+    fn of(record: &RawRecord<'a>) -> Result<Self, Damaged> {
+        Self::read(record.body).ok_or_else(|| Damaged::new(record.offset, "its record is cut off"))
+    }
+
+    fn read(body: &'a [u8]) -> Option<Self> {
+        let mut rest = body;
+        let (_key, _value) = (field(&mut rest)?, field(&mut rest)?);
+        let key_and_value = &body[..body.len() - rest.len()];
+        let header_count = varint::take(&mut rest).filter(|count| *count >= 0)?;
+        let (headers, mut mark) = (rest, None);
+        for _ in 0..header_count {
+            let start = headers.len() - rest.len();
+            let (name, value) = (field(&mut rest)??, field(&mut rest)?);
+            if name == HEADER {
+                mark = Some((start..headers.len() - rest.len(), value.unwrap_or_default()));
+            }
+        }
+        rest.is_empty().then_some(Self { key_and_value, header_count, headers, mark })
+    }
+
+    /// The clusters that a record of this topic came through. `None` if it was produced there.
+    fn path(&self, topic: &TopicName) -> Option<&'a str> {
+        str::from_utf8(self.mark.as_ref()?.1).ok()?.strip_suffix(topic.as_str())?.strip_suffix('/')
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::body;
+    use super::*;
+    use crate::record::{Header, Record};
+
+    /// From topic `t` of cluster `b` to topic `u` of cluster `c`. The records of `x` take another route.
+    fn marker() -> Marker {
+        let cluster = |name: &str| ClusterName::new(name).unwrap();
+        let route = Provenance { source: cluster("b"), target: cluster("c"), left_out: [cluster("x")].into() };
+        route.marker(&TopicName::new("t").unwrap(), &TopicName::new("u").unwrap())
+    }
+
+    fn body_with(headers: &[Header<'_>]) -> bytes::Bytes {
+        body(&Record { offset: 0, leader_epoch: None, timestamp_ms: None, key: None, value: Some(b"value"), headers })
+    }
+
+    #[test]
+    fn a_copy_names_its_clusters_and_returns_to_none_of_them() {
+        let [first, last] = [b"1", b"2"].map(|name| Header { name, value: None });
+        let mark = |value: &'static str| Header { name: HEADER, value: Some(value.as_bytes()) };
+        for (given, expected) in [
+            (None, Some("b/u")),
+            (Some("a/t"), Some("a,b/u")),
+            (Some("a,x/t"), Some("a,x,b/u")),
+            (Some("cc/t"), Some("cc,b/u")),
+            (Some("c/passed-on-from-t"), Some("b/u")),
+            (Some("c/t"), None),
+            (Some("a,c/t"), None),
+            (Some("b,a/t"), None),
+            (Some("x/t"), None),
+        ] {
+            let headers: Vec<_> = [Some(first), given.map(mark), Some(last)].into_iter().flatten().collect();
+            let (body, mut buffer) = (body_with(&headers), BytesMut::new());
+            let copy = marker().mark(&RawRecord { offset: 7, timestamp_ms: 1, body: &body }, &mut buffer).unwrap();
+            let expected = expected.map(|value| body_with(&[first, last, mark(value)]));
+            assert_eq!(copy, expected.as_ref().map(|body| RawRecord { offset: 7, timestamp_ms: 1, body }), "{given:?}");
+        }
+    }
+
+    #[test]
+    fn a_record_that_is_cut_off_is_an_error() {
+        let body = body_with(&[Header { name: HEADER, value: Some(b"c/t") }]);
+        for end in 0..body.len() {
+            let record = RawRecord { offset: 0, timestamp_ms: 0, body: &body[..end] };
+            assert!(marker().mark(&record, &mut BytesMut::new()).is_err(), "{end}");
+        }
+    }
+}
