@@ -52,9 +52,13 @@ pub(crate) async fn publish(engine: &impl Engine) -> Infallible {
             runs
         });
         show_held(&statuses, &mut held);
-        for status in &statuses {
-            show(status);
-            count(status, counted.entry(status.running.partition.clone()).or_default());
+        for status in statuses {
+            let counted = counted.entry(status.running.partition.clone()).or_default();
+            if counted.shown.as_ref() != Some(&status) {
+                show(&status);
+                count(&status, counted);
+                counted.shown = Some(status);
+            }
         }
     }
 }
@@ -65,6 +69,8 @@ struct Counted {
     epoch: Epoch,
     records: u64,
     bytes: u64,
+    /// What was published last. Most partitions of a large fleet are idle, and each metric costs a lookup.
+    shown: Option<Status>,
 }
 
 /// Updates the counters. Progress starts at 0 with each grant, but the counters cover the whole process.

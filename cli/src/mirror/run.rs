@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use common::config::RouteSettings;
 use common::ids::TopicName;
+use common::pace::report_interval;
 use common::telemetry;
 use kafka::clients::Clients;
 use kafka::librdkafka::LibrdkafkaClients;
@@ -26,7 +27,7 @@ use crate::daemon::signals::Signals;
 use crate::failure::{Exit, Failure};
 use crate::output;
 
-/// The interval between checks of the running mirror.
+/// The shortest interval between checks of the running mirror.
 const LOOK_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Runs `replisome mirror`.
@@ -138,18 +139,19 @@ impl Mirror<'_> {
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tokio::select! {
-                _ = ticks.tick() => {
-                    let view = self.look();
-                    self.teller.tell(&self.tally.standing(&view), Instant::now());
-                    match watch.judge(&view, Instant::now()) {
-                        NextStep::GoOn => {}
-                        NextStep::Done => return End::Decided(Ok(())),
-                        NextStep::Stop(failure) => return End::Decided(Err(failure)),
-                    }
-                }
-                name = signals.next() => return End::Signal(name),
-                failure = self.process.broken() => return End::Broken(failure),
-            }
+                           _ = ticks.tick() => {
+                               let view = self.look();
+            ticks.reset_after(report_interval(view.partitions.len()));
+                               self.teller.tell(&self.tally.standing(&view), Instant::now());
+                               match watch.judge(&view, Instant::now()) {
+                                   NextStep::GoOn => {}
+                                   NextStep::Done => return End::Decided(Ok(())),
+                                   NextStep::Stop(failure) => return End::Decided(Err(failure)),
+                               }
+                           }
+                           name = signals.next() => return End::Signal(name),
+                           failure = self.process.broken() => return End::Broken(failure),
+                       }
         }
     }
 

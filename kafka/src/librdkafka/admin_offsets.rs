@@ -19,6 +19,9 @@ pub(super) type Found = Result<NextOffset, Failure>;
 /// The error code of a request if none of its partitions has a leader.
 const NO_LEADER: Code = Code(-156);
 
+/// The partitions in one request. librdkafka's time for a list grows with the square of its length.
+const ROUND_MAX: usize = 250;
+
 /// Whether the client may have used an outdated cache.
 pub(super) fn may_be_stale(found: &Found) -> bool {
     const FENCED_LEADER_EPOCH: Code = Code(74);
@@ -107,7 +110,11 @@ pub(super) fn look_up(
 fn rounds<'a>(queries: impl Iterator<Item = (usize, &'a (TopicPartition, OffsetQuery))>) -> Result<Vec<Round>, Error> {
     let mut rounds: Vec<Round> = Vec::new();
     let mut ask = |key: &(String, i32), is_committed, at, asked| {
-        let fits = |round: &&mut Round| round.is_committed == is_committed && !round.questions.contains_key(key);
+        let fits = |round: &&mut Round| {
+            round.is_committed == is_committed
+                && round.questions.len() < ROUND_MAX
+                && !round.questions.contains_key(key)
+        };
         match rounds.iter_mut().find(fits) {
             Some(round) => drop(round.questions.insert(key.clone(), Question { at, asked })),
             None => {

@@ -23,7 +23,6 @@ use crate::ffi::client::{Client, Kind};
 use crate::oauth::{self, Provider};
 use crate::offsets::OffsetStore;
 use crate::properties::{Role, client_config, client_tls, has_references, named_files};
-use crate::reach::Reach;
 use crate::sink::SinkBounds;
 use crate::source::SourceBounds;
 use crate::tls::{self, Parties};
@@ -98,9 +97,9 @@ impl Clients for LibrdkafkaClients {
 
     fn offsets(&self, cluster: &ClusterConfig, group: &str) -> Result<Box<dyn OffsetStore>, Error> {
         let settings = Settings::of(cluster, Role::Consumer)?.offsets(group);
-        let (cluster, reach) = (cluster.clone(), Reach::new(&settings.values));
+        let (cluster, values) = (cluster.clone(), settings.values.clone());
         let client = move || settings.client(&cluster, Kind::Offsets);
-        Ok(Box::new(LibrdkafkaOffsets::new(Box::new(client), reach, group)?))
+        Ok(Box::new(LibrdkafkaOffsets::new(Box::new(client), values, group)?))
     }
 
     fn secrets(&self, cluster: &ClusterConfig) -> Option<u64> {

@@ -1,6 +1,7 @@
 //! A group's offsets, by a consumer of that group that never joins it.
 
-use std::time::Duration;
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
 
 use common::ids::{Partition, TopicName, TopicPartition};
 use common::offsets::{LeaderEpoch, NextOffset};
@@ -16,12 +17,18 @@ use crate::ffi::partitions::{Element, PartitionList};
 use crate::ffi::{admin, admin_reads, group};
 use crate::offsets::{GroupOffset, OffsetStore};
 use crate::reach::Reach;
+use crate::wire::Groups;
 
 /// How long an answer is waited for. A store is asked again soon, and its thread has other things to do meanwhile.
 const ANSWER_WAIT: Duration = Duration::from_secs(8);
 /// How long joining the group may take. A broker lets the first member wait for others, three seconds by default
 /// (`group.initial.rebalance.delay.ms`).
 const JOIN_WAIT: Duration = Duration::from_secs(10);
+/// From so many partitions on, offsets are read without librdkafka. Its time for a list grows with the square of its length.
+const MANY: usize = 200;
+/// How long such a read may take. After a failure librdkafka reads for `DIRECT_AGAIN`: it knows older brokers, and finds causes.
+const DIRECT_WAIT: Duration = Duration::from_secs(2);
+const DIRECT_AGAIN: Duration = Duration::from_secs(60);
 
 /// Makes a client for the group.
 type MakeClient = Box<dyn Fn() -> Result<Client, Error> + Send>;
@@ -32,11 +39,23 @@ pub struct LibrdkafkaOffsets {
     causes: Causes,
     make_client: MakeClient,
     group: String,
+    settings: BTreeMap<String, String>,
+    /// The connections for `MANY` partitions, and when they last failed.
+    direct: Option<Groups>,
+    direct_failed: Option<Instant>,
 }
 
 impl LibrdkafkaOffsets {
-    pub(super) fn new(make_client: MakeClient, reach: Reach, group: &str) -> Result<Self, Error> {
-        Ok(Self { client: make_client()?, causes: Causes::new(reach), make_client, group: group.to_owned() })
+    pub(super) fn new(make_client: MakeClient, settings: BTreeMap<String, String>, group: &str) -> Result<Self, Error> {
+        let (client, causes) = (make_client()?, Causes::new(Reach::new(&settings)));
+        Ok(Self { client, causes, make_client, group: group.to_owned(), settings, direct: None, direct_failed: None })
+    }
+
+    fn read_directly(&mut self, partitions: &[TopicPartition]) -> Result<Vec<Option<GroupOffset>>, Error> {
+        let mut groups = self.direct.take().map_or_else(|| Groups::new(&self.settings), Ok)?;
+        let found: BTreeMap<_, _> = groups.read(&self.group, Some(partitions), DIRECT_WAIT)?.into_iter().collect();
+        self.direct = Some(groups);
+        Ok(partitions.iter().map(|partition| found.get(partition).cloned()).collect())
     }
 
     /// The group's offsets of every partition that there is. librdkafka's mock brokers answer the question for all
@@ -63,6 +82,15 @@ impl OffsetStore for LibrdkafkaOffsets {
     fn read(&mut self, partitions: &[TopicPartition]) -> Result<Vec<Option<GroupOffset>>, Error> {
         if partitions.is_empty() {
             return Ok(Vec::new());
+        }
+        if partitions.len() >= MANY && self.direct_failed.is_none_or(|failed| failed.elapsed() >= DIRECT_AGAIN) {
+            match self.read_directly(partitions) {
+                Ok(offsets) => return Ok(offsets),
+                Err(error) => {
+                    tracing::debug!(group = self.group, %error, "reading offsets with librdkafka for a while")
+                }
+            }
+            self.direct_failed = Some(Instant::now());
         }
         let mut list = PartitionList::with_capacity(partitions.len());
         for partition in partitions {

@@ -22,6 +22,8 @@ use crate::relay::{Event, Fetched, From, Ticket};
 
 /// A request for writes gets no further batch once it has this size.
 const REQUEST_BYTES: usize = 4 << 20;
+/// After so many empty answers, the partitions of a broker count as idle.
+const IDLE_AFTER: u32 = 10;
 /// How long brokers may work on small requests.
 pub(super) const SOON: Duration = Duration::ZERO;
 
@@ -55,6 +57,8 @@ pub(super) struct Broker {
     pub is_fetching: bool,
     /// When the next one may be sent.
     pub fetch_due: Option<Instant>,
+    /// How many Fetch requests in a row have brought nothing.
+    pub empty_fetches: u32,
     pub sent: BTreeMap<i32, Sent>,
     /// How long a small request takes.
     pub round_trip: Duration,
@@ -101,6 +105,7 @@ impl Broker {
             writes,
             is_fetching: false,
             fetch_due: None,
+            empty_fetches: 0,
             sent,
             round_trip: Duration::ZERO,
         }
@@ -174,7 +179,8 @@ impl Broker {
             let correlation = self.line.next_correlation();
             let turn = correlation.unsigned_abs() as usize % reads.len();
             reads.rotate_left(turn);
-            let settings = &opener.settings.fetch.over(self.round_trip, reading);
+            let settings = opener.settings.fetch.over(self.round_trip, reading);
+            let settings = &if self.empty_fetches >= IDLE_AFTER { settings.idle(reads.len()) } else { settings };
             let frame = messages::request(&messages::fetch(reads, is_committed, settings), correlation, client_id);
             self.is_fetching = true;
             self.sent.insert(correlation, Sent::Fetch(self.reads.keys().copied().collect()));

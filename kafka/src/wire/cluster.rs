@@ -364,6 +364,7 @@ impl Cluster {
                 partitions.filter_map(|data| Some((messages::place(&topic.topic, data.partition_index)?, data))),
             );
         }
+        broker.empty_fetches = if news.is_empty() { broker.empty_fetches.saturating_add(1) } else { 0 };
         let mut asking: BTreeMap<TopicPartition, Vec<Ticket>> =
             news.iter().map(|(place, _)| (place.clone(), Vec::new())).collect();
         for (ticket, read) in broker.reads.iter().filter(|(ticket, _)| tickets.contains(ticket)) {

@@ -42,6 +42,8 @@ pub(super) struct FetchSettings {
 const FETCH_BYTES_MIN: u64 = 512 << 10;
 /// What a connection can transfer in a second, so that one request at a time keeps it busy.
 const BYTES_PER_SECOND: u64 = 400_000_000;
+/// A partition that is new to a connection waits for the open request. This is the default of Java's consumer.
+const IDLE_WAIT_MAX: Duration = Duration::from_millis(500);
 
 impl FetchSettings {
     /// The settings for one of so many connections with this delay: the longer it takes, the more is requested at a time.
@@ -49,6 +51,13 @@ impl FetchSettings {
         let in_transit = BYTES_PER_SECOND * round_trip.as_millis() as u64 / 1_000 / connections.max(1) as u64;
         let bytes_max = i32::try_from(in_transit.max(FETCH_BYTES_MIN)).unwrap_or(i32::MAX).min(self.bytes_max);
         Self { bytes_max, partition_bytes_max: self.partition_bytes_max.min(bytes_max), ..self }
+    }
+
+    /// The settings for so many partitions without records. Each request lists them all, so the broker may wait longer. It still
+    /// answers at once when a record arrives.
+    pub(super) fn idle(self, partitions: usize) -> Self {
+        let longer = Duration::from_millis(partitions as u64 / 2).min(IDLE_WAIT_MAX);
+        if self.bytes_min > 1 { self } else { Self { wait: self.wait.max(longer), ..self } }
     }
 }
 

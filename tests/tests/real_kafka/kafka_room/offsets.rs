@@ -45,6 +45,9 @@ fn an_offset_is_read_back_with_its_epoch_and_metadata() {
     let asked = [&places[3], &places[1], &missing, &places[0], &places[2]].map(Clone::clone);
     let expected = [Some(commits[3].1.clone()), None, None, Some(commits[2].1.clone()), Some(commits[0].1.clone())];
     assert_eq!(other.read(&asked).unwrap(), expected);
+    // Long lists take another way.
+    let many: Vec<_> = asked.into_iter().chain((4..500).map(|partition| place("room-stored", partition))).collect();
+    assert_eq!(other.read(&many).unwrap(), [&expected[..], &vec![None; 496]].concat());
     let mut all = other.read_all().unwrap();
     all.sort_by(|a, b| a.0.cmp(&b.0));
     assert_eq!(all, [commits[2].clone(), commits[0].clone(), commits[3].clone()]);
