@@ -42,13 +42,16 @@ cargo test "${selection[@]}" -q -p replisome-sim --test seeds -- --show-output
 section "the demo"
 "$REPLISOME_BIN" demo
 
+listed=$(cargo test "${selection[@]}" -q --test real_kafka -- --list)
+
 # Runs one module at a time. Each starts two brokers, and a small machine has no memory for more.
 for path in tests/tests/real_kafka/*.rs; do
   name=$(basename "$path" .rs)
   [ "$name" = main ] && continue
   section "real Kafka: $name"
   # Show the output, because it contains measured values.
-  cargo test "${selection[@]}" -q --test real_kafka -- --show-output "$name::"
+  mapfile -t names < <(sed -n "s/^\($name::.*\): test$/\1/p" <<<"$listed")
+  cargo test "${selection[@]}" -q --test real_kafka -- --show-output --exact "${names[@]:?module $name has no tests}"
 done
 
 printf '\n=== all tests passed in %d s\n' "$((SECONDS - started))"
