@@ -45,6 +45,6 @@ impl Reader {
         }
         self.relay.cancel(ticket);
         let why = self.relay.trouble(side).unwrap_or("no answer").to_owned();
-        Err(Error::new(ErrorKind::Unreachable, format_args!("reading {partition} of the {side} cluster: {why}")))
+        Err(Error::new(ErrorKind::Unreachable, format_args!("reading {partition}: {why}")))
     }
 }

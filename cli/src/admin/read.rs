@@ -12,6 +12,7 @@ use kafka::clients::Clients;
 use kafka::error::{Error, ErrorKind};
 use kafka::librdkafka::LibrdkafkaClients;
 use kafka::reader::Reader;
+use kafka::relay::Fetched;
 use kafka::source::SourceBounds;
 
 /// The size of an answer with batches.
@@ -19,7 +20,9 @@ const READ_BYTES: usize = 4 << 20;
 
 /// Reads from both clusters of a route, and keeps to a rate.
 pub struct Throttled {
-    pub reader: Reader,
+    /// Each cluster is the source of a reader, because only a source tells which transactions were aborted.
+    source: Reader,
+    target: Reader,
     started: Instant,
     /// In bytes per second.
     rate: Option<usize>,
@@ -27,14 +30,29 @@ pub struct Throttled {
 
 impl Throttled {
     pub fn new(source: &ClusterConfig, target: &ClusterConfig, rate: Option<usize>) -> Result<Self, Error> {
-        let relay = LibrdkafkaClients.relay(source, target, SourceBounds { queued_bytes: READ_BYTES })?;
-        Ok(Self { reader: Reader::new(Box::new(relay)), started: Instant::now(), rate })
+        let reader = |cluster| {
+            let relay = LibrdkafkaClients.relay(cluster, cluster, SourceBounds { queued_bytes: READ_BYTES })?;
+            Ok::<_, Error>(Reader::new(Box::new(relay)))
+        };
+        Ok(Self { source: reader(source)?, target: reader(target)?, started: Instant::now(), rate })
+    }
+
+    /// How much was read in bytes.
+    pub fn bytes(&self) -> u64 {
+        self.source.bytes + self.target.bytes
+    }
+
+    /// The batches from an offset on.
+    pub fn fetch(&mut self, side: Side, partition: &TopicPartition, offset: i64) -> Result<Fetched, Error> {
+        self.keep_rate();
+        let reader = if side == Side::Source { &mut self.source } else { &mut self.target };
+        reader.fetch(Side::Source, partition, offset)
     }
 
     /// Waits until more may be read.
     fn keep_rate(&self) {
         if let Some(rate) = self.rate {
-            let earliest = Duration::from_secs_f64(self.reader.bytes as f64 / rate as f64);
+            let earliest = Duration::from_secs_f64(self.bytes() as f64 / rate as f64);
             thread::sleep(earliest.saturating_sub(self.started.elapsed()));
         }
     }
@@ -65,9 +83,8 @@ impl Span {
             if self.next >= self.end {
                 return Ok(None);
             }
-            throttled.keep_rate();
             let before = self.next;
-            let mut fetched = throttled.reader.fetch(self.side, &self.partition, before)?;
+            let mut fetched = throttled.fetch(self.side, &self.partition, before)?;
             if fetched.start > before {
                 (self.has_gap, self.next) = (true, fetched.start);
                 continue;

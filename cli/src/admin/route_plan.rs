@@ -29,5 +29,5 @@ pub async fn plan(fleet: Fleet, route: UpdateRouteRequest) -> Result<(), Failure
     let reply = fleet.client.read(async |mut admin| admin.plan_route(request.clone()).await).await?;
     let row = |TopicChange { topic, target_topic, action, detail }| ChangeRow { topic, target_topic, action, detail };
     let rows: Vec<ChangeRow> = reply.changes.into_iter().map(row).collect();
-    print::list(fleet.format, &rows, "no topic would change")
+    print::list(fleet.format, &rows, "no topic would change: the patterns match no further topic, and nothing differs")
 }

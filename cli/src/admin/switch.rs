@@ -113,14 +113,17 @@ impl Scene {
     /// Why the switch has to wait. `before` is an earlier look.
     fn obstacles(&self, before: &Self) -> String {
         let moved = self.next.iter().filter(|(key, next)| before.next.get(*key) != Some(next));
-        let topics: BTreeSet<&String> = moved.map(|((topic, _), _)| topic).chain(&self.behind).collect();
+        let topics: BTreeSet<&String> =
+            moved.map(|((topic, _), _)| topic).chain(self.behind.difference(&self.waiting)).collect();
         let mut texts = Vec::new();
         if !topics.is_empty() {
             texts.push(format!("these topics still receive records or are being copied: {}", listed(topics)));
         }
         if !self.waiting.is_empty() {
             let topics = listed(&self.waiting);
-            texts.push(format!("these topics wait (see replisome status, or drop them with topic remove): {topics}"));
+            texts.push(format!(
+                "these topics wait or are paused (see replisome topic list; resume or remove them): {topics}"
+            ));
         }
         if !self.groups.is_empty() {
             texts
@@ -227,6 +230,12 @@ async fn add_way_back(fleet: &Fleet, route: &Route, back: &str, known: Option<Ro
     // The first source has the originals, perhaps with records that were never copied.
     let on_delete = known.as_ref().map(|known| Options::of(known).on_delete).unwrap_or_default();
     let settings = RouteFile { on_delete, ..settings };
+    if settings.include.is_empty() {
+        output::note(format!(
+            "note: route {back} will have no patterns, so it finds no new topics; to change that: replisome route update {back} \
+             --include … --rename …"
+        ));
+    }
     if known.is_some() {
         make(fleet, Step::RemoveRoute(back.to_owned())).await?;
     }
@@ -243,7 +252,7 @@ fn name_of_way_back(name: &str) -> String {
 /// A route in the opposite direction. Its patterns select no renamed topics: those are added by name.
 fn reversed(mut route: RouteFile, topics: &[Topic]) -> RouteFile {
     std::mem::swap(&mut route.source, &mut route.target);
-    if !route.rename.is_empty() {
+    if !route.rename.is_empty() || route.include.is_empty() {
         return RouteFile { include: Vec::new(), exclude: Vec::new(), rename: String::new(), ..route };
     }
     let renamed = topics.iter().filter(|topic| topic.topic != topic.target_topic);
@@ -287,8 +296,10 @@ async fn scene(fleet: &Fleet, route: &str) -> Result<(Scene, Option<Duration>), 
     let groups = fleet.client.read(async |mut admin| admin.list_groups(groups.clone()).await).await?;
     let mut scene = Scene::new(partitions.assignments, groups.groups);
     // A topic that waits can have records without having partitions in the table.
-    let waiting =
-        topics(fleet, route).await?.into_iter().filter(|topic| topic.reason.is_some() && topic.lag != Some(0));
+    let waiting = topics(fleet, route)
+        .await?
+        .into_iter()
+        .filter(|topic| (topic.reason.is_some() || topic.state == "paused") && topic.lag != Some(0));
     scene.waiting = waiting.map(|topic| topic.topic).collect();
     scene.behind.extend(scene.waiting.clone());
     Ok((scene, groups.age_ms.map(Duration::from_millis)))
@@ -306,7 +317,7 @@ async fn wait_until_quiet(fleet: &Fleet, route: &Route, wait: Duration) -> Resul
             let obstacles = now.obstacles(&last);
             if Instant::now() > deadline {
                 let text = format!(
-                    "{obstacles}; stop their producers and consumers, then repeat the command; nothing was changed"
+                    "{obstacles}; stop all producers and consumers, check replisome status and group list, then repeat the command; nothing was changed"
                 );
                 return Err(Failure::conflict(text));
             }

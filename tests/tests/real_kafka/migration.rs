@@ -56,6 +56,7 @@ impl User {
         assert_eq!(there.committed("billing", "orders")[&0].offset, 300);
         fill(self.east, "orders", 1, 100, 0);
         there.commit("billing", "orders", 0, 750, "");
+        self.run("verify");
         self.run("route switch west-east-back");
         assert_eq!(here.committed("billing", "orders")[&0].offset, 1_050);
         self.run("route switch west-east --now");

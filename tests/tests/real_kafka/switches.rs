@@ -135,6 +135,11 @@ fn groups_continue_exactly_after_a_switch_a_killed_worker_and_a_lost_source() {
     }
 
     apps.work(east);
+    // The target of this route has aborted transactions.
+    assert_eq!(
+        fleet.json(&["verify", "--route", "apps-back", "--topic", "app-ledger-2"])["differences"],
+        serde_json::json!([])
+    );
     let mut victim = fleet.workers.remove(0);
     thread::scope(|scope| {
         scope.spawn(|| fleet.ok(&["route", "switch", "apps-back"]));

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use common::config::ClientProperties;
 use common::ids::{ClusterName, PoolName, TopicName};
+use common::text::{SAVE_AS_UTF_8, UNDECODED};
 use controller::api::check_new_route;
 use kafka::properties;
 use proto::v1::{AddRouteRequest, Engine, RouteOptions};
@@ -134,6 +135,10 @@ impl FleetFile {
     pub fn parse(text: &str, known: &BTreeSet<&str>) -> Result<Self, Vec<String>> {
         let file: Self = toml::from_str(text).map_err(|error| vec![described(&error, text)])?;
         let mut wrong = Vec::new();
+        // Comments may contain any bytes.
+        if file.to_text().contains(UNDECODED) {
+            wrong.push(SAVE_AS_UTF_8.to_owned());
+        }
         for (name, Properties(properties)) in &file.clusters {
             let place = format!("clusters.{name}");
             wrong.extend(ClusterName::new(name).err().map(|error| format!("{place}: {error}")));
@@ -264,6 +269,7 @@ mod tests {
             ("[cluster.a]", "unknown field `cluster`"),
             (&route("includes = []"), "unknown field `includes`"),
             (&route("include = ['(']"), "pattern \"(\" is not a valid regular expression"),
+            (&route("groups = ['\u{fffd}']"), "save the file in UTF-8"),
             (&route("engine = 'fast'"), "engine: must be auto, records or batches"),
             (&route("rename = 'fixed'"), "it must contain {topic} once"),
             (&route("on-delete-after = 'soon'"), "on-delete-after \"soon\": give a time"),

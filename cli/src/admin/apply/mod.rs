@@ -74,12 +74,13 @@ impl ApplyCommand {
 }
 
 fn read(path: &Path) -> Result<String, Failure> {
-    let mut text = String::new();
+    let mut bytes = Vec::new();
     let read = match path.to_str() {
-        Some("-") => std::io::stdin().read_to_string(&mut text),
-        _ => std::fs::File::open(path).and_then(|mut file| file.read_to_string(&mut text)),
+        Some("-") => std::io::stdin().read_to_end(&mut bytes),
+        _ => std::fs::File::open(path).and_then(|mut file| file.read_to_end(&mut bytes)),
     };
-    read.map(|_| text).map_err(|error| Failure::usage(format!("--file {}: {error}", path.display())))
+    let text = read.map_err(|error| error.to_string()).and_then(|_| common::text::decode(&bytes));
+    text.map_err(|why| Failure::usage(format!("--file {}: {why}", path.display())))
 }
 
 async fn apply(fleet: Fleet, text: &str, path: &Path, dry_run: bool, prune: bool) -> Result<(), Failure> {

@@ -16,13 +16,13 @@ use std::sync::Arc;
 use common::config::{ClientProperties, ClusterConfig};
 use common::ids::{Partition, RouteName, TopicName, TopicPartition};
 use common::reason::Side;
+use controller::leader::topics::configs::is_compacted;
 use jiff::Timestamp;
 use kafka::admin::{ClusterAdmin, OffsetQuery};
 use kafka::batch::{Batch, Marker, Provenance};
 use kafka::clients::Clients;
 use kafka::error::{Error, ErrorKind};
 use kafka::librdkafka::LibrdkafkaClients;
-use kafka::reader::Reader;
 use proto::v1::{Assignment, ListAssignmentsRequest, ListClustersRequest, ListRoutesRequest, ListTopicsRequest};
 use serde::Serialize;
 
@@ -64,6 +64,8 @@ struct Plan {
     partitions: Vec<Assignment>,
     /// Topics that are copied from their first record on.
     complete: BTreeSet<String>,
+    /// Topics without partitions in the table, with the reason.
+    waiting: BTreeMap<String, String>,
     provenance: Option<Provenance>,
 }
 
@@ -74,6 +76,8 @@ struct Report {
     equal: u64,
     /// How much was read, in bytes.
     bytes: u64,
+    /// The route's lag at the start. Such records are no difference.
+    lag: u64,
     differences: Vec<Found>,
     /// Topics that were not compared, with the reason.
     left_out: BTreeMap<String, String>,
@@ -127,6 +131,12 @@ impl VerifyCommand {
         for (topic, why) in &report.left_out {
             output::note(format!("note: topic {topic} was not compared: {why}"));
         }
+        if report.lag > 0 {
+            output::note(format!(
+                "note: {} records were not copied yet; they do not count as missing",
+                grouped(report.lag)
+            ));
+        }
         match plan.format {
             Format::Json => print::json(&report)?,
             Format::Table if report.differences.is_empty() => output::result(format!(
@@ -171,16 +181,21 @@ impl VerifyCommand {
         let request = ListAssignmentsRequest { route: name.clone(), topic: topic.clone(), worker: String::new() };
         let partitions =
             fleet.client.read(async |mut admin| admin.list_assignments(request.clone()).await).await?.assignments;
+        let waiting = topics.into_iter().filter(|row| row.partitions == 0 && (topic.is_empty() || row.topic == topic));
+        let waiting = waiting.map(|row| (row.topic, row.reason.unwrap_or_default().text)).collect();
         if partitions.is_empty() {
             let what = if topic.is_empty() { "no topic".to_owned() } else { format!("no topic {topic}") };
-            return Err(Failure { exit: Exit::NotFound, text: format!("route {name} copies {what}") });
+            return Err(Failure {
+                exit: Exit::NotFound,
+                text: format!("route {name} copies {what}: see replisome topic list"),
+            });
         }
         let provenance = route.options.is_some_and(|options| options.provenance_header()).then(|| Provenance {
             source: source.name.clone(),
             target: target.name.clone(),
             left_out: route.left_out.iter().filter_map(|cluster| cluster.parse().ok()).collect(),
         });
-        Ok(Plan { format: fleet.format, source, target, partitions, complete, provenance })
+        Ok(Plan { format: fleet.format, source, target, partitions, complete, waiting, provenance })
     }
 
     fn compare(&self, plan: &Plan) -> Result<Report, Failure> {
@@ -189,7 +204,7 @@ impl VerifyCommand {
         let admins = (admin(&plan.source)?, admin(&plan.target)?);
         let throttled = Throttled::new(&plan.source, &plan.target, self.rate);
         let mut throttled = throttled.map_err(|error| on(&plan.source, error))?;
-        let mut report = Report::default();
+        let mut report = Report { left_out: plan.waiting.clone(), ..Report::default() };
         let mut live = output::stderr_is_terminal().then(LiveLine::default);
         for (number, assignment) in plan.partitions.iter().enumerate() {
             let place = assignment.partition.clone().unwrap_or_default();
@@ -201,12 +216,12 @@ impl VerifyCommand {
             let name = |topic: &str| TopicName::new(topic).map_err(|error| Failure::failed(format!("{what}: {error}")));
             let topics = (name(&place.topic)?, name(&assignment.target_topic)?);
             if place.partition == 0
-                && (is_compacted(&admins.0, &topics.0).map_err(failed)?
-                    || is_compacted(&admins.1, &topics.1).map_err(failed)?)
+                && let Some(why) = obstacle(&admins, &topics).map_err(failed)?
             {
-                report.left_out.insert(place.topic, "it is compacted".to_owned());
+                report.left_out.insert(place.topic, why);
                 continue;
             }
+            report.lag += assignment.lag_records;
             let partition = Partition(place.partition);
             let sides = (TopicPartition { topic: topics.0, partition }, TopicPartition { topic: topics.1, partition });
             let progress = |bytes| {
@@ -241,7 +256,7 @@ impl VerifyCommand {
                 difference,
             }));
         }
-        report.bytes = throttled.reader.bytes;
+        report.bytes = throttled.bytes();
         Ok(report)
     }
 
@@ -270,8 +285,8 @@ impl VerifyCommand {
             starts
         } else {
             // Retention may have removed more on one side. The other one begins at the same record or before it.
-            let here = first_time(&mut throttled.reader, Side::Source, &source, starts.0)?;
-            let there = first_time(&mut throttled.reader, Side::Target, &target, starts.1)?;
+            let here = first_time(throttled, Side::Source, &source, starts.0)?;
+            let there = first_time(throttled, Side::Target, &target, starts.1)?;
             match (here, there) {
                 (Some(here), Some(there)) if here < there => (since(Side::Source, there)?, starts.1),
                 (Some(here), Some(there)) if here > there => (starts.0, since(Side::Target, here)?),
@@ -300,10 +315,10 @@ impl<P: FnMut(u64)> Feed for Sides<'_, P> {
     fn next(&mut self, side: Side) -> Result<Option<Batch>, Error> {
         let span = if side == Side::Source { &mut self.source } else { &mut self.target };
         loop {
-            let before = self.throttled.reader.bytes;
+            let before = self.throttled.bytes();
             let batch = span.next(self.throttled)?;
-            if self.throttled.reader.bytes > before {
-                (self.progress)(self.throttled.reader.bytes);
+            if self.throttled.bytes() > before {
+                (self.progress)(self.throttled.bytes());
             }
             let (Some(batch), Some(marker)) = (&batch, &self.marker) else { return Ok(batch) };
             if let Some(copies) =
@@ -320,12 +335,31 @@ impl<P: FnMut(u64)> Feed for Sides<'_, P> {
 }
 
 /// The timestamp of the first available record.
-fn first_time(reader: &mut Reader, side: Side, partition: &TopicPartition, start: i64) -> Result<Option<i64>, Error> {
+fn first_time(
+    reader: &mut Throttled,
+    side: Side,
+    partition: &TopicPartition,
+    start: i64,
+) -> Result<Option<i64>, Error> {
     let mut batches = reader.fetch(side, partition, start)?.batches;
     Ok(Batch::take(&mut batches).and_then(Result::ok).map(|batch| batch.header.base_timestamp))
 }
 
-fn is_compacted(admin: &Arc<dyn ClusterAdmin>, topic: &TopicName) -> Result<bool, Error> {
-    let configs = admin.topic_configs(std::slice::from_ref(topic))?.remove(0)?;
-    Ok(configs.value("cleanup.policy").is_some_and(|policy| policy.contains("compact")))
+/// Why a topic cannot be compared.
+fn obstacle(
+    admins: &(Arc<dyn ClusterAdmin>, Arc<dyn ClusterAdmin>),
+    topics: &(TopicName, TopicName),
+) -> Result<Option<String>, Error> {
+    for (side, admin, topic) in [(Side::Source, &admins.0, &topics.0), (Side::Target, &admins.1, &topics.1)] {
+        let configs = match admin.topic_configs(std::slice::from_ref(topic))?.remove(0) {
+            Err(error) if error.kind == ErrorKind::UnknownTopic && side == Side::Source => {
+                return Ok(Some("the source has deleted it".to_owned()));
+            }
+            configs => configs?,
+        };
+        if is_compacted(&configs) {
+            return Ok(Some("it is compacted".to_owned()));
+        }
+    }
+    Ok(None)
 }
