@@ -70,6 +70,11 @@ pub trait Sink<F: Form = OneByOne>: Send {
         false
     }
 
+    /// Whether a delivery ends a wait for the source.
+    fn wakes_source(&self) -> bool {
+        false
+    }
+
     /// Since when the target has accepted no records of a slot, and why. For sinks that give up records after a failure: these do
     /// not count as outstanding.
     fn silence(&self, _slot: Slot) -> Option<(Instant, String)> {

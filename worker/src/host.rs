@@ -4,6 +4,8 @@
 use std::thread::JoinHandle;
 use std::time::Duration;
 
+use crossbeam_channel::{Receiver, RecvTimeoutError, TryRecvError};
+
 /// A loop that runs one turn at a time. It never sleeps by itself; its host controls the time.
 pub trait Work: Send + 'static {
     /// Does everything that is possible now. `patience` is the maximum time to wait for an event: the time that the
@@ -20,6 +22,15 @@ pub enum Turn {
     Pause(Duration),
     /// Stop: the loop has ended.
     End,
+}
+
+/// The next message within a turn's patience. `recv_timeout` alone spins for a while even with a timeout of zero.
+pub(crate) fn receive<T>(channel: &Receiver<T>, patience: Duration) -> Result<T, RecvTimeoutError> {
+    match channel.try_recv() {
+        Ok(message) => Ok(message),
+        Err(TryRecvError::Empty) if patience.is_zero() => Err(RecvTimeoutError::Timeout),
+        Err(_) => channel.recv_timeout(patience),
+    }
 }
 
 /// The host of a worker.

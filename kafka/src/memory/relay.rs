@@ -60,6 +60,16 @@ impl MemoryRelay {
         }
     }
 
+    /// Whether batches of these connections can still arrive.
+    pub fn has_writes(&self) -> bool {
+        self.writes.values().any(|queue| !queue.is_empty())
+    }
+
+    /// Whether batches of closed connections can still arrive.
+    pub fn has_late(&self) -> bool {
+        !self.target.state().late_batches.is_empty()
+    }
+
     /// The next event of these connections.
     pub fn poll_own(&mut self) -> Option<Event> {
         if self.events.is_empty() {

@@ -10,7 +10,7 @@ use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
 use kafka::clients::Clients;
 
 use crate::engine::board::{Board, Watchdog};
-use crate::host::{Turn, Work};
+use crate::host::{Turn, Work, receive};
 
 /// How often the files are read.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
@@ -75,7 +75,7 @@ impl Secrets {
 
 impl<C: Clients> Work for Look<C> {
     fn turn(&mut self, patience: Duration) -> Turn {
-        if self.line.recv_timeout(patience) == Err(RecvTimeoutError::Disconnected) {
+        if receive(&self.line, patience) == Err(RecvTimeoutError::Disconnected) {
             return Turn::End;
         }
         // A file that cannot be read may just be replaced.

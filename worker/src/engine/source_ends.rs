@@ -19,7 +19,7 @@ use tokio::time::Instant;
 
 use crate::engine::board::{Board, Watchdog};
 use crate::engine::lane_loop::wall_ms;
-use crate::host::{Turn, Work};
+use crate::host::{Turn, Work, receive};
 
 /// How often the end offsets are requested.
 const LOOK_EVERY: Duration = Duration::from_secs(1);
@@ -130,7 +130,7 @@ impl SourceEnds {
 impl Work for Look {
     /// Sends a request if it is due.
     fn turn(&mut self, patience: Duration) -> Turn {
-        if self.line.recv_timeout(patience) == Err(RecvTimeoutError::Disconnected) {
+        if receive(&self.line, patience) == Err(RecvTimeoutError::Disconnected) {
             return Turn::End;
         }
         let now = Instant::now();

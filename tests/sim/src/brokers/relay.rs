@@ -73,10 +73,15 @@ impl Relay for ViewedRelay {
             }
         }
         self.inner.set_cut(cut);
-        // Batches of earlier connections belong to nobody any more.
-        let network = Process { host: "network".to_owned(), number: 0 };
-        let all = self.view.brokers.written_in_batches();
-        self.watch(&network, &all, MemoryRelay::serve_late);
+        if self.inner.has_late() {
+            // Batches of earlier connections belong to nobody any more.
+            let network = Process { host: "network".to_owned(), number: 0 };
+            let all = self.view.brokers.written_in_batches();
+            self.watch(&network, &all, MemoryRelay::serve_late);
+        }
+        if !self.inner.has_writes() {
+            return self.inner.poll_own();
+        }
         let (process, written) = (self.view.process.clone(), self.written.clone());
         self.watch(&process, &written, MemoryRelay::poll_own)
     }

@@ -110,6 +110,10 @@ impl<R: Relay> Sink<InBatches> for Outlet<R> {
         waits
     }
 
+    fn wakes_source(&self) -> bool {
+        lock(&self.0).relay.waits()
+    }
+
     fn set_time(&mut self, now: Instant, wall_ms: i64) {
         let mut copier = lock(&self.0);
         (copier.now, copier.wall_ms) = (now, wall_ms);

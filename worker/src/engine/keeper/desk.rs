@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use crate::engine::board::{Board, Watchdog};
 use crate::engine::keeper::Keeper;
 use crate::engine::ledger::{Answer, Ledger, Question};
-use crate::host::{Turn, Work};
+use crate::host::{Turn, Work, receive};
 
 /// The maximum number of queued requests. Each lane has one at a time, and there are fewer lanes.
 const OPEN_MAX: usize = 1_024;
@@ -58,7 +58,7 @@ impl Exchange {
 impl Work for Desk {
     /// Answers one request.
     fn turn(&mut self, patience: Duration) -> Turn {
-        match self.requests.recv_timeout(patience) {
+        match receive(&self.requests, patience) {
             Ok(Request { questions, reply }) => {
                 let answers = self.keeper.answer(&questions, Instant::now());
                 // The lane may have ended.

@@ -34,9 +34,8 @@ const BATCH_BYTES_MIN: usize = 256;
 impl<F: Form> Lane<F> {
     /// Advances all partitions that can continue. Returns immediately if nothing has happened.
     pub(super) fn advance(&mut self, now: Now, source: &mut impl Source<F>, sink: &mut impl Sink<F>) {
-        let stopping = self.partitions.iter().flatten().any(|partition| partition.stop_by.is_some());
         let waiting = self.sink != SinkState::Working;
-        if !std::mem::take(&mut self.attention) && !stopping && !waiting {
+        if !std::mem::take(&mut self.attention) && !waiting {
             return;
         }
         let mut reads = Vec::new();
@@ -46,6 +45,8 @@ impl<F: Form> Lane<F> {
         for index in 0..self.partitions.len() {
             let slot = super::slot(index);
             let Some(partition) = self.partitions[index].as_mut() else { continue };
+            // A release has a deadline, so each step checks it.
+            self.attention |= partition.stop_by.is_some();
             if partition.is_drained() && sink.isolates_failures() {
                 // The next owner asks the target what has arrived, so records that were given up are no loose end.
                 partition.flight.rewind();
@@ -66,13 +67,11 @@ impl<F: Form> Lane<F> {
                     if !partition.is_claimed() && self.questions.is_open() && now.instant < by + LAST_STORE_MAX => {}
                 (_, Some(_)) if !partition.is_claimed() => {
                     partition.release(self.questions.is_open());
-                    self.attention = true;
                 }
                 (Stage::Held(hold), Some(_))
                     if partition.is_drained() && (!hold.may_store() || hold.awaits_an_offset()) =>
                 {
                     partition.release(false);
-                    self.attention = true;
                 }
                 (_, Some(by)) if partition.is_drained() => {
                     crash_point::pass("in-release");
@@ -83,7 +82,6 @@ impl<F: Form> Lane<F> {
                         let grant = &partition.grant;
                         say!(warn, grant.partition, grant.epoch, "released without storing its last offset");
                         partition.release(true);
-                        self.attention = true;
                     }
                 }
                 (_, Some(by)) if now.instant >= by && sink.isolates_failures() => sink.abandon(slot),

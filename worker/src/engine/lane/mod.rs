@@ -64,7 +64,7 @@ const RECORDS_PER_STEP: usize = 500;
 /// How long a partition may fill the memory without an acknowledgement. Then it is kept back at the source, which
 /// discards records that were already fetched.
 const STALL_MAX: Duration = Duration::from_millis(400);
-/// How long a step may wait for the source while deliveries are outstanding, because they cannot end the wait.
+/// How long a step may wait for the source while deliveries are outstanding, if they cannot end the wait.
 const WAIT_FOR_DELIVERIES: Duration = Duration::from_millis(2);
 /// How long a step may wait for room while the memory is full.
 const WAIT_FOR_ROOM: Duration = Duration::from_millis(1);
@@ -334,7 +334,7 @@ impl<F: Form> Lane<F> {
                 return Wait::Deliveries(if self.is_silent(now) { WAIT_IDLE } else { WAIT_FOR_ROOM });
             }
             let Some(polled) = source.poll(std::mem::take(&mut wait)) else {
-                let is_soon = sink.outstanding() > 0 && !self.is_silent(now);
+                let is_soon = sink.outstanding() > 0 && !self.is_silent(now) && !sink.wakes_source();
                 return Wait::Source(if is_soon { WAIT_FOR_DELIVERIES } else { WAIT_IDLE });
             };
             match self.take(polled, now, sink) {
