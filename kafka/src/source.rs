@@ -47,6 +47,9 @@ pub enum Polled<'a, F: Form = OneByOne> {
         /// The position of the reader, after control records, aborted transactions and compacted records.
         position: NextOffset,
     },
+    /// Like `End`, but the offsets before the position can contain records that are not copied. So it has a leader epoch of its
+    /// own.
+    Passed { slot: Slot, position: Position },
     /// Everything from this offset on is copied, even if the target had acknowledged some of it.
     Again {
         slot: Slot,

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use bytes::{Bytes, BytesMut};
 use common::ids::TopicPartition;
+use common::offsets::LeaderEpoch;
 
 use crate::batch::{Aborted, Batch, Builder, Codec, Header, RawRecord, Stamped, body};
 use crate::error::ErrorKind;
@@ -154,14 +155,14 @@ impl Log {
             // The key of a control record: version 0, type 0 (abort) or 1 (commit).
             let is_abort = self.aborted.iter().any(|(range, aborted)| range.end == from && aborted == producer);
             let key = [0, 0, 0, u8::from(!is_abort)];
-            let batch = build(&[(from, &key)], |header| {
+            let batch = build(&[(from, &key)], self.epoch_at(from), |header| {
                 header.attributes |= TRANSACTIONAL | CONTROL;
                 header.producer = *producer;
             });
             return (Some(batch), from + 1);
         }
         if let Some((range, producer)) = hidden(from) {
-            let batch = build(&[(from, b"aborted")], |header| {
+            let batch = build(&[(from, b"aborted")], self.epoch_at(from), |header| {
                 header.attributes |= TRANSACTIONAL;
                 header.producer = *producer;
                 header.last_offset_delta = (range.end - from - 1) as i32;
@@ -175,7 +176,7 @@ impl Log {
         let Some(first) = first.filter(|first| special.is_none_or(|special| first.offset < special)) else {
             let end = special.unwrap_or(until).min(until);
             // Compaction leaves an empty batch at the end of a log.
-            let empty = build(&[(from, b"")], |header| {
+            let empty = build(&[(from, b"")], self.epoch_at(end - 1), |header| {
                 header.records = 0;
                 header.last_offset_delta = (end - from - 1) as i32;
             });
@@ -211,7 +212,7 @@ impl Log {
     }
 }
 
-fn build(records: &[(i64, &[u8])], change: impl FnOnce(&mut Header)) -> Batch {
+fn build(records: &[(i64, &[u8])], epoch: LeaderEpoch, change: impl FnOnce(&mut Header)) -> Batch {
     let mut builder = Builder::new(Codec::None);
     for (_, key) in records {
         let record = crate::record::Record {
@@ -224,5 +225,5 @@ fn build(records: &[(i64, &[u8])], change: impl FnOnce(&mut Header)) -> Batch {
         };
         builder.push(&RawRecord { offset: 0, timestamp_ms: 0, body: &body(&record) });
     }
-    builder.finish_as(records[0].0, 0, change).expect("there is no codec")
+    builder.finish_as(records[0].0, epoch.0, change).expect("there is no codec")
 }

@@ -177,6 +177,11 @@ impl Log {
         }
     }
 
+    /// The epoch of the leader that wrote an offset.
+    pub(super) fn epoch_at(&self, offset: i64) -> LeaderEpoch {
+        self.epochs.iter().rfind(|(_, start)| *start <= offset).map_or(LeaderEpoch(0), |(epoch, _)| *epoch)
+    }
+
     fn leader_epoch(&self) -> LeaderEpoch {
         self.epochs.last().map_or(LeaderEpoch(0), |(epoch, _)| *epoch)
     }

@@ -151,7 +151,7 @@ fn read(state: &State, side: Side, place: &TopicPartition, from: From) -> Option
         return None;
     }
     let refused = |kind| Some(Err(error(kind, "read", place)));
-    if state.read_denied.contains(&place.topic) && side == Side::Source {
+    if state.read_denied.contains(&place.topic) {
         return refused(ErrorKind::TopicDenied);
     }
     let Some(log) = state.log(place) else { return refused(ErrorKind::UnknownTopic) };

@@ -75,8 +75,8 @@ impl Workload {
         self.brokers.world.note("workload", "t0 grows, t2 is created");
     }
 
-    /// Aborts transactions. In the first partition of each topic, the source also compacts records, and the target forgets
-    /// producers and then refuses a batch: there, records may be repeated.
+    /// Aborts transactions and elects leaders. In the first partition of each topic, the source also compacts records, and the
+    /// target forgets producers and then refuses a batch: there, records may be repeated.
     fn disturb(&mut self, topic: &str, partition: u32) {
         let (source, target, dice) = (&self.brokers.source, &self.brokers.target, &mut self.dice);
         let place = place(topic, partition);
@@ -86,6 +86,9 @@ impl Workload {
             source.append_text(topic, partition, "aborted", "never seen", 0);
             source.end_transaction(topic, partition, false);
             copies.skipped(&place, source.end(topic, partition).0);
+        }
+        if dice.hits(10) {
+            source.elect_leader(topic, partition);
         }
         if partition != 0 {
             return;

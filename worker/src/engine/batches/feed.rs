@@ -121,6 +121,11 @@ impl Feed {
         self.skip.is_some()
     }
 
+    /// Whether the lane must start at another place next.
+    pub(super) fn starts_again(&self) -> bool {
+        matches!(self.ready.front(), Some(Ready::Again(..)))
+    }
+
     /// One past the last offset that the lane was told about.
     pub(super) fn taken(&self) -> i64 {
         self.taken.0

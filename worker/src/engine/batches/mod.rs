@@ -130,6 +130,8 @@ enum Stage {
 struct Restart {
     mark: Mark,
     target_end: i64,
+    /// Where our last batch ends at the target. Those of other producers can follow.
+    own_end: i64,
     /// The source offset at which the lane stands.
     floor: i64,
     /// Whether the target has lost records before the floor.
@@ -299,13 +301,21 @@ impl<R: Relay> Copier<R> {
             let slot = self.turns.pop_front()?;
             let Some(line) = self.lines.get_mut(&slot).filter(|line| !line.is_paused) else { continue };
             let Stage::Reading { feed, failure, .. } = &mut line.stage else { continue };
+            let is_delivered = || line.outbox.is_empty() && self.deliveries.iter().all(|it| it.slot != slot);
+            if feed.starts_again() && !is_delivered() {
+                // The lane would forget the batches that are in flight.
+                self.turns.push_back(slot);
+                continue;
+            }
             if let Some(ready) = feed.pop() {
                 self.stirred.insert(slot);
                 self.turns.push_back(slot);
                 line.is_taken = matches!(ready, Ready::Piece(_));
                 return Some(match ready {
                     Ready::Piece(record) => Polled::Record { slot, record },
-                    Ready::End(position, _) => Polled::End { slot, position: NextOffset(position) },
+                    Ready::End(offset, leader_epoch) => {
+                        Polled::Passed { slot, position: Position { next_offset: NextOffset(offset), leader_epoch } }
+                    }
                     Ready::Again(position, _, why) => Polled::Again { slot, position: NextOffset(position), why },
                 });
             }
@@ -394,9 +404,11 @@ impl<R: Relay> Copier<R> {
             },
             // Users often have no permission to read what they write. Copying works without, but not exactly once.
             Err(error) if error.kind == ErrorKind::TopicDenied => {
-                let Some(mark) = line.trail.as_ref().map(Trail::newest) else { return };
-                let floor = position.next_offset.0;
-                let restart = Restart { mark, target_end: mark.target, floor, has_losses: false };
+                let Some(trail) = &mut line.trail else { return };
+                let (mark, floor) = (trail.newest(), position.next_offset.0);
+                // An earlier owner may have started here too, with other records. So the producer id must be a new one.
+                *trail = Trail::begin(&format!("{} {}", trail.producer, self.wall_ms), mark.source, mark.target);
+                let restart = Restart { mark, target_end: mark.target, own_end: mark.target, floor, has_losses: false };
                 // The answers to writes cannot be told from those to repeated ones.
                 line.target_stamps = true;
                 tracing::warn!(
@@ -425,7 +437,8 @@ impl<R: Relay> Copier<R> {
         let known = mark.sequence + beyond;
         let lost = newest.sequence.saturating_sub(known);
         let floor = position.next_offset.0;
-        let restart = Restart { mark, target_end: end, floor, has_losses: lost > 0 };
+        let own_end = last.last().map_or(mark.target, |batch| batch.header.next_offset());
+        let restart = Restart { mark, target_end: end, own_end, floor, has_losses: lost > 0 };
         let must_skip = beyond > 0 && !bug::is(Bug::RepeatsKnown);
         let skip = if must_skip { Skip::new(beyond, &last) } else { None };
         if starts_again || must_skip && skip.is_none() {
@@ -437,7 +450,7 @@ impl<R: Relay> Copier<R> {
         }
         line.outbox.start(Number { producer: trail.producer, sequence: known });
         // The epoch belongs to the record before the position.
-        let leader_epoch = position.leader_epoch.filter(|_| mark.source >= newest.source);
+        let leader_epoch = position.leader_epoch.filter(|_| (newest.source..=floor).contains(&mark.source));
         let why = (lost > 0).then(|| format!("the target has lost {lost} records that it had acknowledged"));
         let feed = Feed::new(mark.source, leader_epoch, skip, why, floor);
         line.stage = Stage::Reading { feed, restart, lacks_since: None, failure: None };
@@ -507,7 +520,7 @@ impl<R: Relay> Copier<R> {
                     Ok(None) => {}
                     // Nothing was sent since the search, so the next number is the one after these records.
                     Ok(Some(source)) => {
-                        let mark = Mark { source, sequence: line.outbox.sequence(), target: restart.target_end };
+                        let mark = Mark { source, sequence: line.outbox.sequence(), target: restart.own_end };
                         line.trail.iter_mut().for_each(|trail| trail.reach(mark));
                     }
                     Err(Trouble::OtherRecords) => {

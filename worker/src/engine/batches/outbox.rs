@@ -94,7 +94,9 @@ impl Outbox {
     pub(super) fn next(&mut self, ticket: Ticket, size: Size, wall_ms: i64) -> Option<Stamped> {
         let first = self.queue.front().filter(|_| !self.has_failed)?;
         let is_recent = |timestamp: i64| timestamp >= 0 && wall_ms.saturating_sub(timestamp) < REMEMBERED_MS;
-        let is_remembered = self.accepted_ms.is_some_and(is_recent) && is_recent(first.batch.header.max_timestamp);
+        let is_remembered = self.accepted_ms.is_some_and(is_recent)
+            && self.sent.iter().all(|sent| is_recent(sent.max_timestamp))
+            && is_recent(first.batch.header.max_timestamp);
         let in_flight_max = if is_remembered || bug::is(Bug::ForgottenFlight) { IN_FLIGHT_MAX } else { 1 };
         if self.sent.len() >= in_flight_max {
             return None;

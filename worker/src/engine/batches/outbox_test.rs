@@ -38,3 +38,16 @@ fn one_batch_is_in_flight_while_the_broker_may_forget_the_producer() {
     assert_eq!(in_flight(REMEMBERED_MS), (1, 1));
     assert_eq!(in_flight(NOW_MS + 1), (1, 1), "records without a timestamp");
 }
+
+#[test]
+fn no_batch_follows_an_old_one_that_is_in_flight() {
+    let mut outbox = Outbox::default();
+    let send = |outbox: &mut Outbox, offset: i64, timestamp_ms| {
+        outbox.push(piece(offset, timestamp_ms));
+        outbox.next(Ticket(offset.unsigned_abs()), Size::MAX, NOW_MS).is_some()
+    };
+    assert!(send(&mut outbox, 0, NOW_MS));
+    outbox.answered(Ticket(0), Ok(Written { offset: 0, is_repeated: false })).expect("it was sent");
+    assert!(send(&mut outbox, 1, 0));
+    assert!(!send(&mut outbox, 2, NOW_MS));
+}

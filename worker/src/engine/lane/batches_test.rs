@@ -199,3 +199,133 @@ fn a_target_that_sets_timestamps_and_cannot_be_read_gets_each_record() {
     world.run_until("everything is copied", |world| world.is_copied(0));
     assert_eq!(world.target.records("t", 0).len(), 50);
 }
+
+/// Starts another process, and checks that it copies further records and repeats none.
+fn continue_once(world: &mut BatchWorld) {
+    let end = world.target.end("t", 0).0;
+    world.start(1);
+    fill(world, 0, 60..70);
+    world.run_until("further records are copied", |world| world.is_copied(0));
+    world.check_stored(0);
+    assert_eq!(world.target.end("t", 0).0, end + 10);
+}
+
+#[test]
+fn skipped_records_of_a_new_source_leader_do_not_look_like_a_truncation() {
+    let mut world = copied();
+    world.source.elect_leader("t", 0);
+    die_before_storing(&mut world);
+    world.start(1);
+    finish(&mut world);
+    continue_once(&mut world);
+}
+
+#[test]
+fn a_record_of_others_after_skipped_ones_does_not_look_like_a_loss() {
+    let mut world = copied();
+    die_before_storing(&mut world);
+    world.target.append_text("t", 0, "other", "record", 900_000);
+    world.start(1);
+    world.run_until("the records are skipped", |world| world.is_copied(0));
+    world.source.compact_away("t", 0, 55);
+    continue_once(&mut world);
+}
+
+#[test]
+fn an_owner_that_cannot_read_the_target_never_uses_the_numbers_of_the_previous_one() {
+    let mut world = copied();
+    world.target.set_denied("t", true, false);
+    fill(&world, 0, 50..51);
+    world.start(1);
+    world.run_until("the record arrives", |world| world.target.end("t", 0).0 == 51);
+    assert!(!world.is_copied(0), "the offset is not stored yet");
+    fill(&world, 0, 51..52);
+    world.source.compact_away("t", 0, 50);
+    world.start(1);
+    world.run_until("everything is copied", |world| world.is_copied(0));
+    world.check_stored(0);
+}
+
+#[test]
+fn a_source_that_deletes_records_while_the_target_gets_them_again_is_copied_further() {
+    let mut world = BatchWorld::new(1);
+    let value = "v".repeat(20_000);
+    (0..200).for_each(|key| _ = world.source.append_text("t", 0, &key.to_string(), &value, 900_000));
+    world.start(1);
+    finish(&mut world);
+    world.target.truncate("t", 0, 0);
+    world.start_with(1, LaneBounds { in_flight_bytes: 1 << 20, ..BOUNDS });
+    world.run_until("the first records arrive again", |world| world.target.end("t", 0).0 > 0);
+    world.source.delete_records("t", 0, 190);
+    fill(&world, 0, 0..1);
+    world.run_until("everything is copied", |world| world.is_copied(0));
+    world.check_stored(0);
+}
+
+#[test]
+fn a_source_that_deleted_records_after_the_stored_offset_skips_no_record() {
+    let mut world = copied();
+    die_before_storing(&mut world);
+    fill(&world, 0, 60..70);
+    world.source.delete_records("t", 0, 55);
+    world.start(1);
+    world.run_for(MINUTE);
+    assert!(matches!(world.held(0), Some(Reason::OutOfRange { .. })), "{:?}", world.phases());
+    assert_eq!(world.stored(0), Some(50));
+}
+
+#[test]
+fn a_source_that_replaced_records_after_the_stored_offset_skips_no_record() {
+    let mut world = copied();
+    die_before_storing(&mut world);
+    world.source.truncate("t", 0, 55);
+    fill(&world, 0, 60..70);
+    world.start(1);
+    world.run_until("everything is copied", |world| world.is_copied(0));
+    world.check_stored(0);
+}
+
+#[test]
+fn two_first_owners_use_one_producer_id() {
+    let mut world = BatchWorld::new(1);
+    world.start(1);
+    world.run_for(Duration::from_millis(100));
+    // The second one claims as if it had read the stored offset before the first one's claim.
+    let mut other = world.process.take();
+    world.source.forget_group_offset(GROUP, "t", 0);
+    world.start(1);
+    world.run_for(Duration::from_millis(100));
+    for round in 0..10 {
+        fill(&world, 0, round * 5..round * 5 + 5);
+        std::mem::swap(&mut world.process, &mut other);
+        world.run_for(Duration::from_millis(60));
+    }
+    finish(&mut world);
+    world.check_once(0);
+}
+
+#[test]
+fn an_old_stored_offset_that_returns_repeats_nothing() {
+    let mut world = copied();
+    let old = world.source.group_offset(GROUP, "t", 0).expect("it is stored");
+    fill(&world, 0, 50..60);
+    finish(&mut world);
+    world.source.set_group_offset(GROUP, "t", 0, old);
+    continue_once(&mut world);
+}
+
+#[test]
+fn a_batch_that_a_restarted_broker_has_but_calls_out_of_order_is_not_written_again() {
+    let mut world = copied();
+    // This owner has searched the target before the batches of another one arrive.
+    let waiting = world.process.take();
+    let stored = world.source.group_offset(GROUP, "t", 0).expect("it is stored");
+    world.start(1);
+    die_before_storing(&mut world);
+    world.source.set_group_offset(GROUP, "t", 0, stored);
+    // The broker now knows only the last batch, and answers the first one with error 45.
+    world.target.truncate("t", 0, 60);
+    world.process = waiting;
+    finish(&mut world);
+    world.check_once(0);
+}

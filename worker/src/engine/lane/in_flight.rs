@@ -82,22 +82,20 @@ impl InFlight {
     /// The source has no more records below `position`. The floor passes this gap when all records before it are
     /// acknowledged.
     pub fn pass(&mut self, position: NextOffset) {
-        if position <= self.head {
+        let leader_epoch = self.entries.back().map_or(self.floor.leader_epoch, |last| last.leader_epoch);
+        self.pass_to(Position { next_offset: position, leader_epoch });
+    }
+
+    /// The same for a gap with a leader epoch of its own.
+    pub fn pass_to(&mut self, Position { next_offset, leader_epoch }: Position) {
+        if next_offset <= self.head {
             return;
         }
-        self.head = position;
+        self.head = next_offset;
+        let gap = Entry { offset: next_offset.0 - 1, records: 0, leader_epoch, weight: 0, done: true };
         match self.entries.is_empty() {
-            true => self.floor.next_offset = position,
-            false => {
-                let leader_epoch = self.entries.back().and_then(|last| last.leader_epoch);
-                self.entries.push_back(Entry {
-                    offset: position.0 - 1,
-                    records: 0,
-                    leader_epoch,
-                    weight: 0,
-                    done: true,
-                });
-            }
+            true => self.floor = Position { next_offset, leader_epoch },
+            false => self.entries.push_back(gap),
         }
     }
 

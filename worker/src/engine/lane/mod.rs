@@ -363,7 +363,8 @@ impl<F: Form> Lane<F> {
     fn take(&mut self, polled: Polled<'_, F>, now: Now, sink: &mut impl Sink<F>) -> RecordOutcome {
         match polled {
             Polled::Record { slot, record } => self.produce(slot, &record, now, sink),
-            Polled::End { slot, position } => self.pass(slot, position),
+            Polled::End { slot, position } => self.pass(slot, |flight| flight.pass(position)),
+            Polled::Passed { slot, position } => self.pass(slot, |flight| flight.pass_to(position)),
             Polled::Again { slot, position, why } => self.go_back(slot, position, why, now),
             Polled::Failed { slot, error } => source_failed(slot, &error),
         }
@@ -411,11 +412,11 @@ impl<F: Form> Lane<F> {
         }
     }
 
-    /// Called when all records below `position` were read.
-    fn pass(&mut self, slot: Slot, position: NextOffset) -> RecordOutcome {
+    /// Called when all records below a position were read.
+    fn pass(&mut self, slot: Slot, pass: impl FnOnce(&mut InFlight)) -> RecordOutcome {
         let partition = self.partition_mut(slot);
         if partition.is_read() {
-            partition.flight.pass(position);
+            pass(&mut partition.flight);
         }
         RecordOutcome::GoOn
     }

@@ -180,7 +180,8 @@ impl<K: Tested> WorldOf<K> {
         if self.now >= self.look_due {
             self.look_at_ends();
         }
-        let now = Now::at(self.now, 1_000_000);
+        // No two processes start in the same millisecond.
+        let now = Now::at(self.now, 999_999 + self.session as i64);
         let process = self.process.as_mut().expect("a process runs");
         process.ledger.now = self.now;
         let Process { lane, source, sink, ledger } = process;
