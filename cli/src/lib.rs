@@ -1,4 +1,4 @@
-//! The binary `replisome`: parses the command line, runs one verb, and returns its exit code.
+//! The command `replisome`: parses the command line, runs one verb, and returns its exit code.
 //!
 //! ```text
 //! main ─┬─ mirror/       MirrorMaker 1's command: controller and worker in one process
@@ -17,6 +17,8 @@ mod config_file;
 mod controller;
 mod daemon;
 mod demo;
+#[cfg(feature = "examine")]
+pub mod examine;
 mod failure;
 mod mirror;
 mod other_tools;
@@ -35,8 +37,6 @@ use clap::error::{ContextKind, ContextValue};
 use clap::{Args, Command, CommandFactory, FromArgMatches, Parser, Subcommand};
 
 use crate::failure::Failure;
-
-common::use_jemalloc!();
 
 /// Copies topics between Kafka clusters, without consumer group rebalances.
 #[derive(Parser)]
@@ -89,7 +89,8 @@ enum Verb {
     },
 }
 
-fn main() -> ExitCode {
+/// Runs the command line of this process.
+pub fn main() -> ExitCode {
     let words = admin::behind_the_noun(std::env::args_os());
     let matches = command().try_get_matches_from(words);
     let outcome = match matches.and_then(|matches| CommandLine::from_arg_matches(&matches)) {

@@ -11,6 +11,9 @@ use crate::failure::Failure;
 use crate::output;
 use crate::values::long_duration;
 
+/// The dates of certificates end with the year 9999.
+const TTL_MAX: Duration = Duration::from_secs(36_500 * 24 * 3_600);
+
 /// Create the certificates of a fleet
 ///
 /// Each member gets a folder of its own with the files ca.crt, tls.crt and tls.key. Certificates from elsewhere, such as
@@ -39,8 +42,12 @@ struct Request {
     #[arg(value_name = "ROLE/NAME", required = true)]
     members: Vec<Member>,
     /// How long the certificates are valid
-    #[arg(long, value_name = "TIME", default_value = "365d", value_parser = long_duration)]
+    #[arg(long, value_name = "TIME", default_value = "365d", value_parser = ttl)]
     ttl: Duration,
+}
+
+fn ttl(text: &str) -> Result<Duration, String> {
+    Some(long_duration(text)?).filter(|ttl| *ttl <= TTL_MAX).ok_or_else(|| "give at most 36500d".to_owned())
 }
 
 impl TlsCommand {

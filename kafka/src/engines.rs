@@ -4,6 +4,18 @@ use common::config::{ClientProperties, Engine};
 
 use crate::properties;
 
+/// Properties that users set for the reading and writing of records, and that the client for whole batches lacks.
+const NOT_FOR_BATCHES: [&str; 8] = [
+    "batch.num.messages",
+    "batch.size",
+    "client.rack",
+    "linger.ms",
+    "metadata.max.age.ms",
+    "queue.buffering.max.ms",
+    "request.timeout.ms",
+    "socket.timeout.ms",
+];
+
 /// What the user asked for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Wanted {
@@ -37,6 +49,12 @@ pub fn obstacle(target: &ClientProperties) -> Option<String> {
     (!is_none).then(|| format!("{key}={codec} of the target compresses each record anew"))
 }
 
+/// A note on the properties that do not change how whole batches are read and written.
+pub fn note_on_unused(properties: &ClientProperties) -> Option<String> {
+    let unused: Vec<&str> = NOT_FOR_BATCHES.into_iter().filter(|key| properties.0.contains_key(*key)).collect();
+    (!unused.is_empty()).then(|| format!("only routes with --engine records read and write with {}", unused.join(", ")))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -49,6 +67,13 @@ mod tests {
         assert_eq!(engine(Wanted::Auto, &obstacle), Ok(Engine::Records));
         assert_eq!(engine(Wanted::Only(Engine::Records), &[]), Ok(Engine::Records));
         assert!(engine(Wanted::Only(Engine::Batches), &obstacle).is_err_and(|why| why.contains("too old")));
+    }
+
+    #[test]
+    fn properties_without_an_effect_on_whole_batches_are_named() {
+        let note = |key| note_on_unused(&[("client.id", "a"), (key, "1")].into_iter().collect());
+        assert!(note("client.rack").is_some_and(|note| note.ends_with(" with client.rack")));
+        assert_eq!(note("fetch.max.bytes"), None);
     }
 
     #[test]

@@ -40,3 +40,6 @@ pub mod source;
 mod tls;
 #[cfg(feature = "librdkafka")]
 pub mod wire;
+
+#[cfg(feature = "examine")]
+pub use tls::examine as examine_store;

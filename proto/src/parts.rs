@@ -12,8 +12,8 @@
 
 use prost::Message;
 
-use crate::Malformed;
 use crate::v1::{self, leader_message, worker_message};
+use crate::{MESSAGE_BYTES_MAX, Malformed};
 
 /// The maximum size of a part. One part and the rest of the previous one fit into gRPC's buffer of 8 KiB.
 pub const PART_BYTES: usize = 4_096;
@@ -123,9 +123,9 @@ fn split<T: Parted>(mut whole: T) -> Vec<T> {
     parts
 }
 
-/// The received parts of an incomplete message: a `v1::Snapshot` or a `v1::Inventory`.
+/// The received parts of an incomplete message, and their size: a `v1::Snapshot` or a `v1::Inventory`.
 #[derive(Debug)]
-pub struct Parts<T>(Option<T>);
+pub struct Parts<T>(Option<(T, usize)>);
 
 impl<T> Default for Parts<T> {
     fn default() -> Self {
@@ -134,11 +134,15 @@ impl<T> Default for Parts<T> {
 }
 
 /// Adds a part. Returns the complete message after the last part.
-fn add<T: Parted>(begun: &mut Option<T>, mut part: T) -> Result<Option<T>, Malformed> {
+fn add<T: Parted>(begun: &mut Option<(T, usize)>, mut part: T) -> Result<Option<T>, Malformed> {
     let is_open = part.more().is_some_and(std::mem::take);
+    let bytes = begun.as_ref().map_or(0, |(_, bytes)| *bytes) + part.encoded_len();
+    if bytes > MESSAGE_BYTES_MAX {
+        return Err(Malformed::new("more", format_args!("over {MESSAGE_BYTES_MAX} bytes in one message")));
+    }
     let mut whole = match begun.take() {
         None => part,
-        Some(mut whole) => {
+        Some((mut whole, _)) => {
             whole.items().append(part.items());
             whole
         }
@@ -147,7 +151,7 @@ fn add<T: Parted>(begun: &mut Option<T>, mut part: T) -> Result<Option<T>, Malfo
         return Err(Malformed::new("more", format_args!("over {ITEMS_MAX} items in one message")));
     }
     Ok(if is_open {
-        *begun = Some(whole);
+        *begun = Some((whole, bytes));
         None
     } else {
         Some(whole)
@@ -215,6 +219,12 @@ mod tests {
         let mut joined = Parts::<v1::Snapshot>::default();
         let whole = parts.into_iter().find_map(|part| joined.join(part).unwrap());
         assert_eq!(whole, Some(snapshot(3, PART_BYTES)));
+    }
+
+    #[test]
+    fn parts_do_not_add_up_to_more_than_one_message_may_have() {
+        let mut joined = Parts::<v1::Snapshot>::default();
+        assert_eq!(snapshot(70, 1 << 20).parts().into_iter().position(|part| joined.join(part).is_err()), Some(63));
     }
 
     #[test]

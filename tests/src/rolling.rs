@@ -83,7 +83,7 @@ impl Rolling {
         assert!(silences.others <= SILENCE_MAX.max(silences.load * 2), "{silences:?}");
     }
 
-    /// Ends the load, and checks that each record arrived, in order.
+    /// Ends the load, and checks that each record arrived once, in order.
     #[track_caller]
     pub fn judge(self) {
         let Self { fleet, flow, topics, .. } = self;
@@ -91,5 +91,6 @@ impl Rolling {
         let topics: Vec<&str> = topics.iter().map(String::as_str).collect();
         let (records, twice) = flow.judge(|| fleet.wait_until_caught_up(&source, &topics));
         eprintln!("{records} records, none lost, first arrivals in order; {twice} came twice");
+        assert_eq!(twice, 0, "a planned change repeats no record");
     }
 }

@@ -71,7 +71,8 @@ pub struct Own {
     pub member: Member,
     pub server: Arc<ServerConfig>,
     verifier: Arc<dyn ClientCertVerifier>,
-    life: Life,
+    /// Of this certificate, and then of the intermediate authorities.
+    lives: Vec<Life>,
 }
 
 #[derive(PartialEq, Eq)]
@@ -117,13 +118,21 @@ impl Credentials {
         let _ = current.changed().await;
     }
 
-    /// Waits until a member's certificate is no longer accepted, although it has not expired: its authority was removed.
-    pub fn revoked(&self, chain: Vec<CertificateDer<'static>>) -> impl Future<Output = ()> + Send + use<> {
+    /// Waits until a member's certificate is no longer accepted, because its authority was removed. It is checked for the time
+    /// `accepted`: rustls does not look for the authority of a certificate that has expired.
+    pub fn revoked(
+        &self,
+        chain: Vec<CertificateDer<'static>>,
+        accepted: UnixTime,
+    ) -> impl Future<Output = ()> + Send + use<> {
         // The sender lives as long as `credentials`.
         let (credentials, mut current) = (self.clone(), self.current.subscribe());
         async move {
             let is_refused = |loaded: &Arc<Loaded>| {
-                loaded.own.as_ref().is_some_and(|own| refusal(own.verifier.as_ref(), &chain).is_some())
+                loaded
+                    .own
+                    .as_ref()
+                    .is_some_and(|own| own.verifier.verify_client_cert(&chain[0], &chain[1..], accepted).is_err())
             };
             let _ = current.wait_for(is_refused).await;
             drop(credentials);
@@ -162,6 +171,13 @@ impl Credentials {
             let why = format!("it belongs to {}, not to {}", name(member(&new)), name(member(&current)));
             return Err(Unusable::Refused { path: self.dir.join(CERTIFICATE), why });
         }
+        let life = |loaded: &Loaded| loaded.own.as_ref().map(|own| own.lives[0]);
+        if life(&new) != life(&current)
+            && life(&new).is_some_and(|(start, end)| !(start..end).contains(&SystemTime::now()))
+        {
+            let why = "it has expired or is not valid yet: check its dates and the clock".to_owned();
+            return Err(Unusable::Refused { path: self.dir.join(CERTIFICATE), why });
+        }
         tracing::info!(dir = %self.dir.display(), "the certificates were replaced");
         self.current.send_replace(Arc::new(new));
         Ok(())
@@ -170,9 +186,11 @@ impl Credentials {
     /// A warning if the certificate expires soon, or has expired.
     pub fn warning(&self, now: SystemTime) -> Option<String> {
         let current = self.current();
-        let life = current.own.as_ref()?.life;
+        let mut lives = current.own.as_ref()?.lives.iter().enumerate();
+        let (place, text) = lives.find_map(|(place, life)| Some((place, expiry(*life, now)?)))?;
+        let what = if place == 0 { "the certificate" } else { "an intermediate certificate in" };
         let path = self.dir.join(CERTIFICATE);
-        expiry(life, now).map(|text| format!("the certificate {} {text}: replace it", path.display()))
+        Some(format!("{what} {} {text}: replace it", path.display()))
     }
 }
 
@@ -238,6 +256,8 @@ impl Loaded {
         })?;
         let (member, life) = identify(&chain[0]).map_err(|error| refused(&certificate, error))?;
         let member = member.ok_or_else(|| Unusable::NoMember { path: certificate.clone() })?;
+        let lives =
+            std::iter::once(life).chain(chain[1..].iter().filter_map(|it| Some(identify(it).ok()?.1))).collect();
         let wrong_key = |error: rustls::Error| refused(&key, explain(&error));
         let client = client.with_client_auth_cert(chain.clone(), own_key.clone_key()).map_err(wrong_key)?;
 
@@ -265,7 +285,7 @@ impl Loaded {
         server.send_tls13_tickets = 0;
         server.alpn_protocols = vec![HTTP_2.to_vec()];
         Ok(Self {
-            own: Some(Own { member, server: Arc::new(server), verifier, life }),
+            own: Some(Own { member, server: Arc::new(server), verifier, lives }),
             client: for_http_2(client),
             files,
         })

@@ -18,6 +18,8 @@ mod credentials;
 mod explain;
 pub mod issue;
 mod names;
+mod quota;
+mod refusals;
 mod server;
 #[cfg(test)]
 mod tls_test;
@@ -27,4 +29,12 @@ pub use client::Secure;
 pub use common::member::{Member, Role};
 pub use credentials::{Credentials, Life, Unusable, expiry};
 pub use explain::Refused;
+pub use quota::Permit;
+pub use refusals::Refusals;
 pub use server::{Connection, Doors, Peer, Who, accept};
+
+/// Reads bytes as the certificate of a member, for fuzzing.
+#[cfg(feature = "examine")]
+pub fn examine(bytes: &[u8]) {
+    let _ = credentials::identify(&bytes.into()).map(|(_, life)| expiry(life, std::time::UNIX_EPOCH));
+}

@@ -8,20 +8,19 @@
 //! A connection that does not complete its handshake takes no resources for long, and never delays others.
 
 use std::collections::VecDeque;
-use std::fmt::Display;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
 use std::task::{Context, Poll};
-use std::time::{Duration, Instant};
+use std::time::{Duration, Instant, SystemTime};
 
-use common::member::Member;
+use common::member::{Member, Role};
 use proto::wire::Stream;
 use rustix::net::sockopt;
+use rustls::pki_types::UnixTime;
 use tokio::io::{AsyncRead, AsyncWrite, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc};
+use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
 use tokio::time::{sleep, timeout};
 use tokio_rustls::TlsAcceptor;
@@ -31,6 +30,8 @@ use tonic::transport::server::Connected;
 
 use crate::credentials::{Credentials, Life, identify};
 use crate::explain::clear;
+use crate::quota::{Client, Permit, Quota};
+use crate::refusals::Refusals;
 
 /// The time limit for a handshake.
 const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
@@ -38,10 +39,6 @@ const HANDSHAKE_MAX: Duration = Duration::from_secs(10);
 const HANDSHAKES_MAX: usize = 1_000;
 /// A handshake takes milliseconds, or a second if all workers connect at once.
 const HANDSHAKE_IS_LONG: Duration = Duration::from_secs(3);
-/// How many clients without a certificate can be connected, such as those with tokens.
-const STRANGERS_MAX: usize = 200;
-/// Refused connections are logged this often.
-const TELL_EVERY: Duration = Duration::from_secs(10);
 /// How many accepted connections wait to be served.
 const READY_MAX: usize = 16;
 /// When TCP keepalive starts. It finds dead hosts before the first HTTP/2 frame.
@@ -61,10 +58,17 @@ pub enum Doors {
 }
 
 /// The other end of a connection.
-#[derive(Clone, PartialEq, Eq, Debug)]
+#[derive(Clone, Debug)]
 pub struct Peer {
     pub address: Option<SocketAddr>,
     pub who: Who,
+    pub permit: Permit,
+}
+
+impl Peer {
+    pub fn new(address: Option<SocketAddr>, who: Who) -> Self {
+        Self { address, who, permit: Permit::default() }
+    }
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -87,27 +91,8 @@ pub enum Who {
 pub struct Connection {
     stream: Box<dyn Stream>,
     peer: Peer,
-    /// Completes when the certificate is no longer accepted.
-    revoked: Pin<Box<dyn Future<Output = ()> + Send>>,
-    /// Only for clients without a certificate.
-    _permit: Option<OwnedSemaphorePermit>,
-}
-
-/// Counts refused connections, and logs them together.
-#[derive(Default)]
-struct Refusals {
-    since_last: u32,
-    told: Option<Instant>,
-}
-
-impl Refusals {
-    fn add(&mut self, address: SocketAddr, why: &dyn Display) {
-        self.since_last += 1;
-        if self.told.is_none_or(|told| told.elapsed() >= TELL_EVERY) {
-            tracing::warn!(count = self.since_last, last = %address, why = %why, "connections were refused");
-            *self = Self { since_last: 0, told: Some(Instant::now()) };
-        }
-    }
+    /// Completes when the connection must end: its certificate is no longer accepted, or it has lost its permit. Then it is `None`.
+    end: Option<Pin<Box<dyn Future<Output = ()> + Send>>>,
 }
 
 /// The connections of a listener. It closes when the stream is dropped.
@@ -128,7 +113,7 @@ async fn accept_all(
     ready: &mpsc::Sender<io::Result<Connection>>,
 ) -> std::convert::Infallible {
     let mut handshakes = VecDeque::<(Instant, AbortHandle)>::new();
-    let (strangers, refusals) = (Arc::new(Semaphore::new(STRANGERS_MAX)), Arc::new(Mutex::new(Refusals::default())));
+    let (quota, refusals) = (Quota::default(), Refusals::default());
     loop {
         if handshakes.len() >= HANDSHAKES_MAX {
             handshakes.retain(|(_, handshake)| !handshake.is_finished());
@@ -143,7 +128,7 @@ async fn accept_all(
         let (stream, address) = match listener.accept().await {
             Ok(accepted) => accepted,
             Err(error) => {
-                tracing::warn!(%error, "cannot accept a connection");
+                refusals.add("connections", None, &error);
                 sleep(PAUSE).await;
                 continue;
             }
@@ -152,11 +137,11 @@ async fn accept_all(
             tracing::debug!(%address, %error, "a connection ended at once");
             continue;
         }
-        let (doors, ready, strangers) = (doors.clone(), ready.clone(), strangers.clone());
-        let refusals = refusals.clone();
+        let (doors, ready, quota, refusals) = (doors.clone(), ready.clone(), quota.clone(), refusals.clone());
         let handshake = tokio::spawn(async move {
             let connection = timeout(HANDSHAKE_MAX, identified(stream, address, doors)).await;
-            let why = match connection.map(|connection| connection.and_then(|connection| connection.counted(strangers)))
+            let why = match connection
+                .map(|connection| connection.and_then(|connection| connection.counted(address, &quota)))
             {
                 // The server may have stopped.
                 Ok(Ok(connection)) => return drop(ready.send(Ok(connection)).await),
@@ -165,7 +150,7 @@ async fn accept_all(
                 Ok(Err(error)) => error,
                 Err(_) => "it was silent".into(),
             };
-            refusals.lock().unwrap_or_else(PoisonError::into_inner).add(address, &why);
+            refusals.add("connections", Some(address), &why);
         });
         handshakes.push_back((Instant::now(), handshake.abort_handle()));
     }
@@ -179,8 +164,8 @@ fn set_options(stream: &TcpStream) -> io::Result<()> {
 
 async fn identified(stream: TcpStream, address: SocketAddr, doors: Doors) -> Result<Connection, StdError> {
     let connection = |stream, who| {
-        let peer = Peer { address: Some(address), who };
-        Connection { stream, peer, revoked: Box::pin(std::future::pending()), _permit: None }
+        let peer = Peer::new(Some(address), who);
+        Connection { stream, peer, end: Some(Box::pin(std::future::pending())) }
     };
     // Clients speak first.
     let mut first = [0];
@@ -202,7 +187,21 @@ async fn identified(stream: TcpStream, address: SocketAddr, doors: Doors) -> Res
         (Some(member), life) => Who::Member { member, life },
         (None, _) => Who::Unnamed,
     };
-    Ok(Connection { revoked: Box::pin(credentials.revoked(chain)), ..connection(Box::new(stream), who) })
+    Ok(Connection {
+        end: Some(Box::pin(credentials.revoked(chain, UnixTime::now()))),
+        ..connection(Box::new(stream), who)
+    })
+}
+
+/// Completes when the certificate of an operator or a viewer expires. Controllers and workers keep their connections, so that no
+/// partition pauses.
+async fn expired(who: Who) {
+    match who {
+        Who::Member { member: Member { role: Role::Operator | Role::Viewer, .. }, life: (_, end) } => {
+            sleep(end.duration_since(SystemTime::now()).unwrap_or_default()).await;
+        }
+        _ => std::future::pending().await,
+    }
 }
 
 fn is_closed(error: &StdError) -> bool {
@@ -211,13 +210,31 @@ fn is_closed(error: &StdError) -> bool {
 }
 
 impl Connection {
-    /// Refuses too many clients without a certificate.
-    fn counted(mut self, strangers: Arc<Semaphore>) -> Result<Self, StdError> {
-        if matches!(self.peer.who, Who::Stranger | Who::Plain | Who::Unnamed) {
-            let permit = strangers.try_acquire_owned();
-            self._permit = Some(permit.map_err(|_| "too many clients without a certificate are connected")?);
-        }
+    /// Applies the limits of its client.
+    fn counted(mut self, address: SocketAddr, quota: &Quota) -> Result<Self, StdError> {
+        let client = match &self.peer.who {
+            Who::Anyone => return Ok(self),
+            Who::Member { member, .. } => Client::Member(member.clone()),
+            Who::Plain => Client::Plain,
+            _ => Client::Stranger(address.ip()),
+        };
+        let (permit, lost) = quota.enter(client)?;
+        let revoked = self.end.take().expect("the connection is new");
+        let expired = expired(self.peer.who.clone());
+        self.peer.permit = permit;
+        self.end = Some(Box::pin(async {
+            tokio::select! { () = revoked => {}, () = lost => {}, () = expired => {} }
+        }));
         Ok(self)
+    }
+
+    /// The stream, unless the connection must end.
+    fn stream(&mut self, cx: &mut Context<'_>) -> io::Result<Pin<&mut Box<dyn Stream>>> {
+        self.end.take_if(|end| end.as_mut().poll(cx).is_ready());
+        match self.end {
+            Some(_) => Ok(Pin::new(&mut self.stream)),
+            None => Err(io::Error::new(io::ErrorKind::ConnectionAborted, "the client is no longer accepted")),
+        }
     }
 }
 
@@ -231,17 +248,13 @@ impl Connected for Connection {
 
 impl AsyncRead for Connection {
     fn poll_read(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
-        if self.revoked.as_mut().poll(cx).is_ready() {
-            let text = "the certificate is no longer accepted";
-            return Poll::Ready(Err(io::Error::new(io::ErrorKind::ConnectionAborted, text)));
-        }
-        Pin::new(&mut self.stream).poll_read(cx, buf)
+        self.stream(cx)?.poll_read(cx, buf)
     }
 }
 
 impl AsyncWrite for Connection {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, buf: &[u8]) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write(cx, buf)
+        self.stream(cx)?.poll_write(cx, buf)
     }
 
     fn poll_write_vectored(
@@ -249,7 +262,7 @@ impl AsyncWrite for Connection {
         cx: &mut Context<'_>,
         bufs: &[io::IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        Pin::new(&mut self.stream).poll_write_vectored(cx, bufs)
+        self.stream(cx)?.poll_write_vectored(cx, bufs)
     }
 
     fn is_write_vectored(&self) -> bool {
@@ -257,10 +270,10 @@ impl AsyncWrite for Connection {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_flush(cx)
+        self.stream(cx)?.poll_flush(cx)
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, cx: &mut Context<'_>) -> Poll<io::Result<()>> {
-        Pin::new(&mut self.stream).poll_shutdown(cx)
+        self.stream(cx)?.poll_shutdown(cx)
     }
 }

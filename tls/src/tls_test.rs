@@ -4,8 +4,8 @@ use std::path::Path;
 use std::time::Duration;
 
 use proto::wire::{Tcp, Wire};
-use rustls::pki_types::CertificateDer;
 use rustls::pki_types::pem::PemObject;
+use rustls::pki_types::{CertificateDer, UnixTime};
 use tempfile::TempDir;
 use time::OffsetDateTime;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
@@ -157,8 +157,10 @@ async fn connections_end_when_their_authority_is_removed() {
     let chain = |credentials: &Credentials| {
         CertificateDer::pem_file_iter(credentials.dir().join("tls.crt")).unwrap().map(Result::unwrap).collect()
     };
-    let kept = tokio::spawn(controller.revoked(chain(&fleet.member("worker/w1"))));
-    let ended = tokio::spawn(controller.revoked(chain(&other.member("worker/w2"))));
+    // Both have expired since they were accepted.
+    let accepted = UnixTime::since_unix_epoch(Duration::from_secs(UnixTime::now().as_secs() - 60));
+    let kept = tokio::spawn(controller.revoked(chain(&fleet.issued("worker/w1", -5)), accepted));
+    let ended = tokio::spawn(controller.revoked(chain(&other.issued("worker/w2", -5)), accepted));
     std::fs::write(&path, own).unwrap();
     controller.read_again().unwrap();
     ended.await.unwrap();
@@ -175,6 +177,8 @@ async fn a_renewed_certificate_is_used_without_a_restart_and_a_wrong_one_is_not(
     controller.read_again().unwrap();
     attempt().await.unwrap();
 
+    fleet.issued("controller/1", -5);
+    assert!(controller.read_again().unwrap_err().to_string().contains("it has expired or is not valid yet"));
     let replace = |from: &Path, name: &str| std::fs::copy(from.join(name), controller.dir().join(name)).unwrap();
     let other = fleet.member("controller/2");
     replace(other.dir(), "tls.crt");
@@ -217,4 +221,35 @@ fn a_certificate_that_expires_soon_is_reported_in_time() {
     let soon = expiry((start, start + day), start + day - Duration::from_secs(60));
     assert_eq!(soon.as_deref(), Some("expires in less than an hour"));
     assert_eq!(expiry((start, start + day), start + day * 2).as_deref(), Some("has expired"));
+}
+
+#[test]
+fn an_intermediate_certificate_that_expires_is_reported() {
+    let fleet = Fleet::new();
+    let members = [fleet.member("worker/w1"), fleet.issued("worker/w2", 60)];
+    let chain = members.each_ref().map(|member| std::fs::read(member.dir().join("tls.crt")).unwrap()).concat();
+    std::fs::write(members[0].dir().join("tls.crt"), chain).unwrap();
+    let warning = Credentials::open(members[0].dir()).unwrap().warning(std::time::SystemTime::now()).unwrap();
+    assert!(warning.starts_with("an intermediate certificate in "), "{warning}");
+}
+
+#[tokio::test]
+async fn the_connection_of_an_operator_ends_with_its_certificate_and_that_of_a_worker_stays() {
+    let fleet = Fleet::new();
+    let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let address = format!("http://{}", listener.local_addr().unwrap());
+    let mut connections = accept(listener, guarded(&fleet.member("controller/1")));
+    for (member, ends) in [("operator/anna", true), ("worker/w1", false)] {
+        let wire = Secure::new(fleet.issued(member, 3_600), false);
+        let (client, mut connection) = tokio::join!(wire.open(address.parse().unwrap()), async {
+            let mut connection = connections.next().await.unwrap().unwrap();
+            connection.write_all(b"x").await.unwrap();
+            connection
+        });
+        let _open = client.unwrap();
+        tokio::time::pause();
+        let read = tokio::time::timeout(Duration::from_secs(7_200), connection.read_u8()).await;
+        assert_eq!(read.is_ok_and(|read| read.is_err()), ends, "{member}");
+        tokio::time::resume();
+    }
 }

@@ -23,7 +23,7 @@ mod cluster;
 mod controller;
 mod event;
 mod group;
-mod import;
+pub mod import;
 mod lag;
 mod leading_flags;
 mod print;
@@ -37,7 +37,7 @@ mod route_plan;
 #[cfg(test)]
 mod rows_test;
 mod search;
-mod start;
+pub mod start;
 mod status;
 mod switch;
 mod token;
@@ -45,6 +45,9 @@ mod topic;
 mod units;
 mod verify;
 mod worker;
+
+#[cfg(feature = "examine")]
+pub use apply::FleetFile;
 
 use std::path::PathBuf;
 use std::sync::Arc;

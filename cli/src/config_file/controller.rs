@@ -10,7 +10,7 @@ use tls::Doors;
 
 use super::certificates::{self, Owner, TLS};
 use super::layers::{Key, Layers, key, map};
-use super::listen::{self, CONTROLS, READS};
+use super::listen::{self, CONTROLS, HTTP_INSECURE, HTTP_LISTEN};
 use crate::failure::Failure;
 use crate::values::{duration, host_and_port};
 
@@ -18,7 +18,6 @@ const NODE_ID: Key = key("node-id");
 const DATA_DIR: Key = key("data-dir");
 const LISTEN: Key = key("listen");
 const ADVERTISE: Key = key("advertise");
-const HTTP_LISTEN: Key = key("http-listen");
 const INITIAL_MEMBERS: Key = map("initial-members");
 const TLS_UPGRADE: Key = key("tls-upgrade");
 const HEARTBEAT: Key = key("timing.heartbeat");
@@ -28,12 +27,13 @@ const LEASE_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 const RECONNECT_GRACE: Key = key("timing.reconnect-grace");
 const MASS_LOSS_HOLD: Key = key("timing.mass-loss-hold");
 const LOAD_COOL_DOWN: Key = key("timing.load-cool-down");
-const KEYS: &[Key] = &[
+pub(super) const KEYS: &[Key] = &[
     NODE_ID,
     DATA_DIR,
     LISTEN,
     ADVERTISE,
     HTTP_LISTEN,
+    HTTP_INSECURE,
     INITIAL_MEMBERS,
     TLS,
     TLS_UPGRADE,
@@ -93,7 +93,7 @@ impl ControllerFile {
                 layers.wrong(&LISTEN, format_args!("{listen_text:?}: use a port above 0, so that others can connect"))
             );
         }
-        let http_listen = listen::address(&layers, &HTTP_LISTEN, READS, insecure)?;
+        let http_listen = listen::http_address(&layers, insecure)?;
         if http_listen == Some(listen) {
             let text = "is also the address of listen: give it a port of its own";
             return Err(layers.wrong(&HTTP_LISTEN, format_args!("{:?} {text}", listen.to_string())));
@@ -197,5 +197,22 @@ fn members(layers: &Layers, node_id: u64, advertise: &str) -> Result<BTreeMap<u6
             "lacks node-id {node_id}: add this controller, or omit the key if it will join an existing \
              fleet"
         ))),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn http_insecure_opens_only_the_port_for_metrics() {
+        let load = |more: &str| {
+            let text = format!("node-id = 1\ndata-dir = 'd'\nhttp-listen = '0.0.0.0:2'\n{more}");
+            let layers = Layers::of(Some(("c.toml".to_owned(), text)), std::iter::empty(), KEYS)?;
+            ControllerFile::of(layers, false)
+        };
+        assert!(load("listen = '127.0.0.1:1'").unwrap_err().text.contains("http-insecure = true"));
+        assert!(load("listen = '127.0.0.1:1'\nhttp-insecure = true").is_ok());
+        assert!(load("listen = '0.0.0.0:1'\nhttp-insecure = true").unwrap_err().text.contains("controls the fleet"));
     }
 }

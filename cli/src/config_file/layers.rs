@@ -82,7 +82,7 @@ impl Layers {
         Self::of(path.map(read).transpose()?, environment, keys)
     }
 
-    fn of(
+    pub(super) fn of(
         file: Option<(String, String)>,
         environment: impl Iterator<Item = (String, String)>,
         keys: &[Key],

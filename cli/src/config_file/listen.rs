@@ -2,13 +2,21 @@
 
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 
-use super::layers::{Key, Layers};
+use super::layers::{Key, Layers, key};
 use crate::failure::Failure;
 use crate::values::host_and_port;
 
 /// What anyone can do who can connect without TLS.
 pub const CONTROLS: &str = "anyone who can connect controls the fleet. Listen on 127.0.0.1, set tls, or";
-pub const READS: &str = "anyone who can connect reads the metrics. Listen on 127.0.0.1, or";
+const READS: &str = "anyone who can connect reads the metrics. Listen on 127.0.0.1, set http-insecure = true, or";
+
+pub const HTTP_LISTEN: Key = key("http-listen");
+pub const HTTP_INSECURE: Key = key("http-insecure");
+
+/// The address for metrics and health checks. It has its own switch, because `--insecure` also allows a fleet without TLS.
+pub fn http_address(layers: &Layers, insecure: bool) -> Result<Option<SocketAddr>, Failure> {
+    address(layers, &HTTP_LISTEN, READS, layers.switch(&HTTP_INSECURE)? || insecure)
+}
 
 /// The resolved and permitted listen address of a key. `risk` is `CONTROLS` or `READS`. `is_open` permits every address.
 pub fn address(layers: &Layers, key: &Key, risk: &str, is_open: bool) -> Result<Option<SocketAddr>, Failure> {

@@ -21,3 +21,13 @@ mod worker;
 
 pub use controller::ControllerFile;
 pub use worker::WorkerFile;
+
+/// Reads a text as a configuration, for fuzzing. Resolves no address and opens no file.
+#[cfg(feature = "examine")]
+pub fn examine(text: &str) {
+    let file = Some((String::new(), text.to_owned()));
+    let Ok(layers) = layers::Layers::of(file, std::iter::empty(), controller::KEYS) else { return };
+    for key in controller::KEYS {
+        let _ = (layers.text(key), layers.whole(key, 1, 9), layers.list(key), key.is_map.then(|| layers.map(key)));
+    }
+}

@@ -9,18 +9,17 @@ use tls::Credentials;
 
 use super::certificates::{self, Owner, TLS};
 use super::layers::{Key, Layers, key};
-use super::listen::{self, READS};
+use super::listen::{self, HTTP_INSECURE, HTTP_LISTEN};
 use crate::failure::Failure;
 use crate::values::{host_and_port, memory_bytes};
 
 const ID: Key = key("id");
 const CONTROLLERS: Key = key("controllers");
-const HTTP_LISTEN: Key = key("http-listen");
 const LANES: Key = key("lanes");
 const MEMORY: Key = key("memory");
 const WEIGHT: Key = key("weight");
 const POOL: Key = key("pool");
-const KEYS: &[Key] = &[ID, CONTROLLERS, TLS, HTTP_LISTEN, LANES, MEMORY, WEIGHT, POOL];
+const KEYS: &[Key] = &[ID, CONTROLLERS, TLS, HTTP_LISTEN, HTTP_INSECURE, LANES, MEMORY, WEIGHT, POOL];
 
 const LANES_DEFAULT: u64 = 2;
 /// Each lane has two Kafka clients with their own threads.
@@ -64,7 +63,7 @@ impl WorkerFile {
             host_and_port(address)
                 .map_err(|remedy| layers.wrong(&CONTROLLERS, format_args!("{address:?}: {remedy}")))?;
         }
-        let http_listen = listen::address(&layers, &HTTP_LISTEN, READS, insecure)?;
+        let http_listen = listen::http_address(&layers, insecure)?;
         let own = http_listen.map(|address| address.to_string());
         if let Some(address) = own.filter(|own| controllers.iter().flatten().any(|controller| controller == own)) {
             let text = "is also the address of a controller: give it a port of its own";

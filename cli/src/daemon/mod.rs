@@ -6,6 +6,7 @@ pub mod worker_metrics;
 
 use clap::builder::BoolishValueParser;
 use common::telemetry;
+use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio_util::sync::CancellationToken;
 
 use crate::failure::Failure;
@@ -48,6 +49,7 @@ pub fn run(
     for note in notes {
         output::note(format!("note: {note}"));
     }
+    allow_open_files();
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .enable_all()
         .build()
@@ -68,4 +70,12 @@ pub fn run(
     // A request to an unresponsive cluster must not delay the end of the process.
     runtime.shutdown_background();
     outcome
+}
+
+/// Raises the soft limit of open files to the hard one. The usual 1,024 are fewer than the connections that a controller accepts.
+fn allow_open_files() {
+    let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
+    if let Err(error) = setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }) {
+        tracing::debug!(%error, "cannot raise the limit of open files");
+    }
 }

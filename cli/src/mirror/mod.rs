@@ -27,7 +27,7 @@ mod same_cluster;
 mod summary;
 mod tally;
 mod watch;
-mod whitelist;
+pub mod whitelist;
 
 pub use args::MirrorArgs;
 pub use run::run;

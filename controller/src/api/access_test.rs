@@ -115,3 +115,54 @@ async fn a_list_that_is_followed_ends_with_its_token() {
         assert_eq!(end.code(), Code::Unauthenticated, "{end}");
     }
 }
+
+#[tokio::test]
+async fn a_token_is_named_as_one_and_creates_none_that_lives_longer() {
+    let mut guarded = Guarded::start().await;
+    guarded.served.wire = guarded.wire("operator/anna");
+    let mut admin = guarded.served.admin().await;
+    let create = |name: &str, hours: u64| {
+        let (name, role, hash) = (name.to_owned(), "operator".to_owned(), token::hash(name));
+        Request::new(v1::CreateTokenRequest { context: context(), name, role, valid_ms: hours * 3_600_000, hash })
+    };
+    admin.create_token(create("anna", 2)).await.unwrap();
+    let mut request = create("other", 3);
+    request.metadata_mut().insert("authorization", "Bearer anna".parse().unwrap());
+    assert!(admin.create_token(request).await.unwrap().into_inner().notes[0].contains("expires with yours"));
+    let tokens = admin.list_tokens(v1::ListTokensRequest::default()).await.unwrap().into_inner().tokens;
+    assert!(tokens[0].expires_ms.abs_diff(tokens[1].expires_ms) < 60_000, "{tokens:?}");
+    let events = guarded.served.events().await;
+    let created = events.iter().find(|event| event.text == "token create other").unwrap();
+    assert_eq!(created.actor, "operator/anna (token)");
+}
+
+#[tokio::test]
+async fn a_request_with_too_large_a_body_or_headers_is_refused() {
+    let mut guarded = Guarded::start().await;
+    guarded.served.wire = guarded.wire("operator/anna");
+    let mut admin = guarded.served.admin().await;
+    let refused = admin.add_cluster(add_cluster(&"c".repeat(256 << 10))).await.unwrap_err();
+    assert!(refused.message().contains("the limit is: 262144 bytes"), "{refused}");
+    for (bytes, is_served) in [(15 << 10, true), (17 << 10, false)] {
+        let mut request = Request::new(v1::ListTokensRequest::default());
+        request.metadata_mut().insert("filler", "x".repeat(bytes).parse().unwrap());
+        assert_eq!(admin.list_tokens(request).await.is_ok(), is_served, "{bytes} bytes");
+    }
+}
+
+#[tokio::test]
+async fn the_request_after_a_hundred_open_ones_waits_and_other_connections_do_not() {
+    let mut guarded = Guarded::start().await;
+    guarded.served.wire = guarded.wire("operator/anna");
+    let mut admin = guarded.served.admin().await;
+    let follow = v1::ListEventsRequest { follow: true, after_revision: 1_000 };
+    let mut open = Vec::new();
+    for _ in 0..100 {
+        open.push(admin.list_events(follow).await.unwrap());
+    }
+    let mut next = std::pin::pin!(admin.list_events(follow));
+    assert!(timeout(Duration::from_millis(300), &mut next).await.is_err());
+    guarded.served.admin().await.list_events(follow).await.unwrap();
+    open.pop();
+    timeout(Duration::from_secs(20), next).await.unwrap().unwrap();
+}

@@ -62,12 +62,12 @@ mod tests {
         let (now, day) = (SystemTime::UNIX_EPOCH + Duration::from_secs(1_000_000_000), Duration::from_secs(86_400));
         let peer = |name: &str, left: u32| {
             let life = (now - 300 * day, now + left * day);
-            Peer { address: None, who: Who::Member { member: name.parse().unwrap(), life } }
+            Peer::new(None, Who::Member { member: name.parse().unwrap(), life })
         };
         let certificates = Certificates::default();
         let _new = certificates.note(Some(&peer("worker/w1", 60)));
         let old = certificates.note(Some(&peer("worker/w2", 3)));
-        assert!(certificates.note(Some(&Peer { address: None, who: Who::Anyone })).is_none());
+        assert!(certificates.note(Some(&Peer::new(None, Who::Anyone))).is_none());
         let problems = certificates.problems(now);
         assert_eq!(problems.len(), 1);
         assert_eq!(problems[0].what, "the certificate of worker/w2 expires in 3 days");

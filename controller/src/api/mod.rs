@@ -96,7 +96,7 @@ impl Api {
 
     /// The same for the requests of one connection.
     fn of(&self, peer: Option<&Peer>) -> Self {
-        let caller = peer.and_then(|Peer { address, who }| {
+        let caller = peer.and_then(|Peer { address, who, .. }| {
             let (member, token) = match who {
                 Who::Member { member, .. } => (member.clone(), None),
                 Who::Token { member, hash } => (member.clone(), Some(hash.clone())),
@@ -110,8 +110,10 @@ impl Api {
     /// Replaces what the client says about itself by what the connection proves.
     fn signed(&self, asked: Asked) -> Asked {
         match self.caller.clone() {
-            Some(Caller { member, address, .. }) => {
-                Asked { actor: member.to_string(), address: Some(address), ..asked }
+            Some(Caller { member, address, token }) => {
+                // A token can have the name of a certificate.
+                let actor = if token.is_some() { format!("{member} (token)") } else { member.to_string() };
+                Asked { actor, address: Some(address), ..asked }
             }
             None => asked,
         }

@@ -10,7 +10,7 @@ use std::future::{Ready, ready};
 use std::task::{Context, Poll};
 
 use futures_util::future::Either;
-use tls::{Peer, Who};
+use tls::{Peer, Refusals, Who};
 use tonic::Status;
 use tonic::body::Body;
 use tonic::codegen::Service;
@@ -22,6 +22,7 @@ use crate::api::{Api, access};
 #[derive(Clone)]
 pub struct Gate<S> {
     pub api: Api,
+    pub refusals: Refusals,
     pub services: S,
 }
 
@@ -29,13 +30,14 @@ impl<S> Gate<S> {
     /// Checks a request. The services learn who sent it.
     fn check(&self, request: &mut Request<Body>) -> Result<(), Status> {
         let peer = request.extensions().get::<Peer>().cloned();
-        let mut peer = peer.unwrap_or(Peer { address: None, who: Who::Stranger });
+        let mut peer = peer.unwrap_or_else(|| Peer::new(None, Who::Stranger));
         if let Some(token) = token_of(request.headers())
             && matches!(peer.who, Who::Stranger | Who::Unnamed | Who::Member { .. })
         {
             peer.who = self.api.owner_of_token(token)?;
         }
         access::check(&peer.who, request.uri().path())?;
+        peer.permit.confirm();
         request.extensions_mut().insert(peer);
         Ok(())
     }
@@ -57,7 +59,11 @@ impl<S: Service<Request<Body>, Response = Response<Body>>> Service<Request<Body>
     fn call(&mut self, mut request: Request<Body>) -> Self::Future {
         match self.check(&mut request) {
             Ok(()) => Either::Left(self.services.call(request)),
-            Err(refused) => Either::Right(ready(Ok(refused.into_http()))),
+            Err(refused) => {
+                let address = request.extensions().get::<Peer>().and_then(|peer| peer.address);
+                self.refusals.add("requests", address, &refused.message());
+                Either::Right(ready(Ok(refused.into_http())))
+            }
         }
     }
 }

@@ -6,7 +6,7 @@ use std::net::SocketAddr;
 use std::time::Duration;
 
 use futures_util::Stream;
-use tls::Peer;
+use tls::{Peer, Refusals};
 use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::{TcpListener, TcpSocket, lookup_host};
 use tokio_util::sync::CancellationToken;
@@ -40,12 +40,13 @@ pub async fn serve(
         .register_encoded_file_descriptor_set(tonic_health::pb::FILE_DESCRIPTOR_SET)
         .build_v1()
         .expect("the descriptors are compiled in");
+    let refusals = Refusals::default();
     let server = Server::builder()
         .http2_keepalive_interval(Some(PING_INTERVAL))
         .http2_keepalive_timeout(Some(PING_INTERVAL + lease))
         .max_concurrent_streams(STREAMS_MAX)
         .http2_max_header_list_size(HEADER_BYTES_MAX)
-        .layer(tower::layer::layer_fn(|services| Gate { api: api.clone(), services }))
+        .layer(tower::layer::layer_fn(|services| Gate { api: api.clone(), refusals: refusals.clone(), services }))
         .add_service(raft.service())
         .add_service(api.fleet())
         .add_service(api.admin())

@@ -27,6 +27,8 @@
 //! 5. Each stored value starts with the version of its format.
 
 mod backup;
+#[cfg(feature = "examine")]
+pub mod examine;
 mod log_store;
 mod membership;
 mod node;

@@ -6,6 +6,7 @@
 
 use std::env;
 use std::fs;
+use std::io::Read;
 use std::path::{Component, Path};
 
 use common::config::ClientProperties;
@@ -14,6 +15,9 @@ use regex::Regex;
 
 use super::java_file::PropertiesFile;
 use super::written;
+
+/// The largest values are lists of certificates, with some hundred KiB.
+const FILE_BYTES_MAX: usize = 16 << 20;
 
 /// The source of a value.
 #[derive(Clone, Copy)]
@@ -142,7 +146,12 @@ fn read(path: &Path, allowed_paths: Option<&str>) -> Result<Vec<u8>, String> {
             return Err(format!("allowed.paths ({allowed}) does not allow this file"));
         }
     }
-    fs::read(path).map_err(|error| format!("could not read the file: {error}"))
+    let mut bytes = Vec::new();
+    match fs::File::open(path).and_then(|file| file.take(FILE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes)) {
+        Ok(..=FILE_BYTES_MAX) => Ok(bytes),
+        Ok(_) => Err(format!("the file has more than {} MiB: name a file with the value", FILE_BYTES_MAX >> 20)),
+        Err(error) => Err(format!("could not read the file: {error}")),
+    }
 }
 
 #[cfg(test)]
@@ -217,6 +226,7 @@ mod tests {
         for (value, part) in [
             ("${env:REPLISOME_NOT_SET}", "REPLISOME_NOT_SET"),
             ("${file:/not/there}", "/not/there"),
+            ("${file:/dev/zero}", "more than 16 MiB"),
             ("${vault:a:b}", "no provider \"vault\""),
         ] {
             assert!(followed(value, &vault).unwrap_err().contains(part), "{value}");

@@ -161,3 +161,9 @@ fn sasl(answer: &[u8]) -> Sasl {
     }
     Sasl::Offers(mechanisms)
 }
+
+/// Reads bytes as both answers, for fuzzing.
+#[cfg(feature = "examine")]
+pub(crate) fn examine(bytes: &[u8]) {
+    let _ = (has_api(bytes, METADATA), sasl(bytes));
+}

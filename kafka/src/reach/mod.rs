@@ -12,6 +12,9 @@
 
 mod listener;
 
+#[cfg(feature = "examine")]
+pub(crate) use listener::examine;
+
 use std::collections::BTreeMap;
 use std::fmt;
 use std::io::{self, ErrorKind as IoKind};

@@ -110,3 +110,14 @@ fn read(source: &Source) -> Result<Vec<u8>, String> {
         }),
     }
 }
+
+/// Reads bytes as a trust store and a key store, for fuzzing. The passwords are those of `kafka/tests/stores`.
+#[cfg(feature = "examine")]
+pub fn examine(bytes: &[u8]) {
+    let password = |value| Password { property: "password", value };
+    // Without a password, the digest of a JKS store is not checked.
+    let of_store = password((!jks::is_store(bytes)).then_some("store-secret"));
+    let certificates = stores::certificates(bytes, of_store).unwrap_or_default();
+    let keys = stores::private_keys(bytes, of_store, password(Some("key-secret"))).unwrap_or_default();
+    let _ = (stores::pem(&certificates), stores::choose(keys, &certificates).map(|chosen| chosen.key_pem()));
+}

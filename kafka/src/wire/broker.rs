@@ -8,9 +8,11 @@ use std::time::{Duration, Instant};
 
 use common::ids::TopicPartition;
 use common::reason::Side;
+use kafka_protocol::ResponseError;
 use kafka_protocol::messages::fetch_response::PartitionData;
 
 use super::connection::OPEN_MAX;
+use super::flow::Flow;
 use super::line::Line;
 use super::settings::Address;
 use super::{Opener, messages};
@@ -22,8 +24,6 @@ use crate::relay::{Event, Fetched, From, Ticket};
 
 /// A request for writes gets no further batch once it has this size.
 const REQUEST_BYTES: usize = 4 << 20;
-/// After so many empty answers, the partitions of a broker count as idle.
-const IDLE_AFTER: u32 = 10;
 /// How long brokers may work on small requests.
 pub(super) const SOON: Duration = Duration::ZERO;
 
@@ -55,10 +55,7 @@ pub(super) struct Broker {
     pub writes: VecDeque<Write>,
     /// Whether a Fetch request is open.
     pub is_fetching: bool,
-    /// When the next one may be sent.
-    pub fetch_due: Option<Instant>,
-    /// How many Fetch requests in a row have brought nothing.
-    pub empty_fetches: u32,
+    pub flow: Flow,
     pub sent: BTreeMap<i32, Sent>,
     /// How long a small request takes.
     pub round_trip: Duration,
@@ -76,8 +73,8 @@ pub(super) struct Unbounded {
 /// A request without an answer.
 #[derive(Debug)]
 pub(super) enum Sent {
-    /// The reads that it contains. Later ones of the same partitions can ask for other offsets.
-    Fetch(BTreeSet<Ticket>),
+    /// The reads that it contains, and when it was sent. Later reads of the same partitions can ask for other offsets.
+    Fetch(BTreeSet<Ticket>, Instant),
     /// The tickets of its batches, by partition.
     Produce(BTreeMap<TopicPartition, Ticket>),
     Offset(Ticket),
@@ -104,8 +101,7 @@ impl Broker {
             unbounded,
             writes,
             is_fetching: false,
-            fetch_due: None,
-            empty_fetches: 0,
+            flow: Flow::Sparse,
             sent,
             round_trip: Duration::ZERO,
         }
@@ -120,12 +116,10 @@ impl Broker {
         now: Instant,
         events: &mut VecDeque<Event>,
     ) -> Option<Instant> {
-        let may_read = !self.is_fetching && !self.reads.is_empty();
-        let fetch_due = self.fetch_due.filter(|due| may_read && *due > now);
-        let wants_reads = may_read && fetch_due.is_none();
+        let wants_reads = !self.is_fetching && !self.reads.is_empty();
         let wants_offsets = self.unbounded.values().any(|query| !query.is_asked);
         if !wants_reads && !wants_offsets && self.writes.is_empty() {
-            return fetch_due;
+            return None;
         }
         if let Err(later) = self.line.open(&self.address, numbers, opener, now) {
             // A batch that has to wait would only keep its memory.
@@ -180,13 +174,13 @@ impl Broker {
             let turn = correlation.unsigned_abs() as usize % reads.len();
             reads.rotate_left(turn);
             let settings = opener.settings.fetch.over(self.round_trip, reading);
-            let settings = &if self.empty_fetches >= IDLE_AFTER { settings.idle(reads.len()) } else { settings };
+            let settings = &self.flow.adjust(settings, reads.len());
             let frame = messages::request(&messages::fetch(reads, is_committed, settings), correlation, client_id);
             self.is_fetching = true;
-            self.sent.insert(correlation, Sent::Fetch(self.reads.keys().copied().collect()));
+            self.sent.insert(correlation, Sent::Fetch(self.reads.keys().copied().collect(), now));
             self.line.connection.as_ref().expect("just opened").send(correlation, frame, settings.wait);
         }
-        fetch_due
+        None
     }
 
     /// What an answer means for a read. `has_records` tells whether it has records of partitions before this one.
@@ -199,11 +193,14 @@ impl Broker {
     ) -> Outcome {
         let Some(read) = self.reads.get(&ticket) else { return Outcome::Waits };
         let code = Code(data.error_code.into());
+        let is_retriable = ResponseError::try_from_code(data.error_code).is_some_and(|error| error.is_retriable());
         match error_kind(code) {
             _ if code == Code::NONE => {}
             ErrorKind::OffsetOutOfRange => return Outcome::Outside,
-            ErrorKind::TopicDenied | ErrorKind::Corrupt => return Outcome::Is(Err(refused(code, &read.partition))),
-            _ => return Outcome::Moved,
+            kind if kind == ErrorKind::Unreachable || kind != ErrorKind::Corrupt && is_retriable => {
+                return Outcome::Moved;
+            }
+            _ => return Outcome::Is(Err(refused(code, &read.partition))),
         }
         if data.diverging_epoch.end_offset >= 0 {
             let error = format_args!("{}: the log was truncated before offset {}", read.partition, read.from.offset);

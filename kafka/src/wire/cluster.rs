@@ -34,10 +34,6 @@ use common::reason::Side;
 
 /// A topic that is missing for so long does not exist. A new one needs time to become known to every broker.
 const MISSING_AFTER: Duration = Duration::from_secs(2);
-/// After a small answer, a broker is asked for more only after this pause. Otherwise a slow stream of records would cause a request
-/// for each one.
-const PACE: Duration = Duration::from_millis(1);
-const SMALL_BYTES: usize = 16 << 10;
 
 #[derive(Debug)]
 pub(super) struct Cluster {
@@ -184,10 +180,7 @@ impl Cluster {
                 self.trouble = None;
                 let sent = broker.sent.remove(&correlation);
                 let outcome = match sent {
-                    Some(Sent::Fetch(tickets)) => {
-                        broker.fetch_due = (answer.len() < SMALL_BYTES).then(|| now + PACE);
-                        self.fetched(id, &tickets, answer, events)
-                    }
+                    Some(Sent::Fetch(tickets, at)) => self.fetched(id, &tickets, now - at, answer, events),
                     Some(Sent::Produce(tickets)) => self.written(tickets, answer, events),
                     Some(Sent::Offset(ticket)) => self.found_offset(id, ticket, answer, events),
                     None => Ok(()),
@@ -342,6 +335,7 @@ impl Cluster {
         &mut self,
         id: i32,
         tickets: &BTreeSet<Ticket>,
+        took: Duration,
         answer: Bytes,
         events: &mut VecDeque<Event>,
     ) -> Result<(), String> {
@@ -364,7 +358,7 @@ impl Cluster {
                 partitions.filter_map(|data| Some((messages::place(&topic.topic, data.partition_index)?, data))),
             );
         }
-        broker.empty_fetches = if news.is_empty() { broker.empty_fetches.saturating_add(1) } else { 0 };
+        broker.flow = broker.flow.after(!news.is_empty(), took.saturating_sub(broker.round_trip));
         let mut asking: BTreeMap<TopicPartition, Vec<Ticket>> =
             news.iter().map(|(place, _)| (place.clone(), Vec::new())).collect();
         for (ticket, read) in broker.reads.iter().filter(|(ticket, _)| tickets.contains(ticket)) {

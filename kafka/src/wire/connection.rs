@@ -5,7 +5,7 @@ use std::io::{self, IoSlice};
 use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
 use kafka_protocol::messages::{
@@ -17,6 +17,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 use tokio::task::JoinHandle;
+use tokio::time::Instant;
 
 use super::messages::{self, Frame, NEEDED, Versioned};
 use super::settings::{Address, Settings};
@@ -294,6 +295,7 @@ async fn exchange(stream: Box<dyn Stream>, mut requests: Receiver<Request>, tell
     outcome.map_err(unreachable)
 }
 
+/// Calls `flows` when the broker has made room. The system also accepts data for a broker that is frozen, until its buffer is full.
 async fn write_all(
     writer: &mut (impl AsyncWrite + Unpin),
     parts: Vec<Bytes>,
@@ -305,19 +307,26 @@ async fn write_all(
             parts.pop_front();
             continue;
         }
+        let mut has_waited = false;
         let written = {
             let mut slices = [IoSlice::new(&[]); 64];
             let count = parts.len().min(slices.len());
             for (slice, part) in slices.iter_mut().zip(&parts) {
                 *slice = IoSlice::new(part);
             }
-            std::future::poll_fn(|context| Pin::new(&mut *writer).poll_write_vectored(context, &slices[..count]))
-                .await?
+            std::future::poll_fn(|context| {
+                let written = Pin::new(&mut *writer).poll_write_vectored(context, &slices[..count]);
+                has_waited |= written.is_pending();
+                written
+            })
+            .await?
         };
         if written == 0 {
             return Err(io::ErrorKind::WriteZero.into());
         }
-        flows();
+        if has_waited {
+            flows();
+        }
         let mut rest = written;
         while let Some(part) = parts.front_mut().filter(|_| rest > 0) {
             let taken = rest.min(part.len());
@@ -332,7 +341,7 @@ async fn write_all(
 }
 
 /// Reads one answer: its correlation id, and the rest.
-async fn read(
+pub(super) async fn read(
     reader: &mut (impl AsyncRead + Unpin + ?Sized),
     buffer: &mut BytesMut,
     heard: &mut impl FnMut(),
@@ -363,3 +372,7 @@ async fn read(
         heard();
     }
 }
+
+#[cfg(test)]
+#[path = "connection_test.rs"]
+mod tests;

@@ -14,6 +14,7 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request, StrBytes};
 
+use super::lengths::Checked;
 use super::settings::FetchSettings;
 use crate::batch::{Stamped, varint};
 use crate::relay::From;
@@ -121,13 +122,15 @@ fn header<R: Versioned>(correlation: i32, client_id: &str, into: &mut BytesMut) 
 
 /// The answer to a request of the kind `R`, without the correlation id.
 pub(super) fn answer<R: Versioned>(mut bytes: Bytes) -> Result<R::Response, String> {
-    if R::Response::header_version(R::VERSION) >= 1 {
+    let is_flexible = R::Response::header_version(R::VERSION) >= 1;
+    if is_flexible {
         // Tagged fields follow the correlation id. None is in use.
         if bytes.is_empty() || bytes.get_u8() != 0 {
             return Err("the answer has an unknown header".to_owned());
         }
     }
-    R::Response::decode(&mut bytes, R::VERSION).map_err(|error| format!("the answer is damaged: {error}"))
+    R::Response::decode(&mut Checked::new(bytes, is_flexible), R::VERSION)
+        .map_err(|error| format!("the answer is damaged: {error}"))
 }
 
 /// Groups partitions by topic, as requests need them.

@@ -18,7 +18,11 @@ pub(crate) mod acls;
 mod broker;
 mod cluster;
 mod connection;
+#[cfg(feature = "examine")]
+pub mod examine;
+mod flow;
 mod groups;
+mod lengths;
 mod line;
 mod login;
 mod messages;
@@ -49,6 +53,8 @@ type News = (Side, u64, Happened);
 
 /// How many answers may wait until they are handled. Connections with more wait.
 const NEWS_MAX: usize = 64;
+/// Polls that do not wait run the connections at most this often. Each run takes a system call.
+const RUN_EVERY: Duration = Duration::from_micros(500);
 
 /// Connections to both clusters of a route.
 #[derive(Debug)]
@@ -57,6 +63,8 @@ pub struct WireRelay {
     target: Cluster,
     news: Receiver<News>,
     events: VecDeque<Event>,
+    /// When the connections last ran.
+    ran: Instant,
     /// Runs the connections. Only missing while this is dropped.
     runtime: Option<Runtime>,
 }
@@ -88,7 +96,7 @@ impl WireRelay {
             }))
         };
         let (source, target) = (cluster(Side::Source, source)?, cluster(Side::Target, target)?);
-        Ok(Self { source, target, news, events: VecDeque::new(), runtime: Some(runtime) })
+        Ok(Self { source, target, news, events: VecDeque::new(), ran: Instant::now(), runtime: Some(runtime) })
     }
 
     fn cluster(&mut self, side: Side) -> &mut Cluster {
@@ -187,10 +195,13 @@ impl Relay for WireRelay {
         if let Some(event) = self.events.pop_front() {
             return Some(event);
         }
+        if wait.is_zero() && self.ran.elapsed() < RUN_EVERY {
+            return None;
+        }
         let runtime = self.runtime.take().expect("it is not dropped");
         // All of this runs on the runtime. A request from elsewhere would wake its connection with a system call.
         let event = runtime.block_on(self.next_event(wait));
-        self.runtime = Some(runtime);
+        (self.runtime, self.ran) = (Some(runtime), Instant::now());
         event
     }
 

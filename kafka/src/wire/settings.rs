@@ -42,8 +42,6 @@ pub(super) struct FetchSettings {
 const FETCH_BYTES_MIN: u64 = 512 << 10;
 /// What a connection can transfer in a second, so that one request at a time keeps it busy.
 const BYTES_PER_SECOND: u64 = 400_000_000;
-/// A partition that is new to a connection waits for the open request. This is the default of Java's consumer.
-const IDLE_WAIT_MAX: Duration = Duration::from_millis(500);
 
 impl FetchSettings {
     /// The settings for one of so many connections with this delay: the longer it takes, the more is requested at a time.
@@ -51,13 +49,6 @@ impl FetchSettings {
         let in_transit = BYTES_PER_SECOND * round_trip.as_millis() as u64 / 1_000 / connections.max(1) as u64;
         let bytes_max = i32::try_from(in_transit.max(FETCH_BYTES_MIN)).unwrap_or(i32::MAX).min(self.bytes_max);
         Self { bytes_max, partition_bytes_max: self.partition_bytes_max.min(bytes_max), ..self }
-    }
-
-    /// The settings for so many partitions without records. Each request lists them all, so the broker may wait longer. It still
-    /// answers at once when a record arrives.
-    pub(super) fn idle(self, partitions: usize) -> Self {
-        let longer = Duration::from_millis(partitions as u64 / 2).min(IDLE_WAIT_MAX);
-        if self.bytes_min > 1 { self } else { Self { wait: self.wait.max(longer), ..self } }
     }
 }
 
@@ -87,7 +78,8 @@ impl Settings {
             receive_buffer: buffer("socket.receive.buffer.bytes"),
             family: text("broker.address.family").filter(|family| *family != "any").map(str::to_owned),
             fetch: FetchSettings {
-                wait: ms("fetch.wait.max.ms", 100),
+                // Without any wait, an idle partition would be read in a busy loop.
+                wait: ms("fetch.wait.max.ms", 100).max(Duration::from_millis(1)),
                 bytes_min: size("fetch.min.bytes", 1),
                 bytes_max: size("fetch.max.bytes", 50 << 20),
                 partition_bytes_max: size("max.partition.fetch.bytes", 1 << 20),
@@ -142,11 +134,16 @@ mod tests {
 
     #[test]
     fn sizes_and_times_of_the_user_take_effect() {
-        let values =
-            [("fetch.max.bytes", "70000000"), ("reconnect.backoff.ms", "7"), ("socket.send.buffer.bytes", "0")];
+        let values = [
+            ("fetch.max.bytes", "70000000"),
+            ("fetch.wait.max.ms", "0"),
+            ("reconnect.backoff.ms", "7"),
+            ("socket.send.buffer.bytes", "0"),
+        ];
         let values = values.map(|(name, value)| (name.to_owned(), value.to_owned()));
         let settings = Settings::read(&values.into()).unwrap();
         assert_eq!(settings.fetch.bytes_max, 70_000_000);
+        assert_eq!(settings.fetch.wait, Duration::from_millis(1));
         assert_eq!(settings.reconnect.0, Duration::from_millis(7));
         assert_eq!(settings.send_buffer, None, "0 is the system's default");
     }

@@ -71,10 +71,6 @@ fn connector(values: &BTreeMap<String, String>) -> Result<SslConnector, ErrorSta
         if let Some(directory) = location.filter(|location| *location != "probe") {
             store.add_lookup(X509Lookup::hash_dir())?.add_dir(directory, SslFiletype::PEM)?;
         }
-        if let Some(revoked) = text("ssl.crl.location") {
-            store.add_lookup(X509Lookup::file())?.load_crl_file(revoked, SslFiletype::PEM)?;
-            store.set_flags(X509VerifyFlags::CRL_CHECK)?;
-        }
         // An authority that the user names need not be a root.
         store.set_flags(X509VerifyFlags::PARTIAL_CHAIN)?;
         builder.set_cert_store(store.build());
@@ -85,6 +81,11 @@ fn connector(values: &BTreeMap<String, String>) -> Result<SslConnector, ErrorSta
         } else {
             builder.set_default_verify_paths()?;
         }
+    }
+    if let Some(revoked) = text("ssl.crl.location") {
+        let store = builder.cert_store_mut();
+        store.add_lookup(X509Lookup::file())?.load_crl_file(revoked, SslFiletype::PEM)?;
+        store.set_flags(X509VerifyFlags::CRL_CHECK)?;
     }
     if let Some(pem) = text("ssl.certificate.pem") {
         let mut chain = X509::stack_from_pem(pem.as_bytes())?.into_iter();

@@ -67,7 +67,7 @@ impl Connected for Connection {
     type ConnectInfo = Peer;
 
     fn connect_info(&self) -> Peer {
-        Peer { address: None, who: Who::Anyone }
+        Peer::new(None, Who::Anyone)
     }
 }
 

@@ -8,6 +8,7 @@ mod engines;
 mod holes;
 mod settings;
 mod shapes;
+mod sizes;
 mod timestamps;
 mod transactions;
 

@@ -2,32 +2,24 @@
 
 use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
+use std::time::{Duration, Instant};
 use std::{env, fs};
 
 use replisome_tests::fleet::{Certificates, Fleet, Node, PATIENCE, run_cli};
 use replisome_tests::process;
 use replisome_tests::rolling::Rolling;
 use replisome_tests::scratch::Scratch;
+use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit, setrlimit};
 
 const TLS: &str = "REPLISOME_TLS";
 const MEMBERS: [&str; 7] =
     ["controller/1", "controller/2", "controller/3", "worker/w1", "worker/w2", "operator/anna", "viewer/grafana"];
 
-/// Gives a node its certificate.
-fn secure(node: &mut Node, certificates: &Certificates) {
-    let member = match node.name().strip_prefix("controller-") {
-        Some(id) => format!("controller/{id}"),
-        None => format!("worker/{}", node.name()),
-    };
-    node.set_environment(TLS, &certificates.of(&member).display().to_string());
-}
-
 #[test]
 fn a_fleet_with_certificates_serves_only_its_members_and_tells_others_why() {
     let certificates = Certificates::create(&MEMBERS);
     let of = |member: &str| certificates.of(member).display().to_string();
-    let mut fleet = Fleet::prepare(1, 1).with_environment(TLS, &of("operator/anna"));
-    fleet.controllers.iter_mut().chain(&mut fleet.workers).for_each(|node| secure(node, &certificates));
+    let mut fleet = certificates.secure_all(Fleet::prepare(1, 1));
     fleet.start_all();
     fleet.ok(&["rebalance", "freeze"]);
 
@@ -73,6 +65,9 @@ fn a_fleet_with_certificates_serves_only_its_members_and_tells_others_why() {
     assert!(audited.iter().all(|event| event["address"].as_str().is_some_and(|at| at.starts_with("127.0.0.1:"))));
     assert_eq!(audited[1]["new"]["role"], "viewer");
 
+    fleet.assert_absent(&[token.trim()]);
+    run_cli(&["tls", "issue", "fleet", "worker/w1", "--ttl", "9999999d"], &[]).expect(2, &["give at most 36500d"]);
+
     let mut thief = Node::worker("w2", &[address], "");
     thief.set_environment(TLS, &of("worker/w1"));
     thief.start();
@@ -93,14 +88,14 @@ fn a_fleet_moves_to_tls_and_renews_its_certificates_while_it_copies() {
     for name in controllers {
         rolling.restart(name, |node| {
             node.set_binary(&process::binary());
-            secure(node, &certificates);
+            certificates.secure(node);
             node.set_environment("REPLISOME_TLS_UPGRADE", "true");
         });
     }
     for name in workers {
         rolling.restart(name, |node| {
             node.set_binary(&process::binary());
-            secure(node, &certificates);
+            certificates.secure(node);
         });
     }
     rolling.fleet.set_environment(TLS, &certificates.of("operator/anna").display().to_string());
@@ -116,18 +111,34 @@ fn a_fleet_moves_to_tls_and_renews_its_certificates_while_it_copies() {
 }
 
 #[test]
-fn silent_and_oversized_clients_take_little_memory_and_delay_nobody() {
+fn silent_and_oversized_clients_take_little_memory_and_others_are_served() {
     const SILENT: usize = 700;
+    const STALLED: usize = 300;
     const OVERSIZED: usize = 50;
     const MEMORY_BYTES_MAX: u64 = 64 << 20;
     let certificates = Certificates::create(&MEMBERS);
-    let mut fleet = Fleet::prepare(1, 1).with_environment(TLS, &certificates.of("operator/anna").display().to_string());
-    fleet.controllers.iter_mut().chain(&mut fleet.workers).for_each(|node| secure(node, &certificates));
+    let mut fleet = certificates.secure_all(Fleet::prepare(1, 1));
     fleet.start_all();
     let address = fleet.controllers[0].address().to_owned();
     let before = fleet.controllers[0].process().rss_peak_bytes();
+    let token = fleet.ok(&["token", "create", "ci", "--role", "viewer", "--ttl", "1h"]).stdout;
+    let authority = Scratch::new("authority");
+    fs::copy(certificates.of("operator/anna").join("ca.crt"), authority.path().join("ca.crt")).expect("copy ca.crt");
+    let authority = authority.path().display().to_string();
+    cap_memory(fleet.controllers[0].process().pid(), 4 * MEMORY_BYTES_MAX);
+    let Rlimit { maximum, .. } = getrlimit(Resource::Nofile);
+    setrlimit(Resource::Nofile, Rlimit { current: maximum, maximum }).expect("allow this test more open files");
 
+    let (probe, began) = (fleet.controllers[0].probe(), Instant::now());
+    let at_http: Vec<TcpStream> = (0..100).map(|_| TcpStream::connect(probe.address()).expect("connect")).collect();
+    probe.get("/metrics").expect("metrics are served");
+    let mut oldest = &at_http[0];
+    oldest.set_read_timeout(Some(Duration::from_secs(5))).expect("a time limit");
+    assert_eq!(oldest.read(&mut [0]).ok(), Some(0), "the oldest HTTP connection makes room");
     let connect = |_| TcpStream::connect(&address).expect("connect to the controller");
+    let stalled: Vec<TcpStream> = (0..STALLED).map(connect).collect();
+    stalled.iter().for_each(|mut stream| stream.write_all(b"P").expect("send the first byte of HTTP/2"));
+    run_cli(&["status", "--controllers", &address], &[(TLS, &authority), ("REPLISOME_TOKEN", &token)]).expect(0, &[]);
     let silent: Vec<TcpStream> = (0..SILENT).map(connect).collect();
     let mut oversized: Vec<TcpStream> = (0..OVERSIZED).map(connect).collect();
     for stream in &mut oversized {
@@ -140,12 +151,26 @@ fn silent_and_oversized_clients_take_little_memory_and_delay_nobody() {
     fleet.ok(&["rebalance", "freeze"]);
     fleet.wait_for_worker("w1", "live");
     let more = fleet.controllers[0].process().rss_peak_bytes() - before;
-    eprintln!("{} KiB more memory with {SILENT} silent and {OVERSIZED} oversized clients", more >> 10);
+    eprintln!(
+        "{} KiB more memory with {SILENT} silent, {STALLED} stalled and {OVERSIZED} oversized clients",
+        more >> 10
+    );
     assert!(more <= MEMORY_BYTES_MAX, "{more} bytes");
-    for mut stream in silent.into_iter().chain(oversized) {
+    for mut stream in [at_http, stalled, silent, oversized].into_iter().flatten() {
         stream.set_read_timeout(Some(PATIENCE)).expect("a time limit");
         let ended = stream.read_to_end(&mut Vec::new());
         let is_late = ended.is_err_and(|error| matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut));
         assert!(!is_late, "the controller does not close the connection");
     }
+    let lines = fleet.controllers[0].output().matches("connections were refused").count() as u64;
+    assert!((1..=1 + began.elapsed().as_secs() / 10).contains(&lines), "{lines} lines about refusals");
+}
+
+/// Makes allocations of a process fail once it has reserved this much more memory than now.
+fn cap_memory(pid: u32, more_bytes: u64) {
+    let status = fs::read_to_string(format!("/proc/{pid}/status")).expect("the process runs");
+    let kibibytes = status.lines().find_map(|line| line.strip_prefix("VmData:")?.strip_suffix("kB"));
+    let cap = Some(kibibytes.and_then(|text| text.trim().parse::<u64>().ok()).expect("a size") * 1024 + more_bytes);
+    prlimit(Pid::from_raw(pid.cast_signed()), Resource::Data, Rlimit { current: cap, maximum: cap })
+        .expect("set the cap");
 }

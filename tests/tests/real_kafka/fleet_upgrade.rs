@@ -1,5 +1,5 @@
-//! A fleet of the previous release is upgraded member by member while it copies, and downgraded again. Needs a binary of
-//! that release:
+//! A fleet changes its engine or its release while it copies, and goes back again. One test needs a binary of the previous
+//! release:
 //!
 //! ```text
 //! REPLISOME_PREVIOUS=PATH cargo test --locked --workspace --features replisome/crash-points --test real_kafka -- --ignored
@@ -8,9 +8,10 @@
 use std::env;
 use std::path::PathBuf;
 
-use replisome_tests::fleet::Fleet;
+use replisome_tests::fleet::{Fleet, PATIENCE};
 use replisome_tests::process;
 use replisome_tests::rolling::Rolling;
+use replisome_tests::{admin::Admin, kafka_cluster::shared, wait};
 
 const TOPICS: [&str; 6] = ["upgrade-0", "upgrade-1", "upgrade-2", "upgrade-3", "upgrade-4", "upgrade-5"];
 
@@ -45,5 +46,23 @@ fn a_fleet_is_upgraded_and_downgraded_member_by_member() {
         }
     }
     rolling.fleet.ok(&update);
+    rolling.judge();
+}
+
+#[test]
+fn a_route_changes_its_engine_in_both_directions_and_repeats_nothing() {
+    let rolling = Rolling::start(Fleet::prepare(1, 2), &["engines"]);
+    let source = Admin::new(shared().0.bootstrap());
+    for engine in ["records", "batches", "records", "batches"] {
+        rolling.fleet.ok(&["route", "update", "rolling", "--engine", engine]);
+        let end = source.offsets("engines", 0, false).1;
+        wait::until_true("the other engine has copied records", PATIENCE, || {
+            source.groups().iter().map(|group| source.committed(group, "engines")).any(|stored| {
+                // Only whole batches have a producer id.
+                stored.values().all(|it| it.metadata.contains(" p=") == (engine == "batches"))
+                    && stored.get(&0).is_some_and(|it| it.offset > end + 20)
+            })
+        });
+    }
     rolling.judge();
 }

@@ -9,6 +9,7 @@ use replisome_tests::compare::assert_equal;
 use replisome_tests::fleet::{Fleet, PATIENCE};
 use replisome_tests::identity_provider::IdentityProvider;
 use replisome_tests::kafka_cluster::{KafkaCluster, Options};
+use replisome_tests::load::fill;
 use replisome_tests::mirror::Mirror;
 use replisome_tests::produce::{NewRecord, Producer};
 use replisome_tests::scratch::Scratch;
@@ -159,4 +160,53 @@ fn a_fleet_with_a_wrong_secret_says_so_asks_rarely_and_continues_when_it_is_corr
     scene.files.write("secret.txt", SECRET);
     fleet.wait_until_copying(1);
     fleet.assert_absent(&[SECRET, "wrong-password"]);
+}
+
+#[test]
+fn a_target_gets_records_of_both_engines_after_its_password_is_corrected_and_after_it_is_replaced() {
+    let scene = scene();
+    // The routes lead to the cluster with logins.
+    let (source, target) = (scene.target.bootstrap(), scene.source.bootstrap());
+    let set_password = |password: &str| {
+        let config = format!("SCRAM-SHA-512=[password={password}]");
+        kafka_tools::configs(
+            target,
+            &["--alter", "--entity-type", "users", "--entity-name", "writer", "--add-config", &config],
+        );
+    };
+    let (file, root) = (scene.files.write("writer.txt", "wrong-password"), scene.files.path().join("root.pem"));
+    let properties = format!(
+        "security.protocol=SASL_SSL\nssl.ca.location={}\nsasl.mechanism=SCRAM-SHA-512\nsasl.username=writer\nsasl.password=${{file:{}}}",
+        root.display(),
+        file.display()
+    );
+    let properties: Vec<&str> = properties.lines().flat_map(|property| ["--property", property]).collect();
+    let (mut fleet, engines) = (Fleet::start(1, 1), ["records", "batches"]);
+    set_password(SECRET);
+    fleet.ok(&["cluster", "add", "a", "--bootstrap", source]);
+    let added =
+        fleet
+            .ok(&[&["cluster", "add", "b", "--bootstrap", &format!("127.0.0.1:{}", scene.scram)], &properties[..]]
+                .concat());
+    assert!(added.stderr.contains("Authentication failed"), "{added}");
+
+    scene.files.write("writer.txt", SECRET);
+    for engine in engines {
+        Admin::new(source).create_topic(engine, 1, &[]);
+        fleet.ok(&["route", "add", engine, "--source", "a", "--target", "b", "--include", engine, "--engine", engine]);
+    }
+    let copy = |fleet: &Fleet| {
+        engines.iter().for_each(|topic| fill(source, topic, 1, 100, 0));
+        fleet.wait_until_caught_up(source, &engines);
+        engines.iter().for_each(|topic| assert_equal(&contents::read(source, topic), &contents::read(target, topic)));
+    };
+    fleet.wait_until_copying(2);
+    copy(&fleet);
+
+    set_password("canary-second");
+    scene.files.write("writer.txt", "canary-second");
+    let worker = fleet.worker("w1");
+    wait::until_true("both routes restart", PATIENCE, || worker.output().matches("were replaced").count() >= 2);
+    copy(&fleet);
+    fleet.assert_absent(&[SECRET, "canary-second", "wrong-password"]);
 }

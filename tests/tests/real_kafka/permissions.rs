@@ -5,7 +5,7 @@ use std::time::Duration;
 use replisome_tests::admin::Admin;
 use replisome_tests::compare::assert_equal;
 use replisome_tests::contents;
-use replisome_tests::fleet::{Fleet, Node, PATIENCE};
+use replisome_tests::fleet::{Certificates, Fleet, Node, PATIENCE};
 use replisome_tests::kafka_cluster::{KafkaCluster, Options};
 use replisome_tests::kafka_tools::acls;
 use replisome_tests::load::fill;
@@ -29,7 +29,7 @@ fn grant_all(source: &KafkaCluster, target: &KafkaCluster) {
     grant(source, &["Read", "Describe", "DescribeConfigs"], &prefixed("--topic", "perm-"));
     grant(source, &["Read", "Describe", "Delete"], &prefixed("--group", "replisome."));
     grant(source, &["Read", "Describe"], &["--group", "perm-mirror"]);
-    let on_topics = ["Write", "Read", "Describe", "DescribeConfigs", "Create", "Alter"];
+    let on_topics = ["Write", "Read", "Describe", "DescribeConfigs", "Create", "Alter", "AlterConfigs"];
     grant(target, &on_topics, &prefixed("--topic", "perm-"));
 }
 
@@ -45,7 +45,9 @@ fn the_documented_permissions_suffice_and_the_password_is_nowhere() {
         fill(source.bootstrap(), topic, 1, 100, 0);
     }
 
-    let mut fleet = Fleet::prepare(1, 1);
+    // With certificates, the audit log has entries.
+    let certificates = Certificates::create(&["controller/1", "worker/w1", "operator/anna"]);
+    let mut fleet = certificates.secure_all(Fleet::prepare(1, 1));
     for node in fleet.controllers.iter_mut().chain(&mut fleet.workers) {
         node.set_environment("KAFKA_PASSWORD", PASSWORD);
         node.set_environment("RUST_LOG", "debug");
@@ -65,6 +67,7 @@ fn the_documented_permissions_suffice_and_the_password_is_nowhere() {
     fleet.wait_until_copying(4);
     topics[..2].iter().for_each(|topic| fill(source.bootstrap(), topic, 2, 100, 0));
     fleet.wait_until_caught_up(source.bootstrap(), &topics[..2]);
+    assert!(fleet.ok(&["event", "list", "--kind", "audit", "-o", "json"]).stdout.contains("${env:KAFKA_PASSWORD}"));
     fleet.assert_absent(&[PASSWORD]);
     for log in fleet.workers.iter().map(Node::output) {
         assert!(!log.contains("denies"), "a permission is missing: {log}");

@@ -118,11 +118,16 @@ fn assert_copied(topic: &str, listener: &str, properties: &[(&str, &str)], envir
     let scene = scene();
     let (source, target) = (scene.source.bootstrap(), scene.target.bootstrap());
     Admin::new(source).create_topic(topic, 1, &[]);
-    Producer::new(source).send_all(topic, &[NewRecord::new(0, "k", "v")]);
-    let mut running = scene.mirror(topic, listener, properties).flags(["--until-end"]).start_with(environment);
-    running.wait_for_code(0, DEADLINE);
-    assert!(!running.stderr().contains(SECRET), "{}", running.stderr());
-    assert_equal(&contents::read(source, topic), &contents::read(target, topic));
+    for engine in ["records", "batches"] {
+        Producer::new(source).send_all(topic, &[NewRecord::new(0, "k", engine)]);
+        let mut running = scene
+            .mirror(topic, listener, properties)
+            .flags(["--until-end", "--engine", engine])
+            .start_with(environment);
+        running.wait_for_code(0, DEADLINE);
+        assert!(!running.stderr().contains(SECRET), "{}", running.stderr());
+        assert_equal(&contents::read(source, topic), &contents::read(target, topic));
+    }
 }
 
 #[test]

@@ -6,7 +6,7 @@
 //! offsets of MirrorMaker 2 ──> positions ──> consumer group ─┘
 //! ```
 
-mod positions;
+pub mod positions;
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -92,7 +92,7 @@ fn cluster(clusters: &std::collections::BTreeMap<String, Properties>, name: &str
 }
 
 /// The file for `replisome apply`. Secrets remain in the file at `path`.
-fn converted(setup: &Setup, given: &other_tools::Properties, path: &Path) -> FleetFile {
+pub fn converted(setup: &Setup, given: &other_tools::Properties, path: &Path) -> FleetFile {
     let mut fleet = FleetFile::default();
     for (name, properties) in &setup.clusters {
         let refer = |key: &str| {

@@ -86,7 +86,7 @@ fn read(
 }
 
 /// Notes a position, if the record has one of this source. A record without a value removes it.
-fn note(key: &[u8], value: &[u8], source: &str, positions: &mut Positions) {
+pub fn note(key: &[u8], value: &[u8], source: &str, positions: &mut Positions) {
     let Ok(Value::Array(key)) = serde_json::from_slice(key) else { return };
     let [Value::String(connector), place] = &key[..] else { return };
     if !connector.contains("MirrorSource") || place["cluster"] != source {
@@ -97,8 +97,8 @@ fn note(key: &[u8], value: &[u8], source: &str, positions: &mut Positions) {
     let (Some(partition), Some(topic)) = (partition, topic) else { return };
     let place = TopicPartition { topic, partition: Partition(partition) };
     let value: Value = serde_json::from_slice(value).unwrap_or_default();
-    match value["offset"].as_i64() {
-        Some(last) => positions.insert(place, NextOffset(last + 1)),
+    match value["offset"].as_i64().and_then(|last| last.checked_add(1)) {
+        Some(next) => positions.insert(place, NextOffset(next)),
         None => positions.remove(&place),
     };
 }
@@ -119,6 +119,7 @@ mod tests {
             (ours(0), r#"{"offset":41}"#),
             (ours(1), r#"{"offset":5}"#),
             (ours(1), ""),
+            (ours(4), r#"{"offset":9223372036854775807}"#),
             (key("MirrorSourceConnector", "north", 2), r#"{"offset":5}"#),
             (key("MirrorCheckpointConnector", "west", 3), r#"{"offset":5}"#),
             ("no JSON".to_owned(), r#"{"offset":5}"#),

@@ -23,6 +23,7 @@ pub async fn add(api: &Api, asked: v1::AddClusterRequest) -> Result<v1::ChangeRe
     let mut notes = properties::check_for_table(&cluster.properties).map_err(wrong)?;
     // Whoever does not lead says so at once: the leader will ask the cluster.
     api.leading().await?;
+    notes.extend(kafka::engines::note_on_unused(&cluster.properties));
     notes.extend(trouble(api, &cluster, "added").await);
     api.change(context, Command::AddCluster(cluster), notes).await
 }

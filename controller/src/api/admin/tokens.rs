@@ -26,10 +26,16 @@ pub async fn create(api: &Api, asked: v1::CreateTokenRequest) -> Result<v1::Chan
     if valid_ms == 0 || Duration::from_millis(valid_ms) > VALID_MAX {
         return Err(ApiError::Invalid("a token is valid for at most ten years: give a shorter time".into()));
     }
-    let expires_ms = now_ms().saturating_add_unsigned(valid_ms);
+    // Otherwise whoever has a token for an hour could keep its role for ever.
+    let own = api.token_left(&api.leading().await?.handle.state());
+    let shorter_ms = own.map(|own| own.as_millis() as u64).filter(|own_ms| *own_ms < valid_ms);
+    let expires_ms = now_ms().saturating_add_unsigned(shorter_ms.unwrap_or(valid_ms));
     let command = Command::AddToken { name: parse::name(&name)?, role, hash, expires_ms };
     let note = "connections to this fleet do not use TLS: the token has no effect until they do";
-    let notes = if api.caller.is_none() { vec![note.to_owned()] } else { Vec::new() };
+    let mut notes = if api.caller.is_none() { vec![note.to_owned()] } else { Vec::new() };
+    notes.extend(
+        shorter_ms.map(|_| "the token expires with yours: use a certificate to create one for longer".to_owned()),
+    );
     api.change(parse::asked(context)?, command, notes).await
 }
 

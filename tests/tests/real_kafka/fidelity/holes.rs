@@ -54,3 +54,24 @@ fn partitions_with_deleted_or_without_records_are_copied_to_their_end() {
     assert_copied("deleted", "deleted");
     assert_eq!(stored("deleted", "deleted").into_iter().collect::<Vec<_>>(), [(0, 100), (1, 100), (2, 0)]);
 }
+
+#[test]
+fn tombstones_keep_their_timestamps_when_compaction_has_set_their_delete_horizon() {
+    let (source, target) = shared();
+    let (admin, producer) = (Admin::new(source.bootstrap()), Producer::new(source.bootstrap()));
+    let eager = [("cleanup.policy", "compact"), ("segment.ms", "100"), ("min.cleanable.dirty.ratio", "0")];
+    admin.create_topic("horizon", 1, &eager);
+    Admin::new(target.bootstrap()).create_topic("horizon", 1, &[]);
+    let written = NewRecord::new(0, "deleted", "value");
+    producer.send_all("horizon", [&written]);
+    producer.send_all("horizon", &[NewRecord { value: None, ..written }]);
+    let mut number = 0;
+    wait::until_true("compaction has reached the tombstone", COPY_DEADLINE, || {
+        // Only closed segments are compacted.
+        number += 1;
+        producer.send_all("horizon", &[NewRecord::new(0, format!("key {number}"), "value")]);
+        contents::read(source.bootstrap(), "horizon")[0].value.is_none()
+    });
+    mirror("horizon", "horizon").flags(["--engine", "batches"]).run_until_end(COPY_DEADLINE);
+    assert_copied("horizon", "horizon");
+}

@@ -122,6 +122,8 @@ fn the_answer_to_a_cancelled_read_does_not_belong_to_the_next_one() {
         line.ticket += 1;
         let from = From { offset: 70, leader_epoch: None, or_end: true };
         line.relay.fetch(Ticket(line.ticket), Side::Source, &place("relay-cancelled", 0), from);
+        // A poll without a wait sends the request only if the connections have not just run.
+        wait::pass(Duration::from_millis(1));
         let _ = line.relay.poll(Duration::ZERO);
         line.relay.cancel(Ticket(line.ticket));
         let batches = line.batches("relay-cancelled");

@@ -1,0 +1,46 @@
+use tokio::io::{DuplexStream, duplex};
+use tokio::time::sleep;
+
+use super::*;
+
+/// Sends a request of this size every second for a minute. Returns the error, and after how many seconds it occurred.
+async fn exchanged(bytes: usize, broker: impl AsyncFnOnce(&mut DuplexStream)) -> Option<(String, u64)> {
+    let ((own, mut other), (requests, incoming), (news, _news)) = (duplex(1_000), channel(OPEN_MAX), channel(OPEN_MAX));
+    let (teller, began) = (Teller { side: Side::Target, number: 1, news }, Instant::now());
+    let send = async {
+        for correlation in 0..60 {
+            let frame = Frame { parts: vec![vec![0; bytes].into()] };
+            requests.try_send(Request { correlation, frame, wait: Duration::ZERO }).unwrap();
+            sleep(Duration::from_secs(1)).await;
+        }
+    };
+    tokio::select! {
+        outcome = exchange(Box::new(own), incoming, &teller) => Some((outcome.unwrap_err().text, began.elapsed().as_secs())),
+        _ = async { tokio::join!(send, broker(&mut other)) } => None,
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_frozen_broker_is_given_up_although_its_buffer_takes_further_requests() {
+    assert_eq!(exchanged(1, async |_| ()).await, Some(("the broker does not answer".to_owned(), 6)));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_broker_behind_a_slow_link_is_not_given_up() {
+    let slowly = async |stream: &mut DuplexStream| {
+        for _ in 0..60 {
+            sleep(Duration::from_secs(1)).await;
+            stream.read_exact(&mut [0; 100]).await.unwrap();
+        }
+    };
+    assert_eq!(exchanged(100_000, slowly).await, None);
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_answer_that_is_too_large_or_for_another_request_ends_the_connection() {
+    for (length, correlation, why) in [(ANSWER_BYTES_MAX as i32 + 1, 0, "invalid length"), (4, 9, "another request")] {
+        let answer = [length, correlation].map(i32::to_be_bytes).concat();
+        let (error, _) = exchanged(1, async |stream| stream.write_all(&answer).await.unwrap()).await.unwrap();
+        assert!(error.contains(why), "{error}");
+    }
+}

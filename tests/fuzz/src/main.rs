@@ -1,0 +1,66 @@
+//! The fuzz targets: each decoder of outside data belongs to one of them. `REPLISOME_FUZZ` selects the target. `make fuzz` builds
+//! this program with coverage counters and runs it.
+
+// `cargo test --bins` would start the fuzzer.
+#![cfg(not(test))]
+#![no_main]
+
+use std::sync::LazyLock;
+
+use common::assignment::{Down, Up};
+use common::identity::StoredOffset;
+use common::offsets::NextOffset;
+use prost::Message;
+use proto::v1::{AddRouteRequest, LeaderMessage, WorkerMessage};
+
+libfuzzer_sys::fuzz_target!(|bytes: &[u8]| TARGET(bytes));
+
+type Decoder = fn(&[u8]);
+
+static TARGET: LazyLock<Decoder> =
+    LazyLock::new(|| match std::env::var("REPLISOME_FUZZ").unwrap_or_default().as_str() {
+        "answers" => |bytes| one_of(kafka::wire::examine::DECODERS, bytes),
+        "batches" => |bytes| one_of(&[batches, kafka::batch::examine::changed_batch], bytes),
+        "certificates" => certificates,
+        "files" => replisome::examine::file,
+        "messages" => |bytes| one_of(&[of_worker, of_leader, of_operator, stored_offset], bytes),
+        "tables" => controller::raft::examine::stored,
+        other => panic!("REPLISOME_FUZZ={other:?} is no target: run make fuzz"),
+    });
+
+/// The first byte selects the decoder.
+fn one_of(decoders: &[Decoder], bytes: &[u8]) {
+    if let Some((first, rest)) = bytes.split_first() {
+        decoders[usize::from(*first) % decoders.len()](rest);
+    }
+}
+
+fn batches(bytes: &[u8]) {
+    kafka::batch::examine::answer(bytes.to_vec().into());
+}
+
+fn certificates(bytes: &[u8]) {
+    kafka::examine_store(bytes);
+    tls::examine(bytes);
+}
+
+fn of_worker(bytes: &[u8]) {
+    let _ = WorkerMessage::decode(bytes).map(Up::try_from);
+}
+
+fn of_leader(bytes: &[u8]) {
+    let _ = LeaderMessage::decode(bytes).map(Down::try_from);
+}
+
+fn of_operator(bytes: &[u8]) {
+    let _ = AddRouteRequest::decode(bytes).map(controller::api::check_new_route);
+}
+
+/// Any Kafka client can write the metadata of a stored offset.
+fn stored_offset(bytes: &[u8]) {
+    let parsed = StoredOffset::parse(NextOffset(5), None, &String::from_utf8_lossy(bytes));
+    if parsed.owner().is_some() {
+        let again = StoredOffset::parse(NextOffset(5), None, &parsed.metadata());
+        assert_eq!(again, parsed, "the metadata changes when it is written again");
+    }
+}

@@ -1,0 +1,22 @@
+//! Targets that accept smaller batches than the source has.
+
+use replisome_tests::admin::Admin;
+use replisome_tests::kafka_cluster::shared;
+use replisome_tests::load::numbered;
+use replisome_tests::produce::Producer;
+
+use super::{COPY_DEADLINE, assert_copied, mirror};
+
+#[test]
+fn batches_of_a_megabyte_are_split_for_a_target_with_a_small_limit() {
+    let (source, target) = shared();
+    Admin::new(source.bootstrap()).create_topic("split", 1, &[]);
+    Admin::new(target.bootstrap()).create_topic("split", 1, &[("max.message.bytes", "4000")]);
+    let records: Vec<_> = (0..4_000).map(|_| numbered(0, 500)).collect();
+    for codec in ["none", "lz4"] {
+        let properties = [("compression.type", codec), ("linger.ms", "500"), ("batch.size", "1000000")];
+        Producer::with(source.bootstrap(), &properties).send_all("split", &records);
+    }
+    mirror("split", "split").flags(["--engine", "batches"]).run_until_end(COPY_DEADLINE);
+    assert_copied("split", "split");
+}
