@@ -154,10 +154,17 @@ impl<'a> Scene<'a> {
         assert!(silences.iter().all(|(_, over)| over.len() <= 1), "{what}: {silences:?}\n{}", self.running.tail());
     }
 
-    /// Stops the load and the mirror.
+    /// Stops the load, and the mirror when it has copied all of it.
     #[track_caller]
     fn stop(mut self) {
         self.load.stop();
+        let admin = Admin::new(self.source.bootstrap());
+        for (topic, partition) in self.places {
+            let end = admin.offsets(topic, partition, false).1;
+            wait::until_true("the last records are copied", MINUTE, || {
+                admin.committed(self.group, topic).get(&partition).is_some_and(|stored| stored.offset >= end)
+            });
+        }
         assert_eq!(self.running.stop(MINUTE).code, Some(0), "{}", self.running.tail());
         drop(self.mirror);
     }
