@@ -83,6 +83,14 @@ pub struct Stamped {
     pub records: Bytes,
 }
 
+impl Stamped {
+    /// The batch that the target receives. Copies the records.
+    pub fn to_batch(&self) -> Batch {
+        let bytes = Bytes::from([&self.header[..], &self.records].concat());
+        Batch { header: Header::read(&bytes).expect("long enough"), bytes }
+    }
+}
+
 impl Batch {
     /// Takes the first batch off. `None` if there is none, or only a part of one: brokers cut the last batch of an answer.
     /// Messages in an older format become a batch.

@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use bytes::{Bytes, BytesMut};
+use bytes::BytesMut;
 use common::ids::TopicPartition;
 use common::offsets::LeaderEpoch;
 
@@ -25,6 +25,8 @@ const BATCHES_MAX: usize = 4;
 pub struct Numbered {
     pub producer: i64,
     pub sequence: i32,
+    /// Whether its batch has the timestamp type `LogAppendTime`. Readers then see one timestamp for the whole batch.
+    pub has_append_time: bool,
 }
 
 /// The last batches of a producer, the oldest first: their first and last sequence number, and their offset.
@@ -64,7 +66,7 @@ impl Producers {
     pub(super) fn read<'a>(records: impl Iterator<Item = &'a StoredRecord>) -> Self {
         let mut producers = BTreeMap::new();
         for record in records {
-            if let Some(Numbered { producer, sequence }) = record.number {
+            if let Some(Numbered { producer, sequence, .. }) = record.number {
                 producers.insert(producer, VecDeque::from([(sequence, sequence, record.offset)]));
             }
         }
@@ -79,14 +81,14 @@ impl State {
             return Err(ErrorKind::TopicDenied);
         }
         let topic = self.topics.get(&target.topic).ok_or(ErrorKind::UnknownTopic)?;
-        let bytes = Bytes::from([&batch.header[..], &batch.records].concat());
-        let batch = Batch::take(&mut bytes.clone()).and_then(Result::ok).expect("a relay sends whole batches");
+        let batch = batch.to_batch();
         batch.check().map_err(|_| ErrorKind::Corrupt)?;
         let bytes_max = self.config(topic, "max.message.bytes").and_then(|value| value.parse::<usize>().ok());
         if bytes_max.is_some_and(|max| batch.size() > max) {
             return Err(ErrorKind::RecordTooLarge);
         }
         let is_compacted = self.config(topic, "cleanup.policy").is_some_and(|policy| policy.contains("compact"));
+        let has_append_time = self.config(topic, "message.timestamp.type") == Some("LogAppendTime");
         let records = batch.records().map_err(|_| ErrorKind::Corrupt)?;
         let records = records.iter().collect::<Result<Vec<_>, _>>().map_err(|_| ErrorKind::Corrupt)?;
         if is_compacted && records.iter().any(|record| !record.has_key()) {
@@ -118,11 +120,12 @@ impl State {
         }
         let offset = log.end;
         for (at, record) in records.iter().enumerate() {
-            let number = Numbered { producer, sequence: sequence(at) };
+            let number = Numbered { producer, sequence: sequence(at), has_append_time };
             record.read(|record| log.append_numbered(record, Some(number))).ok_or(ErrorKind::Corrupt)?;
         }
         log.producers.remember(producer, (first, last, offset));
-        Ok(Written { offset, is_repeated: false })
+        // A broker's answer has a time for a repeated batch, and for one whose timestamps it has set.
+        Ok(Written { offset, is_repeated: has_append_time })
     }
 }
 
@@ -148,6 +151,7 @@ impl Log {
 
     /// The batch at an offset or after it, and where it ends. None if compaction has removed everything there.
     fn batch_at(&self, from: i64, until: i64) -> (Option<Batch>, i64) {
+        const APPEND_TIME: i16 = 1 << 3;
         const TRANSACTIONAL: i16 = 1 << 4;
         const CONTROL: i16 = 1 << 5;
         let hidden = |at: i64| self.aborted.iter().find(|(range, _)| range.contains(&at));
@@ -204,7 +208,8 @@ impl Log {
             builder.push(&RawRecord { offset: 0, timestamp_ms: record.timestamp_ms.unwrap_or(-1), body: &body });
         }
         let batch = builder.finish_as(first.offset, first.leader_epoch.0, |header| {
-            if let Some(Numbered { producer, sequence }) = first.number {
+            if let Some(Numbered { producer, sequence, has_append_time }) = first.number {
+                header.attributes |= if has_append_time { APPEND_TIME } else { 0 };
                 (header.producer, header.producer_epoch, header.base_sequence) = (producer, 0, sequence);
             }
         });

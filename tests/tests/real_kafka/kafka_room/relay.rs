@@ -8,6 +8,7 @@ use replisome_tests::admin::Admin;
 use replisome_tests::child::Signal;
 use replisome_tests::contents;
 use replisome_tests::kafka_cluster::{KafkaCluster, OF_TWO, Options, shared};
+use replisome_tests::mirror::Mirror;
 use replisome_tests::produce::{NewRecord, Producer};
 use replisome_tests::wait;
 
@@ -54,9 +55,12 @@ impl Line {
     }
 
     fn write(&mut self, topic: &str, batch: &Batch, sequence: u64) -> Result<Written, ErrorKind> {
+        self.write_as(topic, batch, Number { producer: PRODUCER, sequence })
+    }
+
+    fn write_as(&mut self, topic: &str, batch: &Batch, number: Number) -> Result<Written, ErrorKind> {
         self.ticket += 1;
-        let stamped = batch.stamped(Number { producer: PRODUCER, sequence });
-        self.relay.write(Ticket(self.ticket), &place(topic, 0), stamped);
+        self.relay.write(Ticket(self.ticket), &place(topic, 0), batch.stamped(number));
         match self.answer() {
             Event::Written { ticket, outcome } if ticket == Ticket(self.ticket) => outcome.map_err(|error| error.kind),
             other => panic!("{other:?}"),
@@ -67,12 +71,41 @@ impl Line {
 /// Creates the topic on both clusters, and writes batches of ten records to the source.
 fn fill(source: &KafkaCluster, target: &KafkaCluster, topic: &str, batches: u32) {
     let _ = [source, target].map(|cluster| Admin::new(cluster.bootstrap()).create_topic(topic, 1, &[]));
-    for batch in 0..batches {
-        let producer = Producer::with(source.bootstrap(), &[("linger.ms", "1000")]);
-        for number in 0..10 {
-            producer.send(topic, &NewRecord::new(0, format!("{batch}"), format!("{number}")));
-        }
-        producer.flush();
+    (0..batches).for_each(|batch| append(source, topic, batch));
+}
+
+/// Writes one batch of ten records. Their key is its number.
+fn append(source: &KafkaCluster, topic: &str, batch: u32) {
+    let producer = Producer::with(source.bootstrap(), &[("linger.ms", "1000")]);
+    for number in 0..10 {
+        producer.send(topic, &NewRecord::new(0, format!("{batch}"), format!("{number}")));
+    }
+    producer.flush();
+}
+
+#[test]
+fn a_mirror_copies_a_batch_that_the_broker_drops_because_another_writer_used_its_numbers() {
+    let (source, target) = shared();
+    for timestamp_type in ["CreateTime", "LogAppendTime"] {
+        let topic = &format!("relay-taken-{timestamp_type}");
+        Admin::new(source.bootstrap()).create_topic(topic, 1, &[]);
+        Admin::new(target.bootstrap()).create_topic(topic, 1, &[("message.timestamp.type", timestamp_type)]);
+        let _mirror = Mirror::new(source.bootstrap(), target.bootstrap(), topic, topic).start();
+        let copy = |batch: u32| {
+            append(source, topic, batch);
+            let stored = || Admin::new(source.bootstrap()).committed(topic, topic).get(&0).map(|it| it.offset);
+            wait::until_true("the batch is copied", MINUTE, || stored() == Some(10 * i64::from(batch + 1)));
+        };
+        copy(0);
+        copy(1);
+        let mut line = Line::new(source, target);
+        let mut bytes = line.fetch(Side::Target, topic, 0).expect("the topic is there").batches;
+        let producer = Batch::take(&mut bytes).expect("a batch").expect("valid").header.producer;
+        let first = line.batches(topic).remove(0);
+        line.write_as(topic, &first, Number { producer, sequence: 20 }).expect("these are the next numbers");
+        copy(2);
+        let keys = contents::read(target.bootstrap(), topic).into_iter().map(|record| record.key.expect("a key")[0]);
+        assert_eq!(keys.collect::<Vec<_>>(), b"0102".map(|key| [key; 10]).concat(), "{timestamp_type}");
     }
 }
 

@@ -176,9 +176,6 @@ impl Feed {
             if is_old {
                 continue;
             }
-            if let Some(skip) = self.skip.as_mut().filter(|_| header.base_offset > self.next) {
-                skip.note_gap();
-            }
             if !is_shown
                 && bug::is(Bug::CountsHidden)
                 && let Some(skip) = &mut self.skip
@@ -220,9 +217,6 @@ impl Feed {
     fn rebuild(&mut self, batch: &Batch, size: Size, marker: Option<&Marker>) -> Result<Option<i64>, Trouble> {
         let mut passed = None;
         let header = batch.header;
-        if let Some(skip) = self.skip.as_mut().filter(|_| !header.is_gapless()) {
-            skip.note_gap();
-        }
         let codec = header.codec().unwrap_or(Codec::None);
         let records = batch.records()?;
         let (mut open, mut buffer) = (Open::new(codec), BytesMut::new());

@@ -76,6 +76,7 @@ impl<R: Relay> Sink<InBatches> for Outlet<R> {
     fn close(&mut self, slot: Slot) {
         let mut copier = lock(&self.0);
         copier.stop_reading(slot);
+        copier.stop_reading_back(slot);
         copier.lines.remove(&slot);
     }
 
@@ -125,6 +126,7 @@ impl<R: Relay> Sink<InBatches> for Outlet<R> {
 
     fn abandon(&mut self, slot: Slot) {
         let mut copier = lock(&self.0);
+        copier.stop_reading_back(slot);
         copier.give_up(slot, Outbox::clear);
     }
 

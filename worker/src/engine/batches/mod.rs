@@ -16,6 +16,7 @@
 mod feed;
 mod handles;
 mod outbox;
+mod read_back;
 mod search;
 mod witness;
 
@@ -37,8 +38,9 @@ use kafka::relay::{Event, Fetched, From, Relay, Ticket, Written};
 use kafka::sink::Delivery;
 use kafka::source::Polled;
 use outbox::{Change, Failure, Outbox};
+use read_back::{Answer, ReadBack};
 use search::{Found, Search, Step};
-use witness::Skip;
+use witness::{Skip, Witness};
 
 /// How much of a partition is read ahead in bytes, in addition to one answer of the source.
 const READ_AHEAD_BYTES: usize = 1 << 20;
@@ -52,6 +54,8 @@ const OUTAGE_GAP: Duration = Duration::from_secs(20);
 const NEXT_WRITE_MAX: Duration = Duration::from_secs(2);
 /// Connections work at least each time the lane has taken so many pieces.
 const PIECES_BETWEEN_IO: u32 = 100;
+/// After so many differences in a row, the target itself is the cause: a proxy, or a broker that encodes records again.
+const DIFFERENCES_MAX: u32 = 3;
 /// How long the source may lack records that the target has. A new leader needs time until it returns everything.
 const PATIENCE: Duration = Duration::from_secs(10);
 
@@ -90,12 +94,27 @@ struct Line {
     outbox: Outbox,
     /// What the target accepts. Refused batches are split until the refused record is alone.
     size: Size,
-    /// Whether the target sets the timestamps of records. Its answers then do not show repeated batches.
-    target_stamps: bool,
+    on_repeat: OnRepeat,
+    read_back: ReadBack,
+    /// The open request for batches that are read back, and its offset.
+    read_back_request: Option<(Ticket, i64)>,
+    /// How often the target had other records than the source since the last acknowledgement.
+    differences: u32,
     /// How often it has failed since the last acknowledgement, and when it may go on.
     failures: u32,
     paused_until: Option<Instant>,
     silence: Option<Silence>,
+}
+
+/// What to do if the answer to a batch looks like the answer to a repeated one.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum OnRepeat {
+    /// Someone else has written records under these numbers. Which ones, only the target knows.
+    Search,
+    /// The target sets the timestamps of records, so all its answers look like that.
+    ReadBack,
+    /// Reading would not tell: the target denies it, or alters records. The producer id is a new one.
+    Accept,
 }
 
 /// The target accepts nothing of a partition, or does not tell what it has.
@@ -144,6 +163,16 @@ impl Line {
         let before = self.silence.take().filter(|silence| now.duration_since(silence.last) < OUTAGE_GAP);
         let (since, known) = before.map_or((now, None), |silence| (silence.since, silence.why));
         self.silence = Some(Silence { since, last: now, why: why.or(known) });
+    }
+
+    /// Notes that the target has other records than the source. If it does so under each new producer id, no other owner is the
+    /// cause, and reading back would repeat the same batch forever.
+    fn note_difference(&mut self) {
+        self.differences += 1;
+        if self.differences >= DIFFERENCES_MAX && self.on_repeat == OnRepeat::ReadBack {
+            tracing::warn!(target_partition = %self.target, "the target alters records, so they can arrive twice");
+            self.on_repeat = OnRepeat::Accept;
+        }
     }
 
     /// Moves the newest mark past the records that were left out, if the target has all others. Otherwise the next owner would read
@@ -219,7 +248,10 @@ impl<R: Relay> Copier<R> {
             is_taken: false,
             outbox: Outbox::default(),
             size: Size::MAX,
-            target_stamps: false,
+            on_repeat: OnRepeat::Search,
+            read_back: ReadBack::default(),
+            read_back_request: None,
+            differences: 0,
             failures: 0,
             paused_until: None,
             silence: None,
@@ -246,12 +278,8 @@ impl<R: Relay> Copier<R> {
         }
         if bug::is(Bug::TrustsCheckpoint) {
             let mark = trail.newest();
-            let end = mark.target;
-            self.found(
-                slot,
-                Found { mark, beyond: 0, end, last: Vec::new(), starts_again: false, stamps: false },
-                position,
-            );
+            let (end, witness) = (mark.target, Witness::default());
+            self.found(slot, Found { mark, beyond: 0, end, own_end: end, witness, starts_again: false }, position);
         }
         self.stirred.insert(slot);
     }
@@ -261,6 +289,16 @@ impl<R: Relay> Copier<R> {
         line.pass_left_out();
         line.stage = Stage::Idle;
         if let Some(ticket) = line.request.take() {
+            self.relay.cancel(ticket);
+            self.requests.remove(&ticket);
+        }
+    }
+
+    /// Forgets the batches that are in flight.
+    fn stop_reading_back(&mut self, slot: Slot) {
+        let Some(line) = self.lines.get_mut(&slot) else { return };
+        line.read_back = ReadBack::default();
+        if let Some((ticket, _)) = line.read_back_request.take() {
             self.relay.cancel(ticket);
             self.requests.remove(&ticket);
         }
@@ -335,6 +373,7 @@ impl<R: Relay> Copier<R> {
         let mut has_room = None;
         for slot in std::mem::take(&mut self.stirred) {
             self.send(slot);
+            self.read_back(slot);
             let Some(line) = self.lines.get_mut(&slot) else { continue };
             if line.request.is_some() || line.is_paused {
                 continue;
@@ -364,19 +403,42 @@ impl<R: Relay> Copier<R> {
             let ticket = Ticket(self.tickets + 1);
             let Some(line) = self.lines.get_mut(&slot) else { return };
             let Some(stamped) = line.outbox.next(ticket, line.size, self.wall_ms) else { return };
+            if line.on_repeat == OnRepeat::ReadBack {
+                line.read_back.expect(ticket, &stamped);
+            }
             let target = line.target.clone();
             let ticket = self.ticket(slot);
             self.relay.write(ticket, &target, stamped);
         }
     }
 
+    /// Requests the batches whose answers are not clear.
+    fn read_back(&mut self, slot: Slot) {
+        let ticket = Ticket(self.tickets + 1);
+        let Some(line) = self.lines.get_mut(&slot).filter(|line| line.read_back_request.is_none()) else { return };
+        let Some(offset) = line.read_back.next() else { return };
+        line.read_back_request = Some((ticket, offset));
+        line.note_silence(self.now, None);
+        let target = line.target.clone();
+        let ticket = self.ticket(slot);
+        self.relay.fetch(ticket, Side::Target, &target, From { offset, leader_epoch: None, or_end: true });
+    }
+
     fn hear(&mut self, event: Event) {
         match event {
             Event::Fetched { ticket, outcome } => {
                 let Some(slot) = self.requests.remove(&ticket) else { return };
-                let Some(line) = self.lines.get_mut(&slot).filter(|line| line.request == Some(ticket)) else { return };
-                line.request = None;
+                let Some(line) = self.lines.get_mut(&slot) else { return };
                 self.stirred.insert(slot);
+                if let Some((_, from)) = line.read_back_request.take_if(|(open, _)| *open == ticket) {
+                    // After an error the batches count as failed.
+                    let fetched = outcome.map_err(|error| line.note_silence(self.now, Some(error.text)));
+                    let answers = line.read_back.see(from, fetched.unwrap_or_default().batches);
+                    return answers.into_iter().for_each(|(ticket, answer)| self.answered(slot, ticket, answer));
+                }
+                if line.request.take_if(|open| *open == ticket).is_none() {
+                    return;
+                }
                 match &line.stage {
                     Stage::Searching { .. } => self.seen(slot, outcome),
                     Stage::Reading { .. } => self.read(slot, outcome),
@@ -409,8 +471,7 @@ impl<R: Relay> Copier<R> {
                 // An earlier owner may have started here too, with other records. So the producer id must be a new one.
                 *trail = Trail::begin(&format!("{} {}", trail.producer, self.wall_ms), mark.source, mark.target);
                 let restart = Restart { mark, target_end: mark.target, own_end: mark.target, floor, has_losses: false };
-                // The answers to writes cannot be told from those to repeated ones.
-                line.target_stamps = true;
+                line.on_repeat = OnRepeat::Accept;
                 tracing::warn!(
                     target_partition = %line.target,
                     "the target denies Read on the topic, so records can arrive twice; grant it for exactly-once delivery"
@@ -429,19 +490,18 @@ impl<R: Relay> Copier<R> {
     fn found(&mut self, slot: Slot, found: Found, position: Position) {
         let Some(line) = self.lines.get_mut(&slot) else { return };
         let Some(trail) = &mut line.trail else { return };
-        let Found { mark, beyond, end, last, starts_again, stamps } = found;
-        line.target_stamps |= stamps;
+        let Found { mark, beyond, end, own_end, witness, starts_again } = found;
+        let stamps = witness.has_append_time || line.on_repeat == OnRepeat::ReadBack;
+        line.on_repeat = if stamps { OnRepeat::ReadBack } else { OnRepeat::Search };
         line.silence = line.silence.take().filter(|_| line.failures > 0);
         line.silence.iter_mut().for_each(|silence| silence.last = self.now);
         let newest = trail.newest();
         let known = mark.sequence + beyond;
         let lost = newest.sequence.saturating_sub(known);
         let floor = position.next_offset.0;
-        let own_end = last.last().map_or(mark.target, |batch| batch.header.next_offset());
         let restart = Restart { mark, target_end: end, own_end, floor, has_losses: lost > 0 };
-        let must_skip = beyond > 0 && !bug::is(Bug::RepeatsKnown);
-        let skip = if must_skip { Skip::new(beyond, &last) } else { None };
-        if starts_again || must_skip && skip.is_none() {
+        let skip = (beyond > 0 && !bug::is(Bug::RepeatsKnown)).then(|| Skip::new(beyond, witness));
+        if starts_again {
             return self.repeat(slot, restart, "the target does not show which records it has");
         }
         trail.go_back_to(mark);
@@ -525,6 +585,7 @@ impl<R: Relay> Copier<R> {
                     }
                     Err(Trouble::OtherRecords) => {
                         let restart = *restart;
+                        line.note_difference();
                         self.repeat(slot, restart, "the source has other records than the target");
                     }
                     Err(Trouble::Damaged(damaged)) => {
@@ -539,8 +600,9 @@ impl<R: Relay> Copier<R> {
     fn written(&mut self, slot: Slot, ticket: Ticket, outcome: Result<Written, Error>) {
         let Some(line) = self.lines.get_mut(&slot) else { return };
         let answer = match outcome {
-            // Someone else has written records under these numbers. Which ones, only the target knows.
-            Ok(Written { is_repeated: true, .. }) if !line.target_stamps => Err(ErrorKind::ProducerFatal),
+            Ok(Written { is_repeated: true, .. }) if line.on_repeat == OnRepeat::Search => {
+                Err(ErrorKind::ProducerFatal)
+            }
             // Before records that the target had acknowledged: it has lost them.
             Ok(Written { offset, .. })
                 if line.trail.is_some_and(|trail| trail.newest().sequence > 0 && offset < trail.newest().target) =>
@@ -554,10 +616,19 @@ impl<R: Relay> Copier<R> {
                 Err(error.kind)
             }
         };
+        match line.read_back.answered(ticket, answer) {
+            Some(answer) => self.answered(slot, ticket, answer),
+            None => drop(self.stirred.insert(slot)),
+        }
+    }
+
+    /// Handles a batch whose outcome is clear.
+    fn answered(&mut self, slot: Slot, ticket: Ticket, answer: Answer) {
+        let Some(line) = self.lines.get_mut(&slot) else { return };
         let Some(Change { accepted, mark, failed }) = line.outbox.answered(ticket, answer) else { return };
         if let Some((mark, trail)) = mark.zip(line.trail.as_mut()) {
             trail.reach(mark);
-            (line.failures, line.silence) = (0, None);
+            (line.differences, line.failures, line.silence) = (0, 0, None);
             line.size.records = line.size.records.saturating_mul(2);
         }
         self.deliveries.extend(accepted.into_iter().map(|offset| Delivery { slot, offset, outcome: Ok(()) }));

@@ -16,7 +16,7 @@ use common::trail::{Mark, Trail};
 use kafka::batch::{Batch, Number};
 use kafka::relay::Fetched;
 
-use super::witness;
+use super::witness::Witness;
 
 /// What is known so far.
 #[derive(Clone, Debug)]
@@ -33,8 +33,8 @@ pub(super) struct Search {
     until: Option<i64>,
     /// How many records were found beyond the mark.
     beyond: u64,
-    /// The last ones of our batches.
-    last: Vec<Batch>,
+    witness: Witness,
+    own_end: i64,
 }
 
 /// What to do next.
@@ -54,12 +54,12 @@ pub(super) struct Found {
     pub beyond: u64,
     /// The end of the target partition.
     pub end: i64,
-    /// The last of our batches beyond the mark, to compare them with the source.
-    pub last: Vec<Batch>,
+    /// Where the last of these records ends. Those of other producers can follow.
+    pub own_end: i64,
+    /// The same records, to compare them with the source.
+    pub witness: Witness,
     /// Whether the numbers must start again.
     pub starts_again: bool,
-    /// Whether the target sets the timestamps of records.
-    pub stamps: bool,
 }
 
 impl Search {
@@ -72,7 +72,8 @@ impl Search {
             is_confirmed: false,
             until: None,
             beyond: 0,
-            last: Vec::new(),
+            witness: Witness::default(),
+            own_end: 0,
         };
         search.try_mark(trail.newest());
         let next = search.next;
@@ -85,7 +86,7 @@ impl Search {
         self.mark = mark;
         self.is_confirmed = sequence == 0 || target == 0;
         self.next = if self.is_confirmed { target } else { target - 1 };
-        (self.beyond, self.last) = (0, Vec::new());
+        (self.beyond, self.witness, self.own_end) = (0, Witness::default(), target);
     }
 
     /// Goes on with the batches at the requested offset.
@@ -142,9 +143,11 @@ impl Search {
             }
             match wire(sequence + self.beyond).wrapping_sub(number) & i32::MAX {
                 0 => {
-                    self.beyond += (header.next_offset() - first).unsigned_abs();
-                    self.last.push(batch);
-                    witness::keep_compared(&mut self.last);
+                    if !header.is_gapless() || self.witness.add_batch(&batch, first..self.next).is_err() {
+                        return Verdict::Gap;
+                    }
+                    self.beyond += (self.next - first).unsigned_abs();
+                    self.own_end = self.next;
                 }
                 // The number was used before: the target had forgotten its producer, and has the records twice.
                 behind if behind < 1 << 30 => {}
@@ -170,10 +173,9 @@ impl Search {
         Step::Read(self.next)
     }
 
-    fn done(&mut self, end: i64, starts_again: bool) -> Step {
-        let last = std::mem::take(&mut self.last);
-        let stamps = last.iter().any(|batch| batch.header.has_append_time());
-        Step::Done(Found { mark: self.mark, beyond: self.beyond, end, last, starts_again, stamps })
+    fn done(&self, end: i64, starts_again: bool) -> Step {
+        let Self { mark, beyond, own_end, witness, .. } = *self;
+        Step::Done(Found { mark, beyond, end, own_end, witness, starts_again })
     }
 }
 

@@ -1,23 +1,53 @@
-//! Compares records of the source with those that the target has.
+//! Compares records of the source with those that the target has. Pure.
 //!
 //! The number of records beyond a mark tells where to continue, if the source still has the same records there. It may have been
-//! compacted or truncated since. So the last records before that place are compared.
+//! compacted or truncated since, and two owners may have written different parts. So all of these records are compared.
 
-use std::collections::VecDeque;
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::ops::Range;
 
 use common::bug::{self, Bug};
-use kafka::batch::{Batch, RawRecord};
+use kafka::batch::{Batch, Damaged, RawRecord};
 
-/// How many records are compared.
-const COMPARED_MAX: usize = 16;
+/// Stands for any number of records in their order, without their offsets.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(super) struct Witness {
+    /// A hash of their keys, values and headers.
+    bodies: u64,
+    /// A hash of their timestamps.
+    timestamps: u64,
+    /// Whether a broker has replaced some of the timestamps.
+    pub has_append_time: bool,
+}
 
-/// Removes the first batches if the others have enough records to compare.
-pub(super) fn keep_compared(batches: &mut Vec<Batch>) {
-    let records =
-        |batches: &[Batch]| batches.iter().map(|batch| batch.header.records.unsigned_abs() as usize).sum::<usize>();
-    while batches.len() > 1 && records(&batches[1..]) >= COMPARED_MAX {
-        batches.remove(0);
+impl Witness {
+    /// Adds the records of a batch that have these offsets.
+    pub(super) fn add_batch(&mut self, batch: &Batch, offsets: Range<i64>) -> Result<(), Damaged> {
+        self.has_append_time |= batch.header.has_append_time();
+        for record in batch.records()?.iter() {
+            let record = record?;
+            if offsets.contains(&record.offset) {
+                self.add(&record);
+            }
+        }
+        Ok(())
     }
+
+    fn add(&mut self, record: &RawRecord<'_>) {
+        self.bodies = hash((self.bodies, record.body));
+        self.timestamps = hash((self.timestamps, record.timestamp_ms));
+    }
+
+    /// Whether these records of the target are a copy of the others.
+    pub(super) fn is_copy_of(&self, original: &Self) -> bool {
+        self.bodies == original.bodies && (self.has_append_time || self.timestamps == original.timestamps)
+    }
+}
+
+fn hash(value: impl Hash) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    value.hash(&mut hasher);
+    hasher.finish()
 }
 
 /// The records that the target already has, while the source passes them.
@@ -25,16 +55,8 @@ pub(super) fn keep_compared(batches: &mut Vec<Batch>) {
 pub(super) struct Skip {
     /// How many records are left to pass.
     left: u64,
-    /// The last records at the target.
-    expected: Vec<u64>,
-    /// The last records that the source has passed.
-    seen: VecDeque<u64>,
-    /// Whether offsets are missing at the source, so that it may have had more records.
-    has_gaps: bool,
-    /// Whether all records are compared, not only the last ones.
-    compares_all: bool,
-    /// Whether the target sets its own timestamps.
-    stamps: bool,
+    at_target: Witness,
+    passed: Witness,
 }
 
 /// The result after the last record.
@@ -47,45 +69,24 @@ pub(super) enum Comparison {
 }
 
 impl Skip {
-    /// `last` are the last batches that the target has of the `count` records. `None` if they cannot be read.
-    pub(super) fn new(count: u64, last: &[Batch]) -> Option<Self> {
-        let stamps = last.iter().any(|batch| batch.header.has_append_time());
-        let mut expected = Vec::new();
-        for batch in last {
-            for record in batch.records().ok()?.iter() {
-                expected.push(record.ok()?.fingerprint(stamps));
-            }
-        }
-        let compared = expected.len().min(COMPARED_MAX).min(usize::try_from(count).unwrap_or(COMPARED_MAX));
-        expected.drain(..expected.len() - compared);
-        let compares_all = expected.len() as u64 == count;
-        Some(Self { left: count, expected, seen: VecDeque::new(), has_gaps: false, compares_all, stamps })
-    }
-
-    pub(super) fn note_gap(&mut self) {
-        self.has_gaps = true;
+    /// The target has `count` records.
+    pub(super) fn new(count: u64, at_target: Witness) -> Self {
+        Self { left: count, at_target, passed: Witness::default() }
     }
 
     /// Plants a bug.
     pub(super) fn miscount(&mut self, records: u64) {
         self.left = self.left.saturating_sub(records).max(1);
-        self.expected.clear();
     }
 
     /// Passes a record of the source.
     pub(super) fn pass(&mut self, record: &RawRecord<'_>) -> Comparison {
-        self.seen.push_back(record.fingerprint(self.stamps));
-        if self.seen.len() > self.expected.len() {
-            self.seen.pop_front();
-        }
+        self.passed.add(record);
         self.left -= 1;
         if self.left > 0 {
             return Comparison::Incomplete;
         }
-        // With gaps, the count alone proves nothing, and equal records could be at several places.
-        let are_distinct = self.expected.iter().any(|other| *other != self.expected[0]);
-        let is_certain = !self.has_gaps || are_distinct || self.compares_all;
-        let is_same = self.seen.iter().eq(&self.expected) && is_certain || bug::is(Bug::OnlyCounts);
+        let is_same = self.at_target.is_copy_of(&self.passed) || bug::is(Bug::OnlyCounts) || bug::is(Bug::CountsHidden);
         if is_same { Comparison::Same } else { Comparison::Different }
     }
 }

@@ -12,7 +12,13 @@ use super::*;
 
 /// A world whose records 0 to 49 are copied and stored.
 fn copied() -> BatchWorld {
+    copied_to("CreateTime")
+}
+
+/// The same with this timestamp type at the target.
+fn copied_to(timestamp_type: &str) -> BatchWorld {
     let mut world = BatchWorld::new(1);
+    world.target.set_config("t", "message.timestamp.type", timestamp_type);
     fill(&world, 0, 0..50);
     world.start(1);
     world.run_until("the first records are copied", |world| world.is_copied(0));
@@ -86,13 +92,32 @@ fn a_new_owner_skips_what_the_previous_one_wrote() {
 #[test]
 fn records_are_copied_although_another_writer_used_their_numbers() {
     // The source's next batch has six records. With as many, the target takes it for a repeated one.
-    for records in [3, 6] {
-        let mut world = copied();
+    for (timestamp_type, records) in [("CreateTime", 3), ("CreateTime", 6), ("LogAppendTime", 3), ("LogAppendTime", 6)]
+    {
+        let mut world = copied_to(timestamp_type);
         write_as_another_owner(&world, records);
         fill(&world, 0, 50..60);
         world.run_until("everything is copied", |world| world.is_copied(0));
         world.check_stored(0);
     }
+}
+
+#[test]
+fn records_whose_numbers_another_writer_used_are_copied_although_many_later_ones_have_arrived() {
+    let mut world = copied();
+    // The target drops the first batch, and accepts the four that are in flight behind it.
+    write_as_another_owner(&world, 6);
+    fill(&world, 0, 50..120);
+    world.run_until("everything is copied", |world| world.is_copied(0));
+    world.check_stored(0);
+}
+
+#[test]
+fn a_target_that_sets_timestamps_gets_each_record_once() {
+    let mut world = copied_to("LogAppendTime");
+    die_before_storing(&mut world);
+    continue_once(&mut world);
+    world.check_once(0);
 }
 
 #[test]

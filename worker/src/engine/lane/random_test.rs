@@ -45,7 +45,11 @@ proptest! {
     /// The same in whole batches, and each record arrives once.
     #[test]
     fn whole_batches_arrive_exactly_once(seed in any::<u64>(), events in prop::collection::vec(event(), 1..40)) {
-        run(&mut BatchWorld::new(3), seed, events, BatchWorld::check_once);
+        let mut world = BatchWorld::new(3);
+        if seed.is_multiple_of(3) {
+            world.target.set_config("t", "message.timestamp.type", "LogAppendTime");
+        }
+        run(&mut world, seed, events, BatchWorld::check_once);
     }
 }
 
