@@ -12,7 +12,7 @@ use kafka_protocol::ResponseError;
 use kafka_protocol::messages::fetch_response::PartitionData;
 
 use super::connection::OPEN_MAX;
-use super::flow::Flow;
+use super::flow::{self, Flow};
 use super::line::Line;
 use super::settings::Address;
 use super::{Opener, messages};
@@ -56,6 +56,8 @@ pub(super) struct Broker {
     /// Whether a Fetch request is open.
     pub is_fetching: bool,
     pub flow: Flow,
+    /// Until when its answers may lie unread.
+    pub rests_until: Option<Instant>,
     pub sent: BTreeMap<i32, Sent>,
     /// How long a small request takes.
     pub round_trip: Duration,
@@ -75,8 +77,8 @@ pub(super) struct Unbounded {
 pub(super) enum Sent {
     /// The reads that it contains, and when it was sent. Later reads of the same partitions can ask for other offsets.
     Fetch(BTreeSet<Ticket>, Instant),
-    /// The tickets of its batches, by partition.
-    Produce(BTreeMap<TopicPartition, Ticket>),
+    /// The tickets of its batches by partition, and the size of their records.
+    Produce(BTreeMap<TopicPartition, Ticket>, usize),
     Offset(Ticket),
 }
 
@@ -102,6 +104,7 @@ impl Broker {
             writes,
             is_fetching: false,
             flow: Flow::Sparse,
+            rests_until: None,
             sent,
             round_trip: Duration::ZERO,
         }
@@ -151,7 +154,9 @@ impl Broker {
             let correlation = self.line.next_correlation();
             let batches = batches.iter().map(|(partition, batch)| (partition, batch.clone()));
             let frame = messages::produce(batches, correlation, client_id);
-            self.sent.insert(correlation, Sent::Produce(tickets));
+            self.sent.insert(correlation, Sent::Produce(tickets, bytes));
+            let unwritten = self.sent.values().map(|sent| if let Sent::Produce(_, bytes) = sent { *bytes } else { 0 });
+            self.rests_until = flow::rest_for_writes(unwritten.sum()).map(|rest| now + rest);
             self.line.connection.as_ref().expect("just opened").send(correlation, frame, messages::REPLICATION);
         }
         let is_committed = opener.side == Side::Source;
@@ -177,6 +182,8 @@ impl Broker {
             let settings = &self.flow.adjust(settings, reads.len());
             let frame = messages::request(&messages::fetch(reads, is_committed, settings), correlation, client_id);
             self.is_fetching = true;
+            // Reads of the target are searches, and something waits for each of them.
+            self.rests_until = self.flow.rest().filter(|_| opener.side == Side::Source).map(|rest| now + rest);
             self.sent.insert(correlation, Sent::Fetch(self.reads.keys().copied().collect(), now));
             self.line.connection.as_ref().expect("just opened").send(correlation, frame, settings.wait);
         }

@@ -22,6 +22,7 @@ use kafka_protocol::messages::{FetchRequest, ListOffsetsRequest, MetadataRequest
 
 use super::broker::{Broker, Outcome, Read, SOON, Sent, Unbounded, Write, refused};
 use super::connection::Happened;
+use super::flow::Flow;
 use super::metadata::Metadata;
 use super::settings::Address;
 use super::{Opener, messages};
@@ -139,6 +140,14 @@ impl Cluster {
         due
     }
 
+    /// Until when answers may lie unread. A rest must not slow down the reading of a backlog.
+    pub(super) fn rests_until(&self, now: Instant) -> Option<Instant> {
+        if self.opener.side == Side::Source && self.brokers.values().any(|broker| broker.flow == Flow::Bulk) {
+            return None;
+        }
+        self.brokers.values().filter_map(|broker| broker.rests_until).filter(|until| *until > now).min()
+    }
+
     fn ask_for_leaders(&mut self, now: Instant) -> Option<Instant> {
         let is_missing = !self.unrouted_reads.is_empty() || !self.unrouted_writes.is_empty();
         let is_reading = self.brokers.values().any(|broker| !broker.reads.is_empty());
@@ -181,7 +190,7 @@ impl Cluster {
                 let sent = broker.sent.remove(&correlation);
                 let outcome = match sent {
                     Some(Sent::Fetch(tickets, at)) => self.fetched(id, &tickets, now - at, answer, events),
-                    Some(Sent::Produce(tickets)) => self.written(id, tickets, answer, events),
+                    Some(Sent::Produce(tickets, _)) => self.written(id, tickets, answer, events),
                     Some(Sent::Offset(ticket)) => self.found_offset(id, ticket, answer, events),
                     None => Ok(()),
                 };
@@ -201,7 +210,7 @@ impl Cluster {
         tracing::debug!(side = %self.opener.side, broker = id, %error, "a connection has ended");
         let failed = |ticket| Event::Written { ticket, outcome: Err(error.clone()) };
         for sent in std::mem::take(&mut broker.sent).into_values() {
-            if let Sent::Produce(tickets) = sent {
+            if let Sent::Produce(tickets, _) = sent {
                 events.extend(tickets.into_values().map(failed));
             }
         }
@@ -359,7 +368,8 @@ impl Cluster {
                 partitions.filter_map(|data| Some((messages::place(&topic.topic, data.partition_index)?, data))),
             );
         }
-        broker.flow = broker.flow.after(!news.is_empty(), took.saturating_sub(broker.round_trip));
+        let bytes = news.iter().filter_map(|(_, data)| data.records.as_ref()).map(Bytes::len).sum();
+        broker.flow = broker.flow.after(bytes, took.saturating_sub(broker.round_trip));
         let mut asking: BTreeMap<TopicPartition, Vec<Ticket>> =
             news.iter().map(|(place, _)| (place.clone(), Vec::new())).collect();
         for (ticket, read) in broker.reads.iter().filter(|(ticket, _)| tickets.contains(ticket)) {

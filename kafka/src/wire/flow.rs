@@ -1,7 +1,10 @@
-//! How long a broker may wait before it answers a Fetch request. This follows from its last answers. Pure.
+//! How long a broker may wait before it answers a Fetch request, and how long answers may lie unread. Pure.
 //!
 //! A dense stream of small records would cause a request for each record. So the broker gathers them for a moment. Idle
 //! partitions would cause requests without any result, each with a list of all partitions. So the broker waits longer.
+//!
+//! Waking up costs more than handling an answer, and brokers send an answer in several parts. So the relay *rests* after a
+//! request if it expects more answers soon: it sleeps without watching its connections, and then reads all answers at once.
 
 use std::time::Duration;
 
@@ -10,6 +13,12 @@ use super::settings::FetchSettings;
 /// How long a broker gathers records, unless it has `GATHER_BYTES` earlier.
 const GATHER: Duration = Duration::from_millis(1);
 const GATHER_BYTES: i32 = 16 << 10;
+/// The rest after such a request: the gathering, and the time that the broker needs for its answer.
+const GATHER_REST: Duration = Duration::from_millis(2);
+/// A broker writes less than this. So it still has work when a rest ends.
+const WRITTEN_BYTES_PER_MICROSECOND: usize = 1_000;
+/// A shorter rest after a Produce request saves nothing, and a longer one delays other partitions.
+const WRITE_RESTS: (Duration, Duration) = (Duration::from_micros(500), Duration::from_millis(2));
 /// A stream is dense if the broker had records within this time.
 const DENSE_WITHIN: Duration = Duration::from_millis(4);
 /// After so many empty answers, the partitions of a broker count as idle.
@@ -20,6 +29,8 @@ const IDLE_WAIT_MAX: Duration = Duration::from_millis(500);
 /// How records arrive at a broker.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Flow {
+    /// The last answer was large. More may be waiting.
+    Bulk,
     Dense,
     Sparse,
     /// So many answers in a row were empty.
@@ -27,21 +38,29 @@ pub(super) enum Flow {
 }
 
 impl Flow {
-    /// The flow after an answer for which the broker has waited so long.
-    pub(super) fn after(self, has_records: bool, waited: Duration) -> Self {
-        match (has_records, self) {
-            (true, _) if waited <= DENSE_WITHIN => Self::Dense,
-            (true, _) => Self::Sparse,
-            (false, Self::Empty(answers)) => Self::Empty(answers.saturating_add(1)),
-            (false, _) => Self::Empty(1),
+    /// The flow after an answer with so many bytes of batches, for which the broker has waited so long.
+    pub(super) fn after(self, bytes: usize, waited: Duration) -> Self {
+        match (bytes, self) {
+            (0, Self::Empty(answers)) => Self::Empty(answers.saturating_add(1)),
+            (0, _) => Self::Empty(1),
+            _ if bytes >= GATHER_BYTES as usize => Self::Bulk,
+            _ if waited <= DENSE_WITHIN => Self::Dense,
+            _ => Self::Sparse,
         }
+    }
+
+    /// The rest after the next Fetch request.
+    pub(super) fn rest(self) -> Option<Duration> {
+        (self == Self::Dense).then_some(GATHER_REST)
     }
 
     /// The settings for the next request. With `fetch.min.bytes`, the user has decided how long records may wait.
     pub(super) fn adjust(self, settings: FetchSettings, partitions: usize) -> FetchSettings {
         match self {
             _ if settings.bytes_min > 1 => settings,
-            Self::Dense => FetchSettings { wait: settings.wait.min(GATHER), bytes_min: GATHER_BYTES, ..settings },
+            Self::Bulk | Self::Dense => {
+                FetchSettings { wait: settings.wait.min(GATHER), bytes_min: GATHER_BYTES, ..settings }
+            }
             Self::Empty(IDLE_AFTER..) => {
                 let longer = Duration::from_millis(partitions as u64 / 2).min(IDLE_WAIT_MAX);
                 FetchSettings { wait: settings.wait.max(longer), ..settings }
@@ -49,6 +68,13 @@ impl Flow {
             Self::Sparse | Self::Empty(_) => settings,
         }
     }
+}
+
+/// The rest after a Produce request to a broker that has so many bytes to write.
+pub(super) fn rest_for_writes(bytes: usize) -> Option<Duration> {
+    let (shortest, longest) = WRITE_RESTS;
+    let rest = Duration::from_micros((bytes / WRITTEN_BYTES_PER_MICROSECOND) as u64);
+    (rest >= shortest).then_some(rest.min(longest))
 }
 
 #[cfg(test)]
@@ -59,7 +85,9 @@ mod tests {
     fn request(bytes_min: i32, answers: &[(bool, u64)]) -> (u128, i32) {
         let wait = Duration::from_millis(100);
         let settings = FetchSettings { wait, bytes_min, bytes_max: 1 << 20, partition_bytes_max: 1 << 20 };
-        let after = |flow: Flow, &(has_records, ms): &(bool, u64)| flow.after(has_records, Duration::from_millis(ms));
+        let after = |flow: Flow, &(has_records, ms): &(bool, u64)| {
+            flow.after(usize::from(has_records), Duration::from_millis(ms))
+        };
         let adjusted = answers.iter().fold(Flow::Sparse, after).adjust(settings, 1_000);
         (adjusted.wait.as_millis(), adjusted.bytes_min)
     }
@@ -69,6 +97,18 @@ mod tests {
         assert_eq!(request(1, &[(true, 1)]), (GATHER.as_millis(), GATHER_BYTES));
         assert_eq!(request(1, &[(true, 1), (false, 1)]), (100, 1));
         assert_eq!(request(1, &[(true, 50)]), (100, 1));
+    }
+
+    #[test]
+    fn neither_a_backlog_nor_a_single_record_waits_for_a_rest() {
+        let rest = |bytes, ms| Flow::Sparse.after(bytes, Duration::from_millis(ms)).rest();
+        assert_eq!([rest(100, 1), rest(100, 50), rest(64 << 10, 1), rest(0, 1)], [Some(GATHER_REST), None, None, None]);
+    }
+
+    #[test]
+    fn the_rest_after_writes_follows_the_work_that_the_broker_has() {
+        let micros = |bytes| rest_for_writes(bytes).map(|rest| rest.as_micros());
+        assert_eq!([64_000, 1_000_000, 50_000_000].map(micros), [None, Some(1_000), Some(2_000)]);
     }
 
     #[test]

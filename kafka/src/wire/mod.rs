@@ -116,6 +116,9 @@ impl WireRelay {
                 return Some(event);
             }
             let until = due.into_iter().flatten().min().map_or(end, |due| due.min(end));
+            if let Some(rest_end) = self.source.rests_until(now).max(self.target.rests_until(now)) {
+                now = rest(now, rest_end.min(until)).await;
+            }
             let mut news = self.next_news(until.saturating_duration_since(now)).await;
             now = Instant::now();
             let has_news = news.is_some();
@@ -143,6 +146,16 @@ impl WireRelay {
         }
         tokio::time::timeout(wait, self.news.recv()).await.ok().flatten()
     }
+}
+
+/// Lets the connections send their requests, and then stops the whole thread, so that no answer wakes it. Returns the time.
+async fn rest(now: Instant, end: Instant) -> Instant {
+    if end <= now {
+        return now;
+    }
+    tokio::task::yield_now().await;
+    std::thread::sleep(end.saturating_duration_since(Instant::now()));
+    Instant::now()
 }
 
 impl Drop for WireRelay {

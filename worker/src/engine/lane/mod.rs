@@ -66,10 +66,12 @@ const RECORDS_PER_STEP: usize = 500;
 const STALL_MAX: Duration = Duration::from_millis(400);
 /// How long a step may wait for the source while deliveries are outstanding, if they cannot end the wait.
 const WAIT_FOR_DELIVERIES: Duration = Duration::from_millis(2);
-/// How long a step may wait for room while the memory is full.
+/// How long a step may wait for room while the memory is full, if deliveries cannot end the wait.
 const WAIT_FOR_ROOM: Duration = Duration::from_millis(1);
-/// How long a step may wait otherwise, also for a target that acknowledges nothing. Commands to the lane wait equally long.
-const WAIT_IDLE: Duration = Duration::from_millis(20);
+/// How long a step may wait for the ledger, for deliveries that end the wait, or for a target that acknowledges nothing.
+const WAIT_FOR_ANSWERS: Duration = Duration::from_millis(20);
+/// How long a step may wait while the lane expects no answer. Commands to the lane wait equally long.
+const WAIT_IDLE: Duration = Duration::from_millis(50);
 
 /// The limits of a lane.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -331,11 +333,11 @@ impl<F: Form> Lane<F> {
         let (mut wait, records) = (patience, if patience.is_zero() { RECORDS_PER_STEP } else { 1 });
         for _ in 0..records {
             if !self.has_room() {
-                return Wait::Deliveries(if self.is_silent(now) { WAIT_IDLE } else { WAIT_FOR_ROOM });
+                let is_soon = !self.is_silent(now) && !sink.wakes_source();
+                return Wait::Deliveries(if is_soon { WAIT_FOR_ROOM } else { WAIT_FOR_ANSWERS });
             }
             let Some(polled) = source.poll(std::mem::take(&mut wait)) else {
-                let is_soon = sink.outstanding() > 0 && !self.is_silent(now) && !sink.wakes_source();
-                return Wait::Source(if is_soon { WAIT_FOR_DELIVERIES } else { WAIT_IDLE });
+                return Wait::Source(self.next_patience(now, sink));
             };
             match self.take(polled, now, sink) {
                 RecordOutcome::GoOn => {}
@@ -357,6 +359,18 @@ impl<F: Form> Lane<F> {
             }
         }
         Wait::Ready
+    }
+
+    /// How long the next step may wait for the source.
+    fn next_patience(&self, now: Now, sink: &impl Sink<F>) -> Duration {
+        let is_writing = sink.outstanding() > 0;
+        if is_writing && !self.is_silent(now) && !sink.wakes_source() {
+            WAIT_FOR_DELIVERIES
+        } else if is_writing || self.attention || self.questions.is_open() {
+            WAIT_FOR_ANSWERS
+        } else {
+            WAIT_IDLE
+        }
     }
 
     #[inline]
