@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// The interval for so many partitions. Up to a thousand partitions, the cost per second stays about that of two hundred.
+/// The interval for so many partitions. Up to a thousand partitions, the cost per second stays about that of a hundred.
 pub fn report_interval(partitions: usize) -> Duration {
-    Duration::from_millis(partitions.clamp(200, 1_000) as u64)
+    Duration::from_millis(2 * partitions.clamp(100, 1_000) as u64)
 }

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use common::assignment::Phase;
 use common::ids::{Epoch, RoutePartition};
+use common::pace::report_interval;
 use common::shown::Shown;
 
 use crate::engine::{Engine, Status};
@@ -33,7 +34,7 @@ pub const HELD: &str = "replisome_partition_held";
 /// The values of the label `state`.
 const STATES: [&str; 4] = ["claiming", "copying", "held", "draining"];
 
-/// How often metrics are published.
+/// How often metrics are published. For many partitions, lanes report less often.
 const PUBLISH_EVERY: Duration = Duration::from_millis(500);
 
 /// Publishes the state and the progress of all running partitions, even without a leader. Never returns.
@@ -41,7 +42,7 @@ pub(crate) async fn publish(engine: &impl Engine) -> Infallible {
     let mut counted: BTreeMap<RoutePartition, Counted> = BTreeMap::new();
     let mut held = Shown::default();
     loop {
-        tokio::time::sleep(PUBLISH_EVERY).await;
+        tokio::time::sleep(PUBLISH_EVERY.max(report_interval(counted.len()))).await;
         let statuses = engine.statuses();
         let running: BTreeSet<&RoutePartition> = statuses.iter().map(|status| &status.running.partition).collect();
         counted.retain(|partition, _| {

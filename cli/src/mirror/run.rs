@@ -139,19 +139,19 @@ impl Mirror<'_> {
         ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
             tokio::select! {
-                           _ = ticks.tick() => {
-                               let view = self.look();
-            ticks.reset_after(report_interval(view.partitions.len()));
-                               self.teller.tell(&self.tally.standing(&view), Instant::now());
-                               match watch.judge(&view, Instant::now()) {
-                                   NextStep::GoOn => {}
-                                   NextStep::Done => return End::Decided(Ok(())),
-                                   NextStep::Stop(failure) => return End::Decided(Err(failure)),
-                               }
-                           }
-                           name = signals.next() => return End::Signal(name),
-                           failure = self.process.broken() => return End::Broken(failure),
-                       }
+                _ = ticks.tick() => {
+                    let view = self.look();
+                    ticks.reset_after(report_interval(view.partitions.len()));
+                    self.teller.tell(&self.tally.standing(&view), Instant::now());
+                    match watch.judge(&view, Instant::now()) {
+                        NextStep::GoOn => {}
+                        NextStep::Done => return End::Decided(Ok(())),
+                        NextStep::Stop(failure) => return End::Decided(Err(failure)),
+                    }
+                }
+                name = signals.next() => return End::Signal(name),
+                failure = self.process.broken() => return End::Broken(failure),
+            }
         }
     }
 
