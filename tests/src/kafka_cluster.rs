@@ -223,6 +223,13 @@ impl KafkaCluster {
         log.set_len(size.checked_sub(bytes).expect("the log is larger")).expect("cut off the log");
     }
 
+    /// The size of a partition's batches in bytes.
+    pub fn stored_bytes(&self, topic: &str, partition: i32) -> u64 {
+        let files = fs::read_dir(self.scratch.path().join(format!("data/{topic}-{partition}"))).expect("list the log");
+        let segments = files.flatten().filter(|file| file.path().extension().is_some_and(|ending| ending == "log"));
+        segments.map(|file| file.metadata().expect("read the size of the log").len()).sum()
+    }
+
     /// The last lines of the broker's log.
     pub fn log_tail(&self) -> String {
         scratch::tail(&self.scratch.path().join("broker.log"), 40)

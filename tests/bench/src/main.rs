@@ -28,9 +28,9 @@ struct Args {
     /// How often each copier copies each topic
     #[arg(long, default_value_t = 5)]
     runs: usize,
-    /// Only workloads whose name contains this text; `steady` for latency and idle partitions
-    #[arg(long, default_value = "")]
-    only: String,
+    /// Only workloads whose name contains one of these texts; `steady` for latency and idle partitions
+    #[arg(long, default_value = "", value_delimiter = ',')]
+    only: Vec<String>,
     /// Thousandths of the usual number of records
     #[arg(long, default_value_t = 1_000)]
     size: u32,
@@ -48,15 +48,16 @@ fn main() -> ExitCode {
     let properties = [("socket.send.buffer.bytes", "-1"), ("socket.receive.buffer.bytes", "-1")];
     let options = Options { properties: &properties, ..Options::default() };
     let (source, target) = KafkaCluster::start_pair("bench", options);
+    let is_chosen = |name: &str| args.only.iter().any(|text| name.contains(text));
     let mut report = Report::default();
     let copiers: Vec<Copier> = Copier::ALL
         .into_iter()
         .filter(|copier| !args.without_mirror_maker || *copier != Copier::MirrorMaker2)
         .collect();
-    for workload in WORKLOADS.iter().filter(|workload| workload.name.contains(&args.only)) {
+    for workload in WORKLOADS.iter().filter(|workload| is_chosen(workload.name)) {
         let workload = workload.scaled(args.size);
         eprintln!("{}: writing {} records", workload.name, workload.records);
-        let filled = workload.fill(source.bootstrap());
+        let filled = workload.fill(&source);
         for run in 0..args.runs {
             // Forwards and backwards in turns, so that no copier always has the warmer machine.
             let mut order = copiers.clone();
@@ -70,7 +71,7 @@ fn main() -> ExitCode {
             }
         }
     }
-    let steady = match "steady".contains(&args.only) {
+    let steady = match is_chosen("steady") {
         true => steady::measure(source.bootstrap(), target.bootstrap()),
         false => Vec::new(),
     };

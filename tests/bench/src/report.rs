@@ -110,7 +110,7 @@ impl fmt::Display for Report {
         table.set_header([
             "topic",
             "copied by",
-            "CPU s per GB",
+            "CPU s per GB transferred",
             "CPU s per million records",
             "MirrorMaker 2 needs",
             "peak MiB",

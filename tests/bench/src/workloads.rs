@@ -2,6 +2,7 @@
 
 use replisome_tests::admin::Admin;
 use replisome_tests::contents::{self, Hashes};
+use replisome_tests::kafka_cluster::KafkaCluster;
 use replisome_tests::produce::{NewRecord, Producer};
 use replisome_tests::random::Random;
 
@@ -26,11 +27,14 @@ const LARGE: Workload = Workload {
     partitions: 6,
 };
 
+/// As many bytes and batches as `LARGE` after compression, which halves them.
+const COMPRESSED: Workload = Workload { records: 2 * LARGE.records, batch_bytes: 2 * LARGE.batch_bytes, ..LARGE };
+
 pub const WORKLOADS: &[Workload] = &[
     LARGE,
     Workload { name: "100-byte", records: 5_000_000, record_bytes: 100, ..LARGE },
-    Workload { name: "lz4", codec: "lz4", ..LARGE },
-    Workload { name: "zstd", codec: "zstd", ..LARGE },
+    Workload { name: "lz4", codec: "lz4", ..COMPRESSED },
+    Workload { name: "zstd", codec: "zstd", ..COMPRESSED },
     Workload { name: "ten-per-batch", record_bytes: 100, batch_bytes: 1_150, ..LARGE },
     Workload { name: "64-partitions", partitions: 64, ..LARGE },
 ];
@@ -38,7 +42,7 @@ pub const WORKLOADS: &[Workload] = &[
 /// A filled topic.
 pub struct Filled {
     pub hashes: Hashes,
-    /// The size of the content in bytes, without compression.
+    /// The size of its batches in bytes, as they are stored and transferred.
     pub bytes: u64,
     pub records: u64,
 }
@@ -54,8 +58,8 @@ impl Workload {
     }
 
     /// Creates and fills the topic.
-    pub fn fill(&self, bootstrap: &str) -> Filled {
-        let topic = self.topic();
+    pub fn fill(&self, cluster: &KafkaCluster) -> Filled {
+        let (topic, bootstrap) = (self.topic(), cluster.bootstrap());
         Admin::new(bootstrap).create_topic(&topic, self.partitions, &[("retention.ms", "-1")]);
         let batch = self.batch_bytes.to_string();
         let producer = Producer::with(
@@ -75,6 +79,7 @@ impl Workload {
         }
         producer.flush();
         let hashes = contents::hashes(bootstrap, &topic);
-        Filled { hashes, bytes: self.records * self.record_bytes as u64, records: self.records }
+        let bytes = (0..self.partitions).map(|partition| cluster.stored_bytes(&topic, partition)).sum();
+        Filled { hashes, bytes, records: self.records }
     }
 }
