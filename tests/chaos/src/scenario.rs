@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::num::NonZeroU32;
 use std::path::Path;
 use std::time::Duration;
 
@@ -27,6 +28,9 @@ pub struct Scenario {
     /// Records per second for each of the 48 partitions.
     #[serde(default = "twenty")]
     pub records_per_second: u64,
+    /// How many of them are written at once. Each write is a request to the broker.
+    #[serde(default = "single")]
+    pub records_per_write: NonZeroU32,
     /// The age of the records' timestamps, in days.
     #[serde(default)]
     pub record_age_days: u64,
@@ -142,6 +146,10 @@ fn three() -> usize {
     3
 }
 
+fn single() -> NonZeroU32 {
+    NonZeroU32::MIN
+}
+
 fn twenty() -> u64 {
     20
 }
@@ -160,9 +168,10 @@ impl Scenario {
 
     /// The load on each partition.
     pub fn pace(&self) -> Pace {
-        let interval = Duration::from_secs(1) / self.records_per_second as u32;
+        let batch = self.records_per_write.get();
+        let interval = Duration::from_secs(1) * batch / self.records_per_second as u32;
         let age = Duration::from_secs(self.record_age_days * 24 * 60 * 60);
-        Pace { interval, age, ..STEADY }
+        Pace { interval, batch: batch as usize, age, ..STEADY }
     }
 }
 
