@@ -11,10 +11,11 @@ use crate::workloads::{Filled, Workload};
 
 const DEADLINE: Duration = Duration::from_secs(600);
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
 pub enum Copier {
     Batches,
     Records,
+    #[value(name = "mm2")]
     MirrorMaker2,
 }
 
@@ -27,8 +28,6 @@ pub struct Cost {
 }
 
 impl Copier {
-    pub const ALL: [Self; 3] = [Self::Batches, Self::Records, Self::MirrorMaker2];
-
     pub fn name(self) -> &'static str {
         match self {
             Self::Batches => "batches",

@@ -34,9 +34,9 @@ struct Args {
     /// Thousandths of the usual number of records
     #[arg(long, default_value_t = 1_000)]
     size: u32,
-    /// Leave out MirrorMaker 2
-    #[arg(long)]
-    without_mirror_maker: bool,
+    /// What copies the topics
+    #[arg(long, default_value = "batches,records,mm2", value_delimiter = ',')]
+    copiers: Vec<Copier>,
     /// Print the results as JSON
     #[arg(long)]
     json: bool,
@@ -50,17 +50,13 @@ fn main() -> ExitCode {
     let (source, target) = KafkaCluster::start_pair("bench", options);
     let is_chosen = |name: &str| args.only.iter().any(|text| name.contains(text));
     let mut report = Report::default();
-    let copiers: Vec<Copier> = Copier::ALL
-        .into_iter()
-        .filter(|copier| !args.without_mirror_maker || *copier != Copier::MirrorMaker2)
-        .collect();
     for workload in WORKLOADS.iter().filter(|workload| is_chosen(workload.name)) {
         let workload = workload.scaled(args.size);
         eprintln!("{}: writing {} records", workload.name, workload.records);
         let filled = workload.fill(&source);
         for run in 0..args.runs {
             // Forwards and backwards in turns, so that no copier always has the warmer machine.
-            let mut order = copiers.clone();
+            let mut order = args.copiers.clone();
             if run % 2 == 1 {
                 order.reverse();
             }
@@ -72,7 +68,7 @@ fn main() -> ExitCode {
         }
     }
     let steady = match is_chosen("steady") {
-        true => steady::measure(source.bootstrap(), target.bootstrap()),
+        true => steady::measure(&args.copiers, source.bootstrap(), target.bootstrap()),
         false => Vec::new(),
     };
     if args.json {

@@ -54,15 +54,15 @@ impl Percentiles {
     }
 }
 
-/// Measures both engines.
-pub fn measure(source: &str, target: &str) -> Vec<Steady> {
+/// Measures the engines among the copiers.
+pub fn measure(copiers: &[Copier], source: &str, target: &str) -> Vec<Steady> {
     // Brokers are slow until Java has compiled their code. So the first results do not count.
     under_load("warm-up", Copier::Batches, source, target);
     let measure = |engine: Copier| {
         let (source_ms, target_ms, cores) = under_load("steady", engine, source, target);
         Steady { engine: engine.name(), source_ms, target_ms, cores, idle_cores: idle(engine, source, target) }
     };
-    [Copier::Batches, Copier::Records].map(measure).into()
+    copiers.iter().copied().filter(|copier| *copier != Copier::MirrorMaker2).map(measure).collect()
 }
 
 /// The table for people.
