@@ -423,22 +423,15 @@ async fn a_worker_that_is_refused_while_it_talks_on_hears_why() {
 async fn a_controller_that_stops_lets_its_workers_go_and_knows_all_after_a_restart() {
     let served = Served::with_route().await;
     let mut worker = served.worker("w1").await;
-    let before = served.admin().await.list_workers(v1::ListWorkersRequest::default()).await.unwrap().into_inner();
+    // The table has the worker before the controller stops.
+    served.listed_worker(|_| true).await;
     let (ended, served) = tokio::join!(worker.end(), served.restart());
     assert_eq!(ended.unwrap_err().code(), Code::Unavailable);
     let mut admin = served.admin().await;
     let routes = admin.list_routes(v1::ListRoutesRequest::default()).await.unwrap().into_inner().routes;
     assert_eq!(routes[0].name, "r");
-    assert!(before.workers.len() <= 1);
-    let lost = async |state: &'static str| {
-        until(|| async {
-            let listed = admin.clone().list_workers(v1::ListWorkersRequest::default()).await.unwrap().into_inner();
-            listed.workers.into_iter().find(|worker| worker.state == state)
-        })
-        .await
-    };
-    assert_eq!(lost("suspect").await.id, "w1");
-    assert_eq!(lost("lost").await.id, "w1");
+    assert_eq!(served.listed_worker(|worker| worker.state == "suspect").await.id, "w1");
+    assert_eq!(served.listed_worker(|worker| worker.state == "lost").await.id, "w1");
     let status = served.admin().await.get_status(v1::GetStatusRequest {}).await.unwrap().into_inner();
     assert!(status.problems.iter().any(|problem| problem.what.contains("worker w1 at here:1 is lost")), "{status:?}");
 }

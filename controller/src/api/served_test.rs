@@ -225,6 +225,16 @@ impl Served {
         events
     }
 
+    /// Waits until a worker is listed as expected, and returns it.
+    pub async fn listed_worker(&self, is_expected: impl Fn(&v1::Worker) -> bool) -> v1::Worker {
+        let admin = self.admin().await;
+        until(|| async {
+            let listed = admin.clone().list_workers(v1::ListWorkersRequest::default()).await;
+            listed.unwrap().into_inner().workers.into_iter().find(&is_expected)
+        })
+        .await
+    }
+
     /// Waits until the only row of the assignment table is as expected, and returns it.
     pub async fn assignment(&self, is_expected: impl Fn(&v1::Assignment) -> bool) -> v1::Assignment {
         let admin = self.admin().await;
