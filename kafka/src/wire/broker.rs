@@ -156,7 +156,8 @@ impl Broker {
             let frame = messages::produce(batches, correlation, client_id);
             self.sent.insert(correlation, Sent::Produce(tickets, bytes));
             let unwritten = self.sent.values().map(|sent| if let Sent::Produce(_, bytes) = sent { *bytes } else { 0 });
-            self.rests_until = flow::rest_for_writes(unwritten.sum()).map(|rest| now + rest);
+            let pause = flow::rest_for_writes(unwritten.sum(), opener.settings.send_buffer, self.round_trip);
+            self.rests_until = pause.map(|pause| now + pause);
             self.line.connection.as_ref().expect("just opened").send(correlation, frame, messages::REPLICATION);
         }
         let is_committed = opener.side == Side::Source;

@@ -140,9 +140,10 @@ impl Cluster {
         due
     }
 
-    /// Until when answers may lie unread. A rest must not slow down the reading of a backlog.
+    /// Until when answers may lie unread. A source with a backlog causes no rest.
     pub(super) fn rests_until(&self, now: Instant) -> Option<Instant> {
-        if self.opener.side == Side::Source && self.brokers.values().any(|broker| broker.flow == Flow::Bulk) {
+        let has_backlog = |broker: &Broker| broker.is_fetching && broker.flow == Flow::Bulk;
+        if self.opener.side == Side::Source && self.brokers.values().any(has_backlog) {
             return None;
         }
         self.brokers.values().filter_map(|broker| broker.rests_until).filter(|until| *until > now).min()

@@ -70,10 +70,12 @@ impl Flow {
     }
 }
 
-/// The rest after a Produce request to a broker that has so many bytes to write.
-pub(super) fn rest_for_writes(bytes: usize) -> Option<Duration> {
+/// The rest after a Produce request to a broker that has not acknowledged so many bytes. Bytes in transit are no work for the
+/// broker yet, and during a rest it gets no more than the send buffer holds.
+pub(super) fn rest_for_writes(bytes: usize, send_buffer: Option<u32>, round_trip: Duration) -> Option<Duration> {
     let (shortest, longest) = WRITE_RESTS;
-    let rest = Duration::from_micros((bytes / WRITTEN_BYTES_PER_MICROSECOND) as u64);
+    let bytes = send_buffer.map_or(bytes, |buffer| bytes.min(buffer as usize));
+    let rest = Duration::from_micros((bytes / WRITTEN_BYTES_PER_MICROSECOND) as u64).saturating_sub(round_trip);
     (rest >= shortest).then_some(rest.min(longest))
 }
 
@@ -107,8 +109,14 @@ mod tests {
 
     #[test]
     fn the_rest_after_writes_follows_the_work_that_the_broker_has() {
-        let micros = |bytes| rest_for_writes(bytes).map(|rest| rest.as_micros());
+        let micros = |bytes| rest_for_writes(bytes, None, Duration::ZERO).map(|rest| rest.as_micros());
         assert_eq!([64_000, 1_000_000, 50_000_000].map(micros), [None, Some(1_000), Some(2_000)]);
+    }
+
+    #[test]
+    fn writes_to_a_distant_broker_or_through_a_small_buffer_cause_no_rest() {
+        assert_eq!(rest_for_writes(4_000_000, None, Duration::from_millis(10)), None);
+        assert_eq!(rest_for_writes(4_000_000, Some(128 << 10), Duration::ZERO), None);
     }
 
     #[test]

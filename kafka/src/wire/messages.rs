@@ -76,7 +76,7 @@ impl Versioned for SaslAuthenticateRequest {
 /// How long brokers may wait for the other replicas of a batch.
 pub(super) const REPLICATION: Duration = Duration::from_secs(4);
 /// Most requests fit into this without their records, so their buffer need not grow.
-const REQUEST_BYTES: usize = 1 << 10;
+const BUFFER_BYTES: usize = 1 << 10;
 const ALL_REPLICAS: i16 = -1;
 const READ_COMMITTED: i8 = 1;
 const READ_UNCOMMITTED: i8 = 0;
@@ -107,7 +107,7 @@ impl Frame {
 
 /// A request without batches.
 pub(super) fn request<R: Versioned>(request: &R, correlation: i32, client_id: &str) -> Frame {
-    let mut bytes = BytesMut::with_capacity(REQUEST_BYTES);
+    let mut bytes = BytesMut::with_capacity(BUFFER_BYTES);
     header::<R>(correlation, client_id, &mut bytes);
     request.encode(&mut bytes, R::VERSION).expect("all fields exist in this version");
     Frame::of(bytes)
@@ -219,7 +219,7 @@ pub(super) fn produce<'a>(
     client_id: &str,
 ) -> Frame {
     let mut frame = Frame { parts: vec![Bytes::new()] };
-    let mut bytes = BytesMut::with_capacity(REQUEST_BYTES);
+    let mut bytes = BytesMut::with_capacity(BUFFER_BYTES);
     header::<ProduceRequest>(correlation, client_id, &mut bytes);
     bytes.put_u8(0); // no transactional id
     bytes.put_i16(ALL_REPLICAS);

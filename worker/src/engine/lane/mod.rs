@@ -330,7 +330,9 @@ impl<F: Form> Lane<F> {
     /// Reads and produces up to `RECORDS_PER_STEP` records. After a wait it copies only one, because the process may
     /// have been suspended meanwhile. The next step detects that.
     fn copy(&mut self, now: Now, patience: Duration, source: &mut impl Source<F>, sink: &mut impl Sink<F>) -> Wait {
-        let (mut wait, records) = (patience, if patience.is_zero() { RECORDS_PER_STEP } else { 1 });
+        let records = if patience.is_zero() { RECORDS_PER_STEP } else { 1 };
+        // This step may have asked the ledger.
+        let mut wait = patience.min(self.next_patience(now, sink));
         for _ in 0..records {
             if !self.has_room() {
                 let is_soon = !self.is_silent(now) && !sink.wakes_source();
