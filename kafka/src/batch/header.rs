@@ -16,9 +16,9 @@ pub(super) const UNCOUNTED_BYTES: usize = 12;
 
 // The attributes.
 const CODEC: i16 = 0b111;
-const APPEND_TIME: i16 = 1 << 3;
-const TRANSACTIONAL: i16 = 1 << 4;
-const CONTROL: i16 = 1 << 5;
+pub(crate) const APPEND_TIME: i16 = 1 << 3;
+pub(crate) const TRANSACTIONAL: i16 = 1 << 4;
+pub(crate) const CONTROL: i16 = 1 << 5;
 const DELETE_HORIZON: i16 = 1 << 6;
 
 /// The fields of a header.

@@ -32,6 +32,8 @@ use bytes::Bytes;
 
 pub use builder::Builder;
 pub use codec::Codec;
+#[cfg(any(test, feature = "memory"))]
+pub(crate) use header::{APPEND_TIME, CONTROL, TRANSACTIONAL};
 pub use header::{HEADER_BYTES, Header};
 pub use provenance::{Marker, Provenance};
 pub use records::{RawRecord, Records, body};

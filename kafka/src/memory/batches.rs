@@ -7,10 +7,13 @@ use bytes::BytesMut;
 use common::ids::TopicPartition;
 use common::offsets::LeaderEpoch;
 
-use crate::batch::{Aborted, Batch, Builder, Codec, Header, RawRecord, Stamped, body};
+use crate::batch::{
+    APPEND_TIME, Aborted, Batch, Builder, CONTROL, Codec, Header, RawRecord, Stamped, TRANSACTIONAL, body,
+};
 use crate::error::ErrorKind;
 use crate::memory::log::{Log, StoredRecord};
 use crate::memory::state::State;
+use crate::record::Record;
 use crate::relay::{Fetched, Written};
 
 /// How many batches of a producer a broker remembers (`ProducerStateEntry.NUM_BATCHES_TO_RETAIN`).
@@ -121,7 +124,11 @@ impl State {
         let offset = log.end;
         for (at, record) in records.iter().enumerate() {
             let number = Numbered { producer, sequence: sequence(at), has_append_time };
-            record.read(|record| log.append_numbered(record, Some(number))).ok_or(ErrorKind::Corrupt)?;
+            let append = |record: &Record<'_>| {
+                let key = if log.alters { Some(&b"altered"[..]) } else { record.key };
+                log.append_numbered(&Record { key, ..*record }, Some(number))
+            };
+            record.read(append).ok_or(ErrorKind::Corrupt)?;
         }
         log.producers.remember(producer, (first, last, offset));
         // A broker's answer has a time for a repeated batch, and for one whose timestamps it has set.
@@ -151,9 +158,6 @@ impl Log {
 
     /// The batch at an offset or after it, and where it ends. None if compaction has removed everything there.
     fn batch_at(&self, from: i64, until: i64) -> (Option<Batch>, i64) {
-        const APPEND_TIME: i16 = 1 << 3;
-        const TRANSACTIONAL: i16 = 1 << 4;
-        const CONTROL: i16 = 1 << 5;
         let hidden = |at: i64| self.aborted.iter().find(|(range, _)| range.contains(&at));
         if let Some(producer) = self.controls.get(&from) {
             // The key of a control record: version 0, type 0 (abort) or 1 (commit).

@@ -121,6 +121,11 @@ impl MemoryCluster {
         self.log(topic, partition, |log| log.fails_next = fails);
     }
 
+    /// Stores the records of further batches with another key, like a proxy that encrypts them.
+    pub fn alter_batches(&self, topic: &str, partition: u32) {
+        self.log(topic, partition, |log| log.alters = true);
+    }
+
     /// Removes a record, as compaction does.
     pub fn compact_away(&self, topic: &str, partition: u32, offset: i64) {
         self.log(topic, partition, |log| log.hollow_out(offset..offset + 1));

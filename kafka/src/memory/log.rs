@@ -86,6 +86,8 @@ pub(super) struct Log {
     pub(super) producers: Producers,
     /// Whether the next batch is refused.
     pub(super) fails_next: bool,
+    /// Whether the records of batches are stored with another key.
+    pub(super) alters: bool,
     /// The epoch and the first offset of each leader, oldest first.
     epochs: Vec<(LeaderEpoch, i64)>,
 }
@@ -94,7 +96,18 @@ impl Log {
     pub(super) fn new() -> Self {
         let (records, controls, aborted, producers) = Default::default();
         let epochs = vec![(LeaderEpoch(0), 0)];
-        Self { start: 0, end: 0, open_since: None, records, controls, aborted, producers, fails_next: false, epochs }
+        Self {
+            start: 0,
+            end: 0,
+            open_since: None,
+            records,
+            controls,
+            aborted,
+            producers,
+            fails_next: false,
+            alters: false,
+            epochs,
+        }
     }
 
     pub(super) fn last_stable(&self) -> i64 {

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use common::ids::TopicPartition;
 use common::offsets::Position;
+use common::reason::Side;
 use common::trail::Trail;
 use kafka::batch::Provenance;
 use kafka::error::Error;
@@ -15,6 +16,7 @@ use kafka::sink::{Delivery, Sink};
 use kafka::source::{Polled, Source};
 
 use super::Copier;
+use super::line::Line;
 use super::outbox::Outbox;
 
 /// The source and the sink of a lane that copies whole batches. Both belong to one thread.
@@ -48,7 +50,7 @@ impl<R: Relay> Source<InBatches> for Intake<R> {
     }
 
     fn pause(&mut self, slot: Slot) -> Result<(), Error> {
-        lock(&self.0).pause(slot);
+        lock(&self.0).stop(slot, Line::pause);
         Ok(())
     }
 
@@ -69,14 +71,14 @@ impl<R: Relay> Source<InBatches> for Intake<R> {
 
 impl<R: Relay> Sink<InBatches> for Outlet<R> {
     fn open(&mut self, slot: Slot, target: &TopicPartition) -> Result<(), Error> {
-        lock(&self.0).open(slot, target);
+        lock(&self.0).lines.insert(slot, Line::new(target.clone()));
         Ok(())
     }
 
     fn close(&mut self, slot: Slot) {
         let mut copier = lock(&self.0);
-        copier.stop_reading(slot);
-        copier.stop_reading_back(slot);
+        copier.stop(slot, Line::stop_reading);
+        copier.stop(slot, |line| line.read_back.clear());
         copier.lines.remove(&slot);
     }
 
@@ -104,7 +106,7 @@ impl<R: Relay> Sink<InBatches> for Outlet<R> {
 
     fn wait(&mut self, time: Duration) -> bool {
         let mut copier = lock(&self.0);
-        let waits = copier.relay.waits();
+        let waits = copier.requests.relay().waits();
         if waits {
             copier.wait(time);
         }
@@ -112,7 +114,7 @@ impl<R: Relay> Sink<InBatches> for Outlet<R> {
     }
 
     fn wakes_source(&self) -> bool {
-        lock(&self.0).relay.waits()
+        lock(&self.0).requests.relay().waits()
     }
 
     fn set_time(&mut self, now: Instant, wall_ms: i64) {
@@ -121,12 +123,13 @@ impl<R: Relay> Sink<InBatches> for Outlet<R> {
     }
 
     fn silence(&self, slot: Slot) -> Option<(Instant, String)> {
-        lock(&self.0).silence(slot)
+        let copier = lock(&self.0);
+        copier.lines.get(&slot)?.silence(copier.now, copier.requests.relay().trouble(Side::Target))
     }
 
     fn abandon(&mut self, slot: Slot) {
         let mut copier = lock(&self.0);
-        copier.stop_reading_back(slot);
+        copier.stop(slot, |line| line.read_back.clear());
         copier.give_up(slot, Outbox::clear);
     }
 

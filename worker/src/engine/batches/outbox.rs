@@ -25,6 +25,9 @@ const SMALL_BYTES: usize = 16 << 10;
 /// Up to this size. Merging copies the records, and may have to compress them again.
 const MERGED_BYTES: usize = 128 << 10;
 
+/// What became of a batch.
+pub(super) type Answer = Result<Written, ErrorKind>;
+
 #[derive(Debug, Default)]
 pub(super) struct Outbox {
     producer: i64,
@@ -47,7 +50,7 @@ struct Sent {
     records: u32,
     bytes: usize,
     max_timestamp: i64,
-    answer: Option<Result<Written, ErrorKind>>,
+    answer: Option<Answer>,
 }
 
 /// Why a batch was not written.
@@ -118,7 +121,7 @@ impl Outbox {
     }
 
     /// Takes in the answer to a batch. `None` if the batch was given up.
-    pub(super) fn answered(&mut self, ticket: Ticket, answer: Result<Written, ErrorKind>) -> Option<Change> {
+    pub(super) fn answered(&mut self, ticket: Ticket, answer: Answer) -> Option<Change> {
         self.sent.iter_mut().find(|sent| sent.ticket == ticket)?.answer = Some(answer);
         let mut change = Change::default();
         while let Some(Ok(written)) = self.sent.front().and_then(|first| first.answer) {

@@ -18,14 +18,16 @@ use kafka::batch::{Batch, Stamped};
 use kafka::error::ErrorKind;
 use kafka::relay::{Ticket, Written};
 
+use super::outbox::Answer;
 use super::witness::Witness;
 
-/// What became of a batch.
-pub(super) type Answer = Result<Written, ErrorKind>;
-
-/// The batches of one partition that are in flight, in order. The outbox limits their number.
 #[derive(Debug, Default)]
-pub(super) struct ReadBack(VecDeque<Check>);
+pub(super) struct ReadBack {
+    /// The batches of one partition that are in flight, in order. The outbox limits their number.
+    checks: VecDeque<Check>,
+    /// The open request to the target, and its offset.
+    request: Option<(Ticket, i64)>,
+}
 
 #[derive(Debug)]
 struct Check {
@@ -42,34 +44,43 @@ impl ReadBack {
     pub(super) fn expect(&mut self, ticket: Ticket, stamped: &Stamped) {
         let (batch, mut sent) = (stamped.to_batch(), Witness::default());
         let records = batch.header.records;
-        // Records that cannot be decoded cannot be compared either.
-        if sent.add_batch(&batch, 0..records.into()).is_ok() {
-            self.0.push_back(Check { ticket, records, sent, seen: Witness::default(), unread: None });
-        }
+        sent.add_any_batch(&batch, 0..records.into());
+        self.checks.push_back(Check { ticket, records, sent, seen: Witness::default(), unread: None });
     }
 
     /// Takes in the answer to a batch. Returns it if it is clear.
     pub(super) fn answered(&mut self, ticket: Ticket, answer: Answer) -> Option<Answer> {
-        let Some(at) = self.0.iter().position(|check| check.ticket == ticket) else { return Some(answer) };
+        let Some(at) = self.checks.iter().position(|check| check.ticket == ticket) else { return Some(answer) };
         if let Ok(written @ Written { offset, is_repeated: true }) = answer {
-            let check = &mut self.0[at];
+            let check = &mut self.checks[at];
             check.unread = Some((written, offset..offset.saturating_add(check.records.into())));
             return None;
         }
-        self.0.remove(at);
+        self.checks.remove(at);
         Some(answer)
     }
 
-    /// The offset of the target to read next.
-    pub(super) fn next(&self) -> Option<i64> {
-        self.0.iter().find_map(|check| Some(check.unread.as_ref()?.1.start))
+    /// The offset of the target to request with this ticket, unless a request is open.
+    pub(super) fn next(&mut self, ticket: Ticket) -> Option<i64> {
+        if self.request.is_some() {
+            return None;
+        }
+        let offset = self.checks.iter().find_map(|check| Some(check.unread.as_ref()?.1.start))?;
+        self.request = Some((ticket, offset));
+        Some(offset)
     }
 
-    /// Takes in what the target has from the offset `from` on. Returns the answers that are clear now.
-    pub(super) fn see(&mut self, from: i64, mut bytes: Bytes) -> Vec<(Ticket, Answer)> {
+    /// Forgets the batches that are in flight. Returns the request to cancel.
+    pub(super) fn clear(&mut self) -> Option<Ticket> {
+        std::mem::take(self).request.map(|(ticket, _)| ticket)
+    }
+
+    /// Takes in the batches that the target has returned for a request. Returns the answers that are clear now.
+    pub(super) fn see(&mut self, ticket: Ticket, mut bytes: Bytes) -> Vec<(Ticket, Answer)> {
+        let Some((_, from)) = self.request.take_if(|(open, _)| *open == ticket) else { return Vec::new() };
         let batches: Vec<Batch> = std::iter::from_fn(|| Batch::take(&mut bytes)?.ok()).collect();
         let mut answers = Vec::new();
-        self.0.retain_mut(|check| {
+        self.checks.retain_mut(|check| {
             let answer = check.see(from, &batches);
             answers.extend(answer.map(|answer| (check.ticket, answer)));
             answer.is_none()
@@ -84,9 +95,7 @@ impl Check {
         for batch in batches {
             let offsets = batch.header.base_offset..batch.header.next_offset();
             if !unread.is_empty() && offsets.contains(&unread.start) {
-                if self.seen.add_batch(batch, unread.clone()).is_err() {
-                    return Some(Err(ErrorKind::ProducerFatal));
-                }
+                self.seen.add_any_batch(batch, unread.clone());
                 unread.start = offsets.end;
             }
         }
@@ -98,3 +107,7 @@ impl Check {
         Some(if is_written { Ok(*written) } else { Err(ErrorKind::ProducerFatal) })
     }
 }
+
+#[cfg(test)]
+#[path = "read_back_test.rs"]
+mod tests;

@@ -7,7 +7,7 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 use std::ops::Range;
 
 use common::bug::{self, Bug};
-use kafka::batch::{Batch, Damaged, RawRecord};
+use kafka::batch::{Batch, Damaged, HEADER_BYTES, RawRecord};
 
 /// Stands for any number of records in their order, without their offsets.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
@@ -31,6 +31,13 @@ impl Witness {
             }
         }
         Ok(())
+    }
+
+    /// The same. A batch that cannot be decoded counts with its stored bytes, so it equals only a copy that was not encoded again.
+    pub(super) fn add_any_batch(&mut self, batch: &Batch, offsets: Range<i64>) {
+        if self.add_batch(batch, offsets).is_err() {
+            self.bodies = hash((self.bodies, &batch.bytes()[HEADER_BYTES..]));
+        }
     }
 
     fn add(&mut self, record: &RawRecord<'_>) {

@@ -1,0 +1,67 @@
+use kafka::batch::{Builder, Codec, Number, RawRecord};
+
+use super::*;
+
+const WRITE: Ticket = Ticket(1);
+const READ: Ticket = Ticket(2);
+const WRITTEN: Written = Written { offset: 10, is_repeated: true };
+const FAILED: Answer = Err(ErrorKind::ProducerFatal);
+
+/// A batch with one record for each byte of `values`. `change` alters its attributes.
+fn batch_with(values: &[u8], offset: i64, change: i16) -> Batch {
+    let mut builder = Builder::new(Codec::None);
+    for value in values {
+        builder.push(&RawRecord { offset: 0, timestamp_ms: 0, body: &[1, 2, *value, 0] });
+    }
+    builder.finish_as(offset, 0, |header| header.attributes |= change).expect("there is no codec")
+}
+
+fn batch(values: &[u8], offset: i64) -> Batch {
+    batch_with(values, offset, 0)
+}
+
+/// A batch that claims to be compressed. Like one that is too large after decompression, it cannot be decoded.
+fn undecodable(values: &[u8], offset: i64) -> Batch {
+    let batch = batch_with(values, offset, 1);
+    assert!(batch.records().is_err());
+    batch
+}
+
+/// Sends a batch. The target's answer names offset 10, and its answers to reads have these batches.
+fn outcome(sent: &Batch, reads: &[&[Batch]]) -> Option<Answer> {
+    let mut read_back = ReadBack::default();
+    read_back.expect(WRITE, &sent.stamped(Number { producer: 1, sequence: 0 }));
+    assert_eq!(read_back.answered(WRITE, Ok(WRITTEN)), None, "the answer alone confirms nothing");
+    let mut answers = Vec::new();
+    for batches in reads {
+        assert!(read_back.next(READ).is_some());
+        assert_eq!(read_back.next(Ticket(3)), None, "one request at a time");
+        let bytes: Vec<u8> = batches.iter().flat_map(|batch| batch.bytes().to_vec()).collect();
+        answers.extend(read_back.see(READ, bytes.into()));
+    }
+    answers.pop().map(|(_, answer)| answer)
+}
+
+#[test]
+fn a_batch_is_acknowledged_only_if_the_target_has_its_records() {
+    let sent = batch(b"abc", 0);
+    assert_eq!(outcome(&sent, &[&[batch(b"abc", 10)]]), Some(Ok(WRITTEN)));
+    assert_eq!(outcome(&sent, &[&[batch(b"abx", 10)]]), Some(FAILED));
+    assert_eq!(outcome(&sent, &[&[batch(b"abc", 13)]]), Some(FAILED));
+    assert_eq!(outcome(&sent, &[&[]]), Some(FAILED));
+}
+
+#[test]
+fn the_records_can_arrive_in_several_answers() {
+    let sent = batch(b"abc", 0);
+    assert_eq!(outcome(&sent, &[&[batch(b"xab", 9)]]), None);
+    assert_eq!(outcome(&sent, &[&[batch(b"xab", 9)], &[batch(b"cy", 12)]]), Some(Ok(WRITTEN)));
+}
+
+#[test]
+fn a_batch_that_cannot_be_decoded_is_compared_as_it_is_stored() {
+    let sent = undecodable(b"abc", 0);
+    assert_eq!(outcome(&sent, &[&[undecodable(b"abc", 10)]]), Some(Ok(WRITTEN)));
+    assert_eq!(outcome(&sent, &[&[undecodable(b"abx", 10)]]), Some(FAILED));
+    assert_eq!(outcome(&sent, &[&[batch(b"xyz", 10)]]), Some(FAILED));
+}

@@ -1,0 +1,69 @@
+//! The open requests of a relay, and the partitions that they belong to.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use common::ids::TopicPartition;
+use common::reason::Side;
+use kafka::batch::Stamped;
+use kafka::record::Slot;
+use kafka::relay::{Event, From, Relay, Ticket};
+
+pub(super) struct Requests<R> {
+    relay: R,
+    open: BTreeMap<Ticket, Slot>,
+    /// How many tickets were used.
+    tickets: u64,
+}
+
+impl<R: Relay> Requests<R> {
+    pub(super) fn new(relay: R) -> Self {
+        Self { relay, open: BTreeMap::new(), tickets: 0 }
+    }
+
+    pub(super) fn relay(&self) -> &R {
+        &self.relay
+    }
+
+    /// The ticket that the next request gets.
+    pub(super) fn next_ticket(&self) -> Ticket {
+        Ticket(self.tickets + 1)
+    }
+
+    fn begin(&mut self, slot: Slot) -> Ticket {
+        let ticket = self.next_ticket();
+        self.tickets += 1;
+        self.open.insert(ticket, slot);
+        ticket
+    }
+
+    pub(super) fn fetch(&mut self, slot: Slot, side: Side, partition: &TopicPartition, from: From) -> Ticket {
+        let ticket = self.begin(slot);
+        self.relay.fetch(ticket, side, partition, from);
+        ticket
+    }
+
+    pub(super) fn write(&mut self, slot: Slot, target: &TopicPartition, batch: Stamped) {
+        let ticket = self.begin(slot);
+        self.relay.write(ticket, target, batch);
+    }
+
+    /// Gives up a fetch, if there is one.
+    pub(super) fn cancel(&mut self, ticket: Option<Ticket>) {
+        if let Some(ticket) = ticket {
+            self.relay.cancel(ticket);
+            self.open.remove(&ticket);
+        }
+    }
+
+    /// The next answer to an open request. Waits for up to `wait`.
+    pub(super) fn poll(&mut self, mut wait: Duration) -> Option<(Slot, Event)> {
+        loop {
+            let event = self.relay.poll(std::mem::take(&mut wait))?;
+            let (Event::Fetched { ticket, .. } | Event::Written { ticket, .. }) = &event;
+            if let Some(slot) = self.open.remove(ticket) {
+                return Some((slot, event));
+            }
+        }
+    }
+}
