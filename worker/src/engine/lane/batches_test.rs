@@ -90,6 +90,16 @@ fn a_new_owner_skips_what_the_previous_one_wrote() {
 }
 
 #[test]
+fn an_offset_that_is_stored_again_between_two_commits_keeps_its_trail() {
+    let mut world = copied();
+    world.start_with(1, LaneBounds { commit_interval: 60 * MINUTE, ..BOUNDS });
+    world.run_for(11 * MINUTE);
+    die_before_storing(&mut world);
+    continue_once(&mut world);
+    world.check_once(0);
+}
+
+#[test]
 fn records_are_copied_although_another_writer_used_their_numbers() {
     // The source's next batch has six records. With as many, the target takes it for a repeated one.
     for (timestamp_type, records) in [("CreateTime", 3), ("CreateTime", 6), ("LogAppendTime", 3), ("LogAppendTime", 6)]
@@ -118,6 +128,18 @@ fn a_target_that_sets_timestamps_gets_each_record_once() {
     die_before_storing(&mut world);
     continue_once(&mut world);
     world.check_once(0);
+}
+
+#[test]
+fn a_target_that_sets_timestamps_and_alters_records_does_not_get_a_batch_forever() {
+    let mut world = copied_to("LogAppendTime");
+    world.target.alter_batches("t", 0);
+    fill(&world, 0, 50..51);
+    world.run_until("the record is copied", |world| world.is_copied(0));
+    assert_eq!(world.target.end("t", 0).0, 50 + 4, "three repetitions");
+    fill(&world, 0, 51..60);
+    world.run_until("further records are copied", |world| world.is_copied(0));
+    assert_eq!(world.target.end("t", 0).0, 60 + 3, "no further ones");
 }
 
 #[test]

@@ -414,6 +414,43 @@ fn an_unresponsive_target_is_reported() {
     assert_eq!(world.held(0), None);
 }
 
+/// A world that has copied ten records of each partition, and has nothing to do.
+fn idle(partitions: u32) -> BatchWorld {
+    let mut world = BatchWorld::new(partitions);
+    (0..partitions).for_each(|partition| fill(&world, partition, 0..10));
+    world.start(partitions);
+    world.run_until("all are copied", |world| (0..partitions).all(|partition| world.is_copied(partition)));
+    world
+}
+
+#[test]
+fn many_idle_partitions_are_checked_half_as_often() {
+    let checks = |partitions: u32| {
+        let mut world = idle(partitions);
+        let questions = |world: &BatchWorld| world.process.as_ref().expect("runs").ledger.questions;
+        world.run_for(Duration::from_millis(500));
+        let before = questions(&world);
+        world.run_for(Duration::from_secs(6));
+        (questions(&world) - before) / partitions as usize
+    };
+    assert_eq!([500, 501].map(checks), [6, 3]);
+}
+
+#[test]
+fn a_record_makes_one_of_many_idle_partitions_part_of_each_check() {
+    let mut world = idle(501);
+    for number in 10..14 {
+        fill(&world, 7, number..number + 1);
+        let written = world.now;
+        world.run_until("it is stored", |world| world.is_copied(7));
+        assert!(world.now - written < Duration::from_millis(1_100), "stored after {:?}", world.now - written);
+    }
+    world.target.delete_topic("t");
+    world.target.create_topic("t", 501);
+    world.run_for(Duration::from_millis(2_100));
+    assert!(matches!(world.held(0), Some(Reason::TopicRecreated { .. })), "{:?}", world.held(0));
+}
+
 #[test]
 fn a_long_commit_interval_does_not_delay_detection() {
     let mut world = World::new(1);

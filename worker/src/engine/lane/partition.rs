@@ -213,6 +213,11 @@ impl LanePartition {
         was_stored || self.stored == Some(self.flight.floor().next_offset)
     }
 
+    /// Whether everything that was read is acknowledged and stored.
+    pub(super) fn is_idle(&self) -> bool {
+        self.flight.outstanding() == 0 && self.is_stored() && self.unanswered.is_none()
+    }
+
     /// Records in a hold that the floor is stored.
     pub(super) fn note_stored(&mut self) {
         let is_stored = self.is_stored();

@@ -24,6 +24,10 @@ const ASK_AGAIN: Duration = Duration::from_millis(500);
 /// How often a lane checks its partitions, even if it stores offsets less often. This limits how long re-created
 /// topics, other owners and fixed causes stay undetected.
 pub(super) const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// A lane with more partitions than this checks the idle ones only every `LOOK_AT_IDLE_EVERY`. With its next record, a
+/// partition is part of each check again. So it still writes for at most `LOOK_EVERY` without a check.
+const MANY_PARTITIONS: usize = 500;
+const LOOK_AT_IDLE_EVERY: Duration = Duration::from_secs(2);
 
 /// The open questions, and when the next ones are due.
 #[derive(Debug)]
@@ -32,6 +36,8 @@ pub(super) struct Open {
     asked: Option<Instant>,
     /// When the next check of all partitions is due.
     look_due: Instant,
+    /// Checks before this time leave out idle partitions.
+    idle_due: Instant,
     /// When the next offset commit is due.
     store_due: Instant,
     /// When the next urgent questions may be sent: claims, last floors, lost positions.
@@ -42,7 +48,7 @@ pub(super) struct Open {
 
 impl Open {
     pub(super) fn new(now: Instant) -> Self {
-        Self { asked: None, look_due: now, store_due: now, urgent_due: now, not_before: now }
+        Self { asked: None, look_due: now, idle_due: now, store_due: now, urgent_due: now, not_before: now }
     }
 
     /// Whether the ledger may still store an offset for the lane.
@@ -61,6 +67,7 @@ impl<F: Form> Lane<F> {
         }
         let store_due = now.instant >= open.store_due;
         let all = store_due || now.instant >= open.look_due;
+        let with_idle = now.instant >= open.idle_due;
         let due = |(slot, partition): (Slot, &mut LanePartition)| {
             let drained = partition.is_drained();
             let keep = Ask::Keep { floor: partition.flight.floor(), store: store_due || drained };
@@ -78,12 +85,14 @@ impl<F: Form> Lane<F> {
                 }
                 Stage::Rewinding { doubt: Some(_) } if partition.flight.outstanding() > 0 => return None,
                 Stage::Rewinding { doubt: Some(_) } => (keep, true, true),
+                Stage::Copying if !with_idle && !drained && partition.is_idle() => return None,
                 Stage::Copying | Stage::Rewinding { doubt: None } => (keep, drained, false),
                 Stage::Released { .. } => return None,
             };
             let stalled = partition.is_stalled(now.instant);
             (all || urgent).then(|| {
-                let trail = if matches!(ask, Ask::Keep { store: true, .. }) { sink.trail(slot) } else { None };
+                // Any check can store the floor: before the offset expires, or over a late commit of a previous owner.
+                let trail = if ask == Ask::Claim { None } else { partition.claimed_trail.or_else(|| sink.trail(slot)) };
                 Question { slot, grant: partition.grant.clone(), ask, trail, closely, stalled }
             })
         };
@@ -93,6 +102,9 @@ impl<F: Form> Lane<F> {
         }
         if all {
             self.questions.look_due = now.instant + LOOK_EVERY;
+        }
+        if all && with_idle && questions.len() > MANY_PARTITIONS {
+            self.questions.idle_due = now.instant + LOOK_AT_IDLE_EVERY;
         }
         self.questions.urgent_due = self.questions.look_due;
         if !questions.is_empty() {

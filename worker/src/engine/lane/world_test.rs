@@ -27,11 +27,14 @@ pub(super) struct DirectLedger {
     pub(super) now: Instant,
     pub(super) answers: Option<Vec<Answer>>,
     pub(super) is_slow: bool,
+    /// How many questions it has answered.
+    pub(super) questions: usize,
 }
 
 impl Ledger for DirectLedger {
     fn ask(&mut self, questions: Vec<Question>) {
         assert!(self.answers.is_none(), "one set of questions at a time");
+        self.questions += questions.len();
         self.answers = Some(self.keeper.answer(&questions, self.now));
     }
 
@@ -148,7 +151,7 @@ impl<K: Tested> WorldOf<K> {
         let session = SessionId::from_number(self.session);
         let tether = attached(self.now);
         let keeper = Keeper::new(route, session, tether, from.expect("known"), to.expect("known"), offsets);
-        let ledger = DirectLedger { keeper, now: self.now, answers: None, is_slow: false };
+        let ledger = DirectLedger { keeper, now: self.now, answers: None, is_slow: false, questions: 0 };
         let mut lane = Lane::new(bounds, self.now);
         for partition in 0..partitions {
             lane.start(Arc::new(self.grant(partition)), self.now);
