@@ -120,6 +120,7 @@ fn read_answer(status: StatusCode, body: &[u8]) -> Result<(String, Duration), Er
 }
 
 /// Handles bytes as the answers of a provider, for fuzzing.
+#[cfg(feature = "examine")]
 pub fn examine(body: &[u8]) {
     let _ = [StatusCode::OK, StatusCode::UNAUTHORIZED].map(|status| read_answer(status, body));
 }

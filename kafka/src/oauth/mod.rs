@@ -21,6 +21,7 @@ use tokio::sync::{Mutex, Notify};
 
 use crate::error::{Error, ErrorKind};
 use client_credentials::ClientCredentials;
+#[cfg(feature = "examine")]
 pub use client_credentials::examine;
 use msk::Msk;
 
