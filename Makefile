@@ -6,7 +6,10 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: demo test chaos bugs fuzz deny bench bench-control check fix help
+.PHONY: demo install test test-faults test-long test-one chaos bugs fuzz deny bench bench-control check fix help
+
+# `make install` writes to its folder `bin`.
+PREFIX = $(HOME)/.cargo
 
 # rustup installs its programs here. A shell that was opened earlier does not have this folder in its PATH.
 export USER_PATH := $(PATH)
@@ -14,25 +17,40 @@ export PATH := $(HOME)/.cargo/bin:$(PATH)
 
 demo: ## run a fleet on embedded brokers, without Docker or Java
 	@tools/setup.sh build
-	@test -e "$$(tools/target-directory.sh)/release/replisome" \
-	  || echo "building replisome; the first build takes about 10 minutes on two cores"
-	@cargo build --release --locked -p replisome
-	@target_directory=$$(tools/target-directory.sh) && "$$target_directory/release/replisome" demo
+	@test -e "$$(tools/target-directory.sh)/debug/replisome" \
+	  || echo "building replisome; the first build takes about 7 minutes on two cores"
+	@tools/cargo.sh build --bin replisome
+	@"$$(tools/target-directory.sh)/debug/replisome" demo
+
+install: ## install an optimised replisome into ~/.cargo/bin
+	@tools/setup.sh build
+	@cargo build --locked --workspace --bin replisome --config tools/optimized.toml
+	@install -Dv "$$(tools/target-directory.sh)/debug/replisome" "$(PREFIX)/bin/replisome"
 	@tools/setup.sh path
 
-test: ## run all tests: unit and property tests, then real Kafka
+test: ## run the unit tests, and each main job on real Kafka
 	@tools/setup.sh test
-	@tools/test.sh
+	@tools/test.sh quick
 
-chaos: ## inject faults, three minutes; hours with SCENARIOS=all
+test-faults: ## run the fault tests on real Kafka, and short chaos
+	@tools/setup.sh test
+	@tools/test.sh faults
+
+test-long: ## run the tests before a release; needs an idle machine
+	@tools/setup.sh test
+	@tools/test.sh long
+
+test-one: ## run the tests whose names contain NAME=TEXT
+	@tools/setup.sh test
+	@tools/test.sh one "$(NAME)"
+
+chaos: ## inject faults, two minutes; hours with SCENARIOS=all
 	@tools/setup.sh test
 	@tools/chaos.sh $(SCENARIOS)
 
-# Selects the same packages and features as the tests, so that cargo rebuilds only the crates with planted bugs.
 bugs: ## plant known bugs, and count the simulations that find them
 	@tools/setup.sh build
-	@cargo build --locked --workspace --features replisome/crash-points,replisome-sim/bugs
-	@target_directory=$$(tools/target-directory.sh) && "$$target_directory/debug/replisome-sim" --bugs
+	@tools/bugs.sh
 
 fuzz: ## run each fuzz target for ten minutes; ARGS=30 for 30 s
 	@tools/setup.sh build

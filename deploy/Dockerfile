@@ -22,7 +22,7 @@ ENTRYPOINT ["replisome"]
 FROM ${BUILDER_IMAGE} AS builder
 WORKDIR /src
 COPY . .
-RUN cargo build --release --locked -p replisome
+RUN OPENSSL_NO_VENDOR=0 cargo build --release --locked -p replisome
 
 FROM runtime
 COPY --from=builder /src/target/release/replisome /usr/local/bin/replisome

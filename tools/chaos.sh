@@ -4,7 +4,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-# Selects the same packages and features as the tests. Otherwise cargo builds librdkafka again.
-cargo build --locked --workspace --features replisome/crash-points
-target_directory=$(tools/target-directory.sh)
-REPLISOME_BIN="$target_directory/debug/replisome" exec "$target_directory/debug/replisome-chaos" "$@"
+tools/optimized.sh replisome
+tools/cargo.sh build --bin replisome-chaos
+target=$(tools/target-directory.sh)
+REPLISOME_BIN="$target/optimized/replisome" exec "$target/debug/replisome-chaos" "$@"

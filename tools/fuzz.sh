@@ -8,12 +8,10 @@ export seconds=${1:-600}
 targets=("${@:2}")
 [ $# -gt 1 ] || targets=(answers batches certificates files messages tables)
 
-# Selects the same packages and features as the tests. Otherwise cargo builds librdkafka again.
-RUSTC_WORKSPACE_WRAPPER="$PWD/tools/fuzz-rustc.sh" \
-  cargo build --locked --workspace --features replisome/crash-points --bin replisome-fuzz
+RUSTC_WORKSPACE_WRAPPER="$PWD/tools/fuzz-rustc.sh" tools/cargo.sh build --bin replisome-fuzz
 out=$(tools/target-directory.sh)/fuzz
 export out
-# The next build of the tests replaces the binary with one without counters.
+# Another build can replace the binary with one without counters.
 install -D "$(tools/target-directory.sh)/debug/replisome-fuzz" "$out/replisome-fuzz"
 
 fuzz() {

@@ -6,7 +6,8 @@ usage() {
   cat <<'TEXT'
 Usage: tools/setup.sh build|test|path
 
-  build   installs what a build needs: C and C++ compilers, make, perl, Rust
+  build   installs what a build needs: C and C++ compilers, make, the headers
+          of OpenSSL, pkg-config, Rust
   test    installs the same, and for the tests git, Java 17 or later, Maven
   path    prints the line that makes cargo and replisome available in this
           shell, if it is needed
@@ -55,7 +56,11 @@ package_of() {
     c++:pacman) echo base-devel ;;
     c++:*) echo gcc-c++ ;;
     make:*) echo make ;;
-    perl:*) echo perl ;;
+    openssl:apt-get) echo libssl-dev pkg-config ;;
+    openssl:dnf) echo openssl-devel pkgconf-pkg-config ;;
+    openssl:apk) echo openssl-dev pkgconf ;;
+    openssl:pacman) echo openssl pkgconf ;;
+    openssl:zypper) echo libopenssl-devel pkg-config ;;
     git:*) echo git ;;
     curl:*) echo curl ;;
     certificates:*) echo ca-certificates ;;
@@ -75,7 +80,8 @@ package_of() {
 }
 
 compiles_c() { printf '#include <stdlib.h>\nint main(void){return 0;}\n' | cc -fsyntax-only -x c - 2>/dev/null; }
-# The OpenSSL build needs Perl modules that minimal Perl packages lack.
+has_openssl() { has pkg-config && pkg-config --exists openssl; }
+# The build of the bundled OpenSSL needs Perl modules that minimal Perl packages lack.
 has_perl_modules() { perl -MFindBin -MIPC::Cmd -MFile::Compare -MFile::Copy -MTime::Piece -e1 2>/dev/null; }
 pinned_rust() { sed -n 's/^channel *= *"\(.*\)"/\1/p' "$root/rust-toolchain.toml"; }
 # rustup downloads the pinned version. Without rustup, cargo itself must be new enough.
@@ -98,7 +104,7 @@ missing_tools() {
   if has cc && ! compiles_c; then echo headers; fi
   has g++ || has clang++ || has c++ || echo c++
   has make || echo make
-  has_perl_modules || echo perl
+  if [ "${OPENSSL_NO_VENDOR:-1}" = 0 ]; then has_perl_modules || echo perl; else has_openssl || echo openssl; fi
   if ! has_rust && ! has rustup; then has curl || { echo curl; echo certificates; }; fi
   if [ "$purpose" = test ]; then
     has git || echo git

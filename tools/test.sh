@@ -1,57 +1,78 @@
 #!/usr/bin/env bash
-# Runs all tests, the quick ones first, and prints the time at the start of each part. `make test` installs the tools
-# first.
+# Usage: tools/test.sh quick|faults|long|one NAME
+# Runs one tier of the tests, or the tests whose names contain NAME. CONTRIBUTING.md describes the tiers. `make` installs
+# the tools first.
 set -euo pipefail
-shopt -s nullglob
 cd "$(dirname "$0")/.."
 
-started=$SECONDS
-section() { printf '\n=== %s (at %d s)\n' "$1" "$((SECONDS - started))"; }
+# Most tests wait for other processes, so more of them run at once than there are cores.
+export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$(($(nproc) > 4 ? 12 : 3 * $(nproc)))}
+target=$(tools/target-directory.sh)
+export REPLISOME_BIN=$target/debug/replisome
 
-# Selects the same packages and features everywhere. Otherwise cargo builds librdkafka again for each selection.
-selection=(--locked --workspace --features replisome/crash-points)
+# The test binaries that need no Kafka. `--lib` stands for the unit tests of all libraries.
+without_kafka=(--lib --test tidy --test bad_input --test commands --test librdkafka)
+times=()
 
-section "building the binary under test, with crash points"
-cargo build "${selection[@]}"
-REPLISOME_BIN="$(tools/target-directory.sh)/debug/replisome"
-export REPLISOME_BIN
-
-section "source tree rules"
-cargo test "${selection[@]}" -q --test tidy
-
-# Prints the test binaries of a crate. Each is a file in its `tests` folder, or a subfolder with a `main.rs`.
-binaries() {
-  for path in "$1"/tests/*.rs "$1"/tests/*/main.rs; do
-    path=${path%/main.rs}
-    basename "$path" .rs
-  done
+# Runs a command under a title, and notes its time.
+section() {
+  local started=$SECONDS
+  printf '\n=== %s\n' "$1"
+  "${@:2}"
+  times+=("$(printf '%5d s  %s' "$((SECONDS - started))" "$1")")
 }
 
-section "unit and property tests"
-cargo test "${selection[@]}" -q --lib --bins
-for crate in proto common tls kafka controller worker cli; do
-  for name in $(binaries "$crate"); do
-    section "$crate: $name"
-    cargo test "${selection[@]}" -q --test "$name"
-  done
-done
+run() { tools/cargo.sh test --no-fail-fast "$@"; }
 
-section "simulation: a hundred fleets"
-cargo test "${selection[@]}" -q -p replisome-sim --test seeds -- --show-output
+quick() {
+  section "build" tools/cargo.sh test --no-run "${without_kafka[@]}" --test seeds --test quick
+  section "unit, property and CLI tests" run -q "${without_kafka[@]}"
+  section "simulation" run -q --test seeds -- --show-output
+  section "the demo, and the main jobs on real Kafka" run --test quick
+}
 
-section "the demo"
-"$REPLISOME_BIN" demo
+faults() {
+  local programs=(--bin replisome-chaos --bin replisome-sim)
+  REPLISOME_BIN=$target/optimized/replisome
+  section "optimised build" tools/optimized.sh replisome replisome-sim
+  section "build" tools/cargo.sh test --no-run "${programs[@]}" --test faults
+  section "unit tests of the test programs" run -q "${programs[@]}"
+  section "simulation" "$target/optimized/replisome-sim" --seed "${REPLISOME_TEST_SEED:-1}" --seeds 100 --twice-each 20
+  section "faults on real Kafka" run --test faults -- --skip three_brokers
+  # Each of these tests starts four JVMs.
+  RUST_TEST_THREADS=$(((RUST_TEST_THREADS + 2) / 3)) section "three brokers" run --test faults three_brokers
+  section "chaos" tools/chaos.sh short
+}
 
-listed=$(cargo test "${selection[@]}" -q --test real_kafka -- --list)
+long() {
+  local all=("${without_kafka[@]}" --test quick --test faults --test long)
+  REPLISOME_BIN=$target/optimized/replisome
+  section "optimised build" tools/optimized.sh replisome
+  section "build" tools/cargo.sh test --no-run "${all[@]}"
+  if [ -z "${REPLISOME_PREVIOUS:-}" ]; then
+    export REPLISOME_PREVIOUS=$target/optimized/replisome-previous
+    section "build the previous release" tools/previous-release.sh "$REPLISOME_PREVIOUS"
+  fi
+  section "old brokers and MirrorMakers" run --test long -- --skip _timed
+  REPLISOME_TIMED=1 section "limits on time, and the previous release" run "${all[@]}" -- _timed --test-threads 1
+  REPLISOME_PREVIOUS='' section "chaos with the engine records" tools/chaos.sh short --engine records
+  section "planted bugs" tools/bugs.sh
+  section "fuzzing" tools/fuzz.sh 30
+}
 
-# Runs one module at a time. Each starts two brokers, and a small machine has no memory for more.
-for path in tests/tests/real_kafka/*.rs; do
-  name=$(basename "$path" .rs)
-  [ "$name" = main ] && continue
-  section "real Kafka: $name"
-  # Show the output, because it contains measured values.
-  mapfile -t names < <(sed -n "s/^\($name::.*\): test$/\1/p" <<<"$listed")
-  cargo test "${selection[@]}" -q --test real_kafka -- --show-output --exact "${names[@]:?module $name has no tests}"
-done
+one() {
+  local all=("${without_kafka[@]}" --test seeds --test quick --test faults --test long)
+  section "build" tools/cargo.sh test --no-run "${all[@]}"
+  if ! run -q "${all[@]}" -- --list "$1" | grep ': test$'; then
+    echo "no test has \"$1\" in its name" >&2
+    exit 2
+  fi
+  section "$1" run -q "${all[@]}" -- --nocapture "$1"
+}
 
-printf '\n=== all tests passed in %d s\n' "$((SECONDS - started))"
+case "$#:${1:-}:${2:-}" in
+  1:quick: | 1:faults: | 1:long: | 2:one:?*) "$@" ;;
+  *) echo "usage: tools/test.sh quick|faults|long|one NAME, or: make test-one NAME=part_of_a_name" >&2; exit 2 ;;
+esac
+printf '\n=== all tests passed in %d s\n' "$SECONDS"
+printf '%s\n' "${times[@]}"

@@ -3,18 +3,24 @@
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
-use std::path::Path;
+use std::fs;
+use std::path::{Path, PathBuf};
 
 use metrics::{Counter, Gauge, Histogram, Key, KeyName, Metadata, Recorder, SharedString, Unit};
 
 use crate::config_file::{ControllerFile, WorkerFile};
 
-/// One line for each command: its flags, subcommands and their aliases.
-const FLAGS: &str = include_str!("../tests/commands/released/7017ef2/flags.txt");
-/// One metric name in each line.
-const METRICS: &str = include_str!("../tests/commands/released/7017ef2/metrics.txt");
-/// The directory of files that set every configuration key.
-const FILES: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/tests/commands/released/7017ef2");
+/// The file with this name of each release, by the commit of the release.
+fn released(name: &str) -> [PathBuf; 2] {
+    ["7017ef2", "8be27c3"]
+        .map(|release| Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/commands/released").join(release).join(name))
+}
+
+/// The lines of all these files.
+fn lines(name: &str) -> Vec<String> {
+    let text = released(name).map(|file| fs::read_to_string(file).expect("a file of the release")).concat();
+    text.lines().map(str::to_owned).collect()
+}
 
 /// Everything that may follow a command: subcommands and flags, with their aliases.
 fn words(command: &clap::Command) -> BTreeSet<String> {
@@ -33,7 +39,8 @@ fn words(command: &clap::Command) -> BTreeSet<String> {
 fn no_command_and_no_flag_of_an_earlier_release_disappears() {
     let mut root = crate::command();
     root.build();
-    for line in FLAGS.lines() {
+    // One line for each command: its flags, subcommands and their aliases.
+    for line in lines("flags.txt") {
         let (path, released) = line.split_once(": ").expect("a command and its words");
         let names = path.split(' ').filter(|name| *name != "replisome");
         let command = names.fold(&root, |command, name| {
@@ -89,13 +96,17 @@ fn no_metric_of_an_earlier_release_disappears() {
         crate::daemon::worker_metrics::describe();
     });
     let names = described.0.into_inner();
-    let missing: Vec<_> = METRICS.lines().filter(|name| !names.contains(*name)).collect();
+    let missing: Vec<_> = lines("metrics.txt").into_iter().filter(|name| !names.contains(name)).collect();
     assert!(missing.is_empty(), "{missing:?} disappeared");
 }
 
 #[test]
 fn configuration_files_of_an_earlier_release_are_accepted() {
-    let file = |name| Path::new(FILES).join(name);
-    assert!(ControllerFile::load(Some(&file("controller.toml")), false).is_ok());
-    assert!(WorkerFile::load(Some(&file("worker.toml")), false).is_ok());
+    // These files set every key except `tls`, which needs certificates. The tests of a fleet with TLS set that one.
+    for file in released("controller.toml") {
+        assert_eq!(ControllerFile::load(Some(&file), false).err().map(|failure| failure.to_string()), None);
+    }
+    for file in released("worker.toml") {
+        assert_eq!(WorkerFile::load(Some(&file), false).err().map(|failure| failure.to_string()), None);
+    }
 }

@@ -213,7 +213,7 @@ fn a_property_that_no_client_can_be_made_with_is_an_error_of_each_kind_of_client
 }
 
 #[test]
-fn a_connection_that_gives_no_answer_is_replaced_within_seconds() {
+fn a_connection_that_gives_no_answer_is_replaced_within_seconds_timed() {
     let brokers = brokers(1);
     let mut sink = sink(&brokers.bootstrap_servers());
     sink.open(Slot(0), &place(0)).unwrap();
@@ -226,7 +226,7 @@ fn a_connection_that_gives_no_answer_is_replaced_within_seconds() {
     brokers.broker_round_trip_time(1, Duration::ZERO).expect("no more delay");
     let begin = Instant::now();
     assert_eq!(drain(&mut sink), [Delivery { slot: Slot(0), offset: 1, outcome: Ok(()) }]);
-    assert!(begin.elapsed() < Duration::from_secs(15), "{:?}", begin.elapsed());
+    time_limit::check("replacing a silent connection", begin.elapsed(), Duration::from_secs(15));
 }
 
 #[test]

@@ -32,6 +32,18 @@ pub struct Committed {
     pub metadata: String,
 }
 
+/// The brokers of a partition.
+#[derive(Clone, Debug)]
+pub struct Replicas {
+    pub topic: String,
+    pub partition: i32,
+    /// -1 without a leader.
+    pub leader: i32,
+    pub replicas: Vec<i32>,
+    /// In ascending order.
+    pub in_sync: Vec<i32>,
+}
+
 /// The common configuration of all test clients.
 pub fn client_config(bootstrap: &str) -> ClientConfig {
     let mut config = ClientConfig::new();
@@ -112,13 +124,28 @@ impl Admin {
 
     /// The number of partitions; 0 if the topic does not exist.
     pub fn partitions(&self, topic: &str) -> i32 {
-        self.topics().get(topic).copied().unwrap_or(0)
+        self.leaders(topic).len() as i32
     }
 
     /// The broker that leads each partition.
     pub fn leaders(&self, topic: &str) -> Vec<i32> {
         let metadata = self.client.inner().fetch_metadata(Some(topic), CALL_DEADLINE).expect("fetch metadata");
         metadata.topics()[0].partitions().iter().map(|partition| partition.leader()).collect()
+    }
+
+    /// The brokers of all partitions, including those of Kafka's internal topics.
+    pub fn replicas(&self) -> Vec<Replicas> {
+        let metadata = self.client.inner().fetch_metadata(None, CALL_DEADLINE).expect("fetch metadata");
+        let partitions = metadata.topics().iter().flat_map(|topic| {
+            topic.partitions().iter().map(|partition| Replicas {
+                topic: topic.name().to_owned(),
+                partition: partition.id(),
+                leader: partition.leader(),
+                replicas: partition.replicas().to_vec(),
+                in_sync: BTreeSet::from_iter(partition.isr()).into_iter().copied().collect(),
+            })
+        });
+        partitions.collect()
     }
 
     /// The first and the end offset of a partition. The end is the last stable offset, or the high watermark if
@@ -139,8 +166,7 @@ impl Admin {
     pub fn ends(&self, topics: &[&str]) -> BTreeMap<(String, i32), i64> {
         let mut config = client_config(&self.bootstrap);
         let client: BaseConsumer = config.set("isolation.level", "read_committed").create().expect("create a consumer");
-        let counts = self.topics();
-        let partitions = |topic: &str| 0..counts.get(topic).copied().unwrap_or(0);
+        let partitions = |topic: &str| 0..self.partitions(topic);
         let places = topics.iter().flat_map(|topic| partitions(topic).map(move |partition| (*topic, partition)));
         let end = |(topic, partition)| {
             // After its start, a broker answers slightly before it leads its partitions. `offsets` waits for that.

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use crate::admin::Admin;
 use crate::arrivals::{Arrivals, TopicPartition};
 use crate::kafka_cluster::KafkaCluster;
-use crate::load::{Load, Pace};
+use crate::load::{Load, Pace, STEADY};
 use crate::{compare, contents, wait};
 
 /// Length of the baseline: the undisturbed flow before a fault, for comparison.
@@ -20,6 +20,11 @@ const QUIET_DEADLINE: Duration = Duration::from_secs(300);
 pub const SILENCE_MAX: Duration = Duration::from_millis(500);
 /// Longest time until the first record of each partition arrives.
 const FIRST_DEADLINE: Duration = Duration::from_secs(60);
+
+/// The usual pace of a flow. A timed run needs frequent records to measure silences. Other runs save the CPU time.
+pub fn usual_pace() -> Pace {
+    if time_limit::is_enforced() { STEADY } else { Pace { interval: 5 * STEADY.interval, batch: 2, ..STEADY } }
+}
 
 /// A steady flow of records in each partition.
 #[derive(Debug)]
@@ -99,21 +104,19 @@ impl Flow {
         });
     }
 
-    /// Waits until the undisturbed flow has been quiet for 5 s, and returns the start of this period. Silences are
-    /// measured from there.
+    /// Waits until the flow is steady, and returns the time from which silences are measured. In a timed run, the last
+    /// five seconds must have been quiet.
     #[track_caller]
     pub fn wait_for_baseline(&self) -> Instant {
-        let started = Instant::now();
-        loop {
-            wait::pass(BASELINE);
-            let from = Instant::now() - BASELINE;
-            let silence = self.arrivals.longest_silence(from, Instant::now(), |place| self.topics.contains(&place.0));
-            if silence <= QUIET {
-                return from;
-            }
-            eprintln!("the baseline has a silence of {} ms, which is too long to measure a fault", silence.as_millis());
-            assert!(started.elapsed() < QUIET_DEADLINE, "no quiet baseline within {QUIET_DEADLINE:?}");
+        if !time_limit::is_enforced() {
+            self.wait_for_more(&self.counts());
+            return Instant::now();
         }
+        wait::until("the flow has no silence for five seconds", QUIET_DEADLINE, || {
+            let now = Instant::now();
+            let silence = self.arrivals.longest_silence(now - BASELINE, now, |place| self.topics.contains(&place.0));
+            (silence <= QUIET).then(|| now - BASELINE)
+        })
     }
 
     /// Number of arrived records by partition.
@@ -161,11 +164,20 @@ impl Flow {
 }
 
 impl Silences {
-    /// Asserts that the other partitions were not disturbed, apart from pauses of the load itself on a busy machine.
+    /// Checks that the other partitions were not disturbed, apart from pauses of the load itself on a busy machine.
     #[track_caller]
-    pub fn assert_others_undisturbed(&self, what: &str) {
-        let silence = self.others.saturating_sub(self.load);
-        assert!(silence <= SILENCE_MAX, "{what}: others were silent for {silence:?}: {self:?}");
+    pub fn check_others(&self, what: &str) {
+        time_limit::check(
+            &format!("{what}: silence of the others"),
+            self.others.saturating_sub(self.load),
+            SILENCE_MAX,
+        );
+    }
+
+    /// Checks the silence of the affected partitions, apart from pauses of the load itself.
+    #[track_caller]
+    pub fn check_concerned(&self, what: &str, limit: Duration) {
+        time_limit::check(&format!("{what}: silence"), self.concerned.saturating_sub(self.load), limit);
     }
 }
 

@@ -8,11 +8,16 @@ use std::process::{Command, Stdio};
 use std::sync::OnceLock;
 use std::{env, process};
 
+/// Flags for a JVM that lives for seconds. They save CPU time at its start, and lower its top speed.
+pub const SHORT_LIVED: [&str; 3] = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData"];
+
 /// A set of jars, defined by a pom in `tests/jars/`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Jars {
     /// The brokers under test and Kafka's own tools.
     Kafka,
+    /// Kafka 2.4 and ZooKeeper.
+    Kafka24,
     /// Kafka 2.8 and ZooKeeper.
     Kafka28,
     /// Kafka 3.9, the last version with MirrorMaker 1.
@@ -28,11 +33,13 @@ impl Jars {
     /// If Maven is missing or fails; the message contains its output.
     pub fn directory(self) -> &'static Path {
         static KAFKA: OnceLock<PathBuf> = OnceLock::new();
+        static KAFKA_2_4: OnceLock<PathBuf> = OnceLock::new();
         static KAFKA_2_8: OnceLock<PathBuf> = OnceLock::new();
         static MIRROR_MAKER: OnceLock<PathBuf> = OnceLock::new();
         static CONNECT: OnceLock<PathBuf> = OnceLock::new();
         match self {
             Self::Kafka => KAFKA.get_or_init(|| self.fetch()),
+            Self::Kafka24 => KAFKA_2_4.get_or_init(|| self.fetch()),
             Self::Kafka28 => KAFKA_2_8.get_or_init(|| self.fetch()),
             Self::MirrorMaker => MIRROR_MAKER.get_or_init(|| self.fetch()),
             Self::Connect => CONNECT.get_or_init(|| self.fetch()),
@@ -47,7 +54,7 @@ impl Jars {
         let logging = directory.join(self.logging().0);
         match self {
             Self::Kafka | Self::Connect => command.arg(format!("-Dlog4j2.configurationFile={}", logging.display())),
-            Self::Kafka28 | Self::MirrorMaker => {
+            Self::Kafka24 | Self::Kafka28 | Self::MirrorMaker => {
                 command.arg(format!("-Dlog4j.configuration=file:{}", logging.display()))
             }
         };
@@ -71,6 +78,7 @@ impl Jars {
     fn name(self) -> &'static str {
         match self {
             Self::Kafka => "kafka",
+            Self::Kafka24 => "kafka-2.4",
             Self::Kafka28 => "kafka-2.8",
             Self::MirrorMaker => "mirror-maker",
             Self::Connect => "connect",
@@ -80,6 +88,7 @@ impl Jars {
     fn pom(self) -> &'static str {
         match self {
             Self::Kafka => include_str!("../jars/kafka.xml"),
+            Self::Kafka24 => include_str!("../jars/kafka-2.4.xml"),
             Self::Kafka28 => include_str!("../jars/kafka-2.8.xml"),
             Self::MirrorMaker => include_str!("../jars/mirror-maker.xml"),
             Self::Connect => include_str!("../jars/connect.xml"),
@@ -89,7 +98,9 @@ impl Jars {
     fn logging(self) -> (&'static str, &'static str) {
         match self {
             Self::Kafka | Self::Connect => ("log4j2.xml", include_str!("../jars/log4j2.xml")),
-            Self::Kafka28 | Self::MirrorMaker => ("log4j.properties", include_str!("../jars/log4j.properties")),
+            Self::Kafka24 | Self::Kafka28 | Self::MirrorMaker => {
+                ("log4j.properties", include_str!("../jars/log4j.properties"))
+            }
         }
     }
 

@@ -1,5 +1,6 @@
 //! A Kafka cluster of one broker. With KRaft, broker and controller are one process. More brokers can join, each with a process of
-//! its own. Owns its process, ports and data. Never creates topics. Starting returns only when the broker answers.
+//! its own; see also [`crate::replicated_cluster`]. Owns its process, ports and data. Never creates topics. Starting returns only
+//! when the broker answers.
 
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
@@ -10,9 +11,9 @@ use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::metadata::Metadata;
 
 use crate::child::{self, Child, Signal};
-use crate::jars::{self, Jars};
+use crate::jars::{self, Jars, SHORT_LIVED};
 use crate::scratch::{self, Scratch};
-use crate::{admin, ports, wait};
+use crate::{admin, contents, load, ports, wait};
 
 const START_DEADLINE: Duration = Duration::from_secs(90);
 const STOP_DEADLINE: Duration = Duration::from_secs(60);
@@ -25,6 +26,8 @@ pub enum Release {
     V3_9,
     /// With ZooKeeper.
     V2_8,
+    /// With ZooKeeper, and without topic ids.
+    V2_4,
 }
 
 impl Release {
@@ -33,6 +36,7 @@ impl Release {
             Self::Current => Jars::Kafka,
             Self::V3_9 => Jars::MirrorMaker,
             Self::V2_8 => Jars::Kafka28,
+            Self::V2_4 => Jars::Kafka24,
         }
     }
 }
@@ -50,7 +54,21 @@ pub struct Options<'a> {
     pub listeners: &'a [(&'a str, &'a str, u16)],
     /// A directory with Java classes that the properties refer to, such as a policy.
     pub classes: Option<&'a Path>,
+    /// Whether the JVM is set up for speed, and not for a quick start.
+    pub is_benchmarked: bool,
 }
+
+/// What a process does in its cluster.
+#[derive(Clone, Copy)]
+enum Role<'a> {
+    BrokerAndController,
+    Controller,
+    /// A broker with this id in the cluster of that controller.
+    Broker(i32, &'a KafkaCluster),
+}
+
+/// The node id of a controller that is no broker.
+const CONTROLLER_ID: i32 = 100;
 
 /// Server properties for clusters of two brokers: each has all partitions, and leads its part of them soon after it starts.
 pub const OF_TWO: &[(&str, &str)] = &[
@@ -65,11 +83,12 @@ pub struct KafkaCluster {
     port: u16,
     bootstrap: String,
     sasl_bootstrap: String,
-    /// The port of the controller or of ZooKeeper.
-    controller: u16,
+    /// The node id and address of the controller.
+    voter: String,
     scratch: Scratch,
     jars: Jars,
     classes: Option<PathBuf>,
+    is_benchmarked: bool,
     broker: Mutex<Option<Child>>,
     /// Killed when dropped.
     _zookeeper: Option<Child>,
@@ -85,38 +104,55 @@ pub fn shared() -> (&'static KafkaCluster, &'static KafkaCluster) {
 impl KafkaCluster {
     /// Starts a private cluster and waits until it answers.
     pub fn start(name: &str, options: Options<'_>) -> Self {
-        Self::start_node(name, options, None)
+        let cluster = Self::prepare(name, options, Role::BrokerAndController);
+        cluster.start_again();
+        cluster
     }
 
-    /// Starts another broker of this cluster. `id` is from 2 on.
-    pub fn join(&self, id: u16, options: Options<'_>) -> Self {
-        Self::start_node(&format!("{}-{id}", self.port), options, Some((self, id)))
+    /// Starts a controller that is no broker. Brokers that [`Self::join`] it wait until it answers.
+    pub(crate) fn start_controller(name: &str, options: Options<'_>) -> Self {
+        let controller = Self::prepare(&format!("{name}-controller"), options, Role::Controller);
+        controller.spawn();
+        controller
     }
 
-    fn start_node(name: &str, options: Options<'_>, joins: Option<(&Self, u16)>) -> Self {
-        let (plain, sasl) = (ports::free(), ports::free());
-        let controller = joins.map_or_else(ports::free, |(first, _)| first.controller);
+    /// Starts another broker of this cluster, with an unused id.
+    pub fn join(&self, id: i32, options: Options<'_>) -> Self {
+        let broker = Self::prepare(&format!("{}-{id}", self.port), options, Role::Broker(id, self));
+        broker.start_again();
+        broker
+    }
+
+    fn prepare(name: &str, options: Options<'_>, role: Role<'_>) -> Self {
+        let (plain, sasl, controller) = (ports::free(), ports::free(), ports::free());
         let scratch = Scratch::new(name);
         let data = scratch.path().join("data");
         let jars = options.release.jars();
         let mut properties =
             vec![("inter.broker.listener.name", "PLAINTEXT".to_owned()), ("log.dirs", data.display().to_string())];
-        let mut listeners = format!("PLAINTEXT://127.0.0.1:{plain}");
-        let zookeeper = if options.release == Release::V2_8 {
-            properties.push(("broker.id", "1".to_owned()));
+        let (for_clients, for_brokers) =
+            (format!("PLAINTEXT://127.0.0.1:{plain}"), format!("CONTROLLER://127.0.0.1:{controller}"));
+        let (id, roles, mut listeners) = match role {
+            Role::BrokerAndController => (1, "broker,controller", format!("{for_clients},{for_brokers}")),
+            Role::Controller => (CONTROLLER_ID, "controller", for_brokers),
+            Role::Broker(id, _) => (id, "broker", for_clients.clone()),
+        };
+        let (cluster, voter) = match role {
+            Role::Broker(_, first) => (first.port, first.voter.clone()),
+            Role::BrokerAndController | Role::Controller => (plain, format!("{id}@127.0.0.1:{controller}")),
+        };
+        let zookeeper = if matches!(options.release, Release::V2_4 | Release::V2_8) {
+            listeners = for_clients;
+            properties.push(("broker.id", id.to_string()));
             properties.push(("zookeeper.connect", format!("127.0.0.1:{controller}")));
+            properties.push(("zookeeper.connection.timeout.ms", START_DEADLINE.as_millis().to_string()));
             Some(start_zookeeper(jars, &scratch, controller))
         } else {
-            let (cluster, id) = joins.map_or((plain, 1), |(first, id)| (first.port, id));
             format_storage(jars, &data, cluster, id);
-            let roles = if joins.is_none() { "broker,controller" } else { "broker" };
             properties.push(("process.roles", roles.to_owned()));
             properties.push(("node.id", id.to_string()));
-            properties.push(("controller.quorum.voters", format!("1@127.0.0.1:{controller}")));
+            properties.push(("controller.quorum.voters", voter.clone()));
             properties.push(("controller.listener.names", "CONTROLLER".to_owned()));
-            if joins.is_none() {
-                listeners += &format!(",CONTROLLER://127.0.0.1:{controller}");
-            }
             None
         };
         if !options.users.is_empty() {
@@ -142,19 +178,18 @@ impl KafkaCluster {
         properties.extend(options.properties.iter().map(|(key, value)| (*key, (*value).to_owned())));
         let lines: Vec<(&str, &str)> = properties.iter().map(|(key, value)| (*key, value.as_str())).collect();
         scratch.write_properties("server.properties", &lines);
-        let cluster = Self {
+        Self {
             port: plain,
-            controller,
+            voter,
             bootstrap: format!("127.0.0.1:{plain}"),
             sasl_bootstrap: format!("127.0.0.1:{sasl}"),
             scratch,
             jars,
             classes: options.classes.map(Path::to_owned),
+            is_benchmarked: options.is_benchmarked,
             broker: Mutex::new(None),
             _zookeeper: zookeeper,
-        };
-        cluster.start_again();
-        cluster
+        }
     }
 
     /// Starts two private clusters at the same time.
@@ -196,7 +231,21 @@ impl KafkaCluster {
     /// Starts the broker with the same ports and data after [`Self::kill`] or [`Self::stop`], and waits until it
     /// answers.
     pub fn start_again(&self) {
+        self.spawn();
+        self.wait_until_it_answers();
+    }
+
+    fn spawn(&self) {
+        match self.jars {
+            _ if self.is_benchmarked => self.spawn_with(&[]),
+            Jars::Kafka => self.spawn_with(&quick_start_flags()),
+            _ => self.spawn_with(&SHORT_LIVED.map(str::to_owned)),
+        }
+    }
+
+    fn spawn_with(&self, flags: &[String]) {
         let mut java = self.jars.java(512);
+        java.args(flags);
         if let Some(classes) = &self.classes {
             // Java uses the last class path.
             java.arg("-cp").arg(format!("{}/*:{}", self.jars.directory().display(), classes.display()));
@@ -206,7 +255,6 @@ impl KafkaCluster {
         java.stdout(self.scratch.log("broker.log")).stderr(self.scratch.log("broker.log"));
         let previous = self.broker().replace(child::spawn(java).expect("start java (is Java 17 installed?)"));
         assert!(previous.is_none(), "the broker already runs");
-        self.wait_until_it_answers();
     }
 
     /// [`Self::stop`] and [`Self::start_again`].
@@ -271,11 +319,34 @@ const QUICK_START: &[(&str, &str)] = &[
     ("broker.session.timeout.ms", "3000"),
     ("broker.heartbeat.interval.ms", "500"),
     ("log.cleaner.backoff.ms", "100"),
+    ("log.cleaner.dedupe.buffer.size", "8388608"),
     // Keep records with old timestamps by default. If a topic sets a retention, Kafka deletes them within a second.
     ("log.retention.ms", "-1"),
     ("log.retention.check.interval.ms", "1000"),
     ("num.recovery.threads.per.data.dir", "2"),
 ];
+
+/// The flags of a JVM with the current jars. They include an archive of the classes that a broker loads, which halves the CPU
+/// time of its start. A JVM ignores the archive of another version.
+pub(crate) fn quick_start_flags() -> Vec<String> {
+    let directory = Jars::Kafka.directory().with_extension("classes");
+    let flags = |flag: &str, directory: &Path| {
+        let archive = format!("-XX:{flag}={}", directory.join("broker.jsa").display());
+        SHORT_LIVED.into_iter().chain(["-Xlog:disable", &archive]).map(str::to_owned).collect::<Vec<_>>()
+    };
+    jars::make_once(&directory, |partial| {
+        let broker = KafkaCluster::prepare("classes", Options::default(), Role::BrokerAndController);
+        broker.spawn_with(&flags("ArchiveClassesAtExit", partial));
+        broker.wait_until_it_answers();
+        let admin = admin::Admin::new(broker.bootstrap());
+        admin.create_topic("classes", 1, &[]);
+        load::fill(broker.bootstrap(), "classes", 1, 1, 0);
+        contents::read(broker.bootstrap(), "classes");
+        admin.commit("classes", "classes", 0, 1, "");
+        broker.stop();
+    });
+    flags("SharedArchiveFile", &directory)
+}
 
 /// Starts ZooKeeper. Brokers wait until it answers.
 fn start_zookeeper(jars: Jars, scratch: &Scratch, port: u16) -> Child {
@@ -294,7 +365,7 @@ fn start_zookeeper(jars: Jars, scratch: &Scratch, port: u16) -> Child {
 }
 
 /// Copies formatted storage from the cache and changes its ids. Formatting would start a JVM each time.
-fn format_storage(jars: Jars, data: &Path, cluster: u16, node: u16) {
+fn format_storage(jars: Jars, data: &Path, cluster: u16, node: i32) {
     const TEMPLATE_ID: &str = "MkU3OEVBNTcwNTJENDM2Qk";
     let jars_name =
         jars.directory().file_name().and_then(|name| name.to_str()).expect("the jars' directory has a plain name");
@@ -325,7 +396,7 @@ fn format_storage(jars: Jars, data: &Path, cluster: u16, node: u16) {
     let cluster_id = format!("replisome-tests-{cluster:A>6}");
     // No two brokers of a cluster may have a directory with the same id.
     let directory = |line: &str| match line.starts_with("directory.id=") {
-        true => format!("directory.id=replisome-tests-{node:A<6}"),
+        true => format!("directory.id=replisome-tests-{node:A>5}A"),
         false => line.replace("node.id=1", &format!("node.id={node}")),
     };
     let lines: Vec<String> = text.replace(TEMPLATE_ID, &cluster_id).lines().map(directory).collect();

@@ -4,6 +4,7 @@
 use std::fs;
 
 use crate::jars::Jars;
+use crate::kafka_cluster::quick_start_flags;
 use crate::scratch::Scratch;
 
 /// Runs the tool with this class name, and returns its stdout.
@@ -13,7 +14,7 @@ use crate::scratch::Scratch;
 #[track_caller]
 pub fn run(class: &str, args: &[&str]) -> String {
     let mut java = Jars::Kafka.java(256);
-    java.args(["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC"]);
+    java.args(quick_start_flags());
     // The tools print their results to stdout, so their log must not go there.
     java.arg("-Dlog4j2.level=OFF").arg("-Dlog4j2.configurationFile=").arg(class).args(args);
     let output = java.output().expect("start java (is Java 17 installed?)");

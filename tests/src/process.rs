@@ -36,6 +36,11 @@ pub fn binary() -> PathBuf {
     path
 }
 
+/// The binary of the previous release, if `$REPLISOME_PREVIOUS` names one.
+pub fn previous_binary() -> Option<PathBuf> {
+    env::var_os("REPLISOME_PREVIOUS").filter(|path| !path.is_empty()).map(PathBuf::from)
+}
+
 impl Replisome {
     /// Starts `replisome` with these arguments.
     pub fn start<S: AsRef<OsStr>>(args: impl IntoIterator<Item = S>) -> Self {

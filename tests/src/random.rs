@@ -15,12 +15,13 @@ impl Random {
         Self(seed)
     }
 
-    /// A generator with the seed from [`SEED_VARIABLE`], or with a new one. Prints the command line that repeats
-    /// `test`.
-    pub fn for_test(test: &str) -> Self {
+    /// A generator with the seed from [`SEED_VARIABLE`], or with a new one. Prints the command line that repeats the
+    /// calling test.
+    pub fn for_test() -> Self {
         let fresh = || SystemTime::now().duration_since(UNIX_EPOCH).map_or(1, |age| age.as_nanos() as u64);
         let seed = std::env::var(SEED_VARIABLE).ok().and_then(|text| text.parse().ok()).unwrap_or_else(fresh);
-        eprintln!("seed {seed}; repeat with: {SEED_VARIABLE}={seed} cargo test -p replisome-tests {test}");
+        let test = std::thread::current().name().unwrap_or_default().to_owned();
+        eprintln!("seed {seed}; repeat with: {SEED_VARIABLE}={seed} make test-one NAME={test}");
         Self(seed)
     }
 

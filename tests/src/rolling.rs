@@ -5,9 +5,8 @@ use std::collections::BTreeSet;
 use std::time::Instant;
 
 use crate::fleet::{Fleet, Node, PATIENCE, Place, Table};
-use crate::flow::{Flow, SILENCE_MAX};
+use crate::flow::{Flow, SILENCE_MAX, usual_pace};
 use crate::kafka_cluster::shared;
-use crate::load::STEADY;
 
 /// A fleet that copies topics with a steady load.
 pub struct Rolling {
@@ -24,7 +23,7 @@ impl Rolling {
     pub fn start(mut fleet: Fleet, topics: &[&str]) -> Self {
         const PARTITIONS: i32 = 8;
         let (source, target) = shared();
-        let flow = Flow::start(source, target, topics, PARTITIONS, STEADY);
+        let flow = Flow::start(source, target, topics, PARTITIONS, usual_pace());
         fleet.start_all();
         let include: Vec<&str> = topics.iter().flat_map(|topic| ["--include", *topic]).collect();
         fleet.add_route("rolling", source, target, &include);
@@ -80,7 +79,11 @@ impl Rolling {
             silences.load.as_millis()
         );
         assert_eq!(moved, 0, "only its own partitions may move");
-        assert!(silences.others <= SILENCE_MAX.max(silences.load * 2), "{silences:?}");
+        time_limit::check(
+            &format!("{name}: silence of the others"),
+            silences.others,
+            SILENCE_MAX.max(silences.load * 2),
+        );
     }
 
     /// Ends the load, and checks that each record arrived once, in order.

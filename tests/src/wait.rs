@@ -2,9 +2,12 @@
 
 use std::time::{Duration, Instant};
 
-/// Interval between two checks of a condition: short compared with the measured times, long compared with the cost of a
-/// check.
-const LOOK_INTERVAL: Duration = Duration::from_millis(10);
+/// The shortest pause between two checks of a condition: short compared with the measured times.
+const PAUSE_MIN: Duration = Duration::from_millis(10);
+const PAUSE_MAX: Duration = Duration::from_millis(300);
+/// A pause is this many times as long as the check before it. Many checks start a process or a client, and must leave the
+/// cores to the processes under test.
+const PAUSE_PER_CHECK: u32 = 4;
 
 /// Calls `look` until it returns a value, and returns this value.
 ///
@@ -33,12 +36,13 @@ pub fn until_true(what: &str, deadline: Duration, mut look: impl FnMut() -> bool
 pub fn until_or_none<T>(deadline: Duration, mut look: impl FnMut() -> Option<T>) -> Option<T> {
     let started = Instant::now();
     loop {
+        let checked = Instant::now();
         if let Some(value) = look() {
             return Some(value);
         }
         if started.elapsed() >= deadline {
             return None;
         }
-        std::thread::sleep(LOOK_INTERVAL);
+        std::thread::sleep((checked.elapsed() * PAUSE_PER_CHECK).clamp(PAUSE_MIN, PAUSE_MAX));
     }
 }

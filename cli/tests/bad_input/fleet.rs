@@ -31,13 +31,17 @@ fn an_invalid_address_is_reported_with_its_origin() {
 }
 
 #[test]
-fn unreachable_controllers_are_reported_at_once_with_reasons() {
+fn unreachable_controllers_are_reported_at_once_with_reasons_timed() {
     for verb in [&["route", "list"][..], &["status"], &["controller", "list"], &["topic", "add", "-r", "r", "t"]] {
         let started = Instant::now();
         let output = at("127.0.0.1:1,no-such-host.invalid:7401", verb);
         let texts = ["no controller can be reached", "127.0.0.1:1: connection refused", "no-such-host.invalid:7401: "];
         fails(&output, 6, &texts);
-        assert!(started.elapsed() < Duration::from_secs(8), "{verb:?} took {:?}", started.elapsed());
+        time_limit::check(
+            &format!("{} without controllers", verb.join(" ")),
+            started.elapsed(),
+            Duration::from_secs(8),
+        );
     }
 }
 

@@ -10,10 +10,10 @@ use tempfile::TempDir;
 
 use crate::{Fleet, Process, configured, free_address, wait_for};
 
-/// The release of commit 7017ef2: data format 7.
-const FORMAT_7: &str = "7017ef2";
+/// The commits of the releases. They wrote the data formats 7 and 10.
+const RELEASES: [&str; 2] = ["7017ef2", "8be27c3"];
 
-/// The fields that come from stored data. All others depend on running workers and clusters.
+/// The lists, with their fields that come from stored data. All others depend on running workers and clusters.
 const STORED: &[(&str, &[&str], &[&str])] = &[
     ("clusters", &["cluster", "list"], &["name", "bootstrap", "routes", "properties"]),
     ("topics", &["topic", "list"], &["route", "topic", "target_topic", "partitions"]),
@@ -24,20 +24,8 @@ const STORED: &[(&str, &[&str], &[&str])] = &[
     ),
 ];
 
-const STORED_OF_ROUTE: &[&str] = &[
-    "name",
-    "source",
-    "target",
-    "delivery",
-    "pool",
-    "group",
-    "include",
-    "exclude",
-    "start",
-    "manage_topics",
-    "topics",
-    "partitions",
-];
+/// The fields of a route that do not come from stored data.
+const OBSERVED_OF_ROUTE: &[&str] = &["lag", "lag_records", "lag_state", "trouble"];
 
 fn stored_by(release: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/commands/released").join(release)
@@ -87,9 +75,23 @@ fn assert_lists_the_same(fleet: &Fleet, listing: &Value) {
     for (name, command, _) in STORED {
         assert_keeps_the_fields(&fleet.json(command)[0], &listing[name][0], name);
     }
-    let route = fleet.json(&["route", "describe", "west-east"]);
-    assert_keeps_the_fields(&route, &listing["route"], "route");
-    assert_eq!(only(&route, STORED_OF_ROUTE), only(&listing["route"], STORED_OF_ROUTE));
+    let routes = listing["routes"].as_array().expect("rows");
+    assert_eq!(fleet.json(&["route", "list"]).as_array().map(Vec::len), Some(routes.len()));
+    for released in routes.iter().chain(listing.get("route")) {
+        let route = fleet.json(&["route", "describe", released["name"].as_str().expect("a name")]);
+        assert_keeps_the_fields(&route, released, "route");
+        let fields = released.as_object().expect("an object").keys().map(String::as_str);
+        let stored: Vec<&str> = fields.filter(|field| !OBSERVED_OF_ROUTE.contains(field)).collect();
+        assert_eq!(only(&route, &stored), only(released, &stored));
+    }
+    if let Some(exported) = listing.get("export") {
+        assert_eq!(
+            String::from_utf8_lossy(&fleet.run(&["route", "export"]).stdout),
+            exported.as_str().expect("a text")
+        );
+    }
+    let has_token = listing["events"].to_string().contains("token ci created");
+    assert_eq!(fleet.json(&["token", "list"])[0]["name"] == "ci", has_token);
     let paused = |rows: &Value| -> Vec<(Value, Value)> {
         let is_paused = |row: &&Value| row["state"] == "paused";
         let place = |row: &Value| (row["topic"].clone(), row["partition"].clone());
@@ -106,21 +108,26 @@ fn listing(release: &str) -> Value {
 
 #[test]
 fn a_data_directory_of_an_earlier_release_opens_completely() {
-    let (directory, listing) = (tempfile::tempdir().expect("a directory"), listing(FORMAT_7));
-    copy(&stored_by(FORMAT_7).join("data"), &directory.path().join("data"));
-    let fleet = started_on(directory, free_address());
-    assert_lists_the_same(&fleet, &listing);
-    let events = |value: &Value| value.as_array().expect("rows").clone();
-    let (now, before) = (events(&fleet.json(&["event", "list"])), events(&listing["events"]));
-    assert_eq!(now[..before.len()], before[..]);
+    for release in RELEASES {
+        let (directory, listing) = (tempfile::tempdir().expect("a directory"), listing(release));
+        copy(&stored_by(release).join("data"), &directory.path().join("data"));
+        let fleet = started_on(directory, free_address());
+        assert_lists_the_same(&fleet, &listing);
+        let events = |value: &Value| value.as_array().expect("rows").clone();
+        let (now, before) = (events(&fleet.json(&["event", "list"])), events(&listing["events"]));
+        assert_eq!(now[..before.len()], before[..]);
+    }
 }
 
 #[test]
 fn a_backup_of_an_earlier_release_is_restored_completely() {
-    let (directory, listing) = (tempfile::tempdir().expect("a directory"), listing(FORMAT_7));
-    let (address, backup) = (free_address(), stored_by(FORMAT_7).join("fleet.backup"));
-    let mut restore = configured(&["controller", "restore"], 1, &address, &directory);
-    let output = restore.arg(backup).env("REPLISOME_INITIAL_MEMBERS", format!("1={address}")).output().expect("runs");
-    assert!(output.status.success(), "{output:?}");
-    assert_lists_the_same(&started_on(directory, address), &listing);
+    for release in RELEASES {
+        let (directory, listing) = (tempfile::tempdir().expect("a directory"), listing(release));
+        let (address, backup) = (free_address(), stored_by(release).join("fleet.backup"));
+        let mut restore = configured(&["controller", "restore"], 1, &address, &directory);
+        let output =
+            restore.arg(backup).env("REPLISOME_INITIAL_MEMBERS", format!("1={address}")).output().expect("runs");
+        assert!(output.status.success(), "{output:?}");
+        assert_lists_the_same(&started_on(directory, address), &listing);
+    }
 }

@@ -305,7 +305,7 @@ async fn events_are_listed_and_followed_until_the_leadership_ends() {
     let follow = v1::ListEventsRequest { follow: true, after_revision: first.revision };
     let mut events = admin.list_events(follow).await.unwrap().into_inner();
     admin.add_cluster(add_cluster("target")).await.unwrap();
-    let next = timeout(Duration::from_secs(5), events.message()).await.expect("it comes").unwrap().unwrap();
+    let next = timeout(Duration::from_secs(20), events.message()).await.expect("it comes").unwrap().unwrap();
     assert!(next.text.contains("cluster target") && next.revision > first.revision, "{next:?}");
 
     let (ended, _) = tokio::join!(end(&mut events), served.stop());

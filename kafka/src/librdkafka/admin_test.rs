@@ -22,7 +22,7 @@ fn place(name: &str, partition: u32) -> TopicPartition {
 }
 
 #[test]
-fn what_a_cluster_lacks_fails_at_once() {
+fn what_a_cluster_lacks_fails_at_once_timed() {
     let cluster = MockCluster::new(2).unwrap();
     cluster.create_topic("a", 3, 1).unwrap();
     let admin = admin(&cluster.bootstrap_servers());
@@ -38,7 +38,7 @@ fn what_a_cluster_lacks_fails_at_once() {
         admin.delete_group("g").unwrap_err().kind,
     ];
     assert_eq!(kinds, [ErrorKind::Unsupported; 6]);
-    assert!(begin.elapsed() < Duration::from_secs(3), "{:?}", begin.elapsed());
+    time_limit::check("six unsupported requests", begin.elapsed(), Duration::from_secs(3));
 }
 
 #[test]
@@ -84,7 +84,7 @@ fn all_queries() -> Vec<(TopicPartition, OffsetQuery)> {
 fn assert_second_fails_alone(admin: &LibrdkafkaAdmin) {
     let begin = Instant::now();
     let found = admin.offsets(&all_queries()).unwrap();
-    assert!(begin.elapsed() < 2 * QUESTION_TIMEOUT, "the brokers are asked at the same time: {:?}", begin.elapsed());
+    time_limit::check("offsets of two brokers, asked at the same time", begin.elapsed(), 2 * QUESTION_TIMEOUT);
     for ((place, query), found) in all_queries().iter().zip(found) {
         let expected = if place.partition.0 % 2 == 0 { Ok(NextOffset(0)) } else { Err(ErrorKind::Unreachable) };
         assert_eq!(found.map_err(|error| error.kind), expected, "{place} {query:?}");
@@ -92,14 +92,14 @@ fn assert_second_fails_alone(admin: &LibrdkafkaAdmin) {
 }
 
 #[test]
-fn a_silent_broker_fails_its_own_partitions_only() {
+fn a_silent_broker_fails_its_own_partitions_only_timed() {
     let (cluster, admin) = two_leaders();
     cluster.broker_round_trip_time(2, Duration::from_secs(60)).unwrap();
     assert_second_fails_alone(&admin);
 }
 
 #[test]
-fn a_stopped_broker_fails_its_own_partitions_only_until_another_one_leads_them() {
+fn a_stopped_broker_fails_its_own_partitions_only_until_another_one_leads_them_timed() {
     let (cluster, admin) = two_leaders();
     cluster.broker_down(2).unwrap();
     assert_second_fails_alone(&admin);
@@ -110,7 +110,7 @@ fn a_stopped_broker_fails_its_own_partitions_only_until_another_one_leads_them()
 }
 
 #[test]
-fn partitions_without_a_leader_are_told_from_missing_ones() {
+fn partitions_without_a_leader_are_told_from_missing_ones_timed() {
     let cluster = MockCluster::new(1).unwrap();
     cluster.create_topic("a", 2, 1).unwrap();
     cluster.partition_leader("a", 0, None).unwrap();
@@ -120,7 +120,7 @@ fn partitions_without_a_leader_are_told_from_missing_ones() {
         let found = admin.offsets(&[0, 9].map(|partition| (place("a", partition), OffsetQuery::Earliest))).unwrap();
         let kinds: Vec<_> = found.into_iter().map(|found| found.unwrap_err().kind).collect();
         assert_eq!(kinds, [ErrorKind::Unreachable, ErrorKind::UnknownTopic]);
-        assert!(begin.elapsed() < Duration::from_secs(2), "{:?}", begin.elapsed());
+        time_limit::check("offsets without a leader", begin.elapsed(), Duration::from_secs(2));
     }
 }
 
@@ -134,13 +134,13 @@ fn a_failure_without_a_broker_s_own_words_has_the_client_s() {
 }
 
 #[test]
-fn an_unreachable_cluster_is_reported_as_unreachable() {
+fn an_unreachable_cluster_is_reported_as_unreachable_timed() {
     let admin = admin("127.0.0.1:1");
     let begin = Instant::now();
     let error = admin.topics().unwrap_err();
     assert_eq!(error.kind, ErrorKind::Unreachable, "{error}");
     assert!(error.text.contains("refused"), "{error}");
-    assert!(begin.elapsed() < QUESTION_TIMEOUT + Duration::from_secs(2));
+    time_limit::check("topics of an unreachable cluster", begin.elapsed(), QUESTION_TIMEOUT + Duration::from_secs(2));
     assert_eq!(
         admin.create_topic(&NewTopic { name: topic("b"), partitions: 1, configs: BTreeMap::new() }).unwrap_err().kind,
         ErrorKind::Unreachable

@@ -32,3 +32,9 @@ pub(crate) use errors::kind as error_kind;
 pub use offsets::LibrdkafkaOffsets;
 pub use sink::LibrdkafkaSink;
 pub use source::LibrdkafkaSource;
+
+/// Call this first in a process. OpenSSL starts at its first use, for example for a key store. Started in that way, it frees
+/// its state when the process ends, while threads of librdkafka can still use it.
+pub fn start_openssl() {
+    openssl::init();
+}

@@ -46,7 +46,7 @@ fn main() -> ExitCode {
     let args = Args::parse();
     // Brokers as they are used: the network buffers follow the connection.
     let properties = [("socket.send.buffer.bytes", "-1"), ("socket.receive.buffer.bytes", "-1")];
-    let options = Options { properties: &properties, ..Options::default() };
+    let options = Options { properties: &properties, is_benchmarked: true, ..Options::default() };
     let (source, target) = KafkaCluster::start_pair("bench", options);
     let is_chosen = |name: &str| args.only.iter().any(|text| name.contains(text));
     let mut report = Report::default();

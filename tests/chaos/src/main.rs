@@ -51,6 +51,7 @@ struct Args {
 
 fn main() -> ExitCode {
     let args = Args::parse();
+    time_limit::enforce();
     let scenarios = match chosen(&args) {
         Ok(scenarios) => scenarios,
         Err(error) => {

@@ -1,14 +1,13 @@
 //! Runs one scenario from start to end: brokers, a fleet behind relays, and a steady load on 48 partitions. Owns the
 //! setup, and the final check of all records.
 
-use std::env;
-use std::path::Path;
 use std::sync::OnceLock;
 use std::time::Instant;
 
 use replisome_tests::fleet::{Fleet, Table};
 use replisome_tests::flow::Flow;
 use replisome_tests::kafka_cluster::{KafkaCluster, Options};
+use replisome_tests::process::previous_binary;
 use replisome_tests::random::Random;
 
 use crate::history::History;
@@ -17,8 +16,6 @@ use crate::scenario::Scenario;
 use crate::step::{self, Past};
 use crate::victims::Victims;
 
-/// The variable with the binary of the previous release.
-const PREVIOUS: &str = "REPLISOME_PREVIOUS";
 const CONTROLLERS: usize = 3;
 const TOPICS: usize = 6;
 const PARTITIONS: i32 = 8;
@@ -58,7 +55,7 @@ pub fn run(scenario: &Scenario) -> Report {
     let started = Instant::now();
     let mut scene = Scene::set_up(scenario);
     eprintln!("{ROWS} partitions are being copied after {:.1?}; seed {}", started.elapsed(), scenario.seed);
-    let copies_once = scenario.exactly_once && scenario.engine != "records" && env::var_os(PREVIOUS).is_none();
+    let copies_once = scenario.exactly_once && scenario.engine != "records" && previous_binary().is_none();
     if copies_once {
         let engine = scene.fleet.json(&["route", "describe", &scene.route])["engine"].clone();
         assert_eq!(engine, "batches", "only whole batches are copied exactly once");
@@ -70,7 +67,6 @@ pub fn run(scenario: &Scenario) -> Report {
     for round in 0..scenario.rounds {
         for (index, step) in scenario.step.iter().enumerate() {
             let outcome = step::take(step, round, scenario, &mut scene, &mut past);
-            eprintln!("round {}: {} ({}): {outcome}", round + 1, step.title(), past.victims);
             report.add(index, outcome);
         }
     }
@@ -92,9 +88,9 @@ impl Scene {
         let topics: Vec<&str> = topics.iter().map(String::as_str).collect();
         let flow = Flow::start(source, target, &topics, PARTITIONS, scenario.pace());
         let mut fleet = Fleet::prepare(CONTROLLERS, scenario.workers).behind_relays();
-        if let Some(previous) = env::var_os(PREVIOUS) {
+        if let Some(previous) = previous_binary() {
             let members = fleet.controllers.iter_mut().chain(&mut fleet.workers);
-            members.skip(1).step_by(2).for_each(|node| node.set_binary(Path::new(&previous)));
+            members.skip(1).step_by(2).for_each(|node| node.set_binary(&previous));
         }
         for (key, value) in &scenario.timing {
             let variable = format!("REPLISOME_TIMING_{}", key.to_uppercase().replace('-', "_"));

@@ -66,15 +66,15 @@ pub fn take(step: &Step, round: usize, scenario: &Scenario, scene: &mut Scene, p
     let silences = scene.flow.silences(from, fault, until, &concerned);
     let twice = scene.flow.twice().values().sum::<u64>() - twice_before.values().sum::<u64>();
     let outcome = Outcome { silences, moved: changed.len(), twice, settled };
-    let what = || format!("{} ({victims}): {outcome}", step.title());
-    silences.assert_others_undisturbed(&what());
+    let what = format!("{} ({victims})", step.title());
+    eprintln!("round {}: {what}: {outcome}", round + 1);
+    silences.check_others(&what);
     if let Some(most) = step.silence_ms {
-        let silence = silences.concerned.saturating_sub(silences.load);
-        assert!(silence <= Duration::from_millis(most), "silence of more than {most} ms: {}", what());
+        silences.check_concerned(&what, Duration::from_millis(most));
     }
     if let Some(most) = step.twice_ms {
         let most = concerned.len() as u64 * most * scenario.records_per_second / 1_000;
-        assert!(twice <= most, "more than {most} records came twice: {}", what());
+        assert!(twice <= most, "more than {most} records came twice: {what}");
     }
     past.victims = victims.clone();
     past.table = after;

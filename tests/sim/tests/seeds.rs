@@ -1,13 +1,13 @@
-//! Simulates a hundred fleets: no invariant may be violated, each kind of fault must have an effect, and a repeated
-//! seed must give the same result.
+//! Simulates a few fleets: no invariant may be violated, and a repeated seed must give the same result. `make test-faults`
+//! runs a hundred, and checks that each kind of fault has an effect.
 //!
 //! The seeds start at `REPLISOME_TEST_SEED` (default 1).
 
 use std::process::{Command, Stdio};
 
-const SEEDS: &str = "100";
+const SEEDS: &str = "5";
 /// One in this number of seeds runs twice.
-const TWICE_EACH: &str = "20";
+const TWICE_EACH: &str = "5";
 
 #[test]
 fn seeds_violate_no_invariant_and_are_deterministic() {

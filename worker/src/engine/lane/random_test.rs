@@ -105,8 +105,8 @@ fn run<K: Tested>(world: &mut WorldOf<K>, seed: u64, events: Vec<Event>, check: 
     world.target.set_faults(Faults { refused: 0, ..Faults::rough(seed) });
     world.run_until("all is copied", |world| (0..3).all(|partition| world.is_copied(partition)));
     for partition in 0..3 {
-        world.check_order(partition);
+        let arrived = world.check_order(partition);
+        assert_eq!(arrived, appended[partition as usize] as usize, "records of partition {partition} at the target");
         check(world, partition);
-        assert_eq!(world.source.records("t", partition).len(), appended[partition as usize] as usize);
     }
 }

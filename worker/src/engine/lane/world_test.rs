@@ -257,8 +257,8 @@ impl<K: Tested> WorldOf<K> {
         self.stored(partition) == Some(self.source.end("t", partition).0)
     }
 
-    /// D1, D2, D3: the records at the target, in order of first arrival, are a prefix of the source.
-    pub(super) fn check_order(&self, partition: u32) {
+    /// D1, D2, D3: the records at the target, in order of first arrival, are a prefix of the source. Returns their number.
+    pub(super) fn check_order(&self, partition: u32) -> usize {
         let mut first = Vec::new();
         for record in self.target.records("t", partition) {
             if !first.iter().any(|known: &kafka::memory::StoredRecord| known.same_content(&record)) {
@@ -270,6 +270,7 @@ impl<K: Tested> WorldOf<K> {
         for (arrived, original) in first.iter().zip(&source) {
             assert!(arrived.same_content(original), "partition {partition}: found {arrived:?}, expected {original:?}");
         }
+        first.len()
     }
 
     /// Each record of the source arrived at most once, in order.

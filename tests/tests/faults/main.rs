@@ -1,0 +1,25 @@
+//! `make test-faults`: faults, refusals and rare paths on real Kafka. All tests run in one process and share two brokers.
+//! A test that disturbs a broker starts its own.
+
+mod broker_outages;
+mod controller_membership;
+mod controller_storage;
+mod engine_change;
+mod fleet_changes;
+mod fleet_protocol;
+mod fleet_tls;
+mod held_partitions;
+mod kafka_admin;
+mod kafka_clients;
+mod kafka_logins;
+mod kafka_permissions;
+mod mirror_command;
+mod mirror_crashes;
+mod mirror_discovery;
+mod mirror_groups;
+mod provenance;
+mod switch;
+mod target_settings;
+mod target_topics;
+mod test_helpers;
+mod three_brokers;

@@ -1,0 +1,8 @@
+//! `make test-long`: tests with other programs, namely old brokers, both MirrorMakers and the previous release.
+
+mod migration_manual;
+mod mirror_maker_1;
+mod mirror_maker_1_cost;
+mod mirror_maker_2;
+mod old_brokers;
+mod previous_release;

@@ -1,0 +1,152 @@
+//! Follows `docs/migration.md` command by command, in a shell. Both MirrorMakers are killed half-way and replaced.
+
+use std::collections::VecDeque;
+use std::fs;
+use std::process::Command;
+
+use replisome_tests::admin::Admin;
+use replisome_tests::compare::{assert_equal, assert_nothing_lost};
+use replisome_tests::fleet::{Fleet, PATIENCE, run_cli};
+use replisome_tests::groups::wait_for_state;
+use replisome_tests::kafka_cluster::shared;
+use replisome_tests::kafka_tools::consumer_groups;
+use replisome_tests::load::{Load, STEADY, fill};
+use replisome_tests::mirror_maker::MirrorMaker;
+use replisome_tests::scratch::Scratch;
+use replisome_tests::{contents, mirror_maker_2, process, wait};
+
+const MANUAL: &str = include_str!("../../../docs/migration.md");
+
+/// A user with a fleet, and the commands of the manual that are still to be run.
+struct User {
+    fleet: Fleet,
+    directory: Scratch,
+    commands: VecDeque<&'static str>,
+    west: &'static str,
+    east: &'static str,
+}
+
+impl User {
+    /// Runs the next command, which must start with these words and succeed.
+    #[track_caller]
+    fn run(&mut self, words: &str) -> String {
+        let command = self.commands.pop_front().expect("the manual has another command");
+        assert!(command.starts_with(&format!("replisome {words}")), "the next command is: {command}");
+        let mut shell = Command::new("sh");
+        shell.args(["-c", &command.replacen("replisome", "\"$0\"", 1)]).arg(process::binary());
+        shell.current_dir(self.directory.path()).env("REPLISOME_CONTROLLERS", self.fleet.addresses().join(","));
+        let output = shell.output().expect("run a shell");
+        assert!(output.status.success(), "{command}: {}", String::from_utf8_lossy(&output.stderr));
+        String::from_utf8(output.stdout).expect("text")
+    }
+
+    fn moves_an_application(&mut self) {
+        let (here, there) = (Admin::new(self.west), Admin::new(self.east));
+        here.create_topic("orders", 1, &[]);
+        fill(self.west, "orders", 1, 1_000, 0);
+        here.delete_records("orders", 0, 300);
+        here.commit("billing", "orders", 0, 600, "");
+        assert!(self.run("route plan").contains("create"));
+        self.run("route add");
+        wait_for_state(&self.fleet, &["billing".to_owned()], "synced");
+        assert!(self.run("group list").contains("synced"));
+        assert!(self.run("verify").contains("700 records are equal"));
+        self.run("route switch west-east");
+        assert_eq!(there.committed("billing", "orders")[&0].offset, 300);
+        fill(self.east, "orders", 1, 100, 0);
+        there.commit("billing", "orders", 0, 750, "");
+        self.run("verify");
+        self.run("route switch west-east-back");
+        assert_eq!(here.committed("billing", "orders")[&0].offset, 1_050);
+        self.run("route switch west-east --now");
+        assert_equal(&contents::read(self.west, "orders"), &contents::read(self.east, "orders"));
+    }
+
+    fn uses_both_clusters(&mut self) {
+        for cluster in [self.west, self.east] {
+            Admin::new(cluster).create_topic("clicks", 1, &[]);
+            fill(cluster, "clicks", 1, 100, 0);
+        }
+        self.run("route add");
+        self.run("route add");
+        for admin in [self.west, self.east].map(Admin::new) {
+            wait::until_true("it has the records of both", PATIENCE, || admin.offsets("clicks", 0, false).1 == 200);
+        }
+    }
+
+    /// Lets a MirrorMaker copy under load, and kills it after `has_stored`.
+    fn kills(&self, topic: &str, start: impl FnOnce() -> MirrorMaker, has_stored: impl Fn() -> bool) -> MirrorMaker {
+        [self.west, self.east].iter().for_each(|cluster| Admin::new(cluster).create_topic(topic, 1, &[]));
+        let (load, mut mirror_maker) = (Load::start(self.west, &[(topic, 0)], STEADY), start());
+        wait::until_true("MirrorMaker has stored an offset", PATIENCE, has_stored);
+        let copied = self.copied(topic);
+        wait::until_true("it has copied further records", PATIENCE, || self.copied(topic) > copied + 10);
+        mirror_maker.kill();
+        fill(self.west, topic, 1, 1_000, 0);
+        load.stop();
+        mirror_maker
+    }
+
+    fn copied(&self, topic: &str) -> i64 {
+        Admin::new(self.east).offsets(topic, 0, true).1
+    }
+
+    /// Runs the command that starts to copy. Only the records after the offset of `group` may arrive twice.
+    fn takes_over(&mut self, words: &str, topic: &str, group: &str) {
+        let uncommitted = self.copied(topic) - Admin::new(self.west).committed(group, topic)[&0].offset;
+        self.run(words);
+        self.fleet.wait_until_caught_up(self.west, &[topic]);
+        let twice = assert_nothing_lost(&contents::hashes(self.west, topic), &contents::hashes(self.east, topic));
+        assert_eq!(twice.values().sum::<usize>() as i64, uncommitted);
+        eprintln!("{group}: 0 records missing; {uncommitted} were not committed and arrived twice");
+        self.run("route pause");
+    }
+
+    fn replaces_mirror_maker_1(&mut self) {
+        let (topic, group, here) = ("payments", "mirror-group", Admin::new(self.west));
+        let consumer = [
+            ("bootstrap.servers", self.west),
+            ("group.id", group),
+            ("auto.offset.reset", "earliest"),
+            ("session.timeout.ms", "6000"),
+        ];
+        let flags = ["--offset.commit.interval.ms", "3000"];
+        let start = || MirrorMaker::start_with(&consumer, &[("bootstrap.servers", self.east)], 1, topic, &flags);
+        self.kills(topic, start, || !here.committed(group, topic).is_empty());
+        wait::until_true("its session has ended", PATIENCE, || {
+            consumer_groups(self.west, &["--describe", "--state", "--group", group]).contains("Empty")
+        });
+        self.takes_over("route add", topic, group);
+    }
+
+    fn replaces_mirror_maker_2(&mut self) {
+        let (topic, there) = ("invoices", Admin::new(self.east));
+        let settings = [("dst.offset.storage.topic", "positions"), ("dst.offset.storage.partitions", "1")];
+        there.create_topic("positions", 1, &[("cleanup.policy", "compact")]);
+        let start = || mirror_maker_2::start_with(self.west, self.east, topic, &settings);
+        let killed = self.kills(topic, start, || self.copied("positions") > 0);
+        let file = self.directory.path().join("mm2.properties");
+        fs::copy(killed.file("mm2.properties"), &file).expect("copy its configuration");
+        wait::until_true("its session has ended", PATIENCE, || {
+            !run_cli(&["import", "mm2", file.to_str().expect("a path")], &[]).stderr.contains("still runs")
+        });
+        self.run("import mm2");
+        assert!(self.run("apply").contains("add route src-dst"));
+        self.takes_over("apply", topic, "mm2.src-dst");
+    }
+}
+
+#[test]
+fn each_command_of_the_manual_works() {
+    let (west, east) = shared();
+    let commands = MANUAL.lines().map(str::trim).filter(|line| line.starts_with("replisome ")).collect();
+    let (fleet, west, east) = (Fleet::start(1, 1), west.bootstrap(), east.bootstrap());
+    fleet.ok(&["cluster", "add", "west", "--bootstrap", west]);
+    fleet.ok(&["cluster", "add", "east", "--bootstrap", east]);
+    let mut user = User { fleet, directory: Scratch::new("migration"), commands, west, east };
+    user.moves_an_application();
+    user.uses_both_clusters();
+    user.replaces_mirror_maker_1();
+    user.replaces_mirror_maker_2();
+    assert!(user.commands.is_empty(), "not run: {:?}", user.commands);
+}

@@ -1,0 +1,71 @@
+//! Limits on wall-clock time in tests. A busy machine can exceed any of them, so [`check`] always prints the value, and
+//! asserts the limit only in a timed run.
+//!
+//! `make test-long` finds the tests with limits by their names, and runs them one at a time with `REPLISOME_TIMED=1`.
+
+use std::io::{self, Write};
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::Duration;
+use std::{env, thread};
+
+/// The end of the name of each test with a limit.
+const SUFFIX: &str = "_timed";
+
+static IS_ENFORCED: AtomicBool = AtomicBool::new(false);
+
+/// Makes this process a timed run. For programs that always have the machine to themselves.
+pub fn enforce() {
+    IS_ENFORCED.store(true, Ordering::Relaxed);
+}
+
+/// Whether limits are asserted.
+pub fn is_enforced() -> bool {
+    IS_ENFORCED.load(Ordering::Relaxed) || env::var("REPLISOME_TIMED").is_ok_and(|value| value == "1")
+}
+
+/// Prints a measured time with its limit.
+///
+/// # Panics
+/// In a timed run, if the time exceeds the limit. Otherwise, if no timed run would find the calling test.
+#[track_caller]
+pub fn check(what: &str, measured: Duration, limit: Duration) {
+    let thread = thread::current();
+    match verdict(thread.name().unwrap_or_default(), what, measured, limit, is_enforced()) {
+        // The test harness does not capture this handle, so the line also appears if the test passes.
+        Ok(line) => drop(io::stderr().write_all(format!("{line}\n").as_bytes())),
+        Err(failure) => panic!("{failure}"),
+    }
+}
+
+fn verdict(test: &str, what: &str, measured: Duration, limit: Duration, is_enforced: bool) -> Result<String, String> {
+    let line = format!("time: {what}: {} ms, limit {} ms", measured.as_millis(), limit.as_millis());
+    if !is_enforced && !test.split("::").any(|part| part.ends_with(SUFFIX)) {
+        return Err(format!("{line}: check it in the thread of a test whose name ends with {SUFFIX}"));
+    }
+    match (measured <= limit, is_enforced) {
+        (true, _) => Ok(line),
+        (false, false) => Ok(format!("{line} (exceeded; only a timed run asserts it)")),
+        (false, true) => Err(format!("{line}: exceeded")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn of(test: &str, millis: u64, is_enforced: bool) -> Result<String, String> {
+        verdict(test, "stop", Duration::from_millis(millis), Duration::from_millis(500), is_enforced)
+    }
+
+    #[test]
+    fn only_an_enforced_limit_fails() {
+        assert_eq!(of("a_timed", 500, true).unwrap(), "time: stop: 500 ms, limit 500 ms");
+        assert_eq!(of("a_timed", 501, true).unwrap_err(), "time: stop: 501 ms, limit 500 ms: exceeded");
+        assert!(of("a::b_timed::records", 501, false).unwrap().contains("501 ms, limit 500 ms (exceeded"));
+    }
+
+    #[test]
+    fn a_limit_that_no_run_would_assert_is_refused() {
+        assert!(of("a::b", 1, false).unwrap_err().contains("ends with _timed"));
+    }
+}

@@ -1,0 +1,30 @@
+#!/usr/bin/env bash
+# Usage: tools/previous-release.sh FILE
+# Writes the binary of the previous release to FILE. Builds it from the git history, unless the cache has it.
+set -euo pipefail
+cd "$(dirname "$0")/.."
+
+# Change this after each release.
+commit=8be27c3
+cached=${REPLISOME_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/replisome}/replisome-$commit
+
+if [ ! -x "$cached" ]; then
+  if ! git cat-file -e "$commit^{commit}" 2>/dev/null; then
+    echo "commit $commit is not in this clone: run git fetch --unshallow, or name its binary in REPLISOME_PREVIOUS" >&2
+    exit 1
+  fi
+  target=$(tools/target-directory.sh)
+  tree=$(mktemp -d)
+  trap 'rm -rf "$tree"' EXIT
+  # With a copy of our build and with our settings, cargo compiles only what differs. The sources must be newer than the copy.
+  mkdir -p "$tree/target/debug"
+  cp -a "$target"/debug/{.fingerprint,build,deps} "$tree/target/debug"
+  git archive "$commit" | tar -x -m -C "$tree"
+  cp -r .cargo "$tree"
+  sed -i '/^\[profile/,$d' "$tree/Cargo.toml"
+  sed -n '/^\[profile/,$p' Cargo.toml >>"$tree/Cargo.toml"
+  (cd "$tree" && CARGO_TARGET_DIR=target cargo build --locked --workspace --bin replisome)
+  install -D "$tree/target/debug/replisome" "$cached.partial"
+  mv "$cached.partial" "$cached"
+fi
+install "$cached" "$1"
