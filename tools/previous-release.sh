@@ -27,4 +27,4 @@ if [ ! -x "$cached" ]; then
   install -D "$tree/target/debug/replisome" "$cached.partial"
   mv "$cached.partial" "$cached"
 fi
-install "$cached" "$1"
+install -D "$cached" "$1"

@@ -12,6 +12,8 @@ export REPLISOME_BIN=$target/debug/replisome
 
 # The test binaries that need no Kafka. `--lib` stands for the unit tests of all libraries.
 without_kafka=(--lib --test tidy --test bad_input --test commands --test librdkafka)
+# The test programs with unit tests of their own.
+programs=(--bin replisome-chaos --bin replisome-sim)
 times=()
 
 # Runs a command under a title, and notes its time.
@@ -24,6 +26,12 @@ section() {
 
 run() { tools/cargo.sh test --no-fail-fast "$@"; }
 
+provide_previous_release() {
+  [ -z "${REPLISOME_PREVIOUS:-}" ] || return 0
+  export REPLISOME_PREVIOUS=$target/debug/replisome-previous
+  section "build the previous release" tools/previous-release.sh "$REPLISOME_PREVIOUS"
+}
+
 quick() {
   section "build" tools/cargo.sh test --no-run "${without_kafka[@]}" --test seeds --test quick
   section "unit, property and CLI tests" run -q "${without_kafka[@]}"
@@ -32,41 +40,38 @@ quick() {
 }
 
 faults() {
-  local programs=(--bin replisome-chaos --bin replisome-sim)
-  REPLISOME_BIN=$target/optimized/replisome
-  section "optimised build" tools/optimized.sh replisome replisome-sim
-  section "build" tools/cargo.sh test --no-run "${programs[@]}" --test faults
+  section "build the programs" tools/cargo.sh build --bin replisome --bin replisome-chaos
+  section "build the tests" tools/cargo.sh test --no-run "${programs[@]}" --test faults
   section "unit tests of the test programs" run -q "${programs[@]}"
-  section "simulation" "$target/optimized/replisome-sim" --seed "${REPLISOME_TEST_SEED:-1}" --seeds 100 --twice-each 20
   section "faults on real Kafka" run --test faults -- --skip three_brokers
-  # Each of these tests starts four JVMs.
-  RUST_TEST_THREADS=$(((RUST_TEST_THREADS + 2) / 3)) section "three brokers" run --test faults three_brokers
-  section "chaos" tools/chaos.sh short
+  # Each of these tests starts four JVMs, and needs two cores.
+  RUST_TEST_THREADS=$(((RUST_TEST_THREADS + 5) / 6)) section "three brokers" run --test faults three_brokers
+  section "chaos" "$target/debug/replisome-chaos" short
 }
 
 long() {
   local all=("${without_kafka[@]}" --test quick --test faults --test long)
-  REPLISOME_BIN=$target/optimized/replisome
-  section "optimised build" tools/optimized.sh replisome
   section "build" tools/cargo.sh test --no-run "${all[@]}"
-  if [ -z "${REPLISOME_PREVIOUS:-}" ]; then
-    export REPLISOME_PREVIOUS=$target/optimized/replisome-previous
-    section "build the previous release" tools/previous-release.sh "$REPLISOME_PREVIOUS"
-  fi
+  section "build the chaos program" tools/cargo.sh build --bin replisome-chaos
+  REPLISOME_PREVIOUS='' section "chaos with the engine records" "$target/debug/replisome-chaos" short --engine records
+  provide_previous_release
   section "old brokers and MirrorMakers" run --test long -- --skip _timed
   REPLISOME_TIMED=1 section "limits on time, and the previous release" run "${all[@]}" -- _timed --test-threads 1
-  REPLISOME_PREVIOUS='' section "chaos with the engine records" tools/chaos.sh short --engine records
   section "planted bugs" tools/bugs.sh
+  # That build is optimised, and plants no bug unless it is told to.
+  section "simulation" "$target/debug/replisome-sim" --seed "${REPLISOME_TEST_SEED:-1}" --seeds 100 --twice-each 20
   section "fuzzing" tools/fuzz.sh 30
 }
 
 one() {
-  local all=("${without_kafka[@]}" --test seeds --test quick --test faults --test long)
+  local names all=("${without_kafka[@]}" "${programs[@]}" --test seeds --test quick --test faults --test long)
   section "build" tools/cargo.sh test --no-run "${all[@]}"
-  if ! run -q "${all[@]}" -- --list "$1" | grep ': test$'; then
+  if ! names=$(run -q "${all[@]}" -- --list "$1" | grep ': test$'); then
     echo "no test has \"$1\" in its name" >&2
     exit 2
   fi
+  echo "$names"
+  case $names in *previous_release::*) provide_previous_release ;; esac
   section "$1" run -q "${all[@]}" -- --nocapture "$1"
 }
 

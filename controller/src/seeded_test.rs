@@ -9,7 +9,7 @@ pub fn cases(cases: u32) -> Config {
         RngSeed::Fixed(seed) => seed,
         RngSeed::Random => RandomState::new().hash_one(cases),
     };
-    println!("seed {seed}; repeat with PROPTEST_RNG_SEED={seed} cargo test -p replisome-controller");
+    println!("seed {seed}; repeat with PROPTEST_RNG_SEED={seed} make test");
     config.rng_seed = RngSeed::Fixed(seed);
     config
 }

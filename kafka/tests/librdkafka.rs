@@ -1,5 +1,5 @@
 //! The real client on librdkafka's mock brokers: what needs no true broker, in seconds. The rest is judged on real Kafka
-//! (`tests/tests/kafka_room`).
+//! (`tests/tests/faults/kafka_clients`).
 #![cfg(feature = "librdkafka")]
 
 use std::net::TcpListener;

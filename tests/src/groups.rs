@@ -53,42 +53,40 @@ pub fn wait_for_state(fleet: &Fleet, groups: &[String], state: &str) {
 /// Stores a random offset for each group in each partition, not before the last one.
 pub fn advance(random: &mut Random, bootstrap: &str, topics: &[&str], groups: &[String]) {
     let admin = Admin::new(bootstrap);
-    for (topic, partition) in partitions(&admin, topics) {
+    let draws: Vec<_> = places(&admin, topics, groups).into_iter().map(|place| (place, random.next_u64())).collect();
+    each(&draws, |&((topic, partition, group), draw)| {
         let (start, end) = admin.offsets(topic, partition, false);
-        let draws: Vec<(&String, u64)> = groups.iter().map(|group| (group, random.next_u64())).collect();
-        each(&draws, |(group, draw)| {
-            let stored = admin.committed(group, topic).remove(&partition);
-            let before = stored.map_or(start, |stored| stored.offset.max(start));
-            let next = before + (draw % (end - before + 1).cast_unsigned()).cast_signed();
-            admin.commit(group, topic, partition, next, "");
-        });
-    }
-}
-
-fn partitions<'a>(admin: &Admin, topics: &[&'a str]) -> Vec<(&'a str, i32)> {
-    topics.iter().flat_map(|topic| (0..admin.partitions(topic)).map(|partition| (*topic, partition))).collect()
+        let stored = admin.committed(group, topic).remove(&partition);
+        let before = stored.map_or(start, |stored| stored.offset.max(start));
+        let next = before + (draw % (end - before + 1).cast_unsigned()).cast_signed();
+        admin.commit(group, topic, partition, next, "");
+    });
 }
 
 /// Waits until each group would read the same next record in both clusters, the source and the target.
 pub fn wait_for_offsets(fleet: &Fleet, clusters: [&str; 2], topics: &[&str], groups: &[String]) {
     let [at_source, at_target] = clusters.map(Admin::new);
-    for (topic, partition) in partitions(&at_source, topics) {
+    each(&places(&at_source, topics, groups), |&(topic, partition, group)| {
         let next = |cluster: &str, offset: i64| {
             let mut records = contents::read(cluster, topic);
             records.retain(|record| record.partition == partition);
             next_record(&records, offset)
         };
-        each(groups, |group| {
-            let from = at_source.committed(group, topic)[&partition].offset;
-            let mut found = None;
-            let is_there = wait::until_or_none(PATIENCE, || {
-                found = at_target.committed(group, topic).get(&partition).map(|stored| stored.offset);
-                (next(clusters[1], found?) == next(clusters[0], from)).then_some(())
-            });
-            let details = || fleet.json(&["group", "list"]);
-            assert!(is_there.is_some(), "{topic}-{partition} {group}: {from} became {found:?}: {:#}", details());
+        let from = at_source.committed(group, topic)[&partition].offset;
+        let mut found = None;
+        let is_there = wait::until_or_none(PATIENCE, || {
+            found = at_target.committed(group, topic).get(&partition).map(|stored| stored.offset);
+            (next(clusters[1], found?) == next(clusters[0], from)).then_some(())
         });
-    }
+        let details = || fleet.json(&["group", "list"]);
+        assert!(is_there.is_some(), "{topic}-{partition} {group}: {from} became {found:?}: {:#}", details());
+    });
+}
+
+/// Each partition of these topics with each group.
+fn places<'a>(admin: &Admin, topics: &[&'a str], groups: &'a [String]) -> Vec<(&'a str, i32, &'a str)> {
+    let partitions = topics.iter().flat_map(|topic| (0..admin.partitions(topic)).map(|partition| (*topic, partition)));
+    partitions.flat_map(|(topic, partition)| groups.iter().map(move |group| (topic, partition, &**group))).collect()
 }
 
 /// Calls `work` for each item, for several at a time: most of it is waiting.

@@ -9,7 +9,8 @@ use std::sync::OnceLock;
 use std::{env, process};
 
 /// Flags for a JVM that lives for seconds. They save CPU time at its start, and lower its top speed.
-pub const SHORT_LIVED: [&str; 3] = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData"];
+pub const SHORT_LIVED: [&str; 5] =
+    ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-Xms128m", "-Xmn32m", "-XX:-UsePerfData"];
 
 /// A set of jars, defined by a pom in `tests/jars/`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -97,7 +97,9 @@ pub struct KafkaCluster {
 /// The two clusters that all tests of a binary share. Each test must use its own topics and groups.
 pub fn shared() -> (&'static KafkaCluster, &'static KafkaCluster) {
     static SHARED: OnceLock<(KafkaCluster, KafkaCluster)> = OnceLock::new();
-    let (source, target) = SHARED.get_or_init(|| KafkaCluster::start_pair("shared", Options::default()));
+    // These brokers are never killed, and a busy machine must not make their controllers fence them.
+    let options = Options { properties: &[("broker.session.timeout.ms", "60000")], ..Options::default() };
+    let (source, target) = SHARED.get_or_init(|| KafkaCluster::start_pair("shared", options));
     (source, target)
 }
 
@@ -237,7 +239,7 @@ impl KafkaCluster {
 
     fn spawn(&self) {
         match self.jars {
-            _ if self.is_benchmarked => self.spawn_with(&[]),
+            _ if self.is_benchmarked => self.spawn_with(&["-Xms512m".to_owned()]),
             Jars::Kafka => self.spawn_with(&quick_start_flags()),
             _ => self.spawn_with(&SHORT_LIVED.map(str::to_owned)),
         }
@@ -250,7 +252,7 @@ impl KafkaCluster {
             // Java uses the last class path.
             java.arg("-cp").arg(format!("{}/*:{}", self.jars.directory().display(), classes.display()));
         }
-        java.arg("-Xms512m").arg("kafka.Kafka").arg(self.scratch.path().join("server.properties"));
+        java.arg("kafka.Kafka").arg(self.scratch.path().join("server.properties"));
         java.current_dir(self.scratch.path());
         java.stdout(self.scratch.log("broker.log")).stderr(self.scratch.log("broker.log"));
         let previous = self.broker().replace(child::spawn(java).expect("start java (is Java 17 installed?)"));
@@ -318,7 +320,7 @@ const QUICK_START: &[(&str, &str)] = &[
     // A killed broker cannot register again until its old session expires (after 9 s by default).
     ("broker.session.timeout.ms", "3000"),
     ("broker.heartbeat.interval.ms", "500"),
-    ("log.cleaner.backoff.ms", "100"),
+    ("log.cleaner.backoff.ms", "250"),
     ("log.cleaner.dedupe.buffer.size", "8388608"),
     // Keep records with old timestamps by default. If a topic sets a retention, Kafka deletes them within a second.
     ("log.retention.ms", "-1"),

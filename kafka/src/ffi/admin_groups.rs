@@ -6,7 +6,7 @@ use super::admin::{Owned, Request, c_text, copied};
 use super::code::{self, Code, Failure};
 
 /// Lists the groups that the cluster shows us, or only those without members. Clusters before Kafka 2.6 do not tell which are
-/// empty, and list all groups. Brokers that do not answer are left out.
+/// empty, and list all groups. Fails if one broker does not answer, because each knows only its own groups.
 pub fn list(request: &Request<'_>, only_empty: bool) -> Result<Vec<String>, Failure> {
     use sys::rd_kafka_consumer_group_state_t::{
         RD_KAFKA_CONSUMER_GROUP_STATE_EMPTY, RD_KAFKA_CONSUMER_GROUP_STATE_UNKNOWN,
@@ -25,7 +25,7 @@ pub fn list(request: &Request<'_>, only_empty: bool) -> Result<Vec<String>, Fail
             let (mut groups, mut errors) = (0, 0);
             let found = sys::rd_kafka_ListConsumerGroups_result_valid(result, &mut groups);
             let failed = sys::rd_kafka_ListConsumerGroups_result_errors(result, &mut errors);
-            if groups == 0 && errors > 0 {
+            if errors > 0 {
                 return Some(code::peek(*failed).map(|()| Vec::new()));
             }
             let found = (0..groups).map(|at| *found.add(at));

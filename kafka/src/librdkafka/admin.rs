@@ -202,6 +202,8 @@ impl LibrdkafkaAdmin {
 
     fn list_groups(&self, only_empty: bool) -> Result<Vec<String>, Error> {
         self.causes.listen(&self.client);
+        // The client asks the brokers that it knows. It forgets a broker that stops, and does not notice its return.
+        self.metadata(false, QUESTION_TIMEOUT, "listing groups")?;
         admin_groups::list(&self.request(QUESTION_TIMEOUT), only_empty)
             .map_err(|failure| self.error("listing groups", &failure))
     }

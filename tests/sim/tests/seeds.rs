@@ -1,4 +1,4 @@
-//! Simulates a few fleets: no invariant may be violated, and a repeated seed must give the same result. `make test-faults`
+//! Simulates a few fleets: no invariant may be violated, and a repeated seed must give the same result. `make test-long`
 //! runs a hundred, and checks that each kind of fault has an effect.
 //!
 //! The seeds start at `REPLISOME_TEST_SEED` (default 1).

@@ -175,7 +175,12 @@ fn assert_nothing_lost_and_little_repeated(
 ) {
     for topic in topics {
         let read = |cluster: &KafkaCluster| contents::hashes(cluster.bootstrap(), topic);
-        let repeats = assert_nothing_lost(&read(source), &read(target));
+        let expected = read(source);
+        let repeats = assert_nothing_lost(&expected, &read(target));
+        assert!(
+            repeats.iter().all(|(partition, count)| *count < expected[partition].len() / 2),
+            "{topic}: {repeats:?}"
+        );
         let most = repeats.into_values().max().unwrap_or_default();
         engine.assert_duplicates_after_crash(most);
         time_limit::check(&format!("{topic}: load that arrived twice"), STEADY.interval * most as u32, IN_FLIGHT_MAX);

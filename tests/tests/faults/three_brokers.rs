@@ -58,12 +58,10 @@ fn too_few_in_sync_replicas_hold_the_partitions_until_a_broker_returns() {
     let scene = Scene::start("too-few");
     [2, 3].into_iter().for_each(|id| scene.cluster.broker(id).stop());
     scene.cluster.wait_until_in_sync(&[1]);
-    scene.fleet.wait_for_table("the routes to the cluster report a reason", PATIENCE, |table| {
+    scene.fleet.wait_for_table("the routes to the cluster report trouble with their target", PATIENCE, |table| {
         let rows = table.rows.values().filter(|row| scene.routes_to_cluster().any(|route| route.topic == row.route));
-        rows.into_iter().all(|row| !row.reason.is_null())
+        rows.into_iter().all(|row| row.reason["data"]["unreachable"]["side"] == "target")
     });
-    eprintln!("{}", scene.fleet.cli(&["status"]).stdout);
-    eprintln!("{:#?}", scene.fleet.table());
     scene.cluster.broker(2).start_again();
     scene.wait_for_progress();
     scene.judge();

@@ -8,7 +8,7 @@ use replisome_tests::admin::Admin;
 use replisome_tests::compare::{assert_equal, assert_nothing_lost};
 use replisome_tests::fleet::{Fleet, PATIENCE, run_cli};
 use replisome_tests::groups::wait_for_state;
-use replisome_tests::kafka_cluster::shared;
+use replisome_tests::kafka_cluster::{KafkaCluster, Options};
 use replisome_tests::kafka_tools::consumer_groups;
 use replisome_tests::load::{Load, STEADY, fill};
 use replisome_tests::mirror_maker::MirrorMaker;
@@ -18,15 +18,15 @@ use replisome_tests::{contents, mirror_maker_2, process, wait};
 const MANUAL: &str = include_str!("../../../docs/migration.md");
 
 /// A user with a fleet, and the commands of the manual that are still to be run.
-struct User {
+struct User<'a> {
     fleet: Fleet,
     directory: Scratch,
     commands: VecDeque<&'static str>,
-    west: &'static str,
-    east: &'static str,
+    west: &'a str,
+    east: &'a str,
 }
 
-impl User {
+impl User<'_> {
     /// Runs the next command, which must start with these words and succeed.
     #[track_caller]
     fn run(&mut self, words: &str) -> String {
@@ -138,7 +138,8 @@ impl User {
 
 #[test]
 fn each_command_of_the_manual_works() {
-    let (west, east) = shared();
+    // On shared clusters, this MirrorMaker 2 would join that of another test.
+    let (west, east) = KafkaCluster::start_pair("migration", Options::default());
     let commands = MANUAL.lines().map(str::trim).filter(|line| line.starts_with("replisome ")).collect();
     let (fleet, west, east) = (Fleet::start(1, 1), west.bootstrap(), east.bootstrap());
     fleet.ok(&["cluster", "add", "west", "--bootstrap", west]);

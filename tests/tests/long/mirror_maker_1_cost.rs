@@ -61,7 +61,7 @@ fn records() -> u64 {
 }
 
 #[test]
-fn the_usual_command_copies_four_partitions_as_they_are_for_half_of_mirror_makers_cpu() {
+fn the_usual_command_copies_four_partitions_as_they_are_for_half_of_mirror_makers_cpu_timed() {
     let (source, target) = KafkaCluster::start_pair("walk-through", Options::default());
     fill(&source);
     let ours = copy_with_replisome(&source, &target);

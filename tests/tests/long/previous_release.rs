@@ -34,7 +34,11 @@ fn a_fleet_is_upgraded_and_downgraded_member_by_member_timed() {
             rolling.restart(name, |node| node.set_binary(&binary));
             if name == "controller-2" {
                 let updated = rolling.fleet.cli(&update);
-                assert_eq!(updated.code == 0, help.status.success(), "all controllers must know a command: {updated}");
+                assert_eq!(
+                    updated.code == 0,
+                    help.status.success(),
+                    "it must be refused exactly if the previous release lacks it: {updated}"
+                );
                 eprintln!("{}", rolling.fleet.ok(&["status"]).stdout);
             }
         }

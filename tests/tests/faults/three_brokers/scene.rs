@@ -7,7 +7,7 @@ use replisome_tests::admin::Admin;
 use replisome_tests::compare::{assert_equal_hashes, assert_nothing_lost};
 use replisome_tests::engine::Engine;
 use replisome_tests::fleet::{Fleet, PATIENCE};
-use replisome_tests::groups::wait_for_offsets;
+use replisome_tests::groups::{each, wait_for_offsets};
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::load::{Load, Pace, STEADY, fill};
 use replisome_tests::random::Random;
@@ -42,26 +42,27 @@ impl Scene {
     /// Returns when all routes copy.
     pub fn start(name: &str) -> Self {
         let (single, cluster) = (shared().0.bootstrap(), ReplicatedCluster::start(name));
-        let fleet = Fleet::start(1, 2);
+        let mut fleet = Fleet::prepare(1, 2);
+        fleet.workers.iter_mut().for_each(|worker| worker.set_environment("REPLISOME_LANES", "1"));
+        fleet.start_all();
         let sides = [("three", cluster.bootstrap()), ("one", single)];
         for (side, bootstrap) in sides {
             fleet.ok(&["cluster", "add", side, "--bootstrap", bootstrap]);
         }
-        let mut routes = Vec::new();
-        for [(from, source), (to, target)] in [sides, [sides[1], sides[0]]] {
-            for engine in Engine::BOTH {
-                let topic = engine.prefixed(&format!("{name}-from-{from}"));
-                let admin = Admin::new(source);
-                admin.create_topic(topic, PARTITIONS, &[]);
-                fill(source, topic, PARTITIONS, 20, 0);
-                (0..PARTITIONS).for_each(|partition| admin.delete_records(topic, partition, DELETED));
-                let add = ["route", "add", topic, "--source", from, "--target", to, "--include", topic];
-                // Only whole batches translate the offsets of groups.
-                let groups: &[&str] = if engine == Engine::Batches { &["--groups", topic] } else { &[] };
-                fleet.ok(&[&add[..], &engine.flag(), groups].concat());
-                routes.push(Route { topic, engine, source: source.to_owned(), target: target.to_owned() });
-            }
-        }
+        let directions = [sides, [sides[1], sides[0]]];
+        let wanted = Engine::BOTH.map(|engine| directions.map(|direction| (engine, direction)));
+        let routes = each(wanted.as_flattened(), |&(engine, [(from, source), (to, target)])| {
+            let topic = engine.prefixed(&format!("{name}-from-{from}"));
+            let admin = Admin::new(source);
+            admin.create_topic(topic, PARTITIONS, &[]);
+            fill(source, topic, PARTITIONS, 20, 0);
+            (0..PARTITIONS).for_each(|partition| admin.delete_records(topic, partition, DELETED));
+            let add = ["route", "add", topic, "--source", from, "--target", to, "--include", topic];
+            // Only whole batches translate the offsets of groups.
+            let groups: &[&str] = if engine == Engine::Batches { &["--groups", topic] } else { &[] };
+            fleet.ok(&[&add[..], &engine.flag(), groups].concat());
+            Route { topic, engine, source: source.to_owned(), target: target.to_owned() }
+        });
         let mut scene =
             Self { fleet, routes, loads: Vec::new(), random: Random::for_test(), has_killed_worker: false, cluster };
         scene.start_load();
@@ -120,11 +121,13 @@ impl Scene {
     /// Lets each application commit later offsets, and waits until it would read the same next records at the target.
     #[track_caller]
     pub fn move_groups(&mut self) {
-        for route in self.routes.iter().filter(|route| route.engine == Engine::Batches) {
-            let (topics, names) = ([route.topic], [route.topic.to_owned()]);
-            groups::advance(&mut self.random, &route.source, &topics, &names);
-            wait_for_offsets(&self.fleet, [&route.source, &route.target], &topics, &names);
+        let routes: Vec<&Route> = self.routes.iter().filter(|route| route.engine == Engine::Batches).collect();
+        for route in &routes {
+            groups::advance(&mut self.random, &route.source, &[route.topic], &[route.topic.to_owned()]);
         }
+        each(&routes, |route| {
+            wait_for_offsets(&self.fleet, [&route.source, &route.target], &[route.topic], &[route.topic.to_owned()]);
+        });
     }
 
     /// Asserts that copying goes on, that each record has arrived once, and that the groups have exact offsets. The engine

@@ -53,6 +53,10 @@ fn a_source_that_loses_copied_records_is_held_as_truncated_until_an_operator_set
         kept.keys()
             .all(|place| Some(end(scene.cluster.bootstrap(), &place.0, place.1)) > held.rows[place].stored_offset)
     });
+    for (place, kept) in &kept {
+        let reason = &held.rows[place].reason;
+        assert!(reason["data"]["truncated"]["log_end"].as_i64() >= Some(*kept), "the log ends at {kept}: {reason}");
+    }
     let problems = scene.fleet.json(&["status"])["problems"].to_string();
     assert!(problems.contains("truncated") && problems.contains("--reset-offsets"), "{problems}");
 

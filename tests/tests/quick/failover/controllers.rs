@@ -61,6 +61,7 @@ fn copying_continues_without_controllers_and_nothing_moves_when_they_return_time
     let fault = Instant::now();
     scene.fleet.kill_controllers();
     wait::pass(LEADERLESS);
+    scene.flow.wait_for_more(&scene.flow.counts());
     let alone_silences = scene.flow.silences(from, fault, Instant::now(), &BTreeSet::new());
     eprintln!("all controllers killed, for {LEADERLESS:?}: {alone_silences}");
     let returned = Instant::now();

@@ -28,7 +28,6 @@ use tokio::time::Instant;
 
 use crate::engine::lane::hold::Hold;
 use crate::engine::lane::in_flight::InFlight;
-use crate::engine::ledger::SourceRange;
 use crate::engine::limits::Limits;
 use crate::engine::source_ends::SourceEnd;
 
@@ -75,8 +74,6 @@ pub(super) struct LanePartition {
     /// The trail that was found with the claim, until the sink follows it.
     pub claimed_trail: Option<Trail>,
     pub limits: Limits,
-    /// The available source offsets, when a question last requested them.
-    pub range: Option<SourceRange>,
     /// The end offsets of the source partition at the last check.
     pub end: Option<SourceEnd>,
     /// Whether its slot is open in the sink.
@@ -138,7 +135,6 @@ impl LanePartition {
             stored: None,
             claimed_trail: None,
             limits: Limits::NONE,
-            range: None,
             end: None,
             open: false,
             proven: false,

@@ -14,7 +14,7 @@ use tokio::time::Instant;
 use crate::crash_point;
 use crate::engine::lane::partition::{Doubt, LanePartition, Stage};
 use crate::engine::lane::{Lane, Now};
-use crate::engine::ledger::{Answer, Ask, AskResult, Ledger, Question};
+use crate::engine::ledger::{Answer, Ask, AskResult, Ledger, Question, SourceRange};
 use crate::engine::limits::Limits;
 use crate::say::say;
 
@@ -152,7 +152,6 @@ impl<F: Form> Lane<F> {
         let Some(partition) = self.partitions[usize::from(slot.0)].as_mut().filter(asked_about) else { return };
         let limits_before = partition.limits;
         partition.limits = limits.unwrap_or(partition.limits);
-        partition.range = range.or(partition.range);
         if let Some(trouble) = target_trouble.filter(|_| partition.flight.outstanding() > 0) {
             partition.target_trouble = Some(trouble);
         }
@@ -174,7 +173,7 @@ impl<F: Form> Lane<F> {
             AskResult::Stored(next_offset) => {
                 partition.stored = Some(next_offset);
                 partition.note_stored();
-                self.check_succeeded(slot, asked, now, source);
+                self.check_succeeded(slot, asked, range, now, source);
             }
             AskResult::Obstacle(reason) if claiming => self.claim_waits(slot, reason, now, logged),
             AskResult::Unanswered(reason) if claiming => self.claim_waits(slot, reason, now, logged),
@@ -196,8 +195,16 @@ impl<F: Form> Lane<F> {
         }
     }
 
-    /// Handles a successful check: both topics are unchanged, and the floor is stored.
-    fn check_succeeded(&mut self, slot: Slot, asked: Instant, now: Now, source: &mut impl Source<F>) {
+    /// Handles a successful check: both topics are unchanged, and the floor is stored. Only the source offsets that
+    /// this check has found decide a doubt: earlier ones can be far off.
+    fn check_succeeded(
+        &mut self,
+        slot: Slot,
+        asked: Instant,
+        range: Option<SourceRange>,
+        now: Now,
+        source: &mut impl Source<F>,
+    ) {
         let partition = self.partition_mut(slot);
         if partition.is_drained() {
             // Records that were acknowledged after the question must still be stored.
@@ -226,7 +233,7 @@ impl<F: Form> Lane<F> {
             }
             Stage::Rewinding { doubt: Some(doubt) } => {
                 let Position { next_offset: next, leader_epoch } = partition.flight.floor();
-                let reason = match (*doubt, partition.range) {
+                let reason = match (*doubt, range) {
                     (Doubt::Suspended, _) => None,
                     (Doubt::Packing, _) if partition.limits.source_batch_bytes_max.is_none() => {
                         return self.ask_again(now.instant);
