@@ -6,7 +6,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 # Most tests wait for other processes, so more of them run at once than there are cores.
-export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$(($(nproc) > 4 ? 12 : 3 * $(nproc)))}
+export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$(($(nproc) > 6 ? 12 : 2 * $(nproc)))}
 target=$(tools/target-directory.sh)
 export REPLISOME_BIN=$target/debug/replisome
 
@@ -43,9 +43,10 @@ faults() {
   section "build the programs" tools/cargo.sh build --bin replisome --bin replisome-chaos
   section "build the tests" tools/cargo.sh test --no-run "${programs[@]}" --test faults
   section "unit tests of the test programs" run -q "${programs[@]}"
-  section "faults on real Kafka" run --test faults -- --skip three_brokers
-  # Each of these tests starts four JVMs, and needs two cores.
-  RUST_TEST_THREADS=$(((RUST_TEST_THREADS + 5) / 6)) section "three brokers" run --test faults three_brokers
+  section "faults on real Kafka" run --test faults -- --skip broker_outages:: --skip three_brokers::
+  # These tests start many JVMs. If more of them run at once, they starve each other.
+  section "broker outages" run --test faults -- broker_outages:: --test-threads $(((RUST_TEST_THREADS + 1) / 2))
+  section "three brokers" run --test faults -- three_brokers:: --test-threads $(((RUST_TEST_THREADS + 3) / 4))
   section "chaos" "$target/debug/replisome-chaos" short
 }
 

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use crate::admin::Admin;
 use crate::arrivals::{Arrivals, TopicPartition};
 use crate::kafka_cluster::KafkaCluster;
-use crate::load::{Load, Pace, STEADY};
+use crate::load::{Load, Pace};
 use crate::{compare, contents, wait};
 
 /// Length of the baseline: the undisturbed flow before a fault, for comparison.
@@ -20,11 +20,6 @@ const QUIET_DEADLINE: Duration = Duration::from_secs(300);
 pub const SILENCE_MAX: Duration = Duration::from_millis(500);
 /// Longest time until the first record of each partition arrives.
 const FIRST_DEADLINE: Duration = Duration::from_secs(60);
-
-/// The usual pace of a flow. A timed run needs frequent records to measure silences. Other runs save the CPU time.
-pub fn usual_pace() -> Pace {
-    if time_limit::is_enforced() { STEADY } else { Pace { interval: 5 * STEADY.interval, batch: 2, ..STEADY } }
-}
 
 /// A steady flow of records in each partition.
 #[derive(Debug)]

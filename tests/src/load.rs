@@ -24,6 +24,12 @@ pub struct Pace {
 /// One record every 20 ms per partition; used to measure silences.
 pub const STEADY: Pace = Pace { interval: Duration::from_millis(20), batch: 1, value_len: 0, age: Duration::ZERO };
 
+/// The usual pace. A timed run needs frequent records to measure silences. Other runs send fewer requests, because each one
+/// costs CPU time in the brokers and in the product.
+pub fn usual_pace() -> Pace {
+    if time_limit::is_enforced() { STEADY } else { Pace { interval: 10 * STEADY.interval, batch: 5, ..STEADY } }
+}
+
 /// A producer that runs until it is stopped or dropped.
 #[derive(Debug)]
 pub struct Load {
@@ -59,7 +65,7 @@ pub fn fill(bootstrap: &str, topic: &str, partitions: i32, per_partition: usize,
 impl Load {
     /// Starts producing to `places`.
     pub fn start(bootstrap: &str, places: &[(&str, i32)], pace: Pace) -> Self {
-        let producer = Producer::with(bootstrap, &[("linger.ms", "0")]);
+        let producer = Producer::with(bootstrap, &[("linger.ms", if pace.batch > 1 { "5" } else { "0" })]);
         let places: Vec<(String, i32)> =
             places.iter().map(|(topic, partition)| ((*topic).into(), *partition)).collect();
         let (stop, stopped) = channel::<()>();

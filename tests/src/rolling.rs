@@ -5,8 +5,9 @@ use std::collections::BTreeSet;
 use std::time::Instant;
 
 use crate::fleet::{Fleet, Node, PATIENCE, Place, Table};
-use crate::flow::{Flow, SILENCE_MAX, usual_pace};
+use crate::flow::{Flow, SILENCE_MAX};
 use crate::kafka_cluster::shared;
+use crate::load::usual_pace;
 
 /// A fleet that copies topics with a steady load.
 pub struct Rolling {

@@ -9,7 +9,7 @@ use replisome_tests::compare::{assert_equal, assert_equal_hashes};
 use replisome_tests::engine::Engine;
 use replisome_tests::fleet::Fleet;
 use replisome_tests::kafka_cluster::{KafkaCluster, OF_TWO, Options, shared};
-use replisome_tests::load::{Load, Pace, STEADY, fill};
+use replisome_tests::load::{Load, Pace, fill, usual_pace};
 use replisome_tests::mirror::Mirror;
 use replisome_tests::probe::Probe;
 use replisome_tests::process::{Replisome, is_full};
@@ -87,14 +87,14 @@ impl<'a> Copying<'a> {
 #[test]
 fn a_target_that_stalls_under_full_load_loses_no_record_and_memory_stays_bounded() {
     let stall = Duration::from_secs(if is_full() { 120 } else { 20 });
-    let (source, target) = KafkaCluster::start_pair("stall", Options::default());
-    create("stall", &source, 0, 0);
-    let mut mirrors = Engine::BOTH.map(|engine| Copying::start("stall", engine, &source, &target));
-    let load = load("stall", &source, Pace { batch: 20, value_len: 250, ..STEADY });
-    mirrors.iter_mut().for_each(|mirror| mirror.wait_for_more_than(10_000));
+    let (source, target) = (shared().0, KafkaCluster::start("stall", Options::default()));
+    create("stall", source, 0, 0);
+    let mut mirrors = Engine::BOTH.map(|engine| Copying::start("stall", engine, source, &target));
+    let load = load("stall", source, Pace { batch: 200, value_len: 250, ..usual_pace() });
+    mirrors.iter_mut().for_each(|mirror| mirror.wait_for_more_than(1_000));
     target.signal(Signal::Stop);
     // Each mirror gets a backlog of 300 MB, which is more than the limit for its memory.
-    mirrors.iter().for_each(|mirror| fill(mirror.source, mirror.topic, PARTITIONS, 75_000, 1_000));
+    mirrors.iter().for_each(|mirror| fill(mirror.source, mirror.topic, PARTITIONS, 7_500, 10_000));
     wait::pass(stall);
     load.stop();
     mirrors.iter_mut().for_each(Copying::assert_runs);
@@ -105,8 +105,8 @@ fn a_target_that_stalls_under_full_load_loses_no_record_and_memory_stays_bounded
 #[test]
 fn brokers_restarted_three_times_on_each_side_lose_no_record() {
     let (source, target) = KafkaCluster::start_pair("restarts", Options::default());
-    create("restarts", &source, 20_000, 100);
-    let load = load("restarts", &source, Pace { interval: 2 * STEADY.interval, batch: 10, value_len: 100, ..STEADY });
+    create("restarts", &source, 5_000, 100);
+    let load = load("restarts", &source, Pace { batch: 20, value_len: 100, ..usual_pace() });
     let mut mirrors = Engine::BOTH.map(|engine| Copying::start("restarts", engine, &source, &target));
     mirrors.iter_mut().for_each(|mirror| mirror.wait_for_more_than(0));
     for round in 0..3 {
@@ -130,7 +130,7 @@ fn partitions_whose_leaders_move_get_each_record_once() {
     let others = [&source, &target].map(|first| (first, first.join(2, options)));
     [&source, &target].into_iter().for_each(|cluster| create("leaders", cluster, 0, 0));
     let mut mirrors = Engine::BOTH.map(|engine| Copying::start("leaders", engine, &source, &target));
-    let load = load("leaders", &source, STEADY);
+    let load = load("leaders", &source, usual_pace());
     for (cluster, other) in &others {
         mirrors.iter_mut().for_each(|mirror| mirror.wait_for_more_than(0));
         other.kill();

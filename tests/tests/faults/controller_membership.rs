@@ -8,8 +8,9 @@ use std::time::Duration;
 
 use replisome_tests::fleet::wire::Operator;
 use replisome_tests::fleet::{Fleet, Output, PATIENCE, Table, run_cli};
-use replisome_tests::flow::{Flow, usual_pace};
+use replisome_tests::flow::Flow;
 use replisome_tests::kafka_cluster::shared;
+use replisome_tests::load::usual_pace;
 use replisome_tests::random::Random;
 use replisome_tests::scratch::Scratch;
 use replisome_tests::wait;

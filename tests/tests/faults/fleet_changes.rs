@@ -14,8 +14,9 @@ use std::time::Instant;
 
 use replisome_tests::engine::Engine;
 use replisome_tests::fleet::{Fleet, Place, Table};
-use replisome_tests::flow::{Flow, Silences, usual_pace};
+use replisome_tests::flow::{Flow, Silences};
 use replisome_tests::kafka_cluster::shared;
+use replisome_tests::load::usual_pace;
 
 /// A fleet with a route that copies one topic under steady load, while the test changes something else.
 struct Scene {

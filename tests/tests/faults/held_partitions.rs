@@ -13,7 +13,7 @@ use replisome_tests::compare::{assert_equal_hashes, assert_nothing_lost};
 use replisome_tests::contents;
 use replisome_tests::engine::Engine;
 use replisome_tests::kafka_cluster::{KafkaCluster, shared};
-use replisome_tests::load::{Load, STEADY, fill};
+use replisome_tests::load::{Load, fill, usual_pace};
 use replisome_tests::mirror::Mirror;
 use replisome_tests::probe::Probe;
 use replisome_tests::process::Replisome;
@@ -64,14 +64,14 @@ impl<'a> Scene<'a> {
         let mirror = Mirror::new(source.bootstrap(), target.bootstrap(), group, &format!("{group}-.*"));
         let mirror = more(mirror.flags(["--num.streams", "1", "--http-listen", probe.address()]));
         let mut running = mirror.start();
-        let load = Load::start(source.bootstrap(), places, STEADY);
+        let load = Load::start(source.bootstrap(), places, usual_pace());
         let topics: Vec<&str> = places.iter().map(|(topic, _)| *topic).collect();
         let mut distinct = topics.clone();
         distinct.dedup();
         let arrivals = Arrivals::watch(target.bootstrap(), &distinct);
         wait::until_true("every steady partition is copied", MINUTE, || {
             assert!(running.try_wait().is_none(), "the mirror ended\n{}", running.tail());
-            places.iter().all(|(topic, partition)| arrivals.count(topic, *partition) > 50)
+            places.iter().all(|(topic, partition)| arrivals.count(topic, *partition) > 25)
         });
         let places = places.to_vec();
         let scene = Self { source, group, probe, mirror, running, places, load, arrivals, from: Instant::now() };
@@ -181,9 +181,14 @@ fn assert_nothing_lost_and_little_repeated(
             repeats.iter().all(|(partition, count)| *count < expected[partition].len() / 2),
             "{topic}: {repeats:?}"
         );
+        let pace = usual_pace();
         let most = repeats.into_values().max().unwrap_or_default();
         engine.assert_duplicates_after_crash(most);
-        time_limit::check(&format!("{topic}: load that arrived twice"), STEADY.interval * most as u32, IN_FLIGHT_MAX);
+        time_limit::check(
+            &format!("{topic}: load that arrived twice"),
+            pace.interval * most.div_ceil(pace.batch) as u32,
+            IN_FLIGHT_MAX,
+        );
     }
 }
 

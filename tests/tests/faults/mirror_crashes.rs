@@ -24,7 +24,7 @@ const MINUTE: Duration = Duration::from_secs(60);
 const PARTITIONS: i32 = 4;
 const SIGABRT: i32 = 6;
 /// 4,000 records per second over all partitions.
-const PACE: Pace = Pace { interval: Duration::from_millis(10), batch: 10, value_len: 80, ..STEADY };
+const PACE: Pace = Pace { interval: Duration::from_millis(40), batch: 40, value_len: 80, ..STEADY };
 
 /// A mirror under load that crashes repeatedly.
 struct Scene {
@@ -41,7 +41,7 @@ impl Scene {
         let topic = engine.prefixed(name);
         let (source, target) = shared();
         Admin::new(source.bootstrap()).create_topic(topic, PARTITIONS, &[]);
-        fill(source.bootstrap(), topic, PARTITIONS, 60_000, 80);
+        fill(source.bootstrap(), topic, PARTITIONS, 20_000, 80);
         let places: Vec<(&str, i32)> = (0..PARTITIONS).map(|partition| (topic, partition)).collect();
         let load = Load::start(source.bootstrap(), &places, PACE);
         let mirror = Mirror::new(source.bootstrap(), target.bootstrap(), topic, topic);
@@ -101,8 +101,8 @@ fn a_mirror_that_dies_at_each_crash_point_repeats_only_what_its_engine_allows(en
     let mut scene = Scene::new("crashes-points", engine);
     let places = [
         ("after-claim", 1 + random.below(4)),
-        ("after-poll", 1 + random.below(1_000)),
-        ("after-produce", 1 + random.below(1_000)),
+        ("after-poll", 1 + random.below(300)),
+        ("after-produce", 1 + random.below(300)),
         ("before-checkpoint", 1 + random.below(4)),
         ("after-checkpoint", 1 + random.below(4)),
         ("in-release", 1),

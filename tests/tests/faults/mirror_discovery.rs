@@ -9,7 +9,7 @@ use replisome_tests::compare::assert_equal_hashes;
 use replisome_tests::contents;
 use replisome_tests::engine::Engine;
 use replisome_tests::kafka_cluster::{KafkaCluster, shared};
-use replisome_tests::load::{Load, Pace, STEADY, fill};
+use replisome_tests::load::{Load, Pace, STEADY, fill, usual_pace};
 use replisome_tests::mirror::Mirror;
 use replisome_tests::probe::Probe;
 use replisome_tests::process::Replisome;
@@ -58,7 +58,7 @@ fn new_topics_and_partitions_are_copied_within_ten_seconds_and_pause_no_others_t
     let mut running = mirror.start();
     probe.wait_until_ready(&mut running, MINUTE);
     let steady = [(bystander, 0), (bystander, 1)];
-    let load = Load::start(source.bootstrap(), &steady, STEADY);
+    let load = Load::start(source.bootstrap(), &steady, usual_pace());
     let arrivals = Arrivals::watch(target.bootstrap(), &[bystander]);
     wait_for_arrivals(&arrivals, &steady, Instant::now(), &running);
     let from = Instant::now();
@@ -72,7 +72,7 @@ fn new_topics_and_partitions_are_copied_within_ten_seconds_and_pause_no_others_t
     let created = Instant::now();
     admin.create_topic(new, 3, &[]);
     let places = [(new, 0), (new, 1), (new, 2)];
-    let new_load = Load::start(source.bootstrap(), &places, STEADY);
+    let new_load = Load::start(source.bootstrap(), &places, usual_pace());
     let new_arrivals = Arrivals::watch(target.bootstrap(), &[new]);
     let took = wait_for_arrivals(&new_arrivals, &places, created, &running);
     wait::pass(Duration::from_secs(3));
@@ -83,7 +83,7 @@ fn new_topics_and_partitions_are_copied_within_ten_seconds_and_pause_no_others_t
     let grown = Instant::now();
     admin.grow_topic(bystander, 4);
     let added = [(bystander, 2), (bystander, 3)];
-    let added_load = Load::start(source.bootstrap(), &added, STEADY);
+    let added_load = Load::start(source.bootstrap(), &added, usual_pace());
     let took = wait_for_arrivals(&arrivals, &added, grown, &running);
     wait::pass(Duration::from_secs(3));
     let silent = silence(grown);
@@ -107,9 +107,9 @@ fn a_mirror_that_stops_on_request_leaves_no_duplicates_for_the_next_one(engine: 
     let topic = engine.prefixed("drain");
     let (admin, target_admin) = (Admin::new(source.bootstrap()), Admin::new(target.bootstrap()));
     admin.create_topic(topic, 4, &[]);
-    fill(source.bootstrap(), topic, 4, 150_000, 100);
+    fill(source.bootstrap(), topic, 4, 50_000, 100);
     let places = [(topic, 0), (topic, 1), (topic, 2), (topic, 3)];
-    let pace = Pace { interval: Duration::from_millis(10), batch: 10, value_len: 100, ..STEADY };
+    let pace = Pace { interval: Duration::from_millis(100), batch: 100, value_len: 100, ..STEADY };
     let load = Load::start(source.bootstrap(), &places, pace);
     let mirror = Mirror::new(source.bootstrap(), target.bootstrap(), topic, topic)
         .flags(["--num.streams", "2"])
@@ -119,7 +119,7 @@ fn a_mirror_that_stops_on_request_leaves_no_duplicates_for_the_next_one(engine: 
     for part in 1..=3 {
         let before = copied();
         let mut running = mirror.start();
-        wait::until_true("more is copied", MINUTE, || copied() > before + 20_000);
+        wait::until_true("more is copied", MINUTE, || copied() > before + 10_000);
         let asked = Instant::now();
         assert_eq!(running.stop(MINUTE).code, Some(0), "{}", running.tail());
         let took = asked.elapsed();

@@ -6,10 +6,10 @@ use std::time::Instant;
 use replisome_tests::admin::Admin;
 use replisome_tests::compare::assert_equal;
 use replisome_tests::fleet::{Fleet, PATIENCE};
-use replisome_tests::flow::{Flow, usual_pace};
+use replisome_tests::flow::Flow;
 use replisome_tests::kafka_cluster::{KafkaCluster, Options};
 use replisome_tests::kafka_tools::acls;
-use replisome_tests::load::{fill, numbered};
+use replisome_tests::load::{fill, numbered, usual_pace};
 use replisome_tests::produce::Producer;
 use replisome_tests::{contents, wait};
 

@@ -10,7 +10,7 @@ use replisome_tests::fleet::{Fleet, PATIENCE, run_cli};
 use replisome_tests::groups::wait_for_state;
 use replisome_tests::kafka_cluster::{KafkaCluster, Options};
 use replisome_tests::kafka_tools::consumer_groups;
-use replisome_tests::load::{Load, STEADY, fill};
+use replisome_tests::load::{Load, fill, usual_pace};
 use replisome_tests::mirror_maker::MirrorMaker;
 use replisome_tests::scratch::Scratch;
 use replisome_tests::{contents, mirror_maker_2, process, wait};
@@ -77,7 +77,7 @@ impl User<'_> {
     /// Lets a MirrorMaker copy under load, and kills it after `has_stored`.
     fn kills(&self, topic: &str, start: impl FnOnce() -> MirrorMaker, has_stored: impl Fn() -> bool) -> MirrorMaker {
         [self.west, self.east].iter().for_each(|cluster| Admin::new(cluster).create_topic(topic, 1, &[]));
-        let (load, mut mirror_maker) = (Load::start(self.west, &[(topic, 0)], STEADY), start());
+        let (load, mut mirror_maker) = (Load::start(self.west, &[(topic, 0)], usual_pace()), start());
         wait::until_true("MirrorMaker has stored an offset", PATIENCE, has_stored);
         let copied = self.copied(topic);
         wait::until_true("it has copied further records", PATIENCE, || self.copied(topic) > copied + 10);

@@ -10,8 +10,9 @@ use std::time::Instant;
 
 use replisome_tests::engine::Engine;
 use replisome_tests::fleet::{Fleet, Place, Table};
-use replisome_tests::flow::{Flow, usual_pace};
+use replisome_tests::flow::Flow;
 use replisome_tests::kafka_cluster::shared;
+use replisome_tests::load::usual_pace;
 
 const TOPICS: usize = 6;
 const PARTITIONS: i32 = 8;

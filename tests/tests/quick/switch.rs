@@ -7,7 +7,7 @@ use replisome_tests::compare::assert_equal;
 use replisome_tests::fleet::{Fleet, PATIENCE};
 use replisome_tests::groups::{advance, records, wait_for_offsets, wait_for_state};
 use replisome_tests::kafka_cluster::shared;
-use replisome_tests::load::{Load, STEADY};
+use replisome_tests::load::{Load, usual_pace};
 use replisome_tests::produce::Producer;
 use replisome_tests::random::Random;
 use replisome_tests::{contents, wait};
@@ -25,7 +25,7 @@ fn applications_switch_to_the_other_cluster_and_back() {
     fleet.add_route("there", west, east, &["--include", topic, "--groups", "switch-.*"]);
     fleet.wait_until_copying(1);
 
-    let load = Load::start(west.bootstrap(), &[(topic, 0)], STEADY);
+    let load = Load::start(west.bootstrap(), &[(topic, 0)], usual_pace());
     let refused = fleet.cli(&["route", "switch", "there", "--wait", "1s"]);
     refused.expect(4, &["these topics still receive records", topic, "nothing was changed"]);
     load.stop();

@@ -3,7 +3,7 @@
 use replisome_tests::admin::Admin;
 use replisome_tests::fleet::{Fleet, PATIENCE};
 use replisome_tests::kafka_cluster::shared;
-use replisome_tests::load::{Load, STEADY, fill};
+use replisome_tests::load::{Load, fill, usual_pace};
 use replisome_tests::process::{Replisome, is_full};
 use replisome_tests::produce::{NewRecord, Producer};
 use serde_json::json;
@@ -30,7 +30,7 @@ fn topics_without_differences_are_equal_while_they_are_copied() {
     let names = ["--include", topic, "--engine", "records", "--rename", "single.{topic}"];
     fleet.ok(&[&["route", "add", "records", "--source", "west", "--target", "east"], &names[..]].concat());
     fleet.wait_until_caught_up(source.bootstrap(), &[topic]);
-    let load = Load::start(source.bootstrap(), &[(topic, 0)], STEADY);
+    let load = Load::start(source.bootstrap(), &[(topic, 0)], usual_pace());
     for route in ["batches", "records"] {
         let report = fleet.json(&["verify", "--route", route, "--topic", topic]);
         assert_eq!((&report["differences"], &report["left_out"]), (&json!([]), &json!({})), "{report:#}");

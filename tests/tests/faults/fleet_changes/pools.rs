@@ -8,7 +8,7 @@ use replisome_tests::contents;
 use replisome_tests::engine::Engine;
 use replisome_tests::fleet::{Fleet, PATIENCE, Place, Table};
 use replisome_tests::kafka_cluster::shared;
-use replisome_tests::load::{Load, STEADY, fill};
+use replisome_tests::load::{Load, fill, usual_pace};
 
 use super::Scene;
 
@@ -49,7 +49,7 @@ fn only_workers_of_its_pool_copy_a_route_timed() {
         refused.expect(4, &["worker w1 is in pool default, route near in pool near"]);
     }
     // The next owner must find records at the target whose offsets are not stored yet.
-    let load = Load::start(source.bootstrap(), &[(TOPIC, 0), (TOPIC, 1), (TOPIC, 2)], STEADY);
+    let load = Load::start(source.bootstrap(), &[(TOPIC, 0), (TOPIC, 1), (TOPIC, 2)], usual_pace());
     scene.fleet.wait_for_table("records are ahead of their stored offset", PATIENCE, |table| {
         near().iter().map(|place| &table.rows[place]).any(|row| row.next_offset > row.stored_offset.max(Some(500)))
     });

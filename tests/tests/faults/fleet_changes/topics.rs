@@ -8,7 +8,7 @@ use replisome_tests::arrivals::Arrivals;
 use replisome_tests::compare::assert_equal_hashes;
 use replisome_tests::fleet::PATIENCE;
 use replisome_tests::kafka_cluster::{KafkaCluster, shared};
-use replisome_tests::load::{Load, STEADY, fill};
+use replisome_tests::load::{Load, fill, usual_pace};
 use replisome_tests::{contents, wait};
 
 use super::Scene;
@@ -60,7 +60,7 @@ fn topic_changes_take_effect_quickly_and_pause_no_others_timed() {
     assert!(again.to_string().contains("exists"), "{again}");
 
     let places: Vec<(&str, i32)> = (0..PARTITIONS).map(|partition| (added, partition)).collect();
-    let load = Load::start(source.bootstrap(), &places, STEADY);
+    let load = Load::start(source.bootstrap(), &places, usual_pace());
     let flowing = || arrivals.first_and_last(added).is_some_and(|(_, last)| last.elapsed() < REMOVED_MAX);
     wait::until_true("records arrive again", PATIENCE, flowing);
     let asked = Instant::now();

@@ -7,9 +7,9 @@ use replisome_tests::admin::Admin;
 use replisome_tests::child::Signal;
 use replisome_tests::fleet::wire::{self, FakeWorker};
 use replisome_tests::fleet::{Fleet, PATIENCE};
-use replisome_tests::flow::{Flow, usual_pace};
+use replisome_tests::flow::Flow;
 use replisome_tests::kafka_cluster::shared;
-use replisome_tests::load::fill;
+use replisome_tests::load::{fill, usual_pace};
 use replisome_tests::wait;
 
 /// Longest time until a deposed leader that runs again closes its streams.

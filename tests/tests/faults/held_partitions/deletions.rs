@@ -6,7 +6,7 @@ use replisome_tests::admin::Admin;
 use replisome_tests::contents;
 use replisome_tests::engine::Engine;
 use replisome_tests::kafka_cluster::shared;
-use replisome_tests::load::{Load, STEADY, fill, numbered};
+use replisome_tests::load::{Load, fill, numbered, usual_pace};
 use replisome_tests::produce::Producer;
 use replisome_tests::wait;
 use replisome_tests::with_both_engines;
@@ -24,7 +24,7 @@ fn a_deleted_target_topic_is_held_and_its_successor_needs_continue_timed(engine:
     scene.wait_until_copied(doomed, 0);
     scene.wait_until_copied(doomed, 1);
 
-    let load = Load::start(source.bootstrap(), &[(doomed, 0), (doomed, 1)], STEADY);
+    let load = Load::start(source.bootstrap(), &[(doomed, 0), (doomed, 1)], usual_pace());
     wait::pass(Duration::from_secs(1));
     let struck = Instant::now();
     target_admin.delete_topic(doomed);

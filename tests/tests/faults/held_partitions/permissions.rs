@@ -6,7 +6,7 @@ use replisome_tests::admin::Admin;
 use replisome_tests::engine::Engine;
 use replisome_tests::kafka_cluster::{KafkaCluster, Options, shared};
 use replisome_tests::kafka_tools::acls;
-use replisome_tests::load::{Load, STEADY, fill};
+use replisome_tests::load::{Load, fill, usual_pace};
 use replisome_tests::mirror::Mirror;
 use replisome_tests::wait;
 use replisome_tests::with_both_engines;
@@ -47,7 +47,7 @@ fn a_topic_without_permissions_waits_alone_until_they_are_granted_timed(engine: 
     scene.wait_until_copied(denied, 1);
     scene.check_no_silence("rights given");
 
-    let load = Load::start(source.bootstrap(), &[(denied, 0), (denied, 1)], STEADY);
+    let load = Load::start(source.bootstrap(), &[(denied, 0), (denied, 1)], usual_pace());
     wait::pass(Duration::from_secs(2));
     let struck = Instant::now();
     may("--remove", &["Write"], denied);

@@ -12,7 +12,7 @@ use replisome_tests::{contents, wait};
 
 use super::{MINUTE, hashes, mirror, wait_until_all_is_stored};
 
-const PACE: Pace = Pace { interval: Duration::from_millis(10), batch: 5, value_len: 80, ..STEADY };
+const PACE: Pace = Pace { interval: Duration::from_millis(50), batch: 25, value_len: 80, ..STEADY };
 
 fn create(topic: &str) -> Admin {
     let source = shared().0.bootstrap();
