@@ -24,8 +24,9 @@ const STORED: &[(&str, &[&str], &[&str])] = &[
     ),
 ];
 
-/// The fields of a route that do not come from stored data.
-const OBSERVED_OF_ROUTE: &[&str] = &["lag", "lag_records", "lag_state", "trouble"];
+/// The fields of a route that do not come from stored data. A restored route has a new incarnation.
+const OBSERVED_OF_ROUTE: &[&str] =
+    &["lag", "lag_records", "lag_state", "trouble", "state", "topic_list", "incarnation"];
 
 fn stored_by(release: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/commands/released").join(release)
