@@ -91,8 +91,6 @@ fn assert_lists_the_same(fleet: &Fleet, listing: &Value) {
             exported.as_str().expect("a text")
         );
     }
-    let has_token = listing["events"].to_string().contains("token ci created");
-    assert_eq!(fleet.json(&["token", "list"])[0]["name"] == "ci", has_token);
     let paused = |rows: &Value| -> Vec<(Value, Value)> {
         let is_paused = |row: &&Value| row["state"] == "paused";
         let place = |row: &Value| (row["topic"].clone(), row["partition"].clone());
@@ -114,6 +112,8 @@ fn a_data_directory_of_an_earlier_release_opens_completely() {
         copy(&stored_by(release).join("data"), &directory.path().join("data"));
         let fleet = started_on(directory, free_address());
         assert_lists_the_same(&fleet, &listing);
+        let has_token = listing["events"].to_string().contains("token ci created");
+        assert_eq!(fleet.json(&["token", "list"])[0]["name"] == "ci", has_token);
         let events = |value: &Value| value.as_array().expect("rows").clone();
         let (now, before) = (events(&fleet.json(&["event", "list"])), events(&listing["events"]));
         assert_eq!(now[..before.len()], before[..]);
@@ -129,6 +129,8 @@ fn a_backup_of_an_earlier_release_is_restored_completely() {
         let output =
             restore.arg(backup).env("REPLISOME_INITIAL_MEMBERS", format!("1={address}")).output().expect("runs");
         assert!(output.status.success(), "{output:?}");
-        assert_lists_the_same(&started_on(directory, address), &listing);
+        let fleet = started_on(directory, address);
+        assert_lists_the_same(&fleet, &listing);
+        assert_eq!(fleet.json(&["token", "list"]), Value::Array(Vec::new()), "a restored fleet has no tokens");
     }
 }
