@@ -4,6 +4,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-tools/cargo.sh build --bin replisome --bin replisome-chaos
-programs=$(tools/target-directory.sh)/debug
-REPLISOME_BIN=${REPLISOME_BIN:-$programs/replisome} exec "$programs/replisome-chaos" "$@"
+tools/optimized.sh replisome
+tools/cargo.sh build --bin replisome-chaos
+target=$(tools/target-directory.sh)
+REPLISOME_BIN="$target/optimized/replisome" exec "$target/debug/replisome-chaos" "$@"

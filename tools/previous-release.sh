@@ -23,7 +23,8 @@ if [ ! -x "$cached" ]; then
   cp -r .cargo "$tree"
   sed -i '/^\[profile/,$d' "$tree/Cargo.toml"
   sed -n '/^\[profile/,$p' Cargo.toml >>"$tree/Cargo.toml"
-  (cd "$tree" && CARGO_TARGET_DIR=target cargo build --locked --workspace --bin replisome)
+  cp tools/optimized.toml "$tree"
+  (cd "$tree" && CARGO_TARGET_DIR=target cargo build --locked --workspace --bin replisome --config optimized.toml)
   install -D "$tree/target/debug/replisome" "$cached.partial"
   mv "$cached.partial" "$cached"
 fi

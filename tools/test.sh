@@ -26,9 +26,15 @@ section() {
 
 run() { tools/cargo.sh test --no-fail-fast "$@"; }
 
+# Without optimisation, a fleet under load needs more than two cores to meet limits on time.
+use_optimised_binary() {
+  REPLISOME_BIN=$target/optimized/replisome
+  section "optimised build" tools/optimized.sh replisome
+}
+
 provide_previous_release() {
   [ -z "${REPLISOME_PREVIOUS:-}" ] || return 0
-  export REPLISOME_PREVIOUS=$target/debug/replisome-previous
+  export REPLISOME_PREVIOUS=$target/optimized/replisome-previous
   section "build the previous release" tools/previous-release.sh "$REPLISOME_PREVIOUS"
 }
 
@@ -40,21 +46,21 @@ quick() {
 }
 
 faults() {
-  section "build the programs" tools/cargo.sh build --bin replisome --bin replisome-chaos
+  use_optimised_binary
   section "build the tests" tools/cargo.sh test --no-run "${programs[@]}" --test faults
   section "unit tests of the test programs" run -q "${programs[@]}"
   section "faults on real Kafka" run --test faults -- --skip broker_outages:: --skip three_brokers::
   # These tests start many JVMs. If more of them run at once, they starve each other.
   section "broker outages" run --test faults -- broker_outages:: --test-threads $(((RUST_TEST_THREADS + 1) / 2))
   section "three brokers" run --test faults -- three_brokers:: --test-threads $(((RUST_TEST_THREADS + 3) / 4))
-  section "chaos" "$target/debug/replisome-chaos" short
+  section "chaos" tools/chaos.sh short
 }
 
 long() {
   local all=("${without_kafka[@]}" --test quick --test faults --test long)
   section "build" tools/cargo.sh test --no-run "${all[@]}"
-  section "build the chaos program" tools/cargo.sh build --bin replisome-chaos
-  REPLISOME_PREVIOUS='' section "chaos with the engine records" "$target/debug/replisome-chaos" short --engine records
+  use_optimised_binary
+  REPLISOME_PREVIOUS='' section "chaos with the engine records" tools/chaos.sh short --engine records
   provide_previous_release
   section "old brokers and MirrorMakers" run --test long -- --skip _timed
   REPLISOME_TIMED=1 section "limits on time, and the previous release" run "${all[@]}" -- _timed --test-threads 1

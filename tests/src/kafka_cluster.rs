@@ -54,7 +54,7 @@ pub struct Options<'a> {
     pub listeners: &'a [(&'a str, &'a str, u16)],
     /// A directory with Java classes that the properties refer to, such as a policy.
     pub classes: Option<&'a Path>,
-    /// Whether the JVM is set up for speed, and not for a quick start.
+    /// Whether the JVM is set up for speed, and not for a quick start. In a timed run it always is.
     pub is_benchmarked: bool,
 }
 
@@ -239,7 +239,7 @@ impl KafkaCluster {
 
     fn spawn(&self) {
         match self.jars {
-            _ if self.is_benchmarked => self.spawn_with(&["-Xms512m".to_owned()]),
+            _ if self.is_benchmarked || time_limit::is_enforced() => self.spawn_with(&["-Xms512m".to_owned()]),
             Jars::Kafka => self.spawn_with(&quick_start_flags()),
             _ => self.spawn_with(&SHORT_LIVED.map(str::to_owned)),
         }
