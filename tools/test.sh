@@ -26,7 +26,7 @@ section() {
 
 run() { tools/cargo.sh test --no-fail-fast "$@"; }
 
-# Without optimisation, a fleet under load needs more than two cores to meet limits on time.
+# Leaves more of the cores to the brokers. Limits on time apply to an optimised binary.
 use_optimised_binary() {
   REPLISOME_BIN=$target/optimized/replisome
   section "optimised build" tools/optimized.sh replisome
