@@ -44,7 +44,7 @@ test-one: ## run the tests whose names contain NAME=TEXT
 	@tools/setup.sh test
 	@tools/test.sh one "$(NAME)"
 
-chaos: ## inject faults, three minutes; hours with SCENARIOS=all
+chaos: ## inject faults, two minutes; hours with SCENARIOS=all
 	@tools/setup.sh test
 	@tools/chaos.sh $(SCENARIOS)
 
