@@ -14,6 +14,8 @@ use replisome_tests::mirror::Mirror;
 use replisome_tests::probe::Probe;
 use replisome_tests::process::Replisome;
 use replisome_tests::wait;
+
+use crate::mirror_groups::wait_until_all_is_stored;
 use replisome_tests::with_both_engines;
 
 const MINUTE: Duration = Duration::from_secs(60);
@@ -34,16 +36,6 @@ fn wait_for_arrivals(arrivals: &Arrivals, places: &[(&str, i32)], from: Instant,
     let all = || places.iter().all(|(topic, partition)| arrivals.count(topic, *partition) > 0);
     let arrived = wait::until_or_none(MINUTE, || all().then(|| from.elapsed()));
     arrived.unwrap_or_else(|| panic!("nothing of {places:?} arrives\n{}", running.tail()))
-}
-
-#[track_caller]
-fn wait_until_all_is_stored(running: &Replisome, group: &str, topic: &str) {
-    let admin = Admin::new(shared().0.bootstrap());
-    let partitions = admin.partitions(topic);
-    let ends: Vec<i64> = (0..partitions).map(|partition| admin.offsets(topic, partition, false).1).collect();
-    let stored = || admin.committed(group, topic).into_values().map(|committed| committed.offset).collect::<Vec<_>>();
-    let all = wait::until_or_none(MINUTE, || (stored() == ends).then_some(()));
-    assert!(all.is_some(), "{topic}: ends {ends:?}, stored {:?}\n{}", stored(), running.tail());
 }
 
 #[test]

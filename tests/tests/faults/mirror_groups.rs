@@ -32,7 +32,7 @@ fn mirror(topic: &str, probe: &Probe) -> Mirror {
 
 /// Waits until the group has stored the end offset of each partition.
 #[track_caller]
-fn wait_until_all_is_stored(running: &Replisome, group: &str, topic: &str) {
+pub fn wait_until_all_is_stored(running: &Replisome, group: &str, topic: &str) {
     let admin = Admin::new(shared().0.bootstrap());
     let partitions = admin.partitions(topic);
     let ends: Vec<i64> = (0..partitions).map(|partition| admin.offsets(topic, partition, false).1).collect();
