@@ -24,6 +24,8 @@ const CALLS: &[(&str, &[Role], &[&str])] = &[
             "ResumeRoute",
             // It shows topics that no route copies.
             "PlanRoute",
+            // It shows ACLs and users.
+            "CheckRoute",
             "AddTopic",
             "RemoveTopic",
             "PauseTopic",

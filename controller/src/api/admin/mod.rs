@@ -11,6 +11,7 @@ mod problems;
 #[cfg(test)]
 mod problems_test;
 mod rebalance;
+mod route_check;
 mod route_plan;
 mod route_settings;
 mod route_start;
@@ -87,6 +88,7 @@ service! {
         list_clusters: ListClustersRequest => ListClustersReply by clusters::list;
         list_routes: ListRoutesRequest => ListRoutesReply by routes::list;
         plan_route: PlanRouteRequest => PlanRouteReply by route_plan::plan;
+        check_route: CheckRouteRequest => CheckRouteReply by route_check::check;
         list_topics: ListTopicsRequest => ListTopicsReply by topics::list;
         list_groups: ListGroupsRequest => ListGroupsReply by groups::list;
         list_assignments: ListAssignmentsRequest => ListAssignmentsReply by assignments::list;
