@@ -70,7 +70,7 @@ struct OffsetRow {
 }
 
 impl From<Group> for GroupRow {
-    fn from(Group { route, name, state, trouble, offsets }: Group) -> Self {
+    fn from(Group { route, name, state, trouble, offsets, .. }: Group) -> Self {
         let offsets = offsets.into_iter().map(OffsetRow::from).collect();
         Self { route, group: name, state, trouble: units::given(trouble), offsets }
     }
@@ -78,7 +78,7 @@ impl From<Group> for GroupRow {
 
 impl From<GroupOffset> for OffsetRow {
     fn from(offset: GroupOffset) -> Self {
-        let GroupOffset { topic, partition, target_topic, source_offset, target_offset } = offset;
+        let GroupOffset { topic, partition, target_topic, source_offset, target_offset, .. } = offset;
         Self { topic, partition, target_topic, source_offset, target_offset }
     }
 }

@@ -21,7 +21,7 @@ pub async fn list(api: &Api, asked: v1::ListGroupsRequest) -> Result<v1::ListGro
     let groups = all.flat_map(|(route, looked)| {
         looked.groups.into_iter().filter(wanted).map(move |group| row(&route, group)).collect::<Vec<_>>()
     });
-    Ok(v1::ListGroupsReply { groups: groups.collect(), age_ms })
+    Ok(v1::ListGroupsReply { groups: groups.collect(), age_ms, ..Default::default() })
 }
 
 fn row(route: &RouteName, group: GroupStatus) -> v1::Group {
@@ -38,6 +38,7 @@ fn row(route: &RouteName, group: GroupStatus) -> v1::Group {
         target_topic: target.topic.to_string(),
         source_offset: next_at_source,
         target_offset: next_at_target,
+        ..Default::default()
     };
     v1::Group {
         route: route.to_string(),
@@ -45,5 +46,6 @@ fn row(route: &RouteName, group: GroupStatus) -> v1::Group {
         state: state.to_owned(),
         trouble,
         offsets: group.positions.into_iter().map(offset).collect(),
+        ..Default::default()
     }
 }
