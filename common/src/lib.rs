@@ -1,5 +1,5 @@
 //! What several crates use: ids, offsets, their identity and their trail, lag, the messages between leader and worker and their
-//! connection, blocking calls, gauges, and logging.
+//! connection, blocking calls, gauges, logging, reading files, and the form of messages.
 //!
 //! Makes no decisions and copies no records; `controller` and `worker` do. Depends on no library for Kafka, Raft or
 //! gRPC. Data is validated when it is created (`TopicName::new`) and trusted afterwards.
@@ -9,6 +9,7 @@ pub mod assignment;
 pub mod blocking;
 pub mod bug;
 pub mod config;
+pub mod file;
 pub mod identity;
 pub mod ids;
 pub mod lag;
@@ -16,7 +17,10 @@ pub mod member;
 pub mod net;
 pub mod offsets;
 pub mod pace;
+pub mod plural;
+pub mod printable;
 pub mod reason;
+pub mod shell;
 pub mod shown;
 pub mod telemetry;
 pub mod text;
