@@ -5,6 +5,7 @@ use std::collections::BTreeMap;
 
 use common::ids::{TopicId, TopicName, TopicPartition};
 use common::offsets::NextOffset;
+use common::reason::Side;
 
 use crate::error::{Error, ErrorKind};
 use crate::offsets::GroupOffset;
@@ -20,11 +21,11 @@ pub trait ClusterAdmin: Send + Sync {
         Ok(None)
     }
 
-    /// Checks that the brokers have the requests that copy whole batches.
+    /// Checks that the brokers have the requests that copy whole batches on this side of a route.
     ///
     /// # Errors
     /// `Unsupported` if they lack one.
-    fn check_batches(&self) -> Result<(), Error> {
+    fn check_batches(&self, _side: Side) -> Result<(), Error> {
         Ok(())
     }
 

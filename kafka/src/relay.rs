@@ -1,6 +1,6 @@
 //! Copies whole batches: reads them from one cluster of a route, and writes them to the other.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use common::ids::TopicPartition;
@@ -20,6 +20,9 @@ pub struct Ticket(pub u64);
 /// finds out what became of it.
 pub trait Relay: Send {
     /// Requests the batches of a partition from an offset on. One `Fetched` event follows when there are any.
+    ///
+    /// While the partition contains the offset, the event has at least one whole batch or an error. After an empty answer the
+    /// relay asks again, for as long as it takes; see `delay`.
     fn fetch(&mut self, ticket: Ticket, side: Side, partition: &TopicPartition, from: From);
 
     /// Gives up a request for batches.
@@ -38,6 +41,25 @@ pub trait Relay: Send {
 
     /// Why a cluster does not answer, as far as known.
     fn trouble(&self, side: Side) -> Option<&str>;
+
+    /// Since when an open request for batches gets none, and why. `None` if it only waits for new records or for its turn.
+    fn delay(&self, _ticket: Ticket) -> Option<(Instant, &str)> {
+        None
+    }
+
+    /// The sum of the pauses that the brokers of a cluster have announced because of quotas.
+    fn throttled(&self, _side: Side) -> Duration {
+        Duration::ZERO
+    }
+}
+
+/// Why a partition is not read although it has more offsets.
+pub fn only_empty_answers(partition: &TopicPartition, offset: i64) -> String {
+    format!(
+        "the broker returns no records of {partition} from offset {offset} on, although it has more offsets; with tiered \
+         storage, raise remote.fetch.max.wait.ms or remote.log.manager.fetch.max.bytes.per.second of the brokers; if \
+         compaction has removed the last records, the next record ends the wait"
+    )
 }
 
 /// Where to read.
@@ -61,7 +83,7 @@ pub enum Event {
 #[derive(Clone, PartialEq, Debug, Default)]
 pub struct Fetched {
     /// Whole batches in order; the last one may be cut off. The first one contains the requested offset or follows it. Empty
-    /// if the offset is outside of the partition.
+    /// only if the offset is outside of the partition or at its end.
     pub batches: Bytes,
     /// Aborted transactions that these batches belong to.
     pub aborted: Vec<Aborted>,

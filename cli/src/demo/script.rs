@@ -53,9 +53,9 @@ async fn add_route(stage: &Stage) -> Result<(), Failure> {
     let line = format!("replisome route add {ROUTE} --include …");
     stage.begin(line.as_str());
     let route = ["route", "add", ROUTE, "--source", SOURCE, "--target", TARGET, "--include", &include];
-    // Clients cannot create topics on the embedded brokers.
+    // The embedded brokers cannot create topics, and do not check the sequence numbers of whole batches.
     let added = Instant::now();
-    stage.fleet.command(&[&route[..], &["--manage-topics", "off"]].concat()).await?;
+    stage.fleet.command(&[&route[..], &["--manage-topics", "off", "--engine", "records"]].concat()).await?;
     let partitions: u32 = FILTERED.iter().map(|(_, partitions)| partitions).sum();
     copied(stage, "copying the route's topics", |partition| partition.topic.as_str() != ADDED.0).await?;
     let after = seconds(added.elapsed());

@@ -60,8 +60,8 @@ impl Peer {
 
     /// Checks that the cluster has the requests that copy whole batches.
     pub async fn check_batches(&self) -> Result<(), Error> {
-        let admin = self.admin.clone();
-        self.patiently("checking for whole batches", move || admin.check_batches()).await
+        let (admin, side) = (self.admin.clone(), self.side);
+        self.patiently("checking for whole batches", move || admin.check_batches(side)).await
     }
 
     /// Sends a request on its own thread. Retries it for a while, because the cluster may be starting: brokers then refuse

@@ -44,7 +44,7 @@ pub mod partitions;
 pub mod pkcs12;
 pub mod producer;
 pub mod reader;
-mod sockets;
+pub mod sockets;
 mod timestamp;
 mod tokens;
 pub mod zstd;

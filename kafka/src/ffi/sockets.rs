@@ -11,6 +11,7 @@
 
 use std::collections::BTreeMap;
 use std::ffi::{CStr, c_char, c_int, c_void};
+use std::os::fd::{AsRawFd, BorrowedFd};
 use std::ptr;
 use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, ThreadId};
@@ -175,6 +176,11 @@ impl Sockets {
     fn state(&self) -> MutexGuard<'_, State> {
         self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// Gives the socket of another client the same times for keepalive probes.
+pub fn keep_alive(socket: BorrowedFd<'_>) {
+    system::keep_alive(socket.as_raw_fd());
 }
 
 /// Called by the thread of a broker, which has nothing else to do before it is connected.
@@ -344,13 +350,20 @@ mod system {
         // SAFETY: no precondition.
         let socket = unsafe { libc::socket(domain, kind | libc::SOCK_CLOEXEC, protocol) };
         if socket >= 0 {
-            for (name, value) in KEEPALIVE.into_iter().chain([(libc::TCP_USER_TIMEOUT, UNACKNOWLEDGED_MAX_MS)]) {
-                let size = mem::size_of::<c_int>() as libc::socklen_t;
-                // SAFETY: the socket is open; the value is an `int` of the size given, and only read.
-                unsafe { libc::setsockopt(socket, libc::IPPROTO_TCP, name, (&raw const value).cast(), size) };
-            }
+            keep_alive(socket);
+            set(socket, (libc::TCP_USER_TIMEOUT, UNACKNOWLEDGED_MAX_MS));
         }
         socket
+    }
+
+    pub(super) fn keep_alive(socket: c_int) {
+        KEEPALIVE.into_iter().for_each(|option| set(socket, option));
+    }
+
+    fn set(socket: c_int, (name, value): (c_int, c_int)) {
+        let size = mem::size_of::<c_int>() as libc::socklen_t;
+        // SAFETY: the socket is open; the value is an `int` of the size given, and only read.
+        unsafe { libc::setsockopt(socket, libc::IPPROTO_TCP, name, (&raw const value).cast(), size) };
     }
 
     /// Whether a socket is connected and has received something.
@@ -395,6 +408,8 @@ mod system {
         // SAFETY: no precondition.
         unsafe { libc::socket(domain, kind, protocol) }
     }
+
+    pub(super) fn keep_alive(_: c_int) {}
 
     pub(super) fn is_answered(_: c_int) -> bool {
         true

@@ -13,6 +13,7 @@ use std::time::{Duration, Instant};
 
 use common::ids::{TopicId, TopicName, TopicPartition};
 use common::offsets::NextOffset;
+use common::reason::Side;
 
 use super::admin_offsets::{self, Found};
 use super::causes::Causes;
@@ -291,8 +292,8 @@ impl ClusterAdmin for LibrdkafkaAdmin {
         }
     }
 
-    fn check_batches(&self) -> Result<(), Error> {
-        wire::check(&self.settings, QUESTION_TIMEOUT)
+    fn check_batches(&self, side: Side) -> Result<(), Error> {
+        wire::check(&self.settings, side, QUESTION_TIMEOUT)
     }
 
     fn topics(&self) -> Result<BTreeMap<TopicName, u32>, Error> {

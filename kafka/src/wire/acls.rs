@@ -1,14 +1,16 @@
 //! Reads and adds the ACLs of topics. Any broker answers these requests. Calls block.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::{CreateAclsRequest, DescribeAclsRequest};
 
+use super::link::Link;
 use super::messages::Versioned;
 use super::settings::Settings;
-use super::{connection, within};
+use super::within;
 use crate::admin::TopicAcl;
 use crate::error::Error;
 use crate::ffi::code::{Code, Failure};
@@ -21,6 +23,13 @@ const LITERAL: i8 = 3;
 const PREFIXED: i8 = 4;
 const DENY: i8 = 2;
 const ALLOW: i8 = 3;
+
+impl Versioned for DescribeAclsRequest {
+    const USED: RangeInclusive<i16> = 1..=2;
+}
+impl Versioned for CreateAclsRequest {
+    const USED: RangeInclusive<i16> = 1..=2;
+}
 
 /// The ACLs of all topics of a cluster with these properties.
 pub fn read(values: &BTreeMap<String, String>, wait: Duration) -> Result<Vec<TopicAcl>, Error> {
@@ -65,9 +74,7 @@ pub fn add(values: &BTreeMap<String, String>, acls: &[TopicAcl], wait: Duration)
 
 fn ask<R: Versioned>(values: &BTreeMap<String, String>, request: &R, wait: Duration) -> Result<R::Response, Error> {
     let settings = Settings::read(values)?;
-    within(wait, async {
-        connection::ask(&mut *connection::connect_to_any(&settings).await?, request, &settings).await
-    })
+    within(wait, async { Link::to_any(&settings).await?.ask(request, &settings).await })
 }
 
 fn check(code: i16) -> Result<(), Error> {

@@ -1,42 +1,37 @@
-//! The requests to one broker: what waits for it, what it was sent, and what its answers to reads mean.
+//! The requests to one broker: what waits for it, and what it was sent.
 //!
-//! A broker has one open Fetch request at a time, with all partitions that are wanted of it. It is sent only after the caller
+//! A broker has one open Fetch request at a time, with the partitions that are wanted of it. It is sent only after the caller
 //! has handled the previous answer, so that busy partitions are in it again.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use common::ids::TopicPartition;
 use common::reason::Side;
-use kafka_protocol::ResponseError;
-use kafka_protocol::messages::fetch_response::PartitionData;
+use kafka_protocol::messages::{FetchRequest, OffsetForLeaderEpochRequest, ProduceRequest};
 
 use super::connection::OPEN_MAX;
-use super::flow::{self, Flow};
+use super::fetch_answer::FetchAnswer;
+use super::flow::{self, Flow, Wanted};
 use super::line::Line;
+use super::link::unreachable;
+use super::quota::Quota;
+use super::reads::{self, Answered, Outcome, Read};
 use super::settings::Address;
 use super::{Opener, messages};
-use crate::batch::{Aborted, Stamped};
-use crate::error::{Error, ErrorKind};
-use crate::ffi::code::{Code, Failure};
-use crate::librdkafka::error_kind;
-use crate::relay::{Event, Fetched, From, Ticket};
+use crate::batch::Stamped;
+use crate::error::Error;
+use crate::ffi::code::Code;
+use crate::relay::{Event, Ticket};
 
 /// A request for writes gets no further batch once it has this size.
 const REQUEST_BYTES: usize = 4 << 20;
 /// How long brokers may work on small requests.
 pub(super) const SOON: Duration = Duration::ZERO;
-
-#[derive(Clone, Debug)]
-pub(super) struct Read {
-    pub partition: TopicPartition,
-    pub from: From,
-    /// Brokers that lead the partition no longer, or not yet, refuse this epoch. Followers would answer otherwise, and may lack
-    /// records.
-    pub epoch: i32,
-    /// Since when the cluster says that the topic does not exist.
-    pub missing_since: Option<Instant>,
-}
+const OVER_QUOTA: &str =
+    "the broker returns no records because of a quota; raise consumer_byte_rate of the user or client";
 
 #[derive(Debug)]
 pub(super) struct Write {
@@ -50,12 +45,15 @@ pub(super) struct Broker {
     pub address: Address,
     pub line: Line,
     pub reads: BTreeMap<Ticket, Read>,
-    /// Reads that need to know where their partition ends.
-    pub unbounded: BTreeMap<Ticket, Unbounded>,
+    /// Reads that need to know something about their partition first.
+    pub queries: BTreeMap<Ticket, Query>,
     pub writes: VecDeque<Write>,
     /// Whether a Fetch request is open.
     pub is_fetching: bool,
+    /// The number of the last one.
+    fetches: u64,
     pub flow: Flow,
+    quota: Quota,
     /// Until when its answers may lie unread.
     pub rests_until: Option<Instant>,
     pub sent: BTreeMap<i32, Sent>,
@@ -63,77 +61,123 @@ pub(super) struct Broker {
     pub round_trip: Duration,
 }
 
-/// A read outside of its partition, or the first one from a new leader. The answer says where the partition starts and ends.
 #[derive(Debug)]
-pub(super) struct Unbounded {
+pub(super) struct Query {
     pub read: Read,
-    pub is_outside: bool,
-    pub start: Option<i64>,
+    pub question: Question,
     pub is_asked: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Question {
+    /// Where the partition starts. For a read outside of it.
+    Start,
+    /// Where it ends. For the same read, which then knows the start, or for the first one from a new leader.
+    End { start: Option<i64> },
+    /// Where the epoch of the record before the read ends. For brokers that do not check it with each Fetch request.
+    Epoch(i32),
 }
 
 /// A request without an answer.
 #[derive(Debug)]
 pub(super) enum Sent {
-    /// The reads that it contains, and when it was sent. Later reads of the same partitions can ask for other offsets.
-    Fetch(BTreeSet<Ticket>, Instant),
+    Fetch(Fetch),
     /// The tickets of its batches by partition, and the size of their records.
     Produce(BTreeMap<TopicPartition, Ticket>, usize),
-    Offset(Ticket),
+    Query(Ticket),
 }
 
-/// What an answer means for a read.
-pub(super) enum Outcome {
-    /// There is nothing yet.
-    Waits,
-    /// The broker does not lead the partition, or cannot serve it now.
-    Moved,
-    /// The partition does not contain the offset.
-    Outside,
-    Is(Result<Fetched, Error>),
+#[derive(Debug)]
+pub(super) struct Fetch {
+    /// Its reads in the order of their partitions. Later reads of the same partitions can ask for other offsets.
+    pub reads: Vec<(TopicPartition, Ticket)>,
+    pub at: Instant,
+    /// How long the broker may wait for new records.
+    idle: Duration,
+    has_backlog: bool,
+}
+
+/// What the requests to all brokers of a cluster have in common.
+#[derive(Clone, Copy)]
+pub(super) struct Round<'a> {
+    pub opener: &'a Opener,
+    /// The number of brokers with reads.
+    pub reading: usize,
+    /// Set if leaders may name a nearer replica.
+    pub rack: Option<&'a str>,
+    pub now: Instant,
 }
 
 impl Broker {
     pub(super) fn new(address: Address) -> Self {
-        let (line, reads, unbounded, writes, sent) = Default::default();
+        let (line, reads, queries, writes, quota, sent) = Default::default();
         Self {
             address,
             line,
             reads,
-            unbounded,
+            queries,
             writes,
             is_fetching: false,
+            fetches: 0,
             flow: Flow::Sparse,
+            quota,
             rests_until: None,
             sent,
             round_trip: Duration::ZERO,
         }
     }
 
-    /// Sends what is waiting. `reading` is the number of brokers with reads. Returns when a closed connection may be opened again.
-    pub(super) fn send(
-        &mut self,
-        numbers: &mut u64,
-        opener: &Opener,
-        reading: usize,
-        now: Instant,
-        events: &mut VecDeque<Event>,
-    ) -> Option<Instant> {
+    pub(super) fn query(&mut self, ticket: Ticket, read: Read, question: Question) {
+        self.queries.insert(ticket, Query { read, question, is_asked: false });
+    }
+
+    /// Whether a truncated log shows only in a request of its own (KIP-320), or may do so because the broker has not answered yet.
+    pub(super) fn is_asked_for_epochs(&self) -> bool {
+        self.line.versions.as_ref().is_none_or(|versions| {
+            !versions.checks_epochs_with_fetch() && versions.of::<OffsetForLeaderEpochRequest>().is_ok()
+        })
+    }
+
+    /// Sends what is waiting. Returns when more is due.
+    pub(super) fn send(&mut self, numbers: &mut u64, round: Round, events: &mut VecDeque<Event>) -> Option<Instant> {
+        let Round { opener, now, .. } = round;
+        if self.sent.is_empty() {
+            self.line.close_if_idle(opener, now);
+        }
         let wants_reads = !self.is_fetching && !self.reads.is_empty();
-        let wants_offsets = self.unbounded.values().any(|query| !query.is_asked);
-        if !wants_reads && !wants_offsets && self.writes.is_empty() {
+        if !wants_reads && self.queries.values().all(|query| query.is_asked) && self.writes.is_empty() {
             return None;
         }
-        if let Err(later) = self.line.open(&self.address, numbers, opener, now) {
-            // A batch that has to wait would only keep its memory.
-            let unsent = |write: Write| {
-                let outcome = Err(Error::new(ErrorKind::Unreachable, "the broker cannot be reached"));
-                Event::Written { ticket: write.ticket, outcome }
-            };
-            events.extend(self.writes.drain(..).map(unsent));
-            return Some(later);
+        match self.line.open(std::slice::from_ref(&self.address), numbers, opener, now) {
+            Ok(true) => {}
+            Ok(false) => return None,
+            Err(later) => {
+                // A batch that has to wait would only keep its memory.
+                self.fail_writes(&unreachable("the broker cannot be reached"), events);
+                return Some(later);
+            }
         }
-        let client_id = &opener.settings.client_id;
+        match self.line.version::<ProduceRequest>() {
+            Ok(version) => self.send_writes(version, round, events),
+            Err(error) => self.fail_writes(&error, events),
+        }
+        self.send_queries(opener, events);
+        if self.is_fetching || self.reads.is_empty() {
+            return None;
+        }
+        self.send_reads(round).unwrap_or_else(|error| {
+            let failed = |ticket| Event::Fetched { ticket, outcome: Err(error.clone()) };
+            events.extend(std::mem::take(&mut self.reads).into_keys().map(failed));
+            None
+        })
+    }
+
+    pub(super) fn fail_writes(&mut self, error: &Error, events: &mut VecDeque<Event>) {
+        let failed = |write: Write| Event::Written { ticket: write.ticket, outcome: Err(error.clone()) };
+        events.extend(self.writes.drain(..).map(failed));
+    }
+
+    fn send_writes(&mut self, version: i16, Round { opener, now, .. }: Round, events: &mut VecDeque<Event>) {
         while !self.writes.is_empty() && self.sent.len() < OPEN_MAX - 1 {
             // One batch of each partition fits into a request.
             let mut tickets = BTreeMap::new();
@@ -151,81 +195,135 @@ impl Broker {
             }
             self.writes = rest;
             batches.sort_by(|(a, _), (b, _)| a.cmp(b));
-            let correlation = self.line.next_correlation();
             let batches = batches.iter().map(|(partition, batch)| (partition, batch.clone()));
-            let frame = messages::produce(batches, correlation, client_id);
-            self.sent.insert(correlation, Sent::Produce(tickets, bytes));
+            let frame = |correlation| messages::produce(batches, version, correlation, &opener.settings.client_id);
+            match self.line.send(messages::REPLICATION, frame) {
+                Ok(correlation) => drop(self.sent.insert(correlation, Sent::Produce(tickets, bytes))),
+                Err(error) => {
+                    let failed = |ticket| Event::Written { ticket, outcome: Err(error.clone()) };
+                    events.extend(tickets.into_values().map(failed));
+                }
+            }
             let unwritten = self.sent.values().map(|sent| if let Sent::Produce(_, bytes) = sent { *bytes } else { 0 });
             let pause = flow::rest_for_writes(unwritten.sum(), opener.settings.send_buffer, self.round_trip);
             self.rests_until = pause.map(|pause| now + pause);
-            self.line.connection.as_ref().expect("just opened").send(correlation, frame, messages::REPLICATION);
         }
-        let is_committed = opener.side == Side::Source;
-        // One request is left for the batches.
-        let free = (OPEN_MAX - 1).saturating_sub(self.sent.len());
-        for (ticket, query) in self.unbounded.iter_mut().filter(|(_, query)| !query.is_asked).take(free) {
-            let correlation = self.line.next_correlation();
-            let request = messages::offset(&query.read.partition, query.start.is_some(), is_committed);
-            self.sent.insert(correlation, Sent::Offset(*ticket));
-            let frame = messages::request(&request, correlation, client_id);
-            self.line.connection.as_ref().expect("just opened").send(correlation, frame, SOON);
-            query.is_asked = true;
-        }
-        if wants_reads {
-            let mut reads: Vec<_> =
-                self.reads.values().map(|read| (&read.partition, (read.from, read.epoch))).collect();
-            reads.sort_by_key(|(partition, _)| *partition);
-            // The first partition of a request always gets a batch, however large. Each one has its turn.
-            let correlation = self.line.next_correlation();
-            let turn = correlation.unsigned_abs() as usize % reads.len();
-            reads.rotate_left(turn);
-            let settings = opener.settings.fetch.over(self.round_trip, reading);
-            let settings = &self.flow.adjust(settings, reads.len());
-            let frame = messages::request(&messages::fetch(reads, is_committed, settings), correlation, client_id);
-            self.is_fetching = true;
-            // Reads of the target are searches, and something waits for each of them.
-            self.rests_until = self.flow.rest().filter(|_| opener.side == Side::Source).map(|rest| now + rest);
-            self.sent.insert(correlation, Sent::Fetch(self.reads.keys().copied().collect(), now));
-            self.line.connection.as_ref().expect("just opened").send(correlation, frame, settings.wait);
-        }
-        None
     }
 
-    /// What an answer means for a read. `has_records` tells whether it has records of partitions before this one.
-    pub(super) fn read_outcome(
-        &mut self,
-        ticket: Ticket,
-        data: &PartitionData,
-        side: Side,
-        has_records: bool,
-    ) -> Outcome {
-        let Some(read) = self.reads.get(&ticket) else { return Outcome::Waits };
-        let code = Code(data.error_code.into());
-        let is_retriable = ResponseError::try_from_code(data.error_code).is_some_and(|error| error.is_retriable());
-        match error_kind(code) {
-            _ if code == Code::NONE => {}
-            ErrorKind::OffsetOutOfRange => return Outcome::Outside,
-            kind if kind == ErrorKind::Unreachable || kind != ErrorKind::Corrupt && is_retriable => {
-                return Outcome::Moved;
+    fn send_queries(&mut self, opener: &Opener, events: &mut VecDeque<Event>) {
+        if !self.queries.is_empty() && !self.is_asked_for_epochs() {
+            let needless = self.queries.extract_if(.., |_, query| matches!(query.question, Question::Epoch(_)));
+            self.reads.extend(needless.map(|(ticket, query)| (ticket, query.read)));
+        }
+        let Self { queries, line, sent, .. } = self;
+        queries.retain(|&ticket, Query { read, question, is_asked }| {
+            // One request is left for the batches.
+            if *is_asked || sent.len() >= OPEN_MAX - 1 {
+                return true;
             }
-            _ => return Outcome::Is(Err(refused(code, &read.partition))),
-        }
-        if data.diverging_epoch.end_offset >= 0 {
-            let error = format_args!("{}: the log was truncated before offset {}", read.partition, read.from.offset);
-            return Outcome::Is(Err(Error::new(ErrorKind::Truncated, error)));
-        }
-        let batches = data.records.clone().unwrap_or_default();
-        let end = if side == Side::Source { data.last_stable_offset } else { data.high_watermark };
-        if batches.is_empty() && (!read.from.or_end || has_records && read.from.offset < end) {
-            return Outcome::Waits;
-        }
-        let aborted = data.aborted_transactions.iter().flatten();
-        let aborted = aborted
-            .map(|transaction| Aborted { first_offset: transaction.first_offset, producer: transaction.producer_id.0 });
-        Outcome::Is(Ok(Fetched { batches, aborted: aborted.collect(), start: data.log_start_offset, end }))
+            let offset = |end| messages::offset(&read.partition, end, opener.side == Side::Source);
+            let asked = match *question {
+                Question::Start => line.ask(&offset(false), SOON, opener),
+                Question::End { .. } => line.ask(&offset(true), SOON, opener),
+                Question::Epoch(epoch) => line.ask(&messages::epoch_end(read, epoch), SOON, opener),
+            };
+            *is_asked = asked.is_ok();
+            match asked {
+                Ok(correlation) => drop(sent.insert(correlation, Sent::Query(ticket))),
+                Err(error) => events.push_back(Event::Fetched { ticket, outcome: Err(error) }),
+            }
+            *is_asked
+        });
     }
-}
 
-pub(super) fn refused(code: Code, partition: &TopicPartition) -> Error {
-    Error::new(error_kind(code), format_args!("{partition}: {}", Failure::of(code).text))
+    /// Sends a Fetch request, unless all reads must wait. Then it returns for how long.
+    fn send_reads(&mut self, Round { opener, reading, rack, now }: Round) -> Result<Option<Instant>, Error> {
+        let version = self.line.version::<FetchRequest>()?;
+        let (chosen, due) = reads::choose(&mut self.reads, self.fetches + 1, self.quota.backlog_at(), now);
+        if chosen.is_empty() {
+            return Ok(due);
+        }
+        let reads = || chosen.iter().map(|(_, read)| &**read);
+        let stops_at_end = reads().any(|read| read.from.or_end);
+        let wanted = Wanted {
+            partitions: chosen.len(),
+            has_lag: reads().any(|read| read.lag() > 0),
+            wait_max: if stops_at_end { Some(Duration::ZERO) } else { due.map(|due| due - now) },
+            effort: reads().map(|read| read.seen.effort).max().unwrap_or_default(),
+            bytes_max: self.quota.bytes_max(self.round_trip, now),
+            batch_bytes: reads().map(|read| read.batch_bytes).max().unwrap_or_default(),
+        };
+        let settings = self.flow.request(opener.settings.fetch, wanted, self.round_trip, reading);
+        // Only the leader knows where a partition ends.
+        let rack = rack.filter(|_| !stops_at_end);
+        let request = messages::fetch(reads(), opener.side == Side::Source, rack, &settings, version);
+        let correlation = self.line.ask(&request, settings.wait.max(flow::patience(wanted.effort)), opener)?;
+        let mut fetch = Fetch {
+            reads: chosen.iter().map(|(ticket, read)| (read.partition.clone(), *ticket)).collect(),
+            at: now,
+            idle: if wanted.has_lag { Duration::ZERO } else { settings.wait },
+            has_backlog: reads().any(Read::has_backlog),
+        };
+        fetch.reads.sort();
+        self.sent.insert(correlation, Sent::Fetch(fetch));
+        (self.is_fetching, self.fetches) = (true, self.fetches + 1);
+        // Reads of the target are searches, and something waits for each of them.
+        self.rests_until = self.flow.rest().filter(|_| opener.side == Side::Source).map(|rest| now + rest);
+        Ok(None)
+    }
+
+    /// Takes in the answer to a Fetch request, whose first byte came at `began`. Returns the reads that it ends at this broker.
+    pub(super) fn fetched(
+        &mut self,
+        fetch: &Fetch,
+        bytes: Bytes,
+        side: Side,
+        (began, now): (Instant, Instant),
+    ) -> Result<Vec<(Ticket, Read, Outcome)>, String> {
+        let (version, size) = (self.line.version::<FetchRequest>().map_err(|error| error.text)?, bytes.len());
+        let FetchAnswer { throttle_time_ms, error_code, parts } = FetchAnswer::read(bytes, version, fetch.reads.len())?;
+        self.is_fetching = false;
+        let pause = self.line.throttle(throttle_time_ms);
+        if error_code != 0 {
+            return Err(format!("the broker refuses to read: {}", Code(error_code.into())));
+        }
+        match pause {
+            Some(pause) if parts.is_empty() => self.quota.refused(pause, now),
+            _ if fetch.has_backlog => self.quota.received(size, fetch.at, now),
+            _ => {}
+        }
+        let batches = parts.iter().map(|part| part.batches.len()).sum();
+        self.flow = self.flow.after(batches, (now - fetch.at).saturating_sub(self.round_trip));
+        let effort = began.saturating_duration_since(fetch.at).saturating_sub(self.round_trip + fetch.idle);
+        let mut answered = Answered { side, request: self.fetches, effort, has_records: false, now };
+        let mut unanswered: Vec<_> = fetch.reads.iter().map(|(_, ticket)| Some(*ticket)).collect();
+        let mut ended = Vec::new();
+        for part in parts {
+            let key = (&part.topic[..], i64::from(part.partition));
+            let at = fetch
+                .reads
+                .binary_search_by_key(&key, |(place, _)| (place.topic.as_str().as_bytes(), place.partition.0.into()));
+            let has_records = !part.batches.is_empty();
+            if let Some(ticket) = at.ok().and_then(|at| unanswered[at].take())
+                && let Some(read) = self.reads.get_mut(&ticket)
+            {
+                match read.outcome(part, answered) {
+                    Outcome::Waits => {}
+                    outcome => ended.extend(self.reads.remove(&ticket).map(|read| (ticket, read, outcome))),
+                }
+            }
+            answered.has_records |= has_records;
+        }
+        let mut why: Option<Arc<str>> = None;
+        for ticket in unanswered.into_iter().flatten() {
+            let Some(read) = self.reads.get_mut(&ticket) else { continue };
+            read.pause(Duration::ZERO, now);
+            // A copy under a quota is slow and does not fail. `Relay::throttled` shows it.
+            if pause.is_none() || read.from.or_end {
+                let text = if pause.is_some() { OVER_QUOTA } else { "the broker's answers leave the partition out" };
+                read.note_delay(why.get_or_insert_with(|| text.into()).clone(), now);
+            }
+        }
+        Ok(ended)
+    }
 }

@@ -10,20 +10,27 @@
 //!
 //! While partitions are read, their leaders are asked for regularly. A broker that is cut off from its cluster does not know that
 //! it no longer leads.
+//!
+//! With a rack, a leader can name a nearer replica (KIP-392). Only its batches count: after any other answer, or when it falls
+//! behind, the leader is asked.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
 use common::ids::{TopicName, TopicPartition};
-use kafka_protocol::messages::fetch_response::PartitionData;
+use common::reason::Side;
 use kafka_protocol::messages::produce_response::PartitionProduceResponse;
-use kafka_protocol::messages::{FetchRequest, ListOffsetsRequest, MetadataRequest, MetadataResponse, ProduceRequest};
+use kafka_protocol::messages::{
+    ListOffsetsRequest, MetadataRequest, MetadataResponse, OffsetForLeaderEpochRequest, ProduceRequest,
+};
 
-use super::broker::{Broker, Outcome, Read, SOON, Sent, Unbounded, Write, refused};
+use super::broker::{Broker, Fetch, Query, Question, Round, SOON, Sent, Write};
 use super::connection::Happened;
 use super::flow::Flow;
 use super::metadata::Metadata;
+use super::reads::{Outcome, Read, Seen, passes, refused};
 use super::settings::Address;
 use super::{Opener, messages};
 use crate::batch::Stamped;
@@ -31,10 +38,14 @@ use crate::error::{Error, ErrorKind};
 use crate::ffi::code::Code;
 use crate::librdkafka::error_kind;
 use crate::relay::{Event, Fetched, From, Ticket, Written};
-use common::reason::Side;
 
 /// A topic that is missing for so long does not exist. A new one needs time to become known to every broker.
 const MISSING_AFTER: Duration = Duration::from_secs(2);
+/// After a nearer replica has failed, leaders are asked for none for so long. They name it until it has left the in-sync replicas,
+/// after `replica.lag.time.max.ms`.
+const RACK_PAUSE: Duration = Duration::from_secs(30);
+/// librdkafka's mock cluster answers each batch with this time.
+const MOCK_APPEND_TIME_MS: i64 = 1234;
 
 #[derive(Debug)]
 pub(super) struct Cluster {
@@ -49,17 +60,33 @@ pub(super) struct Cluster {
     metadata: Metadata,
     /// The number of the last connection.
     connections: u64,
-    trouble: Option<String>,
+    rack_paused_until: Option<Instant>,
+    /// Whether the log says that a broker cannot show a truncated log.
+    has_warned: bool,
+    trouble: Option<Arc<str>>,
 }
 
 /// The broker that leads a partition, and since when, as a number.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Copy, Debug, Default)]
 struct Leader {
     broker: i32,
     epoch: i32,
     /// Whether it shows everything that was written to earlier leaders. At first a leader does not know how much of it all
     /// replicas have.
     is_level: bool,
+    /// The nearer replica that it has named.
+    replica: Option<i32>,
+    /// An earlier epoch, and where that ends in its log.
+    epoch_end: Option<(i32, i64)>,
+    seen: Seen,
+}
+
+impl Leader {
+    /// The epoch before a read, unless the log is known to have the same records up to there.
+    fn doubted_epoch(&self, from: From) -> Option<i32> {
+        let is_checked = |epoch| self.epoch_end.is_some_and(|(checked, end)| checked == epoch && from.offset <= end);
+        from.leader_epoch.map(|epoch| epoch.0).filter(|epoch| *epoch != self.epoch && !is_checked(*epoch))
+    }
 }
 
 impl Cluster {
@@ -74,13 +101,14 @@ impl Cluster {
             unrouted_writes: VecDeque::new(),
             metadata,
             connections: 0,
+            rack_paused_until: None,
+            has_warned: false,
             trouble: None,
         }
     }
 
     pub(super) fn fetch(&mut self, ticket: Ticket, partition: &TopicPartition, from: From) {
-        let read = Read { partition: partition.clone(), from, epoch: -1, missing_since: None };
-        self.route_read(ticket, read);
+        self.route_read(ticket, Read::new(partition.clone(), from));
         if self.unrouted_reads.contains_key(&ticket) {
             self.metadata.hurry();
         }
@@ -90,7 +118,7 @@ impl Cluster {
         self.unrouted_reads.remove(&ticket);
         for broker in self.brokers.values_mut() {
             broker.reads.remove(&ticket);
-            broker.unbounded.remove(&ticket);
+            broker.queries.remove(&ticket);
         }
     }
 
@@ -109,6 +137,18 @@ impl Cluster {
         self.trouble.as_deref()
     }
 
+    pub(super) fn delay(&self, ticket: Ticket) -> Option<(Instant, &str)> {
+        let mut routed = self.brokers.values().filter_map(|broker| {
+            broker.reads.get(&ticket).or_else(|| broker.queries.get(&ticket).map(|query| &query.read))
+        });
+        let (since, why) = self.unrouted_reads.get(&ticket).or_else(|| routed.next())?.delay.as_ref()?;
+        Some((*since, why))
+    }
+
+    pub(super) fn throttled(&self) -> Duration {
+        self.brokers.values().map(|broker| broker.line.throttled).sum()
+    }
+
     fn leader(&mut self, partition: &TopicPartition) -> Option<(&mut Broker, Leader)> {
         let leader = *self.leaders.get(partition)?;
         Some((self.brokers.get_mut(&leader.broker)?, leader))
@@ -120,11 +160,17 @@ impl Cluster {
             return;
         };
         read.epoch = leader.epoch;
+        if read.seen == Seen::default() {
+            read.seen = leader.seen;
+        }
         if read.from.or_end && !leader.is_level {
             // It does not say where the partition ends before it knows (KIP-207).
-            broker.unbounded.insert(ticket, Unbounded { read, is_outside: false, start: Some(0), is_asked: false });
+            broker.query(ticket, read, Question::End { start: None });
+        } else if let Some(epoch) = leader.doubted_epoch(read.from).filter(|_| broker.is_asked_for_epochs()) {
+            broker.query(ticket, read, Question::Epoch(epoch));
         } else {
-            broker.reads.insert(ticket, read);
+            let id = leader.replica.filter(|_| !read.from.or_end).unwrap_or(leader.broker);
+            self.brokers.get_mut(&id).expect("brokers are never forgotten").reads.insert(ticket, read);
         }
     }
 
@@ -133,8 +179,9 @@ impl Cluster {
         let mut due = self.ask_for_leaders(now);
         let Self { brokers, opener, connections, .. } = self;
         let reading = brokers.values().filter(|broker| !broker.reads.is_empty()).count();
+        let rack = opener.settings.rack.as_deref().filter(|_| self.rack_paused_until.is_none_or(|until| until <= now));
         for broker in brokers.values_mut() {
-            let later = broker.send(connections, opener, reading, now, events);
+            let later = broker.send(connections, Round { opener, reading, rack, now }, events);
             due = due.into_iter().chain(later).min();
         }
         due
@@ -152,28 +199,36 @@ impl Cluster {
     fn ask_for_leaders(&mut self, now: Instant) -> Option<Instant> {
         let is_missing = !self.unrouted_reads.is_empty() || !self.unrouted_writes.is_empty();
         let is_reading = self.brokers.values().any(|broker| !broker.reads.is_empty());
-        if self.metadata.is_asked || !is_missing && !is_reading {
+        if self.metadata.is_asked {
+            return None;
+        }
+        self.metadata.line.close_if_idle(&self.opener, now);
+        if !is_missing && !is_reading {
             return None;
         }
         if let Some(due) = self.metadata.due(is_missing).filter(|due| *due > now) {
             return Some(due);
         }
-        if !is_missing {
-            self.metadata.choose_another_broker();
-        }
         let Self { metadata, opener, connections, .. } = self;
-        let address = metadata.addresses.front()?.clone();
-        if let Err(later) = metadata.line.open(&address, connections, opener, now) {
-            return Some(later);
+        if !is_missing {
+            metadata.choose_another_broker();
+        }
+        match metadata.line.open(metadata.addresses.make_contiguous(), connections, opener, now) {
+            Ok(true) => {}
+            Ok(false) => return None,
+            Err(later) => return Some(later),
         }
         let reads = self.brokers.values().flat_map(|broker| broker.reads.values()).chain(self.unrouted_reads.values());
         let writes = self.unrouted_writes.iter().map(|write| &write.partition);
         let topics: BTreeSet<&TopicName> =
             reads.map(|read| &read.partition).chain(writes).map(|partition| &partition.topic).collect();
-        let correlation = metadata.line.next_correlation();
-        let frame = messages::request(&messages::metadata(topics), correlation, &opener.settings.client_id);
-        metadata.line.connection.as_ref().expect("just opened").send(correlation, frame, SOON);
-        metadata.is_asked = true;
+        match metadata.line.ask(&messages::metadata(topics), SOON, opener) {
+            Ok(_) => metadata.is_asked = true,
+            Err(error) => {
+                self.metadata_failed(error, now);
+                return Some(now);
+            }
+        }
         None
     }
 
@@ -184,15 +239,26 @@ impl Cluster {
         }
         let Some((&id, broker)) = self.brokers.iter_mut().find(|(_, broker)| broker.line.is(number)) else { return };
         match happened {
-            Happened::Opened { round_trip } => broker.round_trip = round_trip,
-            Happened::Answered { correlation, answer } => {
-                broker.line.answered();
+            Happened::Opened { address, versions, round_trip } => {
+                let shows_truncation =
+                    versions.checks_epochs_with_fetch() || versions.of::<OffsetForLeaderEpochRequest>().is_ok();
+                let is_copied = || broker.reads.values().any(|read| !read.from.or_end);
+                if !shows_truncation && is_copied() && !std::mem::replace(&mut self.has_warned, true) {
+                    tracing::warn!(
+                        broker = %address,
+                        "the source has no leader epochs: if it loses records and accepts others in their place, those are skipped"
+                    );
+                }
+                broker.round_trip = round_trip;
+                broker.line.opened(versions, now);
+            }
+            Happened::Answered { correlation, answer, began } => {
+                broker.line.answered(now);
                 self.trouble = None;
-                let sent = broker.sent.remove(&correlation);
-                let outcome = match sent {
-                    Some(Sent::Fetch(tickets, at)) => self.fetched(id, &tickets, now - at, answer, events),
+                let outcome = match broker.sent.remove(&correlation) {
+                    Some(Sent::Fetch(fetch)) => self.fetched(id, &fetch, answer, (began, now), events),
                     Some(Sent::Produce(tickets, _)) => self.written(id, tickets, answer, events),
-                    Some(Sent::Offset(ticket)) => self.found_offset(id, ticket, answer, events),
+                    Some(Sent::Query(ticket)) => self.queried(id, ticket, answer, now, events),
                     None => Ok(()),
                 };
                 if let Err(why) = outcome {
@@ -211,42 +277,53 @@ impl Cluster {
         tracing::debug!(side = %self.opener.side, broker = id, %error, "a connection has ended");
         let failed = |ticket| Event::Written { ticket, outcome: Err(error.clone()) };
         for sent in std::mem::take(&mut broker.sent).into_values() {
-            if let Sent::Produce(tickets, _) = sent {
-                events.extend(tickets.into_values().map(failed));
+            match sent {
+                Sent::Produce(tickets, _) => events.extend(tickets.into_values().map(failed)),
+                // The broker may have been reading from slow storage. Next time it gets longer.
+                Sent::Fetch(fetch) => broker.reads.values_mut().for_each(|read| read.seen.effort = now - fetch.at),
+                Sent::Query(_) => {}
             }
         }
         // A batch must not overtake those before it.
-        events.extend(broker.writes.drain(..).map(|write| failed(write.ticket)));
-        self.trouble = Some(error.text);
+        broker.fail_writes(&error, events);
         self.metadata.hurry();
         for (place, leader) in self.leaders.extract_if(.., |_, leader| leader.broker == id) {
             self.failed.insert(place, leader.epoch);
         }
+        for leader in self.leaders.values_mut().filter(|leader| leader.replica == Some(id)) {
+            (leader.replica, self.rack_paused_until) = (None, Some(now + RACK_PAUSE));
+        }
         self.unrouted_reads.append(&mut broker.reads);
-        self.unrouted_reads
-            .extend(std::mem::take(&mut broker.unbounded).into_iter().map(|(ticket, query)| (ticket, query.read)));
+        let queries = std::mem::take(&mut broker.queries);
+        self.unrouted_reads.extend(queries.into_iter().map(|(ticket, query)| (ticket, query.read)));
+        self.note_trouble(error.text, now);
+    }
+
+    /// Notes why the reads without a leader wait.
+    fn note_trouble(&mut self, why: String, now: Instant) {
+        let why = self.trouble.insert(why.into());
+        self.unrouted_reads.values_mut().for_each(|read| read.note_delay(why.clone(), now));
     }
 
     fn hear_metadata(&mut self, happened: Happened, now: Instant, events: &mut VecDeque<Event>) {
         match happened {
-            Happened::Opened { .. } => {}
-            Happened::Answered { answer, .. } => {
-                let is_old = match messages::answer::<MetadataRequest>(answer) {
-                    Ok(found) => self.learn(&found, now, events),
-                    Err(why) => {
-                        self.trouble = Some(why);
-                        false
-                    }
-                };
-                let is_complete = self.unrouted_reads.is_empty() && self.unrouted_writes.is_empty();
-                self.metadata.answered(is_complete, is_old, &self.opener, now);
-            }
-            Happened::Closed(error) => {
-                tracing::debug!(side = %self.opener.side, %error, "the connection for metadata has ended");
-                self.metadata.closed(&self.opener, now);
-                self.trouble = Some(error.text);
-            }
+            Happened::Opened { address, versions, .. } => self.metadata.opened(&address, versions, now),
+            Happened::Answered { answer, .. } => match self.metadata.line.answer::<MetadataRequest>(answer) {
+                Ok(found) => {
+                    let is_old = self.learn(&found, now, events);
+                    let is_complete = self.unrouted_reads.is_empty() && self.unrouted_writes.is_empty();
+                    self.metadata.answered(is_complete, is_old, &self.opener, now);
+                }
+                Err(why) => self.metadata_failed(Error::new(ErrorKind::Protocol, why), now),
+            },
+            Happened::Closed(error) => self.metadata_failed(error, now),
         }
+    }
+
+    fn metadata_failed(&mut self, error: Error, now: Instant) {
+        tracing::debug!(side = %self.opener.side, %error, "the connection for metadata has ended");
+        self.metadata.closed(&self.opener, now);
+        self.note_trouble(error.text, now);
     }
 
     /// Takes in brokers and leaders, and routes what waited for them. Returns whether some of it goes to a leader that has failed.
@@ -273,10 +350,14 @@ impl Cluster {
             let of_topic = Code(topic.error_code.into());
             for partition in &topic.partitions {
                 let Some(place) = messages::place(name, partition.partition_index) else { continue };
-                let leader = Leader { broker: partition.leader_id.0, epoch: partition.leader_epoch, is_level: false };
-                // This broker may know less than the one that was asked before.
-                if self.leaders.get(&place).is_some_and(|known| known.epoch >= leader.epoch) {
-                    continue;
+                let leader =
+                    Leader { broker: partition.leader_id.0, epoch: partition.leader_epoch, ..Leader::default() };
+                if let Some(known) = self.leaders.get_mut(&place) {
+                    known.replica.take_if(|replica| partition.isr_nodes.iter().all(|node| node.0 != *replica));
+                    // This broker may know less than the one that was asked before. Without epochs, the last answer counts.
+                    if known.epoch >= leader.epoch && (known.epoch >= 0 || known.broker == leader.broker) {
+                        continue;
+                    }
                 }
                 if self.brokers.contains_key(&leader.broker) {
                     self.leaders.insert(place, leader);
@@ -330,95 +411,71 @@ impl Cluster {
         is_old
     }
 
-    /// Takes reads back from brokers that lead their partitions no longer.
+    /// Takes reads back from brokers that serve their partitions no longer.
     fn leave_earlier_leaders(&mut self) {
         let Self { brokers, leaders, unrouted_reads, .. } = self;
-        let has_moved = |read: &Read| leaders.get(&read.partition).is_some_and(|leader| read.epoch < leader.epoch);
-        for broker in brokers.values_mut() {
+        for (&id, broker) in brokers {
+            let has_moved = |read: &Read| {
+                let is_other = |leader: &Leader| leader.broker != id && leader.replica != Some(id);
+                leaders.get(&read.partition).is_some_and(|leader| read.epoch < leader.epoch || is_other(leader))
+            };
             unrouted_reads.extend(broker.reads.extract_if(.., |_, read| has_moved(read)));
-            let unbounded = broker.unbounded.extract_if(.., |_, query| has_moved(&query.read));
-            unrouted_reads.extend(unbounded.map(|(ticket, query)| (ticket, query.read)));
+            let queries = broker.queries.extract_if(.., |_, query| has_moved(&query.read));
+            unrouted_reads.extend(queries.map(|(ticket, query)| (ticket, query.read)));
         }
     }
 
     fn fetched(
         &mut self,
         id: i32,
-        tickets: &BTreeSet<Ticket>,
-        took: Duration,
+        fetch: &Fetch,
         answer: Bytes,
+        (began, now): (Instant, Instant),
         events: &mut VecDeque<Event>,
     ) -> Result<(), String> {
-        let answer = messages::answer::<FetchRequest>(answer)?;
         let Some(broker) = self.brokers.get_mut(&id) else { return Ok(()) };
-        broker.is_fetching = false;
-        broker.line.throttle(answer.throttle_time_ms);
-        if answer.error_code != 0 {
-            return Err(format!("the broker refuses to read: {}", Code(answer.error_code.into())));
-        }
-        // An answer has all partitions that were asked for. Most of them have nothing new, and are passed over quickly.
-        let all_wait = broker.reads.values().all(|read| !read.from.or_end);
-        let is_news = |data: &PartitionData| {
-            let is_empty = data.records.as_ref().is_none_or(Bytes::is_empty);
-            !all_wait || !is_empty || data.error_code != 0 || data.diverging_epoch.end_offset >= 0
-        };
-        let mut news: Vec<(TopicPartition, PartitionData)> = Vec::new();
-        for topic in answer.responses {
-            let partitions = topic.partitions.into_iter().filter(is_news);
-            news.extend(
-                partitions.filter_map(|data| Some((messages::place(&topic.topic, data.partition_index)?, data))),
-            );
-        }
-        let bytes = news.iter().filter_map(|(_, data)| data.records.as_ref()).map(Bytes::len).sum();
-        broker.flow = broker.flow.after(bytes, took.saturating_sub(broker.round_trip));
-        let mut asking: BTreeMap<TopicPartition, Vec<Ticket>> =
-            news.iter().map(|(place, _)| (place.clone(), Vec::new())).collect();
-        for (ticket, read) in broker.reads.iter().filter(|(ticket, _)| tickets.contains(ticket)) {
-            if let Some(asking) = asking.get_mut(&read.partition) {
-                asking.push(*ticket);
-            }
-        }
-        let mut moved = Vec::new();
-        // An answer has a limited size. Behind the first partition with records, an empty one may have some too.
-        let mut has_records = false;
-        for (place, data) in news {
-            for ticket in asking.remove(&place).unwrap_or_default() {
-                match broker.read_outcome(ticket, &data, self.opener.side, has_records) {
-                    Outcome::Waits => {}
-                    Outcome::Moved => moved.push(ticket),
-                    Outcome::Outside => {
-                        let read = broker.reads.remove(&ticket).expect("it has an outcome");
-                        broker
-                            .unbounded
-                            .insert(ticket, Unbounded { read, is_outside: true, start: None, is_asked: false });
+        let ended = broker.fetched(fetch, answer, self.opener.side, (began, now))?;
+        self.trouble = broker.reads.values().find_map(|read| Some(read.delay.as_ref()?.1.clone()));
+        for (ticket, mut read, outcome) in ended {
+            let is_known = |replica| replica != id && self.brokers.contains_key(&replica);
+            let mut leader = self.leaders.get_mut(&read.partition);
+            let is_replica = leader.as_ref().is_some_and(|leader| leader.broker != id);
+            match outcome {
+                Outcome::Is(Ok(fetched)) => {
+                    leader.iter_mut().for_each(|leader| leader.seen = read.seen);
+                    // A broker without connections to the others still answers reads, but cannot write.
+                    if self.opener.side == Side::Source {
+                        self.failed.remove(&read.partition);
                     }
-                    Outcome::Is(outcome) => {
-                        broker.reads.remove(&ticket);
-                        // A broker without connections to the others still answers reads, but cannot write.
-                        if self.opener.side == Side::Source {
-                            self.failed.remove(&place);
-                        }
-                        events.push_back(Event::Fetched { ticket, outcome });
-                    }
+                    events.push_back(Event::Fetched { ticket, outcome: Ok(fetched) });
                 }
-            }
-            has_records |= data.records.is_some_and(|records| !records.is_empty());
-        }
-        for ticket in moved {
-            let read = self.brokers.get_mut(&id).and_then(|broker| broker.reads.remove(&ticket));
-            if let Some(read) = read {
-                self.refuse(ticket, read);
+                Outcome::Nearer(replica) if !is_replica && is_known(replica) => {
+                    leader.iter_mut().for_each(|leader| leader.replica = Some(replica));
+                    self.route_read(ticket, read);
+                }
+                Outcome::Moved(error) if !is_replica => self.refuse(ticket, read, error, now),
+                Outcome::Outside if !is_replica => {
+                    self.brokers.get_mut(&id).expect("it has answered").query(ticket, read, Question::Start);
+                }
+                Outcome::Is(outcome) if !is_replica => events.push_back(Event::Fetched { ticket, outcome }),
+                _ => {
+                    leader.iter_mut().for_each(|leader| leader.replica = None);
+                    self.rack_paused_until = Some(now + RACK_PAUSE);
+                    read.pause(Duration::ZERO, now);
+                    self.route_read(ticket, read);
+                }
             }
         }
         Ok(())
     }
 
     /// Looks for another leader, because this one has refused a read.
-    fn refuse(&mut self, ticket: Ticket, read: Read) {
+    fn refuse(&mut self, ticket: Ticket, mut read: Read, error: Error, now: Instant) {
         self.leaders.remove(&read.partition);
         if self.failed.insert(read.partition.clone(), read.epoch) != Some(read.epoch) {
             self.metadata.hurry();
         }
+        read.note_delay(error.text.into(), now);
         self.unrouted_reads.insert(ticket, read);
     }
 
@@ -429,11 +486,10 @@ impl Cluster {
         answer: Bytes,
         events: &mut VecDeque<Event>,
     ) -> Result<(), String> {
-        let answer = messages::answer::<ProduceRequest>(answer);
+        let line = &mut self.brokers.get_mut(&id).expect("it has answered").line;
+        let answer = line.answer::<ProduceRequest>(answer);
         if let Ok(answer) = &answer {
-            if let Some(broker) = self.brokers.get(&id) {
-                broker.line.throttle(answer.throttle_time_ms);
-            }
+            line.throttle(answer.throttle_time_ms);
             for topic in &answer.responses {
                 for data in &topic.partition_responses {
                     let Some(place) = messages::place(&topic.name, data.index) else { continue };
@@ -455,45 +511,68 @@ impl Cluster {
         answer.map(drop)
     }
 
-    /// Handles the start of a partition, and then its end.
-    fn found_offset(
+    /// Handles the answer to the question of a read.
+    fn queried(
         &mut self,
         id: i32,
         ticket: Ticket,
         answer: Bytes,
+        now: Instant,
         events: &mut VecDeque<Event>,
     ) -> Result<(), String> {
-        let answer = messages::answer::<ListOffsetsRequest>(answer)?;
-        let found =
-            answer.topics.first().and_then(|topic| topic.partitions.first()).filter(|found| found.error_code == 0);
-        let Some(broker) = self.brokers.get_mut(&id) else { return Ok(()) };
-        let Some(mut query) = broker.unbounded.remove(&ticket) else { return Ok(()) };
-        match (found, query.start) {
-            (Some(found), None) => {
-                (query.start, query.is_asked) = (Some(found.offset), false);
-                broker.unbounded.insert(ticket, query);
+        let broker = self.brokers.get_mut(&id).expect("it has answered");
+        // A read that was taken back meanwhile may be here again, with another question.
+        let is_last = !broker.sent.values().any(|sent| matches!(sent, Sent::Query(later) if *later == ticket));
+        let Some(query) = broker.queries.get(&ticket).filter(|query| query.is_asked && is_last) else { return Ok(()) };
+        let found = if let Question::Epoch(_) = query.question {
+            let answer = broker.line.answer::<OffsetForLeaderEpochRequest>(answer)?;
+            let found = answer.topics.first().and_then(|topic| topic.partitions.first());
+            found.map(|found| (found.error_code, found.leader_epoch, found.end_offset))
+        } else {
+            let answer = broker.line.answer::<ListOffsetsRequest>(answer)?;
+            let found = answer.topics.first().and_then(|topic| topic.partitions.first());
+            found.map(|found| (found.error_code, found.leader_epoch, found.offset))
+        };
+        let (error_code, found_epoch, offset) = found.ok_or("the broker's answer leaves the partition out")?;
+        let Query { mut read, question, .. } = broker.queries.remove(&ticket).expect("it was just found");
+        let leader = self.leaders.get_mut(&read.partition).filter(|leader| leader.epoch == read.epoch);
+        let mut end_with = |outcome| events.push_back(Event::Fetched { ticket, outcome });
+        match question {
+            _ if error_code != 0 => match refused(Code(error_code.into()), &read.partition) {
+                error if passes(error_code) || error.is_retryable() => self.refuse(ticket, read, error, now),
+                error => end_with(Err(error)),
+            },
+            // The broker does not know the epoch.
+            Question::Epoch(_) if offset < 0 => {
+                read.from.leader_epoch = None;
+                self.route_read(ticket, read);
             }
-            (Some(found), Some(start)) => {
-                let end = found.offset;
-                if let Some(leader) = self.leaders.get_mut(&query.read.partition) {
-                    leader.is_level |= leader.epoch == query.read.epoch;
-                }
-                let contains = (start..=end).contains(&query.read.from.offset);
-                if !contains && query.is_outside {
-                    let outcome = Ok(Fetched { start, end, ..Fetched::default() });
-                    events.push_back(Event::Fetched { ticket, outcome });
-                } else if !contains {
-                    let query = Unbounded { is_outside: true, start: None, is_asked: false, ..query };
-                    broker.unbounded.insert(ticket, query);
-                } else {
-                    if query.is_outside {
-                        // The offset has appeared meanwhile, or the broker does not know the epoch before it.
-                        query.read.from.leader_epoch = None;
+            Question::Epoch(epoch) if found_epoch < epoch || offset < read.from.offset => {
+                end_with(Err(read.truncated()))
+            }
+            Question::Epoch(epoch) => {
+                leader.into_iter().for_each(|leader| leader.epoch_end = Some((epoch, offset)));
+                self.route_read(ticket, read);
+            }
+            _ if offset < 0 => {
+                let error = refused(Code::LEADER_NOT_AVAILABLE, &read.partition);
+                self.refuse(ticket, read, error, now);
+            }
+            Question::Start => broker.query(ticket, read, Question::End { start: Some(offset) }),
+            Question::End { start } => {
+                leader.into_iter().for_each(|leader| leader.is_level = true);
+                read.seen.end = offset;
+                match start {
+                    Some(start) if !(start..=offset).contains(&read.from.offset) => {
+                        end_with(Ok(Fetched { start, end: offset, ..Fetched::default() }));
                     }
-                    self.route_read(ticket, query.read);
+                    _ => {
+                        // The offset has appeared meanwhile, or the broker does not know the epoch before it.
+                        read.from.leader_epoch.take_if(|_| start.is_some());
+                        self.route_read(ticket, read);
+                    }
                 }
             }
-            (None, _) => self.refuse(ticket, query.read),
         }
         Ok(())
     }
@@ -509,7 +588,8 @@ fn write_outcome(data: &PartitionProduceResponse, partition: &TopicPartition) ->
         return Err(error);
     }
     // Brokers return a time for a repeated batch, or if they set the timestamps of all records.
-    Ok(Written { offset: data.base_offset, is_repeated: data.log_append_time_ms >= 0 })
+    let is_repeated = data.log_append_time_ms >= 0 && data.log_append_time_ms != MOCK_APPEND_TIME_MS;
+    Ok(Written { offset: data.base_offset, is_repeated })
 }
 
 /// The same for a write. A broker learns of a new topic after others, and forgets all while it restarts. So only reads find out

@@ -12,9 +12,7 @@ use kafka_protocol::messages::{BrokerId, MetadataResponse, TopicName as WireTopi
 use kafka_protocol::protocol::StrBytes;
 
 use super::super::WireRelay;
-use super::{
-    Address, Broker, Cluster, ErrorKind, Outcome, PartitionData, PartitionProduceResponse, Read, write_outcome,
-};
+use super::{Cluster, ErrorKind, PartitionProduceResponse, write_outcome};
 use crate::relay::{From, Relay, Ticket};
 
 /// The brokers 1 and 2, and the leader of partition 0 of topic `t`.
@@ -53,42 +51,11 @@ fn a_read_leaves_a_leader_that_does_not_know_that_another_one_was_elected() {
     assert_eq!(relay.source.ask_for_leaders(now), None, "nothing is read");
 }
 
-/// All error codes of Kafka, and some that later releases may add.
-fn error_codes() -> impl Iterator<Item = i16> {
-    (1..200).chain([-1])
-}
-
-#[test]
-fn each_error_code_of_a_read_leads_to_another_leader_or_is_reported() {
-    let partition = TopicPartition { topic: TopicName::new("t").unwrap(), partition: Partition(0) };
-    let from = From { offset: 0, leader_epoch: None, or_end: false };
-    let mut broker = Broker::new(Address { host: "127.0.0.1".to_owned(), port: 1 });
-    broker.reads.insert(Ticket(1), Read { partition, from, epoch: 0, missing_since: None });
-    for code in error_codes() {
-        let data = PartitionData::default().with_error_code(code).with_records(Some("records".into()));
-        let kind = match broker.read_outcome(Ticket(1), &data, Side::Source, false) {
-            Outcome::Moved => None,
-            Outcome::Outside => Some(ErrorKind::OffsetOutOfRange),
-            Outcome::Is(Err(error)) => Some(error.kind),
-            Outcome::Waits | Outcome::Is(Ok(_)) => panic!("error {code} is ignored"),
-        };
-        let expected = match code {
-            3 | 5..=9 | 56 | 74 | 75 | 78 | 100 => None,
-            1 => Some(ErrorKind::OffsetOutOfRange),
-            2 => Some(ErrorKind::Corrupt),
-            29 => Some(ErrorKind::TopicDenied),
-            35 => Some(ErrorKind::Unsupported),
-            -1 | 76 | 199 => Some(ErrorKind::Other),
-            _ => continue,
-        };
-        assert_eq!(kind, expected, "error {code}");
-    }
-}
-
 #[test]
 fn no_error_code_of_a_write_counts_as_written() {
     let partition = TopicPartition { topic: TopicName::new("t").unwrap(), partition: Partition(0) };
-    for code in error_codes() {
+    // All error codes of Kafka, and some that later releases may add.
+    for code in (1..200).chain([-1]) {
         let error = write_outcome(&PartitionProduceResponse::default().with_error_code(code), &partition).unwrap_err();
         let expected = match code {
             3 | 5..=7 => ErrorKind::Unreachable,

@@ -1,42 +1,35 @@
-//! One connection to a broker. Connects, logs in, sends requests and returns the answers, in the same order.
+//! One connection of a relay. Sends requests over a link and returns the answers, in the same order.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::io::{self, IoSlice};
-use std::net::SocketAddr;
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use bytes::{Buf, Bytes, BytesMut};
-use kafka_protocol::messages::{
-    ApiVersionsRequest, DeleteRecordsRequest, SaslAuthenticateRequest, SaslHandshakeRequest,
-};
-use kafka_protocol::protocol::Request as _;
-use kafka_protocol::protocol::StrBytes;
+use common::reason::Side;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use tokio::net::{TcpSocket, TcpStream};
+use tokio::sync::Notify;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 use tokio::task::JoinHandle;
-use tokio::time::Instant;
+use tokio::time::{Instant, timeout};
 
-use super::messages::{self, Frame, NEEDED, Versioned};
+use super::link::{Link, Stream, unreachable};
+use super::messages::{Frame, Versions};
 use super::settings::{Address, Settings};
 use super::{News, Opener};
-use crate::error::{Error, ErrorKind};
-use common::reason::Side;
+use crate::error::Error;
 
-/// A request of all real brokers. The mock cluster of librdkafka lacks it, and does not check sequence numbers.
-const REAL: (i16, i16) = (DeleteRecordsRequest::KEY, 0);
-/// How long a host may take to accept a TCP connection. A vanished one never does, while others already lead its partitions.
-const TCP_MAX: Duration = Duration::from_secs(4);
+/// How long an address is tried alone before the next one is tried, too (RFC 8305).
+const HEAD_START: Duration = Duration::from_millis(250);
 /// How many requests may be open at a time.
 pub(super) const OPEN_MAX: usize = 100;
 /// How long a broker may leave a request without an answer, in addition to the time that the request allows it.
-const SILENCE_MAX: Duration = Duration::from_secs(5);
+pub(super) const SILENCE_MAX: Duration = Duration::from_secs(5);
 /// How often that is checked.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
 /// The greatest answer. Kafka's batches are much smaller, and an answer contains little more than was asked for.
-const ANSWER_BYTES_MAX: usize = 512 << 20;
+pub(super) const ANSWER_BYTES_MAX: usize = 512 << 20;
 /// The memory for answers. One that needs more gets it when its length is known.
 const BUFFER_BYTES: usize = 64 << 10;
 /// With less space than this, more memory is reserved.
@@ -47,10 +40,10 @@ const TRUSTED_BYTES: usize = 64 << 20;
 /// What happened at a connection.
 #[derive(Debug)]
 pub(super) enum Happened {
-    /// It accepts requests. Those sent before were kept. The network needs this long for a question and its answer.
-    Opened { round_trip: Duration },
-    /// The answer to a request, without its correlation id.
-    Answered { correlation: i32, answer: Bytes },
+    /// It accepts requests. The network needs `round_trip` for a question and its answer.
+    Opened { address: Address, versions: Versions, round_trip: Duration },
+    /// The answer to a request, without its correlation id. Its first byte came at `began`.
+    Answered { correlation: i32, answer: Bytes, began: std::time::Instant },
     /// It has ended. Nothing is known about requests without an answer.
     Closed(Error),
 }
@@ -86,28 +79,16 @@ impl Teller {
     }
 }
 
-pub(super) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
-impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
-
 impl Connection {
-    /// Starts to connect. `number` identifies the news of this connection.
-    pub(super) fn open(address: Address, number: u64, opener: &Opener) -> Self {
+    /// Starts to connect to the first address that answers. `number` identifies the news of this connection.
+    pub(super) fn open(addresses: Vec<Address>, number: u64, opener: &Opener) -> Self {
         let (requests, incoming) = channel(OPEN_MAX);
         let Opener { side, runtime, news, settings } = opener.clone();
         let open = Arc::<Mutex<Open>>::default();
         let shared = open.clone();
         let task = runtime.spawn(async move {
             let teller = Teller { side, number, news };
-            let outcome = match tokio::time::timeout(settings.connect_timeout, connect(&address, &settings)).await {
-                Ok(Ok((stream, round_trip))) => {
-                    teller.tell(Happened::Opened { round_trip }).await;
-                    exchange(stream, incoming, &shared, &teller).await
-                }
-                Ok(Err(error)) => Err(error),
-                Err(_) => Err(unreachable("no connection in time")),
-            };
-            if let Err(Error { kind, text }) = outcome {
-                let error = Error::new(kind, format_args!("{address}: {text}"));
+            if let Err(error) = run(&addresses, &settings, incoming, &shared, &teller).await {
                 teller.tell(Happened::Closed(error)).await;
             }
         });
@@ -132,113 +113,30 @@ impl Drop for Connection {
     }
 }
 
-fn unreachable(why: impl std::fmt::Display) -> Error {
-    Error::new(ErrorKind::Unreachable, why)
-}
-
-/// Connects to the first broker that answers.
-pub(super) async fn connect_to_any(settings: &Settings) -> Result<Box<dyn Stream>, Error> {
-    let mut outcome = Err(unreachable("no broker is named"));
-    for address in &settings.bootstrap {
-        outcome = connect(address, settings).await.map(|(stream, _)| stream);
-        if !matches!(&outcome, Err(error) if error.kind != ErrorKind::Unsupported) {
-            break;
-        }
-    }
-    outcome
-}
-
-pub(super) async fn connect(address: &Address, settings: &Settings) -> Result<(Box<dyn Stream>, Duration), Error> {
-    let (socket, round_trip) = connect_socket(address, settings).await.map_err(unreachable)?;
-    let mut stream: Box<dyn Stream> = match &settings.tls {
-        Some(tls) => Box::new(tls.connect(&address.host, socket).await?),
-        None => Box::new(socket),
-    };
-    check_versions(&mut *stream, settings).await?;
-    log_in(&mut *stream, settings).await?;
-    Ok((stream, round_trip))
-}
-
-/// Opens a TCP connection, and returns how long that took.
-async fn connect_socket(address: &Address, settings: &Settings) -> io::Result<(TcpStream, Duration)> {
-    let mut last = io::Error::new(io::ErrorKind::NotFound, "the host name has no address");
-    for found in tokio::net::lookup_host((address.host.as_str(), address.port)).await? {
-        let is_wanted = match settings.family.as_deref() {
-            Some("v4") => found.is_ipv4(),
-            Some("v6") => found.is_ipv6(),
-            _ => true,
-        };
-        if !is_wanted {
-            continue;
-        }
-        let started = Instant::now();
-        match connect_to(found, settings).await {
-            Ok(socket) => return Ok((socket, started.elapsed())),
-            Err(error) => last = error,
-        }
-    }
-    Err(last)
-}
-
-async fn connect_to(address: SocketAddr, settings: &Settings) -> io::Result<TcpStream> {
-    let socket = if address.is_ipv4() { TcpSocket::new_v4() } else { TcpSocket::new_v6() }?;
-    if let Some(bytes) = settings.send_buffer {
-        socket.set_send_buffer_size(bytes)?;
-    }
-    if let Some(bytes) = settings.receive_buffer {
-        socket.set_recv_buffer_size(bytes)?;
-    }
-    socket.set_keepalive(true)?;
-    socket.set_nodelay(true)?;
-    tokio::time::timeout(TCP_MAX, socket.connect(address)).await?
-}
-
-/// Sends one request and waits for its answer, before the connection is open for others.
-pub(super) async fn ask<R: Versioned>(
-    stream: &mut dyn Stream,
-    request: &R,
+/// Connects, and serves requests until the connection ends.
+async fn run(
+    addresses: &[Address],
     settings: &Settings,
-) -> Result<R::Response, Error> {
-    let frame = messages::request(request, 0, &settings.client_id);
-    stream.write_all(&frame.parts.concat()).await.map_err(unreachable)?;
-    let mut buffer = BytesMut::new();
-    let (_, answer) = read(stream, &mut buffer, &mut || ()).await.map_err(unreachable)?;
-    messages::answer::<R>(answer).map_err(|why| Error::new(ErrorKind::Protocol, why))
-}
-
-/// Checks that the broker supports all requests.
-async fn check_versions(stream: &mut dyn Stream, settings: &Settings) -> Result<(), Error> {
-    let answer = ask(stream, &ApiVersionsRequest::default(), settings).await?;
-    let supported: BTreeMap<i16, (i16, i16)> =
-        answer.api_keys.iter().map(|api| (api.api_key, (api.min_version, api.max_version))).collect();
-    let supports =
-        |(key, version): &(i16, i16)| supported.get(key).is_some_and(|(first, last)| (first..=last).contains(&version));
-    match NEEDED.iter().chain([&REAL]).all(supports) {
-        true => Ok(()),
-        false => Err(Error::new(ErrorKind::Unsupported, "whole batches need Kafka 2.8 or later")),
-    }
-}
-
-async fn log_in(stream: &mut dyn Stream, settings: &Settings) -> Result<(), Error> {
-    let Some(login) = &settings.login else { return Ok(()) };
-    let refused = |why: &str| {
-        Error::new(ErrorKind::Authentication, format_args!("the broker refuses the login ({}): {why}", login.mechanism))
-    };
-    let handshake = SaslHandshakeRequest::default().with_mechanism(StrBytes::from_string(login.mechanism.clone()));
-    if ask(stream, &handshake, settings).await?.error_code != 0 {
-        return Err(refused("it does not offer this mechanism"));
-    }
-    let (mut exchange, message) = login.begin().await?;
-    let mut next = Some(message);
-    while let Some(message) = next {
-        let request = SaslAuthenticateRequest::default().with_auth_bytes(message.into());
-        let answer = ask(stream, &request, settings).await?;
-        if answer.error_code != 0 {
-            return Err(refused(answer.error_message.as_deref().unwrap_or("it gives no reason")));
+    mut requests: Receiver<Request>,
+    open: &Mutex<Open>,
+    teller: &Teller,
+) -> Result<(), Error> {
+    let mut link = Link::to_first(addresses, HEAD_START, settings).await?;
+    let (address, versions, round_trip) = (link.address.clone(), link.versions.clone(), link.round_trip);
+    teller.tell(Happened::Opened { address: address.clone(), versions, round_trip }).await;
+    let named = |Error { kind, text }| Error::new(kind, format_args!("{address}: {text}"));
+    let mut first = None;
+    loop {
+        first = exchange(&mut *link.stream, link.renew_at, first, &mut requests, open, teller).await.map_err(named)?;
+        if first.is_none() {
+            return Ok(());
         }
-        next = exchange.answer(&answer.auth_bytes).map_err(|why| refused(&why))?;
+        // The login waits for a pause that the broker has announced, like any request.
+        let pause = open.lock().unwrap_or_else(PoisonError::into_inner).throttled_until;
+        let pause = pause.map_or(Duration::ZERO, |until| until.saturating_duration_since(Instant::now()));
+        let renewed = timeout(pause + settings.connect_timeout, link.log_in(settings)).await;
+        renewed.unwrap_or_else(|_| Err(unreachable("the login was not renewed in time"))).map_err(named)?;
     }
-    Ok(())
 }
 
 /// The requests without an answer: when each was sent, and when its answer is due.
@@ -258,17 +156,34 @@ impl Open {
     }
 }
 
-/// Sends requests and reads answers until the connection ends.
+/// Sends requests and reads answers until the connection ends, or until the login must be renewed. In that case it returns the
+/// next request, as soon as all others are answered.
 async fn exchange(
-    stream: Box<dyn Stream>,
-    mut requests: Receiver<Request>,
+    stream: &mut dyn Stream,
+    renew_at: Option<Instant>,
+    mut first: Option<Request>,
+    requests: &mut Receiver<Request>,
     open: &Mutex<Open>,
     teller: &Teller,
-) -> Result<(), Error> {
+) -> Result<Option<Request>, Error> {
     let (mut reader, mut writer) = tokio::io::split(stream);
-    let lock = || open.lock().unwrap_or_else(PoisonError::into_inner);
+    let (lock, answered) = (|| open.lock().unwrap_or_else(PoisonError::into_inner), Notify::new());
     let write = async {
-        while let Some(Request { correlation, frame, wait }) = requests.recv().await {
+        loop {
+            let Request { correlation, frame, wait } = match first.take() {
+                Some(request) => request,
+                None => match requests.recv().await {
+                    Some(request) if renew_at.is_none_or(|at| Instant::now() < at) => request,
+                    Some(request) => {
+                        while !lock().requests.is_empty() {
+                            answered.notified().await;
+                        }
+                        return Ok::<_, io::Error>(Some(request));
+                    }
+                    // The relay has dropped the connection.
+                    None => return Ok(None),
+                },
+            };
             {
                 let mut open = lock();
                 if open.requests.is_empty() {
@@ -278,19 +193,23 @@ async fn exchange(
             }
             write_all(&mut writer, frame.parts, &mut || lock().since = Some(Instant::now())).await?;
         }
-        // The relay has dropped the connection.
-        Ok::<(), io::Error>(())
     };
     let read = async {
         let mut buffer = BytesMut::with_capacity(BUFFER_BYTES);
         loop {
-            let (correlation, answer) =
-                read(&mut reader, &mut buffer, &mut || lock().since = Some(Instant::now())).await?;
-            let expected = lock().requests.pop_front();
-            if expected.is_none_or(|(expected, _)| expected != correlation) {
+            let mut began = None;
+            let mut heard = || {
+                let now = Instant::now();
+                (lock().since, began) = (Some(now), began.or(Some(now)));
+            };
+            let (correlation, answer) = read(&mut reader, &mut buffer, &mut heard).await?;
+            if lock().requests.front().is_none_or(|(expected, _)| *expected != correlation) {
                 return Err(io::Error::other("the broker has answered another request"));
             }
-            teller.tell(Happened::Answered { correlation, answer }).await;
+            let began = began.unwrap_or_else(Instant::now).into_std();
+            teller.tell(Happened::Answered { correlation, answer, began }).await;
+            lock().requests.pop_front();
+            answered.notify_one();
         }
     };
     let check = async {

@@ -5,7 +5,8 @@ use super::*;
 
 /// Sends a request of this size every second for a minute. Returns the error, and after how many seconds it occurred.
 async fn exchanged(bytes: usize, broker: impl AsyncFnOnce(&mut DuplexStream)) -> Option<(String, u64)> {
-    let ((own, mut other), (requests, incoming), (news, _news)) = (duplex(1_000), channel(OPEN_MAX), channel(OPEN_MAX));
+    let ((mut own, mut other), (requests, mut incoming), (news, _news)) =
+        (duplex(1_000), channel(OPEN_MAX), channel(OPEN_MAX));
     let (teller, began) = (Teller { side: Side::Target, number: 1, news }, Instant::now());
     let open = Mutex::default();
     let send = async {
@@ -16,7 +17,7 @@ async fn exchanged(bytes: usize, broker: impl AsyncFnOnce(&mut DuplexStream)) ->
         }
     };
     tokio::select! {
-        outcome = exchange(Box::new(own), incoming, &open, &teller) => Some((outcome.unwrap_err().text, began.elapsed().as_secs())),
+        outcome = exchange(&mut own, None, None, &mut incoming, &open, &teller) => Some((outcome.unwrap_err().text, began.elapsed().as_secs())),
         _ = async { tokio::join!(send, broker(&mut other)) } => None,
     }
 }
@@ -52,4 +53,23 @@ fn silence_counts_from_the_end_of_an_announced_pause() {
     let open = Open { requests: [(0, Duration::ZERO)].into(), since: Some(now), throttled_until: Some(now + pause) };
     assert!(!open.is_overdue(now + pause + SILENCE_MAX));
     assert!(open.is_overdue(now + pause + SILENCE_MAX + CHECK_EVERY));
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_request_waits_for_a_new_login_and_that_for_the_open_requests() {
+    let ((mut own, mut other), (requests, mut incoming)) = (duplex(1_000), channel(OPEN_MAX));
+    let (news, mut told) = channel(OPEN_MAX);
+    let (teller, open, began) = (Teller { side: Side::Target, number: 1, news }, Mutex::default(), Instant::now());
+    let second = Duration::from_secs(1);
+    let others = async {
+        for correlation in [1, 2] {
+            requests.try_send(Request { correlation, frame: Frame::default(), wait: Duration::ZERO }).unwrap();
+            sleep(2 * second).await;
+        }
+        other.write_all(&[4, 1].map(i32::to_be_bytes).concat()).await.unwrap();
+    };
+    let (next, ()) =
+        tokio::join!(exchange(&mut own, Some(began + second), None, &mut incoming, &open, &teller), others);
+    assert_eq!(next.unwrap().map(|request| request.correlation), Some(2));
+    assert!(matches!(told.try_recv(), Ok((.., Happened::Answered { correlation: 1, .. }))));
 }

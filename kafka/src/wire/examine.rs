@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::pin::pin;
 use std::task::{Context, Waker};
-use std::time::Instant;
+use std::time::{Duration, Instant};
 
 use bytes::{Bytes, BytesMut};
 use common::ids::{Partition, TopicName, TopicPartition};
@@ -11,17 +11,19 @@ use kafka_protocol::messages::metadata_response::{
     MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
 };
 use kafka_protocol::messages::{
-    ApiVersionsRequest, CreateAclsRequest, DescribeAclsRequest, DescribeGroupsRequest, FindCoordinatorRequest,
-    MetadataRequest, MetadataResponse, OffsetCommitRequest, OffsetFetchRequest, SaslAuthenticateRequest,
-    SaslHandshakeRequest,
+    ApiVersionsRequest, CreateAclsRequest, DescribeAclsRequest, DescribeGroupsRequest, FetchRequest,
+    FindCoordinatorRequest, ListOffsetsRequest, MetadataRequest, MetadataResponse, OffsetCommitRequest,
+    OffsetFetchRequest, OffsetForLeaderEpochRequest, ProduceRequest, SaslAuthenticateRequest, SaslHandshakeRequest,
 };
 use kafka_protocol::protocol::Encodable;
 use openssl::hash::MessageDigest;
 
 use super::WireRelay;
 use super::connection::{self, Happened};
+use super::fetch_answer::FetchAnswer;
 use super::login::{Exchange, Login};
-use super::messages::{self, Versioned};
+use super::messages::{self, Versioned, Versions};
+use super::settings::Address;
 use crate::batch::{HEADER_BYTES, Stamped};
 use crate::relay::{From, Ticket};
 
@@ -36,13 +38,18 @@ pub const DECODERS: &[fn(&[u8])] = &[
     |bytes| route(LEADER, 1, bytes),
     |bytes| route(LEADER, 2, bytes),
     |bytes| route(LEADER, 3, bytes),
+    fetch,
     decode::<ApiVersionsRequest>,
     decode::<CreateAclsRequest>,
     decode::<DescribeAclsRequest>,
     decode::<DescribeGroupsRequest>,
     decode::<FindCoordinatorRequest>,
+    decode::<ListOffsetsRequest>,
+    decode::<MetadataRequest>,
     decode::<OffsetCommitRequest>,
     decode::<OffsetFetchRequest>,
+    decode::<OffsetForLeaderEpochRequest>,
+    decode::<ProduceRequest>,
     decode::<SaslAuthenticateRequest>,
     decode::<SaslHandshakeRequest>,
     frame,
@@ -52,7 +59,11 @@ pub const DECODERS: &[fn(&[u8])] = &[
 ];
 
 fn decode<R: Versioned>(bytes: &[u8]) {
-    let _ = messages::answer::<R>(Bytes::copy_from_slice(bytes));
+    R::USED.for_each(|version| drop(messages::answer::<R>(Bytes::copy_from_slice(bytes), version)));
+}
+
+fn fetch(bytes: &[u8]) {
+    FetchRequest::USED.for_each(|version| drop(FetchAnswer::read(Bytes::copy_from_slice(bytes), version, 100)));
 }
 
 /// Answers a request of a cluster that reads and writes one partition.
@@ -65,8 +76,19 @@ fn route(connection: u64, correlation: i32, bytes: &[u8]) {
     cluster.fetch(Ticket(2), &partition, From { offset: 0, leader_epoch: None, or_end: true });
     cluster.write(Ticket(3), &partition, Stamped { header: [0; HEADER_BYTES], records: Bytes::new() });
     cluster.send(now, &mut events);
-    for (connection, answer) in [(METADATA, leader_of(&partition.topic)), (connection, bytes.to_vec())] {
-        cluster.hear(connection, Happened::Answered { correlation, answer: answer.into() }, now, &mut events);
+    let opened = || Happened::Opened {
+        address: Address { host: "127.0.0.1".to_owned(), port: 1 },
+        versions: Versions((0..100).map(|key| (key, 0..=100)).collect()),
+        round_trip: Duration::ZERO,
+    };
+    let answered = |answer: Vec<u8>| Happened::Answered { correlation, answer: answer.into(), began: now };
+    for (connection, happened) in [
+        (METADATA, opened()),
+        (METADATA, answered(leader_of(&partition.topic))),
+        (LEADER, opened()),
+        (connection, answered(bytes.to_vec())),
+    ] {
+        cluster.hear(connection, happened, now, &mut events);
         cluster.send(now, &mut events);
     }
     assert!((connection, correlation) != (LEADER, 1) || events.len() == 1, "each answer ends a write once: {events:?}");
@@ -79,7 +101,7 @@ fn leader_of(topic: &TopicName) -> Vec<u8> {
     let topic = topic.with_partitions(vec![MetadataResponsePartition::default()]);
     let answer = MetadataResponse::default().with_brokers(vec![broker]).with_topics(vec![topic]);
     let mut bytes = vec![0];
-    answer.encode(&mut bytes, MetadataRequest::VERSION).expect("all fields exist in this version");
+    answer.encode(&mut bytes, *MetadataRequest::USED.end()).expect("all fields exist in this version");
     bytes
 }
 

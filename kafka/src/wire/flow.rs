@@ -1,4 +1,6 @@
-//! How long a broker may wait before it answers a Fetch request, and how long answers may lie unread. Pure.
+//! How much a Fetch request asks for, how long a broker may wait before it answers, and how long answers may lie unread. Pure.
+//!
+//! One request is open at a time. So the longer an answer takes, over a long link or from tiered storage, the more is requested.
 //!
 //! A dense stream of small records would cause a request for each record. So the broker gathers them for a moment. Idle
 //! partitions would cause requests without any result, each with a list of all partitions. So the broker waits longer.
@@ -8,6 +10,7 @@
 
 use std::time::Duration;
 
+use super::connection::ANSWER_BYTES_MAX;
 use super::settings::FetchSettings;
 
 /// How long a broker gathers records, unless it has `GATHER_BYTES` earlier.
@@ -25,6 +28,32 @@ const DENSE_WITHIN: Duration = Duration::from_millis(4);
 const IDLE_AFTER: u32 = 10;
 /// A partition that is new to a connection waits for the open request. This is the default of Java's consumer.
 const IDLE_WAIT_MAX: Duration = Duration::from_millis(500);
+/// How much is read in one round trip at least. Little memory stays in the processor's cache. The memory of an answer is free only
+/// when all its batches are written.
+const FETCH_BYTES_MIN: u64 = 512 << 10;
+/// What a connection can transfer in a second, so that one request at a time keeps it busy.
+const BYTES_PER_SECOND: u64 = 400_000_000;
+/// A broker that needs longer for an answer reads from slow storage. Shorter times vary with the load of both machines.
+const SLOW: Duration = Duration::from_millis(50);
+/// The least and the greatest time for reading records that exist. Kafka 3.6 and 3.7 give up a read from tiered storage after the
+/// wait of the request. The first value is the default of later releases.
+const READ_WAITS: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(30));
+
+/// What the reads of a request need.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Wanted {
+    pub partitions: usize,
+    /// Whether records are known to exist.
+    pub has_lag: bool,
+    /// The longest wait for new records.
+    pub wait_max: Option<Duration>,
+    /// How long the broker has worked on the last answer for them.
+    pub effort: Duration,
+    /// The limit under a quota.
+    pub bytes_max: Option<i32>,
+    /// The size of a batch that must fit.
+    pub batch_bytes: usize,
+}
 
 /// How records arrive at a broker.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -54,8 +83,31 @@ impl Flow {
         (self == Self::Dense).then_some(GATHER_REST)
     }
 
-    /// The settings for the next request. With `fetch.min.bytes`, the user has decided how long records may wait.
-    pub(super) fn adjust(self, settings: FetchSettings, partitions: usize) -> FetchSettings {
+    /// The settings for the next request on one of so many connections.
+    pub(super) fn request(
+        self,
+        settings: FetchSettings,
+        wanted: Wanted,
+        round_trip: Duration,
+        connections: usize,
+    ) -> FetchSettings {
+        let time = round_trip + if wanted.effort >= SLOW { wanted.effort } else { Duration::ZERO };
+        let in_transit = BYTES_PER_SECOND * time.as_millis() as u64 / 1_000;
+        let share = in_transit.min(settings.bytes_max.unsigned_abs().into()) / connections.max(1) as u64;
+        let bytes = share.max(FETCH_BYTES_MIN) as i32;
+        let bytes = bytes.min(settings.bytes_max).min(wanted.bytes_max.unwrap_or(i32::MAX));
+        let batch = wanted.batch_bytes.min(ANSWER_BYTES_MAX / 2) as i32;
+        let (bytes_max, partition_bytes_max) = (bytes.max(batch), settings.partition_bytes_max.min(bytes).max(batch));
+        let settings = self.adjust(FetchSettings { bytes_max, partition_bytes_max, ..settings }, wanted.partitions);
+        match wanted.has_lag {
+            // Without a minimum size, the broker waits only for its storage.
+            true => FetchSettings { wait: patience(wanted.effort).max(READ_WAITS.0), bytes_min: 0, ..settings },
+            false => FetchSettings { wait: settings.wait.min(wanted.wait_max.unwrap_or(Duration::MAX)), ..settings },
+        }
+    }
+
+    /// Sets the wait for new records. With `fetch.min.bytes`, the user has decided how long they may wait.
+    fn adjust(self, settings: FetchSettings, partitions: usize) -> FetchSettings {
         match self {
             _ if settings.bytes_min > 1 => settings,
             Self::Bulk | Self::Dense => {
@@ -68,6 +120,11 @@ impl Flow {
             Self::Sparse | Self::Empty(_) => settings,
         }
     }
+}
+
+/// How long a broker may work on an answer, if the last one took so long.
+pub(super) fn patience(effort: Duration) -> Duration {
+    effort.saturating_mul(4).min(READ_WAITS.1)
 }
 
 /// The rest after a Produce request to a broker that has not acknowledged so many bytes. Bytes in transit are no work for the
@@ -92,6 +149,19 @@ mod tests {
         };
         let adjusted = answers.iter().fold(Flow::Sparse, after).adjust(settings, 1_000);
         (adjusted.wait.as_millis(), adjusted.bytes_min)
+    }
+
+    #[test]
+    fn a_request_and_its_wait_grow_with_the_time_of_answers() {
+        let wait = Duration::from_millis(100);
+        let settings = FetchSettings { wait, bytes_min: 1, bytes_max: 12 << 20, partition_bytes_max: 4 << 20 };
+        let request = |ms| {
+            let wanted = Wanted { has_lag: true, effort: Duration::from_millis(ms), ..Wanted::default() };
+            let request = Flow::Bulk.request(settings, wanted, Duration::ZERO, 1);
+            (request.partition_bytes_max >> 10, request.wait.as_millis(), request.bytes_min)
+        };
+        let expected = [(512, 500, 0), (4_096, 1_200, 0), (4_096, 30_000, 0)];
+        assert_eq!([2, 300, 20_000].map(request), expected);
     }
 
     #[test]

@@ -3,6 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use common::ids::TopicPartition;
@@ -16,7 +17,7 @@ use kafka_protocol::protocol::StrBytes;
 use tokio::runtime::Runtime;
 use tokio::time::{sleep, timeout};
 
-use super::connection::{self, Stream};
+use super::link::Link;
 use super::messages::{Versioned, by_topic, place, wire_name};
 use super::settings::{Address, Settings};
 use crate::admin::GroupMember;
@@ -28,6 +29,21 @@ use crate::offsets::GroupOffset;
 /// The pause before a coordinator that starts is asked again.
 const PAUSE: Duration = Duration::from_millis(100);
 
+impl Versioned for FindCoordinatorRequest {
+    const USED: RangeInclusive<i16> = 0..=3;
+}
+impl Versioned for DescribeGroupsRequest {
+    const USED: RangeInclusive<i16> = 0..=5;
+    /// The metadata of a member can be large.
+    const LENGTH_MAX: usize = 1 << 23;
+}
+impl Versioned for OffsetFetchRequest {
+    const USED: RangeInclusive<i16> = 2..=7;
+}
+impl Versioned for OffsetCommitRequest {
+    const USED: RangeInclusive<i16> = 2..=8;
+}
+
 /// Connections to the coordinators of groups. Calls block.
 pub struct Groups {
     settings: Settings,
@@ -38,7 +54,7 @@ pub struct Groups {
 
 #[derive(Default)]
 struct Connections {
-    open: BTreeMap<Address, Box<dyn Stream>>,
+    open: BTreeMap<Address, Link>,
     coordinators: BTreeMap<String, Address>,
 }
 
@@ -61,7 +77,7 @@ impl Groups {
     /// The offsets of a group for some partitions, or for all.
     ///
     /// # Errors
-    /// `Unsupported` if the brokers are older than Kafka 2.8.
+    /// `Unsupported` if the brokers lack the request.
     pub fn read(
         &mut self,
         group: &str,
@@ -186,14 +202,14 @@ impl Connections {
             return Ok(Ok(known.clone()));
         }
         let request = FindCoordinatorRequest::default().with_key(text(group));
-        let mut answer = Err(Error::new(ErrorKind::Unreachable, "no broker is named"));
-        for address in self.open.keys().chain(&settings.bootstrap).cloned().collect::<Vec<_>>() {
-            answer = self.ask(settings, &address, &request).await;
-            if !matches!(&answer, Err(error) if error.is_retryable()) {
-                break;
-            }
-        }
-        let answer = answer?;
+        let known = match self.open.keys().next().cloned() {
+            Some(address) => self.ask(settings, &address, &request).await.ok(),
+            None => None,
+        };
+        let answer = match known {
+            Some(answer) => answer,
+            None => Link::to_any(settings).await?.ask(&request, settings).await?,
+        };
         Ok(check(answer.error_code).map(|()| {
             let port = u16::try_from(answer.port).unwrap_or_default();
             let address = Address { host: answer.host.to_string(), port };
@@ -210,16 +226,16 @@ impl Connections {
         request: &R,
     ) -> Result<R::Response, Error> {
         // Kept only after an answer: the rest of a late one would be taken for the next.
-        if let Some(mut stream) = self.open.remove(address)
-            && let Ok(answer) = connection::ask(&mut *stream, request, settings).await
+        if let Some(mut link) = self.open.remove(address)
+            && let Ok(answer) = link.ask(request, settings).await
         {
-            self.open.insert(address.clone(), stream);
+            self.open.insert(address.clone(), link);
             return Ok(answer);
         }
-        let connected = connection::connect(address, settings).await;
-        let (mut stream, _) = connected.inspect_err(|_| self.coordinators.retain(|_, known| known != address))?;
-        let answer = connection::ask(&mut *stream, request, settings).await?;
-        self.open.insert(address.clone(), stream);
+        let opened = Link::open(address, settings).await;
+        let mut link = opened.inspect_err(|_| self.coordinators.retain(|_, known| known != address))?;
+        let answer = link.ask(request, settings).await?;
+        self.open.insert(address.clone(), link);
         Ok(answer)
     }
 }

@@ -4,34 +4,53 @@
 //! The library reads lengths with calls that it uses for no other large number:
 //!
 //! - In flexible versions (KIP-482), lengths are varints. It reads them with `try_get_u8`, like tags and booleans.
-//! - In the other versions that this client uses, lengths are the only numbers with 32 bits.
+//! - In the other versions, lengths of arrays and bytes have 32 bits, like ports and ids. The answer is first read with a negative
+//!   number in place of each large one, which fails only if that is a length.
 
 use std::ops::Range;
 
 use bytes::{Buf, Bytes, TryGetError};
+use kafka_protocol::protocol::Decodable;
 use kafka_protocol::protocol::buf::ByteBuf;
 
 /// A length may exceed the rest of the answer by this much, because it can also be a tag.
 const TAG_MAX: usize = u16::MAX as usize;
 /// A varint has at most five bytes.
 const SHIFT_MAX: u32 = 28;
+/// No length, and not null.
+const NO_LENGTH: i32 = -2;
+
+/// Reads an answer in which no length exceeds `length_max`.
+pub(super) fn decode<T: Decodable>(
+    mut bytes: Bytes,
+    version: i16,
+    is_flexible: bool,
+    length_max: usize,
+) -> Result<T, String> {
+    let mut checked = Checked { bytes: bytes.clone(), is_flexible, length_max, shift: 0, is_altered: false };
+    let answer = match T::decode(&mut checked, version) {
+        Ok(_) if checked.is_altered => T::decode(&mut bytes, version),
+        answer => answer,
+    };
+    answer.map_err(|error| error.to_string())
+}
 
 /// The unread rest of an answer.
-pub(super) struct Checked {
+struct Checked {
     bytes: Bytes,
     is_flexible: bool,
+    length_max: usize,
     /// The position of the next byte within its varint, in bits.
     shift: u32,
+    /// Whether a number was replaced.
+    is_altered: bool,
 }
 
 impl Checked {
-    pub(super) fn new(bytes: Bytes, is_flexible: bool) -> Self {
-        Self { bytes, is_flexible, shift: 0 }
-    }
-
     fn check(&self, length: u64) -> Result<(), TryGetError> {
         let (requested, available) = (usize::try_from(length).unwrap_or(usize::MAX), self.bytes.len());
-        if requested <= available + TAG_MAX { Ok(()) } else { Err(TryGetError { requested, available }) }
+        let is_possible = requested <= self.length_max.min(available + TAG_MAX);
+        if is_possible { Ok(()) } else { Err(TryGetError { requested, available }) }
     }
 }
 
@@ -57,8 +76,9 @@ impl Buf for Checked {
 
     fn try_get_i32(&mut self) -> Result<i32, TryGetError> {
         let number = self.bytes.try_get_i32()?;
-        if !self.is_flexible {
-            self.check(number.try_into().unwrap_or(0))?;
+        if !self.is_flexible && self.check(number.try_into().unwrap_or(0)).is_err() {
+            self.is_altered = true;
+            return Ok(NO_LENGTH);
         }
         Ok(number)
     }
@@ -76,29 +96,34 @@ impl ByteBuf for Checked {
 
 #[cfg(test)]
 mod tests {
-    use kafka_protocol::messages::fetch_response::{FetchableTopicResponse, PartitionData};
-    use kafka_protocol::messages::{ApiVersionsRequest, FetchRequest, FetchResponse, ProduceRequest};
+    use kafka_protocol::messages::metadata_response::MetadataResponseBroker;
+    use kafka_protocol::messages::{ApiVersionsRequest, MetadataRequest, MetadataResponse, ProduceRequest};
     use kafka_protocol::protocol::Encodable;
 
     use super::super::messages::{Versioned, answer};
 
     #[test]
-    fn an_array_that_is_longer_than_its_answer_is_refused_before_it_is_read() {
-        let flexible = answer::<ProduceRequest>(vec![0, 0x80, 0x80, 0x80, 0x80, 0x08].into()).unwrap_err();
-        assert!(flexible.contains("requested 2147483648"), "{flexible}");
-        let other = answer::<ApiVersionsRequest>(vec![0, 0, 0x7f, 0xff, 0xff, 0xff].into()).unwrap_err();
-        assert!(other.contains("requested 2147483647"), "{other}");
+    fn an_array_that_is_too_long_is_refused_before_it_is_read() {
+        for rest in [0, 8 << 20] {
+            let bytes = |start: &[u8]| [start, &vec![0; rest]].concat().into();
+            let flexible = answer::<ProduceRequest>(bytes(&[0, 0x80, 0x80, 0x80, 0x02]), 9).unwrap_err();
+            assert!(flexible.contains("requested 4194304"), "{flexible}");
+            let other = answer::<ApiVersionsRequest>(bytes(&[0, 0, 0, 0x10, 0, 0]), 0).unwrap_err();
+            assert!(other.contains("length is negative"), "{other}");
+        }
     }
 
     #[test]
-    fn large_numbers_long_records_and_unknown_tags_pass() {
-        let partition =
-            PartitionData::default().with_partition_index(i32::MAX).with_records(Some(vec![0xff; 3 << 20].into()));
-        let topic = FetchableTopicResponse::default().with_partitions(vec![partition]);
-        let sent =
-            FetchResponse::default().with_responses(vec![topic]).with_unknown_tagged_field(10_000, vec![1].into());
-        let mut bytes = vec![0];
-        sent.encode(&mut bytes, FetchRequest::VERSION).unwrap();
-        assert!(answer::<FetchRequest>(bytes.into()) == Ok(sent));
+    fn large_numbers_and_unknown_tags_pass() {
+        for version in MetadataRequest::USED {
+            let broker = MetadataResponseBroker::default().with_node_id(i32::MAX.into()).with_port(9092);
+            let (mut sent, mut bytes) = (MetadataResponse::default().with_brokers(vec![broker]), Vec::new());
+            if version >= 9 {
+                sent = sent.with_unknown_tagged_field(10_000, vec![1].into());
+                bytes.push(0);
+            }
+            sent.encode(&mut bytes, version).unwrap();
+            assert_eq!(answer::<MetadataRequest>(bytes.into(), version), Ok(sent));
+        }
     }
 }

@@ -1,5 +1,7 @@
-//! Requests and answers of the protocol. One version of each request, which brokers have since Kafka 2.8.
+//! Requests and answers of the protocol, in the highest version that both the client and a broker have.
 
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
@@ -7,70 +9,86 @@ use common::ids::{Partition, TopicName, TopicPartition};
 use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
+use kafka_protocol::messages::offset_for_leader_epoch_request::{OffsetForLeaderPartition, OffsetForLeaderTopic};
 use kafka_protocol::messages::{
-    ApiVersionsRequest, BrokerId, CreateAclsRequest, DescribeAclsRequest, DescribeGroupsRequest, FetchRequest,
-    FindCoordinatorRequest, ListOffsetsRequest, MetadataRequest, OffsetCommitRequest, OffsetFetchRequest,
-    ProduceRequest, RequestHeader, SaslAuthenticateRequest, SaslHandshakeRequest,
+    ApiKey, ApiVersionsRequest, BrokerId, FetchRequest, ListOffsetsRequest, MetadataRequest,
+    OffsetForLeaderEpochRequest, ProduceRequest, RequestHeader, SaslAuthenticateRequest, SaslHandshakeRequest,
 };
-use kafka_protocol::protocol::{Decodable, Encodable, HeaderVersion, Request, StrBytes};
+use kafka_protocol::protocol::{Encodable, HeaderVersion, Request, StrBytes};
 
-use super::lengths::Checked;
+use super::lengths;
+use super::reads::Read;
 use super::settings::FetchSettings;
 use crate::batch::{Stamped, varint};
-use crate::relay::From;
+use crate::error::{Error, ErrorKind};
 
-/// A kind of request, and its version.
+/// A kind of request.
 pub(super) trait Versioned: Request {
-    const VERSION: i16;
+    /// The versions that this client can use.
+    const USED: RangeInclusive<i16>;
+    /// The greatest length of an array, a string or bytes in an answer.
+    const LENGTH_MAX: usize = 1 << 18;
 }
 
-macro_rules! versions {
-    ($($request:ty = $version:literal,)*) => {
-        $(impl Versioned for $request { const VERSION: i16 = $version; })*
-
-        /// The kinds of requests that brokers must support, and their versions.
-        pub(super) const NEEDED: &[(i16, i16)] = &[$((<$request as Request>::KEY, $version),)*];
-    };
+impl Versioned for ProduceRequest {
+    /// Earlier ones refuse batches with zstd.
+    const USED: RangeInclusive<i16> = 7..=9;
 }
-
-versions! {
-    ProduceRequest = 9,
-    FetchRequest = 12,
-    ListOffsetsRequest = 6,
-    MetadataRequest = 9,
+impl Versioned for FetchRequest {
+    /// Earlier ones do not say where a partition starts.
+    const USED: RangeInclusive<i16> = 5..=12;
 }
-
-// Only for consumer groups of others.
-impl Versioned for FindCoordinatorRequest {
-    const VERSION: i16 = 3;
+impl Versioned for ListOffsetsRequest {
+    /// Earlier ones know no transactions.
+    const USED: RangeInclusive<i16> = 2..=6;
 }
-impl Versioned for DescribeGroupsRequest {
-    const VERSION: i16 = 5;
+impl Versioned for MetadataRequest {
+    /// Earlier ones create topics.
+    const USED: RangeInclusive<i16> = 4..=9;
 }
-impl Versioned for OffsetFetchRequest {
-    const VERSION: i16 = 7;
+impl Versioned for OffsetForLeaderEpochRequest {
+    /// Earlier ones are only for brokers.
+    const USED: RangeInclusive<i16> = 3..=4;
 }
-impl Versioned for OffsetCommitRequest {
-    const VERSION: i16 = 8;
-}
-
-// Only for routes that copy ACLs.
-impl Versioned for DescribeAclsRequest {
-    const VERSION: i16 = 2;
-}
-impl Versioned for CreateAclsRequest {
-    const VERSION: i16 = 2;
-}
-
-// These are sent before the versions are known, and differ in nothing that matters here.
 impl Versioned for ApiVersionsRequest {
-    const VERSION: i16 = 0;
+    const USED: RangeInclusive<i16> = 0..=0;
 }
 impl Versioned for SaslHandshakeRequest {
-    const VERSION: i16 = 1;
+    const USED: RangeInclusive<i16> = 1..=1;
 }
 impl Versioned for SaslAuthenticateRequest {
-    const VERSION: i16 = 0;
+    const USED: RangeInclusive<i16> = 0..=1;
+}
+
+/// The first version of Fetch in which a broker checks the epoch of the record before the offset.
+const FETCH_WITH_EPOCH: i16 = 12;
+/// The first version of Produce with compact lengths and tagged fields.
+const PRODUCE_FLEXIBLE: i16 = 9;
+
+/// The versions that a broker has, by the key of the request.
+#[derive(Clone, Debug)]
+pub(super) struct Versions(pub BTreeMap<i16, RangeInclusive<i16>>);
+
+impl Versions {
+    /// The highest version that the broker and this client have.
+    ///
+    /// # Errors
+    /// `Unsupported` if there is none.
+    pub(super) fn of<R: Versioned>(&self) -> Result<i16, Error> {
+        let offered = self.0.get(&R::KEY);
+        R::USED.rfind(|version| offered.is_some_and(|offered| offered.contains(version))).ok_or_else(|| {
+            let range = |range: &RangeInclusive<i16>| format!("{} to {}", range.start(), range.end());
+            let name = ApiKey::try_from(R::KEY).map_or(R::KEY.to_string(), |key| format!("{key:?}"));
+            let (needed, offered) = (range(&R::USED), offered.map_or("none".to_owned(), range));
+            let text =
+                format_args!("the request {name} is needed in a version from {needed}, and the broker has {offered}");
+            Error::new(ErrorKind::Unsupported, text)
+        })
+    }
+
+    pub(super) fn checks_epochs_with_fetch(&self) -> bool {
+        self.of::<FetchRequest>().is_ok_and(|version| version >= FETCH_WITH_EPOCH)
+    }
 }
 
 /// How long brokers may wait for the other replicas of a batch.
@@ -106,33 +124,45 @@ impl Frame {
 }
 
 /// A request without batches.
-pub(super) fn request<R: Versioned>(request: &R, correlation: i32, client_id: &str) -> Frame {
-    let mut bytes = BytesMut::with_capacity(BUFFER_BYTES);
-    header::<R>(correlation, client_id, &mut bytes);
-    request.encode(&mut bytes, R::VERSION).expect("all fields exist in this version");
-    Frame::of(bytes)
+///
+/// # Errors
+/// If it has a field that this version lacks, or a text that is too long.
+pub(super) fn request<R: Versioned>(
+    request: &R,
+    version: i16,
+    correlation: i32,
+    client_id: &str,
+) -> Result<Frame, Error> {
+    let mut bytes = header::<R>(version, correlation, client_id)?;
+    request.encode(&mut bytes, version).map_err(unwritable)?;
+    Ok(Frame::of(bytes))
 }
 
-fn header<R: Versioned>(correlation: i32, client_id: &str, into: &mut BytesMut) {
+fn header<R: Versioned>(version: i16, correlation: i32, client_id: &str) -> Result<BytesMut, Error> {
     let header = RequestHeader::default()
         .with_request_api_key(R::KEY)
-        .with_request_api_version(R::VERSION)
+        .with_request_api_version(version)
         .with_correlation_id(correlation)
         .with_client_id(Some(StrBytes::from_string(client_id.to_owned())));
-    header.encode(into, R::header_version(R::VERSION)).expect("a valid header");
+    let mut bytes = BytesMut::with_capacity(BUFFER_BYTES);
+    header.encode(&mut bytes, R::header_version(version)).map_err(unwritable)?;
+    Ok(bytes)
+}
+
+fn unwritable(why: impl std::fmt::Display) -> Error {
+    Error::new(ErrorKind::Config, format_args!("a request cannot be written: {why}"))
 }
 
 /// The answer to a request of the kind `R`, without the correlation id.
-pub(super) fn answer<R: Versioned>(mut bytes: Bytes) -> Result<R::Response, String> {
-    let is_flexible = R::Response::header_version(R::VERSION) >= 1;
+pub(super) fn answer<R: Versioned>(mut bytes: Bytes, version: i16) -> Result<R::Response, String> {
+    let is_flexible = R::Response::header_version(version) >= 1;
     if is_flexible {
         // Tagged fields follow the correlation id. None is in use.
         if bytes.is_empty() || bytes.get_u8() != 0 {
             return Err("the answer has an unknown header".to_owned());
         }
     }
-    R::Response::decode(&mut Checked::new(bytes, is_flexible), R::VERSION)
-        .map_err(|error| format!("the answer is damaged: {error}"))
+    lengths::decode(bytes, version, is_flexible, R::LENGTH_MAX).map_err(|why| format!("the answer is damaged: {why}"))
 }
 
 /// Groups partitions by topic, as requests need them.
@@ -158,36 +188,49 @@ pub(super) fn wire_name(topic: &TopicName) -> kafka_protocol::messages::TopicNam
     StrBytes::from_string(topic.as_str().to_owned()).into()
 }
 
-/// A Fetch request, with the epoch of each partition's leader. Partitions of one topic should be neighbours.
+/// A Fetch request. With a rack, leaders may name a replica to read from.
 pub(super) fn fetch<'a>(
-    partitions: impl IntoIterator<Item = (&'a TopicPartition, (From, i32))>,
+    reads: impl IntoIterator<Item = &'a Read>,
     is_committed: bool,
+    rack: Option<&str>,
     settings: &FetchSettings,
+    version: i16,
 ) -> FetchRequest {
-    let mut waits = true;
-    let partitions = partitions.into_iter().inspect(|(_, (from, _))| waits &= !from.or_end);
-    let topics = by_topic(partitions).map(|(topic, partitions)| {
-        let partition = |(number, (from, epoch)): (i32, (From, i32))| {
-            FetchPartition::default()
-                .with_partition(number)
-                .with_fetch_offset(from.offset)
-                .with_last_fetched_epoch(from.leader_epoch.map_or(-1, |epoch| epoch.0))
-                .with_current_leader_epoch(epoch)
-                .with_partition_max_bytes(settings.partition_bytes_max)
-        };
+    let partition = |(number, read): (i32, &Read)| {
+        let before = read.from.leader_epoch.filter(|_| version >= FETCH_WITH_EPOCH);
+        FetchPartition::default()
+            .with_partition(number)
+            .with_fetch_offset(read.from.offset)
+            .with_last_fetched_epoch(before.map_or(-1, |epoch| epoch.0))
+            .with_current_leader_epoch(read.epoch)
+            .with_partition_max_bytes(settings.partition_bytes_max)
+    };
+    let topics = by_topic(reads.into_iter().map(|read| (&read.partition, read))).map(|(topic, partitions)| {
         FetchTopic::default()
             .with_topic(wire_name(topic))
             .with_partitions(partitions.into_iter().map(partition).collect())
     });
-    let topics = topics.collect();
     FetchRequest::default()
         .with_replica_id(BrokerId(-1))
-        .with_max_wait_ms(if waits { settings.wait.as_millis() as i32 } else { 0 })
+        .with_max_wait_ms(settings.wait.as_millis() as i32)
         .with_min_bytes(settings.bytes_min)
         .with_max_bytes(settings.bytes_max)
         .with_isolation_level(if is_committed { READ_COMMITTED } else { READ_UNCOMMITTED })
         .with_session_epoch(-1)
-        .with_topics(topics)
+        .with_rack_id(rack.map(|rack| StrBytes::from_string(rack.to_owned())).unwrap_or_default())
+        .with_topics(topics.collect())
+}
+
+/// Asks where an epoch of a read's partition ends.
+pub(super) fn epoch_end(read: &Read, epoch: i32) -> OffsetForLeaderEpochRequest {
+    let query = OffsetForLeaderPartition::default()
+        .with_partition(read.partition.partition.0 as i32)
+        .with_current_leader_epoch(read.epoch)
+        .with_leader_epoch(epoch);
+    let topic = OffsetForLeaderTopic::default().with_topic(wire_name(&read.partition.topic));
+    OffsetForLeaderEpochRequest::default()
+        .with_replica_id(BrokerId(-1))
+        .with_topics(vec![topic.with_partitions(vec![query])])
 }
 
 /// Asks for an offset of a partition: the first available one, or the one past the last.
@@ -215,60 +258,75 @@ pub(super) fn metadata<'a>(topics: impl IntoIterator<Item = &'a TopicName>) -> M
 /// (`clients/src/main/resources/common/message/ProduceRequest.json`). A partition may occur once.
 pub(super) fn produce<'a>(
     batches: impl IntoIterator<Item = (&'a TopicPartition, Stamped)>,
+    version: i16,
     correlation: i32,
     client_id: &str,
-) -> Frame {
+) -> Result<Frame, Error> {
+    let is_flexible = version >= PRODUCE_FLEXIBLE;
+    // A compact length is one more, because 0 means null. The others have so many bytes.
+    let put_length = |length: i64, bytes: usize, into: &mut BytesMut| match is_flexible {
+        true => varint::put_unsigned((length + 1).unsigned_abs(), into),
+        false => into.put_int(length, bytes),
+    };
+    let put_no_tags = |into: &mut BytesMut| into.put_bytes(0, is_flexible.into());
     let mut frame = Frame { parts: vec![Bytes::new()] };
-    let mut bytes = BytesMut::with_capacity(BUFFER_BYTES);
-    header::<ProduceRequest>(correlation, client_id, &mut bytes);
-    bytes.put_u8(0); // no transactional id
+    let mut bytes = header::<ProduceRequest>(version, correlation, client_id)?;
+    put_length(-1, 2, &mut bytes); // no transactional id
     bytes.put_i16(ALL_REPLICAS);
     bytes.put_i32(REPLICATION.as_millis() as i32);
     let topics: Vec<_> = by_topic(batches).collect();
-    put_length(topics.len(), &mut bytes);
+    put_length(topics.len() as i64, 4, &mut bytes);
     for (topic, partitions) in topics {
-        put_length(topic.as_str().len(), &mut bytes);
+        put_length(topic.as_str().len() as i64, 2, &mut bytes);
         bytes.put_slice(topic.as_str().as_bytes());
-        put_length(partitions.len(), &mut bytes);
+        put_length(partitions.len() as i64, 4, &mut bytes);
         for (number, Stamped { header, records }) in partitions {
             bytes.put_i32(number);
-            put_length(header.len() + records.len(), &mut bytes);
+            put_length((header.len() + records.len()) as i64, 4, &mut bytes);
             bytes.put_slice(&header);
             frame.parts.extend([bytes.split().freeze(), records]);
-            bytes.put_u8(0); // no tagged fields of the partition
+            put_no_tags(&mut bytes);
         }
-        bytes.put_u8(0); // … of the topic
+        put_no_tags(&mut bytes);
     }
-    bytes.put_u8(0); // … of the request
+    put_no_tags(&mut bytes);
     frame.parts.push(bytes.freeze());
     frame.complete();
-    frame
-}
-
-/// Writes the length of an array or of bytes: one more than that, because 0 means null.
-fn put_length(length: usize, into: &mut BytesMut) {
-    varint::put_unsigned(length as u64 + 1, into);
+    Ok(frame)
 }
 
 #[cfg(test)]
 mod tests {
-    use kafka_protocol::protocol::decode_request_header_from_buffer;
+    use kafka_protocol::protocol::{Decodable, decode_request_header_from_buffer};
 
     use super::*;
     use crate::batch::HEADER_BYTES;
 
     #[test]
-    fn another_decoder_reads_a_request_with_batches() {
+    fn the_highest_common_version_is_used_and_a_missing_one_is_named() {
+        let of = |offered| Versions([(ProduceRequest::KEY, offered)].into()).of::<ProduceRequest>();
+        assert_eq!([of(0..=7), of(3..=13)], [Ok(7), Ok(9)]);
+        let Error { kind, text } = of(0..=5).unwrap_err();
+        assert_eq!(kind, ErrorKind::Unsupported);
+        assert_eq!(text, "the request Produce is needed in a version from 7 to 9, and the broker has 0 to 5");
+    }
+
+    #[test]
+    fn another_decoder_reads_a_request_with_batches_in_each_version() {
+        ProduceRequest::USED.for_each(check_produce);
+    }
+
+    fn check_produce(version: i16) {
         let place = |topic: &str, number| TopicPartition::new(TopicName::new(topic).unwrap(), Partition(number));
         let partitions = [place("a", 0), place("a", 3), place(&"long".repeat(50), 1)];
         let batch =
             |byte| Stamped { header: [byte; HEADER_BYTES], records: vec![byte; 200 * usize::from(byte)].into() };
         let batches: Vec<_> = partitions.iter().zip([1, 2, 3].map(batch)).collect();
-        let mut bytes = Bytes::from(produce(batches.clone(), 77, "me").parts.concat());
+        let mut bytes = Bytes::from(produce(batches.clone(), version, 77, "me").unwrap().parts.concat());
         assert_eq!(bytes.get_i32() as usize, bytes.len());
         let header = decode_request_header_from_buffer(&mut bytes).unwrap();
         assert_eq!((header.correlation_id, header.client_id.as_deref()), (77, Some("me")));
-        let request = ProduceRequest::decode(&mut bytes, ProduceRequest::VERSION).unwrap();
+        let request = ProduceRequest::decode(&mut bytes, version).unwrap();
         assert!(bytes.is_empty() && request.acks == ALL_REPLICAS);
         let found = request.topic_data.iter().flat_map(|topic| {
             topic.partition_data.iter().map(|data| (super::place(&topic.name, data.index), data.records.clone()))

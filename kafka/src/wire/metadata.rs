@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use super::Opener;
 use super::line::Line;
+use super::messages::Versions;
 use super::settings::Address;
 
 /// The first pause between requests while a leader is missing; it doubles up to the second one.
@@ -40,10 +41,17 @@ impl Metadata {
 
     /// One broker alone may be cut off from its cluster, and name old leaders.
     pub(super) fn choose_another_broker(&mut self) {
-        if self.addresses.len() > 1 {
-            self.line.connection = None;
+        if self.addresses.len() > 1 && self.answered.take().is_some() {
+            self.line.close();
             self.addresses.rotate_left(1);
         }
+    }
+
+    /// Called when this broker was the first to accept the connection.
+    pub(super) fn opened(&mut self, address: &Address, versions: Versions, now: Instant) {
+        let at = self.addresses.iter().position(|known| known == address);
+        self.addresses.rotate_left(at.unwrap_or(0));
+        self.line.opened(versions, now);
     }
 
     /// Called when another leader is missing.
@@ -65,7 +73,7 @@ impl Metadata {
     pub(super) fn answered(&mut self, is_complete: bool, is_old: bool, opener: &Opener, now: Instant) {
         self.is_asked = false;
         self.answered = Some(now);
-        self.line.answered();
+        self.line.answered(now);
         let (first, longest) = PAUSES;
         self.pause = if is_complete && !is_old { first } else { (self.pause * 2).min(longest) };
         self.old = if is_old { self.old + 1 } else { 0 };

@@ -4,7 +4,7 @@
 //!   WireRelay ──┬─ Cluster (source) ─┬─ leaders, open requests          one thread, no locks
 //!               └─ Cluster (target)  ├─ Connection: metadata
 //!                                    └─ Connection to each broker       tasks of the same thread
-//!                                         TCP, tls, login ── messages (kafka-protocol)
+//!                                         Link: TCP, tls, login ── messages (kafka-protocol)
 //! ```
 //!
 //! `Groups` has connections of its own, to the coordinators of consumer groups.
@@ -20,13 +20,17 @@ mod cluster;
 mod connection;
 #[cfg(feature = "examine")]
 pub mod examine;
+mod fetch_answer;
 mod flow;
 mod groups;
 mod lengths;
 mod line;
+mod link;
 mod login;
 mod messages;
 mod metadata;
+mod quota;
+mod reads;
 mod settings;
 pub(crate) mod tls;
 
@@ -36,6 +40,7 @@ use std::time::{Duration, Instant};
 
 use common::ids::TopicPartition;
 use common::reason::Side;
+use kafka_protocol::messages::{FetchRequest, ListOffsetsRequest, MetadataRequest, ProduceRequest};
 use tokio::runtime::Runtime;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 
@@ -44,6 +49,7 @@ use crate::error::{Error, ErrorKind};
 use crate::relay::{Event, From, Relay, Ticket};
 use cluster::Cluster;
 use connection::Happened;
+use link::Link;
 use settings::Settings;
 
 pub use groups::Groups;
@@ -167,13 +173,16 @@ impl Drop for WireRelay {
     }
 }
 
-/// Checks that a cluster with these properties, in librdkafka's words, has the requests that copy whole batches. Blocks.
+/// Checks that a cluster with these properties, in librdkafka's words, has the requests that copy whole batches on this side of a
+/// route. Blocks.
 ///
 /// # Errors
 /// `Unsupported` if a broker lacks one; other kinds if no broker answers.
-pub fn check(values: &BTreeMap<String, String>, wait: Duration) -> Result<(), Error> {
+pub fn check(values: &BTreeMap<String, String>, side: Side, wait: Duration) -> Result<(), Error> {
     let settings = Settings::read(values)?;
-    within(wait, async { connection::connect_to_any(&settings).await.map(drop) })
+    let versions = within(wait, async { Link::to_any(&settings).await.map(|link| link.versions) })?;
+    versions.of::<MetadataRequest>().and(versions.of::<ListOffsetsRequest>()).and(versions.of::<FetchRequest>())?;
+    if side == Side::Target { versions.of::<ProduceRequest>().map(drop) } else { Ok(()) }
 }
 
 /// Runs requests on a runtime of their own. Blocks.
@@ -222,6 +231,17 @@ impl Relay for WireRelay {
         match side {
             Side::Source => self.source.trouble(),
             Side::Target => self.target.trouble(),
+        }
+    }
+
+    fn delay(&self, ticket: Ticket) -> Option<(Instant, &str)> {
+        self.source.delay(ticket).or_else(|| self.target.delay(ticket))
+    }
+
+    fn throttled(&self, side: Side) -> Duration {
+        match side {
+            Side::Source => self.source.throttled(),
+            Side::Target => self.target.throttled(),
         }
     }
 }

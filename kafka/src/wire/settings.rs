@@ -3,12 +3,14 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::connection::SILENCE_MAX;
 use super::login::Login;
 use super::tls::Tls;
 use crate::error::Error;
 
 /// How long a broker may take to accept a connection, TLS and login included.
 const CONNECT_MS: u64 = 30_000;
+const CONNECT_TIMEOUT: &str = "socket.connection.setup.timeout.ms";
 const DEFAULT_PORT: u16 = 9092;
 
 #[derive(Debug)]
@@ -18,6 +20,12 @@ pub(super) struct Settings {
     pub tls: Option<Tls>,
     pub login: Option<Login>,
     pub connect_timeout: Duration,
+    /// The part of it for TLS and the first answer. The system accepts connections for a frozen broker, too.
+    pub greeting_timeout: Duration,
+    /// A connection that was not used for so long is closed.
+    pub idle_max: Duration,
+    pub keeps_alive: bool,
+    pub sends_at_once: bool,
     /// The pause after a failed connection, which grows from the first to the second value.
     pub reconnect: (Duration, Duration),
     /// The sizes of the system's buffers in bytes, if they are set.
@@ -25,6 +33,7 @@ pub(super) struct Settings {
     pub receive_buffer: Option<u32>,
     /// `v4` or `v6`, if only these addresses are used.
     pub family: Option<String>,
+    pub rack: Option<String>,
     pub fetch: FetchSettings,
 }
 
@@ -35,21 +44,6 @@ pub(super) struct FetchSettings {
     pub bytes_min: i32,
     pub bytes_max: i32,
     pub partition_bytes_max: i32,
-}
-
-/// How much is read in one round trip at least. Little memory stays in the processor's cache. The memory of an answer is free only
-/// when all its batches are written.
-const FETCH_BYTES_MIN: u64 = 512 << 10;
-/// What a connection can transfer in a second, so that one request at a time keeps it busy.
-const BYTES_PER_SECOND: u64 = 400_000_000;
-
-impl FetchSettings {
-    /// The settings for one of so many connections with this delay: the longer it takes, the more is requested at a time.
-    pub(super) fn over(self, round_trip: Duration, connections: usize) -> Self {
-        let in_transit = BYTES_PER_SECOND * round_trip.as_millis() as u64 / 1_000 / connections.max(1) as u64;
-        let bytes_max = i32::try_from(in_transit.max(FETCH_BYTES_MIN)).unwrap_or(i32::MAX).min(self.bytes_max);
-        Self { bytes_max, partition_bytes_max: self.partition_bytes_max.min(bytes_max), ..self }
-    }
 }
 
 /// The address of a broker.
@@ -66,22 +60,32 @@ impl Settings {
         let ms = |name: &str, default| Duration::from_millis(number(name).unwrap_or(default));
         let size = |name: &str, default: i32| number(name).map_or(default, |size| size.try_into().unwrap_or(i32::MAX));
         let buffer = |name: &str| number(name).and_then(|bytes| u32::try_from(bytes).ok()).filter(|bytes| *bytes > 0);
+        let is_on = |name: &str| !text(name).is_some_and(|value| ["false", "f", "0"].contains(&&*value.to_lowercase()));
         let protocol = text("security.protocol").unwrap_or_default();
         Ok(Self {
             bootstrap: text("bootstrap.servers").unwrap_or_default().split(',').filter_map(Address::parse).collect(),
             client_id: text("client.id").unwrap_or("replisome").to_owned(),
             tls: if protocol.ends_with("ssl") { Some(Tls::new(values)?) } else { None },
             login: if protocol.starts_with("sasl") { Login::read(values) } else { None },
-            connect_timeout: ms("socket.connection.setup.timeout.ms", CONNECT_MS),
+            connect_timeout: ms(CONNECT_TIMEOUT, CONNECT_MS),
+            greeting_timeout: number(CONNECT_TIMEOUT).map_or(SILENCE_MAX, Duration::from_millis),
+            // A shorter time could end a connection before its first request.
+            idle_max: match number("connections.max.idle.ms") {
+                None | Some(0) => Duration::MAX,
+                Some(ms) => Duration::from_millis(ms.max(1_000)),
+            },
+            keeps_alive: is_on("socket.keepalive.enable"),
+            sends_at_once: is_on("socket.nagle.disable"),
             reconnect: (ms("reconnect.backoff.ms", 20), ms("reconnect.backoff.max.ms", 1_000)),
             send_buffer: buffer("socket.send.buffer.bytes"),
             receive_buffer: buffer("socket.receive.buffer.bytes"),
             family: text("broker.address.family").filter(|family| *family != "any").map(str::to_owned),
+            rack: text("client.rack").map(str::to_owned),
             fetch: FetchSettings {
                 // Without any wait, an idle partition would be read in a busy loop.
                 wait: ms("fetch.wait.max.ms", 100).max(Duration::from_millis(1)),
                 bytes_min: size("fetch.min.bytes", 1),
-                bytes_max: size("fetch.max.bytes", 50 << 20),
+                bytes_max: size("fetch.max.bytes", 8 << 20),
                 partition_bytes_max: size("max.partition.fetch.bytes", 1 << 20),
             },
         })

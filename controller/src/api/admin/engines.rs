@@ -6,6 +6,7 @@ use std::time::Duration;
 use common::assignment::Abilities;
 use common::config::{ClusterConfig, Engine, RouteSettings};
 use common::ids::TopicName;
+use common::reason::Side;
 use kafka::admin::{ClusterAdmin, TopicDescription};
 use kafka::engines::{Wanted, choose, obstacle};
 use kafka::error::{Error, ErrorKind};
@@ -109,8 +110,10 @@ async fn obstacles(
     target: &ClusterConfig,
     patience: Duration,
 ) -> Result<Vec<String>, ApiError> {
-    let look = |cluster: &ClusterConfig| api.probes.ask(cluster.clone(), patience, |admin| admin.check_batches());
-    let (of_source, of_target) = tokio::join!(look(source), look(target));
+    let look = |cluster: &ClusterConfig, side| {
+        api.probes.ask(cluster.clone(), patience, move |admin| admin.check_batches(side))
+    };
+    let (of_source, of_target) = tokio::join!(look(source, Side::Source), look(target, Side::Target));
     let mut obstacles: Vec<String> = obstacle(&target.properties).into_iter().collect();
     for (cluster, answer) in [(source, of_source), (target, of_target)] {
         if let Err(error) = answer

@@ -1,0 +1,214 @@
+//! Reads the answer to a Fetch request (`clients/src/main/resources/common/message/FetchResponse.json`, versions 5 to 12).
+//!
+//! `kafka-protocol` reserves memory for an array before it reads it. In these answers, which are large, the length of an array
+//! cannot be told from that of the records, so `lengths.rs` could not limit it. Here memory grows only with what was read.
+
+use bytes::{Buf, Bytes, TryGetError};
+
+use crate::batch::Aborted;
+
+/// The first version with compact lengths and tagged fields.
+const FLEXIBLE: i16 = 12;
+/// The tag of a partition's field that says where the logs of the broker and of the reader differ.
+const DIVERGING_EPOCH: usize = 0;
+
+#[derive(Debug, Default)]
+pub(super) struct FetchAnswer {
+    pub throttle_time_ms: i32,
+    pub error_code: i16,
+    pub parts: Vec<Part>,
+}
+
+/// What an answer says about one partition.
+#[derive(Clone, PartialEq, Debug, Default)]
+pub(super) struct Part {
+    pub topic: Bytes,
+    pub partition: i32,
+    pub error_code: i16,
+    pub start: i64,
+    pub last_stable: i64,
+    pub high_watermark: i64,
+    pub aborted: Vec<Aborted>,
+    /// The broker to read from instead (KIP-392).
+    pub replica: Option<i32>,
+    pub is_truncated: bool,
+    pub batches: Bytes,
+}
+
+/// Why an answer cannot be read.
+struct Damaged(String);
+
+impl From<TryGetError> for Damaged {
+    fn from(error: TryGetError) -> Self {
+        Self(error.to_string())
+    }
+}
+
+struct Fields {
+    bytes: Bytes,
+    version: i16,
+}
+
+impl FetchAnswer {
+    /// Reads the answer to a request for so many partitions, without the correlation id.
+    pub(super) fn read(bytes: Bytes, version: i16, partitions: usize) -> Result<Self, String> {
+        Fields { bytes, version }.answer(partitions).map_err(|Damaged(why)| format!("the answer is damaged: {why}"))
+    }
+}
+
+impl Fields {
+    fn answer(&mut self, partitions: usize) -> Result<FetchAnswer, Damaged> {
+        self.tag(None)?;
+        let mut answer = FetchAnswer { throttle_time_ms: self.bytes.try_get_i32()?, ..FetchAnswer::default() };
+        if self.version >= 7 {
+            answer.error_code = self.bytes.try_get_i16()?;
+            let _session = self.bytes.try_get_i32()?;
+        }
+        for _ in 0..self.length()? {
+            let length = if self.version >= FLEXIBLE { self.length()? } else { self.bytes.try_get_u16()?.into() };
+            let topic = self.take(length)?;
+            for _ in 0..self.length()? {
+                if answer.parts.len() == partitions {
+                    return Err(Damaged("it has more partitions than its request".to_owned()));
+                }
+                answer.parts.push(self.part(topic.clone())?);
+            }
+            self.tag(None)?;
+        }
+        Ok(answer)
+    }
+
+    fn part(&mut self, topic: Bytes) -> Result<Part, Damaged> {
+        let mut part = Part {
+            topic,
+            partition: self.bytes.try_get_i32()?,
+            error_code: self.bytes.try_get_i16()?,
+            high_watermark: self.bytes.try_get_i64()?,
+            last_stable: self.bytes.try_get_i64()?,
+            start: self.bytes.try_get_i64()?,
+            ..Part::default()
+        };
+        for _ in 0..self.length()? {
+            part.aborted.push(Aborted { producer: self.bytes.try_get_i64()?, first_offset: self.bytes.try_get_i64()? });
+            self.tag(None)?;
+        }
+        if self.version >= 11 {
+            part.replica = Some(self.bytes.try_get_i32()?).filter(|broker| *broker >= 0);
+        }
+        let length = self.length()?;
+        part.batches = self.take(length)?;
+        if let Some(mut diverging) = self.tag(Some(DIVERGING_EPOCH))? {
+            let (_epoch, end) = (diverging.try_get_i32()?, diverging.try_get_i64()?);
+            part.is_truncated = end >= 0;
+        }
+        Ok(part)
+    }
+
+    /// The length of an array or of bytes. Null counts as empty.
+    fn length(&mut self) -> Result<usize, Damaged> {
+        if self.version >= FLEXIBLE {
+            return Ok(self.varint()?.saturating_sub(1));
+        }
+        match self.bytes.try_get_i32()? {
+            -1 => Ok(0),
+            length => length.try_into().map_err(|_| Damaged(format!("it has the length {length}"))),
+        }
+    }
+
+    /// Reads all tagged fields, and returns the wanted one.
+    fn tag(&mut self, wanted: Option<usize>) -> Result<Option<Bytes>, Damaged> {
+        let mut found = None;
+        for _ in 0..if self.version >= FLEXIBLE { self.varint()? } else { 0 } {
+            let (tag, length) = (self.varint()?, self.varint()?);
+            let value = self.take(length)?;
+            if Some(tag) == wanted {
+                found = Some(value);
+            }
+        }
+        Ok(found)
+    }
+
+    fn varint(&mut self) -> Result<usize, Damaged> {
+        let mut number = 0;
+        for shift in (0..32).step_by(7) {
+            let byte = self.bytes.try_get_u8()?;
+            number |= usize::from(byte & 0x7f) << shift;
+            if byte < 0x80 {
+                return Ok(number);
+            }
+        }
+        Err(Damaged("it has a number of more than five bytes".to_owned()))
+    }
+
+    fn take(&mut self, requested: usize) -> Result<Bytes, TryGetError> {
+        let available = self.bytes.len();
+        if requested <= available {
+            Ok(self.bytes.split_to(requested))
+        } else {
+            Err(TryGetError { requested, available })
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kafka_protocol::messages::fetch_response::{
+        AbortedTransaction, EpochEndOffset, FetchableTopicResponse, PartitionData,
+    };
+    use kafka_protocol::messages::{FetchRequest, FetchResponse};
+    use kafka_protocol::protocol::{Encodable, StrBytes};
+
+    use super::super::messages::Versioned;
+    use super::*;
+
+    /// An answer with two partitions, written by another encoder.
+    fn encoded(version: i16) -> Bytes {
+        let aborted = AbortedTransaction::default().with_producer_id(7.into()).with_first_offset(3);
+        let mut full = PartitionData::default().with_partition_index(i32::MAX).with_error_code(9);
+        full = full.with_log_start_offset(1).with_last_stable_offset(5).with_high_watermark(6);
+        full = full.with_aborted_transactions(Some(vec![aborted])).with_records(Some(vec![0xff; 300].into()));
+        if version >= 11 {
+            full = full.with_preferred_read_replica(2.into());
+        }
+        if version >= FLEXIBLE {
+            full = full.with_diverging_epoch(EpochEndOffset::default().with_epoch(1).with_end_offset(4));
+            full = full.with_unknown_tagged_field(10_000, vec![1].into());
+        }
+        let null = PartitionData::default().with_aborted_transactions(None).with_records(None);
+        let topic = FetchableTopicResponse::default().with_topic(StrBytes::from("t").into());
+        let answer = FetchResponse::default().with_responses(vec![topic.with_partitions(vec![null, full])]);
+        let mut bytes = vec![0; usize::from(version >= FLEXIBLE)];
+        answer.with_throttle_time_ms(8).encode(&mut bytes, version).unwrap();
+        bytes.into()
+    }
+
+    #[test]
+    fn each_version_is_read_as_another_encoder_writes_it() {
+        for version in FetchRequest::USED {
+            let answer = FetchAnswer::read(encoded(version), version, 2).unwrap();
+            let expected = Part {
+                topic: "t".into(),
+                partition: i32::MAX,
+                error_code: 9,
+                start: 1,
+                last_stable: 5,
+                high_watermark: 6,
+                aborted: vec![Aborted { producer: 7, first_offset: 3 }],
+                replica: (version >= 11).then_some(2),
+                is_truncated: version >= FLEXIBLE,
+                batches: vec![0xff; 300].into(),
+            };
+            assert_eq!((answer.throttle_time_ms, &answer.parts[1]), (8, &expected), "version {version}");
+            assert!(answer.parts[0].batches.is_empty() && answer.parts[0].replica.is_none());
+        }
+    }
+
+    #[test]
+    fn an_answer_that_is_cut_off_or_has_too_many_partitions_is_refused() {
+        for version in [6, 12] {
+            let whole = encoded(version);
+            assert!((0..whole.len() - 1).all(|end| FetchAnswer::read(whole.slice(..end), version, 2).is_err()));
+            assert!(FetchAnswer::read(whole, version, 1).unwrap_err().contains("more partitions"));
+        }
+    }
+}

@@ -1,0 +1,228 @@
+//! The reads of one broker: which of them go into the next Fetch request, in which order, and what an answer means. Pure.
+//!
+//! **An empty answer below the end of a partition means "ask again".** A broker gives one if the answer was full before it came
+//! to the partition, and if tiered storage was too slow, over its quota, or busy with another partition of the request. It gives
+//! the same answer if compaction has removed the last batches. Nothing tells these apart, so the read waits, and says why.
+//!
+//! A broker fills its answer in the order of the request, and only the first partition with records is sure to get a batch. So
+//! partitions with little lag come first. In every other request, the read that was passed over for longest comes before them.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use common::ids::TopicPartition;
+use common::reason::Side;
+use kafka_protocol::ResponseError;
+
+use super::fetch_answer::Part;
+use crate::batch::HEADER_BYTES;
+use crate::error::{Error, ErrorKind};
+use crate::ffi::code::{Code, Failure};
+use crate::librdkafka::error_kind;
+use crate::relay::{Fetched, From, Ticket, only_empty_answers};
+
+/// The least pause after an answer without a result. Under a quota, such answers come at once.
+const PAUSE_MIN: Duration = Duration::from_millis(100);
+/// After so many empty answers, a read says why it waits.
+const MISSES_REPORTED: u32 = 2;
+/// With a lag of so many offsets, a partition has a backlog.
+const BACKLOG: i64 = 100;
+/// A batch starts with its offset and the length of its rest. Its format follows within the next five bytes.
+const LENGTH_AT: usize = 8;
+const COUNTED_FROM: usize = 12;
+const FORMAT_END: usize = 17;
+
+#[derive(Clone, Debug)]
+pub(super) struct Read {
+    pub partition: TopicPartition,
+    pub from: From,
+    /// Brokers that lead the partition no longer, or not yet, refuse this epoch. Followers would answer otherwise, and may lack
+    /// records.
+    pub epoch: i32,
+    /// Since when the cluster says that the topic does not exist.
+    pub missing_since: Option<Instant>,
+    pub seen: Seen,
+    /// The size of its next batch, if an answer had only a part of it.
+    pub batch_bytes: usize,
+    /// Since when it gets nothing, and why.
+    pub delay: Option<(Instant, Arc<str>)>,
+    /// The request since which it waits for the first place.
+    passed_over: Option<u64>,
+    /// How many answers were empty although they had room.
+    misses: u32,
+    paused_until: Option<Instant>,
+}
+
+/// What the last answer has shown about a partition.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(super) struct Seen {
+    pub end: i64,
+    /// How long the broker has worked on the answer.
+    pub effort: Duration,
+}
+
+/// The circumstances of an answer about a partition.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Answered {
+    pub side: Side,
+    /// The number of its request.
+    pub request: u64,
+    pub effort: Duration,
+    /// Whether the answer has records of partitions before this one.
+    pub has_records: bool,
+    pub now: Instant,
+}
+
+/// What an answer means for a read.
+#[derive(Debug)]
+pub(super) enum Outcome {
+    /// There is nothing yet.
+    Waits,
+    /// The broker does not lead the partition, or cannot serve it now.
+    Moved(Error),
+    /// This replica is nearer.
+    Nearer(i32),
+    /// The partition does not contain the offset.
+    Outside,
+    Is(Result<Fetched, Error>),
+}
+
+/// The reads of the request with this number, in order, and when further ones are due. Those with a backlog wait for
+/// `backlog_at`.
+pub(super) fn choose(
+    reads: &mut BTreeMap<Ticket, Read>,
+    request: u64,
+    backlog_at: Option<Instant>,
+    now: Instant,
+) -> (Vec<(Ticket, &mut Read)>, Option<Instant>) {
+    let (mut chosen, mut due) = (Vec::with_capacity(reads.len()), None);
+    for (ticket, read) in reads {
+        match read.paused_until.max(backlog_at.filter(|_| read.has_backlog())).filter(|until| *until > now) {
+            Some(until) => due = due.into_iter().chain([until]).min(),
+            None => chosen.push((*ticket, read)),
+        }
+    }
+    // A request names a partition once.
+    chosen.sort_by(|(_, a), (_, b)| a.partition.cmp(&b.partition));
+    chosen.dedup_by(|(_, a), (_, b)| a.partition == b.partition);
+    // Similar lags take turns. Partitions without lag stay next to the others of their topic, which keeps the request short.
+    chosen.sort_by_key(|(ticket, read)| read.lag().checked_ilog10().map(|digits| (digits, *ticket)));
+    let longest = chosen.iter().enumerate().filter_map(|(at, (_, read))| Some((read.passed_over?, at))).min();
+    if let Some((_, at)) = longest.filter(|_| request % 2 == 1) {
+        chosen[at].1.passed_over = Some(request);
+        chosen[..=at].rotate_right(1);
+    }
+    (chosen, due)
+}
+
+impl Read {
+    pub(super) fn new(partition: TopicPartition, from: From) -> Self {
+        let (missing_since, seen, batch_bytes, delay, passed_over, misses, paused_until) = Default::default();
+        Self { partition, from, epoch: -1, missing_since, seen, batch_bytes, delay, passed_over, misses, paused_until }
+    }
+
+    /// How many offsets are known to follow.
+    pub(super) fn lag(&self) -> i64 {
+        self.seen.end.saturating_sub(self.from.offset)
+    }
+
+    /// Whether it may wait for others. Something waits for each read that stops at the end.
+    pub(super) fn has_backlog(&self) -> bool {
+        self.lag() >= BACKLOG && !self.from.or_end
+    }
+
+    /// Notes why it gets nothing.
+    pub(super) fn note_delay(&mut self, why: Arc<str>, now: Instant) {
+        self.delay = Some((self.delay.take().map_or(now, |(since, _)| since), why));
+    }
+
+    /// Leaves it out of the next requests.
+    pub(super) fn pause(&mut self, time: Duration, now: Instant) {
+        self.paused_until = Some(now + time.max(PAUSE_MIN));
+    }
+
+    pub(super) fn outcome(&mut self, part: Part, answered: Answered) -> Outcome {
+        let code = Code(part.error_code.into());
+        if code != Code::NONE {
+            let error = refused(code, &self.partition);
+            return match error.kind {
+                ErrorKind::OffsetOutOfRange => Outcome::Outside,
+                _ if passes(part.error_code) => Outcome::Moved(error),
+                _ => Outcome::Is(Err(error)),
+            };
+        }
+        if part.is_truncated {
+            return Outcome::Is(Err(self.truncated()));
+        }
+        if let Some(replica) = part.replica.filter(|_| part.batches.is_empty() && !self.from.or_end) {
+            return Outcome::Nearer(replica);
+        }
+        // A broker without transactions may name no last stable offset.
+        let is_committed = answered.side == Side::Source && part.last_stable >= 0;
+        let end = if is_committed { part.last_stable } else { part.high_watermark };
+        self.seen = Seen { end, effort: answered.effort };
+        let (batch_bytes, Part { start, aborted, batches, .. }) = (first_batch_bytes(&part.batches), part);
+        if batches.len() >= batch_bytes {
+            return Outcome::Is(Ok(Fetched { batches, aborted, start, end }));
+        }
+        if self.lag() > 0 || end < 0 {
+            self.batch_bytes = self.batch_bytes.max(batch_bytes);
+            self.miss(answered);
+        } else if answered.side == Side::Target && self.lag() < 0 {
+            // The leader has the offset, or it would have refused the read.
+            let why = format!("{}: not all in-sync replicas have the records from offset {end} on", self.partition);
+            self.note_delay(why.into(), answered.now);
+            self.pause(Duration::ZERO, answered.now);
+        } else if self.from.or_end {
+            return Outcome::Is(Ok(Fetched { start, end, ..Fetched::default() }));
+        } else {
+            (self.delay, self.passed_over, self.misses) = (None, None, 0);
+        }
+        Outcome::Waits
+    }
+
+    /// Notes an answer without a whole batch, although there are more.
+    fn miss(&mut self, Answered { request, effort, has_records, now, .. }: Answered) {
+        self.passed_over.get_or_insert(request);
+        if !has_records {
+            self.misses = self.misses.saturating_add(1);
+            // All partitions of a request wait for the slowest. The others get half of the time.
+            self.pause(if self.misses > MISSES_REPORTED { effort } else { Duration::ZERO }, now);
+        }
+        match self.misses >= MISSES_REPORTED {
+            true => self.note_delay(only_empty_answers(&self.partition, self.from.offset).into(), now),
+            false => self.delay = None,
+        }
+    }
+
+    pub(super) fn truncated(&self) -> Error {
+        let text = format_args!("{}: the log was truncated before offset {}", self.partition, self.from.offset);
+        Error::new(ErrorKind::Truncated, text)
+    }
+}
+
+/// The size of the first batch, as far as these bytes show it.
+fn first_batch_bytes(batches: &Bytes) -> usize {
+    match batches.get(LENGTH_AT..).and_then(<[u8]>::first_chunk).map(|length| i32::from_be_bytes(*length)) {
+        // The reader of the batch reports a length that cannot be.
+        Some(length) => (COUNTED_FROM + usize::try_from(length).unwrap_or(0)).max(FORMAT_END),
+        None => HEADER_BYTES,
+    }
+}
+
+/// Whether an error passes by itself, or with another leader.
+pub(super) fn passes(error_code: i16) -> bool {
+    let is_retriable = ResponseError::try_from_code(error_code).is_some_and(|error| error.is_retriable());
+    let kind = error_kind(Code(error_code.into()));
+    kind == ErrorKind::Unreachable || kind != ErrorKind::Corrupt && is_retriable
+}
+
+pub(super) fn refused(code: Code, partition: &TopicPartition) -> Error {
+    Error::new(error_kind(code), format_args!("{partition}: {}", Failure::of(code).text))
+}
+
+#[cfg(test)]
+#[path = "reads_test.rs"]
+mod tests;

@@ -1,0 +1,116 @@
+use common::ids::{Partition, TopicName};
+
+use super::*;
+
+fn read(partition: u32, offset: i64, or_end: bool) -> Read {
+    let partition = TopicPartition::new(TopicName::new("t").unwrap(), Partition(partition));
+    Read::new(partition, From { offset, leader_epoch: None, or_end })
+}
+
+fn answered(request: u64, has_records: bool, now: Instant) -> Answered {
+    Answered { side: Side::Source, request, effort: Duration::ZERO, has_records, now }
+}
+
+/// The first bytes of a batch with 100 bytes, from a partition that ends at this offset.
+fn part(bytes: usize, end: i64) -> Part {
+    let mut batch = [0; 100];
+    batch[LENGTH_AT..COUNTED_FROM].copy_from_slice(&88_i32.to_be_bytes());
+    Part { batches: Bytes::copy_from_slice(&batch[..bytes]), last_stable: end, high_watermark: end, ..Part::default() }
+}
+
+#[test]
+fn only_a_whole_batch_or_the_end_is_a_result() {
+    for (bytes, end, is_result) in
+        [(0, 10, false), (5, 10, false), (99, 10, false), (0, -1, false), (100, 10, true), (0, 5, true)]
+    {
+        let outcome = read(0, 5, true).outcome(part(bytes, end), answered(1, false, Instant::now()));
+        assert_eq!(matches!(outcome, Outcome::Is(Ok(_))), is_result, "{bytes} bytes, end {end}: {outcome:?}");
+    }
+}
+
+#[test]
+fn the_target_does_not_end_before_records_that_only_its_leader_has() {
+    let answered = Answered { side: Side::Target, ..answered(1, false, Instant::now()) };
+    assert!(matches!(read(0, 6, true).outcome(part(0, 5), answered), Outcome::Waits));
+}
+
+#[test]
+fn a_batch_that_was_cut_off_is_requested_whole() {
+    let mut read = read(0, 5, false);
+    read.outcome(part(70, 10), answered(1, false, Instant::now()));
+    assert_eq!(read.batch_bytes, 100);
+}
+
+#[test]
+fn only_empty_answers_with_room_below_the_end_are_reported() {
+    let now = Instant::now();
+    for (end, has_records, is_reported) in [(10, false, true), (10, true, false), (5, false, false)] {
+        let mut read = read(0, 5, false);
+        (1..=3).for_each(|request| drop(read.outcome(part(0, end), answered(request, has_records, now))));
+        let is_named = read.delay.is_some_and(|(_, why)| why.contains("remote.fetch.max.wait.ms"));
+        assert_eq!((is_named, read.paused_until.is_some()), (is_reported, is_reported), "{end} {has_records}");
+    }
+}
+
+#[test]
+fn each_error_code_leads_to_another_leader_or_is_reported() {
+    for code in (1..200).chain([-1]) {
+        let part = Part { error_code: code, ..part(100, 10) };
+        let kind = match read(0, 0, false).outcome(part, answered(1, false, Instant::now())) {
+            Outcome::Moved(_) => None,
+            Outcome::Outside => Some(ErrorKind::OffsetOutOfRange),
+            Outcome::Is(Err(error)) => Some(error.kind),
+            Outcome::Waits | Outcome::Nearer(_) | Outcome::Is(Ok(_)) => panic!("error {code} is ignored"),
+        };
+        let expected = match code {
+            3 | 5..=9 | 56 | 74 | 75 | 78 | 100 => None,
+            1 => Some(ErrorKind::OffsetOutOfRange),
+            2 => Some(ErrorKind::Corrupt),
+            29 => Some(ErrorKind::TopicDenied),
+            35 => Some(ErrorKind::Unsupported),
+            -1 | 76 | 199 => Some(ErrorKind::Other),
+            _ => continue,
+        };
+        assert_eq!(kind, expected, "error {code}");
+    }
+}
+
+/// The partitions that get a batch, from a broker whose answers have room for one. Each partition keeps its lag.
+fn served(lags: &[i64], requests: u64) -> Vec<u32> {
+    let (now, mut tickets) = (Instant::now(), (0..).map(Ticket));
+    let new = |partition: u32| Read {
+        seen: Seen { end: lags[partition as usize], ..Seen::default() },
+        ..read(partition, 0, false)
+    };
+    let mut reads: BTreeMap<_, _> = (0..lags.len() as u32).map(new).zip(&mut tickets).map(|(a, b)| (b, a)).collect();
+    let serve = |request| {
+        let mut first = None;
+        for (ticket, read) in choose(&mut reads, request, None, now).0 {
+            match first {
+                None if read.lag() > 0 => first = Some(ticket),
+                _ => drop(read.outcome(part(0, read.lag()), answered(request, first.is_some(), now))),
+            }
+        }
+        let partition = reads.remove(&first.unwrap()).unwrap().partition.partition.0;
+        reads.insert(tickets.next().unwrap(), new(partition));
+        partition
+    };
+    (1..=requests).map(serve).collect()
+}
+
+#[test]
+fn a_small_lag_waits_for_one_request_at_most_and_each_backlog_has_its_turn() {
+    let lags = [[1_000_000, 1].as_slice(), &[0; 500], &[50_000; 4]].concat();
+    let served = served(&lags, 22);
+    assert!(served.windows(2).all(|pair| pair.contains(&1)), "{served:?}");
+    assert!([0, 502, 503, 504, 505].iter().all(|partition| served.contains(partition)), "{served:?}");
+}
+
+#[test]
+fn a_request_names_a_partition_once_and_no_backlog_before_its_time() {
+    let (now, seen) = (Instant::now(), Seen { end: 1_000, ..Seen::default() });
+    let reads = [read(0, 9, true), read(0, 3, true), Read { seen, ..read(1, 0, false) }];
+    let (mut reads, later) = ((0..).map(Ticket).zip(reads).collect(), now + Duration::from_secs(1));
+    let (chosen, due) = choose(&mut reads, 1, Some(later), now);
+    assert_eq!((chosen.iter().map(|(ticket, _)| ticket.0).collect(), due), (vec![0], Some(later)));
+}

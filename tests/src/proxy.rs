@@ -1,0 +1,254 @@
+//! A proxy in front of a broker that makes it look like another one: older, further away, or stricter. It replaces the broker's
+//! address in answers, so clients stay behind it. For listeners without TLS on `127.0.0.1`.
+
+use std::collections::BTreeMap;
+use std::io::{self, Read, Write};
+use std::net::{Shutdown, TcpListener, TcpStream};
+use std::sync::mpsc::{Receiver, SyncSender, sync_channel};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::thread;
+use std::time::{Duration, Instant};
+
+use bytes::{Buf, Bytes};
+pub use kafka_protocol::messages::ApiKey;
+use kafka_protocol::messages::produce_response::{PartitionProduceResponse, TopicProduceResponse};
+use kafka_protocol::messages::{
+    ApiVersionsResponse, FetchResponse, ProduceRequest, ProduceResponse, RequestHeader, ResponseHeader,
+};
+use kafka_protocol::protocol::{Decodable, Encodable};
+
+use crate::wait;
+
+/// Versions like those of other implementations: Produce and Fetch as they offer them, and old ones of the other requests.
+pub const REDPANDA: &[(ApiKey, i16)] =
+    &[(ApiKey::Produce, 7), (ApiKey::Fetch, 11), (ApiKey::ListOffsets, 4), (ApiKey::Metadata, 7)];
+pub const EVENT_HUBS: &[(ApiKey, i16)] = &[
+    (ApiKey::Produce, 7),
+    (ApiKey::Fetch, 6),
+    (ApiKey::ListOffsets, 2),
+    (ApiKey::Metadata, 5),
+    (ApiKey::OffsetForLeaderEpoch, -1),
+];
+
+const HOST: &str = "127.0.0.1";
+/// How many messages may be under way in one direction.
+const QUEUE_MAX: usize = 1_000;
+
+/// A port that forwards to a broker. Its threads end with the test process.
+pub struct Proxy {
+    bootstrap: String,
+    rules: Arc<Rules>,
+}
+
+/// The numbers in the header of a batch.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Numbers {
+    pub producer: i64,
+    pub sequence: i32,
+    pub records: i32,
+}
+
+struct Rules {
+    /// The broker's port, and that of the proxy.
+    ports: (u16, u16),
+    changing: Mutex<Changing>,
+}
+
+#[derive(Default)]
+struct Changing {
+    versions: BTreeMap<i16, i16>,
+    refuse: Option<Box<dyn FnMut(Numbers) -> Option<i16> + Send>>,
+    empties: bool,
+    round_trip: Duration,
+}
+
+/// A request without an answer, and the answers for the batches that were taken out of it.
+struct Asked {
+    key: ApiKey,
+    version: i16,
+    refused: Vec<TopicProduceResponse>,
+}
+
+impl Proxy {
+    pub fn to(broker: &str) -> Self {
+        let listener = TcpListener::bind((HOST, 0)).expect("a port");
+        let own = listener.local_addr().expect("bound");
+        let port = broker.rsplit_once(':').and_then(|(_, port)| port.parse().ok()).expect("an address with a port");
+        let rules = Arc::new(Rules { ports: (port, own.port()), changing: Mutex::default() });
+        let shared = rules.clone();
+        thread::spawn(move || {
+            for client in listener.incoming().flatten() {
+                let rules = shared.clone();
+                // A client whose connection fails connects again.
+                thread::spawn(move || rules.carry(&client));
+            }
+        });
+        Self { bootstrap: own.to_string(), rules }
+    }
+
+    pub fn bootstrap(&self) -> &str {
+        &self.bootstrap
+    }
+
+    /// Offers requests only up to these versions, and ends a connection that uses a higher one. -1 removes a request.
+    pub fn limit_versions(&self, highest: &[(ApiKey, i16)]) {
+        self.rules.lock().versions = highest.iter().map(|(key, version)| (*key as i16, *version)).collect();
+    }
+
+    /// Answers a batch with the error code that `refuse` returns. The broker does not get that batch.
+    pub fn refuse_batches(&self, refuse: impl FnMut(Numbers) -> Option<i16> + Send + 'static) {
+        self.rules.lock().refuse = Some(Box::new(refuse));
+    }
+
+    /// Whether answers lose their records, like those of a broker whose tiered storage is too slow.
+    pub fn empty_answers(&self, empties: bool) {
+        self.rules.lock().empties = empties;
+    }
+
+    /// Delays each direction by half of this time. Requests that are sent together stay together.
+    pub fn delay(&self, round_trip: Duration) {
+        self.rules.lock().round_trip = round_trip;
+    }
+}
+
+impl Rules {
+    fn lock(&self) -> MutexGuard<'_, Changing> {
+        self.changing.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Forwards one connection until it ends.
+    fn carry(&self, client: &TcpStream) -> io::Result<()> {
+        let broker = &TcpStream::connect((HOST, self.ports.0))?;
+        client.set_nodelay(true).and(broker.set_nodelay(true))?;
+        let (asked, open) = sync_channel(QUEUE_MAX);
+        thread::scope(|scope| {
+            scope.spawn(move || self.pass(client, broker, |request| self.request(request, &asked)));
+            self.pass(broker, client, move |answer| Some(self.answer(answer, open.recv().ok()?)));
+        });
+        Ok(())
+    }
+
+    /// Forwards the messages of one direction. The connection ends if `change` returns none.
+    fn pass(&self, mut from: &TcpStream, to: &TcpStream, mut change: impl FnMut(Bytes) -> Option<Vec<u8>>) {
+        let mut next = || {
+            let mut length = [0; 4];
+            from.read_exact(&mut length).ok()?;
+            let mut message = vec![0; u32::from_be_bytes(length) as usize];
+            from.read_exact(&mut message).ok()?;
+            change(message.into())
+        };
+        thread::scope(|scope| {
+            let (queue, queued) = sync_channel(QUEUE_MAX);
+            scope.spawn(move || deliver(&queued, to));
+            while let Some(message) = next() {
+                let due = Instant::now() + self.lock().round_trip / 2;
+                let _ = queue.send((due, message));
+            }
+        });
+    }
+
+    fn request(&self, mut request: Bytes, asked: &SyncSender<Asked>) -> Option<Vec<u8>> {
+        let mut start = &request[..];
+        let (key, version) = (ApiKey::try_from(start.get_i16()).ok()?, start.get_i16());
+        let (mut bytes, mut refused, mut changing) = (request.to_vec(), Vec::new(), self.lock());
+        if changing.versions.get(&(key as i16)).is_some_and(|highest| version > *highest) {
+            return None;
+        }
+        if let (ApiKey::Produce, Some(refuse)) = (key, &mut changing.refuse) {
+            RequestHeader::decode(&mut request, key.request_header_version(version)).expect("a header");
+            bytes.truncate(bytes.len() - request.len());
+            let mut produce = ProduceRequest::decode(&mut request, version).expect("a request");
+            refused = take_refused(&mut produce, refuse);
+            produce.encode(&mut bytes, version).expect("it was just read");
+        }
+        drop(changing);
+        asked.send(Asked { key, version, refused }).ok()?;
+        Some(bytes)
+    }
+
+    fn answer(&self, answer: Bytes, Asked { key, version, refused }: Asked) -> Vec<u8> {
+        match key {
+            ApiKey::Metadata | ApiKey::FindCoordinator | ApiKey::DescribeCluster => {
+                self.with_own_address(answer.into())
+            }
+            ApiKey::ApiVersions => changed(answer, key, version, |answer: &mut ApiVersionsResponse| {
+                let versions = &self.lock().versions;
+                answer.api_keys.retain_mut(|api| {
+                    api.max_version = api.max_version.min(versions.get(&api.api_key).copied().unwrap_or(i16::MAX));
+                    api.min_version <= api.max_version
+                });
+            }),
+            ApiKey::Produce if !refused.is_empty() => {
+                changed(answer, key, version, |answer: &mut ProduceResponse| answer.responses.extend(refused))
+            }
+            ApiKey::Fetch if self.lock().empties => changed(answer, key, version, |answer: &mut FetchResponse| {
+                let partitions = answer.responses.iter_mut().flat_map(|topic| &mut topic.partitions);
+                partitions.for_each(|partition| partition.records = Some(Bytes::new()));
+            }),
+            _ => answer.into(),
+        }
+    }
+
+    /// In all versions of all answers, a port follows its host.
+    fn with_own_address(&self, mut answer: Vec<u8>) -> Vec<u8> {
+        let address = |port: u16| [HOST.as_bytes(), &u32::from(port).to_be_bytes()].concat();
+        let (broker, own) = (address(self.ports.0), address(self.ports.1));
+        for at in 0..answer.len() {
+            if answer[at..].starts_with(&broker) {
+                answer[at..at + own.len()].copy_from_slice(&own);
+            }
+        }
+        answer
+    }
+}
+
+/// Writes each message at its time, and then ends the connection.
+fn deliver(queued: &Receiver<(Instant, Vec<u8>)>, mut to: &TcpStream) {
+    for (due, message) in queued {
+        wait::pass(due.saturating_duration_since(Instant::now()));
+        if to.write_all(&[&(message.len() as u32).to_be_bytes(), &message[..]].concat()).is_err() {
+            break;
+        }
+    }
+    let _ = to.shutdown(Shutdown::Both);
+}
+
+/// Takes the refused batches out of a request, and returns the answers to them.
+fn take_refused(
+    request: &mut ProduceRequest,
+    refuse: &mut impl FnMut(Numbers) -> Option<i16>,
+) -> Vec<TopicProduceResponse> {
+    /// Where the producer id is in a batch. The epoch, the sequence number and the number of records follow.
+    const PRODUCER_AT: usize = 43;
+    let mut refused = Vec::new();
+    for topic in &mut request.topic_data {
+        topic.partition_data.retain(|data| {
+            let mut header = &data.records.as_ref().expect("a batch")[PRODUCER_AT..];
+            let (producer, _epoch) = (header.get_i64(), header.get_i16());
+            let code = refuse(Numbers { producer, sequence: header.get_i32(), records: header.get_i32() });
+            refused.extend(code.map(|code| {
+                let partition = PartitionProduceResponse::default().with_index(data.index).with_base_offset(-1);
+                let answer =
+                    TopicProduceResponse::default().with_name(topic.name.clone()).with_topic_id(topic.topic_id);
+                answer.with_partition_responses(vec![partition.with_error_code(code)])
+            }));
+            code.is_none()
+        });
+    }
+    refused
+}
+
+/// An answer after a change. One that refuses the version of its request has another format, and stays as it is.
+fn changed<T: Decodable + Encodable>(answer: Bytes, key: ApiKey, version: i16, change: impl FnOnce(&mut T)) -> Vec<u8> {
+    let mut rest = answer.clone();
+    ResponseHeader::decode(&mut rest, key.response_header_version(version)).expect("a header");
+    let mut bytes = answer[..answer.len() - rest.len()].to_vec();
+    match T::decode(&mut rest, version) {
+        Ok(mut body) if rest.is_empty() => {
+            change(&mut body);
+            body.encode(&mut bytes, version).expect("it was just read");
+            bytes
+        }
+        _ => answer.into(),
+    }
+}
