@@ -4,16 +4,37 @@ use common::config::{ClientProperties, Engine};
 
 use crate::properties;
 
-/// Properties that users set for the reading and writing of records, and that the client for whole batches lacks.
-const NOT_FOR_BATCHES: [&str; 8] = [
-    "batch.num.messages",
-    "batch.size",
-    "client.rack",
-    "linger.ms",
-    "metadata.max.age.ms",
-    "queue.buffering.max.ms",
-    "request.timeout.ms",
-    "socket.timeout.ms",
+/// Properties that the client for whole batches lacks, and what holds instead.
+const NOT_FOR_BATCHES: [(&[&str], &str); 3] = [
+    (
+        &[
+            "compression.codec",
+            "compression.gzip.level",
+            "compression.level",
+            "compression.lz4.level",
+            "compression.type",
+            "compression.zstd.level",
+        ],
+        "whole batches keep the codec of their producers; for another one, set compression.type on the target topics",
+    ),
+    (
+        &["batch.num.messages", "batch.size", "linger.ms", "queue.buffering.max.ms"],
+        "whole batches are sent at once, in the size that their producers chose; fetch.min.bytes and fetch.max.wait.ms of the \
+         source gather more at a time",
+    ),
+    (
+        &[
+            "check.crcs",
+            "fetch.error.backoff.ms",
+            "metadata.max.age.ms",
+            "request.timeout.ms",
+            "retry.backoff.max.ms",
+            "retry.backoff.ms",
+            "socket.timeout.ms",
+            "topic.metadata.refresh.interval.ms",
+        ],
+        "whole batches have fixed checks and times; reconnect.backoff.ms and socket.connection.setup.timeout.ms apply to them",
+    ),
 ];
 
 /// What the user asked for.
@@ -46,13 +67,21 @@ pub fn obstacle(target: &ClientProperties) -> Option<String> {
     let codec = |key: &str| Some((key.to_owned(), properties::value(target, key).ok()??));
     let (key, codec) = ["compression.type", "compression.codec"].into_iter().find_map(codec)?;
     let is_none = ["none", "0", "uncompressed"].contains(&codec.to_lowercase().as_str());
-    (!is_none).then(|| format!("{key}={codec} of the target compresses each record anew"))
+    (!is_none).then(|| {
+        format!(
+            "{key}={codec} of the target compresses each record anew (to copy whole batches, remove it, and set \
+             compression.type on the target topics instead)"
+        )
+    })
 }
 
-/// A note on the properties that do not change how whole batches are read and written.
-pub fn note_on_unused(properties: &ClientProperties) -> Option<String> {
-    let unused: Vec<&str> = NOT_FOR_BATCHES.into_iter().filter(|key| properties.0.contains_key(*key)).collect();
-    (!unused.is_empty()).then(|| format!("only routes with --engine records read and write with {}", unused.join(", ")))
+/// Notes on those of the properties that do not change how whole batches are read and written.
+pub fn notes_on_unused(is_set: impl Fn(&str) -> bool) -> Vec<String> {
+    let note = |(keys, instead): (&[&str], &str)| {
+        let unused: Vec<&str> = keys.iter().copied().filter(|key| is_set(key)).collect();
+        (!unused.is_empty()).then(|| format!("only --engine records copies with {}: {instead}", unused.join(", ")))
+    };
+    NOT_FOR_BATCHES.into_iter().filter_map(note).collect()
 }
 
 #[cfg(test)]
@@ -71,9 +100,10 @@ mod tests {
 
     #[test]
     fn properties_without_an_effect_on_whole_batches_are_named() {
-        let note = |key| note_on_unused(&[("client.id", "a"), (key, "1")].into_iter().collect());
-        assert!(note("client.rack").is_some_and(|note| note.ends_with(" with client.rack")));
-        assert_eq!(note("fetch.max.bytes"), None);
+        let notes = |set: &str| notes_on_unused(|key| key == set).concat();
+        assert!(notes("linger.ms").starts_with("only --engine records copies with linger.ms: "));
+        assert!(notes("compression.type").ends_with("set compression.type on the target topics"));
+        assert_eq!([notes("fetch.max.bytes"), notes("client.rack")], ["", ""]);
     }
 
     #[test]

@@ -47,9 +47,9 @@ pub trait Relay: Send {
         None
     }
 
-    /// The sum of the pauses that the brokers of a cluster have announced because of quotas.
-    fn throttled(&self, _side: Side) -> Duration {
-        Duration::ZERO
+    /// The end of the last pause that a broker of a cluster has announced because of a quota.
+    fn throttled_until(&self, _side: Side) -> Option<Instant> {
+        None
     }
 }
 

@@ -106,8 +106,13 @@ async fn choose_engine(
     let mut obstacles: Vec<String> = engines::obstacle(&config.target.properties).into_iter().collect();
     if wanted != Wanted::Only(Engine::Records) && obstacles.is_empty() {
         for peer in peers {
-            let answer = peer.check_batches().await;
-            obstacles.extend(answer.err().map(|error| format!("{} cluster: {error}", peer.side)));
+            match peer.check_batches().await {
+                Ok(()) => {}
+                Err(error) if error.kind == ErrorKind::Unsupported => {
+                    obstacles.push(format!("{} cluster: {error}", peer.side));
+                }
+                Err(error) => return Err(peer.failure("checking for whole batches", &error)),
+            }
         }
     }
     engines::choose(wanted, &obstacles)

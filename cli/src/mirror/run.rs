@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use common::config::RouteSettings;
+use common::config::{Engine, RouteSettings};
 use common::ids::TopicName;
 use common::pace::report_interval;
 use common::telemetry;
@@ -77,6 +77,11 @@ async fn mirror(config: &MirrorConfig, args: &MirrorArgs) -> Result<(), Failure>
     let (group, Backlog { to_copy, .. }) = (&config.settings.group, &found.backlog);
     let skipped = found.backlog.skipped_records();
     let (engine, why) = (config.settings.engine.name(), &found.engine_reason);
+    if found.engine == Engine::Batches {
+        let is_set =
+            |key: &str| [&config.source, &config.target].iter().any(|side| side.properties.0.contains_key(key));
+        kafka::engines::notes_on_unused(is_set).iter().for_each(|note| tracing::info!("{note}"));
+    }
     tracing::info!(topics = found.topics.len(), partitions, %group, to_copy, skipped, engine, why, "starting to mirror");
     if skipped > 0 {
         output::note(format!(

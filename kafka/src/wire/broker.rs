@@ -283,7 +283,7 @@ impl Broker {
         let (version, size) = (self.line.version::<FetchRequest>().map_err(|error| error.text)?, bytes.len());
         let FetchAnswer { throttle_time_ms, error_code, parts } = FetchAnswer::read(bytes, version, fetch.reads.len())?;
         self.is_fetching = false;
-        let pause = self.line.throttle(throttle_time_ms);
+        let pause = self.line.throttle(throttle_time_ms, now);
         if error_code != 0 {
             return Err(format!("the broker refuses to read: {}", Code(error_code.into())));
         }
@@ -318,7 +318,7 @@ impl Broker {
         for ticket in unanswered.into_iter().flatten() {
             let Some(read) = self.reads.get_mut(&ticket) else { continue };
             read.pause(Duration::ZERO, now);
-            // A copy under a quota is slow and does not fail. `Relay::throttled` shows it.
+            // A copy under a quota is slow and does not fail. `Relay::throttled_until` shows it.
             if pause.is_none() || read.from.or_end {
                 let text = if pause.is_some() { OVER_QUOTA } else { "the broker's answers leave the partition out" };
                 read.note_delay(why.get_or_insert_with(|| text.into()).clone(), now);

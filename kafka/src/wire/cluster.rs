@@ -145,8 +145,8 @@ impl Cluster {
         Some((*since, why))
     }
 
-    pub(super) fn throttled(&self) -> Duration {
-        self.brokers.values().map(|broker| broker.line.throttled).sum()
+    pub(super) fn throttled_until(&self) -> Option<Instant> {
+        self.brokers.values().filter_map(|broker| broker.line.throttled_until).max()
     }
 
     fn leader(&mut self, partition: &TopicPartition) -> Option<(&mut Broker, Leader)> {
@@ -257,7 +257,7 @@ impl Cluster {
                 self.trouble = None;
                 let outcome = match broker.sent.remove(&correlation) {
                     Some(Sent::Fetch(fetch)) => self.fetched(id, &fetch, answer, (began, now), events),
-                    Some(Sent::Produce(tickets, _)) => self.written(id, tickets, answer, events),
+                    Some(Sent::Produce(tickets, _)) => self.written(id, tickets, answer, now, events),
                     Some(Sent::Query(ticket)) => self.queried(id, ticket, answer, now, events),
                     None => Ok(()),
                 };
@@ -484,12 +484,13 @@ impl Cluster {
         id: i32,
         mut tickets: BTreeMap<TopicPartition, Ticket>,
         answer: Bytes,
+        now: Instant,
         events: &mut VecDeque<Event>,
     ) -> Result<(), String> {
         let line = &mut self.brokers.get_mut(&id).expect("it has answered").line;
         let answer = line.answer::<ProduceRequest>(answer);
         if let Ok(answer) = &answer {
-            line.throttle(answer.throttle_time_ms);
+            line.throttle(answer.throttle_time_ms, now);
             for topic in &answer.responses {
                 for data in &topic.partition_responses {
                     let Some(place) = messages::place(&topic.name, data.index) else { continue };

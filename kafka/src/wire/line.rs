@@ -24,8 +24,8 @@ pub(super) struct Line {
     retry_at: Option<Instant>,
     /// When the broker last answered on this connection.
     heard: Option<Instant>,
-    /// The sum of the pauses that the broker has announced.
-    pub throttled: Duration,
+    /// The end of the last pause that the broker has announced.
+    pub throttled_until: Option<Instant>,
 }
 
 impl Line {
@@ -105,9 +105,9 @@ impl Line {
     }
 
     /// Takes in the `throttle_time_ms` of an answer. Returns the pause.
-    pub(super) fn throttle(&mut self, time_ms: i32) -> Option<Duration> {
+    pub(super) fn throttle(&mut self, time_ms: i32, now: Instant) -> Option<Duration> {
         let pause = throttle::pause(time_ms)?;
-        self.throttled += pause;
+        self.throttled_until = Some(now + pause);
         self.connection.as_ref()?.throttle(pause);
         Some(pause)
     }

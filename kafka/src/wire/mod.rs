@@ -238,10 +238,10 @@ impl Relay for WireRelay {
         self.source.delay(ticket).or_else(|| self.target.delay(ticket))
     }
 
-    fn throttled(&self, side: Side) -> Duration {
+    fn throttled_until(&self, side: Side) -> Option<Instant> {
         match side {
-            Side::Source => self.source.throttled(),
-            Side::Target => self.target.throttled(),
+            Side::Source => self.source.throttled_until(),
+            Side::Target => self.target.throttled_until(),
         }
     }
 }

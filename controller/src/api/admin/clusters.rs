@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use common::config::ClusterConfig;
+use common::config::{ClusterConfig, Engine};
 use common::ids::ClusterName;
 use futures_util::future::join_all;
 use kafka::admin::ClusterAdmin;
+use kafka::engines::notes_on_unused;
 use kafka::error::{Error, ErrorKind};
 use kafka::properties;
 use proto::{Malformed, v1};
@@ -23,7 +24,7 @@ pub async fn add(api: &Api, asked: v1::AddClusterRequest) -> Result<v1::ChangeRe
     let mut notes = properties::check_for_table(&cluster.properties).map_err(wrong)?;
     // Whoever does not lead says so at once: the leader will ask the cluster.
     api.leading().await?;
-    notes.extend(kafka::engines::note_on_unused(&cluster.properties));
+    notes.extend(notes_on_unused(|key| cluster.properties.0.contains_key(key)));
     notes.extend(trouble(api, &cluster, "added").await);
     api.change(context, Command::AddCluster(cluster), notes).await
 }
@@ -35,10 +36,14 @@ pub async fn update(api: &Api, asked: v1::UpdateClusterRequest) -> Result<v1::Ch
         return Ok(reply);
     }
     let name: ClusterName = parse::name(&asked.name)?;
-    let (from, routes) = {
+    let (from, routes, in_batches) = {
         let leading = api.leading().await?;
         let state = leading.handle.state();
-        (find(&state, &name)?, users(&state).remove(&name).unwrap_or_default())
+        let routes = users(&state).remove(&name).unwrap_or_default();
+        let in_batches = state.routes().iter().filter(|(_, route)| route.settings.engine == Engine::Batches);
+        let in_batches: Vec<_> =
+            in_batches.map(|(name, _)| name.to_string()).filter(|name| routes.contains(name)).collect();
+        (find(&state, &name)?, routes, in_batches)
     };
     let mut to = from.clone();
     for key in asked.unset {
@@ -47,9 +52,15 @@ pub async fn update(api: &Api, asked: v1::UpdateClusterRequest) -> Result<v1::Ch
             return Err(ApiError::Invalid(format!("cluster {name} has no property {key}; it has: {known}")));
         }
     }
+    let unused = notes_on_unused(|key| asked.set.contains_key(key));
     to.properties.0.extend(asked.set);
     let wrong = |refusals| ApiError::Invalid(format!("cluster {name}: {refusals}"));
     let mut notes = properties::check_for_table(&to.properties).map_err(wrong)?;
+    if routes.is_empty() {
+        notes.extend(unused);
+    } else if !in_batches.is_empty() {
+        notes.extend(unused.iter().map(|note| format!("no effect on these routes: {}; {note}", in_batches.join(", "))));
+    }
     notes.extend(trouble(api, &to, "updated").await);
     if from != to && !routes.is_empty() {
         notes.push(format!("the partitions of these routes restart at their stored offsets: {}", routes.join(", ")));

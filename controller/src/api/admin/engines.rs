@@ -4,8 +4,9 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use common::assignment::Abilities;
+use common::command;
 use common::config::{ClusterConfig, Engine, RouteSettings};
-use common::ids::TopicName;
+use common::ids::{RouteName, TopicName};
 use common::reason::Side;
 use kafka::admin::{ClusterAdmin, TopicDescription};
 use kafka::engines::{Wanted, choose, obstacle};
@@ -15,7 +16,7 @@ use proto::v1;
 use super::super::errors::ApiError;
 use super::super::probes::{BRIEFLY, PATIENCE};
 use super::super::{Api, parse};
-use super::{clusters, route_settings};
+use super::{clusters, route_settings, routes};
 use crate::leader::topics::NameMatcher;
 use crate::state::stored::MESSAGES;
 
@@ -59,75 +60,139 @@ impl Written {
     }
 }
 
-/// The engine for a route between these clusters. A cluster that does not answer is expected to support everything. `exact`
+/// What stands in the way of whole batches.
+#[derive(Default)]
+struct Obstacles {
+    known: Vec<String>,
+    /// The clusters that have not said whether they support them.
+    unknown: Vec<String>,
+}
+
+/// The engine for a route between these clusters, and notes on it. Only an answer of a cluster rules whole batches out. `exact`
 /// contains the route's topics if exactly-once delivery was requested.
 pub async fn find(
     api: &Api,
     wanted: Wanted,
-    source: &ClusterConfig,
-    target: &ClusterConfig,
+    settings: &RouteSettings,
+    (source, target): (&ClusterConfig, &ClusterConfig),
     exact: Option<Written>,
-) -> Result<Engine, ApiError> {
+) -> Result<(Engine, Vec<String>), ApiError> {
     if wanted == Wanted::Only(Engine::Records) {
-        return Ok(Engine::Records);
+        return Ok((Engine::Records, Vec::new()));
     }
-    let obstacles = obstacles(api, source, target, PATIENCE).await?;
-    if let Some(exact) = exact
-        && let Some(topic) = unreadable(api, target, exact).await
-    {
-        let text = format!(
-            "exactly-once delivery needs the Read permission on topic {topic} of cluster {}: workers check there which \
-             records have arrived",
-            target.name
-        );
-        return Err(ApiError::Conflict(text));
+    let Obstacles { known, unknown } = obstacles(api, source, target, PATIENCE).await?;
+    let mut notes = Vec::new();
+    if let Some(exact) = exact {
+        match unreadable(api, target, exact).await {
+            Ok(None) => {}
+            Ok(Some(topic)) => return Err(ApiError::Conflict(needs_read(target, &topic))),
+            Err(error) => notes.push(read_unknown(target, &error)),
+        }
     }
-    let (engine, why) = choose(wanted, &obstacles).map_err(ApiError::Conflict)?;
-    if engine == Engine::Records {
-        tracing::info!(source = %source.name, target = %target.name, why, "records are copied one by one");
+    let (engine, why) = choose(wanted, &known).map_err(ApiError::Conflict)?;
+    match (engine, route_settings::needs_batches(settings)) {
+        (Engine::Records, Some(flag)) => {
+            return Err(ApiError::Conflict(format!("{flag} needs whole batches, which cannot be copied: {why}")));
+        }
+        (Engine::Records, None) => notes.push(format!("records are copied one by one, and can arrive twice: {why}")),
+        (Engine::Batches, _) => notes.extend(unknown.iter().map(|unknown| {
+            format!("{unknown}; if it does not, the partitions wait until the route is updated with --engine records")
+        })),
     }
-    Ok(engine)
+    Ok((engine, notes))
 }
 
-/// Why a route has its engine, by the current state of its clusters and of the fleet.
-pub async fn reason(api: &Api, route: &v1::Route) -> Result<String, ApiError> {
-    if route.engine() == v1::Engine::Batches {
-        return Ok("both clusters support it".to_owned());
+/// Sets why a route has its engine, and the delivery that holds, by the current state of its clusters and of the fleet.
+pub async fn explain(api: &Api, route: &mut v1::Route) -> Result<(), ApiError> {
+    let name: RouteName = parse::name(&route.name)?;
+    let (source, target, written) = {
+        let leading = api.leading().await?;
+        let state = leading.handle.state();
+        let settings = &routes::find(&state, &name)?.settings;
+        let written = Written::new(settings, state.topics_of(&name).map(|(_, topic)| topic.target.clone()).collect())?;
+        (clusters::find(&state, &settings.source)?, clusters::find(&state, &settings.target)?, written)
+    };
+    if route.engine() != v1::Engine::Batches {
+        let Obstacles { mut known, unknown } = obstacles(api, &source, &target, BRIEFLY).await?;
+        known.extend(unknown);
+        let again = command!("replisome route update {} --engine auto", name);
+        route.engine_reason = if known.is_empty() {
+            format!("it was chosen earlier; to choose again: {again}")
+        } else {
+            known.join("; ")
+        };
+        return Ok(());
     }
-    let leading = api.leading().await?;
-    let cluster = |name: &str| clusters::find(&leading.handle.state(), &parse::name(name)?);
-    let obstacles = obstacles(api, &cluster(&route.source)?, &cluster(&route.target)?, BRIEFLY).await?;
-    Ok(match obstacles.is_empty() {
-        true => format!("it was chosen earlier; to choose again: replisome route update {} --engine auto", route.name),
-        false => obstacles.join("; "),
-    })
+    let (Obstacles { known, unknown }, unreadable) =
+        tokio::join!(support(api, &source, &target, PATIENCE), unreadable(api, &target, written));
+    let mut reasons = match (known.is_empty(), unknown.is_empty()) {
+        (true, true) => vec!["both clusters support it".to_owned()],
+        (true, false) => unknown,
+        (false, _) => vec![format!("it was chosen earlier, but needs --engine records now: {}", known.join("; "))],
+    };
+    match unreadable {
+        Ok(None) => {}
+        Ok(Some(topic)) => {
+            route.set_delivery(v1::Delivery::AtLeastOnce);
+            reasons.push(needs_read(&target, &topic));
+        }
+        Err(error) => reasons.push(read_unknown(&target, &error)),
+    }
+    route.engine_reason = reasons.join("; ");
+    Ok(())
 }
 
-/// Why whole batches cannot be copied between these clusters.
+fn needs_read(target: &ClusterConfig, topic: &TopicName) -> String {
+    format!(
+        "exactly-once delivery needs the Read permission on topic {topic} of cluster {}: workers check there which records \
+         have arrived",
+        target.name
+    )
+}
+
+fn read_unknown(target: &ClusterConfig, error: &Error) -> String {
+    format!("it is not known whether cluster {} grants Read, which exactly-once delivery needs ({error})", target.name)
+}
+
+/// Why whole batches cannot be copied between these clusters by this fleet.
 async fn obstacles(
     api: &Api,
     source: &ClusterConfig,
     target: &ClusterConfig,
     patience: Duration,
-) -> Result<Vec<String>, ApiError> {
+) -> Result<Obstacles, ApiError> {
+    let mut obstacles = support(api, source, target, patience).await;
+    obstacles.known.extend(obstacle(&target.properties));
+    obstacles.known.extend(older_workers(api, |worker| worker.copies_batches).await?);
+    let behind = api.controllers_before(MESSAGES).await;
+    if !behind.is_empty() {
+        let behind = behind.join(", ");
+        obstacles.known.push(format!("these controllers have an older release, upgrade them first: {behind}"));
+    }
+    Ok(obstacles)
+}
+
+/// Asks both clusters whether they have the requests for whole batches.
+async fn support(api: &Api, source: &ClusterConfig, target: &ClusterConfig, patience: Duration) -> Obstacles {
     let look = |cluster: &ClusterConfig, side| {
         api.probes.ask(cluster.clone(), patience, move |admin| admin.check_batches(side))
     };
     let (of_source, of_target) = tokio::join!(look(source, Side::Source), look(target, Side::Target));
-    let mut obstacles: Vec<String> = obstacle(&target.properties).into_iter().collect();
-    for (cluster, answer) in [(source, of_source), (target, of_target)] {
-        if let Err(error) = answer
-            && error.kind == ErrorKind::Unsupported
-        {
-            obstacles.push(format!("cluster {}: {error}", cluster.name));
+    let mut obstacles = Obstacles::default();
+    for (ClusterConfig { name, .. }, answer) in [(source, of_source), (target, of_target)] {
+        match answer {
+            Ok(()) => {}
+            Err(error) if error.kind == ErrorKind::Unsupported => {
+                obstacles.known.push(format!("cluster {name}: {error}"))
+            }
+            Err(error) => {
+                obstacles
+                    .unknown
+                    .push(format!("it is not known whether cluster {name} supports whole batches ({error})"));
+            }
         }
     }
-    obstacles.extend(older_workers(api, |worker| worker.copies_batches).await?);
-    let behind = api.controllers_before(MESSAGES).await;
-    if !behind.is_empty() {
-        obstacles.push(format!("these controllers have an older release, upgrade them first: {}", behind.join(", ")));
-    }
-    Ok(obstacles)
+    obstacles
 }
 
 /// Names the workers that lack an ability, if there are any.
@@ -139,12 +204,12 @@ pub async fn older_workers(api: &Api, ability: fn(Abilities) -> bool) -> Result<
 }
 
 /// One of the existing topics that must not be read.
-async fn unreadable(api: &Api, cluster: &ClusterConfig, written: Written) -> Option<TopicName> {
+async fn unreadable(api: &Api, cluster: &ClusterConfig, written: Written) -> Result<Option<TopicName>, Error> {
     let question = move |admin: &dyn ClusterAdmin| {
         let topics: Vec<TopicName> = admin.topics()?.into_keys().filter(|topic| written.has(topic)).collect();
         let is_denied = |found: &Result<TopicDescription, Error>| found.as_ref().is_ok_and(|topic| !topic.may_read);
         let denied = admin.describe_topics(&topics)?.iter().position(is_denied);
         Ok(denied.map(|at| topics[at].clone()))
     };
-    api.probes.ask(cluster.clone(), PATIENCE, question).await.ok()?
+    api.probes.ask(cluster.clone(), PATIENCE, question).await
 }

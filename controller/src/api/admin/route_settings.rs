@@ -184,15 +184,16 @@ fn checked(settings: RouteSettings) -> Result<RouteSettings, ApiError> {
 
 /// Refuses settings that only the engine for whole batches supports.
 pub fn check_engine(route: &RouteName, settings: &RouteSettings) -> Result<(), ApiError> {
-    let flag = match settings.engine {
-        Engine::Records if settings.groups.is_some() => "--groups",
-        Engine::Records if settings.marks_origin => "--provenance header",
-        _ => return Ok(()),
-    };
+    let Some(flag) = needs_batches(settings).filter(|_| settings.engine == Engine::Records) else { return Ok(()) };
     Err(ApiError::Conflict(format!(
         "route {route}: {flag} needs whole batches, but the route copies one record at a time: add --engine batches to learn \
          why, or leave out {flag}"
     )))
+}
+
+/// The flag of a setting that only whole batches support.
+pub fn needs_batches(settings: &RouteSettings) -> Option<&'static str> {
+    settings.groups.as_ref().map(|_| "--groups").or(settings.marks_origin.then_some("--provenance header"))
 }
 
 /// Checks a new route as far as that is possible without a fleet.

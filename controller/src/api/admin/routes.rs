@@ -69,10 +69,12 @@ pub async fn check_new(
     // At the same time, because each waits for a cluster that does not answer.
     let (compared, engine) = tokio::join!(
         compare(api, route, &settings, source.clone(), target.clone()),
-        engines::find(api, wanted, &source, &target, exact)
+        engines::find(api, wanted, &settings, (&source, &target), exact)
     );
     let (mut notes, topics) = compared?;
-    settings.engine = engine?;
+    let (engine, more) = engine?;
+    settings.engine = engine;
+    notes.extend(more);
     check_workers(api, route, &settings).await?;
     check_topics(api, route, &settings, topics).await?;
     if !is_served {
@@ -141,7 +143,9 @@ pub async fn check_update(api: &Api, asked: v1::UpdateRouteRequest) -> Result<(C
     };
     if let Some(wanted) = wanted {
         let exact = is_exact.then(|| Written::new(&to, targets)).transpose()?;
-        to.engine = engines::find(api, wanted, &clusters.0, &clusters.1, exact).await?;
+        let (engine, more) = engines::find(api, wanted, &to, (&clusters.0, &clusters.1), exact).await?;
+        to.engine = engine;
+        notes.extend(more);
     }
     check_workers(api, &route, &to).await?;
     if (&from.filter, &from.rename, from.marks_origin) != (&to.filter, &to.rename, to.marks_origin) {
@@ -332,7 +336,7 @@ pub async fn list(api: &Api, asked: v1::ListRoutesRequest) -> Result<v1::ListRou
     });
     let mut routes = listed.await??;
     for route in routes.iter_mut().filter(|_| asked.with_engine_reason) {
-        route.engine_reason = engines::reason(api, route).await?;
+        engines::explain(api, route).await?;
     }
     Ok(v1::ListRoutesReply { routes })
 }
