@@ -4,16 +4,22 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::{Duration, Instant};
 
 use common::ids::{Partition, TopicName, TopicPartition};
+use common::offsets::LeaderEpoch;
 use common::reason::Side;
 use kafka_protocol::messages::metadata_response::{
     MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
 };
-use kafka_protocol::messages::{BrokerId, MetadataResponse, TopicName as WireTopic};
-use kafka_protocol::protocol::StrBytes;
+use kafka_protocol::messages::offset_for_leader_epoch_response::{EpochEndOffset, OffsetForLeaderTopicResult};
+use kafka_protocol::messages::{
+    BrokerId, FetchRequest, MetadataResponse, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse,
+    TopicName as WireTopic,
+};
+use kafka_protocol::protocol::{Encodable, Request, StrBytes};
 
 use super::super::WireRelay;
-use super::{Cluster, ErrorKind, PartitionProduceResponse, write_outcome};
-use crate::relay::{From, Relay, Ticket};
+use super::super::messages::Versions;
+use super::{Cluster, ErrorKind, Happened, PartitionProduceResponse, write_outcome};
+use crate::relay::{Event, From, Relay, Ticket};
 
 /// The brokers 1 and 2, and the leader of partition 0 of topic `t`.
 fn metadata(leader: i32, epoch: i32) -> MetadataResponse {
@@ -49,6 +55,55 @@ fn a_read_leaves_a_leader_that_does_not_know_that_another_one_was_elected() {
     assert!(due > now + Duration::from_secs(10));
     relay.cancel(Ticket(1));
     assert_eq!(relay.source.ask_for_leaders(now), None, "nothing is read");
+}
+
+/// A relay that reads offset 100 of epoch 3 from a leader with epoch 5 and this version of Fetch. Its requests are sent.
+fn reading(fetch_version: i16, now: Instant) -> WireRelay {
+    let values = [("bootstrap.servers", "127.0.0.1:1"), ("connections.max.idle.ms", "9000")];
+    let values = values.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
+    let (mut relay, mut events) = (WireRelay::new(&values, &values).unwrap(), VecDeque::new());
+    let partition = TopicPartition { topic: TopicName::new("t").unwrap(), partition: Partition(0) };
+    let from = From { offset: 100, leader_epoch: Some(LeaderEpoch(3)), or_end: false };
+    relay.fetch(Ticket(1), Side::Source, &partition, from);
+    relay.source.learn(&metadata(1, 5), now, &mut events);
+    relay.source.send(now, &mut events);
+    let versions = Versions([(FetchRequest::KEY, 0..=fetch_version), (OffsetForLeaderEpochRequest::KEY, 0..=3)].into());
+    relay.source.brokers.get_mut(&1).unwrap().line.opened(versions, now);
+    relay.source.send(now, &mut events);
+    relay
+}
+
+#[test]
+fn a_broker_that_checks_no_epoch_with_a_read_is_asked_where_the_epoch_ends() {
+    let now = Instant::now();
+    assert!(reading(12, now).source.brokers[&1].is_fetching);
+    for (epoch, end, is_truncated) in [(3, 100, false), (3, 99, true), (2, 200, true), (-1, -1, false)] {
+        let (mut relay, mut events, mut answer) = (reading(11, now), VecDeque::new(), Vec::new());
+        assert!(!relay.source.brokers[&1].is_fetching);
+        let found = EpochEndOffset::default().with_leader_epoch(epoch).with_end_offset(end);
+        let topic = OffsetForLeaderTopicResult::default().with_partitions(vec![found]);
+        OffsetForLeaderEpochResponse::default().with_topics(vec![topic]).encode(&mut answer, 3).unwrap();
+        let answered = Happened::Answered { correlation: 1, answer: answer.into(), began: now };
+        relay.source.hear(relay.source.connections, answered, now, &mut events);
+        let is_reported = matches!(events.front(), Some(Event::Fetched { outcome: Err(error), .. }) if error.kind == ErrorKind::Truncated);
+        assert_eq!(
+            (is_reported, relay.source.brokers[&1].reads.is_empty()),
+            (is_truncated, is_truncated),
+            "{epoch} {end}"
+        );
+    }
+}
+
+#[test]
+fn a_connection_without_open_requests_is_closed_after_the_idle_time() {
+    for (is_answered, seconds, is_open) in [(true, 8, true), (true, 9, false), (false, 9, true)] {
+        let now = Instant::now();
+        let mut relay = reading(12, now);
+        relay.cancel(Ticket(1));
+        relay.source.brokers.get_mut(&1).unwrap().sent.retain(|_, _| !is_answered);
+        relay.source.send(now + Duration::from_secs(seconds), &mut VecDeque::new());
+        assert_eq!(relay.source.brokers[&1].line.versions.is_some(), is_open, "{is_answered} {seconds}");
+    }
 }
 
 #[test]

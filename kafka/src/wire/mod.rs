@@ -245,3 +245,6 @@ impl Relay for WireRelay {
         }
     }
 }
+
+#[cfg(test)]
+mod relay_test;

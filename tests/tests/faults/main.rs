@@ -17,6 +17,7 @@ mod mirror_command;
 mod mirror_crashes;
 mod mirror_discovery;
 mod mirror_groups;
+mod other_brokers;
 mod provenance;
 mod switch;
 mod target_settings;

@@ -10,7 +10,8 @@ use replisome_tests::contents;
 use replisome_tests::kafka_cluster::{KafkaCluster, OF_TWO, Options, shared};
 use replisome_tests::mirror::Mirror;
 use replisome_tests::produce::{NewRecord, Producer};
-use replisome_tests::wait;
+use replisome_tests::proxy::Proxy;
+use replisome_tests::{load, wait};
 
 use super::*;
 
@@ -24,7 +25,11 @@ struct Line {
 
 impl Line {
     fn new(source: &KafkaCluster, target: &KafkaCluster) -> Self {
-        let (source, target) = (cluster(source.bootstrap(), &[]), cluster(target.bootstrap(), &[]));
+        Self::between(source.bootstrap(), target.bootstrap())
+    }
+
+    fn between(source: &str, target: &str) -> Self {
+        let (source, target) = (cluster(source, &[]), cluster(target, &[]));
         let bounds = SourceBounds { queued_bytes: 16 * MIB };
         Self { relay: LibrdkafkaClients.relay(&source, &target, bounds).expect("make a relay"), ticket: 0 }
     }
@@ -162,6 +167,43 @@ fn the_answer_to_a_cancelled_read_does_not_belong_to_the_next_one() {
         let batches = line.batches("relay-cancelled");
         assert_eq!(batches[0].header.base_offset, 0);
     }
+}
+
+#[test]
+fn empty_answers_below_the_end_are_no_result_and_are_explained() {
+    let (source, target) = shared();
+    fill(source, target, "relay-empty", 1);
+    let proxy = Proxy::to(source.bootstrap());
+    let mut line = Line::between(proxy.bootstrap(), proxy.bootstrap());
+    for (ticket, side, or_end) in [(1, Side::Source, true), (2, Side::Source, false), (3, Side::Target, true)] {
+        proxy.empty_answers(true);
+        let from = From { offset: 0, leader_epoch: None, or_end };
+        line.relay.fetch(Ticket(ticket), side, &place("relay-empty", 0), from);
+        wait::until_true("the read says why it waits", MINUTE, || {
+            assert_eq!(line.relay.poll(Duration::from_millis(100)), None);
+            line.relay.delay(Ticket(ticket)).is_some_and(|(_, why)| why.contains("remote.fetch.max.wait.ms"))
+        });
+        assert!(line.relay.trouble(side).is_some_and(|why| why.contains("relay-empty/0 from offset 0")));
+        proxy.empty_answers(false);
+        assert!(matches!(line.answer(), Event::Fetched { outcome: Ok(found), .. } if !found.batches.is_empty()));
+    }
+}
+
+#[test]
+fn a_record_does_not_wait_for_the_backlog_of_another_partition() {
+    let (source, topic) = (shared().0.bootstrap(), "relay-fair");
+    Admin::new(source).create_topic(topic, 20, &[]);
+    load::fill(source, topic, 1, 2_000, 1_000);
+    Producer::new(source).send_all(topic, &[NewRecord::new(1, "k", "v")]);
+    let mut line = Line::between(source, source);
+    let from = From { offset: 0, leader_epoch: None, or_end: false };
+    (0..20).for_each(|number| line.relay.fetch(Ticket(number.into()), Side::Source, &place(topic, number), from));
+    let mut answers = 0;
+    while !matches!(line.answer(), Event::Fetched { ticket: Ticket(1), .. }) {
+        answers += 1;
+        line.relay.fetch(Ticket(100 + answers), Side::Source, &place(topic, 0), from);
+    }
+    assert!(answers <= 1, "it came after {answers} answers with the backlog");
 }
 
 /// A follower may lack records that the target has acknowledged.
