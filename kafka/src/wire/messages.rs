@@ -76,7 +76,7 @@ impl Versions {
     /// `Unsupported` if there is none.
     pub(super) fn of<R: Versioned>(&self) -> Result<i16, Error> {
         let offered = self.0.get(&R::KEY);
-        R::USED.rfind(|version| offered.is_some_and(|offered| offered.contains(version))).ok_or_else(|| {
+        R::USED.rev().find(|version| offered.is_some_and(|offered| offered.contains(version))).ok_or_else(|| {
             let range = |range: &RangeInclusive<i16>| format!("{} to {}", range.start(), range.end());
             let name = ApiKey::try_from(R::KEY).map_or(R::KEY.to_string(), |key| format!("{key:?}"));
             let (needed, offered) = (range(&R::USED), offered.map_or("none".to_owned(), range));
