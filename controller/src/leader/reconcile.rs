@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use common::ids::{Revision, SessionId};
 use tokio::time::{Instant, sleep, timeout};
-use tracing::info;
+use tracing::{debug, info};
 
 use super::changes::Changes;
 use super::command_log::ProposeError;
@@ -18,7 +18,7 @@ use super::tasks::End;
 use crate::metrics::{MOVES_TOTAL, PLAN_SECONDS, UNCLEAN_RELEASES_TOTAL};
 use crate::planner::{Plan, PlanInput, plan};
 use crate::state::command::Release;
-use crate::state::{Cause, Command, Effect, Life, Move, Outcome, Session, Slot, State};
+use crate::state::{Cause, Command, Effect, Life, Move, Outcome, Session, Slot, State, Step};
 
 /// The delay before the next round if the outcome of a proposal is unknown.
 const AFTER_FAILURE: Duration = Duration::from_millis(200);
@@ -59,10 +59,7 @@ async fn reconcile(context: &Context, work: &mut TableWork) -> Result<bool, End>
     }
     let of = context.clone();
     let (moves, settled) = work.run(move || replan(&of)).await;
-    for step in &moves {
-        let partition = &step.partition;
-        info!(route = %partition.route, topic = %partition.topic, partition = %partition.partition, "{step}");
-    }
+    log_plan(&moves);
     for moves in entries(moves, |_| 1) {
         let outcome = context.propose_or_log(Command::Moves(moves.clone())).await?;
         tell_of_refused(outcome.as_ref());
@@ -73,6 +70,17 @@ async fn reconcile(context: &Context, work: &mut TableWork) -> Result<bool, End>
         all_stand &= context.propose_or_log(settled).await?.is_some();
     }
     Ok(all_stand)
+}
+
+/// Logs one line for a plan, and its moves at the level `debug`.
+fn log_plan(moves: &[Move]) {
+    let Some(first) = moves.first() else { return };
+    let releases = moves.iter().filter(|one| matches!(one.step, Step::Release { .. })).count();
+    info!(grants = moves.len() - releases, releases, %first, "plan");
+    for step in moves {
+        let partition = &step.partition;
+        debug!(route = %partition.route, topic = %partition.topic, partition = %partition.partition, "{step}");
+    }
 }
 
 /// Reports of workers that are not in the table yet.
