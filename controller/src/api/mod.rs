@@ -51,6 +51,7 @@ use tonic::{Response, Status};
 use crate::leader::topics::ClusterAccess;
 use crate::leader::{Asked, now_ms};
 use crate::raft::RaftNode;
+use crate::state::stored::format_of;
 use crate::state::{Command, Effect, State};
 use certificates::Certificates;
 use errors::ApiError;
@@ -180,10 +181,19 @@ impl Api {
         Ok(leading.handle.table_work().run(move || look(&leading)).await)
     }
 
-    async fn change(&self, asked: Asked, command: Command, notes: Vec<String>) -> Result<v1::ChangeReply, ApiError> {
+    async fn change(
+        &self,
+        asked: Asked,
+        command: Command,
+        mut notes: Vec<String>,
+    ) -> Result<v1::ChangeReply, ApiError> {
         let Leading { handle, .. } = self.leading().await?;
         let asked = self.signed(asked);
         self.check_support(&command, asked.address.is_some()).await?;
+        // In the first leadership of a fleet, no earlier release has run it.
+        if handle.state().controller_epoch().0 > 1 {
+            notes.extend(releases::note_on_format(self.raft.format(), format_of(&command, asked.address.is_some())));
+        }
         let outcome = handle.propose_request(asked, command).await?;
         Ok(v1::ChangeReply { revision: outcome.revision.0, existed: outcome.effect == Effect::Exists, notes })
     }

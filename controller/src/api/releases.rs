@@ -35,6 +35,17 @@ impl Api {
     }
 }
 
+/// The note on a command that is the first one to need a data format.
+pub fn note_on_format(stored: u8, needed: u8) -> Option<String> {
+    (needed > stored).then(|| {
+        format!(
+            "this command has moved the data directories from format {stored} to format {needed}, which earlier releases cannot \
+             open; to return to a release with format {OLDEST}, restore the file format-7.backup of a data directory, which lacks \
+             all changes since the fleet left that format"
+        )
+    })
+}
+
 /// The controllers that support fewer data formats than the others.
 pub fn behind(controllers: &[v1::Controller]) -> impl Iterator<Item = &v1::Controller> {
     let newest = controllers.iter().map(|controller| controller.format).max().unwrap_or_default();

@@ -257,6 +257,11 @@ impl RaftNode {
         (metrics.current_term, metrics.last_applied.map_or(0, |last| last.index))
     }
 
+    /// The newest format in the data directory.
+    pub fn format(&self) -> u8 {
+        self.0.format()
+    }
+
     #[cfg(test)]
     pub(super) fn store(&self) -> &str {
         &self.0.own.store
