@@ -1,12 +1,13 @@
 //! What a cluster says about itself, and the few changes we make to it. Calls wait for the answer, up to the client's
 //! request timeout, and can be made from any thread.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use common::ids::{TopicId, TopicName, TopicPartition};
 use common::offsets::NextOffset;
 use common::reason::Side;
 
+use crate::acl::{Acl, ScramUser};
 use crate::error::{Error, ErrorKind};
 use crate::offsets::GroupOffset;
 
@@ -44,6 +45,11 @@ pub trait ClusterAdmin: Send + Sync {
     /// Creates a topic with the cluster's own replication factor.
     fn create_topic(&self, topic: &NewTopic) -> Result<(), Error>;
 
+    /// Creates topics with different names in one request. The outcomes are in the order asked.
+    fn create_topics(&self, topics: &[NewTopic]) -> Result<Vec<Result<(), Error>>, Error> {
+        Ok(topics.iter().map(|topic| self.create_topic(topic)).collect())
+    }
+
     /// Checks whether the cluster would create the topic, and creates nothing.
     fn check_new_topic(&self, topic: &NewTopic) -> Result<(), Error>;
 
@@ -53,17 +59,24 @@ pub trait ClusterAdmin: Send + Sync {
     /// Deletes a topic with its records.
     fn delete_topic(&self, topic: &TopicName) -> Result<(), Error>;
 
-    /// The ACLs of all topics.
-    ///
-    /// # Errors
-    /// If the cluster has no authorizer.
-    fn topic_acls(&self) -> Result<Vec<TopicAcl>, Error> {
-        Err(no_acls())
+    /// The ACLs of all topics, groups and transactional ids. `None` if the cluster has no authorizer, and allows everything.
+    fn acls(&self) -> Result<Option<BTreeSet<Acl>>, Error> {
+        Ok(None)
     }
 
     /// Adds ACLs. Those that exist stay as they are.
-    fn add_topic_acls(&self, _acls: &[TopicAcl]) -> Result<(), Error> {
+    fn add_acls(&self, _acls: &[Acl]) -> Result<(), Error> {
         Err(no_acls())
+    }
+
+    /// Removes exactly these ACLs, as far as they exist.
+    fn remove_acls(&self, _acls: &[Acl]) -> Result<(), Error> {
+        Err(no_acls())
+    }
+
+    /// The users that can log in with SCRAM (KIP-554).
+    fn scram_users(&self) -> Result<BTreeSet<ScramUser>, Error> {
+        Ok(BTreeSet::new())
     }
 
     /// Sets single settings of a topic and leaves all others (KIP-339).
@@ -98,20 +111,6 @@ pub trait ClusterAdmin: Send + Sync {
 
 fn no_acls() -> Error {
     Error::new(ErrorKind::Unsupported, "the cluster has no ACLs")
-}
-
-/// An entry of the access control list of topics.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub struct TopicAcl {
-    /// A topic, `*` for all topics, or a prefix.
-    pub name: String,
-    pub is_prefix: bool,
-    pub principal: String,
-    pub host: String,
-    /// Kafka's number of the operation (`AclOperation`).
-    pub operation: i8,
-    /// Whether it allows or denies the operation.
-    pub allows: bool,
 }
 
 /// A topic as its cluster describes it.

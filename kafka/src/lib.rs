@@ -11,6 +11,7 @@
 //! Owns: client properties (which are allowed, how Java's names translate), settings that correctness depends on.
 //! Never does: decide what is copied, where a partition starts, or what an error means for a partition.
 
+pub mod acl;
 pub mod admin;
 pub mod batch;
 pub mod checkpoints;

@@ -76,6 +76,12 @@ impl Admin {
         self.wait_for_partitions(topic, partitions);
     }
 
+    /// Creates topics with one partition in one request. Does not wait until the brokers know them.
+    pub fn create_topics(&self, topics: &[String]) {
+        let new: Vec<_> = topics.iter().map(|topic| NewTopic::new(topic, 1, TopicReplication::Fixed(-1))).collect();
+        one_ok("create topics", block_on(self.client.create_topics(&new, &self.options)));
+    }
+
     /// Deletes a topic and waits until the cluster no longer lists it.
     pub fn delete_topic(&self, topic: &str) {
         one_ok(&format!("delete topic {topic}"), block_on(self.client.delete_topics(&[topic], &self.options)));

@@ -120,17 +120,17 @@ struct AddArgs {
     delivery: Delivery,
 
     /// Start of existing partitions: earliest, latest, or a time such as 2026-01-31T08:00:00Z. Partitions that appear
-    /// later are copied from their first record
-    #[arg(long, value_name = "START", default_value = "earliest", value_parser = start::parse)]
-    start: StartPosition,
+    /// later are copied from their first record [default: earliest]
+    #[arg(long, value_name = "START", value_parser = start::parse)]
+    start: Option<StartPosition>,
 
-    /// Create missing target topics, and add partitions to copied topics when the source grows
-    #[arg(long, value_name = "on|off", default_value = "on", hide_possible_values = true)]
-    manage_topics: Switch,
+    /// Create missing target topics, and add partitions to copied topics when the source grows [default: on]
+    #[arg(long, value_name = "on|off", hide_possible_values = true)]
+    manage_topics: Option<Switch>,
 
-    /// Worker pool that copies the route
-    #[arg(long, value_name = "POOL", default_value_t)]
-    pool: PoolName,
+    /// Worker pool that copies the route [default: default]
+    #[arg(long, value_name = "POOL")]
+    pool: Option<PoolName>,
 
     /// Accept stored offsets even if the topic was recreated after they were stored, or if another fleet stored them
     #[arg(long = "continue")]
@@ -391,10 +391,11 @@ async fn add(fleet: Fleet, args: AddArgs) -> Result<(), Failure> {
         exclude: args.exclude,
         delivery: args.delivery.into(),
         engine: args.engine.into(),
-        start: Some(args.start),
-        leave_topics: args.manage_topics == Switch::Off,
+        start: args.start,
+        leave_topics: args.manage_topics == Some(Switch::Off),
+        manage_topics: args.manage_topics == Some(Switch::On),
         accept_foreign_offsets: args.accept_foreign_offsets,
-        pool: args.pool.into(),
+        pool: args.pool.map(String::from).unwrap_or_default(),
         groups: args.groups,
         exclude_groups: args.exclude_groups,
         rename: args.rename,

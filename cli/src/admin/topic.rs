@@ -82,6 +82,9 @@ enum Verb {
         /// Accept, once, stored offsets of a topic that was recreated since, or offsets that another fleet stored
         #[arg(long = "continue")]
         accept_foreign_offsets: bool,
+        /// Copy the topic again from its first records, after its target topic was deleted or recreated
+        #[arg(long, conflicts_with = "partition")]
+        from_start: bool,
     },
     /// Stop copying a topic permanently, even if the route's patterns match it; the target topic remains
     #[command(visible_alias = "rm")]
@@ -101,8 +104,8 @@ impl TopicCommand {
             Verb::Pause { named, partition, reason } => {
                 self.fleet.run(async |fleet| pause(fleet, named, partition, reason).await)
             }
-            Verb::Resume { named, partition, accept_foreign_offsets } => {
-                self.fleet.run(async |fleet| resume(fleet, named, partition, accept_foreign_offsets).await)
+            Verb::Resume { named, partition, accept_foreign_offsets, from_start } => {
+                self.fleet.run(async |fleet| resume(fleet, named, partition, accept_foreign_offsets, from_start).await)
             }
             Verb::Remove { named } => self.fleet.run(async |fleet| remove(fleet, named).await),
         }
@@ -256,6 +259,7 @@ async fn resume(
     named: Named,
     partition: Option<u32>,
     accept_foreign_offsets: bool,
+    from_start: bool,
 ) -> Result<(), Failure> {
     let call = async |mut admin: Admin, context| {
         let request = ResumeTopicRequest {
@@ -263,7 +267,9 @@ async fn resume(
             route: named.route.to_string(),
             topic: named.topic.to_string(),
             partition,
-            accept_foreign_offsets,
+            // A leader that does not know `from_start` must not continue at the stored offsets.
+            accept_foreign_offsets: accept_foreign_offsets && !from_start,
+            from_start,
         };
         admin.resume_topic(request).await
     };

@@ -32,6 +32,8 @@ mod probes;
 #[cfg(test)]
 mod rebalance_test;
 mod releases;
+#[cfg(test)]
+mod routes_test;
 mod seat;
 #[cfg(test)]
 mod served_test;

@@ -7,6 +7,7 @@ use rdkafka_sys as sys;
 
 use super::admin::{Owned, Request, c_text, copied, outcome};
 use super::code::{self, Code, Failure};
+use crate::admin::NewTopic;
 
 /// A topic as its cluster describes it.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -84,43 +85,57 @@ unsafe fn described(topic: *const sys::rd_kafka_TopicDescription_t) -> Option<(S
     }
 }
 
-/// Creates a topic with the cluster's own replication factor. With `is_check` the cluster only says whether it would.
-pub fn create<'a>(
-    request: &Request<'_>,
-    name: &str,
-    partitions: u32,
-    configs: impl Iterator<Item = (&'a str, &'a str)>,
-    is_check: bool,
-) -> Result<(), Failure> {
+/// Creates topics, each named once, with the cluster's own replication factor. With `is_check` the cluster only says whether it would.
+pub fn create(request: &Request<'_>, topics: &[NewTopic], is_check: bool) -> Result<Named<()>, Failure> {
+    let topics = topics.iter().map(new_topic).collect::<Result<Vec<_>, _>>()?;
+    let handles: Vec<_> = topics.iter().map(|topic| topic.handle).collect();
+    request.ask(
+        sys::rd_kafka_admin_op_t::RD_KAFKA_ADMIN_OP_CREATETOPICS,
+        // SAFETY: options and queue are alive by `ask`'s promise; as many topics as stated live here, and are only read and
+        // copied; the text of a refused option is not asked for, since this operation has the option.
+        |options, queue| unsafe {
+            request.wait_until_done(options);
+            sys::rd_kafka_AdminOptions_set_validate_only(options, c_int::from(is_check), ptr::null_mut(), 0);
+            sys::rd_kafka_CreateTopics(
+                request.client.handle(),
+                handles.as_ptr().cast_mut(),
+                handles.len(),
+                options,
+                queue,
+            );
+        },
+        // SAFETY: the event is alive by `ask`'s promise; as many outcomes as stated live as long, unless they are null.
+        |event| unsafe {
+            let result = sys::rd_kafka_event_CreateTopics_result(event);
+            let mut count = 0;
+            if result.is_null() {
+                return None;
+            }
+            let outcomes = sys::rd_kafka_CreateTopics_result_topics(result, &mut count);
+            let named = |one: *const sys::rd_kafka_topic_result_t| {
+                let name = copied(sys::rd_kafka_topic_result_name(one))?;
+                Some((name, outcome(rd_kafka_topic_result_error(one), sys::rd_kafka_topic_result_error_string(one))))
+            };
+            Some((0..count).map(|at| *outcomes.add(at)).filter(|one| !one.is_null()).filter_map(named).collect())
+        },
+    )
+}
+
+fn new_topic(new: &NewTopic) -> Result<Owned<sys::rd_kafka_NewTopic_t>, Failure> {
     let mut reason = [0 as c_char; 256];
-    let topic = c_text(name)?;
+    let name = c_text(new.name.as_str())?;
     // SAFETY: the name is copied, the buffer's true size is given; −1 is the cluster's own replication factor (KIP-464).
     let topic = unsafe {
-        let count = c_int::try_from(partitions).unwrap_or(c_int::MAX);
-        let made = sys::rd_kafka_NewTopic_new(topic.as_ptr(), count, -1, reason.as_mut_ptr(), reason.len());
+        let count = c_int::try_from(new.partitions).unwrap_or(c_int::MAX);
+        let made = sys::rd_kafka_NewTopic_new(name.as_ptr(), count, -1, reason.as_mut_ptr(), reason.len());
         Owned::new(made, sys::rd_kafka_NewTopic_destroy).ok_or_else(|| refused(&reason))?
     };
-    for (key, value) in configs {
+    for (key, value) in &new.configs {
         let (key, value) = (c_text(key)?, c_text(value)?);
         // SAFETY: the topic is alive, both texts are copied.
         Failure::check(Code(unsafe { rd_kafka_NewTopic_set_config(topic.handle, key.as_ptr(), value.as_ptr()) }))?;
     }
-    request.ask(
-        sys::rd_kafka_admin_op_t::RD_KAFKA_ADMIN_OP_CREATETOPICS,
-        // SAFETY: options and queue are alive by `ask`'s promise, the one topic lives here and is copied; the text of a
-        // refused option is not asked for, since this operation has the option.
-        |options, queue| unsafe {
-            request.wait_until_done(options);
-            sys::rd_kafka_AdminOptions_set_validate_only(options, c_int::from(is_check), ptr::null_mut(), 0);
-            sys::rd_kafka_CreateTopics(request.client.handle(), &mut topic.handle.clone(), 1, options, queue);
-        },
-        // SAFETY: the event is alive by `ask`'s promise, and its outcomes with it.
-        |event| unsafe {
-            let result = sys::rd_kafka_event_CreateTopics_result(event);
-            let mut count = 0;
-            (!result.is_null()).then(|| only(sys::rd_kafka_CreateTopics_result_topics(result, &mut count), &count))?
-        },
-    )?
+    Ok(topic)
 }
 
 /// Grows a topic to `partitions` in all.

@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::thread;
 use std::time::{Duration, Instant};
+use std::{slice, thread};
 
 use common::ids::{TopicId, TopicName, TopicPartition};
 use common::offsets::NextOffset;
@@ -18,9 +18,8 @@ use common::reason::Side;
 use super::admin_offsets::{self, Found};
 use super::causes::Causes;
 use super::{errors, offsets, topic_defaults};
-use crate::admin::{
-    ClusterAdmin, GroupMember, NewTopic, OffsetQuery, TopicAcl, TopicConfig, TopicConfigs, TopicDescription,
-};
+use crate::acl::{Acl, ScramUser};
+use crate::admin::{ClusterAdmin, GroupMember, NewTopic, OffsetQuery, TopicConfig, TopicConfigs, TopicDescription};
 use crate::error::{Error, ErrorKind};
 use crate::ffi::admin::{self, Metadata, Request};
 use crate::ffi::admin_topics::{Named, Topic};
@@ -139,8 +138,7 @@ impl LibrdkafkaAdmin {
         topics: &BTreeSet<&str>,
         ask: impl Fn(&Request<'_>, &[&str]) -> Result<Named<T>, Failure>,
     ) -> Result<Answers<T>, Error> {
-        let missing = || Err(Failure::of(Code::UNKNOWN_TOPIC_OR_PART));
-        let mut found: Answers<T> = topics.iter().map(|topic| ((*topic).to_owned(), missing())).collect();
+        let mut found: Answers<T> = topics.iter().map(|topic| ((*topic).to_owned(), unanswered())).collect();
         let topics: Vec<&str> = topics.iter().copied().collect();
         for some in topics.chunks(TOPICS_MAX) {
             let request = self.to_controller(wait, doing)?;
@@ -182,14 +180,23 @@ impl LibrdkafkaAdmin {
         Ok(found)
     }
 
-    /// Creates a topic, or with `is_check` asks whether the cluster would.
-    fn create(&self, topic: &NewTopic, is_check: bool) -> Result<(), Error> {
+    /// Creates topics, or with `is_check` asks whether the cluster would.
+    fn create(&self, topics: &[NewTopic], is_check: bool) -> Result<Vec<Result<(), Error>>, Error> {
+        if topics.is_empty() {
+            return Ok(Vec::new());
+        }
         self.causes.listen(&self.client);
-        let doing = format_args!("creating topic {}", topic.name);
-        let configs = topic.configs.iter().map(|(key, value)| (key.as_str(), value.as_str()));
-        let request = self.to_controller(ORDER_TIMEOUT, doing)?;
-        admin_topics::create(&request, topic.name.as_str(), topic.partitions, configs, is_check)
-            .map_err(|failure| self.error(doing, &failure).needing("Create"))
+        let request = self.to_controller(ORDER_TIMEOUT, "creating topics")?;
+        let outcomes = admin_topics::create(&request, topics, is_check)
+            .map_err(|failure| self.error("creating topics", &failure))?;
+        let outcomes: Answers<()> = outcomes.into_iter().collect();
+        let outcome = |topic: &NewTopic| {
+            let outcome = outcomes.get(topic.name.as_str()).cloned().unwrap_or_else(unanswered);
+            outcome.map_err(|failure| {
+                self.error(format_args!("creating topic {}", topic.name), &failure).needing("Create")
+            })
+        };
+        Ok(topics.iter().map(outcome).collect())
     }
 
     /// Uses the connections to coordinators. They are made when they are needed first, and anew after a failure.
@@ -267,6 +274,11 @@ fn named(doing: impl fmt::Display, error: Error) -> Error {
     Error::new(error.kind, format_args!("{doing}: {}", error.text))
 }
 
+/// The outcome for a topic that an answer leaves out. That does not say that the topic is missing.
+fn unanswered<T>() -> Result<T, Failure> {
+    Err(Failure { code: Code::BROKER_NOT_AVAILABLE, text: "the answer leaves the topic out".to_owned() })
+}
+
 /// Asking for one topic twice is an error.
 fn distinct(topics: &[TopicName]) -> BTreeSet<&str> {
     topics.iter().map(TopicName::as_str).collect()
@@ -340,11 +352,15 @@ impl ClusterAdmin for LibrdkafkaAdmin {
     }
 
     fn create_topic(&self, topic: &NewTopic) -> Result<(), Error> {
-        self.create(topic, false)
+        self.create(slice::from_ref(topic), false)?.into_iter().collect()
+    }
+
+    fn create_topics(&self, topics: &[NewTopic]) -> Result<Vec<Result<(), Error>>, Error> {
+        self.create(topics, false)
     }
 
     fn check_new_topic(&self, topic: &NewTopic) -> Result<(), Error> {
-        self.create(topic, true)
+        self.create(slice::from_ref(topic), true)?.into_iter().collect()
     }
 
     fn grow_topic(&self, topic: &TopicName, partitions: u32) -> Result<(), Error> {
@@ -362,12 +378,22 @@ impl ClusterAdmin for LibrdkafkaAdmin {
         admin_topics::delete(&request, topic.as_str()).map_err(|failure| self.error(doing, &failure).needing("Delete"))
     }
 
-    fn topic_acls(&self) -> Result<Vec<TopicAcl>, Error> {
-        wire::acls::read(&self.settings, QUESTION_TIMEOUT).map_err(|error| named("listing ACLs", error))
+    fn acls(&self) -> Result<Option<BTreeSet<Acl>>, Error> {
+        wire::acls::read(&self.settings, QUESTION_TIMEOUT)
+            .map_err(|error| named("listing ACLs", error).needing("Describe"))
     }
 
-    fn add_topic_acls(&self, acls: &[TopicAcl]) -> Result<(), Error> {
+    fn add_acls(&self, acls: &[Acl]) -> Result<(), Error> {
         wire::acls::add(&self.settings, acls, ORDER_TIMEOUT).map_err(|error| named("adding ACLs", error))
+    }
+
+    fn remove_acls(&self, acls: &[Acl]) -> Result<(), Error> {
+        wire::acls::remove(&self.settings, acls, ORDER_TIMEOUT).map_err(|error| named("removing ACLs", error))
+    }
+
+    fn scram_users(&self) -> Result<BTreeSet<ScramUser>, Error> {
+        wire::acls::users(&self.settings, QUESTION_TIMEOUT)
+            .map_err(|error| named("listing SCRAM users", error).needing("Describe"))
     }
 
     fn set_topic_configs(&self, topic: &TopicName, configs: &BTreeMap<String, String>) -> Result<(), Error> {

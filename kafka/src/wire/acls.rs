@@ -1,28 +1,35 @@
-//! Reads and adds the ACLs of topics. Any broker answers these requests. Calls block.
+//! Reads, adds and removes ACLs, and lists SCRAM users. Any broker answers these requests. Calls block.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use kafka_protocol::messages::create_acls_request::AclCreation;
-use kafka_protocol::messages::{CreateAclsRequest, DescribeAclsRequest};
+use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
+use kafka_protocol::messages::{
+    CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest, DescribeUserScramCredentialsRequest,
+};
 
 use super::link::Link;
 use super::messages::Versioned;
 use super::settings::Settings;
 use super::within;
-use crate::admin::TopicAcl;
+use crate::acl::{Acl, Resource, ScramUser};
 use crate::error::Error;
 use crate::ffi::code::{Code, Failure};
 use crate::librdkafka::error_kind;
 
 // Kafka's numbers in `ResourceType`, `PatternType`, `AclOperation` and `AclPermissionType`.
 const ANY: i8 = 1;
-const TOPIC: i8 = 2;
 const LITERAL: i8 = 3;
 const PREFIXED: i8 = 4;
 const DENY: i8 = 2;
 const ALLOW: i8 = 3;
+
+/// The error of a cluster without an authorizer.
+const SECURITY_DISABLED: i16 = 54;
+/// The error for a user that was removed meanwhile.
+const RESOURCE_NOT_FOUND: i16 = 91;
 
 impl Versioned for DescribeAclsRequest {
     const USED: RangeInclusive<i16> = 1..=2;
@@ -30,11 +37,17 @@ impl Versioned for DescribeAclsRequest {
 impl Versioned for CreateAclsRequest {
     const USED: RangeInclusive<i16> = 1..=2;
 }
+impl Versioned for DeleteAclsRequest {
+    const USED: RangeInclusive<i16> = 1..=2;
+}
+impl Versioned for DescribeUserScramCredentialsRequest {
+    const USED: RangeInclusive<i16> = 0..=0;
+}
 
-/// The ACLs of all topics of a cluster with these properties.
-pub fn read(values: &BTreeMap<String, String>, wait: Duration) -> Result<Vec<TopicAcl>, Error> {
+/// The ACLs of a cluster with these properties. `None` if it has no authorizer.
+pub fn read(values: &BTreeMap<String, String>, wait: Duration) -> Result<Option<BTreeSet<Acl>>, Error> {
     let request = DescribeAclsRequest::default()
-        .with_resource_type_filter(TOPIC)
+        .with_resource_type_filter(ANY)
         .with_resource_name_filter(None)
         .with_pattern_type_filter(ANY)
         .with_principal_filter(None)
@@ -42,25 +55,32 @@ pub fn read(values: &BTreeMap<String, String>, wait: Duration) -> Result<Vec<Top
         .with_operation(ANY)
         .with_permission_type(ANY);
     let answer = ask(values, &request, wait)?;
+    if answer.error_code == SECURITY_DISABLED {
+        return Ok(None);
+    }
     check(answer.error_code)?;
-    let acls = answer.resources.iter().flat_map(|resource| {
-        resource.acls.iter().map(|acl| TopicAcl {
-            name: resource.resource_name.to_string(),
-            is_prefix: resource.pattern_type == PREFIXED,
+    let mut acls = BTreeSet::new();
+    for found in &answer.resources {
+        let kinds = [Resource::Topic, Resource::Group, Resource::TransactionalId];
+        let Some(resource) = kinds.into_iter().find(|kind| *kind as i8 == found.resource_type) else { continue };
+        acls.extend(found.acls.iter().map(|acl| Acl {
+            resource,
+            name: found.resource_name.to_string(),
+            is_prefix: found.pattern_type == PREFIXED,
             principal: acl.principal.to_string(),
             host: acl.host.to_string(),
             operation: acl.operation,
             allows: acl.permission_type == ALLOW,
-        })
-    });
-    Ok(acls.collect())
+        }));
+    }
+    Ok(Some(acls))
 }
 
 /// Adds ACLs. After an error, some of them may exist.
-pub fn add(values: &BTreeMap<String, String>, acls: &[TopicAcl], wait: Duration) -> Result<(), Error> {
-    let creation = |acl: &TopicAcl| {
+pub fn add(values: &BTreeMap<String, String>, acls: &[Acl], wait: Duration) -> Result<(), Error> {
+    let creation = |acl: &Acl| {
         AclCreation::default()
-            .with_resource_type(TOPIC)
+            .with_resource_type(acl.resource as i8)
             .with_resource_name(acl.name.clone().into())
             .with_resource_pattern_type(if acl.is_prefix { PREFIXED } else { LITERAL })
             .with_principal(acl.principal.clone().into())
@@ -70,6 +90,38 @@ pub fn add(values: &BTreeMap<String, String>, acls: &[TopicAcl], wait: Duration)
     };
     let request = CreateAclsRequest::default().with_creations(acls.iter().map(creation).collect());
     ask(values, &request, wait)?.results.iter().try_for_each(|result| check(result.error_code))
+}
+
+/// Removes ACLs. Each filter names all fields, so it matches no other ACL. After an error, some of them may be gone.
+pub fn remove(values: &BTreeMap<String, String>, acls: &[Acl], wait: Duration) -> Result<(), Error> {
+    let filter = |acl: &Acl| {
+        DeleteAclsFilter::default()
+            .with_resource_type_filter(acl.resource as i8)
+            .with_resource_name_filter(Some(acl.name.clone().into()))
+            .with_pattern_type_filter(if acl.is_prefix { PREFIXED } else { LITERAL })
+            .with_principal_filter(Some(acl.principal.clone().into()))
+            .with_host_filter(Some(acl.host.clone().into()))
+            .with_operation(acl.operation)
+            .with_permission_type(if acl.allows { ALLOW } else { DENY })
+    };
+    let request = DeleteAclsRequest::default().with_filters(acls.iter().map(filter).collect());
+    ask(values, &request, wait)?.filter_results.iter().try_for_each(|result| {
+        check(result.error_code)?;
+        result.matching_acls.iter().try_for_each(|acl| check(acl.error_code))
+    })
+}
+
+/// The users with SCRAM credentials.
+pub fn users(values: &BTreeMap<String, String>, wait: Duration) -> Result<BTreeSet<ScramUser>, Error> {
+    let answer = ask(values, &DescribeUserScramCredentialsRequest::default().with_users(None), wait)?;
+    check(answer.error_code)?;
+    let mut users = BTreeSet::new();
+    for found in answer.results.iter().filter(|found| found.error_code != RESOURCE_NOT_FOUND) {
+        check(found.error_code)?;
+        let mechanisms = found.credential_infos.iter().map(|credential| credential.mechanism);
+        users.extend(mechanisms.map(|mechanism| ScramUser { name: found.user.to_string(), mechanism }));
+    }
+    Ok(users)
 }
 
 fn ask<R: Versioned>(values: &BTreeMap<String, String>, request: &R, wait: Duration) -> Result<R::Response, Error> {

@@ -11,9 +11,10 @@ use kafka_protocol::messages::metadata_response::{
     MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
 };
 use kafka_protocol::messages::{
-    ApiVersionsRequest, CreateAclsRequest, DescribeAclsRequest, DescribeGroupsRequest, FetchRequest,
-    FindCoordinatorRequest, ListOffsetsRequest, MetadataRequest, MetadataResponse, OffsetCommitRequest,
-    OffsetFetchRequest, OffsetForLeaderEpochRequest, ProduceRequest, SaslAuthenticateRequest, SaslHandshakeRequest,
+    ApiVersionsRequest, CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest, DescribeGroupsRequest,
+    DescribeUserScramCredentialsRequest, FetchRequest, FindCoordinatorRequest, ListOffsetsRequest, MetadataRequest,
+    MetadataResponse, OffsetCommitRequest, OffsetFetchRequest, OffsetForLeaderEpochRequest, ProduceRequest,
+    SaslAuthenticateRequest, SaslHandshakeRequest,
 };
 use kafka_protocol::protocol::Encodable;
 use openssl::hash::MessageDigest;
@@ -41,8 +42,10 @@ pub const DECODERS: &[fn(&[u8])] = &[
     fetch,
     decode::<ApiVersionsRequest>,
     decode::<CreateAclsRequest>,
+    decode::<DeleteAclsRequest>,
     decode::<DescribeAclsRequest>,
     decode::<DescribeGroupsRequest>,
+    decode::<DescribeUserScramCredentialsRequest>,
     decode::<FindCoordinatorRequest>,
     decode::<ListOffsetsRequest>,
     decode::<MetadataRequest>,

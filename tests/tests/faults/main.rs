@@ -24,3 +24,4 @@ mod target_settings;
 mod target_topics;
 mod test_helpers;
 mod three_brokers;
+mod way_back;

@@ -8,7 +8,7 @@ use replisome_tests::compare::assert_equal;
 use replisome_tests::fleet::{Fleet, PATIENCE};
 use replisome_tests::flow::Flow;
 use replisome_tests::kafka_cluster::{KafkaCluster, Options};
-use replisome_tests::kafka_tools::acls;
+use replisome_tests::kafka_tools::{acls, configs};
 use replisome_tests::load::{fill, numbered, usual_pace};
 use replisome_tests::produce::Producer;
 use replisome_tests::{contents, wait};
@@ -24,7 +24,7 @@ fn target_topics_follow_their_source_timed() {
     fleet.add_route("main", &source, &target, &["--include", "main-.*"]);
     changes_do_not_disturb_other_topics(&fleet, &source, &target);
     a_plan_shows_new_names_and_changes_nothing(&fleet, &source, &target);
-    acls_are_copied_on_request(&fleet, &source, &target);
+    acls_are_copied_and_withdrawn_on_request(&fleet, &source, &target);
 }
 
 fn add_route(fleet: &Fleet, name: &str, flags: &[&str]) {
@@ -131,20 +131,50 @@ fn a_plan_shows_new_names_and_changes_nothing(fleet: &Fleet, source: &KafkaClust
     assert_eq!((there.partitions("sales-eu"), there.partitions("sales-us")), (2, 2));
 }
 
-fn acls_are_copied_on_request(fleet: &Fleet, source: &KafkaCluster, target: &KafkaCluster) {
+fn acls_are_copied_and_withdrawn_on_request(fleet: &Fleet, source: &KafkaCluster, target: &KafkaCluster) {
+    const APP: &str = "--allow-principal User:app --operation Describe --resource-pattern-type prefixed";
+    const GUEST: &str = "--deny-principal User:guest --operation Write --topic acl-1 --topic main-busy";
+    let words = |flags: &'static str| flags.split(' ');
+    let change = |what, flags| acls(source.bootstrap(), &words(what).chain(words(flags)).collect::<Vec<_>>());
+    let findings = |args: &[&str]| {
+        let mut lines = plan(fleet, args);
+        lines.retain(|line| !line.starts_with("create") && !line.contains("with kafka-"));
+        lines.iter().map(|line| line.replace("   ", " ")).collect::<Vec<_>>()
+    };
     Admin::new(source.bootstrap()).create_topic("acl-1", 1, &[]);
-    let grant = |flags: &str| acls(source.bootstrap(), &flags.split(' ').collect::<Vec<_>>());
-    grant("--add --allow-principal User:app --operation Read --topic acl- --resource-pattern-type prefixed");
-    grant("--add --deny-principal User:guest --operation Write --topic acl-1 --topic main-busy");
-    add_route(fleet, "acl", &["--acls", "on", "--rename", "west.{topic}"]);
-    wait_for_event(fleet, "2 ACLs of topics were added");
+    Admin::new(source.bootstrap()).commit("readers-1", "acl-1", 0, 0, "");
+    change("--add --topic acl- --group readers- --transactional-id tx-", APP);
+    change("--add", GUEST);
+    let user = "--alter --entity-type users --entity-name app --add-config SCRAM-SHA-512=[password=secret]";
+    configs(source.bootstrap(), &words(user).collect::<Vec<_>>());
+    let lacking = [
+        "lacks deny User:guest Write on topic acl-1",
+        "lacks allow User:app Describe on group prefix readers-",
+        "lacks allow User:app Describe on transactional id prefix tx-",
+        "lacks user app with SCRAM-SHA-512",
+    ];
+    assert_eq!(findings(&[&["acl", "--include", "acl-.*"], &CLUSTERS[..]].concat())[1..], lacking);
+
+    add_route(fleet, "acl", &["--acls", "on", "--rename", "west.{topic}", "--groups", "readers-.*"]);
+    wait_for_event(fleet, "3 ACLs were added");
+    assert_eq!(findings(&["acl"]), lacking[2..]);
+    change("--remove --force", GUEST);
+    wait_for_event(fleet, "1 ACL was withdrawn at the source, and removed");
     let listed = acls(target.bootstrap(), &["--list"]);
-    for part in [
-        "name=west.acl-, patternType=PREFIXED",
-        "principal=User:app, host=*, operation=READ, permissionType=ALLOW",
-        "name=west.acl-1, patternType=LITERAL",
-        "principal=User:guest, host=*, operation=WRITE, permissionType=DENY",
-    ] {
-        assert!(listed.contains(part) && !listed.contains("main-busy"), "{listed}");
+    for part in ["name=west.acl-, patternType=PREFIXED", "GROUP, name=readers-", "User:app, host=*, operation=DESCRIBE"]
+    {
+        assert!(listed.contains(part) && !listed.contains("main-busy") && !listed.contains("guest"), "{listed}");
     }
+
+    // The route does not see this withdrawal any more, and the way back must not undo it.
+    fleet.ok(&["route", "pause", "acl"]);
+    change("--remove --force --topic acl-", APP);
+    let extra = "extra allow User:app Describe on topic prefix west.acl-".to_owned();
+    assert!(findings(&["acl"]).contains(&extra), "{:#?}", findings(&["acl"]));
+    fleet.ok(&["route", "switch", "acl", "--now"]);
+    wait::until_true("status reports the ACL", PATIENCE, || {
+        fleet.json(&["status"]).to_string().contains("route acl-back: 1 ACL was not copied to cluster west")
+    });
+    let listed = acls(source.bootstrap(), &["--list"]);
+    assert!(!listed.contains("resourceType=TOPIC, name=acl-"), "{listed}");
 }

@@ -1,5 +1,6 @@
 //! `make test-long`: tests with other programs, namely old brokers, both MirrorMakers and the previous release.
 
+mod many_topics;
 mod migration_manual;
 mod mirror_maker_1;
 mod mirror_maker_1_cost;

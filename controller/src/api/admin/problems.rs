@@ -14,6 +14,7 @@ use proto::v1::Problem;
 
 use super::super::releases;
 use super::routes::Troubles;
+use crate::leader::topics::decide::choices;
 use crate::leader::topics::notes::Notes;
 use crate::raft::Standing;
 use crate::state::{Balance, Hold, Retired, State};
@@ -337,6 +338,13 @@ pub fn of_timestamps(state: &State, notes: &BTreeMap<RouteName, Notes>) -> Optio
     ))
 }
 
+/// ACLs that do not follow the source.
+pub fn of_acls(notes: &BTreeMap<RouteName, Notes>) -> impl Iterator<Item = Problem> {
+    notes.iter().flat_map(|(route, notes)| {
+        notes.acls.iter().map(move |(what, remedy)| problem(format!("route {route}: {what}"), remedy))
+    })
+}
+
 /// Routes with partitions that lost their worker and cannot be claimed.
 pub fn of_claims(state: &State, troubles: &Troubles) -> Vec<Problem> {
     let describe = |(route, error): (&RouteName, &kafka::error::Error)| {
@@ -403,6 +411,7 @@ fn remedy(standstill: &Standstill) -> String {
     let partition = partition.map(|partition| format!(" --partition {partition}")).unwrap_or_default();
     let resume = format!("replisome topic resume --route {route} {topic}{partition}");
     match reason {
+        Reason::TopicRecreated { side: Side::Target, .. } => choices(route, topic),
         Reason::TopicRecreated { .. } | Reason::ForeignOffset { .. } => {
             format!("if the current topics and offsets are correct: {resume} --continue")
         }

@@ -1,11 +1,12 @@
 //! Shows what a new or changed route would do. The command is checked as usual, but applied to a copy of the table.
 
 use common::ids::RouteName;
-use proto::v1;
+use proto::v1::{self, CheckOutcome, RouteCheck};
 
 use super::super::errors::ApiError;
 use super::super::probes::PATIENCE;
 use super::super::{Api, parse};
+use super::route_check::{Access, compare};
 use super::routes;
 use crate::leader::now_ms;
 use crate::leader::topics::preview::{Change, Preview};
@@ -26,15 +27,35 @@ pub async fn plan(api: &Api, asked: v1::PlanRouteRequest) -> Result<v1::PlanRout
     };
     let preview = api.look(move |leading| preview(&leading.handle.state(), &route, command)).await??;
     let clusters = (preview.view.source.clone(), preview.view.target.clone());
-    let changes = api.probes.ask_both(clusters, PATIENCE, move |source, target| preview.changes(source, target)).await;
-    let changes = changes.map_err(|error| ApiError::Conflict(format!("a plan needs both clusters: {error}")))?;
+    let settings = preview.view.settings.clone();
+    let (changes, access) = tokio::join!(
+        api.probes.ask_both(clusters.clone(), PATIENCE, move |source, target| preview.changes(source, target)),
+        Access::of_both(api, &settings, clusters)
+    );
+    let (changes, topics) =
+        changes.map_err(|error| ApiError::Conflict(format!("a plan needs both clusters: {error}")))?;
     let row = |Change { topic, target, action, detail }| v1::TopicChange {
         topic: topic.into(),
         target_topic: target.into(),
         action: action.to_owned(),
         detail,
     };
-    Ok(v1::PlanRouteReply { changes: changes.into_iter().map(row).collect() })
+    let of_access = compare(&settings, &topics, &access).into_iter().flat_map(rows);
+    Ok(v1::PlanRouteReply { changes: changes.into_iter().map(row).chain(of_access).collect() })
+}
+
+/// A check of permissions or users as rows without a topic: the result, then each finding.
+fn rows(check: RouteCheck) -> Vec<v1::TopicChange> {
+    let (action, details) = match check.outcome() {
+        CheckOutcome::Passed => return Vec::new(),
+        CheckOutcome::Unknown => ("unknown", vec![check.summary]),
+        CheckOutcome::Failed => (
+            if check.subject == "withdrawn-permissions" { "extra" } else { "lacks" },
+            std::iter::once(format!("{}; {}", check.summary, check.remedy)).chain(check.findings).collect(),
+        ),
+    };
+    let row = |detail| v1::TopicChange { action: action.to_owned(), detail, ..v1::TopicChange::default() };
+    details.into_iter().map(row).collect()
 }
 
 fn preview(before: &State, route: &RouteName, command: Command) -> Result<Preview, ApiError> {

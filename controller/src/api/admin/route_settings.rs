@@ -5,10 +5,13 @@ use std::time::Duration;
 use common::config::{Delivery, Engine, NameFilter, ON_DELETE_AFTER, OnDelete, RouteSettings, TOPIC};
 use common::ids::{FleetId, RouteName};
 use common::offsets::StartPosition;
+use common::{command, shell};
+use kafka::engines::Wanted;
 use proto::{Malformed, v1};
 
 use super::super::errors::ApiError;
 use super::super::parse;
+use super::engines;
 use crate::leader::topics::NameMatcher;
 
 /// How often offsets are stored.
@@ -47,6 +50,83 @@ pub fn added(route: &RouteName, fleet: &FleetId, asked: v1::AddRouteRequest) -> 
         way_back_of: parse::filter(&asked.way_back_of)?,
     };
     checked(with_options(settings, asked.options.unwrap_or_default())?)
+}
+
+/// Refuses to add a route that exists, if the request gives another setting than the route has. What it does not give matches.
+pub fn check_repeated(route: &RouteName, known: &RouteSettings, asked: v1::AddRouteRequest) -> Result<(), ApiError> {
+    let given = |patterns: Vec<String>| (!patterns.is_empty()).then_some(v1::TopicPatterns { patterns });
+    let update = v1::UpdateRouteRequest {
+        include: given(asked.include),
+        exclude: given(asked.exclude),
+        delivery: Some(asked.delivery),
+        start: asked.start,
+        leave_topics: (asked.leave_topics || asked.manage_topics).then_some(asked.leave_topics),
+        accept_foreign_offsets: asked.accept_foreign_offsets.then_some(true),
+        pool: asked.pool,
+        groups: given(asked.groups),
+        exclude_groups: given(asked.exclude_groups),
+        rename: Some(asked.rename).filter(|template| !template.is_empty()),
+        options: asked.options,
+        ..v1::UpdateRouteRequest::default()
+    };
+    let wanted = RouteSettings {
+        source: parse::name(&asked.source)?,
+        target: parse::name(&asked.target)?,
+        engine: match engines::wanted(asked.engine, asked.delivery)? {
+            Wanted::Auto => known.engine,
+            Wanted::Only(engine) => engine,
+        },
+        way_back_of: parse::filter(&asked.way_back_of)?.or_else(|| known.way_back_of.clone()),
+        ..updated(route, known, update)?
+    };
+    let differences = flags(known).into_iter().zip(flags(&wanted)).filter(|(known, wanted)| known != wanted);
+    let differences: Vec<_> =
+        differences.map(|((flag, known), (_, wanted))| format!("{flag} is {known}, not {wanted}")).collect();
+    if differences.is_empty() {
+        return Ok(());
+    }
+    Err(ApiError::Conflict(format!(
+        "route {route} exists with other settings: {}; to change them: {}",
+        differences.join("; "),
+        command!("replisome route update {}", route)
+    )))
+}
+
+/// The settings that an operator can choose, as flags with their values.
+fn flags(settings: &RouteSettings) -> [(&'static str, String); 19] {
+    let switch = |is_on| if is_on { "on" } else { "off" }.to_owned();
+    let list = |texts: &[String]| match texts {
+        [] => "not set".to_owned(),
+        texts => texts.iter().map(shell::word).collect::<Vec<_>>().join(" "),
+    };
+    let groups = settings.groups.clone().unwrap_or_default();
+    let start = match settings.start {
+        StartPosition::Earliest => "earliest".to_owned(),
+        StartPosition::Latest => "latest".to_owned(),
+        StartPosition::Offset(offset) => format!("offset {offset}"),
+        StartPosition::Time(ms) => format!("{ms} ms after the Unix epoch"),
+    };
+    [
+        ("--source", settings.source.to_string()),
+        ("--target", settings.target.to_string()),
+        ("--include", list(&settings.filter.include)),
+        ("--exclude", list(&settings.filter.exclude)),
+        ("--engine", settings.engine.name().to_owned()),
+        ("--start", start),
+        ("--manage-topics", switch(settings.manage_topics)),
+        ("--pool", settings.pool.to_string()),
+        ("--continue", switch(settings.accept_foreign_offsets)),
+        ("--groups", list(&groups.include)),
+        ("--exclude-groups", list(&groups.exclude)),
+        ("--rename", list(settings.rename.as_slice())),
+        ("--provenance", if settings.marks_origin { "header" } else { "none" }.to_owned()),
+        ("--on-delete", format!("{:?}", settings.on_delete).to_lowercase()),
+        ("--on-delete-after", format!("{:?}", settings.on_delete_after.unwrap_or(ON_DELETE_AFTER))),
+        ("--acls", switch(settings.copies_acls)),
+        ("--rewind-groups", switch(settings.rewinds_groups)),
+        ("--mm2-checkpoints", switch(settings.writes_checkpoints)),
+        ("the switched route", list(settings.way_back_of.as_ref().map(RouteName::to_string).as_slice())),
+    ]
 }
 
 /// Reads where partitions begin, if that is said.

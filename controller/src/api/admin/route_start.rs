@@ -1,4 +1,5 @@
-//! Stores the first offsets of a new route, if it continues the work of another tool or another route.
+//! Stores the first offsets of a new route, if it continues the work of another tool or another route, and those of a topic that starts
+//! again.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -6,12 +7,14 @@ use std::time::Duration;
 use common::config::{ClusterConfig, RouteSettings};
 use common::ids::{Partition, RouteName, TopicName, TopicPartition};
 use kafka::admin::{ClusterAdmin, OffsetQuery};
+use kafka::error::Error;
 use tokio::time::{Instant, sleep};
 
 use super::super::Api;
 use super::super::errors::ApiError;
 use super::super::probes::PATIENCE;
-use super::routes;
+use super::{clusters, routes};
+use crate::leader::topics::selection::describe;
 
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
@@ -69,18 +72,55 @@ pub async fn after_copies(
         other.sources.keys().cloned().collect()
     };
     let own = settings.group.clone();
-    let question = move |admin: &dyn ClusterAdmin| {
-        let topics = admin.topics()?.into_iter().filter(|(topic, _)| written.contains(topic));
-        let places = topics
-            .flat_map(|(topic, count)| (0..count).map(move |at| TopicPartition::new(topic.clone(), Partition(at))));
-        let queries: Vec<_> = places.map(|place| (place, OffsetQuery::HighWatermark)).collect();
-        if queries.is_empty() {
-            return Ok(());
-        }
-        let ends = admin.offsets(&queries)?.into_iter().collect::<Result<Vec<_>, _>>()?;
-        admin.set_group_offsets(&own, &queries.into_iter().map(|(place, _)| place).zip(ends).collect::<Vec<_>>())
-    };
+    let question = move |admin: &dyn ClusterAdmin| store(admin, &own, &written, OffsetQuery::HighWatermark);
     let failed =
         |error| ApiError::Conflict(format!("storing its first offsets on cluster {}: {error}", settings.source));
     api.probes.ask(source, PATIENCE, question).await.map_err(failed)
+}
+
+/// Lets a topic start at its first records, if it waits because its target topic was lost. No worker stores offsets of such a topic.
+pub async fn from_start(api: &Api, route: &RouteName, topic: &TopicName) -> Result<(), ApiError> {
+    let (row, own, source, target) = {
+        let leading = api.leading().await?;
+        let state = leading.handle.state();
+        let settings = &routes::find(&state, route)?.settings;
+        let unknown = || ApiError::NotFound(format!("there is no topic {topic} on route {route}"));
+        let row = state.topics().get(&(route.clone(), topic.clone())).ok_or_else(unknown)?.clone();
+        (
+            row,
+            settings.group.clone(),
+            clusters::find(&state, &settings.source)?,
+            clusters::find(&state, &settings.target)?,
+        )
+    };
+    let topics = BTreeSet::from([topic.clone()]);
+    let question = move |source: &dyn ClusterAdmin, target: &dyn ClusterAdmin| {
+        let found = describe(target, [&row.target].into_iter())?.0.into_values().collect::<Result<Vec<_>, _>>()?;
+        let is_copy = |id| row.facts.is_some_and(|facts| !facts.target_topic_id.contradicts(id));
+        if row.waiting.is_none() || found.into_iter().flatten().any(|found| is_copy(found.id)) {
+            return Ok(false);
+        }
+        store(source, &own, &topics, OffsetQuery::Earliest).map(|()| true)
+    };
+    match api.probes.ask_both((source, target), PATIENCE, question).await {
+        Ok(true) => Ok(()),
+        Ok(false) => Err(ApiError::Conflict(format!(
+            "--from-start: topic {topic} does not wait for a lost target topic, and its records would arrive twice"
+        ))),
+        Err(error) => Err(ApiError::Conflict(format!("--from-start: {error}"))),
+    }
+}
+
+/// Sets the offsets of a group to one end of all partitions of these topics.
+fn store(admin: &dyn ClusterAdmin, group: &str, topics: &BTreeSet<TopicName>, end: OffsetQuery) -> Result<(), Error> {
+    let mut queries = Vec::new();
+    for (topic, found) in describe(admin, topics.iter())?.0 {
+        let partitions = 0..found?.map_or(0, |found| found.partitions);
+        queries.extend(partitions.map(|at| (TopicPartition::new(topic.clone(), Partition(at)), end)));
+    }
+    if queries.is_empty() {
+        return Ok(());
+    }
+    let ends = admin.offsets(&queries)?.into_iter().collect::<Result<Vec<_>, _>>()?;
+    admin.set_group_offsets(group, &queries.into_iter().map(|(place, _)| place).zip(ends).collect::<Vec<_>>())
 }

@@ -30,15 +30,28 @@ pub async fn add(api: &Api, asked: v1::AddRouteRequest) -> Result<v1::ChangeRepl
     }
     let route: RouteName = parse::name(&asked.name)?;
     let group = asked.take_over_group.clone();
+    let known = api
+        .leading()
+        .await?
+        .handle
+        .state()
+        .routes()
+        .get(&route)
+        .filter(|known| !known.leaving)
+        .map(|known| known.settings.clone());
+    if let Some(settings) = known {
+        route_settings::check_repeated(&route, &settings, asked)?;
+        let note = format!("the route exists and keeps its own offsets, not those of group {group}");
+        let notes = if group.is_empty() { Vec::new() } else { vec![note] };
+        return api.change(context, Command::AddRoute { route, settings }, notes).await;
+    }
     let (settings, mut notes) = check_new(api, &route, asked).await?;
     let (source, exists) = {
         let leading = api.leading().await?;
         let state = leading.handle.state();
         (clusters::find(&state, &settings.source)?, state.routes().contains_key(&route))
     };
-    if exists && !group.is_empty() {
-        notes.push(format!("the route exists and keeps its own offsets, not those of group {group}"));
-    } else if !group.is_empty() {
+    if !exists && !group.is_empty() {
         route_start::wait_for_deletion(api, &route).await?;
         notes.push(route_start::take_over(api, group, settings.group.clone(), source).await?);
     } else if let Some(paused) = settings.way_back_of.as_ref().filter(|_| !exists) {
@@ -163,7 +176,8 @@ pub async fn check_update(api: &Api, asked: v1::UpdateRouteRequest) -> Result<(C
         );
     }
     // Topics that are not copied yet are found again, under their new names.
-    let renamed = if from.rename == to.rename { BTreeSet::new() } else { unseen };
+    let is_named_alike = from.rename == to.rename && (to.rename.is_none() || from.filter == to.filter);
+    let renamed = if is_named_alike { BTreeSet::new() } else { unseen };
     if let Some(example) = unmatched.first() {
         let count = unmatched.len();
         notes.push(format!(

@@ -58,6 +58,7 @@ fn led(leading: &Leading) -> v1::GetStatusReply {
     problems.extend(problems::of_routes(&state, &troubles));
     problems.extend(problems::of_standstills(standstills));
     problems.extend(problems::of_timestamps(&state, &notes));
+    problems.extend(problems::of_acls(&notes));
     problems.extend(problems::of_retired(&state, &troubles));
     problems.extend(problems::of_balance(state.balance()));
     problems.extend(problems::of_claims(&state, &leading.handle.claim_troubles()));

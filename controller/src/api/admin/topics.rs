@@ -10,7 +10,7 @@ use super::super::errors::ApiError;
 use super::super::probes::BRIEFLY;
 use super::super::view::{Observed, Sum};
 use super::super::{Api, Leading, parse};
-use super::{clusters, route_settings, routes};
+use super::{clusters, route_settings, route_start, routes};
 use crate::leader::topics::notes;
 use crate::state::{Command, State, Topic, TopicState};
 
@@ -112,13 +112,23 @@ pub async fn resume(api: &Api, asked: v1::ResumeTopicRequest) -> Result<v1::Chan
         routes::check_resumed(&leading.handle.state(), &resumed.0, std::iter::once(&resumed.1))
     };
     api.look(check).await??;
+    let context = parse::asked(asked.context)?;
+    if asked.from_start {
+        if asked.partition.is_some() {
+            return Err(ApiError::Invalid("--from-start applies to a whole topic: leave out --partition".into()));
+        }
+        if let Some(reply) = api.repeated(&context).await? {
+            return Ok(reply);
+        }
+        route_start::from_start(api, &route, &topic).await?;
+    }
     let command = Command::ResumeTopic {
         route,
         topic,
         partition: asked.partition.map(Partition),
-        accept_foreign_offsets: asked.accept_foreign_offsets,
+        accept_foreign_offsets: asked.accept_foreign_offsets || asked.from_start,
     };
-    api.change(parse::asked(asked.context)?, command, Vec::new()).await
+    api.change(context, command, Vec::new()).await
 }
 
 /// Lists topics.

@@ -1,106 +1,279 @@
-//! Gives target topics the ACLs of their source topics. Never removes one: nothing tells whether an operator of the target added it.
+//! Gives the target the ACLs of the copied topics and groups, and follows their withdrawal.
+//!
+//! ```text
+//! new at the source        -> added
+//! withdrawn at the source  -> removed if this leader has added it, else reported
+//! ```
+//!
+//! Kafka does not tell who has added an ACL, and the history is kept in memory. So an ACL that the target lacks may be new at the
+//! source, or withdrawn at the target. A route whose target is, or was, a source of ACLs adds only those that it has seen appear, and
+//! reports the others.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use common::ids::{RouteName, TopicName};
-use kafka::admin::{ClusterAdmin, TopicAcl};
-use kafka::error::Error;
+use common::command;
+use common::ids::{TopicId, TopicName};
+use common::plural::counted_with;
+use kafka::acl::Acl;
+use kafka::admin::ClusterAdmin;
+use kafka::error::{Error, ErrorKind};
 use tokio::time::Instant;
 
 use super::look::Look;
+use super::permissions::{Index, Names, is_for_fleet};
+use super::view::RouteView;
 use crate::state::{EventKind, NewEvent};
 
 const LOOK_EVERY: Duration = Duration::from_secs(10);
-/// How many ACLs one look adds. Kafka's controller accepts 10,000 changes at a time.
-const ADDED_MAX: usize = 1_000;
+/// How many ACLs one look adds, and how many it removes. Kafka's controller accepts 10,000 changes at a time.
+const CHANGES_MAX: usize = 1_000;
 
-/// A source topic and its target topic.
-type Pair<'a> = (&'a TopicName, &'a TopicName);
-
+/// The ACLs of one route.
 #[derive(Debug, Default)]
 pub(super) struct Acls {
     looked: Option<Instant>,
-    has_failed: bool,
+    history: History,
+    /// What was wrong at the last look, and the remedy.
+    problems: Vec<(String, String)>,
+}
+
+/// What earlier looks have seen. Pure.
+#[derive(Debug, Default)]
+struct History {
+    /// ACLs of the target that follow one of the source.
+    copies: BTreeMap<Acl, Follower>,
+    /// ACLs of the source that are not added, because the target may have withdrawn them. `None` before the source was read.
+    withheld: Option<BTreeSet<Acl>>,
+}
+
+#[derive(Debug)]
+struct Follower {
+    /// The ACL of the source.
+    of: Acl,
+    /// Whether the route has asked the target to add it.
+    is_ours: bool,
+    /// Whether the target is known to have had it.
+    has_arrived: bool,
+}
+
+/// The result of a comparison, as ACLs of the target.
+#[derive(PartialEq, Eq, Debug, Default)]
+struct Steps {
+    add: Vec<Acl>,
+    remove: Vec<Acl>,
+    /// Withdrawn at the source, but not added by the route.
+    remaining: Vec<Acl>,
+    withheld: Vec<Acl>,
 }
 
 impl Acls {
-    /// Adds the missing ACLs if that is due. A lasting failure is reported once.
-    pub fn look(
+    /// Notes the ACLs that the source of a way back has at its start. Needs no answer of the target, which may be lost.
+    pub fn begin(&mut self, view: &RouteView, source: &dyn ClusterAdmin) {
+        if !view.settings.copies_acls {
+            *self = Self::default();
+        } else if view.settings.way_back_of.is_some() && self.history.withheld.is_none() {
+            // After a failure, a later read withholds more.
+            self.history.withheld = source.acls().ok().map(Option::unwrap_or_default);
+        }
+    }
+
+    /// Adds and removes ACLs if that is due. `topics` must be the same topics as ever: a rebuilt source has withdrawn nothing.
+    pub fn look<'a>(
         &mut self,
-        route: &RouteName,
-        source: &dyn ClusterAdmin,
-        target: &dyn ClusterAdmin,
-        topics: Vec<Pair<'_>>,
+        view: &RouteView,
+        clusters: (&dyn ClusterAdmin, &dyn ClusterAdmin),
+        topics: impl Iterator<Item = (&'a TopicName, &'a TopicName)>,
         look: &mut Look,
     ) {
-        if topics.is_empty() || self.looked.is_some_and(|looked| looked.elapsed() < LOOK_EVERY) {
-            return;
+        let mut topics = topics.peekable();
+        let is_due = self.looked.is_none_or(|looked| looked.elapsed() >= LOOK_EVERY);
+        if view.settings.copies_acls && is_due && topics.peek().is_some() {
+            let problems = self.follow(view, clusters, topics, look).unwrap_or_else(|error| {
+                let remedy = "both clusters need an authorizer, and the fleet needs Describe on both clusters and Alter on the \
+                              target cluster";
+                vec![(format!("ACLs are not copied: {error}"), remedy.to_owned())]
+            });
+            let news = problems.iter().filter(|problem| !self.problems.contains(problem));
+            let event =
+                |(what, remedy): &(String, String)| NewEvent::new(EventKind::Topic, format!("{what}; {remedy}"));
+            look.warnings.extend(news.map(|problem| event(problem).on_route(&view.route)));
+            (self.looked, self.problems) = (Some(Instant::now()), problems);
         }
-        let outcome = copy(source, target, &topics);
-        self.looked = Some(Instant::now());
-        let had_failed = std::mem::replace(&mut self.has_failed, outcome.is_err());
-        let event = |text: String| NewEvent::new(EventKind::Topic, text).on_route(route);
-        match outcome {
-            Ok(0) => {}
-            Ok(count) => look.events.push(event(format!("{count} ACLs of topics were added at the target"))),
-            Err(_) if had_failed => {}
-            Err(error) => look.warnings.push(event(format!(
-                "ACLs are not copied: {error}; both clusters need an authorizer, and the fleet needs Describe on the source \
-                 cluster and Alter on the target cluster"
-            ))),
+        look.notes.acls.clone_from(&self.problems);
+    }
+
+    /// Makes the changes, and returns the problems that remain.
+    fn follow<'a>(
+        &mut self,
+        view: &RouteView,
+        (source, target): (&dyn ClusterAdmin, &dyn ClusterAdmin),
+        topics: impl Iterator<Item = (&'a TopicName, &'a TopicName)>,
+        look: &mut Look,
+    ) -> Result<Vec<(String, String)>, Error> {
+        let read = |cluster: &dyn ClusterAdmin, side: &str| {
+            cluster
+                .acls()?
+                .ok_or_else(|| Error::new(ErrorKind::Unsupported, format_args!("the {side} has no authorizer")))
+        };
+        let (here, there) = (read(source, "source")?, read(target, "target")?);
+        let groups = if view.settings.groups.is_some() { source.groups()? } else { Vec::new() };
+        let wanted = Names::new(&view.settings, topics, &groups, &here).translate(&here);
+        let is_way_back = view.settings.way_back_of.is_some() && !has_rebuilt_target(view);
+        let target_withdraws = is_way_back || view.gets_acls_back;
+        if !target_withdraws {
+            self.history.withheld = Some(BTreeSet::new());
+        } else if is_way_back {
+            self.history.withheld.get_or_insert_with(|| here.clone());
+        }
+        let mut steps = self.history.compare(&here, &there, wanted, target_withdraws);
+        let mut tell = |acls: &[Acl], what: &str| {
+            let text = format!("{} at the target: {}", counted(acls, what), examples(acls));
+            look.events.push(NewEvent::new(EventKind::Topic, text).on_route(&view.route));
+        };
+        if !steps.add.is_empty() {
+            target.add_acls(&steps.add)?;
+            self.history.arrived(&steps.add);
+            tell(&steps.add, "added");
+        }
+        if !steps.remove.is_empty() {
+            target.remove_acls(&steps.remove)?;
+            tell(&steps.remove, "withdrawn at the source, and removed");
+        }
+        steps.withheld.retain(|acl| !is_for_fleet(acl, &view.source));
+        let (source, target) = (&view.settings.source, &view.settings.target);
+        let plan = command!("replisome route plan {}", view.route);
+        let remaining = (
+            format!("{} at cluster {source}, but not at cluster {target}", counted(&steps.remaining, "withdrawn")),
+            format!(
+                "the route removes only ACLs that it is known to have added; remove these with kafka-acls; to list them: {plan}"
+            ),
+            steps.remaining,
+        );
+        let withheld = (
+            format!("{} to cluster {target}, which may have withdrawn them", counted(&steps.withheld, "not copied")),
+            format!(
+                "with kafka-acls, remove them at cluster {source} or add them at cluster {target}; to list them: {plan}"
+            ),
+            steps.withheld,
+        );
+        let problems = [remaining, withheld].into_iter().filter(|(.., acls)| !acls.is_empty());
+        Ok(problems.map(|(what, remedy, acls)| (format!("{what}: {}", examples(&acls)), remedy)).collect())
+    }
+}
+
+impl History {
+    /// Compares both clusters. `wanted` has the ACLs for the target with those that they follow. With `target_withdraws`, an ACL that
+    /// has left the target is not added again.
+    fn compare(
+        &mut self,
+        source: &BTreeSet<Acl>,
+        target: &BTreeSet<Acl>,
+        wanted: BTreeMap<Acl, &Acl>,
+        target_withdraws: bool,
+    ) -> Steps {
+        let withheld = self.withheld.get_or_insert_default();
+        for (_, gone) in self.copies.extract_if(.., |acl, _| !target.contains(acl)) {
+            withheld.extend((gone.has_arrived && target_withdraws).then_some(gone.of));
+        }
+        withheld.retain(|acl| source.contains(acl));
+        let mut steps = Steps::default();
+        for (acl, copy) in &mut self.copies {
+            copy.has_arrived = true;
+            if !source.contains(&copy.of) && !wanted.contains_key(acl) {
+                if copy.is_ours { &mut steps.remove } else { &mut steps.remaining }.push(acl.clone());
+            }
+        }
+        let index = Index::of(target);
+        for (acl, of) in wanted {
+            let has_arrived = target.contains(&acl);
+            if !has_arrived && withheld.contains(of) {
+                steps.withheld.extend((!index.covers(&acl)).then_some(acl));
+                continue;
+            }
+            steps.add.extend((!has_arrived).then(|| acl.clone()));
+            let is_ours = self.copies.get(&acl).map_or(!has_arrived, |known| known.is_ours);
+            self.copies.insert(acl, Follower { of: of.clone(), is_ours, has_arrived });
+        }
+        // Denials come first and go last, so that nobody has more rights in between.
+        steps.add.sort_by_key(|acl| acl.allows);
+        steps.remove.sort_by_key(|acl| !acl.allows);
+        steps.remove.truncate(CHANGES_MAX);
+        for later in steps.add.drain(CHANGES_MAX.min(steps.add.len())..) {
+            self.copies.remove(&later);
+        }
+        steps
+    }
+
+    fn arrived(&mut self, acls: &[Acl]) {
+        for acl in acls {
+            self.copies.entry(acl.clone()).and_modify(|copy| copy.has_arrived = true);
         }
     }
 }
 
-fn copy(source: &dyn ClusterAdmin, target: &dyn ClusterAdmin, topics: &[Pair<'_>]) -> Result<usize, Error> {
-    let wanted = wanted(&source.topic_acls()?, topics);
-    let existing: BTreeSet<TopicAcl> = target.topic_acls()?.into_iter().collect();
-    let mut missing: Vec<TopicAcl> = wanted.difference(&existing).cloned().collect();
-    // Denials first, so that nobody has more rights in between.
-    missing.sort_by_key(|acl| acl.allows);
-    missing.truncate(ADDED_MAX);
-    if !missing.is_empty() {
-        target.add_topic_acls(&missing)?;
-    }
-    Ok(missing.len())
+/// Whether the target of a way back has none of the topics from before the switch. Then its ACLs were lost, not withdrawn.
+fn has_rebuilt_target(view: &RouteView) -> bool {
+    let ids = |(topic, original): (&TopicName, &TopicId)| Some((*original, view.facts(topic)?.target_topic_id));
+    let mut ids = view.originals.iter().filter_map(ids).peekable();
+    ids.peek().is_some() && ids.all(|(original, found)| original.contradicts(found))
 }
 
-/// The ACLs that the target topics need. A prefix stays one if the target name ends with the source name. Other prefixes, and `*`,
-/// become ACLs of single topics.
-fn wanted(acls: &[TopicAcl], topics: &[Pair<'_>]) -> BTreeSet<TopicAcl> {
-    let at_target = |acl: &TopicAcl, source: &str, target: &str| {
-        let applies = if acl.is_prefix { source.starts_with(&acl.name) } else { acl.name == source || acl.name == "*" };
-        applies.then(|| match target.strip_suffix(source).filter(|_| acl.is_prefix) {
-            Some(start) => TopicAcl { name: format!("{start}{}", acl.name), ..acl.clone() },
-            None => TopicAcl { name: target.to_owned(), is_prefix: false, ..acl.clone() },
-        })
-    };
-    let all = acls.iter().flat_map(|acl| topics.iter().map(move |topic| (acl, topic)));
-    all.filter_map(|(acl, (source, target))| at_target(acl, source.as_str(), target.as_str())).collect()
+fn counted(acls: &[Acl], what: &str) -> String {
+    format!("{} {what}", counted_with(acls.len(), "ACL", ["was", "were"]))
+}
+
+fn examples(acls: &[Acl]) -> String {
+    const SHOWN_MAX: usize = 3;
+    let shown = acls.iter().take(SHOWN_MAX).map(Acl::to_string).collect::<Vec<_>>().join(", ");
+    if acls.len() > SHOWN_MAX { format!("{shown} and more") } else { shown }
 }
 
 #[cfg(test)]
 mod tests {
+    use super::super::permissions::tests::{acls, names};
     use super::*;
 
+    const APP: &str = "app topic orders";
+    const OLD: &str = "old topic orders";
+
+    fn compare(history: &mut History, source: &[&str], target: &[&str], target_withdraws: bool) -> Steps {
+        let source = acls(source);
+        history.compare(&source, &acls(target), names("orders", &source).translate(&source), target_withdraws)
+    }
+
+    fn list(texts: &[&str]) -> Vec<Acl> {
+        acls(texts).into_iter().collect()
+    }
+
     #[test]
-    fn acls_follow_the_names_of_copied_topics() {
-        let acl = |(name, is_prefix): (&str, bool)| {
-            let (principal, host) = ("User:a".to_owned(), "*".to_owned());
-            TopicAcl { name: name.to_owned(), is_prefix, principal, host, operation: 3, allows: true }
-        };
-        for (given, target, expected) in [
-            (("orders", false), "west.orders", Some(("west.orders", false))),
-            (("ord", true), "orders", Some(("ord", true))),
-            (("ord", true), "west.orders", Some(("west.ord", true))),
-            (("ord", true), "orders.dr", Some(("orders.dr", false))),
-            (("*", false), "orders", Some(("orders", false))),
-            (("ord", false), "orders", None),
-            (("pay", true), "orders", None),
-        ] {
-            let [source, target] = ["orders", target].map(|name| TopicName::new(name).unwrap());
-            assert_eq!(wanted(&[acl(given)], &[(&source, &target)]), expected.map(acl).into_iter().collect());
-        }
+    fn a_withdrawn_acl_is_removed_if_the_route_has_added_it_and_reported_otherwise() {
+        let (history, own) = (&mut History::default(), "local topic orders");
+        assert_eq!(compare(history, &[APP, OLD], &[OLD, own], false), Steps { add: list(&[APP]), ..Steps::default() });
+        let expected = Steps { remove: list(&[APP]), remaining: list(&[OLD]), ..Steps::default() };
+        assert_eq!(compare(history, &[], &[APP, OLD, own], false), expected);
+        assert_eq!(compare(history, &[], &[APP, OLD, own], false), expected, "the removal has failed");
+        assert_eq!(compare(history, &[], &[own], false), Steps::default());
+    }
+
+    #[test]
+    fn an_acl_stays_while_the_source_grants_it_in_any_form_or_its_topic_is_not_copied() {
+        let history = &mut History::default();
+        compare(history, &[APP], &[], false);
+        assert_eq!(compare(history, &["app topic *"], &[APP], false), Steps::default());
+        assert_eq!(history.compare(&acls(&["app topic *"]), &acls(&[APP]), BTreeMap::new(), false), Steps::default());
+        assert_eq!(compare(history, &[], &[APP], false).remove, list(&[APP]));
+    }
+
+    #[test]
+    fn a_way_back_adds_new_acls_and_restores_none() {
+        let history = &mut History { withheld: Some(acls(&[OLD])), ..History::default() };
+        let expected = Steps { add: list(&[APP]), withheld: list(&[OLD]), ..Steps::default() };
+        assert_eq!(compare(history, &[APP, OLD], &[], true), expected);
+        assert_eq!(compare(history, &[APP, OLD], &[], true), expected, "adding has failed");
+        history.arrived(&expected.add);
+        assert_eq!(compare(history, &[APP, OLD], &[], true), Steps { withheld: list(&[APP, OLD]), ..Steps::default() });
+        compare(history, &[], &[], true);
+        assert_eq!(compare(history, &[OLD], &[], true).add, list(&[OLD]), "it was granted again");
     }
 }

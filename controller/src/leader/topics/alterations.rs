@@ -6,9 +6,11 @@ use std::time::Duration;
 
 use common::ids::TopicName;
 use kafka::admin::{ClusterAdmin, TopicConfigs};
+use kafka::error::{Error, ErrorKind};
 use tokio::time::Instant;
 
 use super::configs::{comparable, is_compacted, listed, replaces_timestamps};
+use super::create::each;
 
 /// How many topics one look reads the settings of.
 const TOPICS_MAX: usize = 200;
@@ -33,6 +35,8 @@ struct Known {
     source: BTreeMap<String, String>,
     /// Whether the last attempt to follow failed.
     is_refused: bool,
+    /// Whether a cluster refused to tell the settings when they were last read.
+    is_hidden: bool,
 }
 
 /// The news of one look, by source topic.
@@ -64,13 +68,30 @@ impl Alterations {
         let at_source = settings(source, due.iter().map(|(_, topic, _)| *topic));
         let mut news = News::default();
         for (_, topic, name) in due {
-            let new =
-                || Known { read: now, restamps: false, compacts: false, source: BTreeMap::new(), is_refused: false };
+            let new = || Known {
+                read: now,
+                restamps: false,
+                compacts: false,
+                source: BTreeMap::new(),
+                is_refused: false,
+                is_hidden: false,
+            };
             let known = self.0.entry(topic.clone()).or_insert_with(new);
             known.read = now;
+            let (of_source, of_target) = (&at_source[topic], &at_target[name]);
+            let mut errors = [of_source, of_target].into_iter().filter_map(|answer| answer.as_ref().err());
+            match errors.find(|error| error.kind == ErrorKind::TopicDenied) {
+                Some(error) if !known.is_hidden && follows(topic) => {
+                    known.is_hidden = true;
+                    let text = format!("target topic {name} does not follow the settings of its source: {error}");
+                    news.warnings.push((topic.clone(), text));
+                }
+                Some(_) => {}
+                None => known.is_hidden = false,
+            }
             // Without an answer, the last one stays valid.
-            let Some(configs) = at_target.get(name) else { continue };
-            if let Some(of_source) = at_source.get(topic) {
+            let Ok(configs) = of_target else { continue };
+            if let Ok(of_source) = of_source {
                 let changed = known.changed(of_source, configs);
                 if changed.is_empty() {
                     known.source = comparable(of_source);
@@ -94,7 +115,7 @@ impl Alterations {
             let before = known.clone();
             known.restamps = replaces_timestamps(configs);
             known.compacts =
-                is_compacted(configs) && at_source.get(topic).map_or(before.compacts, |source| !is_compacted(source));
+                is_compacted(configs) && of_source.as_ref().map_or(before.compacts, |source| !is_compacted(source));
             if known.restamps && !before.restamps {
                 let text = format!(
                     "target topic {name} replaces the timestamps of the records by the time of the copy; set \
@@ -132,17 +153,17 @@ impl Known {
     }
 }
 
-/// The settings of topics, as far as the cluster tells them.
+/// The settings of topics, or why the cluster does not tell them.
 pub(super) fn settings<'a>(
     cluster: &dyn ClusterAdmin,
     topics: impl Iterator<Item = &'a TopicName>,
-) -> BTreeMap<TopicName, TopicConfigs> {
+) -> BTreeMap<TopicName, Result<TopicConfigs, Error>> {
     let topics: Vec<TopicName> = topics.cloned().collect();
     if topics.is_empty() {
         return BTreeMap::new();
     }
-    let found = cluster.topic_configs(&topics).unwrap_or_default();
-    topics.into_iter().zip(found).filter_map(|(topic, configs)| Some((topic, configs.ok()?))).collect()
+    let found = each(cluster.topic_configs(&topics), topics.len());
+    topics.into_iter().zip(found).collect()
 }
 
 #[cfg(test)]

@@ -1,32 +1,180 @@
-//! Creates one target topic, with as many of the selected settings as the target accepts.
+//! Creates target topics, many in one request, each with as many of the selected settings as the target accepts.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
-use common::ids::TopicName;
-use kafka::admin::{ClusterAdmin, NewTopic};
+use common::ids::{RouteName, TopicName};
+use common::reason::Reason;
+use kafka::admin::{ClusterAdmin, NewTopic, TopicConfigs};
 use kafka::error::{Error, ErrorKind};
+use tokio::time::Instant;
 
-use super::configs::{Selection, Setting};
+use super::clusters::RouteClients;
+use super::configs::{Defaults, Selection, Setting, select};
+use super::decide::not_created;
+use super::look::{Findings, Look};
+use crate::state::command::Finding;
+use crate::state::{EventKind, NewEvent};
 
-/// Creates the topic and returns the names of the settings that were omitted.
+/// The size of one request. Kafka's controller accepts 10,000 changes at a time: one for each topic, partition and setting. A topic
+/// gets at most 27 settings.
+const TOPICS_MAX: usize = 250;
+const PARTITIONS_MAX: u32 = 2_000;
+
+/// The pause before the next attempt to create a topic after the target rejected its settings. An attempt takes several requests.
+const REJECTED_PAUSE: Duration = Duration::from_secs(15);
+
+/// A source topic whose target topic does not exist.
+pub(super) struct Missing {
+    pub topic: TopicName,
+    /// Its name at the target.
+    pub name: TopicName,
+    pub partitions: u32,
+}
+
+/// Creates the target topics of one route.
+#[derive(Debug, Default)]
+pub(super) struct Creator {
+    created: BTreeSet<TopicName>,
+    /// The target topics whose settings the target rejected, when and why.
+    rejected: BTreeMap<TopicName, (Instant, Reason)>,
+}
+
+impl Creator {
+    pub fn has_created(&self, name: &TopicName) -> bool {
+        self.created.contains(name)
+    }
+
+    /// Creates topics for as long as the look allows. Those that cannot be created get a finding. The next look finds the others, or
+    /// tries again.
+    pub fn create(
+        &mut self,
+        route: &RouteName,
+        clients: &RouteClients,
+        mut missing: Vec<Missing>,
+        findings: &mut Findings,
+        look: &mut Look,
+    ) {
+        self.rejected.retain(|_, (since, _)| since.elapsed() < REJECTED_PAUSE);
+        for Missing { topic, name, .. } in missing.extract_if(.., |one| self.rejected.contains_key(&one.name)) {
+            findings.insert(topic, Finding::Waiting(self.rejected[&name].1.clone()));
+        }
+        if missing.is_empty() {
+            return;
+        }
+        let defaults = match clients.target.topic_defaults() {
+            Err(error) if error.is_retryable() => return,
+            defaults => defaults.ok(),
+        };
+        let mut rest = &missing[..];
+        while !rest.is_empty() && look.may_change() {
+            let batch;
+            (batch, rest) = rest.split_at(batch_length(rest));
+            let selected = selections(&*clients.source, batch, &defaults);
+            let new: Vec<NewTopic> = selected.iter().map(|(one, selection)| one.with(selection.configs())).collect();
+            let outcomes = each(clients.target.create_topics(&new), new.len());
+            for ((one, selection), outcome) in selected.into_iter().zip(outcomes) {
+                let outcome = match outcome {
+                    Err(error) if error.kind == ErrorKind::InvalidConfig && !look.may_change() => continue,
+                    Err(error) if error.kind == ErrorKind::InvalidConfig => {
+                        create_alone(&*clients.target, one, &selection)
+                    }
+                    outcome => outcome.map(|()| Vec::new()),
+                };
+                match outcome {
+                    Ok(left_out) => {
+                        let event = |text| NewEvent::new(EventKind::Topic, text).on_topic(route, &one.topic);
+                        look.events.extend(one.news(&selection, &left_out, &defaults).map(event));
+                        self.created.insert(one.name.clone());
+                        look.again = true;
+                    }
+                    Err(error) if error.kind == ErrorKind::TopicExists => look.again = true,
+                    Err(error) if error.kind == ErrorKind::Unreachable => {}
+                    Err(error) => {
+                        let why = format_args!("cannot be created: {error}");
+                        let reason = not_created(&one.name, one.partitions, &selection, why);
+                        if error.kind == ErrorKind::InvalidConfig {
+                            self.rejected.insert(one.name.clone(), (Instant::now(), reason.clone()));
+                        }
+                        findings.insert(one.topic.clone(), Finding::Waiting(reason));
+                    }
+                }
+            }
+        }
+    }
+}
+
+impl Missing {
+    fn with(&self, configs: BTreeMap<String, String>) -> NewTopic {
+        NewTopic { name: self.name.clone(), partitions: self.partitions, configs }
+    }
+
+    /// What operators are told after the topic was created without the settings `left_out`.
+    fn news(&self, selection: &Selection, left_out: &[String], defaults: &Defaults) -> impl Iterator<Item = String> {
+        let Self { name, partitions, .. } = self;
+        let left_out = left_out.iter().map(move |key| {
+            let default = defaults.as_ref().and_then(|defaults| defaults.get(key));
+            let default =
+                default.map_or_else(|| "the target's default".to_owned(), |default| format!("{key}={default}"));
+            format!("the target rejects {key}={}; the topic uses {default}", selection.settings[key].value)
+        });
+        let notes =
+            selection.notes.iter().cloned().chain(left_out).map(move |note| format!("target topic {name}: {note}"));
+        std::iter::once(format!("target topic {name} was created with {partitions} partitions")).chain(notes)
+    }
+}
+
+/// How many of the topics fit into one request; at least one.
+fn batch_length(topics: &[Missing]) -> usize {
+    let mut partitions = 0_u32;
+    let fits = |one: &&Missing| {
+        partitions = partitions.saturating_add(one.partitions);
+        partitions <= PARTITIONS_MAX
+    };
+    topics.iter().take(TOPICS_MAX).take_while(fits).count().max(1)
+}
+
+/// The settings for each topic, without the topics for which the source may still tell them.
+fn selections<'a>(
+    source: &dyn ClusterAdmin,
+    topics: &'a [Missing],
+    defaults: &Defaults,
+) -> Vec<(&'a Missing, Selection)> {
+    let names: Vec<TopicName> = topics.iter().map(|one| one.topic.clone()).collect();
+    let selection = |configs: Result<TopicConfigs, Error>| match configs {
+        Ok(configs) => Some(select(&configs, defaults)),
+        Err(error) if error.is_retryable() || error.kind == ErrorKind::UnknownTopic => None,
+        Err(error) => {
+            let mut selection = select(&TopicConfigs::default(), defaults);
+            let note =
+                format!("it has the target's default settings, because the source does not tell its own: {error}");
+            selection.notes.push(note);
+            Some(selection)
+        }
+    };
+    let configs = each(source.topic_configs(&names), names.len());
+    topics.iter().zip(configs).filter_map(|(one, configs)| Some((one, selection(configs)?))).collect()
+}
+
+/// The outcome for each of `count` items of a request. If the whole request has failed, each item has.
+pub(super) fn each<T: Clone>(answer: Result<Vec<Result<T, Error>>, Error>, count: usize) -> Vec<Result<T, Error>> {
+    answer.unwrap_or_else(|error| vec![Err(error); count])
+}
+
+/// Creates a topic that the target has rejected, and returns the names of the settings that were omitted.
 ///
 /// # Errors
 /// That of the cluster; `InvalidConfig` if it rejects the settings that are needed.
-pub fn create(
-    target: &dyn ClusterAdmin,
-    name: &TopicName,
-    partitions: u32,
-    selection: &Selection,
-) -> Result<Vec<String>, Error> {
-    let topic = |configs| NewTopic { name: name.clone(), partitions, configs };
+fn create_alone(target: &dyn ClusterAdmin, topic: &Missing, selection: &Selection) -> Result<Vec<String>, Error> {
     let mut configs = selection.configs();
-    match target.create_topic(&topic(configs.clone())) {
+    // A policy or a limit may have rejected the whole request.
+    match target.create_topic(&topic.with(configs.clone())) {
         Err(error) if error.kind == ErrorKind::InvalidConfig => {}
         outcome => return outcome.map(|()| Vec::new()),
     }
-    let rejected = rejected(selection, |configs| target.check_new_topic(&topic(configs.clone())))?;
+    let rejected = rejected(selection, |configs| target.check_new_topic(&topic.with(configs.clone())))?;
     configs.retain(|key, _| !rejected.contains(key));
-    target.create_topic(&topic(configs)).map(|()| rejected)
+    target.create_topic(&topic.with(configs)).map(|()| rejected)
 }
 
 /// Finds the settings that a cluster rejects. The error of a cluster policy may not name them. So the function first omits each
@@ -81,6 +229,16 @@ mod tests {
         assert_eq!(rejected_by(|keys| !keys.contains(&"b")).unwrap(), ["b"]);
         assert_eq!(rejected_by(|keys| !keys.contains(&"a") && !keys.contains(&"c")).unwrap(), ["a", "c"]);
         assert_eq!(rejected_by(|keys| keys.contains(&"a") && !keys.contains(&"b")).unwrap(), ["b"], "a is mandatory");
+    }
+
+    #[test]
+    fn a_request_is_bounded_by_topics_and_by_partitions() {
+        let name = TopicName::new("t").unwrap();
+        let length = |count, partitions| {
+            let topic = || Missing { topic: name.clone(), name: name.clone(), partitions };
+            batch_length(&std::iter::repeat_with(topic).take(count).collect::<Vec<_>>())
+        };
+        assert_eq!([length(3, 1), length(2_000, 1), length(2_000, 100), length(2, u32::MAX)], [3, 250, 20, 1]);
     }
 
     #[test]

@@ -11,8 +11,9 @@
 
 use std::collections::BTreeSet;
 
+use common::command;
 use common::identity::{StoredBy, StoredOffset};
-use common::ids::{TopicId, TopicName};
+use common::ids::{RouteName, TopicId, TopicName};
 use common::reason::{Reason, Side};
 use kafka::admin::TopicDescription;
 
@@ -22,6 +23,8 @@ use crate::state::TopicFacts;
 /// All facts about one topic.
 #[derive(Clone, Copy, Debug)]
 pub struct Sight<'a> {
+    /// The route and the name of the source topic.
+    pub place: (&'a RouteName, &'a TopicName),
     /// The target topic's name.
     pub target_name: &'a TopicName,
     /// The source topic.
@@ -153,28 +156,35 @@ pub fn too_few(sight: &Sight<'_>) -> Reason {
 }
 
 /// The target topic cannot be created. The reason contains the command to create it, with the settings that prevent lost records.
-pub fn not_created(sight: &Sight<'_>, selection: &Selection, why: impl std::fmt::Display) -> Reason {
-    let (topic, partitions) = (sight.target_name, sight.source.partitions);
+pub fn not_created(topic: &TopicName, partitions: u32, selection: &Selection, why: impl std::fmt::Display) -> Reason {
     let needed = selection.settings.iter().filter(|(_, setting)| setting.is_needed);
-    let needed: String = needed.map(|(key, setting)| format!(" --config {key}={}", setting.value)).collect();
-    let text = format!(
-        "the target topic does not exist and {why}; create it: kafka-topics --bootstrap-server TARGET --create \
-         --topic {topic} --partitions {partitions}{needed}"
-    );
-    Reason::Waiting { text }
+    let create =
+        command!("kafka-topics --bootstrap-server TARGET --create --topic {} --partitions {}", topic, partitions)
+            .with("--config", needed.map(|(key, setting)| format!("{key}={}", setting.value)));
+    Reason::Waiting { text: format!("the target topic does not exist and {why}; create it: {create}") }
 }
 
 fn unmanaged(sight: &Sight<'_>) -> Reason {
-    not_created(sight, &Selection::default(), "topics are not managed")
+    not_created(sight.target_name, sight.source.partitions, &Selection::default(), "topics are not managed")
 }
 
 fn deleted(sight: &Sight<'_>, id: TopicId) -> Reason {
-    let topic = sight.target_name;
     let text = format!(
-        "topic {topic} (id {id}) was deleted at the target, with the copied records; --continue creates it again and \
-         continues from the stored offsets (in a fleet: replisome topic resume --route ROUTE TOPIC --continue)"
+        "topic {} (id {id}) was deleted at the target, with the copied records; --continue creates it again and continues from the \
+         stored offsets; in a fleet, {}",
+        sight.target_name,
+        choices(sight.place.0, sight.place.1)
     );
     Reason::Waiting { text }
+}
+
+/// The two ways to continue if the target has lost the records before the stored offsets.
+pub fn choices(route: &RouteName, topic: &TopicName) -> String {
+    format!(
+        "to copy all records: {}; to copy only the newer ones: {}",
+        command!("replisome topic resume --route {} {} --from-start", route, topic),
+        command!("replisome topic resume --route {} {} --continue", route, topic)
+    )
 }
 
 fn recreated(side: Side, mut expected: impl Iterator<Item = TopicId>, found: TopicId) -> Option<Reason> {

@@ -123,6 +123,7 @@ fn each_inspection_result_has_its_decision() {
     let target_name = TopicName::new("t").unwrap();
     for (name, case, expected) in cases {
         let sight = Sight {
+            place: (&crate::leader::fleet_test::route(), &target_name),
             target_name: &target_name,
             source: &case.source,
             target: case.target.as_ref(),

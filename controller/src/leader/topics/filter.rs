@@ -22,12 +22,21 @@ pub struct BadPattern {
     pub error: String,
 }
 
+/// A pattern needs too many steps for a name. That is neither a match nor a mismatch.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+#[error(
+    "pattern {0} needs more than {STEPS_MAX} steps for this name, so it is not known whether it matches; simplify the pattern, or \
+     write it without lookahead and lookbehind"
+)]
+pub struct Undecided(String);
+
 /// A regular expression. One with a lookahead or lookbehind needs a matcher that goes back and tries again; all others keep
 /// the one that takes linear time.
 #[derive(Clone, Debug)]
 enum Pattern {
     Linear(Regex),
-    Backtracking(Box<fancy_regex::Regex>),
+    /// With the text that the user wrote.
+    Backtracking(Box<fancy_regex::Regex>, String),
 }
 
 /// How often a matcher may go back for one name. A pattern for topics takes some hundred steps.
@@ -42,24 +51,35 @@ impl NameMatcher {
         Ok(Self { include: compile(&filter.include)?, exclude: compile(&filter.exclude)? })
     }
 
-    /// Whether the topic is to be copied. Kafka's own topics never are.
+    /// Whether the name is selected.
+    ///
+    /// # Errors
+    /// If that depends on a pattern that needs too many steps.
+    pub fn selects(&self, name: &str) -> Result<bool, Undecided> {
+        let included = any(&self.include, name);
+        if included == Ok(false) {
+            return Ok(false);
+        }
+        if any(&self.exclude, name)? { Ok(false) } else { included }
+    }
+
+    /// Whether the topic belongs to the route. One that is undecided does, and waits. Kafka's own topics never do.
     pub fn matches(&self, topic: &TopicName) -> bool {
         !topic.is_internal() && self.matches_name(topic.as_str())
     }
 
     pub fn matches_name(&self, name: &str) -> bool {
-        // A pattern that takes too many steps neither includes a name nor lets an excluded one through.
-        let any = |patterns: &[Pattern], otherwise| patterns.iter().any(|one| one.matches(name).unwrap_or(otherwise));
-        any(&self.include, false) && !any(&self.exclude, true)
+        self.selects(name) != Ok(false)
     }
 
     /// The name at the target of a topic that no operator named: see `RouteSettings::rename`. `None` if that is no valid name, or
-    /// if it needs captures and no pattern matches.
+    /// if it needs captures and no pattern is known to match first.
     pub fn renamed(&self, template: Option<&str>, topic: &TopicName) -> Option<TopicName> {
         let Some(template) = template else { return Some(topic.clone()) };
         let mut name = template.replace(TOPIC, topic.as_str());
         if name.contains('{') {
-            name = filled(name, self.include.iter().find_map(|pattern| pattern.captures(topic.as_str()))?);
+            let first = self.include.iter().find(|pattern| pattern.matches(topic.as_str()) != Ok(false))?;
+            name = filled(name, first.captures(topic.as_str())?);
         }
         TopicName::new(name).ok()
     }
@@ -76,6 +96,18 @@ impl NameMatcher {
     }
 }
 
+/// Whether one of the patterns matches.
+fn any(patterns: &[Pattern], name: &str) -> Result<bool, Undecided> {
+    let mut outcome = Ok(false);
+    for pattern in patterns {
+        match pattern.matches(name) {
+            Ok(true) => return Ok(true),
+            other => outcome = outcome.and(other),
+        }
+    }
+    outcome
+}
+
 /// Replaces `{1}` to `{9}`.
 fn filled(template: String, captures: Vec<&str>) -> String {
     (1..=9).zip(captures).fold(template, |name, (number, capture)| name.replace(&format!("{{{number}}}"), capture))
@@ -83,7 +115,9 @@ fn filled(template: String, captures: Vec<&str>) -> String {
 
 impl Pattern {
     fn new(pattern: &str) -> Result<Self, BadPattern> {
-        let bad = |error: String| BadPattern { pattern: pattern.to_owned(), error };
+        // The lines before the last one repeat the pattern.
+        let cause = |error: &str| error.lines().last().unwrap_or_default().trim_start_matches("error: ").to_owned();
+        let bad = |error: String| BadPattern { pattern: pattern.to_owned(), error: cause(&error) };
         let whole = format!(r"\A(?:{pattern})\z");
         // On its own first, so that an error names what the user wrote and a stray parenthesis can't escape the group.
         match Regex::new(pattern).and_then(|_| Regex::new(&whole)) {
@@ -94,7 +128,7 @@ impl Pattern {
                     built.map_err(|error| bad(error.to_string()))
                 };
                 compile(pattern)?;
-                Ok(Self::Backtracking(Box::new(compile(&whole)?)))
+                Ok(Self::Backtracking(Box::new(compile(&whole)?), pattern.to_owned()))
             }
             Err(error) => Err(bad(error.to_string())),
         }
@@ -103,7 +137,7 @@ impl Pattern {
     fn capture_count(&self) -> usize {
         match self {
             Self::Linear(regex) => regex.captures_len() - 1,
-            Self::Backtracking(regex) => regex.captures_len() - 1,
+            Self::Backtracking(regex, _) => regex.captures_len() - 1,
         }
     }
 
@@ -111,16 +145,17 @@ impl Pattern {
     fn captures<'a>(&self, name: &'a str) -> Option<Vec<&'a str>> {
         let places: Vec<_> = match self {
             Self::Linear(regex) => regex.captures(name)?.iter().map(|found| Some(found?.range())).collect(),
-            Self::Backtracking(regex) => regex.captures(name).ok()??.iter().map(|found| Some(found?.range())).collect(),
+            Self::Backtracking(regex, _) => {
+                regex.captures(name).ok()??.iter().map(|found| Some(found?.range())).collect()
+            }
         };
         Some(places.into_iter().skip(1).map(|place| &name[place.unwrap_or_default()]).collect())
     }
 
-    /// `None` if it takes too many steps to find out.
-    fn matches(&self, name: &str) -> Option<bool> {
+    fn matches(&self, name: &str) -> Result<bool, Undecided> {
         match self {
-            Self::Linear(regex) => Some(regex.is_match(name)),
-            Self::Backtracking(regex) => regex.is_match(name).ok(),
+            Self::Linear(regex) => Ok(regex.is_match(name)),
+            Self::Backtracking(regex, text) => regex.is_match(name).map_err(|_| Undecided(text.clone())),
         }
     }
 }
@@ -183,11 +218,24 @@ mod tests {
     }
 
     #[test]
-    fn a_pattern_that_takes_too_long_copies_nothing() {
-        let slow = "(?!x)(?:(?=a)a|a(?!b))*c".to_owned();
-        let name = TopicName::new("a".repeat(60)).unwrap();
-        let include = NameFilter { include: vec![slow.clone()], exclude: Vec::new() };
-        let exclude = NameFilter { include: vec![".*".to_owned()], exclude: vec![slow] };
-        assert!([include, exclude].iter().all(|filter| !NameMatcher::new(filter).unwrap().matches(&name)));
+    fn a_pattern_that_needs_too_many_steps_leaves_a_name_undecided_unless_others_decide() {
+        const SLOW: &str = "((?=a)a+)+b|a+-1";
+        let name = format!("{}-1", "a".repeat(60));
+        let undecided = || Err(Undecided(SLOW.to_owned()));
+        for (include, exclude, expected) in [
+            (&[SLOW][..], &[][..], undecided()),
+            (&[".*"], &[SLOW], undecided()),
+            (&[SLOW, "x"], &["x"], undecided()),
+            (&[SLOW, ".*"], &[], Ok(true)),
+            (&[SLOW], &[SLOW, "a.*"], Ok(false)),
+            (&["x"], &[SLOW], Ok(false)),
+        ] {
+            let [include, exclude] = [include, exclude].map(|all| all.iter().map(|one| (*one).to_owned()).collect());
+            let filter = NameFilter { include, exclude };
+            assert_eq!(NameMatcher::new(&filter).unwrap().selects(&name), expected, "{filter:?}");
+        }
+        let include = [SLOW, "(.*)"].map(str::to_owned).into();
+        let matcher = NameMatcher::new(&NameFilter { include, exclude: Vec::new() }).unwrap();
+        assert_eq!(matcher.renamed(Some("{1}"), &TopicName::new(name).unwrap()), None, "the first pattern may match");
     }
 }

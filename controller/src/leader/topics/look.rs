@@ -2,14 +2,16 @@
 //! outside of the runtime's threads.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
+use common::command;
 use common::identity::StoredOffset;
-use common::ids::{Epoch, Partition, TopicId, TopicName, TopicPartition};
+use common::ids::{Epoch, Partition, SessionId, TopicId, TopicName, TopicPartition};
 use common::offsets::{NextOffset, StartPosition};
 use common::reason::{Reason, Side};
-use kafka::admin::{ClusterAdmin, OffsetQuery, TopicConfigs, TopicDescription};
+use kafka::admin::{ClusterAdmin, OffsetQuery, TopicDescription};
 use kafka::error::{Error, ErrorKind};
 use kafka::offsets::GroupOffset;
 use tokio::time::Instant;
@@ -19,17 +21,19 @@ use super::super::off_runtime::OffRuntime;
 use super::acls::Acls;
 use super::alterations::Alterations;
 use super::clusters::{ClusterAccess, RouteClients};
-use super::configs::select;
-use super::create::create;
-use super::decide::{Decision, Sight, StoredIds, copy_what_fits, decide, is_first_start, is_ours, not_created};
+use super::create::{Creator, Missing};
+use super::decide::{Decision, Sight, StoredIds, copy_what_fits, decide, is_first_start, is_ours};
 use super::deletions::Deletions;
 use super::notes::{self, Notes};
 use super::opposite::{Opposite, Verdict};
 use super::selection::{Found, Selected, describe};
-use super::state_topics;
 use super::view::RouteView;
+use super::{announcement, state_topics, way_back};
 use crate::state::command::{Finding, TopicReport};
 use crate::state::{EventKind, NewEvent, PartitionFacts, Topic, TopicFacts};
+
+/// What a look has found out, by source topic. The next look decides about the other topics.
+pub(super) type Findings = BTreeMap<TopicName, Finding>;
 
 /// The results of a look.
 #[derive(Debug, Default)]
@@ -46,9 +50,9 @@ pub(crate) struct Look {
     pub is_complete: bool,
     /// Whether the next look should follow soon, because something was changed or remains to be changed.
     pub again: bool,
-    /// Topics to stop, because they are copied back.
+    /// Topics whose partitions are released. They are granted again unless the topic waits.
     pub stop: BTreeSet<TopicName>,
-    /// Topics to forget, because the source has deleted them.
+    /// Topics to forget, because the source has deleted them, or they are copies.
     pub forget: Vec<TopicName>,
     /// When the first topic was created or grown.
     changing_since: Option<Instant>,
@@ -60,26 +64,26 @@ pub(crate) struct Looker {
     clients: OffRuntime<RouteClients>,
     may_have_rival: bool,
     first: Option<FirstLook>,
-    created: BTreeSet<TopicName>,
-    /// The target topics whose settings the target rejected, when and why.
-    rejected: BTreeMap<TopicName, (Instant, Reason)>,
+    creator: Creator,
     noted: BTreeSet<&'static str>,
     opposite: Opposite,
     /// Whether there was a look before.
     has_looked: bool,
-    /// Shared with the next incarnation of the route.
-    alterations: Arc<Mutex<Alterations>>,
+    memory: Arc<Mutex<Memory>>,
     deletions: Deletions,
-    acls: Acls,
     /// Topics of tools that were already reported.
     named: BTreeSet<TopicName>,
 }
 
+/// What the next incarnation of a route must know, so that it misses no change at the source.
+#[derive(Debug, Default)]
+pub(crate) struct Memory {
+    alterations: Alterations,
+    acls: Acls,
+}
+
 /// How long one look creates and grows topics. Its other results are reported afterwards.
 const CHANGES_MAX: Duration = Duration::from_secs(2);
-
-/// The pause before the next attempt to create a topic after the target rejected its settings. An attempt takes several requests.
-const REJECTED_PAUSE: Duration = Duration::from_secs(15);
 
 /// The number of missing topics with suggestions. Each is compared with all topics of the source.
 const MISSING_NAMED_MAX: usize = 10;
@@ -106,8 +110,19 @@ struct Answers {
     ends: BTreeMap<TopicPartition, NextOffset>,
 }
 
+impl Answers {
+    /// The ids of the topics that both clusters have.
+    fn ids(&self, topics: &BTreeMap<TopicName, TopicName>) -> BTreeMap<TopicName, (TopicId, TopicId)> {
+        let ids = |(topic, target): (&TopicName, &TopicName)| match (&self.source[topic], &self.target[target]) {
+            (Ok(Some(source)), Ok(Some(target))) => Some((topic.clone(), (source.id, target.id))),
+            _ => None,
+        };
+        topics.iter().filter_map(ids).collect()
+    }
+}
+
 impl Look {
-    /// Whether this look may create or grow one more topic. If not, the next look follows soon.
+    /// Whether this look may make one more change at the target. If not, the next look follows soon.
     pub(super) fn may_change(&mut self) -> bool {
         let may = self.changing_since.get_or_insert_with(Instant::now).elapsed() < CHANGES_MAX;
         self.again |= !may;
@@ -116,21 +131,19 @@ impl Look {
 }
 
 impl Looker {
-    pub fn new(access: Arc<dyn ClusterAccess>, may_have_rival: bool, alterations: Arc<Mutex<Alterations>>) -> Self {
+    pub fn new(access: Arc<dyn ClusterAccess>, may_have_rival: bool, memory: Arc<Mutex<Memory>>) -> Self {
         let clients = OffRuntime::new(access.clone());
         Self {
             access,
             clients,
             may_have_rival,
             first: None,
-            created: BTreeSet::new(),
-            rejected: BTreeMap::new(),
+            creator: Creator::default(),
             noted: BTreeSet::new(),
-            opposite: Opposite::default(),
+            opposite: Opposite::new(may_have_rival.then(|| announcement::session(SessionId::generate()))),
             has_looked: false,
-            alterations,
+            memory,
             deletions: Deletions::default(),
-            acls: Acls::default(),
             named: BTreeSet::new(),
         }
     }
@@ -153,16 +166,21 @@ impl Looker {
     fn look_with(&mut self, view: &RouteView, clients: &mut RouteClients) -> Result<Look, Error> {
         let mut look = Look { is_complete: true, ..Look::default() };
         let listing = clients.source.topics()?;
-        let Selected { topics, misnamed } = Selected::of(view, &listing)?;
+        self.memory.lock().unwrap_or_else(PoisonError::into_inner).acls.begin(view, &*clients.source);
+        let Selected { topics, misnamed, returning } = Selected::of(view, &listing)?;
+        look.forget = returning;
+        look.stop.extend(misnamed.keys().cloned());
         let answers = self.ask(view, clients, &listing, &topics, &mut look)?;
         self.name_new_names(view, &topics, &answers, &mut look);
         self.follow(view, clients, &topics, &answers, &mut look);
-        self.search_opposite(view, clients, &topics, &answers);
+        let (mut findings, mut missing) = (Findings::new(), Vec::new());
         for (topic, target) in &topics {
             let finding = match (&answers.source[topic], &answers.target[target]) {
                 _ if misnamed.contains_key(topic) => Some(Finding::Waiting(misnamed[topic].clone())),
                 (Ok(Some(source)), Ok(found)) => {
-                    self.settle(view, clients, &answers, (topic, target), (source, found.as_ref()), &mut look)
+                    let stored = StoredIds::of(answers.stored.range(partitions_of(topic)).map(|(_, offset)| offset));
+                    let sight = self.sight(view, (topic, target), (source, found.as_ref()), &stored);
+                    self.settle(view, clients, &answers, &sight, &mut missing, &mut look)
                 }
                 (Ok(None), _) => {
                     if look.notes.similar.len() < MISSING_NAMED_MAX {
@@ -173,14 +191,25 @@ impl Looker {
                 (Err(error), _) => failed(Side::Source, error),
                 (_, Err(error)) => failed(Side::Target, error),
             };
-            match finding.and_then(|finding| self.judge_opposite(view, topic, finding, &mut look)) {
-                Some(finding) if is_known(view.topics.get(topic), &finding) => {}
+            findings.extend(finding.map(|finding| (topic.clone(), finding)));
+        }
+        self.creator.create(&view.route, clients, missing, &mut findings, &mut look);
+        way_back::check(view, clients, &topics, &answers.stored, &mut findings, &mut look)?;
+        if let Some(session) = self.opposite.session() {
+            let new = |topic: &TopicName| view.facts(topic).is_none() && !self.opposite.has_announced(topic);
+            let announced = announcement::store(view, clients, session, &answers.stored, &findings, new)?;
+            self.opposite.announced(announced);
+        }
+        self.search_opposite(view, clients, &topics, &answers);
+        for (topic, target) in topics {
+            match findings.remove(&topic).and_then(|finding| self.judge_opposite(view, &topic, finding, &mut look)) {
+                Some(finding) if is_known(view.topics.get(&topic), &finding) => {}
                 Some(finding) => look.reports.push(TopicReport {
                     route: view.route.clone(),
                     incarnation: view.incarnation,
                     seen: view.revision,
-                    topic: topic.clone(),
-                    target: target.clone(),
+                    topic,
+                    target,
                     finding,
                 }),
                 None => look.is_complete = false,
@@ -200,29 +229,23 @@ impl Looker {
         look: &mut Look,
     ) {
         let (source, target) = (&*clients.source, &*clients.target);
-        let existing = topics.iter().filter(|(topic, target)| {
-            matches!((&answers.source[*topic], &answers.target[*target]), (Ok(Some(_)), Ok(Some(_))))
-        });
+        let ids = answers.ids(topics);
+        let existing = topics.iter().filter(|(topic, _)| ids.contains_key(*topic));
+        // The table learns only after this look that a topic was created again, perhaps on a rebuilt cluster.
         let may_change = |topic: &TopicName| {
-            let is_copied = |known: &Topic| known.facts.is_some() && known.waiting.is_none() && !known.paused;
+            let is_same = |facts: TopicFacts| ids.get(topic) == Some(&facts.ids());
+            let is_copied =
+                |known: &Topic| known.facts.is_some_and(is_same) && known.waiting.is_none() && !known.paused;
             !view.paused && view.topics.get(topic).is_some_and(is_copied)
         };
-        let mut alterations = self.alterations.lock().unwrap_or_else(PoisonError::into_inner);
+        let Memory { alterations, acls } = &mut *self.memory.lock().unwrap_or_else(PoisonError::into_inner);
         let news = alterations
             .look(source, target, existing.clone(), |topic| view.settings.manage_topics && may_change(topic));
         let event = |(topic, text)| NewEvent::new(EventKind::Topic, text).on_topic(&view.route, &topic);
         look.events.extend(news.followed.into_iter().map(event));
         look.warnings.extend(news.warnings.into_iter().map(event));
         look.notes.restamped = alterations.restamped();
-        if view.settings.copies_acls {
-            self.acls.look(
-                &view.route,
-                source,
-                target,
-                existing.filter(|(topic, _)| may_change(topic)).collect(),
-                look,
-            );
-        }
+        acls.look(view, (source, target), existing.filter(|(topic, _)| may_change(topic)), look);
         self.deletions.look(view, target, (&answers.source, &answers.target), look);
     }
 
@@ -255,7 +278,7 @@ impl Looker {
     fn leave_out(&self, view: &RouteView, topic: &TopicName) -> String {
         match self.may_have_rival {
             true => format!("--exclude {topic}"),
-            false => format!("replisome topic remove --route {} {topic}", view.route),
+            false => command!("replisome topic remove --route {} {}", view.route, topic).to_string(),
         }
     }
 
@@ -267,11 +290,7 @@ impl Looker {
         topics: &BTreeMap<TopicName, TopicName>,
         answers: &Answers,
     ) {
-        let ids = |(topic, target): (&TopicName, &TopicName)| match (&answers.source[topic], &answers.target[target]) {
-            (Ok(Some(source)), Ok(Some(target))) => Some((topic.clone(), (source.id, target.id))),
-            _ => None,
-        };
-        let (ids, now) = (topics.iter().filter_map(ids).collect(), Instant::now());
+        let (ids, now) = (answers.ids(topics), Instant::now());
         if let Err(error) = self.opposite.search(&*clients.target, ids, &view.groups_at_target, now) {
             debug!(route = %view.route, %error, "no search for copiers in the opposite direction");
         }
@@ -289,11 +308,23 @@ impl Looker {
         if !matches!(finding, Finding::Ready { .. }) {
             return Some(finding);
         }
-        if is_accepting(view, topic) {
+        if view.is_accepting(topic) {
             self.opposite.forget(topic);
         }
         match self.opposite.judge(topic, view.sessions.get(topic).copied(), Instant::now()) {
             Verdict::Clear => Some(finding),
+            Verdict::Answer => {
+                look.stop.insert(topic.clone());
+                Some(finding)
+            }
+            Verdict::Unchecked => {
+                let text = format!(
+                    "topic {topic} is copied although not all consumer groups of the target could be searched for a mirror in \
+                     the opposite direction; the search continues"
+                );
+                look.warnings.push(NewEvent::new(EventKind::Topic, text).on_topic(&view.route, topic));
+                Some(finding)
+            }
             Verdict::Unknown => {
                 look.again = true;
                 None
@@ -303,7 +334,7 @@ impl Looker {
                 // While all is copied, one that has ended looks like one that runs.
                 let resume = match self.may_have_rival {
                     true => "restart this mirror".to_owned(),
-                    false => format!("replisome topic resume --route {} {topic} --continue", view.route),
+                    false => command!("replisome topic resume --route {} {} --continue", view.route, topic).to_string(),
                 };
                 let text = format!(
                     "consumer group {group} on the target cluster belongs to a mirror or fleet that copies the topic in the \
@@ -350,7 +381,7 @@ impl Looker {
         let mut new_partitions = Vec::new();
         for (topic, found) in &source.0 {
             if let Ok(Some(found)) = found {
-                let known = known_facts(view, topic).map_or(0, |facts| facts.partitions);
+                let known = view.facts(topic).map_or(0, |facts| facts.partitions);
                 let new =
                     (known..found.partitions).map(|partition| TopicPartition::new(topic.clone(), Partition(partition)));
                 new_partitions.extend(new);
@@ -398,35 +429,50 @@ impl Looker {
         Ok(read.into_iter().map(|(partition, offset)| (partition, parse(&offset))).collect())
     }
 
-    /// Decides about a topic of the source and acts on the decision. `None` if the next look has to decide.
+    /// All facts about a topic of the source.
+    fn sight<'a>(
+        &self,
+        view: &'a RouteView,
+        (topic, target_name): (&'a TopicName, &'a TopicName),
+        (source, target): (&'a TopicDescription, Option<&'a TopicDescription>),
+        stored: &'a StoredIds,
+    ) -> Sight<'a> {
+        Sight {
+            place: (&view.route, topic),
+            target_name,
+            source,
+            target,
+            known: view.facts(topic),
+            stored,
+            is_created_by_us: self.creator.has_created(target_name),
+            manage: view.settings.manage_topics,
+            accept_foreign: view.settings.accept_foreign_offsets,
+            accept_recreated: view.is_accepting(topic),
+        }
+    }
+
+    /// Decides about a topic of the source and acts on the decision. `None` if the next look has to decide, or the topic was added to
+    /// `missing`.
     fn settle(
         &mut self,
         view: &RouteView,
         clients: &RouteClients,
         answers: &Answers,
-        (topic, target_name): (&TopicName, &TopicName),
-        (source, target): (&TopicDescription, Option<&TopicDescription>),
+        sight: &Sight<'_>,
+        missing: &mut Vec<Missing>,
         look: &mut Look,
     ) -> Option<Finding> {
-        let all =
-            TopicPartition::new(topic.clone(), Partition(0))..=TopicPartition::new(topic.clone(), Partition(u32::MAX));
-        let sight = Sight {
-            target_name,
-            source,
-            target,
-            known: known_facts(view, topic),
-            stored: &StoredIds::of(answers.stored.range(all).map(|(_, offset)| offset)),
-            is_created_by_us: self.created.contains(target_name),
-            manage: view.settings.manage_topics,
-            accept_foreign: view.settings.accept_foreign_offsets,
-            accept_recreated: is_accepting(view, topic),
-        };
-        let decision = decide(&sight);
-        if matches!(decision, Decision::Create | Decision::Grow) && !look.may_change() {
-            return None;
-        }
-        let decision = match decision {
-            Decision::Create => return self.create(view, clients, topic, &sight, look).map(Finding::Waiting),
+        let Sight { place: (_, topic), target_name, source, target, .. } = *sight;
+        let decision = match decide(sight) {
+            Decision::Create => {
+                missing.push(Missing {
+                    topic: topic.clone(),
+                    name: target_name.clone(),
+                    partitions: source.partitions,
+                });
+                return None;
+            }
+            Decision::Grow if !look.may_change() => return None,
             Decision::Grow => match clients.target.grow_topic(target_name, source.partitions) {
                 Ok(()) => {
                     let text = format!("target topic {target_name} was grown to {} partitions", source.partitions);
@@ -437,7 +483,7 @@ impl Looker {
                 Err(error) if error.is_retryable() => return None,
                 Err(error) => {
                     let text = format!("the target topic cannot be grown to {} partitions: {error}", source.partitions);
-                    copy_what_fits(&sight, Reason::Waiting { text })
+                    copy_what_fits(sight, Reason::Waiting { text })
                 }
             },
             decision => decision,
@@ -445,7 +491,7 @@ impl Looker {
         match decision {
             Decision::Copy { partitions, beyond } => {
                 let target = target.expect("only what both sides have is copied");
-                if let Some(tool) = state_topics::tool(topic).filter(|_| !is_ours(&sight))
+                if let Some(tool) = state_topics::tool(topic).filter(|_| !is_ours(sight))
                     && self.named.insert(topic.clone())
                 {
                     let text = format!(
@@ -472,7 +518,7 @@ impl Looker {
         partitions: u32,
         beyond: Option<Reason>,
     ) -> Finding {
-        let known = known_facts(view, topic);
+        let known = view.facts(topic);
         let is_same = known.is_some_and(|known| known.ids() == (source_topic_id, target_topic_id));
         let known_partitions = known.map_or(0, |known| known.partitions);
         // Kafka never shrinks a topic, so an answer with fewer partitions is outdated.
@@ -503,68 +549,6 @@ impl Looker {
             return StartPosition::Earliest;
         }
         first.ends.get(&place).map_or(view.settings.start, |end| StartPosition::Offset(*end))
-    }
-
-    /// Creates a target topic. Returns the reason if that is impossible; `None` if the next look finds it or tries again.
-    fn create(
-        &mut self,
-        view: &RouteView,
-        clients: &RouteClients,
-        topic: &TopicName,
-        sight: &Sight<'_>,
-        look: &mut Look,
-    ) -> Option<Reason> {
-        let (name, partitions) = (sight.target_name.clone(), sight.source.partitions);
-        if let Some((since, reason)) = self.rejected.get(&name)
-            && since.elapsed() < REJECTED_PAUSE
-        {
-            return Some(reason.clone());
-        }
-        let defaults = match clients.target.topic_defaults() {
-            Err(error) if error.is_retryable() => return None,
-            defaults => defaults.ok(),
-        };
-        let (configs, note) = match clients.source.topic_configs(std::slice::from_ref(topic)).map(|mut all| all.pop()) {
-            Ok(Some(Ok(configs))) => (configs, None),
-            Ok(Some(Err(error))) | Err(error) if error.is_retryable() => return None,
-            Ok(Some(Err(error))) | Err(error) => {
-                let note =
-                    format!("it has the target's default settings, because the source does not tell its own: {error}");
-                (TopicConfigs::default(), Some(note))
-            }
-            Ok(None) => return None,
-        };
-        let mut selection = select(&configs, &defaults);
-        selection.notes.extend(note);
-        let left_out = match create(&*clients.target, &name, partitions, &selection) {
-            Ok(left_out) => left_out,
-            Err(error) if error.kind == ErrorKind::TopicExists => {
-                look.again = true;
-                return None;
-            }
-            Err(error) if error.kind == ErrorKind::Unreachable => return None,
-            Err(error) => {
-                let reason = not_created(sight, &selection, format_args!("cannot be created: {error}"));
-                if error.kind == ErrorKind::InvalidConfig {
-                    self.rejected.insert(name, (Instant::now(), reason.clone()));
-                }
-                return Some(reason);
-            }
-        };
-        let text = format!("target topic {name} was created with {partitions} partitions");
-        let left_out = left_out.into_iter().map(|key| {
-            let default = defaults.as_ref().and_then(|defaults| defaults.get(&key));
-            let default =
-                default.map_or_else(|| "the target's default".to_owned(), |default| format!("{key}={default}"));
-            format!("the target rejects {key}={}; the topic uses {default}", selection.settings[&key].value)
-        });
-        let notes = selection.notes.iter().cloned().chain(left_out).map(|note| format!("target topic {name}: {note}"));
-        let events = std::iter::once(text).chain(notes);
-        look.events.extend(events.map(|text| NewEvent::new(EventKind::Topic, text).on_topic(&view.route, topic)));
-        self.rejected.remove(&name);
-        self.created.insert(name);
-        look.again = true;
-        None
     }
 }
 
@@ -604,18 +588,14 @@ fn ends(
     Ok(partitions.iter().cloned().zip(found).filter_map(|(partition, end)| Some((partition, end.ok()?))).collect())
 }
 
-/// Whether an operator accepts a new topic with this name.
-fn is_accepting(view: &RouteView, topic: &TopicName) -> bool {
-    view.topics.get(topic).is_some_and(|known| known.accepting.is_some())
+/// All partitions that a topic can have.
+pub(super) fn partitions_of(topic: &TopicName) -> RangeInclusive<TopicPartition> {
+    TopicPartition::new(topic.clone(), Partition(0))..=TopicPartition::new(topic.clone(), Partition(u32::MAX))
 }
 
 /// The start that an operator chose for a new topic.
 fn added_start(view: &RouteView, topic: &TopicName) -> Option<StartPosition> {
     view.topics.get(topic).filter(|known| known.facts.is_none())?.start
-}
-
-fn known_facts(view: &RouteView, topic: &TopicName) -> Option<TopicFacts> {
-    view.topics.get(topic)?.facts
 }
 
 fn read(

@@ -13,6 +13,7 @@
 //! - A failing cluster pauses nothing and blocks no other route. The table keeps its facts, and `status` shows the failure. Each
 //!   look creates and grows topics for a limited time, then reports; the next look continues.
 //! - A deleted target topic is never created again automatically. A target topic that others created is never grown.
+//! - The way back of a switch starts after the copies only if its target still has their originals.
 //! - The start of the route applies to the partitions of the first complete look, and only if the group had no offset of
 //!   Replisome then. Later partitions start at their earliest record, because `latest` would skip records that arrived before
 //!   the leader saw the partition.
@@ -21,6 +22,7 @@
 
 mod acls;
 mod alterations;
+mod announcement;
 mod clusters;
 pub mod configs;
 mod create;
@@ -34,12 +36,14 @@ pub(crate) mod loops;
 pub mod notes;
 mod opposite;
 mod origins;
+pub(crate) mod permissions;
 pub(crate) mod preview;
-mod selection;
+pub(crate) mod selection;
 mod state_topics;
 #[cfg(test)]
 mod topics_test;
 mod view;
+pub(crate) mod way_back;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::future::Future;
@@ -57,12 +61,11 @@ use super::entries::entries;
 use super::tasks::End;
 use crate::state::command::{Finding, TopicReport};
 use crate::state::{Cause, Command, Effect, Life, Move, Outcome, Slot, State, Step};
-use alterations::Alterations;
-use look::{Look, Looker};
+use look::{Look, Looker, Memory};
 use view::{RouteView, Wishes};
 
 pub use clusters::ClusterAccess;
-pub use filter::NameMatcher;
+pub use filter::{NameMatcher, Undecided};
 
 /// The pause after a look that changed something, which a cluster shows a moment later.
 const AFTER_CHANGE: Duration = Duration::from_millis(100);
@@ -78,12 +81,11 @@ const COMPARISONS: (u32, u32) = (3, 20);
 
 /// Watches each route of the table.
 pub(crate) async fn run(context: Context, access: Arc<dyn ClusterAccess>) -> Option<End> {
-    // Outlives the updates of a route, so that no change of a topic's settings is missed.
-    let mut alterations = BTreeMap::<(RouteName, Option<Revision>), Arc<Mutex<Alterations>>>::new();
+    let mut memories = BTreeMap::<(RouteName, Option<Revision>), Arc<Mutex<Memory>>>::new();
     each_route(&context, each_route::all, |route| {
         let added = |name: &RouteName| context.log.read().routes().get(name).map(|known| known.offsets_since);
-        alterations.retain(|(name, revision), _| added(name) == *revision);
-        let known = alterations.entry((route.0.clone(), added(&route.0))).or_default().clone();
+        memories.retain(|(name, revision), _| added(name) == *revision);
+        let known = memories.entry((route.0.clone(), added(&route.0))).or_default().clone();
         let looker = Looker::new(access.clone(), context.config.may_have_rival, known);
         watch(context.clone(), access.clone(), looker, route)
     })

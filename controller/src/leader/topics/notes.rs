@@ -13,6 +13,8 @@ pub struct Notes {
     pub similar: BTreeMap<TopicName, Vec<TopicName>>,
     /// The topics whose target topic replaces the timestamps of its records.
     pub restamped: BTreeSet<TopicName>,
+    /// What is wrong with the ACLs at the target, and the remedy.
+    pub acls: Vec<(String, String)>,
 }
 
 /// The notes on all routes.

@@ -5,12 +5,16 @@
 //! remain after it has ended, for example when an operator reverses the direction. So only offsets that move are a conflict:
 //!
 //! ```text
-//! found --1 s--> offsets moved? --no--> copy, and look often --moved--> conflict: the topic waits, here or there
-//!                      \--yes--> conflict: the topic waits here
+//! found --a while--> offsets moved? --no--> copy, and look often --moved--> conflict: the topic waits, here or there
+//!                          \--yes--> conflict: the topic waits here
 //! ```
 //!
 //! The copier with the newer session waits. If it does not, because its version is too old, the other one waits after a while. A
 //! waiting topic continues once the other copier has left records uncopied for a while, because then it has ended.
+//!
+//! A mirror copies nothing before it has [announced](super::announcement) the topic and searched. Of two that have announced, the older
+//! one starts first, and the newer one sees its claim. A copier that runs answers an announcement with a new claim, which shows that it
+//! has not ended.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -23,8 +27,19 @@ use kafka::error::Error;
 use kafka::offsets::GroupOffset;
 use tokio::time::Instant;
 
+use super::announcement::is_announced;
+
 /// How long a copier is watched before its topic is copied: it stores offsets once a second.
 const WATCHED: Duration = Duration::from_millis(1500);
+
+/// The same after an announcement: a copier that runs needs a look and a claim to answer it.
+const ANSWERED: Duration = Duration::from_secs(6);
+
+/// The same if the other one has only announced, and is newer: it may have missed our announcement, and claims at once then.
+const CLAIMED: Duration = Duration::from_millis(2500);
+
+/// How long an announced topic waits for a search that reads all groups.
+const COMPLETED: Duration = Duration::from_secs(10);
 
 /// How long the older of two copiers waits for the newer one to stop.
 const NEWER_STOPS: Duration = Duration::from_secs(10);
@@ -55,13 +70,22 @@ pub struct Opposite {
     search: Option<(Instant, Duration)>,
     /// The topics that we copy or will copy.
     topics: BTreeMap<TopicName, Ids>,
+    /// The session of our announcements, if we make any.
+    session: Option<SessionId>,
+    /// When each topic was announced.
+    announced: BTreeMap<TopicName, Instant>,
+    /// Whether some groups were not read since the last new topic, although they may answer.
+    is_incomplete: bool,
 }
 
 /// A copier of one topic.
 #[derive(Debug)]
 struct Copier {
     offsets: BTreeMap<TopicPartition, (NextOffset, Owner)>,
+    /// When it was found, or has announced the topic again.
     found: Instant,
+    /// Whether it waits for our answer.
+    asks: bool,
     /// When its offsets were first and last seen to move.
     moved: Option<(Instant, Instant)>,
     conflicts: bool,
@@ -72,6 +96,10 @@ struct Copier {
 pub enum Verdict {
     /// It can be copied.
     Clear,
+    /// It can be copied, but not all groups were searched in time.
+    Unchecked,
+    /// It is copied, and must be claimed again for a copier that has announced it.
+    Answer,
     /// A copier was just found, and it is not known yet whether it runs.
     Unknown,
     /// It has to wait for the copier with this consumer group.
@@ -79,7 +107,29 @@ pub enum Verdict {
 }
 
 impl Opposite {
-    /// Searches the groups of the target cluster, except `own`, if a search is due or there are new topics.
+    pub fn new(session: Option<SessionId>) -> Self {
+        Self { session, ..Self::default() }
+    }
+
+    /// The session of our announcements, if we make any.
+    pub fn session(&self) -> Option<SessionId> {
+        self.session
+    }
+
+    pub fn has_announced(&self, topic: &TopicName) -> bool {
+        self.announced.contains_key(topic)
+    }
+
+    /// Notes announcements. Only what is read after them counts.
+    pub fn announced(&mut self, topics: BTreeSet<TopicName>) {
+        for topic in topics {
+            self.topics.remove(&topic);
+            self.announced.insert(topic, Instant::now());
+        }
+    }
+
+    /// Reads the groups of known copiers and the new groups of the target cluster, except `own`. Reads all if a search is due or there
+    /// are new topics.
     pub fn search(
         &mut self,
         target: &dyn ClusterAdmin,
@@ -88,32 +138,37 @@ impl Opposite {
         now: Instant,
     ) -> Result<(), Error> {
         self.copiers.retain(|(topic, _), _| topics.contains_key(topic));
-        let is_new = topics.iter().any(|(topic, ids)| self.topics.get(topic) != Some(ids));
-        self.topics = topics;
-        let pause = match self.search {
-            Some((due, _)) if now < due && !is_new => return Ok(()),
-            Some((_, pause)) if !is_new => (pause * 2).min(SEARCH_PAUSE.1),
-            _ => SEARCH_PAUSE.0,
-        };
-        if is_new {
+        self.announced.retain(|topic, _| topics.contains_key(topic));
+        if topics.iter().any(|(topic, ids)| self.topics.get(topic) != Some(ids)) {
             self.read.clear();
+            self.search = None;
         }
-        let groups: BTreeSet<String> =
-            target.empty_groups()?.into_iter().filter(|group| !own.contains(group)).collect();
-        self.read.retain(|group, _| groups.contains(group));
-        let mut groups: Vec<String> = groups.into_iter().collect();
-        groups.sort_by_key(|group| self.read.get(group).copied());
+        self.topics = topics;
+        let groups = target.empty_groups().inspect_err(|error| self.is_incomplete = error.is_retryable())?;
+        let groups: BTreeSet<String> = groups.into_iter().filter(|group| !own.contains(group)).collect();
+        let copiers: BTreeSet<String> = self.copiers.keys().map(|(_, group)| group.clone()).collect();
+        self.read.retain(|group, _| groups.contains(group) && !copiers.contains(group));
+        let is_due = self.search.is_none_or(|(due, _)| now >= due);
+        let mut open: Vec<&String> = groups.iter().filter(|group| is_due || !self.read.contains_key(*group)).collect();
+        open.sort_by_cached_key(|group| (!copiers.contains(*group), self.read.get(*group).copied()));
         let by_ids = self.by_ids();
-        for group in groups {
+        for group in open {
             if now.elapsed() > SEARCH_MAX {
                 break;
             }
-            // The permission may be missing, or the group gone.
-            let offsets = target.group_offsets(&group).unwrap_or_default();
+            match target.group_offsets(group) {
+                Ok(offsets) => _ = self.take_in(group, &offsets, &by_ids),
+                Err(error) if error.is_retryable() => continue,
+                // The permission is optional.
+                Err(_) => {}
+            }
             self.read.insert(group.clone(), Instant::now());
-            self.take_in(&group, &offsets, &by_ids);
         }
-        self.search = Some((Instant::now() + pause, pause));
+        self.is_incomplete = self.read.len() < groups.len();
+        if is_due {
+            let pause = self.search.map_or(SEARCH_PAUSE.0, |(_, pause)| (pause * 2).min(SEARCH_PAUSE.1));
+            self.search = Some((Instant::now() + pause, pause));
+        }
         Ok(())
     }
 
@@ -122,7 +177,7 @@ impl Opposite {
         self.copiers.values().any(|copier| !copier.conflicts)
     }
 
-    /// Reads the offsets of the known copiers again. Returns whether one of them moved.
+    /// Reads the offsets of the known copiers again. Returns whether one of them changed.
     pub fn watch(&mut self, target: &dyn ClusterAdmin) -> bool {
         let groups: BTreeSet<String> = self.copiers.keys().map(|(_, group)| group.clone()).collect();
         let (by_ids, begun) = (self.by_ids(), Instant::now());
@@ -143,7 +198,7 @@ impl Opposite {
         known.map(|(topic, ids)| (*ids, topic.clone())).collect()
     }
 
-    /// Records the offsets of a group. Returns whether they have moved.
+    /// Records the offsets of a group. Returns whether they have changed.
     fn take_in(
         &mut self,
         group: &str,
@@ -161,25 +216,39 @@ impl Opposite {
         }
         let mut has_moved = false;
         for (topic, offsets) in found {
-            let new = || Copier { offsets: offsets.clone(), found: now, moved: None, conflicts: false };
+            let asks = offsets.values().any(|(_, owner)| is_announced(*owner));
+            let new = || Copier { offsets: offsets.clone(), found: now, asks, moved: None, conflicts: false };
             let copier = self.copiers.entry((topic.clone(), group.to_owned())).or_insert_with(new);
-            if copier.offsets != offsets {
-                copier.offsets = offsets;
-                copier.moved = Some((copier.moved.map_or(now, |(first, _)| first), now));
+            for (_, (_, owner)) in offsets.iter().filter(|(place, offset)| copier.offsets.get(*place) != Some(*offset))
+            {
+                if is_announced(*owner) {
+                    (copier.found, copier.asks) = (now, true);
+                } else {
+                    copier.moved = Some((copier.moved.map_or(now, |(first, _)| first), now));
+                }
                 has_moved = true;
             }
+            copier.offsets = offsets;
         }
         has_moved
     }
 
     /// Decides about a topic. `session` is ours, if we copy it already.
     pub fn judge(&mut self, topic: &TopicName, session: Option<SessionId>, now: Instant) -> Verdict {
-        let mut verdict = Verdict::Clear;
+        let announced = self.announced.get(topic);
+        let mut verdict = match announced.filter(|_| session.is_none() && self.is_incomplete) {
+            Some(since) if now - *since < COMPLETED => Verdict::Unknown,
+            Some(_) => Verdict::Unchecked,
+            None => Verdict::Clear,
+        };
         for ((_, group), copier) in self.copiers.iter_mut().filter(|((of, _), _)| of == topic) {
-            if copier.conflicts_with(session, now) {
+            if copier.conflicts_with(session) {
                 return Verdict::Conflict(group.clone());
             }
-            if session.is_none() && copier.moved.is_none() && now - copier.found < WATCHED {
+            if std::mem::take(&mut copier.asks) && session.is_some() {
+                verdict = Verdict::Answer;
+            }
+            if session.is_none() && now - copier.found < copier.patience(announced.and(self.session)) {
                 verdict = Verdict::Unknown;
             }
         }
@@ -212,12 +281,26 @@ impl Opposite {
 
 impl Copier {
     /// Whether the topic has to wait for this copier. `session` is ours, if we copy it already.
-    fn conflicts_with(&mut self, session: Option<SessionId>, now: Instant) -> bool {
-        if let (false, Some((first, _))) = (self.conflicts, self.moved) {
-            let theirs = self.offsets.values().map(|(_, owner)| owner.session).min();
-            self.conflicts = session.is_none_or(|ours| Some(ours) > theirs) || now - first >= NEWER_STOPS;
+    fn conflicts_with(&mut self, session: Option<SessionId>) -> bool {
+        if let (false, Some((first, last))) = (self.conflicts, self.moved) {
+            let theirs = self.owners().filter(|owner| !is_announced(*owner)).map(|owner| owner.session).min();
+            let is_newer = |ours| theirs.is_some_and(|theirs| ours > theirs);
+            self.conflicts = session.is_none_or(is_newer) || last - first >= NEWER_STOPS;
         }
         self.conflicts
+    }
+
+    /// How long its offsets must stay unchanged before the topic is copied. `ours` is the session of our announcement, if there is one.
+    fn patience(&self, ours: Option<SessionId>) -> Duration {
+        match ours {
+            None => WATCHED,
+            Some(ours) if self.owners().all(|owner| is_announced(owner) && owner.session > ours) => CLAIMED,
+            Some(_) => ANSWERED,
+        }
+    }
+
+    fn owners(&self) -> impl Iterator<Item = Owner> {
+        self.offsets.values().map(|(_, owner)| *owner)
     }
 }
 

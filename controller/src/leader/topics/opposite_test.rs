@@ -8,6 +8,7 @@ use kafka::clients::Clients;
 use kafka::memory::{MemoryClients, MemoryCluster};
 use tokio::time::advance;
 
+use super::super::announcement;
 use super::*;
 
 const GROUP: &str = "theirs";
@@ -25,7 +26,7 @@ fn topic() -> TopicName {
 }
 
 fn session(number: u128) -> SessionId {
-    SessionId::from_number(number)
+    SessionId::from_number(number << 100)
 }
 
 impl Scene {
@@ -40,12 +41,22 @@ impl Scene {
 
     /// The other copier, session 5, stores an offset of the topic it reads here.
     fn they_store(&self, next_offset: i64) {
+        self.store_as(session(5), next_offset);
+    }
+
+    /// We announce the topic under a session.
+    fn announce(&mut self, ours: u128) {
+        self.opposite = Opposite::new(Some(announcement::session(session(ours))));
+        self.opposite.announced(BTreeSet::from([topic()]));
+    }
+
+    fn store_as(&self, session: SessionId, next_offset: i64) {
         let identity = Identity {
             fleet: FleetId::new("mirror").unwrap(),
             route_incarnation: Revision(3),
             source_topic_id: self.ids.1,
             target_topic_id: self.ids.0,
-            owner: Owner { epoch: Epoch(1), session: session(5) },
+            owner: Owner { epoch: Epoch(1), session },
         };
         let position = Position::at(NextOffset(next_offset));
         let metadata = StoredOffset { position, trail: None, stored_by: StoredBy::Us(identity) }.metadata();
@@ -61,6 +72,8 @@ impl Scene {
     fn judge(&mut self, session: Option<SessionId>) -> &'static str {
         match self.opposite.judge(&topic(), session, Instant::now()) {
             Verdict::Clear => "clear",
+            Verdict::Unchecked => "unchecked",
+            Verdict::Answer => "answer",
             Verdict::Unknown => "unknown",
             Verdict::Conflict(group) => {
                 assert_eq!(group, GROUP);
@@ -111,6 +124,53 @@ async fn of_two_that_run_the_newer_session_waits_and_the_older_one_only_if_the_o
         scene.opposite.watch(&*scene.admin);
         assert_eq!(scene.judge(Some(session(ours))), at_once);
         advance(NEWER_STOPS).await;
+        assert_eq!(scene.judge(Some(session(ours))), at_once, "the other one has stopped");
+        scene.they_store(2);
+        scene.opposite.watch(&*scene.admin);
         assert_eq!(scene.judge(Some(session(ours))), later);
     }
+}
+
+#[tokio::test(start_paused = true)]
+async fn of_two_that_have_announced_the_older_one_starts_and_the_newer_one_sees_its_claim() {
+    for (ours, expected) in [(4, "clear"), (6, "unknown")] {
+        let mut scene = Scene::new();
+        scene.store_as(announcement::session(session(5)), 0);
+        scene.announce(ours);
+        scene.search();
+        assert_eq!(scene.judge(None), "unknown");
+        advance(CLAIMED).await;
+        assert_eq!(scene.judge(None), expected);
+        scene.search();
+        scene.they_store(0);
+        scene.search();
+        assert_eq!(scene.judge(None), "conflict", "a known copier is read although no search is due");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_copier_that_runs_answers_each_announcement_once_and_continues() {
+    let mut scene = Scene::new();
+    scene.search();
+    for theirs in [5, 7] {
+        scene.store_as(announcement::session(session(theirs)), 0);
+        scene.search();
+        assert_eq!([(); 2].map(|()| scene.judge(Some(session(6)))), ["answer", "clear"]);
+        advance(NEWER_STOPS).await;
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_failed_search_does_not_clear_an_announced_topic() {
+    let mut scene = Scene::new();
+    scene.announce(4);
+    scene.target.set_unreachable(true);
+    let topics = BTreeMap::from([(topic(), scene.ids)]);
+    scene.opposite.search(&*scene.admin, topics, &BTreeSet::new(), Instant::now()).unwrap_err();
+    assert_eq!(scene.judge(None), "unknown");
+    advance(COMPLETED).await;
+    assert_eq!(scene.judge(None), "unchecked");
+    scene.target.set_unreachable(false);
+    scene.search();
+    assert_eq!(scene.judge(None), "clear");
 }

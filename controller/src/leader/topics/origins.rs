@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use common::config::RouteSettings;
+use common::config::{RouteSettings, TOPIC};
 use common::ids::{ClusterName, TopicName};
 
 use super::filter::NameMatcher;
@@ -79,6 +79,18 @@ impl Origins {
     }
 }
 
+/// Whether a topic has the name that the same route in the opposite direction would give it: `east.orders`, for a route from `west` to
+/// `east` that renames to `west.{topic}`. That route may be added later, or belong to another tool.
+pub fn is_named_after_target(route: &RouteSettings, topic: &TopicName) -> bool {
+    let Some((start, end)) = route.rename.as_ref().and_then(|template| template.split_once(TOPIC)) else {
+        return false;
+    };
+    let (source, target) = (route.source.as_str(), route.target.as_str());
+    let rest = topic.as_str().strip_prefix(&start.replace(source, target));
+    (start.contains(source) || end.contains(source))
+        && rest.is_some_and(|rest| rest.ends_with(&end.replace(source, target)))
+}
+
 impl Writer {
     /// The source topic of a target topic, also if it is about to be copied. Many topics have the same name on both clusters and are
     /// no copies, so that alone does not count.
@@ -134,6 +146,24 @@ mod tests {
         assert!(one.returns(&plain, &topic("a.y")), "it comes from there");
         assert!(one.returns(&there, &topic("x")), "it was copied without a change");
         assert!(!one.returns(&there, &topic("y")));
+    }
+
+    #[test]
+    fn the_name_of_the_target_in_the_place_of_the_source_marks_a_copy() {
+        for (rename, name, expected) in [
+            ("west.{topic}", "east.orders", true),
+            ("{topic}-from-west", "orders-from-east", true),
+            ("west.{topic}", "eastern.orders", false),
+            ("west.{topic}", "north.orders", false),
+            ("copy.{topic}", "copy.orders", false),
+            ("", "east.orders", false),
+        ] {
+            assert_eq!(
+                is_named_after_target(&route("west", "east", rename), &topic(name)),
+                expected,
+                "{rename} {name}"
+            );
+        }
     }
 
     #[test]

@@ -37,13 +37,17 @@ impl Preview {
         Some(Self { view, before: before.map(|(name, topic)| (name.clone(), topic.target.clone())).collect() })
     }
 
-    /// The changes, by topic.
-    pub fn changes(&self, source: &dyn ClusterAdmin, target: &dyn ClusterAdmin) -> Result<Vec<Change>, Error> {
+    /// The changes, by topic, and all topics of the route with their target names.
+    pub fn changes(
+        &self,
+        source: &dyn ClusterAdmin,
+        target: &dyn ClusterAdmin,
+    ) -> Result<(Vec<Change>, BTreeMap<TopicName, TopicName>), Error> {
         let view = &self.view;
-        let Selected { topics, misnamed } = Selected::of(view, &source.topics()?)?;
+        let Selected { topics, misnamed, .. } = Selected::of(view, &source.topics()?)?;
         let (at_source, at_target) = (describe(source, topics.keys())?.0, describe(target, topics.values())?.0);
         let (source_settings, target_settings) = (settings(source, topics.keys()), settings(target, topics.values()));
-        let (defaults, unknown) = (target.topic_defaults().ok(), TopicConfigs::default());
+        let defaults = target.topic_defaults().ok();
         let fates = fates(view, (&at_source, &at_target));
         let wait = |reason: &Reason| Some(("wait", reason.to_string()));
         let action = |topic: &TopicName, name: &TopicName| {
@@ -53,9 +57,9 @@ impl Preview {
                 (Ok(None), _) => return Some(of_missing(fates.get(topic))),
                 (Ok(Some(source)), Ok(target)) => (source, target.as_ref()),
             };
-            let known = view.topics.get(topic).and_then(|known| known.facts);
-            let configs = source_settings.get(topic).unwrap_or(&unknown);
+            let (known, configs) = (view.facts(topic), &source_settings[topic]);
             let sight = Sight {
+                place: (&view.route, topic),
                 target_name: name,
                 source,
                 target,
@@ -68,13 +72,19 @@ impl Preview {
             };
             let partitions = format!("{} partitions", source.partitions);
             match decide(&sight) {
-                Decision::Create => {
-                    Some(("create", format!("{partitions}, {}", listed(&select(configs, &defaults).configs()))))
-                }
+                Decision::Create => Some(match configs {
+                    Ok(configs) => {
+                        ("create", format!("{partitions}, {}", listed(&select(configs, &defaults).configs())))
+                    }
+                    Err(error) => ("create", format!("{partitions}, with unknown settings: {error}")),
+                }),
                 Decision::Grow => Some(("grow", partitions)),
                 Decision::Wait(reason) | Decision::Copy { beyond: Some(reason), .. } => wait(&reason),
                 Decision::Copy { .. } if known.is_none() => Some(("copy", partitions)),
-                Decision::Copy { .. } => Some(("differs", differences(configs, target_settings.get(name)?)?)),
+                Decision::Copy { .. } => match (configs, &target_settings[name]) {
+                    (Ok(source), Ok(target)) => Some(("differs", differences(source, target)?)),
+                    (Err(error), _) | (_, Err(error)) => Some(("unknown", format!("settings may differ: {error}"))),
+                },
             }
         };
         let all: BTreeMap<_, _> = self.before.iter().chain(&topics).collect();
@@ -85,7 +95,8 @@ impl Preview {
             };
             Some(Change { topic: topic.clone(), target: name.clone(), action, detail })
         });
-        Ok(changes.collect())
+        let changes = changes.collect();
+        Ok((changes, topics))
     }
 }
 

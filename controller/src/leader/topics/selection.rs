@@ -2,67 +2,87 @@
 
 use std::collections::BTreeMap;
 
+use common::command;
 use common::ids::{TopicId, TopicName};
 use common::reason::Reason;
 use kafka::admin::{ClusterAdmin, TopicDescription};
 use kafka::error::{Error, ErrorKind};
 
 use super::filter::NameMatcher;
+use super::origins::is_named_after_target;
 use super::view::RouteView;
 
 /// A topic of a cluster: `Ok(None)` if it does not exist.
-pub(super) type Found = Result<Option<TopicDescription>, Error>;
+pub(crate) type Found = Result<Option<TopicDescription>, Error>;
 
 /// The topics that match the filter and the topics of the table, except those that an operator removed.
 pub(super) struct Selected {
     /// With their target names.
     pub topics: BTreeMap<TopicName, TopicName>,
-    /// Those that have to wait because of their target names.
+    /// Those that have to wait because of their names.
     pub misnamed: BTreeMap<TopicName, Reason>,
+    /// Topics of the table that were never copied, and have turned out to be copies.
+    pub returning: Vec<TopicName>,
 }
 
 impl Selected {
     pub fn of(view: &RouteView, listing: &BTreeMap<TopicName, u32>) -> Result<Self, Error> {
         let matcher = NameMatcher::new(&view.settings.filter).map_err(|error| Error::new(ErrorKind::Config, error))?;
         let matched = listing.keys().filter(|name| {
-            !view.topics.contains_key(*name)
-                && matcher.matches(name)
-                && !view.removed_topics.contains(*name)
-                && !view.origins.returns(&view.settings, name)
+            !view.topics.contains_key(*name) && matcher.matches(name) && !view.removed_topics.contains(*name)
         });
         let known = view.topics.iter().filter(|(_, topic)| !topic.leaving).map(|(name, _)| name);
         let (route, mut sources) = (&view.route, view.sources.clone());
-        let (mut topics, mut misnamed) = (BTreeMap::new(), BTreeMap::new());
+        let (mut topics, mut misnamed, mut returning) = (BTreeMap::new(), BTreeMap::new(), Vec::new());
         for topic in known.chain(matched) {
             let known = view.topics.get(topic);
+            let by_name = known.is_some_and(|known| known.by_name);
+            let is_new = !by_name && known.is_none_or(|known| known.facts.is_none());
+            if is_new && view.origins.returns(&view.settings, topic) {
+                returning.extend(known.map(|_| topic.clone()));
+                continue;
+            }
             let renamed = match known {
-                Some(known) if known.by_name || known.facts.is_some() => Some(known.target.clone()),
+                Some(known) if !is_new => Some(known.target.clone()),
                 _ => matcher.renamed(view.settings.rename.as_deref(), topic),
             };
             let target = known.map(|known| &known.target).or(renamed.as_ref()).unwrap_or(topic);
             topics.insert(topic.clone(), target.clone());
             let other = sources.entry(target.clone()).or_insert_with(|| topic.clone());
-            let text = if other != topic {
+            let remove = || command!("replisome topic remove --route {} {}", route, topic);
+            let text = if !by_name && let Err(undecided) = matcher.selects(topic.as_str()) {
+                undecided.to_string()
+            } else if other != topic {
                 format!(
-                    "topic {other} is already copied to target topic {target}; choose another target topic: replisome topic add \
-                     --route {route} {topic} --target NAME, or remove one of the two"
+                    "topic {other} is already copied to target topic {target}; remove one of the two, or choose another target \
+                     topic: {}",
+                    command!("replisome topic add --route {} {} --target NAME", route, topic)
                 )
             } else if renamed.is_none() {
                 format!(
-                    "its name at the target would be too long or empty; choose another one with replisome route update {route} \
-                     --rename, or leave the topic out: replisome topic remove --route {route} {topic}"
+                    "its name at the target would be too long or empty; to choose another one: {}; to leave the topic out: {}",
+                    command!("replisome route update {} --rename TEMPLATE", route),
+                    remove()
+                )
+            } else if is_new && is_named_after_target(&view.settings, topic) {
+                format!(
+                    "its name says that it is a copy from cluster {}, and its records would return there; to leave it out: {}; \
+                     to copy it: {}",
+                    view.settings.target,
+                    remove(),
+                    command!("replisome topic add --route {} {}", route, topic)
                 )
             } else {
                 continue;
             };
             misnamed.insert(topic.clone(), Reason::Waiting { text });
         }
-        Ok(Self { topics, misnamed })
+        Ok(Self { topics, misnamed, returning })
     }
 }
 
 /// Describes topics. If the cluster does not support that, uses its list of topics, which has no ids, and sets the flag.
-pub(super) fn describe<'a>(
+pub(crate) fn describe<'a>(
     admin: &dyn ClusterAdmin,
     names: impl Iterator<Item = &'a TopicName>,
 ) -> Result<(BTreeMap<TopicName, Found>, bool), Error> {

@@ -1,15 +1,17 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use common::config::{ClientProperties, ClusterConfig, RouteSettings};
-use common::ids::{ClusterName, Epoch, TopicId};
+use common::config::{ClientProperties, ClusterConfig, NameFilter, RouteSettings};
+use common::identity::StoredOffset;
+use common::ids::{ClusterName, Epoch, RouteName, TopicId};
 use common::offsets::{NextOffset, StartPosition};
 use common::reason::{Reason, Side};
 use kafka::memory::MemoryClients;
 use kafka::offsets::GroupOffset;
 use tokio::time::{Instant, sleep, timeout};
 
-use crate::leader::fleet_test::{GROUP, clusters, id, lead, lead_mirror, route, settings, stored, topic};
+use super::announcement::is_announced;
+use crate::leader::fleet_test::{Fleet, GROUP, clusters, id, lead, lead_mirror, route, settings, stored, topic};
 use crate::state::{Command, EventKind, TopicState};
 
 #[tokio::test(start_paused = true)]
@@ -277,4 +279,65 @@ async fn a_topic_whose_target_another_one_writes_waits_with_that_reason_and_is_r
     let revision = fleet.handle.state().revision();
     sleep(Duration::from_secs(60)).await;
     assert_eq!(fleet.handle.state().revision(), revision);
+}
+
+fn reason_of(fleet: &Fleet, name: &str) -> String {
+    let TopicState::Waiting(reason) = fleet.topic_state(name) else { panic!("{:?}", fleet.topic_state(name)) };
+    reason.to_string()
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_topic_for_which_a_pattern_needs_too_many_steps_waits_with_the_pattern() {
+    let (slow, name) = ("((?=a)a+)+b|a+-1".to_owned(), format!("{}-1", "a".repeat(60)));
+    let included = NameFilter { include: vec![slow.clone()], exclude: Vec::new() };
+    let excluded = NameFilter { include: vec![".*".to_owned()], exclude: vec![slow.clone()] };
+    for filter in [included, excluded] {
+        let fleet = lead(clusters(&[(&name, 1)]), RouteSettings { filter, ..settings() }).await;
+        fleet.until(|state| state.topics().len() == 1).await;
+        sleep(Duration::from_secs(10)).await;
+        assert!(reason_of(&fleet, &name).contains(&slow), "{}", reason_of(&fleet, &name));
+        assert_eq!(fleet.target.topic_id(&name), None);
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_copy_from_the_target_does_not_return_before_the_opposite_route_exists() {
+    let there = RouteSettings { rename: Some("source.{topic}".to_owned()), ..settings() };
+    let fleet = lead(clusters(&[("orders", 1), ("target.orders", 1)]), there.clone()).await;
+    fleet.until(|state| state.slots().len() == 1).await;
+    assert!(reason_of(&fleet, "target.orders").contains("a copy from cluster target"));
+
+    let rename = Some("target.{topic}".to_owned());
+    let back = RouteSettings { source: there.target.clone(), target: there.source.clone(), rename, ..there };
+    let add = Command::AddRoute { route: RouteName::new("back").unwrap(), settings: back };
+    fleet.handle.propose("test", add).await.unwrap();
+    fleet.until(|state| state.topics().len() == 1).await;
+    assert_eq!(
+        (fleet.target.topic_id("source.target.orders"), fleet.source.topic_id("target.source.orders")),
+        (None, None)
+    );
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_recreated_source_topic_does_not_give_its_settings_to_the_copy_of_the_old_one() {
+    for seconds in 20..32 {
+        let fleet = lead(clusters(&[("a", 1)]), settings()).await;
+        sleep(Duration::from_secs(seconds)).await;
+        fleet.source.delete_topic("a");
+        fleet.source.create_topic("a", 1);
+        fleet.source.set_config("a", "retention.ms", "1");
+        sleep(Duration::from_secs(30)).await;
+        assert_eq!(fleet.target.own_configs("a").get("retention.ms"), None, "after {seconds} s");
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn a_mirror_announces_a_topic_where_it_starts_before_a_worker_gets_it() {
+    let (source, target) = clusters(&[("a", 1)]);
+    source.append_text("a", 0, "k", "old", 1);
+    let fleet = lead_mirror((source, target), settings()).await;
+    fleet.until(|state| state.slots().len() == 1).await;
+    let GroupOffset { next_offset, metadata, .. } = fleet.source.group_offset(GROUP, "a", 0).unwrap();
+    let owner = StoredOffset::parse(next_offset, None, &metadata).owner().unwrap();
+    assert_eq!((next_offset, owner.epoch, is_announced(owner)), (NextOffset(1), Epoch(0), true));
 }

@@ -3,10 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use common::config::{ClusterConfig, OnDelete, RouteSettings};
-use common::ids::{Revision, RouteName, SessionId, TopicName};
+use common::ids::{FleetId, Revision, RouteName, SessionId, TopicId, TopicName};
 
 use super::origins::Origins;
-use crate::state::{State, Topic};
+use super::way_back;
+use crate::state::{State, Topic, TopicFacts};
 
 /// Topics that wait for a look.
 pub(crate) type Wishes = BTreeSet<(TopicName, Option<Revision>)>;
@@ -35,6 +36,11 @@ pub(crate) struct RouteView {
     pub written_by_others: BTreeSet<TopicName>,
     /// Where topics come from, if a route renames topics.
     pub origins: Origins,
+    /// For the way back of a switch: by source topic, the id of the topic from which the switched route has copied it.
+    pub originals: BTreeMap<TopicName, TopicId>,
+    /// Whether another route copies ACLs in the opposite direction.
+    pub gets_acls_back: bool,
+    pub fleet: FleetId,
 }
 
 impl RouteView {
@@ -74,8 +80,24 @@ impl RouteView {
                 .flat_map(|(_, other)| other.sources.keys().cloned())
                 .collect(),
             origins: Origins::of(state),
+            originals: way_back::originals(state, &route.settings),
+            gets_acls_back: state.routes().values().any(|other| {
+                let RouteSettings { source, target, copies_acls, .. } = &other.settings;
+                *copies_acls && !other.switched && (source, target) == (&route.settings.target, &route.settings.source)
+            }),
+            fleet: state.fleet().clone(),
             settings: route.settings.clone(),
         })
+    }
+
+    /// The facts about a topic, if it was ever ready to be copied.
+    pub fn facts(&self, topic: &TopicName) -> Option<TopicFacts> {
+        self.topics.get(topic)?.facts
+    }
+
+    /// Whether an operator accepts a new topic with this name.
+    pub fn is_accepting(&self, topic: &TopicName) -> bool {
+        self.topics.get(topic).is_some_and(|known| known.accepting.is_some())
     }
 
     /// The topics that wait for a look: new topics, and topics that an operator has resumed with `--continue`, with the revision of

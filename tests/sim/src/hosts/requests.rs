@@ -131,7 +131,14 @@ impl Request {
             }
             Self::ResumeTopic { route, topic, partition } => {
                 let accept_foreign_offsets = false;
-                let asked = v1::ResumeTopicRequest { context, route, topic, partition, accept_foreign_offsets };
+                let asked = v1::ResumeTopicRequest {
+                    context,
+                    route,
+                    topic,
+                    partition,
+                    accept_foreign_offsets,
+                    from_start: false,
+                };
                 admin.resume_topic(asked).await
             }
             Self::Move { partition, worker } => {

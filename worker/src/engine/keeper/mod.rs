@@ -351,7 +351,9 @@ impl Keeper {
     fn keep_plain(&mut self, cases: &mut [Case<'_>], now: Instant) {
         for case in cases {
             let is_by_records = |stored: &StoredOffset| {
+                // Under epoch 0, a mirror has only announced the partition.
                 stored.trail.is_none()
+                    && stored.epoch().0 > 0
                     && matches!(&stored.stored_by, StoredBy::Us(by) if by.owner != case.identity.owner)
             };
             if case.question.ask == Ask::Claim && case.stored.as_ref().is_some_and(is_by_records) {

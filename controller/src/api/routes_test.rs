@@ -1,0 +1,149 @@
+//! Routes that are added again, and the way back of a switch to a cluster that has changed.
+
+use kafka::memory::MemoryCluster;
+use proto::v1::{self, CheckOutcome};
+use tonic::Code;
+
+use super::served_test::{Served, add_cluster, add_route, context, until};
+
+async fn with_clusters() -> Served {
+    let served = Served::start().await;
+    for name in ["source", "target"] {
+        served.admin().await.add_cluster(add_cluster(name)).await.unwrap();
+    }
+    served
+}
+
+fn fill(cluster: &MemoryCluster, topic: &str, records: usize) {
+    for _ in 0..records {
+        cluster.append_text(topic, 0, "k", "v", 1);
+    }
+}
+
+/// Waits until a topic has a partition or a reason to wait, and returns the reason.
+async fn settled(served: &Served, route: &str, topic: &str, waits: bool) -> String {
+    let (admin, request) = (served.admin().await, v1::ListTopicsRequest { route: route.into(), topic: topic.into() });
+    until(|| async {
+        let topic = admin.clone().list_topics(request.clone()).await.ok()?.into_inner().topics.pop()?;
+        let is_settled = if waits { topic.state == "waiting" } else { topic.partitions > 0 && topic.reason.is_none() };
+        is_settled.then(|| topic.reason.unwrap_or_default().text)
+    })
+    .await
+}
+
+/// Route `r` has copied ten records of each topic and was switched while its source was lost.
+async fn switched(topics: &[&str]) -> Served {
+    let served = with_clusters().await;
+    let (mut admin, include) = (served.admin().await, vec![".*".to_owned()]);
+    for topic in topics {
+        served.source.create_topic(topic, 1);
+    }
+    admin.add_route(v1::AddRouteRequest { include: include.clone(), ..add_route("r") }).await.unwrap();
+    for topic in topics {
+        settled(&served, "r", topic, false).await;
+        fill(&served.source, topic, 10);
+        fill(&served.target, topic, 10);
+    }
+    served.source.set_unreachable(true);
+    admin
+        .pause_route(v1::PauseRouteRequest { context: context(), name: "r".into(), reason: String::new() })
+        .await
+        .unwrap();
+    let (source, target, way_back_of) = ("target".into(), "source".into(), "r".into());
+    admin.add_route(v1::AddRouteRequest { source, target, include, way_back_of, ..add_route("back") }).await.unwrap();
+    served
+}
+
+/// Where the way back continues with a topic.
+async fn stored(served: &Served, topic: &str) -> i64 {
+    let request = v1::ListRoutesRequest { name: "back".into(), ..Default::default() };
+    let group = served.admin().await.list_routes(request).await.unwrap().into_inner().routes.remove(0).group;
+    served.target.group_offset(&group, topic, 0).unwrap().next_offset.0
+}
+
+async fn check(served: &Served, route: &str, subject: &str) -> (CheckOutcome, Vec<String>) {
+    let reply = served.admin().await.check_route(v1::CheckRouteRequest { name: route.into() }).await.unwrap();
+    let check = reply.into_inner().checks.into_iter().find(|check| check.subject == subject).unwrap();
+    (check.outcome(), check.findings)
+}
+
+fn from_start(topic: &str) -> v1::ResumeTopicRequest {
+    let (route, topic) = ("back".into(), topic.into());
+    v1::ResumeTopicRequest { context: context(), route, topic, from_start: true, ..Default::default() }
+}
+
+#[tokio::test]
+async fn a_way_back_skips_the_copies_only_if_its_target_has_their_originals() {
+    let served = switched(&["intact", "missing", "empty", "used"]).await;
+    assert_eq!(check(&served, "r", "source").await.0, CheckOutcome::Unknown);
+    assert_eq!(check(&served, "r", "target").await.0, CheckOutcome::Passed);
+    ["missing", "empty", "used"].iter().for_each(|topic| served.source.delete_topic(topic));
+    for topic in ["empty", "used"] {
+        served.source.create_topic(topic, 1);
+    }
+    fill(&served.source, "used", 1);
+    served.source.set_unreachable(false);
+    for (topic, expected) in [("intact", 10), ("missing", 0), ("empty", 0)] {
+        settled(&served, "back", topic, false).await;
+        assert_eq!(stored(&served, topic).await, expected, "{topic}");
+    }
+    let reason = settled(&served, "back", "used", true).await;
+    assert!(reason.contains("`replisome topic resume --route back used --from-start`"), "{reason}");
+    assert_eq!(
+        check(&served, "back", "target").await,
+        (CheckOutcome::Failed, vec!["topic used was created again".into()])
+    );
+
+    let mut admin = served.admin().await;
+    assert_eq!(admin.resume_topic(from_start("intact")).await.unwrap_err().code(), Code::FailedPrecondition);
+    admin.resume_topic(from_start("used")).await.unwrap();
+    settled(&served, "back", "used", false).await;
+    assert_eq!((stored(&served, "used").await, stored(&served, "intact").await), (0, 10));
+    assert_eq!(check(&served, "back", "target").await.0, CheckOutcome::Passed);
+
+    served.source.delete_topic("intact");
+    assert!(settled(&served, "back", "intact", true).await.contains("--route back intact --from-start"));
+    admin.resume_topic(from_start("intact")).await.unwrap();
+    settled(&served, "back", "intact", false).await;
+    assert_eq!(stored(&served, "intact").await, 0);
+}
+
+#[tokio::test]
+async fn without_the_switched_route_a_way_back_does_not_guess_that_a_topic_is_the_original() {
+    let served = switched(&["orders"]).await;
+    let remove = v1::RemoveRouteRequest { context: context(), name: "r".into(), keep_offsets: true };
+    served.admin().await.remove_route(remove).await.unwrap();
+    served.source.set_unreachable(false);
+    let reason = settled(&served, "back", "orders", true).await;
+    assert!(reason.contains("cannot be recognised") && reason.contains("--continue"), "{reason}");
+}
+
+#[tokio::test]
+async fn a_repeated_route_matches_in_what_it_does_not_give_and_a_conflict_names_the_differences() {
+    let served = with_clusters().await;
+    let (mut admin, records) = (served.admin().await, v1::Engine::Records.into());
+    let first =
+        v1::AddRouteRequest { engine: records, include: vec!["a.*".into()], leave_topics: true, ..add_route("r") };
+    admin.add_route(first).await.unwrap();
+    assert!(admin.add_route(add_route("r")).await.unwrap().into_inner().existed);
+    let batches = v1::Engine::Batches.into();
+    let other =
+        v1::AddRouteRequest { engine: batches, include: vec!["b".into()], manage_topics: true, ..add_route("r") };
+    let refused = admin.add_route(other).await.unwrap_err();
+    let differences =
+        ": --include is 'a.*', not b; --engine is records, not batches; --manage-topics is off, not on; to";
+    assert!(refused.code() == Code::FailedPrecondition && refused.message().contains(differences), "{refused}");
+}
+
+#[tokio::test]
+async fn the_first_command_that_needs_a_newer_data_format_says_so() {
+    let served = with_clusters().await.restart().await;
+    let mut admin = served.admin().await;
+    let old = v1::AddRouteRequest { engine: v1::Engine::Records.into(), ..add_route("old") };
+    let mut notes = Vec::new();
+    for request in [old, add_route("old"), add_route("first"), add_route("second")] {
+        notes.push(admin.add_route(request).await.unwrap().into_inner().notes.concat());
+    }
+    assert_eq!(notes.iter().map(String::is_empty).collect::<Vec<_>>(), [true, true, false, true], "{notes:?}");
+    assert!(notes[2].contains("from format 7 to format 8") && notes[2].contains("format-7.backup"), "{notes:?}");
+}

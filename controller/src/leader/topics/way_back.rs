@@ -1,0 +1,129 @@
+//! Checks where the way back of a switch starts. Its first offsets are after the records that the switched route has copied, because
+//! its target has their originals. A rebuilt cluster or a recreated topic does not have them.
+//!
+//! ```text
+//! the target topic   never had a record          -> start at the first records
+//!                    is the original, by its id  -> start after the copies
+//!                    otherwise                   -> wait for an operator
+//! ```
+//!
+//! This applies until a topic has facts. From then on, the table knows the id of its target topic.
+
+use std::collections::BTreeMap;
+
+use common::config::RouteSettings;
+use common::identity::{StoredBy, StoredOffset};
+use common::ids::{Partition, TopicId, TopicName, TopicPartition};
+use common::offsets::NextOffset;
+use common::reason::Reason;
+use kafka::admin::{ClusterAdmin, OffsetQuery};
+use kafka::error::Error;
+use kafka::offsets::GroupOffset;
+
+use super::clusters::RouteClients;
+use super::decide::choices;
+use super::look::{Findings, Look, partitions_of};
+use super::view::RouteView;
+use crate::state::command::Finding;
+use crate::state::{EventKind, NewEvent, State, TopicFacts};
+
+/// By source topic of a way back: the id of the topic from which the switched route has copied it. Empty if that route is gone.
+pub(crate) fn originals(state: &State, settings: &RouteSettings) -> BTreeMap<TopicName, TopicId> {
+    let is_switched = |name: &&_| {
+        state.routes().get(*name).is_some_and(|other| other.switched && other.settings.target == settings.source)
+    };
+    let topics = settings.way_back_of.iter().filter(is_switched).flat_map(|name| state.topics_of(name));
+    topics
+        .map(|(_, topic)| (topic.target.clone(), topic.facts.map_or(TopicId::NONE, |facts| facts.source_topic_id)))
+        .collect()
+}
+
+/// Moves the first offsets of topics back, or changes their findings, if the target lacks the records before these offsets.
+pub(super) fn check(
+    view: &RouteView,
+    clients: &mut RouteClients,
+    targets: &BTreeMap<TopicName, TopicName>,
+    stored: &BTreeMap<TopicPartition, StoredOffset>,
+    findings: &mut Findings,
+    look: &mut Look,
+) -> Result<(), Error> {
+    if view.settings.way_back_of.is_none() {
+        return Ok(());
+    }
+    let first_offsets = |topic: &TopicName| {
+        stored.range(partitions_of(topic)).filter(|(_, offset)| offset.stored_by == StoredBy::OtherTool)
+    };
+    let is_starting = |topic: &TopicName| {
+        view.facts(topic).is_none() && !view.is_accepting(topic) && first_offsets(topic).next().is_some()
+    };
+    let starting = findings.iter().filter_map(|(topic, finding)| match finding {
+        Finding::Ready { facts, .. } if is_starting(topic) => Some((topic.clone(), *facts)),
+        _ => None,
+    });
+    let starting: BTreeMap<TopicName, TopicFacts> = starting.collect();
+    let at_target = |topic: &TopicName, partitions: u32| {
+        let name = targets[topic].clone();
+        (0..partitions).map(move |partition| TopicPartition::new(name.clone(), Partition(partition)))
+    };
+    let places = starting.keys().flat_map(first_offsets).map(|(place, _)| place.clone());
+    let earliest = offsets(&*clients.source, places, OffsetQuery::Earliest)?;
+    let places = starting.iter().flat_map(|(topic, facts)| at_target(topic, facts.partitions));
+    let ends = offsets(&*clients.target, places, OffsetQuery::HighWatermark)?;
+
+    let mut rewound = Vec::new();
+    for (topic, facts) in starting {
+        let original = view.originals.get(&topic);
+        let is_original = original.is_some_and(|id| !id.contradicts(facts.target_topic_id));
+        let skipped = first_offsets(&topic)
+            .filter(|(place, offset)| earliest[*place] != Ok(offset.position.next_offset))
+            .map(|(place, _)| Ok((place.clone(), earliest[place].clone()?)));
+        let skipped: Result<Vec<_>, Error> = skipped.collect();
+        let ends: Result<Vec<_>, Error> =
+            at_target(&topic, facts.partitions).map(|place| ends[&place].clone()).collect();
+        let is_empty = ends.map(|ends| ends.iter().all(|end| *end == NextOffset::ZERO));
+        let name = &targets[&topic];
+        let why = match (skipped, is_empty) {
+            (Ok(skipped), _) if skipped.is_empty() => continue,
+            (Ok(skipped), Ok(true)) => {
+                rewound.extend(skipped);
+                let text = format!(
+                    "target topic {name} does not have the records from before the switch, so topic {topic} is copied from its \
+                     first record"
+                );
+                look.warnings.push(NewEvent::new(EventKind::Topic, text).on_topic(&view.route, &topic));
+                continue;
+            }
+            _ if is_original => continue,
+            (Err(error), _) | (_, Err(error)) if error.is_retryable() => {
+                findings.remove(&topic);
+                continue;
+            }
+            (Err(error), _) | (_, Err(error)) => format!("cannot be checked ({error})"),
+            _ if view.settings.accept_foreign_offsets => continue,
+            _ if original.is_some() => "was created again and has records".to_owned(),
+            _ => "cannot be recognised without the switched route".to_owned(),
+        };
+        let text = format!(
+            "target topic {name} {why}, so it may lack the records from before the switch; {}",
+            choices(&view.route, &topic)
+        );
+        findings.insert(topic, Finding::Waiting(Reason::Waiting { text }));
+    }
+    if rewound.is_empty() {
+        return Ok(());
+    }
+    let plain =
+        |(place, next_offset)| (place, GroupOffset { next_offset, leader_epoch: None, metadata: String::new() });
+    clients.offsets.commit(&rewound.into_iter().map(plain).collect::<Vec<_>>())?.into_iter().collect()
+}
+
+/// One offset of each partition, or why it is unknown.
+fn offsets(
+    admin: &dyn ClusterAdmin,
+    places: impl Iterator<Item = TopicPartition>,
+    query: OffsetQuery,
+) -> Result<BTreeMap<TopicPartition, Result<NextOffset, Error>>, Error> {
+    let queries: Vec<_> = places.map(|place| (place, query)).collect();
+    let found = if queries.is_empty() { Vec::new() } else { admin.offsets(&queries)? };
+    Ok(queries.into_iter().map(|(place, _)| place).zip(found).collect())
+}

@@ -1,0 +1,136 @@
+//! What a cluster allows to whom: entries of its access control lists, and its SCRAM users.
+
+use std::fmt;
+
+/// The name for all resources, and the address of all hosts.
+pub const WILDCARD: &str = "*";
+/// The principal for all users.
+pub const ANYBODY: &str = "User:*";
+
+/// Kafka's `AclOperation`, by number.
+const OPERATIONS: [&str; 16] = [
+    "Unknown",
+    "Any",
+    "All",
+    "Read",
+    "Write",
+    "Create",
+    "Delete",
+    "Alter",
+    "Describe",
+    "ClusterAction",
+    "DescribeConfigs",
+    "AlterConfigs",
+    "IdempotentWrite",
+    "CreateTokens",
+    "DescribeTokens",
+    "TwoPhaseCommit",
+];
+
+/// An entry of an access control list.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct Acl {
+    pub resource: Resource,
+    /// A name, `*` for all names, or a prefix.
+    pub name: String,
+    pub is_prefix: bool,
+    pub principal: String,
+    pub host: String,
+    /// Kafka's number of the operation.
+    pub operation: i8,
+    /// Whether it allows or denies the operation.
+    pub allows: bool,
+}
+
+/// The kinds of resources that applications use, with Kafka's numbers (`ResourceType`).
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Resource {
+    Topic = 2,
+    Group = 3,
+    TransactionalId = 5,
+}
+
+/// A user who can log in with one SCRAM mechanism.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct ScramUser {
+    pub name: String,
+    /// Kafka's number of the mechanism (`ScramMechanism`).
+    pub mechanism: i8,
+}
+
+impl Acl {
+    /// Whether it applies to the resource with this name.
+    pub fn applies_to(&self, name: &str) -> bool {
+        if self.is_prefix { name.starts_with(&self.name) } else { self.name == name || self.name == WILDCARD }
+    }
+
+    /// Whether it allows or denies everything that the other one does.
+    pub fn covers(&self, other: &Self) -> bool {
+        let is_single = |acl: &Self| !acl.is_prefix && acl.name != WILDCARD;
+        let has_operation = match (self.operation_name(), other.operation_name()) {
+            ("All", _) => true,
+            ("Read" | "Write" | "Delete" | "Alter", "Describe") | ("AlterConfigs", "DescribeConfigs") => self.allows,
+            _ => self.operation == other.operation,
+        };
+        (self.resource, self.allows) == (other.resource, other.allows)
+            && self.applies_to(&other.name)
+            && (is_single(other) || !is_single(self))
+            && (self.principal == other.principal || self.principal == ANYBODY)
+            && (self.host == other.host || self.host == WILDCARD)
+            && has_operation
+    }
+
+    fn operation_name(&self) -> &'static str {
+        usize::try_from(self.operation).ok().and_then(|number| OPERATIONS.get(number)).unwrap_or(&OPERATIONS[0])
+    }
+}
+
+impl fmt::Display for Acl {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { name, principal, host, .. } = self;
+        let resource = match self.resource {
+            Resource::Topic => "topic",
+            Resource::Group => "group",
+            Resource::TransactionalId => "transactional id",
+        };
+        let (verb, prefix) = (if self.allows { "allow" } else { "deny" }, if self.is_prefix { " prefix" } else { "" });
+        write!(f, "{verb} {principal} {} on {resource}{prefix} {name}", self.operation_name())?;
+        if host == WILDCARD { Ok(()) } else { write!(f, " from host {host}") }
+    }
+}
+
+impl fmt::Display for ScramUser {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.mechanism {
+            1 => write!(f, "user {} with SCRAM-SHA-256", self.name),
+            2 => write!(f, "user {} with SCRAM-SHA-512", self.name),
+            other => write!(f, "user {} with SCRAM mechanism {other}", self.name),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn an_acl_covers_those_with_a_smaller_effect() {
+        let (name, principal, host) = ("t".to_owned(), "User:a".to_owned(), "h".to_owned());
+        let read =
+            Acl { resource: Resource::Topic, name, is_prefix: false, principal, host, operation: 3, allows: true };
+        assert_eq!(read.to_string(), "allow User:a Read on topic t from host h");
+        let describe = Acl { operation: 8, ..read.clone() };
+        for wider in [
+            read.clone(),
+            Acl { operation: 2, ..describe.clone() },
+            Acl { is_prefix: true, ..describe.clone() },
+            Acl { name: WILDCARD.to_owned(), ..describe.clone() },
+            Acl { host: WILDCARD.to_owned(), ..describe.clone() },
+            Acl { principal: ANYBODY.to_owned(), ..describe.clone() },
+        ] {
+            assert!(wider.covers(&describe) && !describe.covers(&wider), "{wider}");
+        }
+        let denied = |acl: &Acl| Acl { allows: false, ..acl.clone() };
+        assert!(!denied(&read).covers(&denied(&describe)) && !denied(&read).covers(&read));
+    }
+}
