@@ -1,20 +1,26 @@
 //! `replisome cluster …`: the Kafka clusters of a fleet.
 
 use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
 
 use clap::Subcommand;
 use common::config::ClientProperties;
 use common::ids::ClusterName;
 use kafka::properties::shown_bootstrap;
 use proto::v1::{
-    AddClusterRequest, Cluster, ClusterStatus, ListClustersRequest, RemoveClusterRequest, UpdateClusterRequest,
+    AddClusterRequest, ChangeReply, Cluster, ClusterStatus, ListClustersRequest, RemoveClusterRequest, Route,
+    UpdateClusterRequest,
 };
 use serde::Serialize;
 
 use super::print::{self, Row};
 use super::properties::PropertyArgs;
-use super::{Admin, Fleet, FleetArgs, units};
-use crate::failure::Failure;
+use super::{Admin, Fleet, FleetArgs, route, units};
+use crate::failure::{Exit, Failure};
+
+/// How long `cluster remove` waits for removed routes. They take about a second if their source answers.
+const ROUTES_GONE_MAX: Duration = Duration::from_secs(5);
+const LOOK_EVERY: Duration = Duration::from_millis(500);
 
 /// Manage Kafka clusters
 #[derive(clap::Args)]
@@ -174,30 +180,54 @@ async fn clusters(fleet: &Fleet, name: &str) -> Result<Vec<ClusterRow>, Failure>
 
 async fn list(fleet: Fleet) -> Result<(), Failure> {
     let rows = clusters(&fleet, "").await?;
-    print::list(fleet.format, &rows, "no clusters; add one with: replisome cluster add NAME --bootstrap HOST:PORT")
+    print::list(fleet.format, &rows, "no clusters; add one with: `replisome cluster add NAME --bootstrap HOST:PORT`")
 }
 
 async fn describe(fleet: Fleet, name: &ClusterName) -> Result<(), Failure> {
     let row = print::only(clusters(&fleet, name.as_str()).await?, &format!("cluster {name}"))?;
     print::object(fleet.format, &row, || {
-        let properties: Vec<String> = row.properties.iter().map(|(key, value)| format!("{key}={value}")).collect();
-        print::page(&[
+        let mut lines = vec![
             ("Name", row.name.clone()),
             ("Reachable", yes_or_no(row.reachable)),
             ("Error", row.error.clone().unwrap_or_default()),
             ("Kafka's id", row.kafka_id.clone().unwrap_or_default()),
             ("Routes", units::names(&row.routes)),
-            ("Properties", properties.join("\n")),
-        ])
+        ];
+        let names = std::iter::once("Properties").chain(std::iter::repeat(""));
+        lines.extend(names.zip(row.properties.iter().map(|(key, value)| format!("{key}={value}"))));
+        print::page(&lines)
     })
 }
 
 async fn remove(fleet: Fleet, name: &ClusterName) -> Result<(), Failure> {
+    let reply = remove_when_unused(&fleet, name.as_str(), ROUTES_GONE_MAX).await?;
+    print::change(
+        fleet.format,
+        &reply,
+        &format!("cluster {name} removed"),
+        &format!("cluster {name} was already removed"),
+    )
+}
+
+/// Removes a cluster. A removed route uses it until its workers have given its partitions back and its offsets are deleted: this
+/// waits for that, at most for `patience`.
+pub async fn remove_when_unused(fleet: &Fleet, name: &str, patience: Duration) -> Result<ChangeReply, Failure> {
     let call = async |mut admin: Admin, context| {
-        admin.remove_cluster(RemoveClusterRequest { context: Some(context), name: name.to_string() }).await
+        admin.remove_cluster(RemoveClusterRequest { context: Some(context), name: name.to_owned() }).await
     };
-    let gone = format!("cluster {name} was already removed");
-    fleet.change("replisome cluster list", &format!("cluster {name} removed"), &gone, call).await
+    let stays = |route: &Route| route.state != "leaving" && (route.source == name || route.target == name);
+    let deadline = Instant::now() + patience;
+    loop {
+        match fleet.client.change("replisome cluster list", call).await {
+            Err(failure) if failure.exit == Exit::Conflict => {
+                if Instant::now() > deadline || route::routes(fleet).await?.iter().any(stays) {
+                    return Err(failure);
+                }
+            }
+            outcome => return outcome,
+        }
+        tokio::time::sleep(LOOK_EVERY).await;
+    }
 }
 
 fn yes_or_no(is_so: bool) -> String {

@@ -1,6 +1,7 @@
 //! The fleet commands with one controller, and the commands for its data directory: their output on stdout and stderr,
 //! and their exit codes. Without Kafka: the clusters in these tests are unreachable.
 
+mod apply;
 mod data_directory;
 mod released;
 

@@ -7,8 +7,8 @@ use common::ids::{ClusterName, PoolName, TopicName};
 use common::text::{SAVE_AS_UTF_8, UNDECODED};
 use controller::api::check_new_route;
 use kafka::properties;
-use proto::v1::{AddRouteRequest, Engine, RouteOptions};
-use serde::{Deserialize, Serialize};
+use proto::v1::{AddRouteRequest, Delivery, Engine, RouteOptions};
+use serde::{Deserialize, Deserializer, Serialize};
 use toml::Value;
 
 use super::super::route_options::{Grace, OnDelete, Provenance};
@@ -40,6 +40,8 @@ pub struct RouteFile {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub engine: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub delivery: Option<String>,
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "text_or_time")]
     pub start: Option<String>,
     #[serde(default = "yes", skip_serializing_if = "Clone::clone")]
     pub manage_topics: bool,
@@ -73,6 +75,12 @@ pub struct RouteFile {
     /// Only for a route of the fleet.
     #[serde(skip)]
     pub switched: bool,
+    /// Only for a route of the fleet: whether it delivers exactly once.
+    #[serde(skip)]
+    pub is_exact: bool,
+    /// Only for a route of the fleet: the patterns in `exclude` that stand for topics that an operator removed.
+    #[serde(skip)]
+    pub removed: Vec<String>,
     /// Topics that are copied by name.
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub topics: BTreeMap<String, TopicFile>,
@@ -83,12 +91,21 @@ pub struct RouteFile {
 pub struct TopicFile {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub target: Option<String>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
+    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "text_or_time")]
     pub start: Option<String>,
 }
 
 fn yes() -> bool {
     true
+}
+
+/// A text, or one of TOML's own times as a text.
+fn text_or_time<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<String>, D::Error> {
+    match Value::deserialize(deserializer)? {
+        Value::String(text) => Ok(Some(text)),
+        Value::Datetime(time) => Ok(Some(time.to_string())),
+        other => Err(serde::de::Error::custom(format!("start: give a text or a time, not {other}"))),
+    }
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
@@ -152,6 +169,11 @@ impl FleetFile {
         if wrong.is_empty() { Ok(file) } else { Err(wrong) }
     }
 
+    /// Whether a text is a valid file without clusters and routes.
+    pub fn names_nothing(text: &str) -> bool {
+        toml::from_str(text) == Ok(Self::default())
+    }
+
     pub fn to_text(&self) -> String {
         toml::to_string_pretty(self).expect("texts, numbers and lists")
     }
@@ -164,6 +186,11 @@ impl RouteFile {
         Self { source, target, ..toml::from_str(text).expect("all other keys have defaults") }
     }
 
+    /// Whether the file demands that each record arrives once.
+    pub fn wants_exact(&self) -> bool {
+        self.delivery.as_deref() == Some("exactly-once")
+    }
+
     /// The request that adds the route.
     pub fn request(self, name: String) -> AddRouteRequest {
         let engine = match self.engine.as_deref() {
@@ -171,8 +198,10 @@ impl RouteFile {
             Some("batches") => Engine::Batches,
             _ => Engine::Unspecified,
         };
+        let delivery = if self.wants_exact() { Delivery::ExactlyOnce } else { Delivery::Unspecified };
         AddRouteRequest {
             name,
+            delivery: delivery.into(),
             engine: engine.into(),
             start: self.start.as_deref().and_then(|text| start::parse(text).ok()),
             source: self.source,
@@ -208,6 +237,12 @@ impl RouteFile {
         if !matches!(self.engine.as_deref(), None | Some("auto" | "records" | "batches")) {
             wrong.push("engine: must be auto, records or batches".to_owned());
         }
+        if !matches!(self.delivery.as_deref(), None | Some("at-least-once" | "exactly-once")) {
+            wrong.push("delivery: must be at-least-once or exactly-once".to_owned());
+        }
+        if self.wants_exact() && self.engine.as_deref() == Some("records") {
+            wrong.push("delivery: exactly-once needs whole batches: leave out engine".to_owned());
+        }
         let starts = self.topics.values().map(|topic| &topic.start).chain([&self.start]).flatten();
         wrong.extend(starts.filter_map(|text| start::parse(text).err()).map(|error| format!("start: {error}")));
         let names = self.topics.iter().flat_map(|(name, topic)| [Some(name), topic.target.as_ref()]).flatten();
@@ -241,6 +276,8 @@ mod tests {
         target = "east"
         include = ["orders.*"]
         pool = "near"
+        delivery = "exactly-once"
+        start = 2026-01-31 08:00:00+01:00
         on-delete = "keep"
         on-delete-after = "90m"
 
@@ -255,6 +292,9 @@ mod tests {
         assert_eq!((west["linger.ms"].as_str(), west["socket.keepalive.enable"].as_str()), ("20", "true"));
         let route = &file.routes["west-east"];
         assert!(route.manage_topics && !route.paused);
+        let request = route.clone().request("r".to_owned());
+        assert_eq!(request.delivery(), Delivery::ExactlyOnce);
+        assert_eq!(start::shown(request.start.as_ref()), "2026-01-31T07:00:00.000Z");
         assert_eq!(route.topics["customers"].target.as_deref(), Some("clients"));
         assert_eq!(FleetFile::parse(&file.to_text(), &BTreeSet::new()), Ok(file));
     }
@@ -276,6 +316,9 @@ mod tests {
             (&route("provenance = 'header'\ngroups = ['a']"), "--groups does not work with --provenance header"),
             (&route("provenance = 'header'\nengine = 'records'"), "--provenance header needs whole batches"),
             (&route("start = 'now'"), "start: give earliest, latest or a time"),
+            (&route("start = 2026-01-31"), "a time with its zone"),
+            (&route("delivery = 'once'"), "delivery: must be at-least-once or exactly-once"),
+            (&route("delivery = 'exactly-once'\nengine = 'records'"), "exactly-once needs whole batches"),
             (&route("topics = { 'a b' = {} }"), "topics: "),
             (&route(""), "source: there is no cluster \"a\""),
         ] {

@@ -10,23 +10,24 @@ mod file;
 mod plan;
 
 use std::collections::BTreeSet;
-use std::io::Read;
 use std::path::{Path, PathBuf};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use common::file::{SETTINGS_MIB_MAX, read_from};
+use common::plural::counted_with;
 use kafka::properties::is_needless_secret;
 use proto::v1::{
-    AddClusterRequest, AddRouteRequest, AddTopicRequest, ChangeReply, Cluster, Engine, ListClustersRequest,
-    ListTopicsRequest, PauseRouteRequest, RemoveClusterRequest, RemoveRouteRequest, RemoveTopicRequest, RequestContext,
-    ResumeRouteRequest, Route, Topic, TopicPatterns, UpdateClusterRequest, UpdateRouteRequest,
+    AddClusterRequest, AddRouteRequest, AddTopicRequest, ChangeReply, Cluster, Delivery, Engine, ListClustersRequest,
+    ListTopicsRequest, PauseRouteRequest, RemoveRouteRequest, RemoveTopicRequest, RequestContext, ResumeRouteRequest,
+    Route, Topic, TopicPatterns, UpdateClusterRequest, UpdateRouteRequest,
 };
 use serde::Serialize;
 use tonic::{Response, Status};
 
 use super::print::{self, Format};
 use super::route_options::Options;
-use super::{Admin, Fleet, FleetArgs, route, start};
-use crate::failure::Failure;
+use super::{Admin, Fleet, FleetArgs, cluster, route, start};
+use crate::failure::{Exit, Failure};
 use crate::output;
 use plan::plan;
 
@@ -35,7 +36,6 @@ pub use plan::Step;
 
 /// How long to wait until removed routes no longer use their clusters.
 const ROUTES_GONE_MAX: Duration = Duration::from_secs(60);
-const LOOK_EVERY: Duration = Duration::from_millis(200);
 
 /// Change clusters, routes and topics to what a file says
 #[derive(clap::Args)]
@@ -50,9 +50,12 @@ pub struct ApplyCommand {
     /// Show the changes without making them
     #[arg(long)]
     dry_run: bool,
-    /// Remove clusters, routes and topics that the file does not name
+    /// Remove clusters, routes and topics that the file does not name, and the stored offsets of these routes
     #[arg(long)]
     prune: bool,
+    /// Let --prune remove everything if the file names nothing
+    #[arg(long, requires = "prune")]
+    allow_empty: bool,
     #[command(flatten)]
     fleet: FleetArgs,
 }
@@ -61,6 +64,8 @@ pub struct ApplyCommand {
 #[derive(Serialize)]
 struct Applied {
     changes: Vec<String>,
+    /// For each change: old and new values, and what is deleted.
+    details: Vec<Vec<String>>,
     dry_run: bool,
     /// What only the fleet has.
     left: Vec<String>,
@@ -69,17 +74,24 @@ struct Applied {
 impl ApplyCommand {
     pub fn run(self) -> Result<(), Failure> {
         let text = read(&self.file)?;
+        // An empty file is more often the output of a failed command than a wish.
+        if self.prune && !self.allow_empty && FleetFile::names_nothing(&text) {
+            return Err(Failure::usage(format!(
+                "--file {}: it names no cluster and no route, so --prune would remove everything, with the stored offsets; \
+                 nothing was changed; if you want that, add --allow-empty",
+                self.file.display()
+            )));
+        }
         self.fleet.run(async |fleet| apply(fleet, &text, &self.file, self.dry_run, self.prune).await)
     }
 }
 
 fn read(path: &Path) -> Result<String, Failure> {
-    let mut bytes = Vec::new();
     let read = match path.to_str() {
-        Some("-") => std::io::stdin().read_to_end(&mut bytes),
-        _ => std::fs::File::open(path).and_then(|mut file| file.read_to_end(&mut bytes)),
+        Some("-") => read_from(std::io::stdin(), SETTINGS_MIB_MAX),
+        _ => common::file::read(path, SETTINGS_MIB_MAX),
     };
-    let text = read.map_err(|error| error.to_string()).and_then(|_| common::text::decode(&bytes));
+    let text = read.map_err(|error| error.to_string()).and_then(|bytes| common::text::decode(&bytes));
     text.map_err(|why| Failure::usage(format!("--file {}: {why}", path.display())))
 }
 
@@ -93,31 +105,35 @@ async fn apply(fleet: Fleet, text: &str, path: &Path, dry_run: bool, prune: bool
     for Properties(properties) in wanted.clusters.values_mut() {
         properties.retain(|key, _| !is_needless_secret(key));
     }
-    let (steps, left) = plan(&current, &wanted, prune).map_err(|wrong| Failure::conflict(in_file(wrong).text))?;
+    let (steps, left) =
+        plan(&current, &wanted, prune).map_err(|wrong| Failure { exit: Exit::Conflict, ..in_file(wrong) })?;
     let changes: Vec<String> = steps.iter().map(Step::to_string).collect();
-    for (number, step) in steps.into_iter().enumerate().filter(|_| !dry_run) {
-        let what = step.to_string();
-        match make(&fleet, step).await {
-            Ok(reply) => print::notes(&reply),
-            Err(Failure { exit, text }) => {
-                let rest = changes.len() - number;
-                let text = format!(
-                    "{what}: {text}; {number} changes were made, {rest} remain: correct the cause and repeat the command"
+    let details: Vec<Vec<String>> = steps.iter().map(|step| step.details(&current)).collect();
+    for (number, step) in steps.into_iter().enumerate() {
+        if !dry_run {
+            let reply = make(&fleet, step).await.map_err(|Failure { exit, text }| {
+                let made = counted_with(number, "change", ["was", "were"]);
+                let rest = format!(
+                    "{made} made, and {}: correct the cause and repeat the command",
+                    counted_with(changes.len() - number, "change", ["remains", "remain"])
                 );
-                return Err(Failure { exit, text });
-            }
+                Failure { exit, text: format!("{}: {text}", changes[number]) }.with_lines([rest])
+            })?;
+            print::notes(&reply);
         }
-        if matches!(fleet.format, Format::Table) {
-            output::result(&what)?;
+        if fleet.format == Format::Table {
+            print::message(&changes[number], "")?;
+            details[number].iter().try_for_each(|detail| print::message(detail, "  "))?;
         }
     }
     if fleet.format == Format::Json {
-        return print::json(&Applied { changes, dry_run, left });
+        return print::json(&Applied { changes, details, dry_run, left });
     }
-    if changes.is_empty() {
+    if changes.is_empty() && wanted == FleetFile::default() {
+        output::note("the file names no cluster and no route; nothing was changed");
+    } else if changes.is_empty() {
         output::note("the fleet is already as the file says; nothing was changed");
     } else if dry_run {
-        changes.iter().try_for_each(output::result)?;
         output::note("nothing was changed, because of --dry-run");
     }
     if !left.is_empty() {
@@ -129,7 +145,7 @@ async fn apply(fleet: Fleet, text: &str, path: &Path, dry_run: bool, prune: bool
 /// Prints the whole fleet as a file for `replisome apply`.
 pub async fn export(fleet: Fleet) -> Result<(), Failure> {
     route::check_leader(&fleet).await?;
-    output::result(current(&fleet).await?.to_text().trim_end())
+    output::verbatim(current(&fleet).await?.to_text().trim_end())
 }
 
 /// Reads the fleet.
@@ -145,9 +161,10 @@ async fn current(fleet: &Fleet) -> Result<FleetFile, Failure> {
     for route in routes.into_iter().filter(|route| route.state != "leaving") {
         file.routes.insert(route.name.clone(), of_route(route)?);
     }
-    for Topic { route, topic, target_topic, start, .. } in topics.into_iter().filter(|topic| topic.by_name) {
+    let is_named = |topic: &Topic| topic.by_name && topic.state != "leaving";
+    for Topic { route, topic, target_topic, start, .. } in topics.into_iter().filter(is_named) {
         let Some(route) = file.routes.get_mut(&route) else { continue };
-        let target = Some(target_topic).filter(|target| *target != topic);
+        let target = Some(target_topic).filter(|target| *target != topic || !route.rename.is_empty());
         let start = start.as_ref().map(|start| start::shown(Some(start)));
         let start = start.filter(|text| start::parse(text).is_ok());
         route.topics.insert(topic, TopicFile { target, start });
@@ -162,9 +179,12 @@ pub fn of_route(route: Route) -> Result<RouteFile, Failure> {
     let start = Some(start::shown(route.start.as_ref())).filter(|start| start != "earliest");
     // Topics that an operator removed are excluded by name.
     let removed = route.removed_topics.iter().map(|topic| regex::escape(topic));
+    let removed: Vec<String> = removed.filter(|pattern| !route.exclude.contains(pattern)).collect();
     let Options { provenance, on_delete, on_delete_after, acls, rewind_groups, mm2_checkpoints } = Options::of(&route);
     Ok(RouteFile {
-        exclude: route.exclude.into_iter().chain(removed).collect(),
+        is_exact: route.delivery() == Delivery::ExactlyOnce,
+        exclude: [route.exclude, removed.clone()].concat(),
+        removed,
         include: route.include,
         engine: Some(engine.to_owned()),
         start,
@@ -212,6 +232,7 @@ pub async fn make(fleet: &Fleet, step: Step) -> Result<ChangeReply, Failure> {
                 name: route.name,
                 options: route.options,
                 engine: keys.contains(&"engine").then_some(route.engine),
+                delivery: keys.contains(&"delivery").then_some(route.delivery),
                 include: patterns("include", route.include),
                 exclude: patterns("exclude", route.exclude),
                 groups: patterns("groups", route.groups),
@@ -236,13 +257,7 @@ pub async fn make(fleet: &Fleet, step: Step) -> Result<ChangeReply, Failure> {
             };
             fleet.client.change(find_out, call).await
         }
-        Step::RemoveCluster(name) => {
-            wait_for_routes(fleet, &name).await?;
-            named(fleet, name, async |mut admin: Admin, context, name| {
-                admin.remove_cluster(RemoveClusterRequest { context, name }).await
-            })
-            .await
-        }
+        Step::RemoveCluster(name) => cluster::remove_when_unused(fleet, &name, ROUTES_GONE_MAX).await,
         Step::RemoveRoute(name) => {
             named(fleet, name, async |mut admin: Admin, context, name| {
                 admin.remove_route(RemoveRouteRequest { context, name, keep_offsets: false }).await
@@ -285,18 +300,4 @@ async fn named(
 ) -> Result<ChangeReply, Failure> {
     let call = async |admin: Admin, context| call(admin, Some(context), name.clone()).await;
     fleet.client.change("replisome route export", call).await
-}
-
-/// Waits until no removed route uses a cluster any more: its workers give its partitions back first.
-async fn wait_for_routes(fleet: &Fleet, cluster: &str) -> Result<(), Failure> {
-    let deadline = Instant::now() + ROUTES_GONE_MAX;
-    loop {
-        let routes = route::routes(fleet).await?;
-        let uses = |route: &&Route| route.state == "leaving" && (route.source == cluster || route.target == cluster);
-        let Some(route) = routes.iter().find(uses) else { return Ok(()) };
-        if Instant::now() > deadline {
-            return Err(Failure::conflict(format!("route {} still uses it: see replisome status", route.name)));
-        }
-        tokio::time::sleep(LOOK_EVERY).await;
-    }
 }

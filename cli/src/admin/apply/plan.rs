@@ -3,7 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 
+use common::command;
 use common::config::TOPIC;
+use toml::Value;
 
 use super::file::{FleetFile, Properties, RouteFile, TopicFile};
 
@@ -44,10 +46,42 @@ impl fmt::Display for Step {
     }
 }
 
+impl Step {
+    /// What the step does to this fleet, beyond its name: old and new values, and what is deleted.
+    pub fn details(&self, fleet: &FleetFile) -> Vec<String> {
+        match self {
+            Self::RemoveRoute(_) => vec!["its stored offsets are deleted".to_owned()],
+            Self::AddCluster(_, Properties(properties)) => {
+                properties.iter().map(|(key, value)| format!("{key}: {value:?}")).collect()
+            }
+            Self::UpdateCluster(name, set, unset) => {
+                let shown =
+                    |value: Option<&String>| value.map_or_else(|| "not set".to_owned(), |text| format!("{text:?}"));
+                let change =
+                    |key| format!("{key}: {} -> {}", shown(fleet.clusters[name].0.get(key)), shown(set.get(key)));
+                set.keys().chain(unset).map(change).collect()
+            }
+            Self::AddRoute(_, route) => {
+                let keys = toml::Table::try_from(route).expect("texts, numbers and lists").into_iter();
+                keys.filter(|(key, _)| key != "topics").map(|(key, value)| format!("{key}: {value}")).collect()
+            }
+            Self::UpdateRoute(name, route, _) => differences(&fleet.routes[name], route)
+                .map(|(key, old, new)| format!("{key}: {old} -> {new}"))
+                .collect(),
+            Self::AddTopic(_, _, TopicFile { target, start }) => {
+                let keys = [("target", target), ("start", start)].into_iter();
+                keys.filter_map(|(key, value)| Some(format!("{key}: {:?}", value.as_ref()?))).collect()
+            }
+            Self::RemoveTopic(..) => vec!["the route's patterns do not add it again".to_owned()],
+            Self::PauseRoute(_) | Self::ResumeRoute(_) | Self::RemoveCluster(_) => Vec::new(),
+        }
+    }
+}
+
 /// The changes, and what exists only in the fleet. With `prune` that is removed.
 ///
 /// # Errors
-/// If a route would get other clusters, or be resumed after a switch.
+/// If a route would get other clusters or be resumed after a switch, or a topic would get another target.
 pub fn plan(fleet: &FleetFile, wanted: &FleetFile, prune: bool) -> Result<(Vec<Step>, Vec<String>), Vec<String>> {
     let (mut steps, mut left, mut wrong) = (Vec::new(), Vec::new(), Vec::new());
     let mut remove = |what: String, step: Step| if prune { steps.push(step) } else { left.push(what) };
@@ -69,14 +103,14 @@ pub fn plan(fleet: &FleetFile, wanted: &FleetFile, prune: bool) -> Result<(Vec<S
             None => steps.push(Step::AddRoute(name.clone(), Box::new(route.clone()))),
             Some(known) if (&known.source, &known.target) != (&route.source, &route.target) => wrong.push(format!(
                 "routes.{name}: it copies from {} to {}, and its clusters cannot be changed: choose another name, or remove it \
-                 first: replisome route remove {name}",
-                known.source, known.target
+                 first: {}",
+                known.source, known.target, command!("replisome route remove {}", name)
             )),
             Some(known) if known.switched && !route.paused => wrong.push(format!(
-                "routes.{name}: it was switched and cannot be resumed: get the current routes with replisome route export"
+                "routes.{name}: it was switched and cannot be resumed: get the current routes with `replisome route export`"
             )),
             Some(known) => {
-                let keys = differences(known, route);
+                let keys: Vec<_> = differences(known, route).map(|(key, ..)| key).collect();
                 if !keys.is_empty() {
                     steps.push(Step::UpdateRoute(name.clone(), Box::new(route.clone()), keys));
                 }
@@ -87,8 +121,18 @@ pub fn plan(fleet: &FleetFile, wanted: &FleetFile, prune: bool) -> Result<(Vec<S
         }
         let no_topics = BTreeMap::new();
         let topics = known.map_or(&no_topics, |known| &known.topics);
-        for (topic, settings) in route.topics.iter().filter(|(topic, _)| !topics.contains_key(*topic)) {
-            steps.push(Step::AddTopic(name.clone(), topic.clone(), settings.clone()));
+        for (topic, settings) in &route.topics {
+            let Some(known) = topics.get(topic) else {
+                steps.push(Step::AddTopic(name.clone(), topic.clone(), settings.clone()));
+                continue;
+            };
+            let known = known.target.as_ref().unwrap_or(topic);
+            if let Some(wanted) = settings.target.as_ref().filter(|wanted| *wanted != known) {
+                wrong.push(format!(
+                    "routes.{name}.topics.{topic}: it is copied to topic {known}; to copy it to {wanted}, remove it first: {}",
+                    command!("replisome topic remove --route {} {}", name, topic)
+                ));
+            }
         }
         for topic in topics.keys().filter(|topic| !route.topics.contains_key(*topic)) {
             if prune {
@@ -120,29 +164,44 @@ fn update_cluster(name: &str, known: &Properties, wanted: &Properties) -> Option
     (!set.is_empty() || !unset.is_empty()).then(|| Step::UpdateCluster(name.to_owned(), set, unset))
 }
 
-/// The keys of settings that differ. The start of a route counts only when it is added, and `auto` accepts every engine.
-fn differences(known: &RouteFile, wanted: &RouteFile) -> Vec<&'static str> {
-    let sorted = |patterns: &[String]| patterns.iter().cloned().collect::<BTreeSet<_>>();
-    let is_other = |known: &[String], wanted: &[String]| sorted(known) != sorted(wanted);
-    let engine = wanted.engine.as_ref().filter(|engine| *engine != "auto");
-    let all = [
-        ("include", is_other(&known.include, &wanted.include)),
-        ("exclude", is_other(&known.exclude, &wanted.exclude)),
-        ("engine", engine.is_some() && engine != known.engine.as_ref()),
-        ("manage-topics", known.manage_topics != wanted.manage_topics),
-        ("pool", known.pool != wanted.pool),
-        ("continue", known.accept_foreign_offsets != wanted.accept_foreign_offsets),
-        ("groups", is_other(&known.groups, &wanted.groups)),
-        ("exclude-groups", is_other(&known.exclude_groups, &wanted.exclude_groups)),
-        ("rename", known.rename != wanted.rename && !(known.rename.is_empty() && wanted.rename == TOPIC)),
-        ("provenance", known.provenance != wanted.provenance),
-        ("on-delete", known.on_delete != wanted.on_delete),
-        ("on-delete-after", known.on_delete_after != wanted.on_delete_after),
-        ("acls", known.acls != wanted.acls),
-        ("rewind-groups", known.rewind_groups != wanted.rewind_groups),
-        ("mm2-checkpoints", known.mm2_checkpoints != wanted.mm2_checkpoints),
-    ];
-    all.into_iter().filter_map(|(key, is_other)| is_other.then_some(key)).collect()
+/// The settings that differ, each with its key, its old value and its new one. The start of a route counts only when it is added,
+/// `auto` accepts every engine, and `at-least-once` every delivery.
+fn differences(known: &RouteFile, wanted: &RouteFile) -> impl Iterator<Item = (&'static str, Value, Value)> {
+    let engine = wanted.engine.as_ref().filter(|engine| *engine != "auto").or(known.engine.as_ref());
+    let new = settings(wanted, engine, known.is_exact || wanted.wants_exact(), &known.removed);
+    let old = settings(known, known.engine.as_ref(), known.is_exact, &known.removed);
+    old.into_iter().zip(new).filter(|(old, new)| old != new).map(|((key, old), (_, new))| (key, old, new))
+}
+
+/// The settings that an update can change, in a form in which equal ones are equal.
+fn settings(
+    route: &RouteFile,
+    engine: Option<&String>,
+    is_exact: bool,
+    removed: &[String],
+) -> [(&'static str, Value); 16] {
+    fn value(value: impl serde::Serialize) -> Value {
+        Value::try_from(value).expect("texts, numbers and lists")
+    }
+    let exclude = route.exclude.iter().filter(|pattern| !removed.contains(pattern));
+    [
+        ("include", value(BTreeSet::from_iter(&route.include))),
+        ("exclude", value(BTreeSet::from_iter(exclude))),
+        ("engine", value(engine.map_or("auto", String::as_str))),
+        ("delivery", value(if is_exact { "exactly-once" } else { "at-least-once" })),
+        ("manage-topics", value(route.manage_topics)),
+        ("pool", value(&route.pool)),
+        ("continue", value(route.accept_foreign_offsets)),
+        ("groups", value(BTreeSet::from_iter(&route.groups))),
+        ("exclude-groups", value(BTreeSet::from_iter(&route.exclude_groups))),
+        ("rename", value(if route.rename.is_empty() { TOPIC } else { &route.rename })),
+        ("provenance", value(route.provenance)),
+        ("on-delete", value(route.on_delete)),
+        ("on-delete-after", value(route.on_delete_after)),
+        ("acls", value(route.acls)),
+        ("rewind-groups", value(route.rewind_groups)),
+        ("mm2-checkpoints", value(route.mm2_checkpoints)),
+    ]
 }
 
 #[cfg(test)]
@@ -183,6 +242,36 @@ mod tests {
         assert_eq!(shown(FLEET, FLEET, true), (Vec::new(), Vec::new()));
         let other_order = FLEET.replace(r#"["x", "y"]"#, r#"["y", "x"]"#).replace("\"batches\"", "\"auto\"");
         assert_eq!(shown(FLEET, &other_order, true), (Vec::new(), Vec::new()));
+    }
+
+    #[test]
+    fn the_details_have_old_and_new_values_and_name_what_is_deleted() {
+        let wanted = "[clusters.a]\nbootstrap.servers = 'a:2'\n[clusters.b]\nbootstrap.servers = 'b:1'\n\
+                      [routes.r]\nsource = 'a'\ntarget = 'b'\ninclude = ['x']\ndelivery = 'exactly-once'\ntopics.one = {}";
+        let (steps, _) = plan(&file(FLEET), &file(wanted), true).unwrap();
+        let details: Vec<String> = steps.iter().flat_map(|step| step.details(&file(FLEET))).collect();
+        let expected = [
+            "its stored offsets are deleted",
+            r#"bootstrap.servers: "a:1" -> "a:2""#,
+            r#"client.rack: "r1" -> not set"#,
+            r#"include: ["x", "y"] -> ["x"]"#,
+            r#"delivery: "at-least-once" -> "exactly-once""#,
+        ];
+        assert_eq!(details, expected);
+    }
+
+    #[test]
+    fn another_target_of_a_topic_is_refused() {
+        let refused =
+            plan(&file(FLEET), &file(&FLEET.replace("one = {}", "one = { target = 'two' }")), false).unwrap_err();
+        assert!(refused[0].contains("it is copied to topic one; to copy it to two, remove it first"), "{refused:?}");
+    }
+
+    #[test]
+    fn a_removed_topic_is_no_difference() {
+        let mut fleet = file(&FLEET.replace("engine =", "exclude = ['old']\nengine ="));
+        fleet.routes.get_mut("r").unwrap().removed = vec!["old".to_owned()];
+        assert_eq!(plan(&fleet, &file(FLEET), true), Ok((Vec::new(), Vec::new())));
     }
 
     #[test]
