@@ -1,6 +1,6 @@
 //! Handles bytes as the files and values that users give to commands, for fuzzing. Follows no references.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::path::Path;
 
 use kafka::properties::{PropertiesFile, check_for_table, shown_bootstrap};
@@ -17,8 +17,8 @@ pub fn file(bytes: &[u8]) {
     let _ = other_tools::recognize(bytes);
     if let Ok(PropertiesFile { properties, .. }) = PropertiesFile::parse(bytes) {
         let _ = (check_for_table(&properties), shown_bootstrap(&properties));
-        let setup = other_tools::of_mirror_maker_2(&properties.0);
-        let _ = setup.map(|setup| import::converted(&setup, &properties.0, Path::new("file")).to_text());
+        let setup = other_tools::mirror_maker_2::read(&properties.0);
+        let _ = setup.map(|read| import::converted(&read.setup, Path::new("file")).map(|fleet| fleet.to_text()));
     }
     let Ok(text) = common::text::decode(bytes) else { return };
     config_file::examine(&text);
@@ -30,7 +30,7 @@ pub fn file(bytes: &[u8]) {
         );
     }
     let (line, rest) = text.split_once('\n').unwrap_or((&text, ""));
-    import::positions::note(line.as_bytes(), rest.as_bytes(), "west", &mut BTreeMap::new());
+    let _ = import::positions::Positions::default().note(line.as_bytes(), rest.as_bytes(), "west");
     let _ =
         (values::host_and_port(line), values::memory_bytes(line), values::duration(line), values::long_duration(line));
     let _ = (start::parse(line), whitelist::pattern("--whitelist", line));

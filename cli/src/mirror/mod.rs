@@ -16,7 +16,6 @@
 mod args;
 mod backlog;
 mod config;
-mod java_regex;
 mod metric_names;
 mod peer;
 mod preflight;

@@ -4,8 +4,8 @@
 use common::config::NameFilter;
 use controller::leader::topics::NameMatcher;
 
-use super::java_regex;
 use crate::failure::Failure;
+use crate::java_regex;
 
 /// Parses a list of topics like MirrorMaker: commas separate alternatives, and spaces and outer quotes are removed. Returns
 /// the regular expression, which must match whole names. `flag` is the flag for errors.

@@ -3,9 +3,12 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-use kafka::properties::may_be_shown;
+use common::command;
+use common::shell::Command;
+use kafka::properties::{holds_secret, may_be_shown};
 
 use super::Properties;
+use super::keys::Entry;
 
 /// The placeholder for a secret. The user must create the file.
 const SECRET: &str = "${file:PATH}";
@@ -16,11 +19,15 @@ const MECHANISMS: [&str; 6] = ["PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "GSSAP
 pub struct Setup {
     /// The tool, and how Replisome differs from it.
     pub tool: &'static str,
-    /// The client properties of each cluster.
-    pub clusters: BTreeMap<String, Properties>,
+    pub clusters: BTreeMap<String, Connection>,
     /// The routes to add.
     pub routes: Vec<Route>,
+    /// Why the routes would not copy what the tool copies.
+    pub refusals: Vec<String>,
 }
+
+/// The client properties that connect to a cluster, each with its origin in the file.
+pub type Connection = BTreeMap<String, Entry>;
 
 /// One direction of copying.
 #[derive(Default)]
@@ -38,95 +45,74 @@ pub struct Route {
     pub exclude_groups: Vec<String>,
     /// The template for topic names at the target, if they change.
     pub rename: Option<String>,
+    /// Whether partitions without a position skip their existing records.
+    pub starts_at_end: bool,
 }
 
-impl Setup {
-    /// Example commands, for files that name no clusters and topics.
-    pub fn unknown() -> String {
-        let clusters = ["west", "east"].map(|name| {
-            let address = ("bootstrap.servers".to_owned(), format!("{name}:9092"));
-            (name.to_owned(), Properties::from([address]))
-        });
-        let route = Route {
-            source: "west".to_owned(),
-            target: "east".to_owned(),
-            include: vec!["orders.*".to_owned()],
-            ..Route::default()
-        };
-        Self { tool: "", clusters: clusters.into(), routes: vec![route] }.commands().join("\n")
-    }
-
-    fn commands(&self) -> Vec<String> {
-        let clusters = self.clusters.iter().map(|(name, properties)| cluster(name, properties));
-        clusters.chain(self.routes.iter().map(Route::command)).collect()
-    }
-}
+/// Example commands, for files that name no clusters and topics.
+pub const EXAMPLE: &str = "`replisome cluster add west --bootstrap west:9092` `replisome cluster add east --bootstrap east:9092` \
+                           `replisome route add west-east --source west --target east --include 'orders.*'`";
 
 impl fmt::Display for Setup {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let commands = self.commands().join("\n");
-        write!(f, "is a configuration of {}. In a fleet, these commands do the same:\n{commands}", self.tool)?;
-        let is_reverse = |one: &Route, other: &Route| one.source == other.target && one.target == other.source;
-        if self.routes.iter().any(|one| self.routes.iter().any(|other| is_reverse(one, other))) {
-            write!(f, "\nRoutes in both directions must not copy the same topics: records would be copied in a loop.")?;
+        write!(f, "is a configuration of {}. ", self.tool)?;
+        if !self.refusals.is_empty() {
+            return write!(f, "A fleet cannot do the same: {}.", self.refusals.join("; "));
         }
-        if commands.contains(SECRET) {
-            write!(f, "\nPATH is a file with the value, which is a secret.")?;
+        let clusters = self.clusters.iter().map(|(name, connection)| cluster(name, connection));
+        let commands: Vec<String> =
+            clusters.chain(self.routes.iter().map(Route::command)).map(|one| one.to_string()).collect();
+        write!(f, "In a fleet, these commands copy the same topics: {}", commands.join(" "))?;
+        let loops = |one: &Route, other: &Route| {
+            one.source == other.target && one.target == other.source && one.rename.is_none()
+        };
+        if self.routes.iter().any(|one| self.routes.iter().any(|other| loops(one, other))) {
+            write!(f, " Routes in both directions must not copy the same topics: records would be copied in a loop.")?;
+        }
+        if commands.iter().any(|command| command.contains(SECRET)) {
+            write!(f, " PATH is a file with the value, which is a secret.")?;
         }
         Ok(())
     }
 }
 
-/// What a fleet needs to connect to a cluster. `refer` tells where the secret of a property is.
-pub fn connection(properties: &Properties, refer: impl Fn(&str) -> String) -> Properties {
-    // Security properties have no usable defaults. All other properties do.
-    let is_needed = |key: &&String| ["security.", "sasl.", "ssl."].iter().any(|start| key.starts_with(start));
-    let needed = properties.keys().filter(is_needed).map(|key| {
-        let value = &properties[key];
-        let is_open = may_be_shown(key) || key == "sasl.mechanism" && MECHANISMS.contains(&value.as_str());
-        let value = if is_open || value.starts_with("${") { value.clone() } else { refer(key) };
-        (key.clone(), value)
-    });
-    needed.collect()
+/// The properties of a connection. `refer` gives the reference that replaces a secret.
+pub fn without_secrets(connection: &Connection, mut refer: impl FnMut(&Entry) -> String) -> Properties {
+    let property = |(name, entry): (&String, &Entry)| {
+        let value = entry.value.trim();
+        let is_open = match name.as_str() {
+            "bootstrap.servers" | "config.providers" => true,
+            "sasl.mechanism" if MECHANISMS.contains(&value) => true,
+            _ if name.starts_with("config.providers.") => {
+                [".class", ".paths", ".pattern"].iter().any(|end| name.ends_with(end))
+            }
+            _ => may_be_shown(name),
+        };
+        let is_reference = value.contains("${") && !holds_secret(name, value);
+        (name.clone(), if is_open || is_reference { value.to_owned() } else { refer(entry) })
+    };
+    connection.iter().map(property).collect()
 }
 
-fn cluster(name: &str, properties: &Properties) -> String {
-    let bootstrap = properties.get("bootstrap.servers").map_or("HOST:PORT", String::as_str);
-    let mut command = format!("  replisome cluster add {} --bootstrap {}", quoted(name), quoted(bootstrap));
-    for (key, value) in connection(properties, |_| SECRET.to_owned()) {
-        command.push_str(&format!(" --property {}", quoted(&format!("{key}={value}"))));
-    }
-    command
+fn cluster(name: &str, connection: &Connection) -> Command {
+    let mut properties = without_secrets(connection, |_| SECRET.to_owned());
+    let bootstrap = properties.remove("bootstrap.servers").unwrap_or_else(|| "HOST:PORT".to_owned());
+    command!("replisome cluster add {} --bootstrap {}", name, bootstrap)
+        .with("--property", properties.iter().map(|(key, value)| format!("{key}={value}")))
 }
 
 impl Route {
-    fn command(&self) -> String {
-        let Self { source, target, .. } = self;
-        let name = quoted(&format!("{source}-{target}")).into_owned();
-        let mut command =
-            format!("  replisome route add {name} --source {} --target {}", quoted(source), quoted(target));
-        let rename = self.rename.iter().cloned().collect();
-        for (flag, expressions) in [
-            ("include", &self.include),
-            ("exclude", &self.exclude),
-            ("groups", &self.groups),
-            ("exclude-groups", &self.exclude_groups),
-            ("rename", &rename),
-        ] {
-            for expression in expressions {
-                command.push_str(&format!(" --{flag} {}", quoted(expression)));
-            }
-        }
-        command
+    pub fn name(&self) -> String {
+        format!("{}-{}", self.source, self.target)
     }
-}
 
-/// Quotes a text as one shell word.
-fn quoted(text: &str) -> std::borrow::Cow<'_, str> {
-    let is_plain = |c: char| c.is_ascii_alphanumeric() || matches!(c, '.' | '-' | '_' | ':' | ',' | '/' | '=');
-    if !text.is_empty() && text.chars().all(is_plain) {
-        text.into()
-    } else {
-        format!("'{}'", text.replace('\'', "'\\''")).into()
+    fn command(&self) -> Command {
+        command!("replisome route add {} --source {} --target {}", self.name(), self.source, self.target)
+            .with("--include", &self.include)
+            .with("--exclude", &self.exclude)
+            .with("--groups", &self.groups)
+            .with("--exclude-groups", &self.exclude_groups)
+            .with("--rename", &self.rename)
+            .with("--start", self.starts_at_end.then_some("latest"))
     }
 }

@@ -5,7 +5,8 @@ use serde_json::Value;
 
 use super::Properties;
 use super::commands::{Route, Setup};
-use super::mirror_maker_2::{list, template};
+use super::keys::Keys;
+use super::mirror_maker_2::{Flow, list};
 
 /// Converts the configuration of a connector. `None` if it is not one, or if the connector does not copy between
 /// clusters.
@@ -22,21 +23,25 @@ pub fn setup(properties: &Properties) -> Option<Setup> {
     let value = |names: &[&str]| names.iter().find_map(|name| properties.get(*name)).map(String::as_str);
     let alias = |prefix: &str, other: &str| value(&[&format!("{prefix}alias")]).unwrap_or(other).to_owned();
     let (from, to) = (alias(source, "source"), alias(target, "target"));
-    let of = |prefix: &str| {
-        let own =
-            properties.iter().filter_map(|(key, value)| Some((key.strip_prefix(prefix)?.to_owned(), value.clone())));
-        own.collect::<Properties>()
-    };
-    let mut include = list(value(&["topics", "topic.whitelist"]).unwrap_or_default());
-    include.extend(value(&["topic.regex"]).map(str::to_owned));
-    if include.is_empty() {
-        include.push(".*".to_owned());
+    let mut keys = Keys::new(properties);
+    let flow = Flow { source: &from, target: &to, keys_of: &|name| vec![format!("source.{name}"), name.to_owned()] };
+    let (mut route, _) = flow.route(&mut keys);
+    if is_replicator {
+        let mut include = list(value(&["topic.whitelist"]).unwrap_or_default());
+        include.extend(value(&["topic.regex"]).map(str::to_owned));
+        let exclude = list(value(&["topic.blacklist"]).unwrap_or_default());
+        let rename = value(&["topic.rename.format"]).map(|format| format.replace("${topic}", "{topic}"));
+        route = Route { include: if include.is_empty() { route.include } else { include }, exclude, rename, ..route };
     }
-    let exclude = list(value(&["topics.exclude", "topics.blacklist", "topic.blacklist"]).unwrap_or_default());
-    let rename = if is_replicator { None } else { template(&from, properties) };
-    let route = Route { source: from.clone(), target: to.clone(), include, exclude, rename, ..Route::default() };
-    let routes = vec![route];
-    Some(Setup { tool, clusters: [(from, of(source)), (to, of(target))].into(), routes })
+    // An empty alias is no name for a cluster.
+    for (name, other) in [(&mut route.source, "source"), (&mut route.target, "target")] {
+        if name.is_empty() {
+            other.clone_into(name);
+        }
+    }
+    let clusters = [(&route.source, source), (&route.target, target)];
+    let clusters = clusters.map(|(name, prefix)| (name.clone(), keys.connection(&[prefix.to_owned()]))).into();
+    Some(Setup { tool, clusters, routes: vec![route], refusals: keys.refusals.into_iter().collect() })
 }
 
 /// The properties of a connector in JSON. They may be nested in an object with the connector's name.
@@ -67,16 +72,16 @@ mod tests {
             (
                 json,
                 [
-                    "cluster add west --bootstrap w:1\n",
-                    "cluster add east --bootstrap e:1 --property 'ssl.keystore.password=${file:PATH}'\n",
-                    "route add west-east --source west --target east --include orders --include users --rename 'west.{topic}'",
+                    "cluster add west --bootstrap w:1`",
+                    "cluster add east --bootstrap e:1 --property 'ssl.keystore.password=${file:PATH}'`",
+                    "route add west-east --source west --target east --include orders --include users --exclude",
                 ],
             ),
             (
                 replicator,
                 [
-                    "cluster add source --bootstrap w:1\n",
-                    "cluster add target --bootstrap e:1\n",
+                    "cluster add source --bootstrap w:1`",
+                    "cluster add target --bootstrap e:1`",
                     "route add source-target --source source --target target --include 'orders.*'",
                 ],
             ),

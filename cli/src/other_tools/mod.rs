@@ -9,15 +9,17 @@
 
 mod commands;
 mod connector;
-mod mirror_maker_2;
+mod keys;
+pub mod mirror_maker_2;
 
 use std::collections::BTreeMap;
 
 use common::text;
-use kafka::properties::PropertiesFile;
 
-pub use commands::{Route, Setup, connection};
-pub use mirror_maker_2::setup as of_mirror_maker_2;
+use crate::properties_file;
+
+pub use commands::{Route, Setup, without_secrets};
+pub use mirror_maker_2::{MirrorMaker2, PositionStore};
 
 /// Properties of a file, by name.
 pub type Properties = BTreeMap<String, String>;
@@ -34,9 +36,9 @@ pub fn recognize(bytes: &[u8]) -> Option<String> {
     if has_line("apiVersion:") && has_line("kind:") {
         return Some("is a Kubernetes manifest, not a properties file: write each line as NAME=VALUE".to_owned());
     }
-    let properties = PropertiesFile::parse(bytes).ok()?.properties.0;
-    let mirror_maker_2 = mirror_maker_2::setup(&properties).map(|setup| {
-        format!("{setup}\n`replisome import mm2 FILE` writes a file with all of this, and lets the routes continue at its offsets.")
+    let properties = properties_file::parse(bytes).ok()?.properties.0;
+    let mirror_maker_2 = mirror_maker_2::read(&properties).map(|MirrorMaker2 { setup, .. }| {
+        format!("{setup} To check each key, and to continue at its positions: `replisome import mm2 FILE`")
     });
     let connector = || connector::setup(&properties).map(|setup| setup.to_string());
     mirror_maker_2.or_else(connector).or_else(|| service(&properties))
@@ -55,8 +57,8 @@ fn service(properties: &Properties) -> Option<String> {
         return None;
     };
     Some(format!(
-        "is the configuration of {name}; {routes} define what is copied. Name both Kafka clusters and the topics:\n{}",
-        Setup::unknown()
+        "is the configuration of {name}; {routes} define what is copied. Name both Kafka clusters and the topics: {}",
+        commands::EXAMPLE
     ))
 }
 

@@ -128,18 +128,22 @@ pub fn check_for_table(properties: &ClientProperties) -> Result<Vec<String>, Ref
         if BROKERS.contains(&key) && !reference::is_reference(value) {
             return brokers::check_ports(written::value(key, value)).err().and_then(|why| wrong(format!(": {why}")));
         }
-        let is_safe = match key {
-            "sasl.jaas.config" if !reference::is_whole(value) => {
-                jaas::parse(written::value(key, value)).is_ok_and(|login| {
-                    let is_secret = |name: &str| table::is_password(&name.to_ascii_lowercase());
-                    let mut secrets = login.options.iter().filter(|(name, _)| is_secret(name));
-                    secrets.all(|(_, secret)| reference::is_reference(secret))
-                })
-            }
-            _ => !table::is_password(key) || reference::is_reference(value),
-        };
-        if is_safe { None } else { wrong(" holds a secret: give it as ${file:PATH} or ${env:NAME}".to_owned()) }
+        holds_secret(key, value).then(|| wrong(" holds a secret: give it as ${file:PATH} or ${env:NAME}".to_owned()))?
     })
+}
+
+/// Whether the value contains a secret, and not only references to secrets.
+pub fn holds_secret(key: &str, value: &str) -> bool {
+    match key {
+        "sasl.jaas.config" if !reference::is_whole(value) => {
+            !jaas::parse(written::value(key, value)).is_ok_and(|login| {
+                let mut secrets =
+                    login.options.iter().filter(|(name, _)| table::is_password(&name.to_ascii_lowercase()));
+                secrets.all(|(_, secret)| reference::is_reference(secret))
+            })
+        }
+        _ => table::is_password(key) && !reference::is_reference(value),
+    }
 }
 
 /// Whether the property has no effect and may contain a secret. Then it is not stored.
