@@ -1,14 +1,20 @@
 //! Reads properties files of Kafka clients, and reports mistakes with their places.
 
 use std::collections::BTreeMap;
-use std::fs;
+use std::io::ErrorKind;
 use std::path::Path;
 
 use common::config::ClientProperties;
+use common::file::{self, SETTINGS_MIB_MAX};
 use common::text::Place;
 use kafka::properties::{self, Refusal};
 
 use crate::other_tools;
+
+/// Kafka's clients have about 150 properties, and MirrorMaker 2 some more for each flow. The search for a similar name takes
+/// long for each unknown one.
+const PROPERTIES_MAX: usize = 2_000;
+const NAME_BYTES_MAX: usize = 1_000;
 
 /// A file, or no file.
 #[derive(Default)]
@@ -25,18 +31,11 @@ impl PropertiesFile {
     /// Reads a file. Returns all mistakes.
     pub fn read(flag: &str, path: &Path) -> Result<Self, Vec<String>> {
         let name = format!("{flag} {}", path.display());
-        let bytes = fs::read(path).map_err(|error| {
-            let remedy = match error.kind() {
-                std::io::ErrorKind::NotFound => "give the path of a properties file",
-                std::io::ErrorKind::PermissionDenied => "make it readable for this user",
-                _ => "give a readable properties file",
-            };
-            vec![format!("{name}: can't be read: {error}; {remedy}")]
-        })?;
+        let bytes = read(path).map_err(|why| vec![format!("{name}: {why}")])?;
         if let Some(text) = other_tools::recognize(&bytes) {
             return Err(vec![format!("{name}: {text}")]);
         }
-        match properties::PropertiesFile::parse(&bytes) {
+        match parse(&bytes) {
             Ok(properties::PropertiesFile { properties, places }) => Ok(Self { name, properties, places }),
             Err(wrong) => Err(wrong.into_iter().map(|text| format!("{name}: {text}")).collect()),
         }
@@ -58,4 +57,28 @@ impl PropertiesFile {
         };
         refusals.into_iter().map(named).collect()
     }
+}
+
+/// The bytes of a properties file, or why it cannot be read.
+pub fn read(path: &Path) -> Result<Vec<u8>, String> {
+    file::read(path, SETTINGS_MIB_MAX).map_err(|error| {
+        let remedy = match error.kind() {
+            ErrorKind::NotFound | ErrorKind::FileTooLarge => "give the path of a properties file",
+            ErrorKind::PermissionDenied => "make it readable for this user",
+            _ => "give a readable properties file",
+        };
+        format!("can't be read: {error}; {remedy}")
+    })
+}
+
+/// Parses a properties file of a plausible size. Returns all mistakes.
+pub fn parse(bytes: &[u8]) -> Result<properties::PropertiesFile, Vec<String>> {
+    let file = properties::PropertiesFile::parse(bytes)?;
+    let names = &file.properties.0;
+    if names.len() > PROPERTIES_MAX || names.keys().any(|name| name.len() > NAME_BYTES_MAX) {
+        return Err(vec![format!(
+            "the limits are {PROPERTIES_MAX} properties, and {NAME_BYTES_MAX} bytes for a name; give the path of a properties file"
+        )]);
+    }
+    Ok(file)
 }

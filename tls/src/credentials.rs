@@ -1,11 +1,11 @@
 //! The certificates in a folder. Reads them again when they change, so that a renewal needs no restart.
 
-use std::fs;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
+use common::file::{self, VALUE_MIB_MAX};
 use common::member::{Member, Role};
 use rustls::client::danger::ServerCertVerifier;
 use rustls::client::{Resumption, WebPkiServerVerifier};
@@ -211,7 +211,8 @@ impl Files {
     fn read(dir: &Path) -> Result<Self, Unusable> {
         let read = |name: &str| {
             let path = dir.join(name);
-            fs::read(&path).map_err(|error| (error.kind(), Unusable::Unreadable { path, why: error.to_string() }))
+            file::read(&path, VALUE_MIB_MAX)
+                .map_err(|error| (error.kind(), Unusable::Unreadable { path, why: error.to_string() }))
         };
         let authority = read(AUTHORITY).map_err(|(_, error)| error)?;
         let own = match read(CERTIFICATE) {

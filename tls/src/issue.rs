@@ -10,6 +10,7 @@ use std::io::{self, Write};
 use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
+use common::file::{self, VALUE_MIB_MAX};
 use common::member::{Member, Role};
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair, KeyUsagePurpose,
@@ -77,7 +78,7 @@ impl Authority {
     pub fn open(dir: &Path) -> Result<Self, IssueError> {
         let read = |name: &str| {
             let path = dir.join(name);
-            let text = fs::read_to_string(&path);
+            let text = file::read(&path, VALUE_MIB_MAX).map(|bytes| String::from_utf8_lossy(&bytes).into_owned());
             text.map_err(|error| IssueError::Authority { path, why: error.to_string() })
         };
         let wrong =

@@ -3,9 +3,9 @@
 
 use std::collections::BTreeMap;
 use std::fmt::Display;
-use std::fs;
 use std::path::Path;
 
+use common::file::{self, SETTINGS_MIB_MAX};
 use common::text::{self, Place, UNDECODED};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
@@ -70,8 +70,8 @@ impl Layers {
     pub fn read(path: Option<&Path>, keys: &[Key]) -> Result<Self, Failure> {
         let read = |path: &Path| -> Result<_, Failure> {
             let name = path.display().to_string();
-            let bytes =
-                fs::read(path).map_err(|error| Failure::usage(format!("--config {name}: can't be read: {error}")))?;
+            let bytes = file::read(path, SETTINGS_MIB_MAX)
+                .map_err(|error| Failure::usage(format!("--config {name}: can't be read: {error}")))?;
             let text = text::decode(&bytes).map_err(|error| Failure::usage(format!("--config {name}: {error}")))?;
             Ok((name, text))
         };

@@ -1,14 +1,17 @@
 //! `replisome controller restore`: creates a data directory from a backup.
 
-use std::fs;
 use std::path::PathBuf;
 
 use ::controller::raft::{self, Backup, BackupOf};
+use common::file;
 
 use super::{raft_settings, untouched};
 use crate::config_file::ControllerFile;
 use crate::failure::Failure;
 use crate::output;
+
+/// A backup has about 70 bytes for each partition, so this is enough for more than a million.
+const BACKUP_MIB_MAX: u64 = 128;
 
 /// The flags of `controller restore`.
 #[derive(clap::Args, Clone, Debug)]
@@ -28,7 +31,8 @@ pub struct RestoreArgs {
 pub fn restore(args: &RestoreArgs) -> Result<(), Failure> {
     let config = ControllerFile::load(args.config.as_deref(), true)?;
     let name = args.file.display();
-    let bytes = fs::read(&args.file).map_err(|error| Failure::usage(format!("{name}: can't be read: {error}")))?;
+    let bytes = file::read(&args.file, BACKUP_MIB_MAX)
+        .map_err(|error| Failure::usage(format!("{name}: can't be read: {error}")))?;
     let backup = Backup::from_bytes(&bytes).map_err(|error| Failure::usage(format!("{name}: {error}")))?;
     let settings = raft_settings(&config);
     let BackupOf { fleet, revision, .. } = raft::restore(&settings, backup).map_err(|error| untouched(&error))?;
@@ -36,7 +40,7 @@ pub fn restore(args: &RestoreArgs) -> Result<(), Failure> {
     let told = output::result(format!("fleet {fleet} restored to {dir} as of revision {revision}"));
     output::note(format!(
         "note: controller {node} decides alone now. Start it, then add the others, each with an empty data directory: \
-         replisome controller add ID --address HOST:PORT"
+         `replisome controller add ID --address HOST:PORT`"
     ));
     told
 }

@@ -1,14 +1,15 @@
 //! Makes clients. The user's properties take effect, except for the settings that correctness depends on.
 
 use std::collections::BTreeMap;
-use std::fs::{self, File};
+use std::fs::File;
 use std::hash::{DefaultHasher, Hash, Hasher};
-use std::io::Read;
+use std::io::{self, Read};
 use std::sync::Arc;
 use std::time::Duration;
 
 use common::blocking::Blocking;
 use common::config::ClusterConfig;
+use common::file::{self, VALUE_MIB_MAX};
 use common::ids::TopicPartition;
 
 use super::admin::{FORGETS_AFTER, LibrdkafkaAdmin};
@@ -109,8 +110,8 @@ impl Clients for LibrdkafkaClients {
         }
         let mut hasher = DefaultHasher::new();
         client_config(cluster, Role::Consumer).ok()?.hash(&mut hasher);
-        for file in files {
-            fs::read(file).ok()?.hash(&mut hasher);
+        for path in files {
+            file::read(path, VALUE_MIB_MAX).ok()?.hash(&mut hasher);
         }
         Some(hasher.finish())
     }
@@ -126,6 +127,19 @@ struct Settings {
 impl Settings {
     fn of(cluster: &ClusterConfig, role: Role) -> Result<Self, Error> {
         let mut settings = Self { values: client_config(cluster, role)?, parties: None };
+        // These files are read later, and the first by OpenSSL, which has no limit.
+        for (key, path) in
+            [REVOKED, "https.ca.location"].into_iter().filter_map(|key| settings.values.get_key_value(key))
+        {
+            if let Err(error) = file::read(path, VALUE_MIB_MAX)
+                && error.kind() == io::ErrorKind::FileTooLarge
+            {
+                return Err(Error::new(
+                    ErrorKind::Config,
+                    format!("cluster {}: property {key}={path}: {error}", cluster.name),
+                ));
+            }
+        }
         if settings.values.get("security.protocol").is_some_and(|protocol| protocol.ends_with("ssl")) {
             let wrong = |text| Error::new(ErrorKind::Config, format_args!("cluster {}: {text}", cluster.name));
             let (config, parties) = tls::load(&client_tls(cluster)?).map_err(wrong)?;

@@ -1,10 +1,10 @@
 //! Tokens of an identity provider (OAuth 2.0, "client credentials": RFC 6749, section 4.4).
 
 use std::collections::BTreeMap;
-use std::fs;
 use std::path::Path;
 use std::time::Duration;
 
+use common::file::{self, VALUE_MIB_MAX};
 use hyper::body::Bytes;
 use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE};
 use hyper::{Request, StatusCode, Uri};
@@ -76,8 +76,9 @@ impl ClientCredentials {
         match location {
             Some(path) if Path::new(&path).is_dir() => drop(values.insert("ssl.ca.location".to_owned(), path)),
             Some(path) => {
-                let pem = fs::read_to_string(&path).map_err(|error| format!("https.ca.location={path}: {error}"))?;
-                values.insert("ssl.ca.pem".to_owned(), pem);
+                let pem =
+                    file::read(&path, VALUE_MIB_MAX).map_err(|error| format!("https.ca.location={path}: {error}"))?;
+                values.insert("ssl.ca.pem".to_owned(), String::from_utf8_lossy(&pem).into_owned());
             }
             None => {}
         }

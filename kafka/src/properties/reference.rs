@@ -5,19 +5,15 @@
 //! `config.providers` is only needed for other names. In addition, `${file:PATH}` stands for a whole file.
 
 use std::env;
-use std::fs;
-use std::io::Read;
 use std::path::{Component, Path};
 
 use common::config::ClientProperties;
+use common::file::{self, VALUE_MIB_MAX};
 use common::text::{self, UNDECODED};
 use regex::Regex;
 
 use super::java_file::PropertiesFile;
 use super::written;
-
-/// The largest values are lists of certificates, with some hundred KiB.
-const FILE_BYTES_MAX: usize = 16 << 20;
 
 /// The source of a value.
 #[derive(Clone, Copy)]
@@ -146,16 +142,13 @@ fn read(path: &Path, allowed_paths: Option<&str>) -> Result<Vec<u8>, String> {
             return Err(format!("allowed.paths ({allowed}) does not allow this file"));
         }
     }
-    let mut bytes = Vec::new();
-    match fs::File::open(path).and_then(|file| file.take(FILE_BYTES_MAX as u64 + 1).read_to_end(&mut bytes)) {
-        Ok(..=FILE_BYTES_MAX) => Ok(bytes),
-        Ok(_) => Err(format!("the file has more than {} MiB: name a file with the value", FILE_BYTES_MAX >> 20)),
-        Err(error) => Err(format!("could not read the file: {error}")),
-    }
+    file::read(path, VALUE_MIB_MAX).map_err(|error| format!("could not read the file: {error}"))
 }
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     fn followed(value: &str, properties: &[(&str, &str)]) -> Result<String, String> {

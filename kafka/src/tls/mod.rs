@@ -16,7 +16,9 @@ mod stores_test;
 
 use std::collections::BTreeMap;
 use std::path::Path;
-use std::{env, fs, io};
+use std::{env, io};
+
+use common::file::{self, VALUE_MIB_MAX};
 
 use crate::properties::{Identity, Place, Source, Tls, Trust};
 use stores::Password;
@@ -100,10 +102,11 @@ impl Source {
 fn read(source: &Source) -> Result<Vec<u8>, String> {
     match &source.place {
         Place::Text(text) => Ok(text.clone().into_bytes()),
-        Place::File(path) => fs::read(path).map_err(|error| {
+        Place::File(path) => file::read(path, VALUE_MIB_MAX).map_err(|error| {
             let remedy = match error.kind() {
                 io::ErrorKind::NotFound => "set it to the path of a file on this machine",
                 io::ErrorKind::PermissionDenied => "make the file readable for the user of this process",
+                io::ErrorKind::FileTooLarge => "set it to a file with certificates or a key",
                 _ => "set it to a readable file",
             };
             format!("the file cannot be read: {error}: {remedy}")
