@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use ::tls::token;
 use clap::Subcommand;
+use jiff::Timestamp;
 use proto::v1::{CreateTokenRequest, ListTokensRequest, RevokeTokenRequest, Token};
 use serde::Serialize;
 
@@ -64,20 +65,24 @@ struct TokenRow {
     created: String,
     created_by: String,
     expires: String,
+    /// By the clock of this machine.
+    expired: bool,
 }
 
 impl From<Token> for TokenRow {
     fn from(Token { name, role, created_ms, expires_ms, created_by }: Token) -> Self {
-        Self { name, role, created: units::time(created_ms), created_by, expires: units::time(expires_ms) }
+        let expired = expires_ms <= Timestamp::now().as_millisecond();
+        Self { name, role, created: units::time(created_ms), created_by, expires: units::time(expires_ms), expired }
     }
 }
 
 impl Row for TokenRow {
-    const COLUMNS: &'static [&'static str] = &["NAME", "ROLE", "EXPIRES", "CREATED", "CREATED BY?"];
+    const COLUMNS: &'static [&'static str] = &["NAME", "ROLE", "STATE", "EXPIRES", "CREATED?", "CREATED BY?"];
 
     fn cells(&self) -> Vec<String> {
-        let Self { name, role, created, created_by, expires } = self;
-        [name, role, expires, created, created_by].map(Clone::clone).to_vec()
+        let Self { name, role, created, created_by, expires, expired } = self;
+        let state = if *expired { "expired" } else { "valid" };
+        [name, role, state, expires, created, created_by].map(str::to_owned).to_vec()
     }
 }
 
@@ -129,4 +134,15 @@ async fn revoke(fleet: Fleet, name: String) -> Result<(), Failure> {
         admin.revoke_token(RevokeTokenRequest { context: Some(context), name: name.clone() }).await
     };
     fleet.change("replisome token list", &done, &exists, call).await
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_token_past_its_time_is_shown_as_expired() {
+        let state = |expires_ms| TokenRow::from(Token { expires_ms, ..Token::default() }).cells().remove(2);
+        assert_eq!([state(1), state(Timestamp::MAX.as_millisecond())], ["expired", "valid"]);
+    }
 }
