@@ -3,6 +3,11 @@
 use std::fmt;
 use std::process::ExitCode;
 
+use common::printable;
+
+/// More lines than this are counted, not shown. A file of the wrong kind has a mistake in each line.
+const LINES_MAX: usize = 100;
+
 /// Exit codes other than 0 (success).
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Exit {
@@ -25,19 +30,23 @@ pub enum Exit {
 pub struct Failure {
     /// For scripts.
     pub exit: Exit,
-    /// For people.
+    /// For people. Only [`Failure::with_lines`] adds line breaks.
     pub text: String,
 }
 
 impl Failure {
+    pub fn new(exit: Exit, text: impl fmt::Display) -> Self {
+        Self { exit, text: printable::line(&text.to_string()).into_owned() }
+    }
+
     /// A failed operation.
     pub fn failed(text: impl fmt::Display) -> Self {
-        Self { exit: Exit::Failed, text: text.to_string() }
+        Self::new(Exit::Failed, text)
     }
 
     /// An invalid command line, or an invalid file that it names.
     pub fn usage(text: impl fmt::Display) -> Self {
-        Self { exit: Exit::Usage, text: text.to_string() }
+        Self::new(Exit::Usage, text)
     }
 
     /// Several errors in the command line or in the files that it names.
@@ -45,13 +54,26 @@ impl Failure {
         let texts: Vec<String> = texts.into_iter().collect();
         match texts.as_slice() {
             [text] => Self::usage(text),
-            _ => Self::usage(format!("{} errors:\n  {}", texts.len(), texts.join("\n  "))),
+            _ => Self::usage(format!("{} errors:", texts.len())).with_lines(texts),
         }
     }
 
     /// A conflict with the current state.
     pub fn conflict(text: impl fmt::Display) -> Self {
-        Self { exit: Exit::Conflict, text: text.to_string() }
+        Self::new(Exit::Conflict, text)
+    }
+
+    /// Adds indented lines, such as the items of a list.
+    #[must_use]
+    pub fn with_lines(mut self, lines: impl IntoIterator<Item = String>) -> Self {
+        let mut lines = lines.into_iter().fuse();
+        for line in lines.by_ref().take(LINES_MAX) {
+            self.text.push_str(&format!("\n  {}", printable::line(&line)));
+        }
+        match lines.count() {
+            0 => self,
+            more => self.with_lines([format!("and {more} more")]),
+        }
     }
 
     /// The exit code of the process.

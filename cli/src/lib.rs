@@ -20,6 +20,7 @@ mod demo;
 #[cfg(feature = "examine")]
 pub mod examine;
 mod failure;
+mod java_regex;
 mod mirror;
 mod other_tools;
 mod output;
@@ -35,6 +36,7 @@ use std::process::ExitCode;
 
 use clap::error::{ContextKind, ContextValue};
 use clap::{Args, Command, CommandFactory, FromArgMatches, Parser, Subcommand};
+use common::printable;
 
 use crate::failure::Failure;
 
@@ -98,11 +100,12 @@ pub fn main() -> ExitCode {
         Ok(line) => run(line.verb).map(|()| ExitCode::SUCCESS),
         Err(mut error) => {
             drop_hidden_suggestion(&mut error);
+            show_control_characters(&mut error);
             not_run(&error)
         }
     };
     outcome.unwrap_or_else(|failure| {
-        output::note(format!("error: {failure}"));
+        output::failure("error", &failure);
         failure.exit_code()
     })
 }
@@ -154,6 +157,20 @@ fn drop_hidden_suggestion(error: &mut clap::Error) {
     }
 }
 
+/// Shows the control characters in the words that an error quotes as text.
+fn show_control_characters(error: &mut clap::Error) {
+    for kind in [ContextKind::InvalidArg, ContextKind::InvalidValue, ContextKind::InvalidSubcommand] {
+        if let Some(ContextValue::String(word)) = error.get(kind)
+            && word.contains(printable::is_control)
+        {
+            let shown = printable::line(word).into_owned();
+            error.insert(kind, ContextValue::String(shown));
+            // The tip repeats the word.
+            error.remove(ContextKind::Suggested);
+        }
+    }
+}
+
 /// Builds the command line. Hides the fleet options in the help of verbs that contact no fleet.
 fn command() -> Command {
     let flags = admin::FleetArgs::augment_args(Command::new("flags"));
@@ -171,7 +188,7 @@ fn command() -> Command {
 fn completions(shell: clap_complete::Shell) -> Result<(), Failure> {
     let mut script = Vec::new();
     clap_complete::generate(shell, &mut command(), "replisome", &mut script);
-    output::result(String::from_utf8_lossy(&script).trim_end())
+    output::verbatim(String::from_utf8_lossy(&script).trim_end())
 }
 
 #[cfg(test)]

@@ -1,22 +1,35 @@
 //! Writes results to stdout and notes to stderr. If the reader has closed the pipe (`replisome … | head`), the rest is
 //! discarded without an error. Any other failed write to stdout, such as to a full disk, is an error, because the
 //! output would be incomplete.
+//!
+//! Names, reasons and properties come from outside, so control characters are shown as text.
 
 use std::fmt;
 use std::io::{self, IsTerminal, Write};
 
+use common::printable;
+
 use crate::failure::Failure;
 use crate::prose;
 
-/// Writes a line of a result to stdout.
-pub fn result(line: impl fmt::Display) -> Result<(), Failure> {
-    streamed(line).map(|_is_read| ())
+/// Writes a result to stdout: a line, or a table or page that is laid out.
+pub fn result(text: impl fmt::Display) -> Result<(), Failure> {
+    streamed(text).map(|_is_read| ())
 }
 
-/// Writes a line of a stream of results to stdout. Returns false if the reader has closed the pipe.
-pub fn streamed(line: impl fmt::Display) -> Result<bool, Failure> {
+/// Writes a part of a stream of results to stdout. Returns false if the reader has closed the pipe.
+pub fn streamed(text: impl fmt::Display) -> Result<bool, Failure> {
+    write_line(text.to_string().split('\n').map(printable::line).collect::<Vec<_>>().join("\n"))
+}
+
+/// Writes a result whose control characters belong to its format: a script, a TOML file, or a line with colours.
+pub fn verbatim(text: &str) -> Result<(), Failure> {
+    write_line(text).map(|_is_read| ())
+}
+
+fn write_line(text: impl fmt::Display) -> Result<bool, Failure> {
     let mut stdout = io::stdout().lock();
-    is_read(writeln!(stdout, "{line}").and_then(|()| stdout.flush()))
+    is_read(writeln!(stdout, "{text}").and_then(|()| stdout.flush()))
 }
 
 /// Interprets the result of a write to stdout. Returns false if the reader has closed the pipe.
@@ -29,10 +42,17 @@ pub fn is_read(written: io::Result<()>) -> Result<bool, Failure> {
     }
 }
 
-/// Writes a message to stderr. On a terminal it is wrapped at words.
-pub fn note(line: impl fmt::Display) {
-    let text = prose::wrap_lines(&line.to_string(), prose::stderr_width());
+/// Writes a message to stderr, as [`prose`] lays it out.
+pub fn note(message: impl fmt::Display) {
+    let message = message.to_string();
+    let text = message.trim_start_matches(' ');
+    let text = prose::wrap(text, &message[..message.len() - text.len()], prose::stderr_width());
     let _ = writeln!(io::stderr().lock(), "{text}");
+}
+
+/// Writes the lines of a failure to stderr, after a label such as `error`.
+pub fn failure(label: &str, failure: &Failure) {
+    format!("{label}: {failure}").lines().for_each(note);
 }
 
 /// Whether stderr is a terminal that can rewrite a line in place.
@@ -55,7 +75,7 @@ impl LiveLine {
     /// Replaces the line.
     pub fn show(&mut self, text: &str) {
         // Line wrapping is disabled for this text, so that a narrow terminal cuts it off.
-        let _ = write!(io::stderr().lock(), "\x1b[2K\x1b[?7l{text}\x1b[?7h\r");
+        let _ = write!(io::stderr().lock(), "\x1b[2K\x1b[?7l{}\x1b[?7h\r", printable::line(text));
         self.shown = true;
     }
 

@@ -34,6 +34,12 @@ impl Command {
         }
         self
     }
+
+    /// Appends words that need no quotes.
+    #[must_use]
+    pub fn and(self, words: &'static str) -> Self {
+        Self(format!("{} {words}", self.0))
+    }
 }
 
 impl fmt::Display for Command {

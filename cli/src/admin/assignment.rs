@@ -194,7 +194,7 @@ async fn list(fleet: Fleet, request: ListAssignmentsRequest) -> Result<(), Failu
     let empty = if is_filtered {
         "no partitions match"
     } else {
-        "no partitions; topics appear once a route matches them: see replisome route list"
+        "no partitions; topics appear once a route matches them: see `replisome route list`"
     };
     print::list(fleet.format, &rows, empty)
 }

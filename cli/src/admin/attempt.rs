@@ -111,7 +111,7 @@ pub fn trouble(address: &str, status: &Status) -> Trouble {
         return Trouble::Unanswered(broken(source));
     }
     let text = status.message();
-    let judged = |exit, text: String| Trouble::Final(Failure { exit, text });
+    let judged = |exit, text: String| Trouble::Final(Failure::new(exit, text));
     match status.code() {
         Code::Unavailable => {
             let leader = proto::leader_of(status.metadata());

@@ -95,15 +95,15 @@ impl Client {
         match lost {
             Lost::Judged(failure) => failure,
             Lost::Nobody(search) => match &search.unanswered {
-                Some(address) => Failure {
-                    exit: Exit::Unknown,
-                    text: format!(
+                Some(address) => {
+                    let text = format!(
                         "outcome unknown: {address} received the change but did not answer within {:?}, so it may or \
-                         may not be applied\n{}find out with: {find_out}",
-                        self.timeout,
-                        search.report()
-                    ),
-                },
+                         may not be applied",
+                        self.timeout
+                    );
+                    Failure::new(Exit::Unknown, text)
+                        .with_lines(search.report().chain([format!("find out with: `{find_out}`")]))
+                }
                 None => self.nobody(&search),
             },
         }
@@ -193,7 +193,7 @@ impl Client {
         } else {
             ("no controller can be reached".to_owned(), "start one, or give other addresses with --controllers")
         };
-        Failure { exit: Exit::NoController, text: format!("{what}:\n{}{remedy}", search.report()) }
+        Failure::new(Exit::NoController, format!("{what}:")).with_lines(search.report().chain([remedy.to_owned()]))
     }
 }
 

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use clap::Subcommand;
+use common::printable;
 use jiff::{SignedDuration, Timestamp};
 use proto::v1::{Change, Event, ListEventsRequest};
 use serde::Serialize;
@@ -14,8 +15,8 @@ use super::print::{self, Format, Row};
 use super::reason::ReasonRow;
 use super::{Fleet, FleetArgs, units};
 use crate::failure::{Exit, Failure};
-use crate::output;
 use crate::values::long_duration;
+use crate::{output, prose};
 
 /// Show past events of the fleet, with their reasons
 #[derive(clap::Args)]
@@ -195,8 +196,10 @@ async fn follow(fleet: Fleet, mut cursor: Cursor) -> Result<(), Failure> {
     let (mut began, mut waits) = (false, false);
     loop {
         let is_read = |row: EventRow| match fleet.format {
-            Format::Json => output::streamed(serde_json::to_string(&row).expect("rows are plain data")),
-            Format::Table => output::streamed(row.line()),
+            Format::Json => {
+                output::streamed(printable::json(&serde_json::to_string(&row).expect("rows are plain data")))
+            }
+            Format::Table => output::streamed(prose::wrap(&row.line(), "", None)),
         };
         match cursor.read(&fleet, true, is_read).await {
             Ok(Read::Enough) => return Ok(()),
@@ -204,7 +207,7 @@ async fn follow(fleet: Fleet, mut cursor: Cursor) -> Result<(), Failure> {
             // The stream continues under the next leader, and no event is missed.
             Err(failure) if began && failure.exit == Exit::NoController => {
                 if !std::mem::replace(&mut waits, true) {
-                    output::note(format!("waiting for a leader: {failure}"));
+                    output::failure("waiting for a leader", &failure);
                 }
             }
             Err(failure) => return Err(failure),

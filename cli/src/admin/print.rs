@@ -2,10 +2,11 @@
 
 use clap::ValueEnum;
 use comfy_table::{Cell, CellAlignment, ContentArrangement, Table, presets};
+use common::printable;
 use proto::v1::ChangeReply;
 use serde::Serialize;
 
-use crate::failure::Failure;
+use crate::failure::{Exit, Failure};
 use crate::{output, prose};
 
 /// The output format.
@@ -56,8 +57,13 @@ pub fn change(format: Format, reply: &ChangeReply, what: &str, exists: &str) -> 
     match format {
         Format::Json => json(&Changed { revision: reply.revision, existed: reply.existed }),
         Format::Table if reply.existed => Ok(()),
-        Format::Table => output::result(format!("{what} (revision {})", reply.revision)),
+        Format::Table => message(&format!("{what} (revision {})", reply.revision), ""),
     }
+}
+
+/// Prints a result that is one message.
+pub fn message(text: &str, indent: &str) -> Result<(), Failure> {
+    output::result(prose::wrap(text, indent, None))
 }
 
 /// Prints the notes of the controller on a change.
@@ -76,7 +82,7 @@ struct Changed {
 
 /// Prints a value as JSON.
 pub fn json(value: &impl Serialize) -> Result<(), Failure> {
-    output::result(serde_json::to_string_pretty(value).expect("rows are plain data"))
+    output::result(printable::json(&serde_json::to_string_pretty(value).expect("rows are plain data")))
 }
 
 /// Formats rows as a table with a header. An empty last column is omitted. On a terminal, the text of the last column
@@ -110,17 +116,20 @@ const GAP: usize = 2;
 const PROSE_WIDTH_MIN: usize = 30;
 
 fn arrange(mut columns: Vec<Column>, mut rows: Vec<Vec<String>>, width: Option<usize>) -> String {
+    for cell in rows.iter_mut().flatten() {
+        *cell = printable::line(cell).into_owned();
+    }
     if let Some(width) = width {
         omit_optional(&mut columns, &mut rows, width);
     }
     let last = columns.len() - 1;
     let shown = if rows.iter().all(|cells| cells[last].is_empty()) { last } else { last + 1 };
-    let Some(width) = width.filter(|_| shown > last && columns[last].is_prose) else {
+    if shown == last || !columns[last].is_prose {
         return aligned(&columns[..shown], &rows);
-    };
+    }
     let others = aligned(&columns[..last], &rows);
     let prose_start = others.lines().map(prose::width).max().unwrap_or_default() + GAP;
-    if width < prose_start + PROSE_WIDTH_MIN {
+    if width.is_some_and(|width| width < prose_start + PROSE_WIDTH_MIN) {
         let below = |(line, cells): (&str, &Vec<String>)| match cells[last].as_str() {
             "" => line.to_owned(),
             text => format!("{line}\n{}", prose::wrap(text, "    ", width)),
@@ -131,7 +140,7 @@ fn arrange(mut columns: Vec<Column>, mut rows: Vec<Vec<String>>, width: Option<u
     }
     let wrapped = rows.iter().map(|cells| {
         let mut cells = cells.clone();
-        cells[last] = prose::wrap(&cells[last], "", width - prose_start);
+        cells[last] = prose::wrap(&cells[last], "", width.map(|width| width - prose_start));
         cells
     });
     aligned(&columns, &wrapped.collect::<Vec<_>>())
@@ -169,7 +178,8 @@ fn aligned(columns: &[Column], rows: &[Vec<String>]) -> String {
     table.trim_fmt()
 }
 
-/// Formats names and values, one per line. Omits empty values. On a terminal, long values are wrapped.
+/// Formats names and values, one per line. Omits empty values. On a terminal, long values are wrapped. A value without a
+/// name belongs to the name above it.
 pub fn page(lines: &[(&str, String)]) -> String {
     arrange_page(lines, prose::terminal_width())
 }
@@ -180,8 +190,8 @@ fn arrange_page(lines: &[(&str, String)], terminal_width: Option<usize>) -> Stri
     let value_width = terminal_width.map(|terminal| terminal.saturating_sub(width + GAP));
     let line = |(name, value): &&(&str, String)| {
         let mut text = String::new();
-        for (index, part) in prose::wrap_lines(value, value_width).lines().enumerate() {
-            let name = if index == 0 { format!("{name}:") } else { String::new() };
+        for (index, part) in prose::wrap(value, "", value_width).lines().enumerate() {
+            let name = if index == 0 && !name.is_empty() { format!("{name}:") } else { String::new() };
             text.push_str(&format!("{name:width$}  {part}\n"));
         }
         text
@@ -196,8 +206,7 @@ pub fn page_above<R: Row>(page: String, rows: &[R]) -> String {
 
 /// Returns the row that was requested by name.
 pub fn only<R>(rows: Vec<R>, what: &str) -> Result<R, Failure> {
-    let missing = Failure { exit: crate::failure::Exit::NotFound, text: format!("{what} does not exist") };
-    rows.into_iter().next().ok_or(missing)
+    rows.into_iter().next().ok_or_else(|| Failure::new(Exit::NotFound, format!("{what} does not exist")))
 }
 
 #[cfg(test)]
@@ -217,6 +226,14 @@ mod tests {
         assert_eq!(arrange(Some(24)), below);
         let piped = "NAME    LAG  REASON\norders    7  the target cluster does not answer\na         0";
         assert_eq!(arrange(None), piped);
+    }
+
+    #[test]
+    fn a_cell_or_a_value_stays_on_its_line_except_for_a_command() {
+        let rows = vec![vec!["a\nb".to_owned(), "\x1b[2J; see `replisome status`".to_owned()]];
+        let table = arrange(["GROUP", "TROUBLE~"].map(Column::of).into(), rows, None);
+        assert_eq!(table, "GROUP  TROUBLE\na\\nb   \\u{1b}[2J; see\n         replisome status");
+        assert_eq!(arrange_page(&[("Key", "a\nb".to_owned()), ("", "c".to_owned())], None), "Key:  a\\nb\n      c\n");
     }
 
     #[test]

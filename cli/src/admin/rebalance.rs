@@ -89,7 +89,7 @@ async fn plan(fleet: Fleet, moves_max: Option<u32>) -> Result<(), Failure> {
     let request = PlanRebalanceRequest { moves_max };
     let reply = fleet.client.read(async |mut admin| admin.plan_rebalance(request).await).await?;
     if reply.frozen {
-        output::note("note: moves for balance are frozen; to allow these moves: replisome rebalance unfreeze");
+        output::note("note: moves for balance are frozen; to allow these moves: `replisome rebalance unfreeze`");
     }
     let rows: Vec<_> = reply.moves.into_iter().map(PlannedMoveRow::from).collect();
     print::list(fleet.format, &rows, "nothing to move: each worker has its even share")

@@ -83,12 +83,12 @@ impl Search {
     }
 
     /// One line for each controller that was asked.
-    pub fn report(&self) -> String {
+    pub fn report(&self) -> impl Iterator<Item = String> {
         let line = |(address, seen): (&String, &Seen)| {
             let (Seen::NotLeader(why) | Seen::Unreachable(why) | Seen::Refused(why) | Seen::Unanswered(why)) = seen;
-            format!("  {address}: {why}\n")
+            format!("{address}: {why}")
         };
-        self.seen.iter().map(line).collect()
+        self.seen.iter().map(line)
     }
 
     pub fn somebody_refused(&self) -> bool {
@@ -133,7 +133,7 @@ mod tests {
             search.saw(address, Trouble::Unreachable("connection refused".to_owned()));
         }
         assert!(!search.is_worth_another_round() && !search.somebody_answered());
-        assert_eq!(search.report(), "  a:1: connection refused\n  b:1: connection refused\n");
+        assert_eq!(search.report().collect::<Vec<_>>(), ["a:1: connection refused", "b:1: connection refused"]);
         search.saw("b:1", not_leader(None));
         assert!(search.is_worth_another_round() && search.somebody_answered());
     }

@@ -139,7 +139,7 @@ impl Status {
         if self.problems.is_empty() {
             page.push_str("  none\n");
         }
-        let width = prose::terminal_width().unwrap_or(usize::MAX);
+        let width = prose::terminal_width();
         for (index, Problem { what, remedy }) in self.problems.iter().enumerate() {
             let (what, remedy) = (prose::wrap(what, "     ", width), prose::wrap(remedy, "     ", width));
             page.push_str(&format!("{:>3}. {}\n{remedy}\n", index + 1, what.trim_start()));

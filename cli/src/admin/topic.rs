@@ -214,7 +214,7 @@ pub async fn topics(fleet: &Fleet, request: ListTopicsRequest) -> Result<Vec<Top
 async fn list(fleet: Fleet, route: Option<RouteName>) -> Result<(), Failure> {
     let request = ListTopicsRequest { route: route.map(String::from).unwrap_or_default(), topic: String::new() };
     let rows = topics(&fleet, request).await?;
-    print::list(fleet.format, &rows, "no topics; add one with: replisome topic add --route ROUTE TOPIC")
+    print::list(fleet.format, &rows, "no topics; add one with: `replisome topic add --route ROUTE TOPIC`")
 }
 
 async fn describe(fleet: Fleet, named: Named) -> Result<(), Failure> {

@@ -141,7 +141,7 @@ async fn workers(fleet: &Fleet, id: &str) -> Result<Vec<WorkerRow>, Failure> {
 
 async fn list(fleet: Fleet) -> Result<(), Failure> {
     let rows = workers(&fleet, "").await?;
-    print::list(fleet.format, &rows, "no workers; start one with: replisome worker run --config worker.toml")
+    print::list(fleet.format, &rows, "no workers; start one with: `replisome worker run --config worker.toml`")
 }
 
 async fn describe(fleet: Fleet, id: &WorkerId) -> Result<(), Failure> {

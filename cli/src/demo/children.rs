@@ -66,8 +66,8 @@ impl Children {
         if output.status.success() {
             return Ok(String::from_utf8_lossy(&output.stdout).into_owned());
         }
-        let said = last_lines(&String::from_utf8_lossy(&output.stderr), LINES_OF_ONE);
-        Err(Failure::failed(format!("`{line}` ended with {}:{said}", output.status)))
+        let said = last_lines(&output.stderr, LINES_OF_ONE);
+        Err(Failure::failed(format!("{line} ended with {}:", output.status)).with_lines(said))
     }
 
     /// The process id of the child with this name.
@@ -101,19 +101,22 @@ impl Children {
     }
 
     /// The last log lines of each child.
-    pub fn last_lines(&self) -> String {
-        let of = |node: &Node| format!("\n{}:{}", node.name, node.last_lines(LINES_OF_EACH));
-        self.all.borrow().iter().filter(|node| !node.killed).map(of).collect()
+    pub fn last_lines(&self) -> Vec<String> {
+        let of = |node: &Node| {
+            node.last_lines(LINES_OF_EACH).into_iter().map(|line| format!("{}: {line}", node.name)).collect::<Vec<_>>()
+        };
+        self.all.borrow().iter().filter(|node| !node.killed).flat_map(of).collect()
     }
 }
 
 impl Node {
     fn ended(&self, status: ExitStatus) -> Failure {
-        Failure::failed(format!("{} ended ({status}); its last log lines:{}", self.name, self.last_lines(LINES_OF_ONE)))
+        Failure::failed(format!("{} ended ({status}); its last log lines:", self.name))
+            .with_lines(self.last_lines(LINES_OF_ONE))
     }
 
-    fn last_lines(&self, count: usize) -> String {
-        last_lines(&String::from_utf8_lossy(&fs::read(&self.log).unwrap_or_default()), count)
+    fn last_lines(&self, count: usize) -> Vec<String> {
+        last_lines(&fs::read(&self.log).unwrap_or_default(), count)
     }
 }
 
@@ -124,9 +127,9 @@ impl Drop for Node {
     }
 }
 
-fn last_lines(text: &str, count: usize) -> String {
-    let lines: Vec<_> = text.lines().collect();
-    lines[lines.len().saturating_sub(count)..].iter().map(|line| format!("\n  {line}")).collect()
+fn last_lines(text: &[u8], count: usize) -> Vec<String> {
+    let lines: Vec<String> = String::from_utf8_lossy(text).lines().map(str::to_owned).collect();
+    lines[lines.len().saturating_sub(count)..].to_vec()
 }
 
 fn cannot(verb: &str, path: &Path, error: &std::io::Error) -> Failure {

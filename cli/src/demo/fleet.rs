@@ -105,7 +105,7 @@ impl Fleet {
 
     async fn list<T: DeserializeOwned>(&self, noun: &str) -> Result<Vec<T>, Failure> {
         let text = self.command(&[noun, "list", "-o", "json"]).await?;
-        let bad = |error| Failure::failed(format!("`replisome {noun} list -o json` printed invalid output: {error}"));
+        let bad = |error| Failure::failed(format!("the command {noun} list -o json printed invalid output: {error}"));
         serde_json::from_str(&text).map_err(bad)
     }
 }

@@ -96,7 +96,7 @@ impl Screen {
 
     /// Prints a permanent line.
     pub fn print(&self, line: &Line) -> Result<(), Failure> {
-        output::result(line.written(usize::MAX, self.colour))
+        output::verbatim(&line.written(usize::MAX, self.colour))
     }
 }
 

@@ -122,9 +122,8 @@ impl Stage {
         };
         timeout(PATIENCE, waiting).await.map_err(|_| {
             let (patience, busy, lines) = (PATIENCE.as_secs(), super::busy(), self.fleet.children.last_lines());
-            Failure::failed(format!(
-                "{what}: not within {patience} s{busy}; the last log lines of the processes:{lines}"
-            ))
+            Failure::failed(format!("{what}: not within {patience} s{busy}; the last log lines of the processes:"))
+                .with_lines(lines)
         })
     }
 

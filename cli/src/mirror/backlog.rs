@@ -8,9 +8,6 @@ use common::ids::{Partition, TopicName, TopicPartition};
 use common::offsets::{NextOffset, StartPosition};
 use controller::leader::topics::decide::is_first_start;
 
-/// The maximum number of topics in a message.
-const NAMED_MAX: usize = 5;
-
 /// The source records at the start. These are upper limits, because of compaction and control records.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Backlog {
@@ -47,19 +44,17 @@ impl Backlog {
         self.skipped.values().sum()
     }
 
-    /// The partitions with skipped records, as arguments for `kafka-consumer-groups`.
-    pub fn skipped_topics(&self) -> String {
+    /// The partitions with skipped records, as values for `--topic` of `kafka-consumer-groups`.
+    pub fn skipped_topics(&self) -> Vec<String> {
         let mut topics: BTreeMap<&TopicName, Vec<Partition>> = BTreeMap::new();
         for partition in self.skipped.keys() {
             topics.entry(&partition.topic).or_default().push(partition.partition);
         }
         let text = |(topic, partitions): (&&TopicName, &Vec<Partition>)| {
             let partitions: Vec<_> = partitions.iter().map(Partition::to_string).collect();
-            format!("--topic {topic}:{}", partitions.join(","))
+            format!("{topic}:{}", partitions.join(","))
         };
-        let named: Vec<_> = topics.iter().take(NAMED_MAX).map(text).collect();
-        let more = if topics.len() > NAMED_MAX { " …" } else { "" };
-        named.join(" ") + more
+        topics.iter().map(text).collect()
     }
 }
 
@@ -94,17 +89,17 @@ mod tests {
         let ranges = (0..3).map(|partition| (place(partition), NextOffset(10)..NextOffset(110))).collect();
         let stored = stored.into_iter().map(|stored| (place(0), stored)).collect();
         let backlog = Backlog::new(&ranges, &stored, start);
-        (backlog.to_copy, backlog.skipped_records(), backlog.skipped_topics())
+        (backlog.to_copy, backlog.skipped_records(), backlog.skipped_topics().join(" "))
     }
 
     #[test]
     fn latest_skips_partitions_without_an_offset_until_the_group_has_an_offset_of_ours() {
         use StartPosition::{Earliest, Latest};
         let none = String::new();
-        assert_eq!(backlog(None, Latest), (0, 300, "--topic t:0,1,2".to_owned()));
+        assert_eq!(backlog(None, Latest), (0, 300, "t:0,1,2".to_owned()));
         assert_eq!(backlog(None, Earliest), (300, 0, none.clone()));
         let theirs = || Some(stored(100, StoredBy::OtherTool));
-        assert_eq!(backlog(theirs(), Latest), (10, 200, "--topic t:1,2".to_owned()));
+        assert_eq!(backlog(theirs(), Latest), (10, 200, "t:1,2".to_owned()));
         assert_eq!(backlog(theirs(), Earliest), (210, 0, none.clone()));
         assert_eq!(backlog(Some(stored(100, ours())), Latest), (210, 0, none));
     }

@@ -6,10 +6,12 @@ use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
 
+use common::command;
 use common::config::Engine;
 use common::identity::{StoredBy, StoredOffset};
 use common::ids::{Partition, TopicName, TopicPartition};
 use common::offsets::NextOffset;
+use common::plural::counted;
 use common::reason::Side;
 use kafka::admin::OffsetQuery;
 use kafka::clients::Clients;
@@ -149,15 +151,20 @@ fn check_for_expired_offsets(
     if skipped == 0 || config.settings.accept_foreign_offsets {
         return Ok(());
     }
-    Err(Failure::failed(format!(
+    let reset = command!("kafka-consumer-groups --bootstrap-server {} --group {}", bootstrap, group)
+        .with("--topic", backlog.skipped_topics())
+        .and("--reset-offsets --to-datetime YYYY-MM-DDTHH:MM:SS.000 --execute");
+    let text = format!(
         "group {group} has no offsets, but the target already has records of topic {topic}. If this group was used to copy \
          them, its offsets have expired (offsets.retention.minutes) or were deleted, and auto.offset.reset=latest in {file} \
-         would skip {skipped} records. Choose one:\n  \
-         resume where copying stopped: kafka-consumer-groups --bootstrap-server {bootstrap} --group {group} {} \
-         --reset-offsets --to-datetime YYYY-MM-DDTHH:MM:SS.000 --execute\n  \
-         start at the latest records and skip the others: --continue",
-        backlog.skipped_topics()
-    )))
+         would skip {}. Choose one:",
+        counted(skipped, "record")
+    );
+    let choices = [
+        format!("resume where copying stopped: {reset}"),
+        "start at the latest records and skip the others: --continue".to_owned(),
+    ];
+    Err(Failure::failed(text).with_lines(choices))
 }
 
 /// Fails if no broker can be reached at its advertised address. If some can, their partitions are copied.
@@ -268,25 +275,22 @@ async fn check_room(
     if short.is_empty() {
         return Ok(());
     }
-    let lacking = short.len();
-    let lines: String = short
-        .into_iter()
-        .map(|(topic, count, target_count)| {
-            format!(
-                "\n  topic {topic}: partitions on the target {target_count}, on the source {count}\n    kafka-topics \
-                 --bootstrap-server {} --alter --topic {topic} --partitions {count}",
-                target.bootstrap
-            )
-        })
-        .collect();
-    let text = format!(
-        "target topics have too few partitions, and records keep their partition number; add partitions (existing records \
-         are not moved):{lines}"
-    );
-    if lacking == topics.len() {
-        return Err(Failure::conflict(text));
+    let lines = short.iter().map(|(topic, count, target_count)| {
+        let grow = command!(
+            "kafka-topics --bootstrap-server {} --alter --topic {} --partitions {}",
+            target.bootstrap,
+            topic,
+            count
+        );
+        format!("topic {topic}: partitions on the target {target_count}, on the source {count}: {grow}")
+    });
+    let text = "target topics have too few partitions, and records keep their partition number; add partitions (existing records \
+                are not moved):";
+    if short.len() == topics.len() {
+        return Err(Failure::conflict(text).with_lines(lines));
     }
-    tracing::warn!("{lacking} of {} topics wait, the others are copied: {text}", topics.len());
+    let lines = lines.collect::<Vec<_>>().join("; ");
+    tracing::warn!("{} of {} topics wait, the others are copied: {text} {lines}", short.len(), topics.len());
     Ok(())
 }
 

@@ -3,9 +3,11 @@
 use std::sync::Arc;
 use std::time::Duration;
 
+use common::command;
 use common::config::{Engine, RouteSettings};
 use common::ids::TopicName;
 use common::pace::report_interval;
+use common::plural::counted;
 use common::telemetry;
 use kafka::clients::Clients;
 use kafka::librdkafka::LibrdkafkaClients;
@@ -84,13 +86,16 @@ async fn mirror(config: &MirrorConfig, args: &MirrorArgs) -> Result<(), Failure>
     }
     tracing::info!(topics = found.topics.len(), partitions, %group, to_copy, skipped, engine, why, "starting to mirror");
     if skipped > 0 {
-        output::note(format!(
-            "auto.offset.reset=latest skips {} records, because group {group} has no offset for their partitions. To copy \
-             them too, stop the mirror, run kafka-consumer-groups --bootstrap-server {} --group {group} {} --reset-offsets \
-             --to-earliest --execute, and start it again",
-            output::grouped(skipped),
+        let reset = command!(
+            "kafka-consumer-groups --bootstrap-server {} --group {}",
             bootstrap(&config.source.properties),
-            found.backlog.skipped_topics()
+            group
+        );
+        output::note(format!(
+            "auto.offset.reset=latest skips {}, because group {group} has no offset for their partitions. To copy them too, stop \
+             the mirror, run this command, and start the mirror again: {}",
+            counted(output::grouped(skipped), "record"),
+            reset.with("--topic", found.backlog.skipped_topics()).and("--reset-offsets --to-earliest --execute")
         ));
     }
     let process = Process::start(config, args, clients).await?;

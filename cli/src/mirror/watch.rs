@@ -244,14 +244,9 @@ impl Watch {
             view.why_not(partition)
                 .unwrap_or_else(|| "its end offset could not be read, or it made no progress".to_owned())
         };
-        let lines: Vec<_> =
-            remaining.keys().map(|partition| format!("\n  {partition}: {}", reason(partition))).collect();
-        NextStep::Stop(Failure::failed(format!(
-            "{} of {} partitions could not be copied to their end:{}",
-            remaining.len(),
-            ends.len(),
-            lines.concat()
-        )))
+        let lines = remaining.keys().map(|partition| format!("{partition}: {}", reason(partition)));
+        let text = format!("{} of {} partitions could not be copied to their end:", remaining.len(), ends.len());
+        NextStep::Stop(Failure::failed(text).with_lines(lines))
     }
 }
 

@@ -3,6 +3,7 @@
 
 mod configuration;
 mod fleet;
+mod large_files;
 mod mirror;
 
 use std::fs::File;
@@ -49,6 +50,19 @@ fn help_version_and_completions_succeed() {
         let output = replisome(&args);
         assert!(output.status.success(), "{args:?}");
         assert!(String::from_utf8_lossy(&output.stdout).contains(text), "{args:?}");
+    }
+}
+
+#[test]
+fn an_error_shows_control_characters_as_text() {
+    let word = "a\nb\x1b[2J";
+    for line in [&["apply", "-f", word][..], &["route", "describe", word], &[word]] {
+        let output = replisome(line);
+        fails(&output, 2, &[r"a\nb\u{1b}[2J"]);
+        assert!(
+            !output.stderr.contains(&0x1b) && !String::from_utf8_lossy(&output.stderr).contains("a\nb"),
+            "{output:?}"
+        );
     }
 }
 
