@@ -113,6 +113,7 @@ pub struct AssignmentRow {
     lag: LagFields,
     lag_seconds: Option<f64>,
     reason: Option<ReasonRow>,
+    pause_reason: Option<String>,
     pinned_to: Option<String>,
     bytes_per_second: Option<u64>,
     noted_offset: Option<i64>,
@@ -135,6 +136,7 @@ impl From<Assignment> for AssignmentRow {
             lag: LagFields::new(assignment.lag, assignment.lag_records, assignment.lag_state),
             lag_seconds: assignment.lag_seconds,
             reason: assignment.reason.map(ReasonRow::from),
+            pause_reason: units::given(assignment.pause_reason),
             pinned_to: units::given(assignment.pinned_to),
             bytes_per_second: assignment.bytes_per_second,
             noted_offset: assignment.noted_offset,
@@ -145,7 +147,7 @@ impl From<Assignment> for AssignmentRow {
 impl AssignmentRow {
     /// The reason if the partition is stalled, and its pin if it has one.
     fn why(&self) -> String {
-        let reason = reason::text(self.reason.as_ref());
+        let reason = reason::text(self.reason.as_ref(), self.pause_reason.as_deref());
         let pin = self.pinned_to.as_ref().map(|pin| match &self.worker {
             Some(worker) if worker != pin => {
                 format!("pinned to {pin}, moves there when that worker accepts this pool's partitions and moves are not frozen")

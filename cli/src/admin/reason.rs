@@ -22,7 +22,16 @@ impl From<Reason> for ReasonRow {
     }
 }
 
-/// The text of a reason, or an empty text.
-pub fn text(reason: Option<&ReasonRow>) -> String {
-    reason.map(|reason| reason.text.clone()).unwrap_or_default()
+/// The text of a reason and that of a pause, as far as they exist.
+pub fn text(reason: Option<&ReasonRow>, pause_reason: Option<&str>) -> String {
+    match (reason, pause_reason) {
+        (Some(reason), Some(why)) if reason.kind != "paused" => format!("{}; {}", reason.text, paused(why)),
+        (_, Some(why)) => paused(why),
+        (reason, None) => reason.map(|reason| reason.text.clone()).unwrap_or_default(),
+    }
+}
+
+/// The text for a pause with its reason.
+pub fn paused(why: &str) -> String {
+    format!("paused by an operator: {why}")
 }

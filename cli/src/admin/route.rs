@@ -14,7 +14,7 @@ use super::route_options::{OptionArgs, Options};
 use super::route_plan::plan;
 use super::switch::{SwitchArgs, switch};
 use super::topic::{TopicRow, topics};
-use super::{Admin, Fleet, FleetArgs, apply, start, units};
+use super::{Admin, Fleet, FleetArgs, apply, reason, start, units};
 use crate::failure::Failure;
 use crate::values::{EngineArg, Switch};
 
@@ -62,7 +62,7 @@ enum Verb {
     Pause {
         /// Name of the route
         name: RouteName,
-        /// Reason, shown in `replisome event list`
+        /// Reason, shown with the route and in `replisome event list`
         #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
         reason: String,
     },
@@ -301,6 +301,7 @@ pub struct RouteRow {
     #[serde(flatten)]
     lag: LagFields,
     trouble: Option<String>,
+    pause_reason: Option<String>,
     pool: String,
     group: String,
     include: Vec<String>,
@@ -338,6 +339,7 @@ impl From<Route> for RouteRow {
             partitions: route.partitions,
             lag: LagFields::new(route.lag, route.lag_records, route.lag_state),
             trouble: units::given(route.trouble),
+            pause_reason: units::given(route.pause_reason),
             pool: route.pool,
             group: route.group,
             include: route.include,
@@ -349,6 +351,13 @@ impl From<Route> for RouteRow {
             exclude_groups: route.exclude_groups,
             rename: units::given(route.rename),
         }
+    }
+}
+
+impl RouteRow {
+    /// A switched route has nothing left to copy.
+    fn lag_cell(&self) -> String {
+        if self.switched { units::count(None) } else { self.lag.cell() }
     }
 }
 
@@ -365,8 +374,8 @@ impl Row for RouteRow {
             self.state.clone(),
             self.topics.to_string(),
             self.partitions.to_string(),
-            self.lag.cell(),
-            self.trouble.clone().unwrap_or_default(),
+            self.lag_cell(),
+            self.trouble.clone().or(self.pause_reason.as_deref().map(reason::paused)).unwrap_or_default(),
         ]
     }
 }
@@ -469,7 +478,7 @@ pub async fn routes(fleet: &Fleet) -> Result<Vec<Route>, Failure> {
 }
 
 async fn list(fleet: Fleet) -> Result<(), Failure> {
-    let empty = "no routes; add one with: replisome route add NAME --source CLUSTER --target CLUSTER";
+    let empty = "no routes; add one with: `replisome route add NAME --source CLUSTER --target CLUSTER`";
     let rows: Vec<RouteRow> = routes(&fleet).await?.into_iter().map(RouteRow::from).collect();
     print::list(fleet.format, &rows, empty)
 }
@@ -491,6 +500,7 @@ async fn describe(fleet: Fleet, name: &RouteName) -> Result<(), Failure> {
             ("Source", route.source.clone()),
             ("Target", route.target.clone()),
             ("State", format!("{}{}", route.state, if route.switched { ", after a switch" } else { "" })),
+            ("Pause reason", route.pause_reason.clone().unwrap_or_default()),
             ("Trouble", route.trouble.clone().unwrap_or_default()),
             ("Delivery", route.delivery.to_owned()),
             ("Engine", route.engine.to_owned()),
@@ -506,7 +516,7 @@ async fn describe(fleet: Fleet, name: &RouteName) -> Result<(), Failure> {
             ("Manage topics", if route.manage_topics { "on" } else { "off" }.to_owned()),
         ];
         let progress = [
-            ("Lag", route.lag.cell()),
+            ("Lag", route.lag_cell()),
             ("Topics", route.topics.to_string()),
             ("Partitions", route.partitions.to_string()),
         ];

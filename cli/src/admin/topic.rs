@@ -12,7 +12,7 @@ use super::assignment::{AssignmentRow, assignments};
 use super::lag::LagFields;
 use super::print::{self, Row};
 use super::reason::{self, ReasonRow};
-use super::{Admin, Fleet, FleetArgs, start};
+use super::{Admin, Fleet, FleetArgs, start, units};
 use crate::failure::Failure;
 use crate::values::partition;
 
@@ -68,7 +68,7 @@ enum Verb {
         /// Only this partition
         #[arg(short, long, value_name = "N", value_parser = partition, allow_negative_numbers = true)]
         partition: Option<u32>,
-        /// Reason, shown in `replisome event list`
+        /// Reason, shown with the topic and in `replisome event list`
         #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
         reason: String,
     },
@@ -123,6 +123,7 @@ pub struct TopicRow {
     #[serde(flatten)]
     lag: LagFields,
     reason: Option<ReasonRow>,
+    pause_reason: Option<String>,
 }
 
 impl From<Topic> for TopicRow {
@@ -135,6 +136,7 @@ impl From<Topic> for TopicRow {
             state: topic.state,
             lag: LagFields::new(topic.lag, topic.lag_records, topic.lag_state),
             reason: topic.reason.map(ReasonRow::from),
+            pause_reason: units::given(topic.pause_reason),
         }
     }
 }
@@ -151,7 +153,7 @@ impl Row for TopicRow {
             self.partitions.to_string(),
             self.state.clone(),
             self.lag.cell(),
-            reason::text(self.reason.as_ref()),
+            reason::text(self.reason.as_ref(), self.pause_reason.as_deref()),
         ]
     }
 }
@@ -230,7 +232,7 @@ async fn describe(fleet: Fleet, named: Named) -> Result<(), Failure> {
             ("Topic", topic.topic.clone()),
             ("Target topic", topic.target_topic.clone()),
             ("State", topic.state.clone()),
-            ("Reason", reason::text(topic.reason.as_ref())),
+            ("Reason", reason::text(topic.reason.as_ref(), topic.pause_reason.as_deref())),
             ("Lag", topic.lag.cell()),
             ("Partitions", topic.partitions.to_string()),
         ]);

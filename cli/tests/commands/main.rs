@@ -161,12 +161,14 @@ fn a_fleet_can_be_set_up_inspected_and_removed() {
     fleet.says(&["topic", "add", "--route", "north", "customers"], 3, "", "north");
     fleet.says(&["topic", "pause", "-r", "west-east", "customers", "--reason", "window"], 0, "paused (revision ", "");
     fleet.says(&["topic", "pause", "-r", "west-east", "customers"], 0, "", "is already paused");
+    fleet.says(&["topic", "list"], 0, "paused by an operator: window", "");
     let shown = fleet.json(&["topic", "describe", "-r", "west-east", "customers"]);
     assert_eq!((&shown["state"], &shown["target_topic"]), (&"paused".into(), &"clients".into()), "{shown}");
     fleet.says(&["topic", "resume", "-r", "west-east", "customers"], 0, "resumed (revision ", "");
     fleet.says(&["topic", "resume", "-r", "west-east", "customers", "--partition", "7"], 3, "", "7");
     fleet.says(&["route", "pause", "west-east", "--reason", "maintenance"], 0, "paused (revision ", "");
-    fleet.says(&["route", "list"], 0, "paused", "");
+    fleet.says(&["route", "list"], 0, "paused by an operator: maintenance", "");
+    fleet.says(&["route", "describe", "west-east"], 0, "maintenance", "");
     fleet.says(&["route", "resume", "west-east"], 0, "resumed (revision ", "");
     fleet.says(&["route", "resume", "west-east"], 0, "", "is not paused");
     let partition = ["-r", "west-east", "-t", "customers", "-p", "0"];

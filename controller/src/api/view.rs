@@ -153,7 +153,8 @@ impl Observed {
         topic: &Topic,
         mut see: impl FnMut(Row<'_>),
     ) -> Sum {
-        let mut sum = Sum { partitions: 0, lag: self.handle.lag_beyond(route, name, topic) };
+        let mut sum =
+            Sum { partitions: 0, lag: unless_switched(state, route, self.handle.lag_beyond(route, name, topic)) };
         for row in self.rows_of(state, route, name, topic) {
             sum.add(1, row.lag);
             see(row);
@@ -164,7 +165,7 @@ impl Observed {
     /// How far behind are the topics of a route that the table does not have yet.
     pub fn lag_of_new_topics(&self, state: &State, route: &RouteName) -> Lag {
         let (topics, basis) = self.handle.new_topics(state, route);
-        topics.into_values().sum::<Lag>() + Lag::new(0, basis)
+        unless_switched(state, route, topics.into_values().sum::<Lag>() + Lag::new(0, basis))
     }
 
     /// Why nobody of a partition's pool can take it, if so.
@@ -207,7 +208,7 @@ impl Observed {
             _ => passing(slot, || self.unserved(state, id)),
         });
         let is_heard = slot.life.owner().is_some_and(|(owner, _)| self.is_heard(owner));
-        let lag = self.handle.lag(id, progress.as_ref(), is_heard);
+        let lag = unless_switched(state, &id.route, self.handle.lag(id, progress.as_ref(), is_heard));
         Row { id, slot, topic, condition, reason, progress, lag }
     }
 }
@@ -229,6 +230,11 @@ impl Sum {
         self.partitions += partitions;
         self.lag = self.lag + lag;
     }
+}
+
+/// The source of a switched route grows by the copies that come back, so its offsets no longer tell what the target lacks.
+fn unless_switched(state: &State, route: &RouteName, lag: Lag) -> Lag {
+    if state.routes().get(route).is_some_and(|route| route.switched) { Lag::UNKNOWN } else { lag }
 }
 
 /// How a partition does, and why it stands still if it does.

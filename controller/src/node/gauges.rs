@@ -125,7 +125,7 @@ impl Sums {
         sums.waiting = waiting.map(|(route, name, reason)| (route.clone(), name.clone(), reason.kind())).collect();
         let lags = observed.sums(&state, |row| *sums.partitions.entry(row.condition.name()).or_default() += 1);
         sums.lags = lags.into_iter().map(|(topic, sum)| (topic, sum.lag)).collect();
-        for route in state.routes().keys() {
+        for (route, _) in state.routes().iter().filter(|(_, route)| !route.switched) {
             let (new, _) = handle.new_topics(&state, route);
             sums.lags.extend(new.into_iter().map(|(topic, lag)| ((route.clone(), topic), lag)));
         }

@@ -40,6 +40,7 @@ fn applications_switch_to_the_other_cluster_and_back() {
     }
     fleet.wait_until_caught_up(east.bootstrap(), &[topic]);
     assert_equal(&contents::read(west.bootstrap(), topic), &contents::read(east.bootstrap(), topic));
+    assert!(fleet.json(&["route", "describe", "there"])["lag"].is_null(), "the copies that come back are no lag");
 }
 
 #[test]

@@ -6,6 +6,7 @@ use proto::{Malformed, v1};
 use super::super::errors::ApiError;
 use super::super::view::{Observed, Row};
 use super::super::{Api, parse};
+use super::pauses::Pauses;
 use super::routes;
 use crate::state::{Command, State};
 
@@ -56,12 +57,12 @@ pub async fn list(api: &Api, asked: v1::ListAssignmentsRequest) -> Result<v1::Li
             return Err(ApiError::NotFound(format!("there is no worker {worker}")));
         }
         let is_wanted = |row: &v1::Assignment| worker.as_ref().is_none_or(|worker| worker.as_str() == row.worker);
-        let mut assignments = Vec::new();
+        let (mut assignments, pauses) = (Vec::new(), Pauses::of(&state));
         for ((its_route, name), its_topic) in state.topics() {
             let is_its_route = route.as_ref().is_none_or(|route| route == its_route);
             if is_its_route && topic.as_ref().is_none_or(|topic| topic == name) {
                 let rows = observed.rows_of(&state, its_route, name, its_topic);
-                assignments.extend(rows.map(|row| describe(&state, &observed, row)).filter(is_wanted));
+                assignments.extend(rows.map(|row| describe(&state, &observed, &pauses, row)).filter(is_wanted));
             }
         }
         Ok(v1::ListAssignmentsReply { assignments, revision: state.revision().0 })
@@ -69,7 +70,7 @@ pub async fn list(api: &Api, asked: v1::ListAssignmentsRequest) -> Result<v1::Li
     .await?
 }
 
-fn describe(state: &State, observed: &Observed, row: Row<'_>) -> v1::Assignment {
+fn describe(state: &State, observed: &Observed, pauses: &Pauses<'_>, row: Row<'_>) -> v1::Assignment {
     let owner = row.slot.life.owner().map(|(session, _)| session);
     let worker = owner.and_then(|session| state.sessions().get(&session)).map(|session| session.worker.to_string());
     let (lag, rate, progress) = (row.lag, observed.rate(&row), row.progress.as_ref());
@@ -87,6 +88,7 @@ fn describe(state: &State, observed: &Observed, row: Row<'_>) -> v1::Assignment 
         lag_state: lag.state().to_owned(),
         lag_seconds: lag.certain().and(progress).map(|progress| progress.lag_time.as_secs_f64()),
         reason: row.reason.map(Into::into),
+        pause_reason: pauses.reason(&row.id.route, Some(&row.id.topic), Some(row.id.partition)),
         bytes_per_second: rate,
         noted_offset: row.slot.noted_offset.get().map(|noted| noted.0),
         pinned_to: row.slot.pin.as_ref().map(WorkerId::to_string).unwrap_or_default(),

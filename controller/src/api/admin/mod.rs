@@ -7,6 +7,7 @@ mod controllers;
 mod engines;
 mod events;
 mod groups;
+mod pauses;
 mod problems;
 #[cfg(test)]
 mod problems_test;

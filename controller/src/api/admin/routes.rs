@@ -11,6 +11,7 @@ use super::super::errors::ApiError;
 use super::super::view::{Observed, Sum};
 use super::super::{Api, parse};
 use super::engines::{self, Written};
+use super::pauses::Pauses;
 use super::route_settings::{self, matcher};
 use super::same_cluster::{self, Comparison};
 use super::{clusters, route_start};
@@ -373,11 +374,16 @@ pub fn all(
         *topics += 1;
         total.add(sum.partitions, sum.lag);
     }
+    let pauses = Pauses::of(state);
     let row = |(name, route): (&RouteName, &Route)| {
         let (topics, mut sum) = by_route.get(name).copied().unwrap_or_default();
         sum.add(0, observed.lag_of_new_topics(state, name));
         let left_out = state.left_out(name).into_iter().flatten().map(String::from).collect();
-        v1::Route { left_out, ..row(name, route, topics, sum, troubles.get(name)) }
+        v1::Route {
+            left_out,
+            pause_reason: pauses.reason(name, None, None),
+            ..row(name, route, topics, sum, troubles.get(name))
+        }
     };
     state.routes().iter().map(row).collect()
 }

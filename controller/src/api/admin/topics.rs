@@ -10,6 +10,7 @@ use super::super::errors::ApiError;
 use super::super::probes::BRIEFLY;
 use super::super::view::{Observed, Sum};
 use super::super::{Api, Leading, parse};
+use super::pauses::Pauses;
 use super::{clusters, route_settings, route_start, routes};
 use crate::leader::topics::notes;
 use crate::state::{Command, State, Topic, TopicState};
@@ -151,13 +152,14 @@ fn found(
     let is_wanted = |(its_route, its_name): &(RouteName, TopicName)| {
         route.is_none_or(|route| route == its_route) && topic.is_none_or(|topic| topic == its_name)
     };
-    let mut topics = Vec::new();
+    let (mut topics, pauses) = (Vec::new(), Pauses::of(&state));
     for ((its_route, name), row) in state.topics().iter().filter(|(key, _)| is_wanted(key)) {
         let mut standing = Vec::new();
         let sum = observed.sum_of(&state, (its_route, name), row, |row| {
             standing.extend(row.standstill().map(|reason| (row.id.partition, reason.clone())));
         });
-        topics.push(describe(&state, its_route, name, row, sum, &standing));
+        let pause_reason = pauses.reason(its_route, Some(name), None);
+        topics.push(v1::Topic { pause_reason, ..describe(&state, its_route, name, row, sum, &standing) });
     }
     match topic {
         Some(topic) if topics.is_empty() => {
@@ -197,6 +199,7 @@ fn describe(
         reason,
         by_name: topic.by_name,
         start: topic.start.map(Into::into),
+        ..v1::Topic::default()
     }
 }
 
