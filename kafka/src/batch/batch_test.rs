@@ -193,3 +193,20 @@ fn aborted_transactions_and_control_batches_are_not_shown() {
         assert_eq!(transactions.shows(batch), *is_shown, "{}", batch.header.base_offset);
     }
 }
+
+#[test]
+fn a_batch_that_is_too_large_to_decompress_at_once_is_read_record_by_record() {
+    let record = Owned { timestamp_ms: 1, key: None, value: Some(vec![0; 900_000]), headers: Vec::new() };
+    let mut batch = build(std::slice::from_ref(&record), Codec::Zstd, 0);
+    // Frames can follow each other.
+    let frames = batch.bytes[HEADER_BYTES..].repeat(300);
+    (batch.header.records, batch.bytes) = (300, [&batch.bytes[..HEADER_BYTES], &frames].concat().into());
+    assert!(batch.records_within(1 << 20).is_err());
+    assert_eq!(batch.first_has_key(), Ok(false));
+    let (body, mut count) = (record.body(), 0);
+    let read = batch.each_record(|found| {
+        count += usize::from(found.body == body);
+        Ok::<_, Damaged>(())
+    });
+    assert_eq!((read, count), (Ok(()), 300));
+}

@@ -1,6 +1,14 @@
 //! The codecs of batches, with a limit for what is decompressed.
 
+use std::borrow::Cow;
+use std::io::Read;
+
 use bytes::Bytes;
+
+/// How much an `Unpacker` decompresses at a time.
+const STEP_BYTES: u64 = 64 << 10;
+/// Kafka's limit for the records of a batch.
+const BATCH_BYTES_MAX: u64 = i32::MAX as u64;
 
 /// How the records of a batch are compressed.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -32,6 +40,53 @@ pub(super) fn unpack(codec: Codec, packed: Bytes, bytes_max: usize) -> Result<By
     }
 }
 
+/// Decompresses the records of a batch step by step, and keeps only what was not consumed yet.
+pub(super) struct Unpacker<'a> {
+    codec: Codec,
+    decoder: Option<Box<dyn Read + 'a>>,
+    unpacked: Cow<'a, [u8]>,
+    consumed: usize,
+    kept_bytes_max: usize,
+}
+
+impl<'a> Unpacker<'a> {
+    pub(super) fn new(codec: Codec, packed: &'a [u8], kept_bytes_max: usize) -> Result<Self, String> {
+        let (decoder, unpacked): (Option<Box<dyn Read>>, &[u8]) = match codec {
+            Codec::None => (None, packed),
+            codec => (Some(Box::new(real::decoder(codec, packed, kept_bytes_max)?.take(BATCH_BYTES_MAX))), &[]),
+        };
+        Ok(Self { codec, decoder, unpacked: unpacked.into(), consumed: 0, kept_bytes_max })
+    }
+
+    pub(super) fn bytes(&self) -> &[u8] {
+        &self.unpacked[self.consumed..]
+    }
+
+    pub(super) fn consume(&mut self, bytes: usize) {
+        self.consumed += bytes;
+    }
+
+    /// Decompresses further bytes. Returns whether there were any.
+    pub(super) fn extend(&mut self) -> Result<bool, String> {
+        let Some(decoder) = &mut self.decoder else { return Ok(false) };
+        let unpacked = self.unpacked.to_mut();
+        unpacked.drain(..std::mem::take(&mut self.consumed));
+        if unpacked.len() > self.kept_bytes_max {
+            return Err(undecodable(self.codec, too_large(self.kept_bytes_max)));
+        }
+        let added = decoder.take(STEP_BYTES).read_to_end(unpacked).map_err(|error| undecodable(self.codec, error))?;
+        Ok(added > 0)
+    }
+}
+
+fn undecodable(codec: Codec, why: impl std::fmt::Display) -> String {
+    format!("its records cannot be decompressed ({codec:?}): {why}")
+}
+
+fn too_large(bytes_max: usize) -> String {
+    format!("they need more than {bytes_max} bytes")
+}
+
 /// The same LZ4 frame with the right checksum of its header. Clients before Kafka 0.10 computed it wrongly (KAFKA-3160).
 pub(super) fn with_valid_header(frame: &Bytes) -> Bytes {
     real::with_valid_header(frame).unwrap_or_else(|| frame.clone())
@@ -50,7 +105,7 @@ mod real {
 
     use bytes::Bytes;
 
-    use super::Codec;
+    use super::{Codec, too_large, undecodable};
 
     /// The start of snappy-java's form, which Kafka uses: a magic number, its version and the oldest compatible one.
     const SNAPPY_START: &[u8; 16] = b"\x82SNAPPY\0\0\0\0\x01\0\0\0\x01";
@@ -58,31 +113,30 @@ mod real {
     const SNAPPY_BLOCK_BYTES: usize = 32 * 1024;
 
     pub fn unpack(codec: Codec, packed: &[u8], bytes_max: usize) -> Result<Bytes, String> {
-        let unpacked = match codec {
-            Codec::None => return Ok(Bytes::copy_from_slice(packed)),
-            Codec::Gzip => read(flate2::read::MultiGzDecoder::new(packed), bytes_max),
-            Codec::Lz4 => read(lz4_flex::frame::FrameDecoder::new(packed), bytes_max),
-            Codec::Zstd => zstd::Decoder::new(packed).and_then(|decoder| read(decoder, bytes_max)),
-            Codec::Snappy => return unpack_snappy(packed, bytes_max),
-        };
-        unpacked.map(Bytes::from).map_err(|error| format!("its records cannot be decompressed ({codec:?}): {error}"))
-    }
-
-    fn read(decoder: impl Read, bytes_max: usize) -> io::Result<Vec<u8>> {
+        if codec == Codec::Snappy {
+            return unpack_snappy(packed, bytes_max);
+        }
         let mut unpacked = Vec::new();
-        decoder.take(bytes_max as u64 + 1).read_to_end(&mut unpacked)?;
-        match unpacked.len() > bytes_max {
-            true => Err(io::Error::other(too_large(bytes_max))),
-            false => Ok(unpacked),
+        match decoder(codec, packed, bytes_max)?.take(bytes_max as u64 + 1).read_to_end(&mut unpacked) {
+            Ok(bytes) if bytes > bytes_max => Err(undecodable(codec, too_large(bytes_max))),
+            Ok(_) => Ok(unpacked.into()),
+            Err(error) => Err(undecodable(codec, error)),
         }
     }
 
-    fn too_large(bytes_max: usize) -> String {
-        format!("they have more than {bytes_max} bytes")
+    /// Snappy is decompressed at once, up to `bytes_max`: its data grows less than 22 times.
+    pub fn decoder(codec: Codec, packed: &[u8], bytes_max: usize) -> Result<Box<dyn Read + '_>, String> {
+        Ok(match codec {
+            Codec::None => Box::new(packed),
+            Codec::Gzip => Box::new(flate2::read::MultiGzDecoder::new(packed)),
+            Codec::Lz4 => Box::new(lz4_flex::frame::FrameDecoder::new(packed)),
+            Codec::Zstd => Box::new(zstd::Decoder::with_buffer(packed).map_err(|error| undecodable(codec, error))?),
+            Codec::Snappy => Box::new(io::Cursor::new(unpack_snappy(packed, bytes_max)?)),
+        })
     }
 
     fn unpack_snappy(packed: &[u8], bytes_max: usize) -> Result<Bytes, String> {
-        let wrong = |why: String| format!("its records cannot be decompressed (Snappy): {why}");
+        let wrong = |why: String| undecodable(Codec::Snappy, why);
         // Some clients write one block without a start.
         let Some(mut rest) = packed.strip_prefix(SNAPPY_START) else {
             return unpack_block(packed, bytes_max).map(Bytes::from).map_err(wrong);
@@ -128,7 +182,8 @@ mod real {
                 let mut encoder = lz4_flex::frame::FrameEncoder::new(Vec::new());
                 encoder.write_all(records).and_then(|()| encoder.finish().map_err(io::Error::from))
             }
-            Codec::Zstd => zstd::encode_all(records, 0),
+            // Such a frame states its size. Otherwise librdkafka guesses it, and can give up below its limit.
+            Codec::Zstd => zstd::bulk::compress(records, 0),
             Codec::Snappy => pack_snappy(records),
         };
         packed.map(Bytes::from).map_err(|error| format!("cannot compress records ({codec:?}): {error}"))
@@ -153,6 +208,10 @@ mod real {
     use super::Codec;
 
     pub fn unpack(codec: Codec, _packed: &[u8], _bytes_max: usize) -> Result<Bytes, String> {
+        Err(format!("this build has no codec {codec:?}"))
+    }
+
+    pub fn decoder(codec: Codec, _packed: &[u8], _bytes_max: usize) -> Result<Box<dyn std::io::Read>, String> {
         Err(format!("this build has no codec {codec:?}"))
     }
 

@@ -19,6 +19,12 @@ pub fn answer(mut bytes: Bytes) {
         let found: Vec<RawRecord<'_>> = found.unwrap_or_default();
         found.iter().for_each(|record| _ = (record.has_key(), record.read(|_| ())));
         found.iter().for_each(mark);
+        let mut expected = found.iter();
+        let _ = batch.first_has_key();
+        let _ = batch.each_record(|record| {
+            assert!(expected.next().is_none_or(|expected| *expected == record), "records differ when read one by one");
+            Ok::<_, super::Damaged>(())
+        });
         if batch.check().is_ok() && batch.header.is_forwardable() {
             let stamped = batch.stamped(Number { producer: 1 << 62, sequence: u64::MAX });
             let stamped = [&stamped.header[..], &stamped.records].concat();

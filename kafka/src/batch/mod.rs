@@ -146,7 +146,36 @@ impl Batch {
     /// # Errors
     /// If they cannot be decompressed.
     pub fn records(&self) -> Result<Records, Damaged> {
-        Records::of(&self.header, self.bytes.slice(HEADER_BYTES..))
+        self.records_within(records::UNPACKED_BYTES_MAX)
+    }
+
+    /// The same with a smaller limit for decompression.
+    ///
+    /// # Errors
+    /// Also if compressed records have more than `bytes_max`.
+    pub fn records_within(&self, bytes_max: usize) -> Result<Records, Damaged> {
+        Records::of(&self.header, self.bytes.slice(HEADER_BYTES..), bytes_max)
+    }
+
+    /// Calls `see` with each record. Needs the memory of one record, however large the batch is after decompression.
+    ///
+    /// # Errors
+    /// The first one of `see`, or if a record cannot be read.
+    pub fn each_record<E: From<Damaged>>(&self, see: impl FnMut(RawRecord<'_>) -> Result<(), E>) -> Result<(), E> {
+        records::each(&self.header, &self.bytes[HEADER_BYTES..], see)
+    }
+
+    /// Whether the first record has a key.
+    ///
+    /// # Errors
+    /// If its start cannot be read.
+    pub fn first_has_key(&self) -> Result<bool, Damaged> {
+        records::first_has_key(&self.header, &self.bytes[HEADER_BYTES..])
+    }
+
+    /// Copies the batch out of the answer that it came in, so that it does not keep the rest in memory.
+    pub fn detach(&mut self) {
+        self.bytes = Bytes::copy_from_slice(&self.bytes);
     }
 
     /// The batch as the target stores it, under this number. Its records must be as `Header::is_forwardable` requires.

@@ -4,10 +4,11 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use super::{Damaged, Header, codec, varint};
+use super::codec::{self, Codec, Unpacker};
+use super::{Damaged, Header, varint};
 use crate::record::{self, Record};
 
-/// The limit for the records of one batch after decompression. Kafka's batches have at most 2 GiB, and usually 1 MiB.
+/// How much of a batch is in memory at most after decompression. Kafka's batches have at most 2 GiB, and usually 1 MiB.
 pub(super) const UNPACKED_BYTES_MAX: usize = 256 << 20;
 /// A null key, value or header value.
 const NULL: i64 = -1;
@@ -30,35 +31,77 @@ pub struct RawRecord<'a> {
 }
 
 impl Records {
-    pub(super) fn of(header: &Header, packed: Bytes) -> Result<Self, Damaged> {
-        let damaged = |why| Damaged::new(header.base_offset, why);
-        let codec = header.codec().ok_or_else(|| damaged(format!("unknown codec {}", header.codec_number())))?;
-        let bytes = codec::unpack(codec, packed, UNPACKED_BYTES_MAX).map_err(damaged)?;
-        Ok(Self { header: *header, bytes })
+    pub(super) fn of(header: &Header, packed: Bytes, bytes_max: usize) -> Result<Self, Damaged> {
+        let bytes = codec::unpack(codec_of(header)?, packed, bytes_max);
+        Ok(Self { header: *header, bytes: bytes.map_err(|why| Damaged::new(header.base_offset, why))? })
     }
 
     /// The records in order.
     pub fn iter(&self) -> impl Iterator<Item = Result<RawRecord<'_>, Damaged>> {
-        let Header { base_offset, base_timestamp, max_timestamp, records, .. } = self.header;
         let mut rest = &self.bytes[..];
-        let append_time = self.header.has_append_time().then_some(max_timestamp);
-        (0..records).map(move |number| {
-            let (timestamp_delta, offset_delta, body) = take(&mut rest)
-                .ok_or_else(|| Damaged::new(base_offset, format_args!("its record {number} is cut off")))?;
-            let timestamp_ms = append_time.unwrap_or(base_timestamp.wrapping_add(timestamp_delta));
-            Ok(RawRecord { offset: base_offset.wrapping_add(offset_delta), timestamp_ms, body })
-        })
+        (0..self.header.records)
+            .map(move |number| take(&self.header, &mut rest).ok_or_else(|| cut_off(&self.header, number)))
     }
 }
 
-/// Reads a record off the start: the differences of its timestamp and its offset from the first ones, and its body.
-fn take<'a>(from: &mut &'a [u8]) -> Option<(i64, i64, &'a [u8])> {
+/// Calls `see` with each record. Only that record and a little more is decompressed at a time.
+pub(super) fn each<E: From<Damaged>>(
+    header: &Header,
+    packed: &[u8],
+    mut see: impl FnMut(RawRecord<'_>) -> Result<(), E>,
+) -> Result<(), E> {
+    let damaged = |why| Damaged::new(header.base_offset, why);
+    let mut unpacker = Unpacker::new(codec_of(header)?, packed, UNPACKED_BYTES_MAX).map_err(damaged)?;
+    let mut number = 0;
+    while number < header.records {
+        let mut rest = unpacker.bytes();
+        if let Some(record) = take(header, &mut rest) {
+            see(record)?;
+            unpacker.consume(unpacker.bytes().len() - rest.len());
+            number += 1;
+        } else if !unpacker.extend().map_err(damaged)? {
+            return Err(cut_off(header, number).into());
+        }
+    }
+    Ok(())
+}
+
+/// Whether the first record has a key. Decompresses only its start.
+pub(super) fn first_has_key(header: &Header, packed: &[u8]) -> Result<bool, Damaged> {
+    let damaged = |why| Damaged::new(header.base_offset, why);
+    let mut unpacker = Unpacker::new(codec_of(header)?, packed, UNPACKED_BYTES_MAX).map_err(damaged)?;
+    unpacker.extend().map_err(damaged)?;
+    let mut start = unpacker.bytes();
+    let record = varint::take(&mut start).and_then(|_size| read(header, start));
+    Ok(record.ok_or_else(|| cut_off(header, 0))?.has_key())
+}
+
+fn codec_of(header: &Header) -> Result<Codec, Damaged> {
+    header.codec().ok_or_else(|| Damaged::new(header.base_offset, format!("unknown codec {}", header.codec_number())))
+}
+
+fn cut_off(header: &Header, number: i32) -> Damaged {
+    Damaged::new(header.base_offset, format_args!("its record {number} is cut off"))
+}
+
+/// Reads a record off the start.
+fn take<'a>(header: &Header, from: &mut &'a [u8]) -> Option<RawRecord<'a>> {
     let size = usize::try_from(varint::take(from)?).ok()?;
-    let mut record = from.get(..size)?;
-    *from = &from[size..];
+    let (record, rest) = from.split_at_checked(size)?;
+    *from = rest;
+    read(header, record)
+}
+
+/// Reads what follows the size of a record.
+fn read<'a>(header: &Header, record: &'a [u8]) -> Option<RawRecord<'a>> {
     // Records have attributes, but none is in use.
-    record = record.get(1..)?;
-    Some((varint::take(&mut record)?, varint::take(&mut record)?, record)).filter(|(.., body)| !body.is_empty())
+    let mut body = record.get(1..)?;
+    let (timestamp_delta, offset_delta) = (varint::take(&mut body)?, varint::take(&mut body)?);
+    let timestamp_ms = match header.has_append_time() {
+        true => header.max_timestamp,
+        false => header.base_timestamp.wrapping_add(timestamp_delta),
+    };
+    (!body.is_empty()).then_some(RawRecord { offset: header.base_offset.wrapping_add(offset_delta), timestamp_ms, body })
 }
 
 impl RawRecord<'_> {

@@ -14,6 +14,12 @@ use kafka::relay::Fetched;
 
 use super::witness::{Comparison, Skip};
 
+/// A batch that is built has at most this size before compression, unless it has a single record. Consumers decompress a whole
+/// batch at once, and have limits for that. Producers have the same default (`batch.size` of librdkafka).
+const UNPACKED_BYTES_MAX: usize = 1_000_000;
+/// The parts of a batch can be much larger than the batch, if it was compressed as a whole. This is their limit.
+const REBUILT_BYTES_MAX: usize = 256 << 20;
+
 /// The batches of one source partition, from an offset on.
 #[derive(Debug)]
 pub(super) struct Feed {
@@ -208,7 +214,7 @@ impl Feed {
         if !is_forwarded {
             return self.rebuild(batch, size, marker);
         }
-        let has_key = !is_read || first_has_key(batch)?;
+        let has_key = !is_read || batch.first_has_key()?;
         self.push(Piece { batch: batch.clone(), last_offset: header.next_offset() - 1, has_key });
         Ok(None)
     }
@@ -218,18 +224,16 @@ impl Feed {
         let mut passed = None;
         let header = batch.header;
         let codec = header.codec().unwrap_or(Codec::None);
-        let records = batch.records()?;
         let (mut open, mut buffer) = (Open::new(codec), BytesMut::new());
-        for record in records.iter() {
-            let record = record?;
+        batch.each_record(|record| {
             if record.offset < self.next {
-                continue;
+                return Ok(());
             }
             let copy = match marker {
                 Some(marker) => marker.mark(&record, &mut buffer)?,
                 None => Some(record),
             };
-            let Some(record) = copy else { continue };
+            let Some(record) = copy else { return Ok(()) };
             if let Some(skip) = &mut self.skip {
                 match skip.pass(&record) {
                     Comparison::Incomplete => {}
@@ -241,14 +245,19 @@ impl Feed {
                     self.start_at(record.offset + 1);
                     passed = Some(record.offset + 1);
                 }
-                continue;
+                return Ok(());
+            }
+            let (count, bytes) = (open.builder.count(), open.builder.size());
+            if count > 0 && (count >= size.records || bytes >= size.bytes || bytes + record.body.len() > UNPACKED_BYTES_MAX) {
+                self.push(std::mem::replace(&mut open, Open::new(codec)).finish(&header)?);
+                if self.ready_bytes > REBUILT_BYTES_MAX {
+                    let why = format_args!("its parts have more than {REBUILT_BYTES_MAX} bytes");
+                    return Err(Damaged::new(header.base_offset, why).into());
+                }
             }
             open.push(&record);
-            if open.builder.count() >= size.records || open.builder.size() >= size.bytes {
-                let full = std::mem::replace(&mut open, Open::new(codec));
-                self.push(full.finish(&batch.header)?);
-            }
-        }
+            Ok(())
+        })?;
         if open.builder.count() > 0 {
             self.push(open.finish(&batch.header)?);
         }
@@ -302,40 +311,31 @@ impl Open {
     }
 }
 
-fn first_has_key(batch: &Batch) -> Result<bool, Trouble> {
-    let records = batch.records()?;
-    let first = records.iter().next().transpose()?;
-    Ok(first.is_none_or(|record| record.has_key()))
-}
-
-/// Merges pieces of one partition into one, as many as fit into `bytes_max`. Returns how many that were; at least the first one.
+/// Merges pieces of one partition into one, as many as fit into `size` and `UNPACKED_BYTES_MAX`. Returns how many that were; at
+/// least the first one.
 pub(super) fn merge(pieces: &VecDeque<Piece>, size: Size) -> (Piece, usize) {
     let first = pieces.front().expect("there is something to send");
     let alone = (first.clone(), 1);
-    let mut count = 0;
-    let mut bytes = 0;
-    let mut records = 0;
-    for piece in pieces {
-        bytes += piece.batch.size();
-        records += piece.batch.header.records.unsigned_abs();
-        if count > 0 && (bytes > size.bytes || records > size.records)
-            || piece.batch.header.codec() != first.batch.header.codec()
-        {
+    let codec = first.batch.header.codec();
+    let mut builder = Builder::new(codec.unwrap_or(Codec::None));
+    let (mut count, mut bytes) = (0, 0);
+    for Piece { batch, .. } in pieces {
+        bytes += batch.size();
+        let records = builder.count().saturating_add(batch.header.records.unsigned_abs());
+        if bytes > size.bytes || records > size.records || batch.header.codec() != codec {
             break;
+        }
+        // The new batch gets a new checksum.
+        let room = UNPACKED_BYTES_MAX.saturating_sub(builder.size());
+        let Ok(records) = batch.check().and_then(|()| batch.records_within(room)) else { break };
+        for record in records.iter() {
+            let Ok(record) = record else { return alone };
+            builder.push(&record);
         }
         count += 1;
     }
     if count < 2 {
         return alone;
-    }
-    let mut builder = Builder::new(first.batch.header.codec().unwrap_or(Codec::None));
-    for piece in pieces.iter().take(count) {
-        // The new batch gets a new checksum.
-        let Ok(records) = piece.batch.check().and_then(|()| piece.batch.records()) else { return alone };
-        for record in records.iter() {
-            let Ok(record) = record else { return alone };
-            builder.push(&record);
-        }
     }
     let last = &pieces[count - 1];
     match builder.finish(first.batch.header.base_offset, last.batch.header.leader_epoch) {

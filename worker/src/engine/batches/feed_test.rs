@@ -1,4 +1,4 @@
-//! Damage in the source's batches is reported, and neither copied nor passed over.
+//! Damage in the source's batches is reported, and neither copied nor passed over. New batches stay small.
 
 use bytes::Bytes;
 use kafka::batch::body;
@@ -7,13 +7,17 @@ use kafka::record::Record;
 use super::*;
 
 fn bytes(offset: i64, values: &[&str]) -> Vec<u8> {
-    let mut builder = Builder::new(Codec::None);
+    packed(Codec::None, offset, values)
+}
+
+fn packed(codec: Codec, offset: i64, values: &[&str]) -> Vec<u8> {
+    let mut builder = Builder::new(codec);
     for value in values {
         let value = Some(value.as_bytes());
         let record = Record { offset: 0, leader_epoch: None, timestamp_ms: None, key: None, value, headers: &[] };
         builder.push(&RawRecord { offset: 0, timestamp_ms: 5, body: &body(&record) });
     }
-    builder.finish(offset, 0).expect("there is no codec").bytes().to_vec()
+    builder.finish(offset, 0).expect("the codec works").bytes().to_vec()
 }
 
 /// The same with another byte at this place.
@@ -79,4 +83,33 @@ fn what_a_paused_partition_had_read_is_read_again() {
     assert_eq!(piece(&mut feed), None);
     take(&mut feed, batches()).expect("valid");
     assert_eq!([piece(&mut feed), piece(&mut feed), piece(&mut feed)], [Some((2, 2)), Some((3, 4)), None]);
+}
+
+const CODECS: [Codec; 4] = [Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd];
+
+#[test]
+fn merging_is_bounded_by_the_size_after_decompression() {
+    for codec in CODECS {
+        for (record_bytes, expected) in [(100, 6), (300_000, 3), (900_000, 1), (1_100_000, 1)] {
+            let value = "0".repeat(record_bytes);
+            let pieces = (0..6).map(|offset| piece(packed(codec, offset, &[&value]))).collect();
+            let (merged, count) = merge(&pieces, Size::MAX);
+            let found = (count, merged.batch.header.records as usize, merged.last_offset as usize + 1);
+            assert_eq!(found, (expected, expected, expected), "{codec:?}, {record_bytes} bytes");
+        }
+    }
+}
+
+#[test]
+fn a_batch_that_is_built_anew_is_split_by_the_size_after_decompression() {
+    let (small, large) = ("0".repeat(400_000), "0".repeat(1_100_000));
+    for codec in CODECS {
+        let mut feed = Feed::new(1, None, None, None, 1);
+        take(&mut feed, packed(codec, 0, &["copied", &small, &small, &small, &large, "last"])).expect("valid");
+        let pieces = std::iter::from_fn(|| feed.pop()).filter_map(|ready| match ready {
+            Ready::Piece(piece) => Some((piece.batch.header.records, piece.last_offset)),
+            _ => None,
+        });
+        assert_eq!(Vec::from_iter(pieces), [(2, 2), (1, 3), (1, 4), (1, 5)], "{codec:?}");
+    }
 }

@@ -24,13 +24,12 @@ impl Witness {
     /// Adds the records of a batch that have these offsets.
     pub(super) fn add_batch(&mut self, batch: &Batch, offsets: Range<i64>) -> Result<(), Damaged> {
         self.has_append_time |= batch.header.has_append_time();
-        for record in batch.records()?.iter() {
-            let record = record?;
+        batch.each_record(|record| {
             if offsets.contains(&record.offset) {
                 self.add(&record);
             }
-        }
-        Ok(())
+            Ok(())
+        })
     }
 
     /// The same. A batch that cannot be decoded counts with its stored bytes, so it equals only a copy that was not encoded again.
