@@ -70,6 +70,10 @@ bugs! {
     ForgottenFlight = "forgotten-flight",
     /// Records of the source are only counted, and not compared with those at the target.
     OnlyCounts = "only-counts",
+    /// An empty answer below the end of a target partition ends the search.
+    EmptyIsEnd = "empty-is-end",
+    /// A producer id that the target refuses is used for ever.
+    KeepsRefusedId = "keeps-refused-id",
 }
 
 /// Whether a bug is planted.

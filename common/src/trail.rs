@@ -7,6 +7,9 @@
 //! The producer id is computed from the partition and from the place where counting starts. Two owners that count from
 //! different places therefore never use the same numbers for different records. Brokers allocate ids from 0 on, and these
 //! are above 2^62.
+//!
+//! If the target refuses an id, or its numbers run out, a *successor* continues from 0. Its id is computed from the previous id and
+//! count. So the next owner recognises its batches at the target, even if no trail with that id was stored.
 
 use uuid::Uuid;
 
@@ -16,6 +19,8 @@ const MARKS: usize = 5;
 const STEP: u32 = 6;
 /// Computed producer ids have this bit.
 const COMPUTED: u64 = 1 << 62;
+/// How many successors in a row the target can refuse, so that the next one is still recognised. That takes centuries.
+const REFUSED_MAX: i64 = 1 << 32;
 /// Of computed producer ids. A random number.
 const NAMESPACE: Uuid = Uuid::from_u128(0x5f1e_8c0e_9d2b_4c63_8f7a_2b64_0d91_c3a5);
 
@@ -52,10 +57,12 @@ pub struct Trail {
 impl Trail {
     /// Starts to count. `partition` identifies the source and the target partition.
     pub fn begin(partition: &str, source: i64, target: i64) -> Self {
-        let name = format!("{partition} {source} {target}");
-        let (high, _) = Uuid::new_v5(&NAMESPACE, name.as_bytes()).as_u64_pair();
-        let producer = (high & (COMPUTED - 1) | COMPUTED).cast_signed();
-        Self { producer, marks: [Mark { source, sequence: 0, target }; MARKS], kept: 0 }
+        Self::at(computed(&format!("{partition} {source} {target}")), Mark { source, sequence: 0, target })
+    }
+
+    /// A trail with only this mark.
+    pub fn at(producer: i64, mark: Mark) -> Self {
+        Self { producer, marks: [mark; MARKS], kept: 0 }
     }
 
     /// Starts to count anew at another place.
@@ -133,6 +140,24 @@ impl Trail {
         marks[..found.len()].copy_from_slice(&found);
         Some(Self { producer, marks, kept: 0 })
     }
+}
+
+/// The producer id that continues when `producer` has written so many records.
+pub fn successor(producer: i64, records: u64) -> i64 {
+    match records {
+        0 => producer.checked_add(1).unwrap_or(COMPUTED.cast_signed()),
+        _ => computed(&format!("{producer} {records}")),
+    }
+}
+
+/// Whether `other` is that successor, or follows successors that have written nothing.
+pub fn is_successor(other: i64, producer: i64, records: u64) -> bool {
+    other >= COMPUTED.cast_signed() && (0..REFUSED_MAX).contains(&(other - successor(producer, records)))
+}
+
+fn computed(name: &str) -> i64 {
+    let (high, _) = Uuid::new_v5(&NAMESPACE, name.as_bytes()).as_u64_pair();
+    (high & (COMPUTED - 1) | COMPUTED).cast_signed()
 }
 
 #[cfg(test)]

@@ -34,6 +34,9 @@ pub trait Relay: Send {
     /// The next event. Waits up to `wait` for it, and only then sends new requests.
     fn poll(&mut self, wait: Duration) -> Option<Event>;
 
+    /// While this is set, no further requests are sent to the source. Its reads stay open.
+    fn pause_source(&mut self, _is_paused: bool) {}
+
     /// Whether `poll` waits for events. An in-memory cluster has them at once or never.
     fn waits(&self) -> bool {
         true

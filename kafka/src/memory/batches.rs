@@ -61,6 +61,10 @@ impl Producers {
         }
     }
 
+    pub(super) fn ids(&self) -> impl Iterator<Item = i64> {
+        self.0.keys().copied()
+    }
+
     pub(super) fn forget(&mut self) {
         self.0.clear();
     }
@@ -116,6 +120,9 @@ impl State {
         let log = self.log_mut(target).ok_or(ErrorKind::UnknownTopic)?;
         if std::mem::take(&mut log.fails_next) {
             return Err(ErrorKind::Unreachable);
+        }
+        if log.refuses_all_producers || log.refused_producers.contains(&producer) {
+            return Err(ErrorKind::ProducerFatal);
         }
         let (first, last) = (base_sequence, sequence(records.len() - 1));
         if let Some(offset) = log.producers.check(producer, first, last)? {

@@ -116,6 +116,16 @@ impl MemoryCluster {
         self.log(topic, partition, |log| log.producers.forget());
     }
 
+    /// Refuses all further batches of the producers that a partition knows, as some brokers do when they have forgotten them.
+    pub fn refuse_known_producers(&self, topic: &str, partition: u32) {
+        self.log(topic, partition, |log| log.refused_producers.extend(log.producers.ids()));
+    }
+
+    /// Whether a partition refuses each producer id, like a broker that accepts only those that it has allocated.
+    pub fn refuse_all_producers(&self, topic: &str, partition: u32, refuses: bool) {
+        self.log(topic, partition, |log| log.refuses_all_producers = refuses);
+    }
+
     /// Whether the next batch of a partition is refused, as by a broker that lacks replicas. Those after it may be accepted.
     pub fn fail_next_batch(&self, topic: &str, partition: u32, fails: bool) {
         self.log(topic, partition, |log| log.fails_next = fails);

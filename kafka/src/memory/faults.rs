@@ -20,6 +20,8 @@ pub struct Faults {
     pub late_write: u32,
     /// The connection ends after a batch was written, and all batches on their way have no answer.
     pub connection_lost: u32,
+    /// A read of whole batches returns none although there are some, as from a remote store that is too slow.
+    pub empty_answer: u32,
     /// A commit fails and stores nothing.
     pub commit_lost: u32,
     /// A commit stores everything but reports a failure.
@@ -38,12 +40,13 @@ impl Faults {
             same_batch: 0,
             late_write: 0,
             connection_lost: 0,
+            empty_answer: 0,
             commit_lost: 0,
             commit_unknown: 0,
         }
     }
 
-    /// Delays, late writes and failed commits, and sometimes a refused record.
+    /// Delays, late writes, empty answers and failed commits, and sometimes a refused record.
     pub fn rough(seed: u64) -> Self {
         Self {
             seed,
@@ -54,6 +57,7 @@ impl Faults {
             same_batch: 300,
             late_write: 500,
             connection_lost: 50,
+            empty_answer: 400,
             commit_lost: 100,
             commit_unknown: 100,
         }

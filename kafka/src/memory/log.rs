@@ -1,6 +1,6 @@
 //! The log of one partition: records with increasing offsets, and gaps from control records and compaction.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use common::offsets::LeaderEpoch;
@@ -84,6 +84,9 @@ pub(super) struct Log {
     pub(super) aborted: Vec<(std::ops::Range<i64>, i64)>,
     /// What is known of the sequence numbers of producers.
     pub(super) producers: Producers,
+    /// The producer ids whose batches are refused, and whether all are.
+    pub(super) refused_producers: BTreeSet<i64>,
+    pub(super) refuses_all_producers: bool,
     /// Whether the next batch is refused.
     pub(super) fails_next: bool,
     /// Whether the records of batches are stored with another key.
@@ -104,6 +107,8 @@ impl Log {
             controls,
             aborted,
             producers,
+            refused_producers: BTreeSet::new(),
+            refuses_all_producers: false,
             fails_next: false,
             alters: false,
             epochs,

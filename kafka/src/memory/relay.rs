@@ -26,12 +26,13 @@ pub struct MemoryRelay {
     last: Ticket,
     /// The clusters that cannot be reached over these connections.
     cut: Vec<Side>,
+    is_source_paused: bool,
 }
 
 impl MemoryRelay {
     pub(super) fn new(source: MemoryCluster, target: MemoryCluster) -> Self {
         let (reads, writes, events) = Default::default();
-        Self { source, target, reads, writes, events, last: Ticket(0), cut: Vec::new() }
+        Self { source, target, reads, writes, events, last: Ticket(0), cut: Vec::new(), is_source_paused: false }
     }
 
     /// Whether requests to this cluster are open.
@@ -110,11 +111,11 @@ impl MemoryRelay {
             self.reads.range(after).chain(self.reads.range(..=self.last)).map(|(ticket, _)| *ticket).collect();
         for ticket in turns {
             let (side, place, from) = self.reads[&ticket].clone();
-            if self.cut.contains(&side) {
+            if self.cut.contains(&side) || side == Side::Source && self.is_source_paused {
                 continue;
             }
             let cluster = if side == Side::Source { &self.source } else { &self.target };
-            if let Some(outcome) = read(&cluster.state(), side, &place, from) {
+            if let Some(outcome) = read(&mut cluster.state(), side, &place, from) {
                 self.reads.remove(&ticket);
                 self.last = ticket;
                 self.events.push_back(Event::Fetched { ticket, outcome });
@@ -146,7 +147,7 @@ fn lose(
 }
 
 /// The answer to a request for batches. `None` if there are none yet.
-fn read(state: &State, side: Side, place: &TopicPartition, from: From) -> Option<Result<Fetched, Error>> {
+fn read(state: &mut State, side: Side, place: &TopicPartition, from: From) -> Option<Result<Fetched, Error>> {
     if state.is_stalled(place) {
         return None;
     }
@@ -163,6 +164,9 @@ fn read(state: &State, side: Side, place: &TopicPartition, from: From) -> Option
         return refused(ErrorKind::Truncated);
     }
     let fetched = log.fetch(from.offset, until);
+    if !fetched.batches.is_empty() && state.dice.hits(state.faults.empty_answer) {
+        return Some(Ok(Fetched { start: fetched.start, end: fetched.end, ..Fetched::default() }));
+    }
     (!fetched.batches.is_empty() || from.or_end).then_some(Ok(fetched))
 }
 
@@ -182,6 +186,10 @@ impl Relay for MemoryRelay {
     fn poll(&mut self, _wait: Duration) -> Option<Event> {
         self.serve_late();
         self.poll_own()
+    }
+
+    fn pause_source(&mut self, is_paused: bool) {
+        self.is_source_paused = is_paused;
     }
 
     fn waits(&self) -> bool {

@@ -76,7 +76,7 @@ impl Workload {
     }
 
     /// Aborts transactions and elects leaders. In the first partition of each topic, the source also compacts records, and the
-    /// target forgets producers and then refuses a batch: there, records may be repeated.
+    /// target refuses producer ids, or forgets them and then refuses a batch: there, records may be repeated.
     fn disturb(&mut self, topic: &str, partition: u32) {
         let (source, target, dice) = (&self.brokers.source, &self.brokers.target, &mut self.dice);
         let place = place(topic, partition);
@@ -102,6 +102,9 @@ impl Workload {
         if dice.hits(20) && target.topic_id(topic).is_some() {
             target.forget_producers(topic, partition);
             target.fail_next_batch(topic, partition, !copies.is_quiet());
+        }
+        if dice.hits(5) && target.topic_id(topic).is_some() {
+            target.refuse_known_producers(topic, partition);
         }
     }
 

@@ -100,7 +100,7 @@ impl<C: Clients> Kit for ByBatches<C> {
     fn make(&self, route: &RouteConfig, memory_bytes: usize) -> Result<(Self::Source, Self::Sink), Error> {
         let bounds = SourceBounds { queued_bytes: memory_bytes };
         let relay = self.0.relay(&route.source, &route.target, bounds)?;
-        Ok(batches::connect(relay, Provenance::of(route)))
+        Ok(batches::connect(relay, Provenance::of(route), bounds))
     }
 
     fn replace(&self, _: &RouteConfig, _: SinkBounds) -> Result<Self::Sink, Error> {

@@ -79,6 +79,8 @@ impl Brokers {
         let trouble = Mutex::new(Trouble { cuts, stalled, commits: 0, late_at: None, dice });
         let (copies, in_batches, earlier) = (Mutex::new(Copies::new(world)), Mutex::default(), Mutex::default());
         let brokers = Self { world: world.clone(), source, target, copies, trouble, in_batches, earlier };
+        let Faults { seed, empty_answer, .. } = brokers.roughness();
+        brokers.source.set_faults(Faults { seed, empty_answer, ..Faults::none() });
         brokers.target.set_faults(brokers.roughness());
         brokers
     }

@@ -105,6 +105,10 @@ impl Relay for ViewedRelay {
         event.inspect(|event| self.report_refusal(event))
     }
 
+    fn pause_source(&mut self, is_paused: bool) {
+        self.inner.pause_source(is_paused);
+    }
+
     fn waits(&self) -> bool {
         false
     }

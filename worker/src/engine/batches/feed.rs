@@ -27,6 +27,8 @@ pub(super) struct Feed {
     pub next: i64,
     /// The leader epoch of the last batch before it.
     pub leader_epoch: Option<LeaderEpoch>,
+    /// The end of the partition at the last answer.
+    pub end: i64,
     /// The records that the target already has.
     skip: Option<Skip>,
     /// What was read, in order.
@@ -90,6 +92,7 @@ impl Feed {
         let mut feed = Self {
             next,
             leader_epoch,
+            end: next,
             skip,
             ready,
             ready_bytes: 0,
@@ -168,7 +171,8 @@ impl Feed {
         marker: Option<&Marker>,
     ) -> Result<Option<i64>, Trouble> {
         let mut passed = None;
-        let Fetched { mut batches, aborted, .. } = fetched;
+        let Fetched { mut batches, aborted, end, .. } = fetched;
+        self.end = end;
         let mut transactions = Transactions::new(aborted);
         while let Some(batch) = Batch::take(&mut batches) {
             let batch = batch?;

@@ -13,15 +13,16 @@ use kafka::form::{InBatches, Piece};
 use kafka::record::Slot;
 use kafka::relay::Relay;
 use kafka::sink::{Delivery, Sink};
-use kafka::source::{Polled, Source};
+use kafka::source::{Polled, Source, SourceBounds};
 
 use super::Copier;
 use super::line::Line;
 use super::outbox::Outbox;
 
 /// The source and the sink of a lane that copies whole batches. Both belong to one thread.
-pub(crate) fn connect<R: Relay>(relay: R, provenance: Option<Provenance>) -> (Intake<R>, Outlet<R>) {
-    let copier = Arc::new(Mutex::new(Copier::new(relay, provenance)));
+pub(crate) fn connect<R: Relay>(relay: R, provenance: Option<Provenance>, bounds: SourceBounds) -> (Intake<R>, Outlet<R>) {
+    // The other half is for the answers to open requests.
+    let copier = Arc::new(Mutex::new(Copier::new(relay, provenance, bounds.queued_bytes / 2)));
     (Intake(copier.clone()), Outlet(copier))
 }
 
@@ -56,8 +57,7 @@ impl<R: Relay> Source<InBatches> for Intake<R> {
 
     fn resume(&mut self, slot: Slot) -> Result<(), Error> {
         let mut copier = lock(&self.0);
-        if let Some(line) = copier.lines.get_mut(&slot) {
-            line.is_paused = false;
+        if copier.change(slot, |line| line.is_paused = false).is_some() {
             copier.turns.push_back(slot);
             copier.stirred.insert(slot);
         }
@@ -71,7 +71,9 @@ impl<R: Relay> Source<InBatches> for Intake<R> {
 
 impl<R: Relay> Sink<InBatches> for Outlet<R> {
     fn open(&mut self, slot: Slot, target: &TopicPartition) -> Result<(), Error> {
-        lock(&self.0).lines.insert(slot, Line::new(target.clone()));
+        let mut copier = lock(&self.0);
+        let line = Line::new(target.clone(), copier.now);
+        copier.lines.insert(slot, line);
         Ok(())
     }
 

@@ -14,7 +14,7 @@ use kafka::relay::{Fetched, From, Ticket, Written};
 use super::feed::{Feed, Size, Trouble};
 use super::outbox::{Answer, Change, Failure, Outbox};
 use super::read_back::ReadBack;
-use super::search::{Found, Search, Step};
+use super::search::{Found, Search, Step, Tail};
 use super::witness::{Skip, Witness};
 
 /// How much of a partition is read ahead in bytes, in addition to one answer of the source.
@@ -27,6 +27,9 @@ const OUTAGE_GAP: Duration = Duration::from_secs(20);
 const NEXT_WRITE_MAX: Duration = Duration::from_secs(2);
 /// After so many repetitions in a row, the target itself is the cause: a proxy, or a broker that encodes records again.
 const REPETITIONS_MAX: u32 = 3;
+/// After so many refusals of its numbers with nothing written, a producer id is replaced. The first one can be caused by a batch
+/// that arrived during the search.
+const REFUSALS_MAX: u32 = 2;
 /// How long the source may lack records that the target has. A new leader needs time until it returns everything.
 const PATIENCE: Duration = Duration::from_secs(10);
 
@@ -38,6 +41,8 @@ pub(super) struct Line {
     pub stage: Stage,
     /// The open request for batches, of either cluster.
     pub request: Option<Ticket>,
+    /// When the last one was answered.
+    pub fetched_at: Instant,
     pub is_paused: bool,
     /// Whether the lane has taken a piece and not produced it yet.
     pub is_taken: bool,
@@ -51,6 +56,8 @@ pub(super) struct Line {
     /// How often it has failed since the last acknowledgement, and when it may go on.
     failures: u32,
     pub paused_until: Option<Instant>,
+    /// How often the target has refused numbers since the last acknowledgement, and the last of them.
+    refusals: Option<(u32, Number)>,
     silence: Option<Silence>,
 }
 
@@ -107,7 +114,7 @@ pub(super) struct Restart {
 
 /// Starting and stopping.
 impl Line {
-    pub(super) fn new(target: TopicPartition) -> Self {
+    pub(super) fn new(target: TopicPartition, now: Instant) -> Self {
         Self {
             source: None,
             target,
@@ -115,6 +122,7 @@ impl Line {
             trail: None,
             stage: Stage::Idle,
             request: None,
+            fetched_at: now,
             is_paused: false,
             is_taken: false,
             outbox: Outbox::default(),
@@ -124,6 +132,7 @@ impl Line {
             repetitions: 0,
             failures: 0,
             paused_until: None,
+            refusals: None,
             silence: None,
         }
     }
@@ -139,7 +148,7 @@ impl Line {
         let next = position.next_offset.0;
         // The keeper finds or begins a trail with each claim.
         let trail = *self.trail.get_or_insert_with(|| Trail::begin(&format!("{source} {}", self.target), next, 0));
-        let (search, next) = Search::new(trail);
+        let (search, next) = Search::new(trail, if self.refused().is_some() { Tail::Await } else { Tail::Ignore });
         self.marker = provenance.map(|provenance| provenance.marker(&source.topic, &self.target.topic));
         self.source = Some(source.clone());
         (self.is_paused, self.is_taken) = (false, false);
@@ -153,7 +162,8 @@ impl Line {
         if bug::is(Bug::TrustsCheckpoint) {
             let mark = trail.newest();
             let (end, witness) = (mark.target, Witness::default());
-            self.found(Found { mark, beyond: 0, end, own_end: end, witness, starts_again: false }, position, now);
+            let number = Number { producer: trail.producer, sequence: mark.sequence };
+            self.found(Found { mark, beyond: 0, number, end, own_end: end, witness, starts_again: false }, position, now);
         }
     }
 
@@ -179,9 +189,24 @@ impl Line {
             return;
         };
         let mark = trail.newest();
-        if !self.is_taken && self.outbox.is_empty() && self.outbox.sequence() == mark.sequence {
+        let number = Number { producer: trail.producer, sequence: mark.sequence };
+        if !self.is_taken && self.outbox.is_empty() && self.outbox.number() == number {
             trail.reach(Mark { source: mark.source.max(feed.taken()), ..mark });
         }
+    }
+
+    /// Moves the newest mark. The records before it can be those of a successor of the trail's producer id.
+    fn reach(&mut self, mark: Mark) {
+        let producer = self.outbox.number().producer;
+        match &mut self.trail {
+            Some(trail) if trail.producer == producer => trail.reach(mark),
+            trail => *trail = Some(Trail::at(producer, mark)),
+        }
+    }
+
+    /// The number that the target refuses repeatedly, if there is one.
+    fn refused(&self) -> Option<Number> {
+        self.refusals.filter(|(count, _)| *count >= REFUSALS_MAX).map(|(_, number)| number)
     }
 }
 
@@ -189,6 +214,11 @@ impl Line {
 impl Line {
     pub(super) fn is_reading(&self) -> bool {
         matches!(self.stage, Stage::Reading { .. })
+    }
+
+    /// Whether the source had further records at its last answer.
+    pub(super) fn has_backlog(&self) -> bool {
+        matches!(&self.stage, Stage::Reading { feed, .. } if feed.next < feed.end)
     }
 
     /// What to read next, and from which cluster.
@@ -215,6 +245,7 @@ impl Line {
 
     /// Handles the answer to `next_read`.
     pub(super) fn fetched(&mut self, outcome: Result<Fetched, Error>, now: Instant, wall_ms: i64) {
+        self.fetched_at = now;
         match &self.stage {
             Stage::Searching { .. } => self.seen(outcome, now, wall_ms),
             Stage::Reading { .. } => self.read(outcome, now),
@@ -228,6 +259,7 @@ impl Line {
         match outcome {
             Ok(fetched) => match search.see(fetched) {
                 Step::Read(from) => *next = from,
+                Step::Again => self.ask_again(now),
                 Step::Done(found) => {
                     let position = *position;
                     self.found(found, position, now);
@@ -250,33 +282,53 @@ impl Line {
             Err(error) => {
                 // The keeper checks the topic, and holds the partition if it is missing or denied.
                 tracing::debug!(partition = %self.target, %error, "cannot read the target partition; will retry");
+                self.note_silence(now, Some(error.text));
                 self.paused_until = Some(now + PAUSES.1);
             }
         }
     }
 
+    /// Handles an answer of the target that has no batch, although the partition goes on.
+    pub(super) fn ask_again(&mut self, now: Instant) {
+        self.note_silence(now, Some(format!("{} returns no records below its end", self.target)));
+        self.paused_until = Some(now + PAUSES.0);
+    }
+
     /// Starts to read the source.
     fn found(&mut self, found: Found, position: Position, now: Instant) {
         let Some(trail) = &mut self.trail else { return };
-        let Found { mark, beyond, end, own_end, witness, starts_again } = found;
+        let Found { mark, beyond, mut number, end, own_end, witness, starts_again } = found;
         let stamps = witness.has_append_time || self.on_repeat == OnRepeat::ReadBack;
         self.on_repeat = if stamps { OnRepeat::ReadBack } else { OnRepeat::Search };
         self.silence = self.silence.take().filter(|_| self.failures > 0);
         self.silence.iter_mut().for_each(|silence| silence.last = now);
         let newest = trail.newest();
-        let known = mark.sequence + beyond;
-        let lost = newest.sequence.saturating_sub(known);
+        let lost = newest.sequence.saturating_sub(mark.sequence + beyond);
         let floor = position.next_offset.0;
         let restart = Restart { mark, target_end: end, own_end, floor, has_losses: lost > 0 };
         let skip = (beyond > 0 && !bug::is(Bug::RepeatsKnown)).then(|| Skip::new(beyond, witness));
+        if starts_again && end < mark.target {
+            let why = format!(
+                "the target has lost its offsets {end} to {} (these are not copied again) and does not show which later records it has",
+                mark.target - 1
+            );
+            return self.repeat(restart, &why);
+        }
         if starts_again {
             return self.repeat(restart, "the target does not show which records it has");
         }
         trail.go_back_to(mark);
         if bug::is(Bug::NewProducer) {
             trail.producer = trail.begin_again(floor, end).producer;
+            number.producer = trail.producer;
         }
-        self.outbox.start(Number { producer: trail.producer, sequence: known });
+        self.outbox.start(number);
+        if self.refused() == Some(number) && !bug::is(Bug::KeepsRefusedId) {
+            if number.sequence > 0 {
+                tracing::info!(target_partition = %self.target, "the target refuses the producer id; taking a new one");
+            }
+            self.outbox.retire();
+        }
         // The epoch belongs to the record before the position.
         let leader_epoch = position.leader_epoch.filter(|_| (newest.source..=floor).contains(&mark.source));
         let why = (lost > 0).then(|| format!("the target has lost {lost} records that it had acknowledged"));
@@ -330,7 +382,10 @@ impl Line {
                 *failure = Some(Error::new(ErrorKind::OffsetOutOfRange, text));
             }
             Ok(fetched) => {
-                let is_at_end = fetched.batches.is_empty();
+                let is_at_end = feed.next >= fetched.end;
+                if fetched.batches.is_empty() {
+                    self.paused_until = Some(now + PAUSES.0);
+                }
                 if !is_at_end {
                     *lacks_since = None;
                 }
@@ -341,15 +396,13 @@ impl Line {
                         if now.duration_since(since) >= PATIENCE {
                             let restart = *restart;
                             self.repeat(restart, "the source lacks records that the target has");
-                        } else {
-                            self.paused_until = Some(now + PAUSES.0);
                         }
                     }
                     Ok(None) => {}
                     // Nothing was sent since the search, so the next number is the one after these records.
                     Ok(Some(source)) => {
-                        let mark = Mark { source, sequence: self.outbox.sequence(), target: restart.own_end };
-                        self.trail.iter_mut().for_each(|trail| trail.reach(mark));
+                        let mark = Mark { source, sequence: self.outbox.number().sequence, target: restart.own_end };
+                        self.reach(mark);
                     }
                     Err(Trouble::OtherRecords) => {
                         let restart = *restart;
@@ -368,6 +421,9 @@ impl Line {
 impl Line {
     /// The next batch to send, if one may be sent.
     pub(super) fn next_write(&mut self, ticket: Ticket, wall_ms: i64) -> Option<Stamped> {
+        if let Some((producer, trail)) = self.outbox.renumber().zip(self.trail.as_mut()) {
+            *trail = Trail::at(producer, Mark { sequence: 0, ..trail.newest() });
+        }
         let stamped = self.outbox.next(ticket, self.size, wall_ms)?;
         if self.on_repeat == OnRepeat::ReadBack {
             self.read_back.expect(ticket, &stamped);
@@ -400,9 +456,9 @@ impl Line {
     /// Handles a batch whose outcome is clear. `None` if the batch was given up.
     pub(super) fn answered(&mut self, ticket: Ticket, answer: Answer) -> Option<Change> {
         let change = self.outbox.answered(ticket, answer)?;
-        if let Some((mark, trail)) = change.mark.zip(self.trail.as_mut()) {
-            trail.reach(mark);
-            (self.repetitions, self.failures, self.silence) = (0, 0, None);
+        if let Some(mark) = change.mark {
+            self.reach(mark);
+            (self.repetitions, self.failures, self.refusals, self.silence) = (0, 0, None, None);
             self.size.records = self.size.records.saturating_mul(2);
         }
         Some(change)
@@ -411,7 +467,7 @@ impl Line {
     /// Gives up all batches after a failure. Returns their source offsets, each with the reason that the lane shows.
     pub(super) fn failed(
         &mut self,
-        Failure { kind, records, bytes }: Failure,
+        Failure { kind, number, records, bytes }: Failure,
     ) -> impl Iterator<Item = (i64, ErrorKind)> {
         let of_record = matches!(
             kind,
@@ -425,6 +481,9 @@ impl Line {
             }
         } else if !of_record {
             self.failures += 1;
+        }
+        if kind == ErrorKind::ProducerFatal {
+            self.refusals = Some((self.refusals.map_or(1, |(count, _)| count.saturating_add(1)), number));
         }
         // The lane shows the reason for the first record. The others wait for it.
         let first = if of_topic || of_record && records == 1 { kind } else { ErrorKind::Purged };
@@ -448,6 +507,12 @@ impl Line {
         let Silence { since, why, .. } = self.silence.as_ref().filter(is_current)?;
         let trouble = trouble.filter(|_| is_searching);
         let why = trouble.or(why.as_deref()).unwrap_or("the target partition does not answer");
-        Some((*since, why.to_owned()))
+        let remedy = match self.refused() {
+            Some(Number { sequence: 0, .. }) => {
+                "; it refuses even new producer ids that its brokers did not allocate; copy with --engine records"
+            }
+            _ => "",
+        };
+        Some((*since, format!("{why}{remedy}")))
     }
 }

@@ -26,6 +26,7 @@ mod witness;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
 
+use bytes::Bytes;
 use common::ids::TopicPartition;
 use common::offsets::{NextOffset, Position};
 use common::reason::Side;
@@ -42,8 +43,12 @@ use line::{Line, Stage};
 use outbox::{Answer, Change, Outbox};
 use requests::Requests;
 
-/// With more than this in bytes, nothing further is read ahead.
+/// With more than this in bytes, partitions with a backlog are not read further ahead.
 const READ_AHEAD_BYTES_IN_ALL: usize = 4 << 20;
+/// A batch keeps the whole answer in memory that it came in. So small parts of an answer are copied out of it,
+const SMALL_BYTES: usize = 64 << 10;
+/// and so are batches that have waited this long for the target.
+const SLOW: Duration = Duration::from_millis(200);
 /// Connections work at least each time the lane has taken so many pieces.
 const PIECES_BETWEEN_IO: u32 = 100;
 
@@ -56,6 +61,11 @@ struct Copier<R> {
     turns: VecDeque<Slot>,
     /// Slots that may have something to request or to send.
     stirred: BTreeSet<Slot>,
+    /// Slots with a backlog that are read when less is read ahead.
+    deferred: BTreeSet<Slot>,
+    /// The memory of what was read for the lane. At the limit, the source is not asked at all: each open read can add an answer.
+    ready_bytes: usize,
+    ready_bytes_max: usize,
     deliveries: Vec<Delivery>,
     outstanding: usize,
     /// How many pieces the lane has taken since the connections last worked.
@@ -66,14 +76,17 @@ struct Copier<R> {
 }
 
 impl<R: Relay> Copier<R> {
-    fn new(relay: R, provenance: Option<Provenance>) -> Self {
-        let (lines, turns, stirred, deliveries) = Default::default();
+    fn new(relay: R, provenance: Option<Provenance>, ready_bytes_max: usize) -> Self {
+        let (lines, turns, stirred, deferred, deliveries) = Default::default();
         Self {
             requests: Requests::new(relay),
             provenance,
             lines,
             turns,
             stirred,
+            deferred,
+            ready_bytes: 0,
+            ready_bytes_max,
             deliveries,
             outstanding: 0,
             taken: 0,
@@ -83,15 +96,25 @@ impl<R: Relay> Copier<R> {
     }
 
     fn assign(&mut self, slot: Slot, source: &TopicPartition, position: Position) {
+        self.stop(slot, Line::stop_reading);
         let Some(line) = self.lines.get_mut(&slot) else { return };
-        self.requests.cancel(line.stop_reading());
         line.assign(source, position, self.provenance.as_ref(), self.now);
         self.stirred.insert(slot);
     }
 
     /// Cancels the request that `stop` returns.
     fn stop(&mut self, slot: Slot, stop: impl FnOnce(&mut Line) -> Option<Ticket>) {
-        self.requests.cancel(self.lines.get_mut(&slot).and_then(stop));
+        let request = self.change(slot, stop).flatten();
+        self.requests.cancel(request);
+    }
+
+    /// Changes what a line has read for the lane.
+    fn change<T>(&mut self, slot: Slot, change: impl FnOnce(&mut Line) -> T) -> Option<T> {
+        let line = self.lines.get_mut(&slot)?;
+        self.ready_bytes -= line.ready_bytes();
+        let result = change(line);
+        self.ready_bytes += line.ready_bytes();
+        Some(result)
     }
 
     /// Stops reading, and sends nothing more. The next owner finds out what has arrived. But if the lane refuses the piece that it
@@ -127,7 +150,13 @@ impl<R: Relay> Copier<R> {
                 self.turns.push_back(slot);
                 line.is_taken = matches!(ready, Ready::Piece(_));
                 return Some(match ready {
-                    Ready::Piece(record) => Polled::Record { slot, record },
+                    Ready::Piece(mut record) => {
+                        self.ready_bytes -= record.batch.size();
+                        if self.now.duration_since(line.fetched_at) >= SLOW {
+                            record.batch.detach();
+                        }
+                        Polled::Record { slot, record }
+                    }
                     Ready::End(offset, leader_epoch) => {
                         Polled::Passed { slot, position: Position { next_offset: NextOffset(offset), leader_epoch } }
                     }
@@ -147,60 +176,64 @@ impl<R: Relay> Copier<R> {
     /// Sends what can be sent, and requests what is missing.
     fn request(&mut self) {
         let now = self.now;
-        let mut has_room = None;
+        let has_room = self.ready_bytes < READ_AHEAD_BYTES_IN_ALL;
+        if has_room && !self.deferred.is_empty() {
+            self.stirred.append(&mut self.deferred);
+        }
         for slot in std::mem::take(&mut self.stirred) {
-            self.send(slot);
             let Some(line) = self.lines.get_mut(&slot) else { continue };
-            if line.request.is_some() || line.is_paused {
-                continue;
+            while let Some(batch) = line.next_write(self.requests.next_ticket(), self.wall_ms) {
+                self.requests.write(slot, &line.target, batch);
             }
-            if line.paused_until.is_some_and(|until| until > now) {
+            line.paused_until.take_if(|until| *until <= now);
+            if line.paused_until.is_some() {
                 // Later.
                 self.stirred.insert(slot);
                 continue;
             }
-            line.paused_until = None;
-            let Some((side, partition, from)) = line.next_read() else { continue };
-            let is_below = || self.lines.values().map(Line::ready_bytes).sum::<usize>() < READ_AHEAD_BYTES_IN_ALL;
-            if side == Side::Source && !*has_room.get_or_insert_with(is_below) {
-                self.stirred.insert(slot);
+            if let Some(offset) = line.read_back.next(self.requests.next_ticket()) {
+                line.note_silence(now, None);
+                self.requests.fetch(slot, Side::Target, &line.target, From { offset, leader_epoch: None, or_end: true });
+            }
+            if line.request.is_some() || line.is_paused {
                 continue;
             }
-            let ticket = self.requests.fetch(slot, side, &partition, from);
-            if let Some(line) = self.lines.get_mut(&slot) {
-                line.request = Some(ticket);
+            let Some((side, partition, from)) = line.next_read() else { continue };
+            if !has_room && line.has_backlog() {
+                self.deferred.insert(slot);
+            } else {
+                line.request = Some(self.requests.fetch(slot, side, &partition, from));
             }
         }
     }
 
-    /// Sends the batches of a partition, and reads those back whose answers are not clear.
-    fn send(&mut self, slot: Slot) {
-        let Some(line) = self.lines.get_mut(&slot) else { return };
-        while let Some(batch) = line.next_write(self.requests.next_ticket(), self.wall_ms) {
-            self.requests.write(slot, &line.target, batch);
-        }
-        if let Some(offset) = line.read_back.next(self.requests.next_ticket()) {
-            line.note_silence(self.now, None);
-            self.requests.fetch(slot, Side::Target, &line.target, From { offset, leader_epoch: None, or_end: true });
-        }
+    /// Handles the next answer. Waits for up to `wait`, and returns whether there was one.
+    fn receive(&mut self, wait: Duration) -> bool {
+        let answer = self.requests.poll(wait, self.ready_bytes < self.ready_bytes_max);
+        answer.map(|(slot, event)| self.hear(slot, event)).is_some()
     }
 
     fn hear(&mut self, slot: Slot, event: Event) {
         let Some(line) = self.lines.get_mut(&slot) else { return };
         self.stirred.insert(slot);
         match event {
-            Event::Fetched { ticket, outcome } if line.request == Some(ticket) => {
+            Event::Fetched { ticket, mut outcome } if line.request == Some(ticket) => {
                 line.request = None;
-                line.fetched(outcome, self.now, self.wall_ms);
-                if line.is_reading() {
+                if let Some(fetched) = outcome.as_mut().ok().filter(|fetched| fetched.batches.len() < SMALL_BYTES) {
+                    fetched.batches = Bytes::copy_from_slice(&fetched.batches);
+                }
+                let (now, wall_ms) = (self.now, self.wall_ms);
+                self.change(slot, |line| line.fetched(outcome, now, wall_ms));
+                if self.lines[&slot].is_reading() {
                     self.turns.push_back(slot);
                 }
             }
             Event::Fetched { ticket, outcome } => {
-                // After an error the batches count as failed.
+                // After an error the batches count as failed, and a search follows.
                 let fetched = outcome.map_err(|error| line.note_silence(self.now, Some(error.text)));
-                for (ticket, answer) in line.read_back.see(ticket, fetched.unwrap_or_default().batches) {
-                    self.answered(slot, ticket, answer);
+                match line.read_back.see(ticket, fetched.unwrap_or_default()) {
+                    Some(answers) => answers.into_iter().for_each(|(ticket, answer)| self.answered(slot, ticket, answer)),
+                    None => line.ask_again(self.now),
                 }
             }
             Event::Written { ticket, outcome } => {
@@ -220,7 +253,8 @@ impl<R: Relay> Copier<R> {
             self.turns.push_back(slot);
         }
         if let Some(failure) = failed {
-            self.requests.cancel(line.stop_reading());
+            self.stop(slot, Line::stop_reading);
+            let Some(line) = self.lines.get_mut(&slot) else { return };
             self.deliveries.extend(line.failed(failure).map(|(offset, kind)| Delivery {
                 slot,
                 offset,
@@ -241,9 +275,9 @@ impl<R: Relay> Copier<R> {
                 wait = Duration::ZERO;
             }
             self.request();
-            let (slot, event) = self.requests.poll(wait)?;
-            wait = Duration::ZERO;
-            self.hear(slot, event);
+            if !self.receive(std::mem::take(&mut wait)) {
+                return None;
+            }
         }
     }
 
@@ -251,9 +285,7 @@ impl<R: Relay> Copier<R> {
     fn wait(&mut self, mut time: Duration) {
         self.request();
         if self.deliveries.is_empty() {
-            while let Some((slot, event)) = self.requests.poll(std::mem::take(&mut time)) {
-                self.hear(slot, event);
-            }
+            while self.receive(std::mem::take(&mut time)) {}
         }
     }
 
@@ -262,9 +294,7 @@ impl<R: Relay> Copier<R> {
         if !self.requests.relay().waits() || self.taken >= PIECES_BETWEEN_IO {
             self.taken = 0;
             self.request();
-            while let Some((slot, event)) = self.requests.poll(Duration::ZERO) {
-                self.hear(slot, event);
-            }
+            while self.receive(Duration::ZERO) {}
         }
         self.outstanding -= self.deliveries.len();
         deliveries.append(&mut self.deliveries);

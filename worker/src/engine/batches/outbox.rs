@@ -7,7 +7,7 @@
 use std::collections::VecDeque;
 
 use common::bug::{self, Bug};
-use common::trail::Mark;
+use common::trail::{Mark, successor};
 use kafka::batch::{Number, Stamped};
 use kafka::error::ErrorKind;
 use kafka::form::Piece;
@@ -25,6 +25,9 @@ const SMALL_BYTES: usize = 16 << 10;
 /// Up to this size. Merging copies the records, and may have to compress them again.
 const MERGED_BYTES: usize = 128 << 10;
 
+/// No batch starts at this number or later, so none reaches 2^31. Kafka continues with 0 there, but some brokers refuse that.
+const SEQUENCE_MAX: u64 = (1 << 31) - (1 << 26);
+
 /// What became of a batch.
 pub(super) type Answer = Result<Written, ErrorKind>;
 
@@ -39,12 +42,15 @@ pub(super) struct Outbox {
     accepted_ms: Option<i64>,
     /// Whether a batch has failed since the last start. Nothing more is sent.
     has_failed: bool,
+    /// Whether the target refuses the producer id.
+    is_refused: bool,
 }
 
 /// A batch that was sent.
 #[derive(Debug)]
 struct Sent {
     ticket: Ticket,
+    number: Number,
     /// The last source offset of each of its pieces.
     offsets: Vec<i64>,
     records: u32,
@@ -57,7 +63,9 @@ struct Sent {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Failure {
     pub kind: ErrorKind,
-    /// The number of its records, and its size.
+    /// The number of its first record.
+    pub number: Number,
+    /// How many records it has, and its size.
     pub records: u32,
     pub bytes: usize,
 }
@@ -85,8 +93,27 @@ impl Outbox {
     }
 
     /// The number of the next record.
-    pub(super) fn sequence(&self) -> u64 {
-        self.sequence
+    pub(super) fn number(&self) -> Number {
+        Number { producer: self.producer, sequence: self.sequence }
+    }
+
+    /// Sends nothing more under this producer id.
+    pub(super) fn retire(&mut self) {
+        self.is_refused = true;
+    }
+
+    fn needs_successor(&self) -> bool {
+        self.is_refused || self.sequence >= SEQUENCE_MAX
+    }
+
+    /// Changes to the successor of the producer id, if the next batch needs that and all earlier ones are written. Returns it.
+    pub(super) fn renumber(&mut self) -> Option<i64> {
+        if !self.needs_successor() || self.has_failed || !self.sent.is_empty() || self.queue.is_empty() {
+            return None;
+        }
+        let (producer, queue) = (successor(self.producer, self.sequence), std::mem::take(&mut self.queue));
+        *self = Self { producer, queue, ..Self::default() };
+        Some(producer)
     }
 
     pub(super) fn push(&mut self, piece: Piece) {
@@ -95,7 +122,7 @@ impl Outbox {
 
     /// The next batch to send, if one may be sent.
     pub(super) fn next(&mut self, ticket: Ticket, size: Size, wall_ms: i64) -> Option<Stamped> {
-        let first = self.queue.front().filter(|_| !self.has_failed)?;
+        let first = self.queue.front().filter(|_| !self.has_failed && !self.needs_successor())?;
         let is_recent = |timestamp: i64| timestamp >= 0 && wall_ms.saturating_sub(timestamp) < REMEMBERED_MS;
         let is_remembered = self.accepted_ms.is_some_and(is_recent)
             && self.sent.iter().all(|sent| is_recent(sent.max_timestamp))
@@ -113,10 +140,11 @@ impl Outbox {
         let header = piece.batch.header;
         let offsets = self.queue.drain(..count).map(|piece| piece.last_offset).collect();
         let records = header.records.unsigned_abs();
-        let stamped = piece.batch.stamped(Number { producer: self.producer, sequence: self.sequence });
+        let number = self.number();
+        let stamped = piece.batch.stamped(number);
         self.sequence += u64::from(records);
         let (bytes, max_timestamp) = (piece.batch.size(), header.max_timestamp);
-        self.sent.push_back(Sent { ticket, offsets, records, bytes, max_timestamp, answer: None });
+        self.sent.push_back(Sent { ticket, number, offsets, records, bytes, max_timestamp, answer: None });
         Some(stamped)
     }
 
@@ -125,20 +153,19 @@ impl Outbox {
         self.sent.iter_mut().find(|sent| sent.ticket == ticket)?.answer = Some(answer);
         let mut change = Change::default();
         while let Some(Ok(written)) = self.sent.front().and_then(|first| first.answer) {
-            let Sent { offsets, records, max_timestamp, .. } = self.sent.pop_front()?;
-            let in_flight: u64 = self.sent.iter().map(|sent| u64::from(sent.records)).sum();
+            let Sent { number, offsets, records, max_timestamp, .. } = self.sent.pop_front()?;
             change.mark = offsets.last().map(|last| Mark {
                 source: last + 1,
-                sequence: self.sequence - in_flight,
+                sequence: number.sequence + u64::from(records),
                 target: written.offset + i64::from(records),
             });
             change.accepted.extend(offsets);
             self.accepted_ms = Some(max_timestamp);
         }
-        if let Some(Sent { answer: Some(Err(kind)), records, bytes, .. }) = self.sent.front() {
+        if let Some(&Sent { answer: Some(Err(kind)), number, records, bytes, .. }) = self.sent.front() {
             self.has_failed = true;
             let is_complete = self.sent.iter().all(|sent| sent.answer.is_some());
-            change.failed = is_complete.then_some(Failure { kind: *kind, records: *records, bytes: *bytes });
+            change.failed = is_complete.then_some(Failure { kind, number, records, bytes });
         }
         Some(change)
     }

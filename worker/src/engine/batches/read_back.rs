@@ -13,10 +13,9 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 
-use bytes::Bytes;
 use kafka::batch::{Batch, Stamped};
 use kafka::error::ErrorKind;
-use kafka::relay::{Ticket, Written};
+use kafka::relay::{Fetched, Ticket, Written};
 
 use super::outbox::Answer;
 use super::witness::Witness;
@@ -75,17 +74,24 @@ impl ReadBack {
         std::mem::take(self).request.map(|(ticket, _)| ticket)
     }
 
-    /// Takes in the batches that the target has returned for a request. Returns the answers that are clear now.
-    pub(super) fn see(&mut self, ticket: Ticket, mut bytes: Bytes) -> Vec<(Ticket, Answer)> {
-        let Some((_, from)) = self.request.take_if(|(open, _)| *open == ticket) else { return Vec::new() };
-        let batches: Vec<Batch> = std::iter::from_fn(|| Batch::take(&mut bytes)?.ok()).collect();
+    /// Takes in the answer to a request. Returns the answers to batches that are clear now. `None` if it has no batch, although
+    /// the partition goes on: the request must be repeated.
+    pub(super) fn see(&mut self, ticket: Ticket, fetched: Fetched) -> Option<Vec<(Ticket, Answer)>> {
+        let Some((_, from)) = self.request.take_if(|(open, _)| *open == ticket) else { return Some(Vec::new()) };
+        let Fetched { batches: mut bytes, start, end, .. } = fetched;
+        let mut batches = std::iter::from_fn(|| Batch::take(&mut bytes)).peekable();
+        if batches.peek().is_none() && (start..end).contains(&from) {
+            return None;
+        }
+        // A damaged batch confirms nothing.
+        let batches: Vec<Batch> = batches.map_while(Result::ok).collect();
         let mut answers = Vec::new();
         self.checks.retain_mut(|check| {
             let answer = check.see(from, &batches);
             answers.extend(answer.map(|answer| (check.ticket, answer)));
             answer.is_none()
         });
-        answers
+        Some(answers)
     }
 }
 

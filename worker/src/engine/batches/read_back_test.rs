@@ -37,7 +37,8 @@ fn outcome(sent: &Batch, reads: &[&[Batch]]) -> Option<Answer> {
         assert!(read_back.next(READ).is_some());
         assert_eq!(read_back.next(Ticket(3)), None, "one request at a time");
         let bytes: Vec<u8> = batches.iter().flat_map(|batch| batch.bytes().to_vec()).collect();
-        answers.extend(read_back.see(READ, bytes.into()));
+        let fetched = Fetched { batches: bytes.into(), end: 20, ..Fetched::default() };
+        answers.extend(read_back.see(READ, fetched).unwrap_or_default());
     }
     answers.pop().map(|(_, answer)| answer)
 }
@@ -48,7 +49,13 @@ fn a_batch_is_acknowledged_only_if_the_target_has_its_records() {
     assert_eq!(outcome(&sent, &[&[batch(b"abc", 10)]]), Some(Ok(WRITTEN)));
     assert_eq!(outcome(&sent, &[&[batch(b"abx", 10)]]), Some(FAILED));
     assert_eq!(outcome(&sent, &[&[batch(b"abc", 13)]]), Some(FAILED));
-    assert_eq!(outcome(&sent, &[&[]]), Some(FAILED));
+}
+
+#[test]
+fn an_empty_answer_below_the_end_decides_nothing() {
+    let sent = batch(b"abc", 0);
+    assert_eq!(outcome(&sent, &[&[], &[]]), None);
+    assert_eq!(outcome(&sent, &[&[], &[], &[batch(b"abc", 10)]]), Some(Ok(WRITTEN)));
 }
 
 #[test]

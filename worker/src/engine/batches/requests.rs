@@ -56,8 +56,9 @@ impl<R: Relay> Requests<R> {
         }
     }
 
-    /// The next answer to an open request. Waits for up to `wait`.
-    pub(super) fn poll(&mut self, mut wait: Duration) -> Option<(Slot, Event)> {
+    /// The next answer to an open request. Waits for up to `wait`. Without room, no further request is sent to the source.
+    pub(super) fn poll(&mut self, mut wait: Duration, has_room: bool) -> Option<(Slot, Event)> {
+        self.relay.pause_source(!has_room);
         loop {
             let event = self.relay.poll(std::mem::take(&mut wait))?;
             let (Event::Fetched { ticket, .. } | Event::Written { ticket, .. }) = &event;

@@ -6,13 +6,14 @@
 //! ```
 //!
 //! Starts at the newest mark of the trail. If the target does not have the batch before a mark any more, it has lost its latest
-//! records, and an older mark is tried.
+//! records, and an older mark is tried. Follows the producer id to its successors.
 //!
 //! The rule for everything unexpected is: repeat records, never skip any. The numbers then start again, so that the target
 //! accepts the repeated records.
 
 use bytes::Bytes;
-use common::trail::{Mark, Trail};
+use common::bug::{self, Bug};
+use common::trail::{Mark, Trail, is_successor};
 use kafka::batch::{Batch, Number};
 use kafka::relay::Fetched;
 
@@ -33,8 +34,23 @@ pub(super) struct Search {
     until: Option<i64>,
     /// How many records were found beyond the mark.
     beyond: u64,
+    /// The number of the record after them.
+    number: Number,
     witness: Witness,
     own_end: i64,
+    tail: Tail,
+}
+
+/// What to do about batches that the partition's leader has, and its replicas not yet. No reader sees them, but the leader checks
+/// numbers against them.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Tail {
+    /// They only cause a refusal, and another search.
+    Ignore,
+    /// Read behind the end. The answer comes when they are replicated, or at once if there are none.
+    Await,
+    /// That request is open.
+    Awaiting,
 }
 
 /// What to do next.
@@ -42,6 +58,8 @@ pub(super) struct Search {
 pub(super) enum Step {
     /// Read the target from this offset on.
     Read(i64),
+    /// The answer has no batch, although the partition goes on. Ask again.
+    Again,
     Done(Found),
 }
 
@@ -52,6 +70,8 @@ pub(super) struct Found {
     pub mark: Mark,
     /// How many records the target has beyond the mark. They are at the source from the mark on.
     pub beyond: u64,
+    /// The number of the record after them.
+    pub number: Number,
     /// The end of the target partition.
     pub end: i64,
     /// Where the last of these records ends. Those of other producers can follow.
@@ -63,7 +83,7 @@ pub(super) struct Found {
 }
 
 impl Search {
-    pub(super) fn new(trail: Trail) -> (Self, i64) {
+    pub(super) fn new(trail: Trail, tail: Tail) -> (Self, i64) {
         let mut search = Self {
             trail,
             mark: trail.newest(),
@@ -72,8 +92,10 @@ impl Search {
             is_confirmed: false,
             until: None,
             beyond: 0,
+            number: Number { producer: trail.producer, sequence: 0 },
             witness: Witness::default(),
             own_end: 0,
+            tail,
         };
         search.try_mark(trail.newest());
         let next = search.next;
@@ -84,6 +106,7 @@ impl Search {
     fn try_mark(&mut self, mark: Mark) {
         let Mark { sequence, target, .. } = mark;
         self.mark = mark;
+        self.number = Number { producer: self.trail.producer, sequence };
         self.is_confirmed = sequence == 0 || target == 0;
         self.next = if self.is_confirmed { target } else { target - 1 };
         (self.beyond, self.witness, self.own_end) = (0, Witness::default(), target);
@@ -92,7 +115,11 @@ impl Search {
     /// Goes on with the batches at the requested offset.
     pub(super) fn see(&mut self, fetched: Fetched) -> Step {
         let Fetched { batches, start, end, .. } = fetched;
-        let until = *self.until.get_or_insert(end);
+        if self.tail == Tail::Awaiting {
+            (self.tail, self.until) = (Tail::Ignore, None);
+            return Step::Read(self.next);
+        }
+        let until = *self.until.insert(self.until.map_or(end, |until| until.min(end)));
         let target = self.mark.target;
         if self.next.max(target) > end {
             return self.try_older(until);
@@ -110,9 +137,13 @@ impl Search {
         match self.read(batches) {
             Verdict::Lost => self.try_older(until),
             Verdict::Gap => self.done(until, true),
+            Verdict::Fine if self.next >= until && self.tail == Tail::Await => {
+                self.tail = Tail::Awaiting;
+                Step::Read(self.next + 1)
+            }
             Verdict::Fine if self.next >= until => self.done(until, false),
-            // Compaction can remove the last batches.
-            Verdict::Fine if self.next == before => self.done(until, false),
+            Verdict::Fine if self.next == before && bug::is(Bug::EmptyIsEnd) => self.done(until, false),
+            Verdict::Fine if self.next == before => Step::Again,
             Verdict::Fine => Step::Read(self.next),
         }
     }
@@ -127,7 +158,11 @@ impl Search {
             }
             self.next = header.next_offset();
             let Mark { sequence, target, .. } = self.mark;
-            let is_ours = header.producer == self.trail.producer;
+            let Number { producer, sequence: written } = self.number;
+            if header.base_offset >= target && header.producer != producer && is_successor(header.producer, producer, written) {
+                self.number = Number { producer: header.producer, sequence: 0 };
+            }
+            let is_ours = header.producer == self.number.producer;
             // The first offset beyond the mark, and its number.
             let first = header.base_offset.max(target);
             let number = header.base_sequence.wrapping_add((first - header.base_offset) as i32) & i32::MAX;
@@ -141,12 +176,14 @@ impl Search {
             if !is_ours || header.next_offset() <= target {
                 continue;
             }
-            match wire(sequence + self.beyond).wrapping_sub(number) & i32::MAX {
+            match self.number.wire_sequence().wrapping_sub(number) & i32::MAX {
                 0 => {
                     if !header.is_gapless() || self.witness.add_batch(&batch, first..self.next).is_err() {
                         return Verdict::Gap;
                     }
-                    self.beyond += (self.next - first).unsigned_abs();
+                    let records = (self.next - first).unsigned_abs();
+                    self.beyond += records;
+                    self.number.sequence += records;
                     self.own_end = self.next;
                 }
                 // The number was used before: the target had forgotten its producer, and has the records twice.
@@ -174,8 +211,8 @@ impl Search {
     }
 
     fn done(&self, end: i64, starts_again: bool) -> Step {
-        let Self { mark, beyond, own_end, witness, .. } = *self;
-        Step::Done(Found { mark, beyond, end, own_end, witness, starts_again })
+        let Self { mark, beyond, number, own_end, witness, .. } = *self;
+        Step::Done(Found { mark, beyond, number, end, own_end, witness, starts_again })
     }
 }
 

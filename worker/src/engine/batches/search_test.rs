@@ -37,7 +37,7 @@ fn log(trail: &Trail, batches: &[(bool, u64, u32)]) -> Vec<Batch> {
 /// Searches a partition that starts at `start`. An answer has two batches.
 fn search_from(trail: &Trail, log: &[Batch], start: i64) -> Found {
     let end = log.last().map_or(0, |last| last.header.next_offset());
-    let (mut search, mut next) = Search::new(*trail);
+    let (mut search, mut next) = Search::new(*trail, Tail::Ignore);
     for _ in 0..1_000 {
         let mut batches = BytesMut::new();
         let found = log.iter().filter(|batch| batch.header.next_offset() > next.max(start));
@@ -46,6 +46,7 @@ fn search_from(trail: &Trail, log: &[Batch], start: i64) -> Found {
         }
         match search.see(Fetched { batches: batches.freeze(), aborted: Vec::new(), start, end }) {
             Step::Read(from) => next = from,
+            Step::Again => panic!("the answer at {next} has batches"),
             Step::Done(found) => return found,
         }
     }
@@ -114,4 +115,30 @@ fn numbers_are_compared_after_the_greatest_too() {
     trail.reach(Mark { source: 9, sequence, target: 10 });
     let batches = [(true, sequence - 10, 10), (true, sequence, 10), (true, sequence + 10, 3)];
     assert_eq!(search(&trail, &batches), (sequence, 13, false));
+}
+
+fn answer(batches: &[Batch], end: i64) -> Fetched {
+    let batches: Vec<u8> = batches.iter().flat_map(|batch| batch.bytes().to_vec()).collect();
+    Fetched { batches: batches.into(), end, ..Fetched::default() }
+}
+
+#[test]
+fn an_answer_without_a_whole_batch_below_the_end_is_no_result() {
+    let trail = trail(50);
+    let log = log(&trail, &[(true, 0, 40), (true, 40, 10), (true, 50, 5)]);
+    let (mut search, _) = Search::new(trail, Tail::Ignore);
+    assert_eq!(search.see(answer(&[], 55)), Step::Again);
+    assert_eq!(search.see(answer(&log[1..2], 55)), Step::Read(50));
+    assert_eq!(search.see(Fetched { batches: log[2].bytes().slice(..70), ..answer(&[], 55) }), Step::Again);
+    assert!(matches!(search.see(answer(&log[2..], 55)), Step::Done(Found { beyond: 5, starts_again: false, .. })));
+}
+
+#[test]
+fn after_refusals_a_batch_that_waits_for_its_replicas_is_counted() {
+    let trail = trail(50);
+    let log = log(&trail, &[(true, 0, 40), (true, 40, 10), (true, 50, 1)]);
+    let (mut search, _) = Search::new(trail, Tail::Await);
+    assert_eq!(search.see(answer(&log[1..2], 50)), Step::Read(51));
+    assert_eq!(search.see(answer(&[], 51)), Step::Read(50));
+    assert!(matches!(search.see(answer(&log[2..], 51)), Step::Done(Found { beyond: 1, .. })));
 }

@@ -1,8 +1,11 @@
 //! Tests what a lane that copies whole batches does after a cluster has changed: it may repeat records, and skips none.
 
+use common::identity::StoredOffset;
 use common::ids::Partition;
+use common::trail::{Mark, Trail};
 use kafka::batch::{Builder, Codec, Number, RawRecord, body};
 use kafka::clients::Clients;
+use kafka::memory::Faults;
 use kafka::record::Record;
 use kafka::relay::{Event, Relay, Ticket};
 use kafka::source::SourceBounds;
@@ -58,13 +61,15 @@ fn finish(world: &mut BatchWorld) {
     world.check_stored(0);
 }
 
+/// The phase that the lane reports.
+fn phase(world: &mut BatchWorld) -> Phase {
+    let now = Now::at(world.now, 1_000_000);
+    let Process { lane, sink, .. } = world.process.as_mut().expect("a process runs");
+    lane.statuses(now, true, sink).expect("always")[0].phase.clone()
+}
+
 #[test]
 fn a_target_that_does_not_show_its_records_is_reported_after_a_while() {
-    let phase = |world: &mut BatchWorld| {
-        let now = Now::at(world.now, 1_000_000);
-        let Process { lane, sink, .. } = world.process.as_mut().expect("a process runs");
-        lane.statuses(now, true, sink).expect("always")[0].phase.clone()
-    };
     let mut world = copied();
     fill(&world, 0, 50..60);
     world.target.stall_partition("t", 0);
@@ -375,4 +380,104 @@ fn a_batch_that_a_restarted_broker_has_but_calls_out_of_order_is_not_written_aga
     world.process = waiting;
     finish(&mut world);
     world.check_once(0);
+}
+
+fn only_empty_answers() -> Faults {
+    Faults { empty_answer: 1_000, ..Faults::none() }
+}
+
+#[test]
+fn empty_answers_of_either_cluster_after_a_crash_delay_the_copy_and_repeat_nothing() {
+    for side in [Side::Source, Side::Target] {
+        let mut world = copied();
+        let cluster = if side == Side::Source { world.source.clone() } else { world.target.clone() };
+        die_before_storing(&mut world);
+        fill(&world, 0, 60..70);
+        cluster.set_faults(only_empty_answers());
+        world.start(1);
+        world.run_for(MINUTE);
+        assert_eq!((world.stored(0), world.target.end("t", 0).0), (Some(50), 60), "{side}");
+        assert!(side == Side::Source || matches!(phase(&mut world), Phase::Held(_)), "the wait is reported");
+        cluster.set_faults(Faults::none());
+        finish(&mut world);
+        world.check_once(0);
+    }
+}
+
+#[test]
+fn a_batch_is_read_back_until_the_target_returns_it() {
+    let mut world = copied_to("LogAppendTime");
+    die_before_storing(&mut world);
+    continue_once(&mut world);
+    world.target.set_faults(only_empty_answers());
+    fill(&world, 0, 70..71);
+    world.run_for(MINUTE);
+    assert_eq!((world.stored(0), world.target.end("t", 0).0), (Some(70), 71));
+    world.target.set_faults(Faults::none());
+    finish(&mut world);
+    world.check_once(0);
+}
+
+/// The sequence number of the first record of each producer id at the target.
+fn first_sequences(world: &BatchWorld) -> Vec<i32> {
+    let mut numbers: Vec<_> = world.target.records("t", 0).iter().filter_map(|record| record.number).collect();
+    numbers.dedup_by_key(|number| number.producer);
+    numbers.iter().map(|number| number.sequence).collect()
+}
+
+#[test]
+fn a_refused_producer_id_is_replaced_and_the_next_owner_finds_the_new_one() {
+    let mut world = copied();
+    let stored = world.source.group_offset(GROUP, "t", 0).expect("it is stored");
+    for records in [50..55, 55..60] {
+        world.target.refuse_known_producers("t", 0);
+        fill(&world, 0, records);
+        finish(&mut world);
+    }
+    world.source.set_group_offset(GROUP, "t", 0, stored);
+    continue_once(&mut world);
+    world.check_once(0);
+    assert_eq!(first_sequences(&world), [0, 0, 0]);
+}
+
+#[test]
+fn a_target_that_refuses_each_producer_id_is_reported_with_the_other_engine() {
+    let mut world = copied();
+    let stored = world.source.group_offset(GROUP, "t", 0).expect("it is stored");
+    world.target.refuse_all_producers("t", 0, true);
+    fill(&world, 0, 50..60);
+    world.run_for(Duration::from_secs(20));
+    for _ in 0..500 {
+        world.step();
+        let Phase::Held(reason) = phase(&mut world) else { panic!("nothing is reported") };
+        assert!(reason.to_string().contains("--engine records"), "{reason}");
+    }
+    world.target.refuse_all_producers("t", 0, false);
+    finish(&mut world);
+    world.source.set_group_offset(GROUP, "t", 0, stored);
+    continue_once(&mut world);
+    world.check_once(0);
+}
+
+#[test]
+fn a_new_producer_id_is_taken_before_the_sequence_numbers_wrap() {
+    let last_start: i32 = i32::MAX - (1 << 26);
+    // An earlier release can have counted further.
+    for (sequence, expected) in [(last_start - 10, vec![last_start - 10, 0]), (i32::MAX - 3, vec![0])] {
+        let mut world = BatchWorld::new(1);
+        world.start(1);
+        world.run_until("it is claimed", |world| world.is_copied(0));
+        let offset = world.source.group_offset(GROUP, "t", 0).expect("it is stored");
+        let mut stored = StoredOffset::parse(offset.next_offset, offset.leader_epoch, &offset.metadata);
+        let mark = Mark { source: 0, sequence: sequence.unsigned_abs().into(), target: 0 };
+        stored.trail = stored.trail.map(|trail| Trail::at(trail.producer, mark));
+        world.source.set_group_offset(GROUP, "t", 0, stored.clone().into());
+        fill(&world, 0, 0..60);
+        world.start(1);
+        finish(&mut world);
+        world.source.set_group_offset(GROUP, "t", 0, stored.into());
+        continue_once(&mut world);
+        world.check_once(0);
+        assert_eq!(first_sequences(&world), expected);
+    }
 }

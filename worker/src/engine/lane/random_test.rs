@@ -13,6 +13,7 @@ enum Event {
     Control { partition: u32 },
     Run { millis: u16 },
     Crash,
+    RefuseProducers { partition: u32 },
     Release,
     Stall { seconds: u8 },
     BlinkTarget { seconds: u8 },
@@ -25,6 +26,7 @@ fn event() -> impl Strategy<Value = Event> {
         1 => (0..3u32).prop_map(|partition| Event::Control { partition }),
         5 => (1..3_000u16).prop_map(|millis| Event::Run { millis }),
         1 => Just(Event::Crash),
+        1 => (0..3u32).prop_map(|partition| Event::RefuseProducers { partition }),
         1 => Just(Event::Release),
         1 => (1..5u8).prop_map(|seconds| Event::Stall { seconds }),
         1 => (1..5u8).prop_map(|seconds| Event::BlinkTarget { seconds }),
@@ -54,7 +56,7 @@ proptest! {
 }
 
 fn run<K: Tested>(world: &mut WorldOf<K>, seed: u64, events: Vec<Event>, check: impl Fn(&WorldOf<K>, u32)) {
-    world.source.set_faults(Faults { seed, commit_lost: 100, commit_unknown: 100, ..Faults::none() });
+    world.source.set_faults(Faults { seed, empty_answer: 200, commit_lost: 100, commit_unknown: 100, ..Faults::none() });
     world.target.set_faults(Faults::rough(seed));
     world.start(3);
     let mut appended = [0u32; 3];
@@ -77,6 +79,7 @@ fn run<K: Tested>(world: &mut WorldOf<K>, seed: u64, events: Vec<Event>, check: 
                 world.process = None;
                 world.start(3);
             }
+            Event::RefuseProducers { partition } => world.target.refuse_known_producers("t", partition),
             Event::Release => {
                 world.stop_all(3, Duration::from_secs(10));
                 world.run_until("all is released", |world| world.process.as_ref().is_some_and(|p| p.lane.is_empty()));
