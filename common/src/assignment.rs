@@ -117,6 +117,25 @@ pub struct Progress {
     pub bytes: u64,
     /// Why records were recently copied again, and from which source offset on.
     pub copied_again: Option<String>,
+    /// Records that other producers have written to the target partition.
+    pub foreign: Option<Incident>,
+    /// Records that the target had acknowledged, has lost, and does not get again.
+    pub lost: Option<Incident>,
+}
+
+/// Records that a worker has noticed under one epoch.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
+pub struct Incident {
+    pub records: u64,
+    /// When it noticed the last of them, in milliseconds since the Unix epoch.
+    pub at_ms: i64,
+}
+
+impl Incident {
+    /// Adds further records to the earlier ones.
+    pub fn after(earlier: Option<Self>, records: u64, at_ms: i64) -> Self {
+        Self { records: records.saturating_add(earlier.map_or(0, |earlier| earlier.records)), at_ms }
+    }
 }
 
 impl Progress {
@@ -135,6 +154,8 @@ impl Progress {
             records: 0,
             bytes: 0,
             copied_again: None,
+            foreign: None,
+            lost: None,
         }
     }
 

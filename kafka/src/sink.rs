@@ -104,6 +104,8 @@ pub struct Delivery {
     pub slot: Slot,
     /// Its source offset.
     pub offset: i64,
+    /// Its offset at the target, if it is a single record and the target has named it.
+    pub target_offset: Option<i64>,
     /// `Ok` once all in-sync replicas of the target have it.
     pub outcome: Result<(), ErrorKind>,
 }

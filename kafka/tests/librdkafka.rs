@@ -98,7 +98,7 @@ fn what_is_written_through_errors_that_pass_is_read_once_and_in_order() {
     for offset in 0..100 {
         sink.produce(Slot(7), &record(offset)).unwrap();
     }
-    let delivered = |offset| Delivery { slot: Slot(7), offset, outcome: Ok(()) };
+    let delivered = |offset| Delivery { slot: Slot(7), offset, target_offset: Some(offset), outcome: Ok(()) };
     assert_eq!(drain(&mut sink), (0..100).map(delivered).collect::<Vec<_>>());
     let mut source = source(&brokers.bootstrap_servers());
     source.assign(&[(Slot(0), place(2), Position::at(NextOffset(0)))]).unwrap();
@@ -120,7 +120,11 @@ fn a_record_that_fails_for_good_ends_the_sink_with_its_own_kind() {
         sink.open(Slot(0), &place(0)).unwrap();
         brokers.request_errors(RDKafkaApiKey::Produce, &[code]);
         sink.produce(Slot(0), &record(5)).unwrap();
-        assert_eq!(drain(&mut sink), [Delivery { slot: Slot(0), offset: 5, outcome: Err(kind) }], "{code:?}");
+        assert_eq!(
+            drain(&mut sink),
+            [Delivery { slot: Slot(0), offset: 5, target_offset: None, outcome: Err(kind) }],
+            "{code:?}"
+        );
         assert_eq!(sink.produce(Slot(0), &record(6)).unwrap_err().kind, ErrorKind::ProducerFatal, "{code:?}");
     }
 }
@@ -225,7 +229,7 @@ fn a_connection_that_gives_no_answer_is_replaced_within_seconds_timed() {
     std::thread::sleep(Duration::from_secs(1));
     brokers.broker_round_trip_time(1, Duration::ZERO).expect("no more delay");
     let begin = Instant::now();
-    assert_eq!(drain(&mut sink), [Delivery { slot: Slot(0), offset: 1, outcome: Ok(()) }]);
+    assert!(matches!(drain(&mut sink)[..], [Delivery { slot: Slot(0), offset: 1, outcome: Ok(()), .. }]));
     time_limit::check("replacing a silent connection", begin.elapsed(), Duration::from_secs(15));
 }
 

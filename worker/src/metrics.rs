@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::time::Duration;
 
-use common::assignment::Phase;
+use common::assignment::{Incident, Phase};
 use common::ids::{Epoch, RoutePartition};
 use common::pace::report_interval;
 use common::shown::Shown;
@@ -25,6 +25,10 @@ pub const OPEN_TRANSACTION_RECORDS: &str = "replisome_partition_open_transaction
 pub const RECORDS_TOTAL: &str = "replisome_partition_records_total";
 /// Bytes of keys, values and headers copied by this process.
 pub const BYTES_TOTAL: &str = "replisome_partition_bytes_total";
+/// Records of other producers that this process has noticed in the target partition. Missing while there are none.
+pub const FOREIGN_RECORDS_TOTAL: &str = "replisome_partition_foreign_records_total";
+/// Acknowledged records that the target has lost and does not get again. Missing while there are none.
+pub const LOST_RECORDS_TOTAL: &str = "replisome_partition_lost_records_total";
 /// 1 for the current state of a partition, 0 for all others.
 pub const STATE: &str = "replisome_partition_state";
 
@@ -70,6 +74,8 @@ struct Counted {
     epoch: Epoch,
     records: u64,
     bytes: u64,
+    foreign: u64,
+    lost: u64,
     /// What was published last. Most partitions of a large fleet are idle, and each metric costs a lookup.
     shown: Option<Status>,
 }
@@ -84,6 +90,13 @@ fn count(status: &Status, counted: &mut Counted) {
     metrics::counter!(RECORDS_TOTAL, &labels).increment(progress.records.saturating_sub(counted.records));
     metrics::counter!(BYTES_TOTAL, &labels).increment(progress.bytes.saturating_sub(counted.bytes));
     (counted.records, counted.bytes) = (progress.records, progress.bytes);
+    for (name, incident, counted) in [
+        (FOREIGN_RECORDS_TOTAL, progress.foreign, &mut counted.foreign),
+        (LOST_RECORDS_TOTAL, progress.lost, &mut counted.lost),
+    ] {
+        let Some(Incident { records, .. }) = incident else { continue };
+        metrics::counter!(name, &labels).increment(records.saturating_sub(std::mem::replace(counted, records)));
+    }
 }
 
 fn labels(partition: &RoutePartition) -> [(&'static str, String); 3] {

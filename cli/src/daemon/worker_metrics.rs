@@ -12,6 +12,11 @@ pub fn describe() {
     describe_gauge!(names::OPEN_TRANSACTION_RECORDS, "Source records behind an open transaction");
     describe_counter!(names::RECORDS_TOTAL, "Records copied by this process");
     describe_counter!(names::BYTES_TOTAL, Unit::Bytes, "Bytes of keys, values and headers copied by this process");
+    describe_counter!(names::FOREIGN_RECORDS_TOTAL, "Records of other producers noticed in the target partition");
+    describe_counter!(
+        names::LOST_RECORDS_TOTAL,
+        "Acknowledged records that the target has lost and does not get again"
+    );
     describe_gauge!(names::STATE, "1 for the current state of the partition, 0 for all others");
     describe_gauge!(names::HELD, "1 while the partition is held for the reason");
 }

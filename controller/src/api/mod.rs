@@ -26,6 +26,8 @@ mod controllers_test;
 mod errors;
 mod fleet;
 #[cfg(test)]
+mod incidents_test;
+#[cfg(test)]
 mod lag_test;
 mod parse;
 mod probes;

@@ -13,6 +13,7 @@ use tracing::warn;
 
 use super::command_log::{CommandLog, ProposeError};
 use super::groups::Groups;
+use super::incidents::Incidents;
 use super::lag::Lags;
 use super::releases::Releases;
 use super::repeats::Repeats;
@@ -91,6 +92,7 @@ pub(crate) struct Context {
     pub releases: Arc<Releases>,
     /// Reports of records that workers copy again.
     pub repeats: Arc<Repeats>,
+    pub incidents: Arc<Incidents>,
     /// What fails at a route's clusters in looking at its topics, or in deleting what it left behind.
     pub troubles: Arc<Troubles>,
     /// The same in claiming its partitions.
@@ -133,6 +135,7 @@ impl Context {
             strangers: Arc::default(),
             releases: Arc::default(),
             repeats: Arc::default(),
+            incidents: Arc::default(),
             troubles: Arc::default(),
             topic_notes: Arc::default(),
             claim_troubles: Arc::default(),

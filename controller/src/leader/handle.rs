@@ -13,6 +13,7 @@ use tokio::time::Instant;
 use super::command_log::ProposeError;
 use super::context::{Context, LeaderConfig, envelope};
 use super::groups::Looked;
+use super::incidents::Subject;
 use super::lag;
 use super::sessions::board::Liveness;
 use super::table_work::TableWork;
@@ -164,6 +165,11 @@ impl LeaderHandle {
     /// What the last look at each route's topics found for people to know.
     pub fn topic_notes(&self) -> BTreeMap<RouteName, Notes> {
         self.context.topic_notes.all()
+    }
+
+    /// How many foreign or lost records workers have noticed at target topics recently.
+    pub fn incidents(&self, state: &State) -> BTreeMap<Subject, u64> {
+        self.context.incidents.recent(state, super::now_ms())
     }
 
     /// Why partitions of a route that lost their owner can't be claimed, for the routes where they can't.

@@ -36,6 +36,7 @@ mod entries;
 pub(crate) mod fleet_test;
 pub mod groups;
 mod handle;
+pub mod incidents;
 mod lag;
 #[cfg(test)]
 mod leader_test;

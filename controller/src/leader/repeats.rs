@@ -1,4 +1,5 @@
-//! Records an event when a worker copies records again that the target had acknowledged.
+//! Records the events that workers report: records that are copied again although the target had acknowledged them, and
+//! incidents.
 //!
 //! Workers repeat their reports for some minutes, also to the next leader. So an event is recorded only if the table does not
 //! contain it.
@@ -46,6 +47,15 @@ impl Repeats {
             }
             reports.latest.insert(partition.clone(), text.clone());
             reports.pending.push(NewEvent::new(EventKind::Topic, text).on_partition(partition));
+            self.changed.notify_one();
+        }
+    }
+
+    /// Records further events.
+    pub fn add(&self, events: Vec<NewEvent>) {
+        if !events.is_empty() {
+            let pending = &mut self.reports().pending;
+            pending.extend(events.into_iter().take(PENDING_MAX.saturating_sub(pending.len())));
             self.changed.notify_one();
         }
     }

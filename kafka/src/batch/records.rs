@@ -101,7 +101,11 @@ fn read<'a>(header: &Header, record: &'a [u8]) -> Option<RawRecord<'a>> {
         true => header.max_timestamp,
         false => header.base_timestamp.wrapping_add(timestamp_delta),
     };
-    (!body.is_empty()).then_some(RawRecord { offset: header.base_offset.wrapping_add(offset_delta), timestamp_ms, body })
+    (!body.is_empty()).then_some(RawRecord {
+        offset: header.base_offset.wrapping_add(offset_delta),
+        timestamp_ms,
+        body,
+    })
 }
 
 impl RawRecord<'_> {

@@ -132,6 +132,8 @@ pub struct Report {
     pub opaque: usize,
     /// The outcome; `NONE` if it was written.
     pub code: Code,
+    /// Its offset. If the broker has named none, the offsets of its batch start below 0.
+    pub offset: i64,
     /// Bytes of its key and value.
     pub payload_bytes: usize,
 }
@@ -150,6 +152,7 @@ impl Iterator for Deliveries<'_> {
             Some(Report {
                 opaque: (*message)._private as usize,
                 code: code::read(&raw const (*message).err),
+                offset: (*message).offset,
                 payload_bytes: (*message).len + (*message).key_len,
             })
         }

@@ -186,7 +186,9 @@ impl Sink for LibrdkafkaSink {
         while let Some(event) = self.producer.client().poll(Duration::ZERO) {
             match event.happened() {
                 Happened::Deliveries(reports) => {
+                    let mut has_offsets = true;
                     for report in reports {
+                        has_offsets &= report.offset >= 0 && report.code == Code::NONE;
                         let outcome = if report.code == Code::NONE {
                             self.trouble = None;
                             self.outage.end();
@@ -198,7 +200,12 @@ impl Sink for LibrdkafkaSink {
                         self.outstanding -= 1;
                         self.queued_bytes -= record_bytes(report.payload_bytes);
                         let (slot, offset) = slot_and_offset(report.opaque);
-                        deliveries.push(Delivery { slot, offset, outcome });
+                        deliveries.push(Delivery {
+                            slot,
+                            offset,
+                            target_offset: has_offsets.then_some(report.offset),
+                            outcome,
+                        });
                     }
                 }
                 Happened::Trouble(trouble) => troubles.push(trouble),

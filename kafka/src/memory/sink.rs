@@ -47,6 +47,8 @@ struct Pending {
     slot: Slot,
     record: StoredRecord,
     bytes: usize,
+    /// Set when it is written.
+    target_offset: Option<i64>,
 }
 
 /// Delivery reports that were not returned yet, and the number of outstanding records.
@@ -60,7 +62,13 @@ struct Served {
 impl Served {
     fn settle(&mut self, pending: &Pending, outcome: Result<(), ErrorKind>) {
         self.outstanding_bytes -= pending.bytes;
-        self.deliveries.push_back(Delivery { slot: pending.slot, offset: pending.record.offset, outcome });
+        let target_offset = pending.target_offset.filter(|_| outcome.is_ok());
+        self.deliveries.push_back(Delivery {
+            slot: pending.slot,
+            offset: pending.record.offset,
+            target_offset,
+            outcome,
+        });
     }
 }
 
@@ -112,11 +120,11 @@ impl MemorySink {
 impl Line {
     /// Writes records during `serve`. Fails with the error of the first refused record.
     fn write(&mut self, state: &mut State, target: &TopicPartition) -> Result<(), ErrorKind> {
-        while let Some(pending) = self.queued.front() {
+        while let Some(pending) = self.queued.front_mut() {
             if state.dice.hits(state.faults.write_delay) {
                 break;
             }
-            state.write(target, &pending.record.as_record())?;
+            pending.target_offset = Some(state.write(target, &pending.record.as_record())?);
             self.has_begun = true;
             self.written.extend(self.queued.pop_front());
         }
@@ -134,7 +142,7 @@ impl Line {
                 break;
             }
             match state.write(target, &pending.record.as_record()) {
-                Ok(()) => self.has_begun = true,
+                Ok(_) => self.has_begun = true,
                 Err(_) if self.has_begun => break,
                 Err(_) => {}
             }
@@ -186,7 +194,7 @@ impl Sink for MemorySink {
         }
         self.served.outstanding_bytes += bytes;
         *self.served.outstanding.entry(slot).or_default() += 1;
-        let pending = Pending { slot, record: StoredRecord::of(record), bytes };
+        let pending = Pending { slot, record: StoredRecord::of(record), bytes, target_offset: None };
         self.lines.entry(target.clone()).or_default().queued.push_back(pending);
         Ok(())
     }

@@ -38,7 +38,7 @@ type Told = (u16, i64, Result<(), ErrorKind>);
 fn serve(sink: &mut MemorySink) -> Vec<Told> {
     let mut deliveries = Vec::new();
     sink.serve(&mut deliveries);
-    deliveries.iter().map(|Delivery { slot, offset, outcome }| (slot.0, *offset, *outcome)).collect()
+    deliveries.iter().map(|Delivery { slot, offset, outcome, .. }| (slot.0, *offset, *outcome)).collect()
 }
 
 /// The source offsets of the records in a target partition.

@@ -137,8 +137,8 @@ impl State {
         self.is_unreachable || self.is_stalled || self.stalled.contains(partition)
     }
 
-    /// Writes a record that was produced under the source offset `record.offset`, or says why it never will be.
-    pub(super) fn write(&mut self, target: &TopicPartition, record: &Record<'_>) -> Result<(), ErrorKind> {
+    /// Writes a record that was produced under the source offset `record.offset`. Returns its offset, or why it is refused.
+    pub(super) fn write(&mut self, target: &TopicPartition, record: &Record<'_>) -> Result<i64, ErrorKind> {
         if self.write_denied.contains(&target.topic) {
             return Err(ErrorKind::TopicDenied);
         }
@@ -159,8 +159,7 @@ impl State {
         {
             return Err(kind);
         }
-        self.log_mut(target).ok_or(ErrorKind::UnknownTopic)?.append(record);
-        Ok(())
+        Ok(self.log_mut(target).ok_or(ErrorKind::UnknownTopic)?.append(record))
     }
 }
 

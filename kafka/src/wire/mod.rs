@@ -71,6 +71,7 @@ pub struct WireRelay {
     events: VecDeque<Event>,
     /// When the connections last ran.
     ran: Instant,
+    is_source_paused: bool,
     /// Runs the connections. Only missing while this is dropped.
     runtime: Option<Runtime>,
 }
@@ -102,7 +103,15 @@ impl WireRelay {
             }))
         };
         let (source, target) = (cluster(Side::Source, source)?, cluster(Side::Target, target)?);
-        Ok(Self { source, target, news, events: VecDeque::new(), ran: Instant::now(), runtime: Some(runtime) })
+        Ok(Self {
+            source,
+            target,
+            news,
+            events: VecDeque::new(),
+            ran: Instant::now(),
+            is_source_paused: false,
+            runtime: Some(runtime),
+        })
     }
 
     fn cluster(&mut self, side: Side) -> &mut Cluster {
@@ -117,7 +126,8 @@ impl WireRelay {
         let mut now = Instant::now();
         let end = now + wait;
         loop {
-            let due = [&mut self.source, &mut self.target].map(|cluster| cluster.send(now, &mut self.events));
+            let source = if self.is_source_paused { None } else { self.source.send(now, &mut self.events) };
+            let due = [source, self.target.send(now, &mut self.events)];
             if let Some(event) = self.events.pop_front() {
                 return Some(event);
             }
@@ -211,6 +221,10 @@ impl Relay for WireRelay {
 
     fn write(&mut self, ticket: Ticket, target: &TopicPartition, batch: Stamped) {
         self.target.write(ticket, target, batch);
+    }
+
+    fn pause_source(&mut self, is_paused: bool) {
+        self.is_source_paused = is_paused;
     }
 
     fn poll(&mut self, wait: Duration) -> Option<Event> {

@@ -48,6 +48,8 @@ fn messages_of_a_worker_survive_the_round_trip() {
         records: 10,
         bytes: 11,
         copied_again: Some("the reason".into()),
+        foreign: Some(common::assignment::Incident { records: 12, at_ms: 13 }),
+        lost: Some(common::assignment::Incident { records: 14, at_ms: 15 }),
     };
     let hello = Hello {
         protocol: PROTOCOL,

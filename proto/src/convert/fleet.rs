@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use common::assignment::{
-    Abilities, Down, Heartbeat, Hello, Inventory, Phase, Progress, Refusal, RefusalKind, Renewal, Running,
+    Abilities, Down, Heartbeat, Hello, Incident, Inventory, Phase, Progress, Refusal, RefusalKind, Renewal, Running,
     UncleanRelease, Up,
 };
 use common::ids::{Epoch, InvalidName};
@@ -194,6 +194,7 @@ impl TryFrom<v1::UncleanRelease> for UncleanRelease {
 impl From<Progress> for v1::Progress {
     fn from(from: Progress) -> Self {
         let number = |offset: Option<NextOffset>| offset.map(|offset| offset.0);
+        let incident = |Incident { records, at_ms }| v1::Incident { records, at_ms };
         Self {
             partition: Some(from.partition.into()),
             epoch: from.epoch.0,
@@ -207,6 +208,8 @@ impl From<Progress> for v1::Progress {
             records: from.records,
             bytes: from.bytes,
             copied_again: from.copied_again.unwrap_or_default(),
+            foreign: from.foreign.map(incident),
+            lost: from.lost.map(incident),
         }
     }
 }
@@ -215,6 +218,7 @@ impl TryFrom<v1::Progress> for Progress {
     type Error = Malformed;
 
     fn try_from(from: v1::Progress) -> Result<Self, Malformed> {
+        let incident = |v1::Incident { records, at_ms }| Incident { records, at_ms };
         Ok(Self {
             partition: required("partition", from.partition)?,
             epoch: Epoch(from.epoch),
@@ -228,6 +232,8 @@ impl TryFrom<v1::Progress> for Progress {
             records: from.records,
             bytes: from.bytes,
             copied_again: Some(from.copied_again).filter(|text| !text.is_empty()),
+            foreign: from.foreign.map(incident),
+            lost: from.lost.map(incident),
         })
     }
 }

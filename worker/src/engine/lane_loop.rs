@@ -24,9 +24,9 @@ use tokio::time::Instant;
 use crate::engine::Released;
 use crate::engine::batches::{self, Intake, Outlet};
 use crate::engine::board::{Board, Watchdog};
+use crate::engine::ends::Ends;
 use crate::engine::keeper::LedgerHandle;
 use crate::engine::lane::{Lane, LaneBounds, Now, PartitionStatus, Wait};
-use crate::engine::source_ends::SourceEnds;
 use crate::host::{Host, Turn, Work};
 
 /// The maximum batch size in bytes, unless a topic accepts less. This is librdkafka's default (`batch.size`).
@@ -48,7 +48,8 @@ pub(super) struct LaneSetup<K> {
     pub memory_bytes: usize,
     pub ledger: LedgerHandle,
     pub board: Arc<Board>,
-    pub ends: Arc<SourceEnds>,
+    pub source_ends: Arc<Ends>,
+    pub target_ends: Arc<Ends>,
 }
 
 /// Creates the clients of lanes that copy records in one form.
@@ -280,7 +281,7 @@ impl<K: Kit> Copying<K> {
         let wait = lane.step(now, patience, source, sink, &mut setup.ledger);
         let due = now.instant.saturating_duration_since(self.reported) >= report_interval(lane.slots());
         if due {
-            lane.see_ends(|partition| setup.ends.of(partition));
+            lane.see_ends(|source| setup.source_ends.of(source), |target| setup.target_ends.of(target));
         }
         if let Some(statuses) = lane.statuses(now, due, sink) {
             setup.board.update(statuses, lane.take_released());

@@ -7,15 +7,16 @@ use std::thread::JoinHandle;
 use common::assignment::{Grant, UncleanRelease};
 use common::config::{Engine as Form, RouteConfig};
 use common::ids::{RouteName, RoutePartition, SessionId};
+use common::reason::Side;
 use kafka::clients::Clients;
 use kafka::error::{Error, ErrorKind};
 use tokio::time::Instant;
 
 use crate::engine::board::Board;
+use crate::engine::ends::Ends;
 use crate::engine::keeper::{Desk, Exchange, Keeper};
 use crate::engine::lane_loop::{ByBatches, ByRecords, Kit, LaneHandle, LaneSetup};
 use crate::engine::secrets::Secrets;
-use crate::engine::source_ends::SourceEnds;
 use crate::engine::{Engine, Status};
 use crate::host::Host;
 use crate::tether::Tether;
@@ -43,10 +44,11 @@ struct RouteLanes {
     config: RouteConfig,
     exchange: Exchange,
     keeper: Option<JoinHandle<()>>,
-    ends: Arc<SourceEnds>,
+    source_ends: Arc<Ends>,
+    target_ends: Arc<Ends>,
     /// The secrets of the clients, if there are any.
     secrets: Option<Arc<Secrets>>,
-    /// The threads that update `ends` and `secrets`.
+    /// The threads that update the ends and `secrets`.
     looks: Vec<JoinHandle<()>>,
     lanes: Vec<LaneHandle>,
     /// The number of partitions of each lane.
@@ -81,16 +83,20 @@ impl<C: Clients> LaneEngine<C> {
         let source = self.clients.admin(&route.source)?;
         let target = self.clients.admin(&route.target)?;
         let offsets = self.clients.offsets(&route.source, &route.group)?;
-        let name = format!("source-ends-{}", route.name);
-        let (ends, look) = SourceEnds::new(source.clone(), &self.board, &name);
-        let look = self.host.start(name, Box::new(look));
+        let watch_ends = |cluster, side| {
+            let name = format!("{side}-ends-{}", route.name);
+            let (ends, look) = Ends::new(cluster, side, &self.board, &name);
+            (ends, self.host.start(name, Box::new(look)))
+        };
+        let (source_ends, source_look) = watch_ends(source.clone(), Side::Source);
+        let (target_ends, target_look) = watch_ends(target.clone(), Side::Target);
         let keeper = Keeper::new(route.clone(), self.session, self.tether.clone(), source, target, offsets);
         let name = format!("keeper-{}", route.name);
         let (desk, exchange) = Desk::new(keeper, &self.board, &name);
         let keeper = self.host.start(name, Box::new(desk));
         let (config, lanes, loads, homes) = (route.clone(), Vec::new(), Vec::new(), BTreeMap::new());
-        let looks = [look, watch].into_iter().flatten().collect();
-        Ok(RouteLanes { config, exchange, keeper, ends, secrets, looks, lanes, loads, homes })
+        let looks = [source_look, target_look, watch].into_iter().flatten().collect();
+        Ok(RouteLanes { config, exchange, keeper, source_ends, target_ends, secrets, looks, lanes, loads, homes })
     }
 
     fn open_lane(&self, kit: impl Kit, route: &RouteConfig, lanes: &RouteLanes) -> LaneHandle {
@@ -100,7 +106,8 @@ impl<C: Clients> LaneEngine<C> {
             memory_bytes: self.memory_bytes / self.lanes_max,
             ledger: lanes.exchange.line(),
             board: self.board.clone(),
-            ends: lanes.ends.clone(),
+            source_ends: lanes.source_ends.clone(),
+            target_ends: lanes.target_ends.clone(),
         };
         LaneHandle::start(format!("lane-{}-{}", route.name, lanes.lanes.len()), setup, &*self.host)
     }

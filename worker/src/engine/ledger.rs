@@ -63,6 +63,8 @@ pub struct Answer {
     pub verdict: AskResult,
     /// The trail that was found or begun by a claim, if the partition is copied in whole batches.
     pub trail: Option<Trail>,
+    /// Whether a claim follows an owner that wrote under another producer id.
+    pub has_rival: bool,
     /// The limits of the target topic, if they are known.
     pub limits: Option<Limits>,
     /// The available source offsets, if they were requested.

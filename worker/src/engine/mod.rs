@@ -1,6 +1,6 @@
 //! Copies partitions. The supervisor uses only the trait `Engine`. `lanes` is the engine: each route has lanes (copy loops) and a
-//! keeper (claims and stored offsets). A lane copies records one by one, or in whole batches (`batches`). `source_ends` requests
-//! the end offsets of source partitions, for the lag. `secrets` notices replaced passwords and certificates.
+//! keeper (claims and stored offsets). A lane copies records one by one, or in whole batches (`batches`). `ends` requests
+//! the end offsets of partitions. `secrets` notices replaced passwords and certificates.
 //!
 //! ```text
 //!   supervisor -> Engine::start / stop -> lane 1..n  <-> source, sink
@@ -10,6 +10,7 @@
 
 mod batches;
 pub mod board;
+mod ends;
 pub mod keeper;
 pub mod lane;
 mod lane_loop;
@@ -17,7 +18,6 @@ pub mod lanes;
 pub mod ledger;
 pub mod limits;
 mod secrets;
-mod source_ends;
 
 use std::collections::BTreeSet;
 

@@ -14,6 +14,7 @@ use proto::v1::Problem;
 
 use super::super::releases;
 use super::routes::Troubles;
+use crate::leader::incidents::{Kind, Subject};
 use crate::leader::topics::decide::choices;
 use crate::leader::topics::notes::Notes;
 use crate::raft::Standing;
@@ -314,6 +315,38 @@ pub fn standing_topics(state: &State, notes: &BTreeMap<RouteName, Notes>) -> imp
         reason: reason.clone(),
         similar: notes.get(route).and_then(|notes| notes.similar.get(topic)).cloned().unwrap_or_default(),
     })
+}
+
+/// Target topics that have lost records, and those that other producers write to.
+pub fn of_incidents(state: &State, incidents: &BTreeMap<Subject, u64>) -> Vec<Problem> {
+    let describe = |kind| {
+        let mut alike = incidents.iter().filter(|((other, ..), _)| *other == kind);
+        let ((_, route, topic), records) = alike.next()?;
+        let target = &state.topics().get(&(route.clone(), topic.clone()))?.target;
+        let others = match alike.count() {
+            0 => String::new(),
+            count => format!(" (and {} too)", common::plural::counted(count, "other topic")),
+        };
+        let records = common::plural::counted(*records, "record");
+        let verify = common::command!("replisome verify --route {}", route);
+        Some(match kind {
+            Kind::Lost => problem(
+                format!("route {route}: target topic {target} has lost {records} that it had acknowledged{others}"),
+                format!(
+                    "this is shown for a day; the engine records does not copy them again, so set the route's offset back to \
+                     the first of them; to find it: {verify}"
+                ),
+            ),
+            Kind::Foreign => problem(
+                format!("route {route}: another producer has written {records} to target topic {target}{others}"),
+                format!(
+                    "stop that producer, or let it write to the source; this is shown for an hour after its last record; to \
+                     find its records: {verify}"
+                ),
+            ),
+        })
+    };
+    [Kind::Lost, Kind::Foreign].into_iter().filter_map(describe).collect()
 }
 
 /// Target topics that replace the timestamps of the records.

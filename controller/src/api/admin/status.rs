@@ -57,6 +57,7 @@ fn led(leading: &Leading) -> v1::GetStatusReply {
     problems.extend(problems::of_strangers(&state, &leading.handle.strangers()));
     problems.extend(problems::of_routes(&state, &troubles));
     problems.extend(problems::of_standstills(standstills));
+    problems.extend(problems::of_incidents(&state, &leading.handle.incidents(&state)));
     problems.extend(problems::of_timestamps(&state, &notes));
     problems.extend(problems::of_acls(&notes));
     problems.extend(problems::of_retired(&state, &troubles));

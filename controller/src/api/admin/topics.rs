@@ -12,6 +12,7 @@ use super::super::view::{Observed, Sum};
 use super::super::{Api, Leading, parse};
 use super::pauses::Pauses;
 use super::{clusters, route_settings, route_start, routes};
+use crate::leader::incidents::Kind;
 use crate::leader::topics::notes;
 use crate::state::{Command, State, Topic, TopicState};
 
@@ -153,13 +154,21 @@ fn found(
         route.is_none_or(|route| route == its_route) && topic.is_none_or(|topic| topic == its_name)
     };
     let (mut topics, pauses) = (Vec::new(), Pauses::of(&state));
+    let incidents = leading.handle.incidents(&state);
     for ((its_route, name), row) in state.topics().iter().filter(|(key, _)| is_wanted(key)) {
         let mut standing = Vec::new();
         let sum = observed.sum_of(&state, (its_route, name), row, |row| {
             standing.extend(row.standstill().map(|reason| (row.id.partition, reason.clone())));
         });
         let pause_reason = pauses.reason(its_route, Some(name), None);
-        topics.push(v1::Topic { pause_reason, ..describe(&state, its_route, name, row, sum, &standing) });
+        let [foreign_records, lost_records] = [Kind::Foreign, Kind::Lost]
+            .map(|kind| incidents.get(&(kind, its_route.clone(), name.clone())).copied().unwrap_or(0));
+        topics.push(v1::Topic {
+            pause_reason,
+            foreign_records,
+            lost_records,
+            ..describe(&state, its_route, name, row, sum, &standing)
+        });
     }
     match topic {
         Some(topic) if topics.is_empty() => {

@@ -185,8 +185,10 @@ impl Headway {
             lag_time: Duration::from_millis(self.lag_ms),
             records: self.records,
             bytes: self.bytes,
-            // Not kept here: an event records it.
+            // Not kept here: few partitions have them.
             copied_again: None,
+            foreign: None,
+            lost: None,
         }
     }
 }

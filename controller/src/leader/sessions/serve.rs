@@ -115,6 +115,7 @@ async fn listen(
             }
             Up::Progress(progress) => {
                 context.repeats.note(&progress);
+                context.repeats.add(context.incidents.note(&progress, || context.log.read(), crate::leader::now_ms()));
                 board.add_progress(session, progress);
             }
             Up::Draining => {

@@ -63,7 +63,7 @@ fn missing_permissions_are_reported_for_a_partition_and_a_wrong_password_for_the
     writer.open(Slot(0), &place("clients-open", 0)).unwrap();
     writer.open(Slot(1), &place("clients-denied", 0)).unwrap();
     writer.produce(Slot(0), &plain(0, b"v")).unwrap();
-    assert_eq!(drain(&mut writer), [Delivery { slot: Slot(0), offset: 0, outcome: Ok(()) }]);
+    assert!(matches!(drain(&mut writer)[..], [Delivery { slot: Slot(0), offset: 0, outcome: Ok(()), .. }]));
     let denied = match writer.produce(Slot(1), &plain(5, b"v")) {
         Ok(()) => drain(&mut writer)[0].outcome.unwrap_err(),
         Err(error) => error.kind,

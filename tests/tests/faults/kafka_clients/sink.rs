@@ -59,13 +59,14 @@ fn a_record_arrives_unchanged() {
     for record in &records {
         sink.produce(Slot(65_535), record).unwrap();
         let deliveries = drain(&mut sink);
-        assert_eq!(deliveries, [Delivery { slot: Slot(65_535), offset: record.offset, outcome: Ok(()) }]);
+        let offset = record.offset;
+        assert_eq!(deliveries, [Delivery { slot: Slot(65_535), offset, target_offset: Some(offset), outcome: Ok(()) }]);
     }
     for record in &records {
         sink.produce(Slot(65_535), record).unwrap();
     }
     let deliveries = drain(&mut sink);
-    let delivered = |offset| Delivery { slot: Slot(65_535), offset, outcome: Ok(()) };
+    let delivered = |offset| Delivery { slot: Slot(65_535), offset, target_offset: Some(12 + offset), outcome: Ok(()) };
     assert_eq!(deliveries, (0..12).map(delivered).collect::<Vec<_>>());
 
     let mut source = source(cluster.bootstrap());
@@ -173,7 +174,10 @@ fn a_missing_topic_fails_its_records_and_ends_the_sink() {
     sink.open(Slot(0), &place("clients-missing", 0)).unwrap();
     sink.produce(Slot(0), &plain(7, b"v")).unwrap();
     let deliveries = drain(&mut sink);
-    assert_eq!(deliveries, [Delivery { slot: Slot(0), offset: 7, outcome: Err(ErrorKind::UnknownTopic) }]);
+    assert_eq!(
+        deliveries,
+        [Delivery { slot: Slot(0), offset: 7, target_offset: None, outcome: Err(ErrorKind::UnknownTopic) }]
+    );
     assert_eq!(sink.produce(Slot(0), &plain(8, b"v")).unwrap_err().kind, ErrorKind::ProducerFatal);
 }
 

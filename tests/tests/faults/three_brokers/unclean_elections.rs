@@ -89,7 +89,7 @@ fn a_source_that_loses_copied_records_is_held_as_truncated_until_an_operator_set
 }
 
 #[test]
-fn a_target_that_loses_acknowledged_records_gets_whole_batches_again_and_verify_finds_lost_single_records() {
+fn a_target_that_loses_acknowledged_records_gets_whole_batches_again_and_lost_single_records_are_reported() {
     let mut scene = Scene::start("unclean-target");
     scene.stop_load();
     let routes: Vec<Route> = scene.routes_to_cluster().cloned().collect();
@@ -107,13 +107,13 @@ fn a_target_that_loses_acknowledged_records_gets_whole_batches_again_and_verify_
     for (index, route) in routes.iter().enumerate() {
         let mut expected = contents::hashes(&route.source, route.topic);
         let verified = scene.fleet.cli(&["verify", "--route", route.topic]);
+        wait::until_true("an event reports the loss of each partition", PATIENCE, || {
+            let events = scene.fleet.ok(&["event", "list", "--route", route.topic]).stdout;
+            events.matches("the target has lost").count() >= PARTITIONS as usize
+        });
         match route.engine {
             Engine::Batches => {
                 verified.expect(0, &[]);
-                wait::until_true("an event reports the loss of each partition", PATIENCE, || {
-                    let events = scene.fleet.ok(&["event", "list", "--route", route.topic]).stdout;
-                    events.matches("the target has lost").count() >= PARTITIONS as usize
-                });
             }
             // This engine never reads the target.
             Engine::Records => {
@@ -125,5 +125,7 @@ fn a_target_that_loses_acknowledged_records_gets_whole_batches_again_and_verify_
         }
         assert_equal_hashes(&expected, &contents::hashes(&route.target, route.topic));
     }
+    let problems = scene.fleet.json(&["status"])["problems"].to_string();
+    assert!(problems.contains("that it had acknowledged") && !problems.contains("another producer"), "{problems}");
     scene.move_groups();
 }

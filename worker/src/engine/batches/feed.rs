@@ -252,7 +252,9 @@ impl Feed {
                 return Ok(());
             }
             let (count, bytes) = (open.builder.count(), open.builder.size());
-            if count > 0 && (count >= size.records || bytes >= size.bytes || bytes + record.body.len() > UNPACKED_BYTES_MAX) {
+            if count > 0
+                && (count >= size.records || bytes >= size.bytes || bytes + record.body.len() > UNPACKED_BYTES_MAX)
+            {
                 self.push(std::mem::replace(&mut open, Open::new(codec)).finish(&header)?);
                 if self.ready_bytes > REBUILT_BYTES_MAX {
                     let why = format_args!("its parts have more than {REBUILT_BYTES_MAX} bytes");

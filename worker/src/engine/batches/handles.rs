@@ -20,7 +20,11 @@ use super::line::Line;
 use super::outbox::Outbox;
 
 /// The source and the sink of a lane that copies whole batches. Both belong to one thread.
-pub(crate) fn connect<R: Relay>(relay: R, provenance: Option<Provenance>, bounds: SourceBounds) -> (Intake<R>, Outlet<R>) {
+pub(crate) fn connect<R: Relay>(
+    relay: R,
+    provenance: Option<Provenance>,
+    bounds: SourceBounds,
+) -> (Intake<R>, Outlet<R>) {
     // The other half is for the answers to open requests.
     let copier = Arc::new(Mutex::new(Copier::new(relay, provenance, bounds.queued_bytes / 2)));
     (Intake(copier.clone()), Outlet(copier))

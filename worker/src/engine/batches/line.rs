@@ -163,7 +163,11 @@ impl Line {
             let mark = trail.newest();
             let (end, witness) = (mark.target, Witness::default());
             let number = Number { producer: trail.producer, sequence: mark.sequence };
-            self.found(Found { mark, beyond: 0, number, end, own_end: end, witness, starts_again: false }, position, now);
+            self.found(
+                Found { mark, beyond: 0, number, end, own_end: end, witness, starts_again: false },
+                position,
+                now,
+            );
         }
     }
 

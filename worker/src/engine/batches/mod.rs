@@ -128,9 +128,8 @@ impl<R: Relay> Copier<R> {
     fn give_up(&mut self, slot: Slot, clear: fn(&mut Outbox) -> Vec<i64>) {
         self.stop(slot, Line::stop_reading);
         let Some(line) = self.lines.get_mut(&slot) else { return };
-        let outcome = Err(ErrorKind::Purged);
         let given_up = clear(&mut line.outbox).into_iter();
-        self.deliveries.extend(given_up.map(|offset| Delivery { slot, offset, outcome }));
+        self.deliveries.extend(given_up.map(|offset| delivery(slot, offset, Err(ErrorKind::Purged))));
     }
 
     /// What the lane must know next.
@@ -193,7 +192,12 @@ impl<R: Relay> Copier<R> {
             }
             if let Some(offset) = line.read_back.next(self.requests.next_ticket()) {
                 line.note_silence(now, None);
-                self.requests.fetch(slot, Side::Target, &line.target, From { offset, leader_epoch: None, or_end: true });
+                self.requests.fetch(
+                    slot,
+                    Side::Target,
+                    &line.target,
+                    From { offset, leader_epoch: None, or_end: true },
+                );
             }
             if line.request.is_some() || line.is_paused {
                 continue;
@@ -232,7 +236,9 @@ impl<R: Relay> Copier<R> {
                 // After an error the batches count as failed, and a search follows.
                 let fetched = outcome.map_err(|error| line.note_silence(self.now, Some(error.text)));
                 match line.read_back.see(ticket, fetched.unwrap_or_default()) {
-                    Some(answers) => answers.into_iter().for_each(|(ticket, answer)| self.answered(slot, ticket, answer)),
+                    Some(answers) => {
+                        answers.into_iter().for_each(|(ticket, answer)| self.answered(slot, ticket, answer))
+                    }
                     None => line.ask_again(self.now),
                 }
             }
@@ -248,18 +254,14 @@ impl<R: Relay> Copier<R> {
     fn answered(&mut self, slot: Slot, ticket: Ticket, answer: Answer) {
         let Some(line) = self.lines.get_mut(&slot) else { return };
         let Some(Change { accepted, failed, .. }) = line.answered(ticket, answer) else { return };
-        self.deliveries.extend(accepted.into_iter().map(|offset| Delivery { slot, offset, outcome: Ok(()) }));
+        self.deliveries.extend(accepted.into_iter().map(|offset| delivery(slot, offset, Ok(()))));
         if matches!(line.stage, Stage::Reading { failure: Some(_), .. }) {
             self.turns.push_back(slot);
         }
         if let Some(failure) = failed {
             self.stop(slot, Line::stop_reading);
             let Some(line) = self.lines.get_mut(&slot) else { return };
-            self.deliveries.extend(line.failed(failure).map(|(offset, kind)| Delivery {
-                slot,
-                offset,
-                outcome: Err(kind),
-            }));
+            self.deliveries.extend(line.failed(failure).map(|(offset, kind)| delivery(slot, offset, Err(kind))));
         }
     }
 
@@ -299,4 +301,9 @@ impl<R: Relay> Copier<R> {
         self.outstanding -= self.deliveries.len();
         deliveries.append(&mut self.deliveries);
     }
+}
+
+/// The trail tells where batches are at the target.
+fn delivery(slot: Slot, offset: i64, outcome: Result<(), ErrorKind>) -> Delivery {
+    Delivery { slot, offset, target_offset: None, outcome }
 }

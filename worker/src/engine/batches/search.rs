@@ -159,7 +159,10 @@ impl Search {
             self.next = header.next_offset();
             let Mark { sequence, target, .. } = self.mark;
             let Number { producer, sequence: written } = self.number;
-            if header.base_offset >= target && header.producer != producer && is_successor(header.producer, producer, written) {
+            if header.base_offset >= target
+                && header.producer != producer
+                && is_successor(header.producer, producer, written)
+            {
                 self.number = Number { producer: header.producer, sequence: 0 };
             }
             let is_ours = header.producer == self.number.producer;

@@ -32,6 +32,7 @@ mod in_flight;
 mod partition;
 mod questions;
 mod serve;
+mod tally;
 
 use std::marker::PhantomData;
 use std::sync::Arc;
@@ -50,12 +51,12 @@ use tokio::time::Instant;
 
 use crate::crash_point;
 use crate::engine::Released;
+use crate::engine::ends::End;
 use crate::engine::lane::hold::Hold;
 use crate::engine::lane::in_flight::InFlight;
 use crate::engine::lane::partition::{Doubt, LanePartition, Stage};
 use crate::engine::ledger::Ledger;
 use crate::engine::limits::{Packing, RecordShape};
-use crate::engine::source_ends::SourceEnd;
 use crate::moment::Moment;
 use crate::say::say;
 
@@ -290,10 +291,15 @@ impl<F: Form> Lane<F> {
         self.attention = true;
     }
 
-    /// Updates the end offsets of the source partitions, if `end` returns them.
-    pub fn see_ends(&mut self, end: impl Fn(&TopicPartition) -> Option<SourceEnd>) {
+    /// Updates the end offsets of the partitions at both clusters, if the functions return them.
+    pub fn see_ends(
+        &mut self,
+        source: impl Fn(&TopicPartition) -> Option<End>,
+        target: impl Fn(&TopicPartition) -> Option<End>,
+    ) {
         for (_, partition) in self.entries() {
-            partition.end = end(&partition.grant.partition.source()).or(partition.end);
+            partition.end = source(&partition.grant.partition.source()).or(partition.end);
+            target(&partition.grant.target()).inspect(|end| partition.tally.see_target(end));
         }
     }
 
@@ -513,5 +519,7 @@ mod batches_test;
 mod lane_test;
 #[cfg(test)]
 mod random_test;
+#[cfg(test)]
+mod tally_test;
 #[cfg(test)]
 mod world_test;

@@ -26,10 +26,11 @@ use common::trail::Trail;
 use kafka::form::Item;
 use tokio::time::Instant;
 
+use crate::engine::ends::End;
 use crate::engine::lane::hold::Hold;
 use crate::engine::lane::in_flight::InFlight;
+use crate::engine::lane::tally::Tally;
 use crate::engine::limits::Limits;
-use crate::engine::source_ends::SourceEnd;
 
 #[derive(Debug)]
 pub(super) enum Stage {
@@ -75,7 +76,7 @@ pub(super) struct LanePartition {
     pub claimed_trail: Option<Trail>,
     pub limits: Limits,
     /// The end offsets of the source partition at the last check.
-    pub end: Option<SourceEnd>,
+    pub end: Option<End>,
     /// Whether its slot is open in the sink.
     pub open: bool,
     /// Whether the target has acknowledged a record through this sink. Until then, records are sent one by one. A
@@ -104,6 +105,7 @@ pub(super) struct LanePartition {
     pub bytes: u64,
     /// When and why records were last copied again.
     pub copied_again: Option<(Instant, String)>,
+    pub tally: Tally,
     last_timestamp_ms: Option<i64>,
 }
 
@@ -150,6 +152,7 @@ impl LanePartition {
             records: 0,
             bytes: 0,
             copied_again: None,
+            tally: Tally::new(now),
             last_timestamp_ms: None,
         }
     }
@@ -305,6 +308,8 @@ impl LanePartition {
             records: self.records,
             bytes: self.bytes,
             copied_again: copied_again.map(|(_, why)| why.clone()),
+            foreign: self.tally.foreign,
+            lost: self.tally.lost,
             ..Progress::unknown(self.grant.partition.clone(), self.grant.epoch)
         };
         if progress.lag().records() > 0 {

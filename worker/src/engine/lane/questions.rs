@@ -13,6 +13,7 @@ use tokio::time::Instant;
 
 use crate::crash_point;
 use crate::engine::lane::partition::{Doubt, LanePartition, Stage};
+use crate::engine::lane::tally::Tally;
 use crate::engine::lane::{Lane, Now};
 use crate::engine::ledger::{Answer, Ask, AskResult, Ledger, Question, SourceRange};
 use crate::engine::limits::Limits;
@@ -93,6 +94,10 @@ impl<F: Form> Lane<F> {
             (all || urgent).then(|| {
                 // Any check can store the floor: before the offset expires, or over a late commit of a previous owner.
                 let trail = if ask == Ask::Claim { None } else { partition.claimed_trail.or_else(|| sink.trail(slot)) };
+                trail.inspect(|trail| partition.tally.follow(trail, now.instant));
+                if partition.is_read() {
+                    partition.tally.review(partition.flight.floor().next_offset, partition.end, now);
+                }
                 Question { slot, grant: partition.grant.clone(), ask, trail, closely, stalled }
             })
         };
@@ -146,7 +151,7 @@ impl<F: Form> Lane<F> {
         source: &mut impl Source<F>,
         logged: &mut Vec<Reason>,
     ) {
-        let Answer { slot, grant, verdict, trail, limits, range, target_trouble } = answer;
+        let Answer { slot, grant, verdict, trail, has_rival, limits, range, target_trouble } = answer;
         let was_suspended = self.was_suspended_since(asked);
         let asked_about = |partition: &&mut LanePartition| Arc::ptr_eq(&partition.grant, &grant);
         let Some(partition) = self.partitions[usize::from(slot.0)].as_mut().filter(asked_about) else { return };
@@ -165,6 +170,11 @@ impl<F: Form> Lane<F> {
                 crash_point::pass("after-claim");
                 partition.claimed(position, limits);
                 partition.claimed_trail = trail;
+                partition.tally = Tally::new(now.instant);
+                trail.inspect(|trail| partition.tally.follow(trail, now.instant));
+                if has_rival {
+                    partition.tally.expect_rival(position.next_offset.0, now.instant);
+                }
                 if was_suspended {
                     partition.stage = Stage::Rewinding { doubt: Some(Doubt::Suspended) };
                 }
@@ -173,6 +183,7 @@ impl<F: Form> Lane<F> {
             AskResult::Stored(next_offset) => {
                 partition.stored = Some(next_offset);
                 partition.note_stored();
+                partition.tally.confirm(asked);
                 self.check_succeeded(slot, asked, range, now, source);
             }
             AskResult::Obstacle(reason) if claiming => self.claim_waits(slot, reason, now, logged),

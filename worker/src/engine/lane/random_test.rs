@@ -56,7 +56,13 @@ proptest! {
 }
 
 fn run<K: Tested>(world: &mut WorldOf<K>, seed: u64, events: Vec<Event>, check: impl Fn(&WorldOf<K>, u32)) {
-    world.source.set_faults(Faults { seed, empty_answer: 200, commit_lost: 100, commit_unknown: 100, ..Faults::none() });
+    world.source.set_faults(Faults {
+        seed,
+        empty_answer: 200,
+        commit_lost: 100,
+        commit_unknown: 100,
+        ..Faults::none()
+    });
     world.target.set_faults(Faults::rough(seed));
     world.start(3);
     let mut appended = [0u32; 3];
@@ -101,6 +107,7 @@ fn run<K: Tested>(world: &mut WorldOf<K>, seed: u64, events: Vec<Event>, check: 
             world.check_stored(partition);
             check(world, partition);
         }
+        assert_eq!(world.incidents(), (0, 0), "nobody else writes, and nothing is lost");
         let lane = &world.process.as_ref().expect("runs").lane;
         assert!(lane.in_flight_bytes <= BOUNDS.in_flight_bytes);
     }

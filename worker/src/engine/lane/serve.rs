@@ -9,6 +9,7 @@ use kafka::source::Source;
 
 use crate::engine::lane::partition::{LanePartition, Stage};
 use crate::engine::lane::{Lane, Now, SinkState};
+use crate::say::say;
 
 impl<F: Form> Lane<F> {
     /// Handles all available deliveries.
@@ -20,12 +21,16 @@ impl<F: Form> Lane<F> {
         }
         let mut failed: Vec<Slot> = Vec::new();
         let mut guilty: Vec<(Slot, Reason)> = Vec::new();
-        for Delivery { slot, offset, outcome } in deliveries.drain(..) {
+        let is_by_records = !sink.isolates_failures();
+        for Delivery { slot, offset, target_offset, outcome } in deliveries.drain(..) {
             let partition = self.partitions[usize::from(slot.0)].as_mut().expect("a slot is kept while outstanding");
             let before = partition.flight.bytes();
             match outcome {
                 Ok(()) => {
                     partition.arrived(offset, now.instant);
+                    if is_by_records {
+                        count(partition, offset, target_offset, now);
+                    }
                     self.sink_failures = 0;
                     self.sink_trouble = None;
                     if let SinkState::Narrowing { since } = &mut self.sink {
@@ -37,6 +42,7 @@ impl<F: Form> Lane<F> {
                         failed.push(slot);
                     }
                     partition.flight.fail(offset);
+                    partition.tally.expect_strays(is_by_records.into(), now.instant);
                     let blamed = guilty.iter().any(|(other, _)| *other == slot);
                     if !blamed && !matches!(kind, ErrorKind::ProducerFatal | ErrorKind::Purged) {
                         guilty.push((slot, refusal(kind, offset, "refused when it was written")));
@@ -88,6 +94,24 @@ impl<F: Form> Lane<F> {
         for slot in slots {
             self.hold(slot, reason.clone(), None, now, source);
         }
+    }
+}
+
+/// Counts an acknowledged record, and logs the loss that its target offset shows.
+#[inline]
+fn count(partition: &mut LanePartition, offset: i64, target_offset: Option<i64>, now: Now) {
+    // An acknowledgement that overtakes an earlier one would make that one look like a step back.
+    let is_in_order = partition.flight.floor().next_offset.0 > offset;
+    if let Some(lost) = partition.tally.acknowledge(target_offset.filter(|_| is_in_order), now) {
+        say!(
+            error,
+            partition.grant.partition,
+            partition.grant.epoch,
+            "the target has lost its offsets {} to {}, which it had acknowledged. They had records from before source offset \
+             {offset}, and are not copied again",
+            lost.start,
+            lost.end - 1
+        );
     }
 }
 

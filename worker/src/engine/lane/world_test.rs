@@ -204,12 +204,17 @@ impl<K: Tested> WorldOf<K> {
 
     /// Requests the end offsets, as the engine does once a second.
     fn look_at_ends(&mut self) {
-        let source = self.clients.admin(&route().source).expect("known");
-        self.process.as_mut().expect("a process runs").lane.see_ends(|partition| {
-            let queries = [OffsetQuery::LastStable, OffsetQuery::HighWatermark].map(|query| (partition.clone(), query));
-            let [last_stable, high_watermark] = source.offsets(&queries).ok()?.try_into().ok()?;
-            Some(SourceEnd::new(last_stable.ok()?, high_watermark.ok()?, None, 1_000_000))
-        });
+        let (clients, now) = (&self.clients, self.now);
+        let ends_of = |name| {
+            move |partition: &TopicPartition| {
+                let queries =
+                    [OffsetQuery::LastStable, OffsetQuery::HighWatermark].map(|query| (partition.clone(), query));
+                let admin = clients.admin(&cluster(name)).expect("known");
+                let [last_stable, high_watermark] = admin.offsets(&queries).ok()?.try_into().ok()?;
+                Some(End::new(last_stable.ok()?, high_watermark.ok()?, None, now, 1_000_000))
+            }
+        };
+        self.process.as_mut().expect("a process runs").lane.see_ends(ends_of("source"), ends_of("target"));
         self.look_due = self.now + Duration::from_secs(1);
     }
 
@@ -240,6 +245,14 @@ impl<K: Tested> WorldOf<K> {
     pub(super) fn phases(&self) -> Vec<Phase> {
         let lane = &self.process.as_ref().expect("a process runs").lane;
         lane.partitions.iter().flatten().map(|partition| partition.phase(self.now, lane.sink_failures, None)).collect()
+    }
+
+    /// How many foreign and lost records the lane reports.
+    pub(super) fn incidents(&self) -> (u64, u64) {
+        let lane = &self.process.as_ref().expect("a process runs").lane;
+        let progress = || lane.partitions.iter().flatten().map(|partition| partition.progress(self.now, 0));
+        let foreign = progress().flat_map(|progress| progress.foreign).map(|foreign| foreign.records).sum();
+        (foreign, progress().flat_map(|progress| progress.lost).map(|lost| lost.records).sum())
     }
 
     pub(super) fn held(&self, partition: usize) -> Option<Reason> {

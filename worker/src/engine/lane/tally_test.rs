@@ -1,0 +1,87 @@
+//! Tests that a lane notices other writers and lost records, and takes no owner of the partition for another writer.
+
+use super::world_test::*;
+use super::*;
+
+const NOTICED_WITHIN: Duration = Duration::from_secs(5);
+
+fn copy<K: Tested>(world: &mut WorldOf<K>, records: std::ops::Range<u32>) {
+    fill(world, 0, records);
+    world.run_until("everything is copied", |world| world.is_copied(0));
+}
+
+fn copied<K: Tested>(mut world: WorldOf<K>) -> WorldOf<K> {
+    write_as_another_producer(&world, 7);
+    world.start(1);
+    copy(&mut world, 0..50);
+    world
+}
+
+fn write_as_another_producer<K: Tested>(world: &WorldOf<K>, records: usize) {
+    (0..records).for_each(|_| _ = world.target.append_text("t", 0, "other", "record", 900_000));
+}
+
+fn foreign_records_are_counted<K: Tested>(world: WorldOf<K>) {
+    let mut world = copied(world);
+    write_as_another_producer(&world, 3);
+    world.run_for(NOTICED_WITHIN);
+    assert_eq!(world.incidents(), (3, 0), "while nothing is copied; those from before the start do not count");
+    write_as_another_producer(&world, 2);
+    for number in 50..100 {
+        fill(&world, 0, number..number + 1);
+        world.run_for(NOTICED_WITHIN / 50);
+    }
+    assert_eq!(world.incidents(), (5, 0), "between copies");
+    world.run_for(MINUTE);
+    assert_eq!(world.incidents(), (5, 0), "each one once");
+}
+
+#[test]
+fn records_of_another_producer_are_counted() {
+    foreign_records_are_counted(World::new(1));
+    foreign_records_are_counted(BatchWorld::new(1));
+}
+
+fn owners_are_not_foreign<K: Tested>(world: WorldOf<K>) {
+    let mut world = copied(world);
+    let mut other = world.process.take();
+    world.start(1);
+    // Both copy until the earlier one reads the stored offset.
+    for number in 50..200 {
+        fill(&world, 0, number..number + 1);
+        world.run_for(Duration::from_millis(50));
+        assert_eq!(world.incidents(), (0, 0));
+        std::mem::swap(&mut world.process, &mut other);
+    }
+    world.run_for(11 * MINUTE);
+    assert_eq!(world.incidents(), (0, 0));
+    write_as_another_producer(&world, 1);
+    world.run_for(NOTICED_WITHIN);
+    assert_eq!(world.incidents(), (1, 0));
+}
+
+#[test]
+fn two_owners_do_not_take_each_other_for_another_producer() {
+    owners_are_not_foreign(World::new(1));
+    owners_are_not_foreign(BatchWorld::new(1));
+}
+
+#[test]
+fn whole_batches_show_what_another_producer_wrote_between_two_owners() {
+    let mut world = copied(BatchWorld::new(1));
+    write_as_another_producer(&world, 4);
+    world.start(1);
+    copy(&mut world, 50..60);
+    world.run_for(NOTICED_WITHIN);
+    assert_eq!(world.incidents(), (4, 0));
+}
+
+#[test]
+fn single_records_that_the_target_loses_are_reported_with_the_next_one() {
+    let mut world = copied(World::new(1));
+    world.run_for(NOTICED_WITHIN);
+    world.target.truncate("t", 0, 7 + 30);
+    copy(&mut world, 50..51);
+    world.run_for(MINUTE);
+    assert_eq!(world.incidents(), (0, 20));
+}
