@@ -56,6 +56,7 @@ pub(crate) fn kind(code: Code) -> ErrorKind {
         | Code::FENCED
         | Code::PRODUCER_FENCED
         | Code::INVALID_PRODUCER_EPOCH
+        | Code::INVALID_PRODUCER_ID_MAPPING
         | Code::OUT_OF_ORDER_SEQUENCE_NUMBER
         | Code::DUPLICATE_SEQUENCE_NUMBER
         | Code::UNKNOWN_PRODUCER_ID

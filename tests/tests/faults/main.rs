@@ -8,6 +8,7 @@ mod engine_change;
 mod fleet_changes;
 mod fleet_protocol;
 mod fleet_tls;
+mod foreign_writers;
 mod held_partitions;
 mod kafka_admin;
 mod kafka_clients;

@@ -1,6 +1,7 @@
 //! `make test-long`: tests with other programs, namely old brokers, both MirrorMakers and the previous release.
 
 mod many_topics;
+mod memory;
 mod migration_manual;
 mod mirror_maker_1;
 mod mirror_maker_1_cost;

@@ -1,0 +1,25 @@
+//! Another producer writes to a target topic.
+
+use std::time::Duration;
+
+use replisome_tests::admin::Admin;
+use replisome_tests::engine::Engine;
+use replisome_tests::kafka_cluster::shared;
+use replisome_tests::mirror::Mirror;
+use replisome_tests::{load, wait, with_both_engines};
+
+const DEADLINE: Duration = Duration::from_secs(60);
+
+with_both_engines!(a_mirror_warns_of_another_producer_while_it_has_nothing_to_copy);
+fn a_mirror_warns_of_another_producer_while_it_has_nothing_to_copy(engine: Engine) {
+    let (source, target) = shared();
+    let (topic, admin) = (engine.prefixed("foreign-writer"), Admin::new(source.bootstrap()));
+    admin.create_topic(topic, 1, &[]);
+    load::fill(source.bootstrap(), topic, 1, 100, 10);
+    let mut mirror = Mirror::new(source.bootstrap(), target.bootstrap(), topic, topic).flags(engine.flag()).start();
+    wait::until_true("everything is copied", DEADLINE, || {
+        admin.committed(topic, topic).get(&0).is_some_and(|stored| stored.offset == 100)
+    });
+    load::fill(target.bootstrap(), topic, 1, 1, 10);
+    mirror.wait_for_output("another producer has written 1 record to the target topic", DEADLINE);
+}
