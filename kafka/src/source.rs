@@ -1,6 +1,6 @@
 //! Reads records from assigned partitions, in the order of their offsets.
 
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use common::ids::TopicPartition;
 use common::offsets::{NextOffset, Position};
@@ -30,6 +30,11 @@ pub trait Source<F: Form = OneByOne>: Send {
 
     /// The next event. Waits up to `wait` for it.
     fn poll(&mut self, wait: Duration) -> Option<Polled<'_, F>>;
+
+    /// Since when a partition returns nothing although it may have more records, and why, if the client knows that.
+    fn silence(&self, _slot: Slot) -> Option<(Instant, String)> {
+        None
+    }
 }
 
 /// An event of a source.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::{Batch, Header};
+use super::{Batch, Records};
 
 /// An aborted transaction, as a Fetch response lists it.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -46,13 +46,29 @@ impl Transactions {
 }
 
 /// Whether a control batch ends an aborted transaction. The key of its record has a version and a type; type 0 is an abort
-/// (`ControlRecordType`).
+/// (`ControlRecordType`). One that cannot be read counts as an end: otherwise it would hide all later records of its producer.
 fn ends_in_abort(batch: &Batch) -> bool {
-    let Header { records: 1, .. } = batch.header else { return false };
-    let Ok(records) = batch.records() else { return false };
-    let is_abort = records
-        .iter()
-        .next()
-        .and_then(|record| record.ok()?.read(|record| matches!(record.key, Some([_, _, 0, 0, ..]))));
-    is_abort.unwrap_or(false)
+    let is_abort =
+        |records: Records| records.iter().next()?.ok()?.read(|record| matches!(record.key, Some([_, _, 0, 0, ..])));
+    batch.records().ok().and_then(is_abort).unwrap_or(true)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::header::{CONTROL, TRANSACTIONAL};
+    use super::super::{Builder, Codec, RawRecord};
+    use super::*;
+
+    #[test]
+    fn a_marker_that_cannot_be_read_hides_no_later_transaction() {
+        let batch = |offset, attributes| {
+            let mut builder = Builder::new(Codec::None);
+            builder.push(&RawRecord { offset, timestamp_ms: 0, body: &[9] });
+            let batch = builder.finish_as(offset, 0, |header| (header.producer, header.attributes) = (7, attributes));
+            batch.expect("there is no codec")
+        };
+        let mut transactions = Transactions::new(vec![Aborted { first_offset: 0, producer: 7 }]);
+        let batches = [batch(0, TRANSACTIONAL), batch(1, TRANSACTIONAL | CONTROL), batch(2, TRANSACTIONAL)];
+        assert_eq!(batches.map(|batch| transactions.shows(&batch)), [false, false, true]);
+    }
 }

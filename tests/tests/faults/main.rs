@@ -20,6 +20,7 @@ mod mirror_discovery;
 mod mirror_groups;
 mod other_brokers;
 mod provenance;
+mod refused_producers;
 mod switch;
 mod target_settings;
 mod target_topics;

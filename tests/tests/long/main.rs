@@ -9,3 +9,4 @@ mod mirror_maker_2;
 mod nearest_replica;
 mod old_brokers;
 mod previous_release;
+mod stalls;

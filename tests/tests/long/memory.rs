@@ -36,7 +36,8 @@ fn a_backlog_in_many_partitions_stays_within_the_memory_limit() {
         }
     }
     producer.flush();
-    let quota = ["--alter", "--add-config", "producer_byte_rate=1000000", "--entity-type", "clients", "--entity-default"];
+    let quota =
+        ["--alter", "--add-config", "producer_byte_rate=1000000", "--entity-type", "clients", "--entity-default"];
     kafka_tools::configs(target.bootstrap(), &quota);
     let stored_bytes = || -> u64 {
         let places = topics.iter().flat_map(|topic| (0..TOPIC_PARTITIONS).map(move |partition| (topic, partition)));
@@ -57,5 +58,9 @@ fn a_backlog_in_many_partitions_stays_within_the_memory_limit() {
         peak
     });
     let allowed = LIMIT + 60 * MIB + u64::from(partitions.unsigned_abs()) * (10 << 10);
-    assert!(peaks.iter().all(|peak| *peak <= allowed), "{peaks:?} bytes with {:?}, and {allowed} are allowed", Engine::BOTH);
+    assert!(
+        peaks.iter().all(|peak| *peak <= allowed),
+        "{peaks:?} bytes with {:?}, and {allowed} are allowed",
+        Engine::BOTH
+    );
 }

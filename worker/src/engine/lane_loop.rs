@@ -283,7 +283,7 @@ impl<K: Kit> Copying<K> {
         if due {
             lane.see_ends(|source| setup.source_ends.of(source), |target| setup.target_ends.of(target));
         }
-        if let Some(statuses) = lane.statuses(now, due, sink) {
+        if let Some(statuses) = lane.statuses(now, due, source, sink) {
             setup.board.update(statuses, lane.take_released());
             self.reported = now.instant;
         }

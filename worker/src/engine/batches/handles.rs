@@ -71,6 +71,12 @@ impl<R: Relay> Source<InBatches> for Intake<R> {
     fn poll(&mut self, wait: Duration) -> Option<Polled<'_, InBatches>> {
         lock(&self.0).poll(wait)
     }
+
+    fn silence(&self, slot: Slot) -> Option<(Instant, String)> {
+        let copier = lock(&self.0);
+        let ticket = copier.lines.get(&slot).filter(|line| line.is_reading())?.request?;
+        copier.requests.relay().delay(ticket).map(|(since, why)| (since, why.to_owned()))
+    }
 }
 
 impl<R: Relay> Sink<InBatches> for Outlet<R> {
@@ -130,7 +136,9 @@ impl<R: Relay> Sink<InBatches> for Outlet<R> {
 
     fn silence(&self, slot: Slot) -> Option<(Instant, String)> {
         let copier = lock(&self.0);
-        copier.lines.get(&slot)?.silence(copier.now, copier.requests.relay().trouble(Side::Target))
+        let (line, relay) = (copier.lines.get(&slot)?, copier.requests.relay());
+        let delay = line.request.and_then(|ticket| relay.delay(ticket)).map(|(_, why)| why);
+        line.silence(copier.now, delay.or(relay.trouble(Side::Target)))
     }
 
     fn abandon(&mut self, slot: Slot) {

@@ -64,8 +64,8 @@ fn finish(world: &mut BatchWorld) {
 /// The phase that the lane reports.
 fn phase(world: &mut BatchWorld) -> Phase {
     let now = Now::at(world.now, 1_000_000);
-    let Process { lane, sink, .. } = world.process.as_mut().expect("a process runs");
-    lane.statuses(now, true, sink).expect("always")[0].phase.clone()
+    let Process { lane, source, sink, .. } = world.process.as_mut().expect("a process runs");
+    lane.statuses(now, true, source, sink).expect("always")[0].phase.clone()
 }
 
 #[test]

@@ -267,8 +267,8 @@ fn records_on_their_way_are_lag_before_the_source_is_asked_for_its_end_again() {
         world.process.as_ref().is_some_and(|process| process.sink.outstanding() == 10)
     });
     let now = Now::at(world.now, 1_000_000);
-    let Process { lane, sink, .. } = world.process.as_mut().expect("runs");
-    let statuses = lane.statuses(now, true, sink).expect("always");
+    let Process { lane, source, sink, .. } = world.process.as_mut().expect("runs");
+    let statuses = lane.statuses(now, true, source, sink).expect("always");
     assert_eq!(statuses[0].progress.lag().records(), 10);
 }
 

@@ -156,6 +156,8 @@ pub struct Lane<F = OneByOne> {
     questions: questions::Open,
     /// When the target last acknowledged a record, or no record was in flight.
     delivered: Instant,
+    /// When the source last had more records than the lane could take.
+    busy: Instant,
     /// The time of the last step.
     stepped: Moment,
     /// The end of the last suspension. Answers to earlier questions are outdated.
@@ -209,6 +211,7 @@ impl<F: Form> Lane<F> {
             kept_back: 0,
             questions: questions::Open::new(now),
             delivered: now,
+            busy: now,
             stepped: Moment::at(now),
             woke: None,
             attention: false,
@@ -304,12 +307,21 @@ impl<F: Form> Lane<F> {
     }
 
     /// The status of all partitions, if a phase has changed since the last call or `always` is set.
-    pub fn statuses(&mut self, now: Now, always: bool, sink: &impl Sink<F>) -> Option<Vec<PartitionStatus>> {
+    pub fn statuses(
+        &mut self,
+        now: Now,
+        always: bool,
+        source: &impl Source<F>,
+        sink: &impl Sink<F>,
+    ) -> Option<Vec<PartitionStatus>> {
         if !std::mem::take(&mut self.changed) && !always {
             return None;
         }
+        let busy = self.busy.into_std();
         for (slot, partition) in self.entries() {
             partition.target_silence = sink.silence(slot);
+            // In a busy lane, a partition can just wait for its turn.
+            partition.source_silence = source.silence(slot).or_else(|| Some((busy, partition.deafness()?)));
         }
         let status = |partition: &LanePartition| PartitionStatus {
             phase: partition.phase(now.instant, self.sink_failures, self.sink_trouble.as_deref()),
@@ -341,6 +353,7 @@ impl<F: Form> Lane<F> {
         let mut wait = patience.min(self.next_patience(now, sink));
         for _ in 0..records {
             if !self.has_room() {
+                self.busy = now.instant;
                 let is_soon = !self.is_silent(now) && !sink.wakes_source();
                 return Wait::Deliveries(if is_soon { WAIT_FOR_ROOM } else { WAIT_FOR_ANSWERS });
             }
@@ -365,6 +378,9 @@ impl<F: Form> Lane<F> {
                     return Wait::Ready;
                 }
             }
+        }
+        if records == RECORDS_PER_STEP {
+            self.busy = now.instant;
         }
         Wait::Ready
     }

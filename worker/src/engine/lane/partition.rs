@@ -24,6 +24,7 @@ use common::offsets::{NextOffset, Position};
 use common::reason::{Reason, Side};
 use common::trail::Trail;
 use kafka::form::Item;
+use kafka::relay::only_empty_answers;
 use tokio::time::Instant;
 
 use crate::engine::ends::End;
@@ -99,6 +100,8 @@ pub(super) struct LanePartition {
     pub target_trouble: Option<String>,
     /// Since when the target has accepted nothing, and why, if the sink knows it.
     pub target_silence: Option<(std::time::Instant, String)>,
+    /// Since when the source has returned nothing although it may have more records, and why.
+    pub source_silence: Option<(std::time::Instant, String)>,
     /// How often reading was restarted since the last acknowledgement, because the source delivered nothing.
     pub nudges: u32,
     pub records: u64,
@@ -148,6 +151,7 @@ impl LanePartition {
             last_reason: None,
             target_trouble: None,
             target_silence: None,
+            source_silence: None,
             nudges: 0,
             records: 0,
             bytes: 0,
@@ -239,10 +243,19 @@ impl LanePartition {
     /// read so far are acknowledged, and no record has arrived for a long time.
     pub(super) fn is_deaf(&self, now: Instant) -> bool {
         let patience = DEAF_MIN.saturating_mul(2u32.saturating_pow(self.nudges.min(16))).min(DEAF_MAX);
+        self.awaits_the_source() && now.saturating_duration_since(self.last_arrival) >= patience
+    }
+
+    /// What to report if a restart of reading has not helped.
+    pub(super) fn deafness(&self) -> Option<String> {
+        let is_lasting = self.nudges > 1 && self.awaits_the_source() && self.end.is_some_and(|end| !end.silent);
+        is_lasting.then(|| only_empty_answers(&self.grant.partition.source(), self.flight.floor().next_offset.0))
+    }
+
+    fn awaits_the_source(&self) -> bool {
         !self.kept_back
             && self.flight.outstanding() == 0
             && self.end.is_some_and(|end| self.flight.floor().next_offset < end.last_stable)
-            && now.saturating_duration_since(self.last_arrival) >= patience
     }
 
     /// Whether the target acknowledges nothing, for an unknown reason.
@@ -290,7 +303,11 @@ impl LanePartition {
             let error = sink_trouble.unwrap_or("the producer fails repeatedly without an error message").to_owned();
             return Some(Reason::Unreachable { side: Side::Target, error });
         }
-        self.unanswered.as_ref().filter(|(since, _)| lasted(*since)).map(|(_, reason)| reason.clone())
+        if let Some((since, reason)) = &self.unanswered {
+            return lasted(*since).then(|| reason.clone());
+        }
+        let (_, why) = self.source_silence.as_ref().filter(|(since, _)| lasted(Instant::from_std(*since)))?;
+        Some(Reason::Unreachable { side: Side::Source, error: why.clone() })
     }
 
     pub(super) fn progress(&self, now: Instant, now_ms: i64) -> Progress {
