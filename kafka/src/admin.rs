@@ -11,6 +11,9 @@ use crate::acl::{Acl, ScramUser};
 use crate::error::{Error, ErrorKind};
 use crate::offsets::GroupOffset;
 
+/// The offsets of a consumer group.
+pub type GroupOffsets = Vec<(TopicPartition, GroupOffset)>;
+
 /// The administration of one cluster.
 pub trait ClusterAdmin: Send + Sync {
     /// The cluster's id: two clients with the same answer speak to the same cluster. `None` where there is none.
@@ -96,13 +99,25 @@ pub trait ClusterAdmin: Send + Sync {
     fn empty_groups(&self) -> Result<Vec<String>, Error>;
 
     /// Every offset that a consumer group holds.
-    fn group_offsets(&self, group: &str) -> Result<Vec<(TopicPartition, GroupOffset)>, Error>;
+    fn group_offsets(&self, group: &str) -> Result<GroupOffsets, Error>;
 
-    /// Sets offsets of a consumer group, which is created if it does not exist.
-    ///
-    /// # Errors
-    /// `GroupHasMembers` if it has members. Some offsets may be set if a partition is missing or denied.
-    fn set_group_offsets(&self, group: &str, offsets: &[(TopicPartition, NextOffset)]) -> Result<(), Error>;
+    /// The same for many different groups, in the order asked. A group that is denied, or whose coordinator does not answer, fails
+    /// alone.
+    fn offsets_of_groups(&self, groups: &[String]) -> Result<Vec<Result<GroupOffsets, Error>>, Error> {
+        Ok(groups.iter().map(|group| self.group_offsets(group)).collect())
+    }
+
+    /// Sets offsets of consumer groups with their metadata. A group is created if it does not exist. One with members fails with
+    /// `GroupHasMembers`. Some offsets of a group may be set if a partition is missing or denied.
+    fn set_offsets_of_groups(&self, commits: &[(String, GroupOffsets)]) -> Result<Vec<Result<(), Error>>, Error>;
+
+    /// The same for one group, without metadata.
+    fn set_group_offsets(&self, group: &str, offsets: &[(TopicPartition, NextOffset)]) -> Result<(), Error> {
+        let offset = |(place, next): &(TopicPartition, NextOffset)| {
+            (place.clone(), GroupOffset { next_offset: *next, leader_epoch: None, metadata: String::new() })
+        };
+        self.set_offsets_of_groups(&[(group.to_owned(), offsets.iter().map(offset).collect())])?.remove(0)
+    }
 
     /// Deletes a consumer group with its offsets (KIP-229). One that does not exist is deleted already; one with members
     /// is refused (`GroupHasMembers`).

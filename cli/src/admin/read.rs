@@ -17,6 +17,8 @@ use kafka::source::SourceBounds;
 
 /// The size of an answer with batches.
 const READ_BYTES: usize = 4 << 20;
+/// How long one read may take. A quota can hold it back for many seconds.
+const READ_MAX: Duration = Duration::from_secs(30);
 
 /// Reads from both clusters of a route, and keeps to a rate.
 pub struct Throttled {
@@ -32,7 +34,7 @@ impl Throttled {
     pub fn new(source: &ClusterConfig, target: &ClusterConfig, rate: Option<usize>) -> Result<Self, Error> {
         let reader = |cluster| {
             let relay = LibrdkafkaClients.relay(cluster, cluster, SourceBounds { queued_bytes: READ_BYTES })?;
-            Ok::<_, Error>(Reader::new(Box::new(relay)))
+            Ok::<_, Error>(Reader::new(Box::new(relay), READ_MAX))
         };
         Ok(Self { source: reader(source)?, target: reader(target)?, started: Instant::now(), rate })
     }
@@ -42,11 +44,11 @@ impl Throttled {
         self.source.bytes + self.target.bytes
     }
 
-    /// The batches from an offset on.
-    pub fn fetch(&mut self, side: Side, partition: &TopicPartition, offset: i64) -> Result<Fetched, Error> {
+    /// The batches from an offset on, which is before the end.
+    fn read(&mut self, side: Side, partition: &TopicPartition, offset: i64) -> Result<Fetched, Error> {
         self.keep_rate();
         let reader = if side == Side::Source { &mut self.source } else { &mut self.target };
-        reader.fetch(Side::Source, partition, offset)
+        reader.read(Side::Source, partition, offset)
     }
 
     /// Waits until more may be read.
@@ -84,7 +86,7 @@ impl Span {
                 return Ok(None);
             }
             let before = self.next;
-            let mut fetched = throttled.fetch(self.side, &self.partition, before)?;
+            let mut fetched = throttled.read(self.side, &self.partition, before)?;
             if fetched.start > before {
                 (self.has_gap, self.next) = (true, fetched.start);
                 continue;
@@ -96,10 +98,6 @@ impl Span {
                 if transactions.shows(&batch) && batch.header.records > 0 && batch.header.base_offset < self.end {
                     self.ready.push_back(batch);
                 }
-            }
-            if self.next == before {
-                // Compaction has removed the rest.
-                self.next = self.end;
             }
         }
     }

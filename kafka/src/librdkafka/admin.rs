@@ -19,14 +19,15 @@ use super::admin_offsets::{self, Found};
 use super::causes::Causes;
 use super::{errors, offsets, topic_defaults};
 use crate::acl::{Acl, ScramUser};
-use crate::admin::{ClusterAdmin, GroupMember, NewTopic, OffsetQuery, TopicConfig, TopicConfigs, TopicDescription};
+use crate::admin::{
+    ClusterAdmin, GroupMember, GroupOffsets, NewTopic, OffsetQuery, TopicConfig, TopicConfigs, TopicDescription,
+};
 use crate::error::{Error, ErrorKind};
 use crate::ffi::admin::{self, Metadata, Request};
 use crate::ffi::admin_topics::{Named, Topic};
 use crate::ffi::client::Client;
 use crate::ffi::code::{Code, Failure};
 use crate::ffi::{admin_configs, admin_groups, admin_reads, admin_topics, group};
-use crate::offsets::GroupOffset;
 use crate::reach::{self, Reach, Unreachable};
 use crate::wire::{self, Groups};
 
@@ -208,12 +209,14 @@ impl LibrdkafkaAdmin {
         answer
     }
 
+    /// Clusters before Kafka 2.6 do not tell which groups are empty, and list all.
     fn list_groups(&self, only_empty: bool) -> Result<Vec<String>, Error> {
         self.causes.listen(&self.client);
-        // The client asks the brokers that it knows. It forgets a broker that stops, and does not notice its return.
-        self.metadata(false, QUESTION_TIMEOUT, "listing groups")?;
-        admin_groups::list(&self.request(QUESTION_TIMEOUT), only_empty)
-            .map_err(|failure| self.error("listing groups", &failure))
+        let brokers = self.metadata(false, QUESTION_TIMEOUT, "listing groups")?.brokers;
+        let brokers = brokers.into_iter().map(|broker| (broker.address.host, broker.address.port)).collect();
+        let listed = self.with_groups(|groups| groups.list(brokers, QUESTION_TIMEOUT));
+        let listed = listed.map_err(|error| named("listing groups", error))?.into_iter();
+        Ok(listed.filter(|group| !only_empty || group.has_members != Some(true)).map(|group| group.name).collect())
     }
 
     fn known(&self) -> MutexGuard<'_, BTreeMap<String, (Instant, usize)>> {
@@ -282,6 +285,11 @@ fn unanswered<T>() -> Result<T, Failure> {
 /// Asking for one topic twice is an error.
 fn distinct(topics: &[TopicName]) -> BTreeSet<&str> {
     topics.iter().map(TopicName::as_str).collect()
+}
+
+/// How long a question about so many groups may take. A broker needs a few milliseconds for each commit.
+fn time_for_groups(count: usize) -> Duration {
+    QUESTION_TIMEOUT + Duration::from_millis(5 * count as u64)
 }
 
 fn time_left(deadline: Instant) -> Duration {
@@ -457,7 +465,7 @@ impl ClusterAdmin for LibrdkafkaAdmin {
         self.list_groups(true)
     }
 
-    fn group_offsets(&self, group: &str) -> Result<Vec<(TopicPartition, GroupOffset)>, Error> {
+    fn group_offsets(&self, group: &str) -> Result<GroupOffsets, Error> {
         self.causes.listen(&self.client);
         let doing = format_args!("listing the offsets of group {group}");
         match self.with_groups(|groups| groups.read(group, None, QUESTION_TIMEOUT)) {
@@ -471,10 +479,23 @@ impl ClusterAdmin for LibrdkafkaAdmin {
             .collect()
     }
 
-    fn set_group_offsets(&self, group: &str, offsets: &[(TopicPartition, NextOffset)]) -> Result<(), Error> {
-        self.causes.listen(&self.client);
-        self.with_groups(|groups| groups.set(group, offsets, QUESTION_TIMEOUT))
-            .map_err(|error| named(format_args!("setting offsets of group {group}"), error).needing("Read"))
+    fn offsets_of_groups(&self, names: &[String]) -> Result<Vec<Result<GroupOffsets, Error>>, Error> {
+        let found = self.with_groups(|groups| groups.read_each(names, time_for_groups(names.len())));
+        let found = found.map_err(|error| named("listing the offsets of groups", error))?;
+        let named = |(offsets, group): (Result<GroupOffsets, Error>, &String)| {
+            offsets
+                .map_err(|error| named(format_args!("listing the offsets of group {group}"), error).needing("Describe"))
+        };
+        Ok(found.into_iter().zip(names).map(named).collect())
+    }
+
+    fn set_offsets_of_groups(&self, commits: &[(String, GroupOffsets)]) -> Result<Vec<Result<(), Error>>, Error> {
+        let outcomes = self.with_groups(|groups| groups.set_each(commits, time_for_groups(commits.len())));
+        let outcomes = outcomes.map_err(|error| named("setting offsets of groups", error))?;
+        let named = |(outcome, (group, _)): (Result<(), Error>, &(String, GroupOffsets))| {
+            outcome.map_err(|error| named(format_args!("setting offsets of group {group}"), error).needing("Read"))
+        };
+        Ok(outcomes.into_iter().zip(commits).map(named).collect())
     }
 
     fn delete_group(&self, group: &str) -> Result<(), Error> {

@@ -5,7 +5,9 @@ use std::collections::BTreeMap;
 use common::ids::{TopicName, TopicPartition};
 use common::offsets::NextOffset;
 
-use crate::admin::{ClusterAdmin, GroupMember, NewTopic, OffsetQuery, TopicConfig, TopicConfigs, TopicDescription};
+use crate::admin::{
+    ClusterAdmin, GroupMember, GroupOffsets, NewTopic, OffsetQuery, TopicConfig, TopicConfigs, TopicDescription,
+};
 use crate::error::{Error, ErrorKind};
 use crate::memory::cluster::MemoryCluster;
 use crate::memory::log::Log;
@@ -146,12 +148,11 @@ impl ClusterAdmin for MemoryAdmin {
         MemoryOffsets::new(self.0.clone(), group).read_all()
     }
 
-    fn set_group_offsets(&self, group: &str, offsets: &[(TopicPartition, NextOffset)]) -> Result<(), Error> {
-        let offset = |(place, next): &(TopicPartition, NextOffset)| {
-            (place.clone(), GroupOffset { next_offset: *next, leader_epoch: None, metadata: String::new() })
+    fn set_offsets_of_groups(&self, commits: &[(String, GroupOffsets)]) -> Result<Vec<Result<(), Error>>, Error> {
+        let set = |(group, offsets): &(String, GroupOffsets)| {
+            MemoryOffsets::new(self.0.clone(), group).commit(offsets)?.into_iter().collect()
         };
-        let offsets: Vec<_> = offsets.iter().map(offset).collect();
-        MemoryOffsets::new(self.0.clone(), group).commit(&offsets)?.into_iter().collect()
+        Ok(commits.iter().map(set).collect())
     }
 
     fn delete_group(&self, group: &str) -> Result<(), Error> {

@@ -12,9 +12,9 @@ use kafka_protocol::messages::metadata_response::{
 };
 use kafka_protocol::messages::{
     ApiVersionsRequest, CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest, DescribeGroupsRequest,
-    DescribeUserScramCredentialsRequest, FetchRequest, FindCoordinatorRequest, ListOffsetsRequest, MetadataRequest,
-    MetadataResponse, OffsetCommitRequest, OffsetFetchRequest, OffsetForLeaderEpochRequest, ProduceRequest,
-    SaslAuthenticateRequest, SaslHandshakeRequest,
+    DescribeUserScramCredentialsRequest, FetchRequest, FindCoordinatorRequest, ListGroupsRequest, ListOffsetsRequest,
+    MetadataRequest, MetadataResponse, OffsetCommitRequest, OffsetFetchRequest, OffsetForLeaderEpochRequest,
+    ProduceRequest, SaslAuthenticateRequest, SaslHandshakeRequest,
 };
 use kafka_protocol::protocol::Encodable;
 use openssl::hash::MessageDigest;
@@ -47,6 +47,7 @@ pub const DECODERS: &[fn(&[u8])] = &[
     decode::<DescribeGroupsRequest>,
     decode::<DescribeUserScramCredentialsRequest>,
     decode::<FindCoordinatorRequest>,
+    decode::<ListGroupsRequest>,
     decode::<ListOffsetsRequest>,
     decode::<MetadataRequest>,
     decode::<OffsetCommitRequest>,

@@ -18,6 +18,7 @@ pub(crate) mod acls;
 mod broker;
 mod cluster;
 mod connection;
+mod coordinators;
 #[cfg(feature = "examine")]
 pub mod examine;
 mod fetch_answer;

@@ -90,6 +90,10 @@ pub struct Compared {
     pub differences: Vec<Difference>,
     /// Whether the comparison stopped early because there are too many differences.
     pub is_cut: bool,
+    /// How many records of the source were left out, because the target may lack them.
+    pub skipped: u64,
+    /// The first source offset that is not copied yet, if there is one.
+    pub uncopied_from: Option<i64>,
 }
 
 /// What is known about a partition.
@@ -97,15 +101,31 @@ pub struct Compared {
 pub struct Terms {
     /// Records of the source from this offset on may not be copied yet.
     pub copied_until: i64,
-    /// Whether both sides must start with the same record.
-    pub starts_alike: bool,
+    /// The first offsets to compare at the source and at the target. A batch can begin with deleted records.
+    pub starts: (i64, i64),
+    pub may_lack: MayLack,
+}
+
+/// Whether a side may lack the first records of the other one.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct MayLack {
+    pub source: bool,
+    pub target: bool,
 }
 
 /// Compares a partition.
 pub fn compare(feed: &mut impl Feed, terms: Terms) -> Result<Compared, Error> {
     let (source, target, past, compared) = Default::default();
-    let mut comparer =
-        Comparer { feed, source, target, past, compared, copied_until: terms.copied_until, skips: !terms.starts_alike };
+    let mut comparer = Comparer {
+        feed,
+        source,
+        target,
+        past,
+        compared,
+        copied_until: terms.copied_until,
+        starts: terms.starts,
+        may_lack: terms.may_lack,
+    };
     while comparer.step()? {}
     Ok(comparer.compared)
 }
@@ -124,8 +144,9 @@ struct Comparer<'a, F> {
     past: Past,
     compared: Compared,
     copied_until: i64,
-    /// Whether the next difference only shows where records were removed.
-    skips: bool,
+    starts: (i64, i64),
+    /// Applies to the next difference.
+    may_lack: MayLack,
 }
 
 impl<F: Feed> Comparer<'_, F> {
@@ -137,13 +158,16 @@ impl<F: Feed> Comparer<'_, F> {
         self.read_ahead(1)?;
         match (self.source.items.front(), self.target.items.front()) {
             (None, None) => Ok(false),
-            (Some(here), None) if here.offset >= self.copied_until => Ok(false),
+            (Some(here), None) if here.offset >= self.copied_until => {
+                self.compared.uncopied_from = Some(here.offset);
+                Ok(false)
+            }
             (Some(here), Some(there)) if here.matches(there) => {
                 self.past.push(*there);
                 self.source.items.pop_front();
                 self.target.items.pop_front();
                 self.compared.equal += 1;
-                self.skips = false;
+                self.may_lack = MayLack::default();
                 Ok(true)
             }
             _ => self.differ(),
@@ -155,19 +179,29 @@ impl<F: Feed> Comparer<'_, F> {
         let batches = (self.take(Side::Source)?, self.take(Side::Target)?);
         // Checksums need no check here: two sides are not damaged in the same way.
         if let (Some(here), Some(there)) = &batches
+            && here.header.base_offset >= self.starts.0
+            && there.header.base_offset >= self.starts.1
             && are_same(here, there)
         {
             self.compared.equal += here.header.records.unsigned_abs() as u64;
-            self.skips = false;
+            self.may_lack = MayLack::default();
             self.past.push_batch(there.clone());
             return Ok(true);
         }
-        for (queue, batch) in [(&mut self.source, batches.0), (&mut self.target, batches.1)] {
-            if let Some(batch) = batch {
-                queue.items.extend(items(&batch)?);
-            }
-        }
+        self.queue(Side::Source, batches.0)?;
+        self.queue(Side::Target, batches.1)?;
         Ok(false)
+    }
+
+    fn queue(&mut self, side: Side, batch: Option<Batch>) -> Result<(), Error> {
+        let (queue, start) = match side {
+            Side::Source => (&mut self.source, self.starts.0),
+            Side::Target => (&mut self.target, self.starts.1),
+        };
+        if let Some(batch) = batch {
+            queue.items.extend(items(&batch)?.into_iter().filter(|item| item.offset >= start));
+        }
+        Ok(())
     }
 
     fn take(&mut self, side: Side) -> Result<Option<Batch>, Error> {
@@ -177,7 +211,9 @@ impl<F: Feed> Comparer<'_, F> {
         }
         let batch = self.feed.next(side)?;
         queue.has_ended = batch.is_none();
-        self.skips |= self.feed.take_gap();
+        if self.feed.take_gap() {
+            self.may_lack = MayLack { source: true, target: true };
+        }
         Ok(batch)
     }
 
@@ -189,10 +225,8 @@ impl<F: Feed> Comparer<'_, F> {
                 if queue.items.len() >= count || queue.has_ended {
                     break;
                 }
-                if let Some(batch) = self.take(side)? {
-                    let queue = if side == Side::Source { &mut self.source } else { &mut self.target };
-                    queue.items.extend(items(&batch)?);
-                }
+                let batch = self.take(side)?;
+                self.queue(side, batch)?;
             }
         }
         Ok(())
@@ -222,11 +256,16 @@ impl<F: Feed> Comparer<'_, F> {
             }
             ahead *= 4;
         };
-        let here: Vec<Item> = self.source.items.drain(..here).collect();
-        let there: Vec<Item> = self.target.items.drain(..there).collect();
-        if !std::mem::take(&mut self.skips) {
-            describe(&here, &there, &mut self.past)?.into_iter().for_each(|found| self.compared.add(found));
+        let mut here: Vec<Item> = self.source.items.drain(..here).collect();
+        let mut there: Vec<Item> = self.target.items.drain(..there).collect();
+        let may_lack = std::mem::take(&mut self.may_lack);
+        if may_lack.target {
+            self.compared.skipped += std::mem::take(&mut here).len() as u64;
         }
+        if may_lack.source {
+            there.clear();
+        }
+        describe(&here, &there, &mut self.past)?.into_iter().for_each(|found| self.compared.add(found));
         self.compared.is_cut = self.compared.differences.len() >= DIFFERENCES_MAX;
         Ok(!self.compared.is_cut)
     }

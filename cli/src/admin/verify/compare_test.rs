@@ -2,7 +2,7 @@ use kafka::batch::{Builder, Codec, RawRecord};
 
 use super::*;
 
-const ALL: Terms = Terms { copied_until: i64::MAX, starts_alike: true };
+const ALL: Terms = Terms { copied_until: i64::MAX, starts: (0, 0), may_lack: MayLack { source: false, target: false } };
 
 /// Batches of both sides.
 #[derive(Default)]
@@ -104,12 +104,32 @@ fn records_that_are_not_copied_yet_are_no_difference() {
 
 #[test]
 fn records_that_one_side_has_removed_are_no_difference() {
-    let terms = Terms { starts_alike: false, ..ALL };
+    let terms = Terms { may_lack: MayLack { source: true, target: true }, ..ALL };
     for (here, there) in [(300, 0), (0, 300)] {
         assert_eq!(differences(log(9, 10, here..1_000), log(9, 10, there..1_000), terms), (700, vec![]));
     }
     let (_, found) = differences(log(0, 10, 300..1_000), log(0, 10, (0..500).chain(501..1_000)), terms);
     assert_eq!(found, [difference(Kind::Missing, 200, None, 1)]);
+}
+
+#[test]
+fn records_that_the_source_has_removed_excuse_nothing_that_the_target_lacks() {
+    let terms = Terms { may_lack: MayLack { source: true, target: false }, ..ALL };
+    assert_eq!(differences(log(300, 10, 300..1_000), log(0, 10, 0..1_000), terms), (700, vec![]));
+    let within_batch = Terms { starts: (305, 0), ..terms };
+    assert_eq!(differences(log(300, 10, 300..1_000), log(0, 10, 305..1_000), within_batch), (695, vec![]));
+    for (there, missing) in [(500..1_000, 200), (0..0, 700)] {
+        let (_, found) = differences(log(300, 10, 300..1_000), log(0, 10, there), terms);
+        assert_eq!(found, [difference(Kind::Missing, 300, None, missing)]);
+    }
+}
+
+#[test]
+fn each_record_of_the_source_is_counted_once() {
+    let terms = Terms { copied_until: 500, may_lack: MayLack { source: false, target: true }, ..ALL };
+    let mut logs = Logs { source: log(0, 10, 0..1_000), target: log(0, 10, 100..700), has_gap: false };
+    let compared = compare(&mut logs, terms).expect("no damage");
+    assert_eq!((compared.skipped, compared.equal, compared.uncopied_from), (100, 600, Some(700)));
 }
 
 #[test]

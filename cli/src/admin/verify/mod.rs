@@ -31,14 +31,14 @@ use super::read::{Span, Throttled};
 use super::{Fleet, FleetArgs, event, start, units};
 use crate::failure::{Exit, Failure};
 use crate::output::{self, LiveLine, grouped};
-use compare::{Compared, Difference, Feed, Kind, Terms, compare};
+use compare::{Compared, Difference, Feed, Kind, MayLack, Terms, compare};
 
 /// Compare the records of a route's topics on both clusters
 #[derive(clap::Args)]
 #[command(after_help = "\
 It runs while records are copied. This machine must reach both clusters, and have the files and variables that their \
 properties refer to. Compacted topics are left out, because compaction removes different records on each side.\n\n\
-The exit code is 1 if there are differences.")]
+The exit code is 1 if there are differences, if records cannot be read, or if none can be compared.")]
 pub struct VerifyCommand {
     /// The route
     #[arg(long, short, value_name = "ROUTE")]
@@ -52,6 +52,9 @@ pub struct VerifyCommand {
     /// How much to read per second, such as 20MiB [default: no limit]
     #[arg(long, value_name = "SIZE", value_parser = crate::values::bytes)]
     rate: Option<usize>,
+    /// Succeed even if all records are left out of the comparison
+    #[arg(long)]
+    allow_empty: bool,
     #[command(flatten)]
     fleet: FleetArgs,
 }
@@ -76,8 +79,10 @@ struct Report {
     equal: u64,
     /// How much was read, in bytes.
     bytes: u64,
-    /// The route's lag at the start. Such records are no difference.
+    /// Records that are not copied yet. They are no difference.
     lag: u64,
+    /// Records of the source from before the first one of the target, which has deleted them or was not meant to get them.
+    skipped: u64,
     differences: Vec<Found>,
     /// Topics that were not compared, with the reason.
     left_out: BTreeMap<String, String>,
@@ -137,8 +142,19 @@ impl VerifyCommand {
                 grouped(report.lag)
             ));
         }
+        if report.skipped > 0 {
+            output::note(format!(
+                "note: {} records of the source are from before the first record of the target, and were not compared",
+                grouped(report.skipped)
+            ));
+        }
+        let is_left_out =
+            |row: &Assignment| row.partition.as_ref().is_some_and(|at| report.left_out.contains_key(&at.topic));
+        let is_nothing =
+            !self.allow_empty && (plan.partitions.iter().all(is_left_out) || report.equal == 0 && report.skipped > 0);
         match plan.format {
             Format::Json => print::json(&report)?,
+            Format::Table if is_nothing && report.differences.is_empty() => {}
             Format::Table if report.differences.is_empty() => output::result(format!(
                 "no differences: {} records are equal ({} read)",
                 grouped(report.equal),
@@ -147,6 +163,9 @@ impl VerifyCommand {
             Format::Table => output::result(print::table(&report.differences, 0))?,
         }
         match report.differences.len() {
+            0 if is_nothing => {
+                Err(Failure::failed("no record could be compared; if that is expected, add --allow-empty"))
+            }
             0 => Ok(()),
             count => Err(Failure::failed(format!(
                 "the clusters differ in {count} places; {} records are equal",
@@ -221,7 +240,6 @@ impl VerifyCommand {
                 report.left_out.insert(place.topic, why);
                 continue;
             }
-            report.lag += assignment.lag_records;
             let partition = Partition(place.partition);
             let sides = (TopicPartition { topic: topics.0, partition }, TopicPartition { topic: topics.1, partition });
             let progress = |bytes| {
@@ -232,8 +250,8 @@ impl VerifyCommand {
                 }
             };
             let is_complete = plan.complete.contains(&place.topic);
-            let copied_until = assignment.next_offset.or(assignment.stored_offset).unwrap_or_default();
-            let compared = self
+            let copied_until = assignment.next_offset.or(assignment.stored_offset);
+            let (compared, lag) = self
                 .partition(
                     &admins,
                     &mut throttled,
@@ -243,7 +261,14 @@ impl VerifyCommand {
                     progress,
                 )
                 .map_err(failed)?;
+            if copied_until.is_none() && lag > 0 {
+                let why =
+                    "the fleet does not know how far it is copied; wait until a worker has it, then repeat the command";
+                return Err(Failure::failed(format!("{what}: {why}")));
+            }
             report.equal += compared.equal;
+            report.skipped += compared.skipped;
+            report.lag += lag;
             if compared.is_cut {
                 output::note(format!(
                     "note: {what} was not compared to its end, because there are too many differences"
@@ -260,15 +285,16 @@ impl VerifyCommand {
         Ok(report)
     }
 
+    /// Compares a partition. Also returns how many offsets are not copied yet.
     fn partition(
         &self,
         admins: &(Arc<dyn ClusterAdmin>, Arc<dyn ClusterAdmin>),
         throttled: &mut Throttled,
         (source, target): (TopicPartition, TopicPartition),
-        (is_complete, copied_until): (bool, i64),
+        (is_complete, copied_until): (bool, Option<i64>),
         provenance: Option<&Provenance>,
         progress: impl FnMut(u64),
-    ) -> Result<Compared, Error> {
+    ) -> Result<(Compared, u64), Error> {
         let offset = |side, query| {
             let (admin, partition) = if side == Side::Source { (&admins.0, &source) } else { (&admins.1, &target) };
             Ok::<_, Error>(admin.offsets(&[(partition.clone(), query)])?.remove(0)?.0)
@@ -277,26 +303,37 @@ impl VerifyCommand {
         let target_end = offset(Side::Target, OffsetQuery::LastStable)?;
         let source_end = offset(Side::Source, OffsetQuery::LastStable)?;
         let starts = (offset(Side::Source, OffsetQuery::Earliest)?, offset(Side::Target, OffsetQuery::Earliest)?);
-        let starts_alike = self.since.is_none() && is_complete && starts == (0, 0);
+        let mut may_lack = MayLack { source: !is_complete || starts.0 > 0, target: !is_complete || starts.1 > 0 };
         let since = |side, time| offset(side, OffsetQuery::Time(time));
+        let mut skipped = 0;
         let starts = if let Some(time) = self.since.map(Timestamp::as_millisecond) {
-            (since(Side::Source, time)?, since(Side::Target, time)?)
-        } else if starts_alike {
-            starts
-        } else {
+            let there = since(Side::Target, time)?;
+            // A target that sets timestamps begins earlier. One that has older records has deleted none of these.
+            may_lack = MayLack { source: true, target: may_lack.target && there == starts.1 };
+            (since(Side::Source, time)?, there)
+        } else if may_lack.source || may_lack.target {
             // Retention may have removed more on one side. The other one begins at the same record or before it.
-            let here = first_time(throttled, Side::Source, &source, starts.0)?;
-            let there = first_time(throttled, Side::Target, &target, starts.1)?;
+            let here = first_time(throttled, Span::new(Side::Source, source.clone(), (starts.0, source_end)))?;
+            let there = first_time(throttled, Span::new(Side::Target, target.clone(), (starts.1, target_end)))?;
             match (here, there) {
-                (Some(here), Some(there)) if here < there => (since(Side::Source, there)?, starts.1),
-                (Some(here), Some(there)) if here > there => (starts.0, since(Side::Target, here)?),
+                (Some(here), Some(there)) if here < there && may_lack.target => {
+                    let start = since(Side::Source, there)?;
+                    skipped = start.abs_diff(starts.0);
+                    (start, starts.1)
+                }
+                (Some(here), Some(there)) if here > there && may_lack.source => (starts.0, since(Side::Target, here)?),
                 _ => starts,
             }
+        } else {
+            starts
         };
         let marker = provenance.map(|provenance| provenance.marker(&source.topic, &target.topic));
         let source = Span::new(Side::Source, source, (starts.0, source_end));
         let target = Span::new(Side::Target, target, (starts.1, target_end));
-        compare(&mut Sides { throttled, source, target, marker, progress }, Terms { copied_until, starts_alike })
+        let terms = Terms { copied_until: copied_until.unwrap_or(0), starts, may_lack };
+        let compared = compare(&mut Sides { throttled, source, target, marker, progress }, terms)?;
+        let lag = compared.uncopied_from.map_or(0, |from| u64::try_from(source_end - from).unwrap_or(0));
+        Ok((Compared { skipped: compared.skipped + skipped, ..compared }, lag))
     }
 }
 
@@ -335,14 +372,8 @@ impl<P: FnMut(u64)> Feed for Sides<'_, P> {
 }
 
 /// The timestamp of the first available record.
-fn first_time(
-    reader: &mut Throttled,
-    side: Side,
-    partition: &TopicPartition,
-    start: i64,
-) -> Result<Option<i64>, Error> {
-    let mut batches = reader.fetch(side, partition, start)?.batches;
-    Ok(Batch::take(&mut batches).and_then(Result::ok).map(|batch| batch.header.base_timestamp))
+fn first_time(throttled: &mut Throttled, mut span: Span) -> Result<Option<i64>, Error> {
+    Ok(span.next(throttled)?.map(|batch| batch.header.base_timestamp))
 }
 
 /// Why a topic cannot be compared.

@@ -1,51 +1,79 @@
 //! Consumer groups whose offsets routes keep at their targets: listed.
 
 use common::ids::RouteName;
+use common::plural::counted_with;
+use kafka::error::Error;
 use proto::v1;
 
 use super::super::errors::ApiError;
 use super::super::{Api, parse};
 use super::routes;
-use crate::leader::groups::{GroupState, GroupStatus, Position};
+use crate::leader::groups::{GroupState, GroupStatus, Looked, Position};
 
 pub async fn list(api: &Api, asked: v1::ListGroupsRequest) -> Result<v1::ListGroupsReply, ApiError> {
-    let route: Option<RouteName> = parse::filter(&asked.route)?;
+    let wanted: Option<RouteName> = parse::filter(&asked.route)?;
     let leading = api.confirmed().await?;
-    if let Some(route) = &route {
-        routes::find(&leading.handle.state(), route)?;
+    let keeping: Vec<RouteName> = {
+        let state = leading.handle.state();
+        if let Some(route) = &wanted {
+            routes::find(&state, route)?;
+        }
+        let routes = state.routes().iter().filter(|(name, _)| wanted.as_ref().is_none_or(|wanted| wanted == *name));
+        let keeping = routes.filter(|(_, route)| route.settings.groups.is_some() && !route.switched && !route.leaving);
+        keeping.map(|(name, _)| name.clone()).collect()
+    };
+    let (mut all, mut reply) = (leading.handle.groups(), v1::ListGroupsReply::default());
+    for route in keeping {
+        let Looked { groups, begun, unlisted, failure } = all.remove(&route).unwrap_or_default();
+        let groups = groups.iter().filter(|group| asked.group.is_empty() || group.name == asked.group);
+        reply.groups.extend(groups.map(|group| row(&route, group, failure.as_ref())));
+        reply.age_ms = begun.filter(|_| wanted.is_some()).map(|begun| begun.elapsed().as_millis() as u64);
+        let not_yet = || begun.is_none().then(|| "the leader has not read them yet".to_owned());
+        reply.unread.extend(
+            failure.or(unlisted).map(|error| error.to_string()).or_else(not_yet).map(|why| (route.to_string(), why)),
+        );
     }
-    let wanted = |group: &GroupStatus| asked.group.is_empty() || group.name == asked.group;
-    let all = leading.handle.groups();
-    let age_ms = route.as_ref().and_then(|route| all.get(route)?.begun).map(|begun| begun.elapsed().as_millis() as u64);
-    let all = all.into_iter().filter(|(name, _)| route.as_ref().is_none_or(|route| route == name));
-    let groups = all.flat_map(|(route, looked)| {
-        looked.groups.into_iter().filter(wanted).map(move |group| row(&route, group)).collect::<Vec<_>>()
-    });
-    Ok(v1::ListGroupsReply { groups: groups.collect(), age_ms, ..Default::default() })
+    Ok(reply)
 }
 
-fn row(route: &RouteName, group: GroupStatus) -> v1::Group {
-    let (state, trouble) = match group.state {
-        GroupState::Synced => ("synced", String::new()),
-        GroupState::Copying => ("copying", String::new()),
-        GroupState::InUse => ("in-use", String::new()),
-        GroupState::Ahead => ("ahead", String::new()),
-        GroupState::Failing(error) => ("failing", error.to_string()),
+/// `failure` tells why the group could not be read again.
+fn row(route: &RouteName, group: &GroupStatus, failure: Option<&Error>) -> v1::Group {
+    let left_out: Vec<String> = group.left_out.iter().map(ToString::to_string).collect();
+    let (state, trouble) = match (failure, &group.state) {
+        (Some(error), _) | (None, GroupState::Failing(error)) => ("failing", error.to_string()),
+        (None, GroupState::Synced) => ("synced", String::new()),
+        (None, GroupState::Incomplete) => ("incomplete", lacking(group.missing(), &left_out)),
+        (None, GroupState::Copying) => ("copying", String::new()),
+        (None, GroupState::InUse) => ("in-use", String::new()),
+        (None, GroupState::Ahead) => ("ahead", String::new()),
     };
-    let offset = |Position { source, target, next_at_source, next_at_target }: Position| v1::GroupOffset {
-        topic: source.topic.to_string(),
-        partition: source.partition.0,
-        target_topic: target.topic.to_string(),
-        source_offset: next_at_source,
-        target_offset: next_at_target,
-        ..Default::default()
+    let offset = |position: &Position| v1::GroupOffset {
+        topic: position.source.topic.to_string(),
+        partition: position.source.partition.0,
+        target_topic: position.target.topic.to_string(),
+        source_offset: position.next_at_source,
+        target_offset: position.next_at_target,
+        stored_offset: position.stored_at_target,
+        missing_records: position.missing,
     };
     v1::Group {
         route: route.to_string(),
-        name: group.name,
+        name: group.name.clone(),
         state: state.to_owned(),
         trouble,
-        offsets: group.positions.into_iter().map(offset).collect(),
-        ..Default::default()
+        offsets: group.positions.iter().map(offset).collect(),
+        left_out,
     }
+}
+
+fn lacking(missing: u64, left_out: &[String]) -> String {
+    let records =
+        (missing > 0).then(|| format!("{} not at the target", counted_with(missing, "unread record", ["is", "are"])));
+    let offsets = (!left_out.is_empty()).then(|| {
+        format!(
+            "its offsets in these topics are not kept, because the route does not copy them: {}",
+            left_out.join(", ")
+        )
+    });
+    Vec::from_iter(records.into_iter().chain(offsets)).join("; ")
 }

@@ -2,16 +2,20 @@
 //!
 //! ```text
 //!  source: offsets of the groups ────────────┐
-//!  source: offsets of the route ──> places ──┴─> offsets at the target ──> target: offsets of the groups
+//!  source: offsets of the route ──> places ──┼─> translate ──> commits ──> target: offsets of the groups
+//!  both: records ─────────────────> scan ────┘
 //! ```
 //!
 //! - The next record that a group reads at the target is the next one that it would read at the source.
+//! - If the target lacks records that a group has not read, the group says how many.
 //! - A group that has members at the target is left alone, and offsets there go back only on request.
 //! - Nothing is stored in the table: a new leader finds out everything again.
 
+mod commits;
 mod places;
 mod scan;
 mod sync;
+mod translate;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -31,10 +35,9 @@ use super::topics::ClusterAccess;
 use crate::state::State;
 use sync::Syncer;
 
-/// The pause between two looks.
-const LOOK_EVERY: Duration = Duration::from_secs(2);
-/// The rest after a look, as a multiple of its time.
-const LOOK_REST: u32 = 2;
+/// The pause after a look is twice its time, within these limits.
+const PAUSE_MIN: Duration = Duration::from_secs(2);
+const PAUSE_MAX: Duration = Duration::from_secs(3);
 
 /// The results, by route.
 #[derive(Debug, Default)]
@@ -43,9 +46,13 @@ pub(crate) struct Groups(Mutex<BTreeMap<RouteName, Looked>>);
 /// The groups of a route.
 #[derive(Clone, Debug, Default)]
 pub struct Looked {
-    pub groups: Vec<GroupStatus>,
-    /// When the last successful look began.
+    /// The result of the last successful look, and when that began.
+    pub groups: Arc<[GroupStatus]>,
     pub begun: Option<Instant>,
+    /// Why that look may have missed new groups.
+    pub unlisted: Option<Error>,
+    /// Why the looks since then have failed.
+    pub failure: Option<Error>,
 }
 
 /// A consumer group of the source.
@@ -54,13 +61,17 @@ pub struct GroupStatus {
     pub name: String,
     pub state: GroupState,
     pub positions: Vec<Position>,
+    /// The topics in which it has offsets, and which the route does not copy.
+    pub left_out: BTreeSet<TopicName>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum GroupState {
     /// Its offsets are at the target.
     Synced,
-    /// Some records before its offsets are not at the target yet.
+    /// The target lacks some of its unread records, or its offsets in a topic that is a copy from there.
+    Incomplete,
+    /// Some records before its offsets are not at the target yet, or their places there are not known yet.
     Copying,
     /// It has members at the target, or its offsets there were set back.
     InUse,
@@ -76,11 +87,46 @@ pub struct Position {
     pub target: TopicPartition,
     /// The next record at the source.
     pub next_at_source: i64,
+    /// What the group has committed with it.
+    pub metadata: String,
     /// The same record at the target, if it is known.
     pub next_at_target: Option<i64>,
+    /// Whether that is known, and all records before it are copied.
+    pub is_copied: bool,
+    /// Whether it is this very record, and not an earlier one.
+    pub is_exact: bool,
+    /// The offset that the group has at the target.
+    pub stored_at_target: Option<i64>,
+    /// How many unread records the target lacks and will not get.
+    pub missing: u64,
+}
+
+impl GroupState {
+    fn severity(&self) -> u8 {
+        match self {
+            Self::Synced => 0,
+            Self::Incomplete => 1,
+            Self::Copying => 2,
+            Self::InUse => 3,
+            Self::Ahead => 4,
+            Self::Failing(_) => 5,
+        }
+    }
 }
 
 impl GroupStatus {
+    /// How many unread records the target lacks and will not get.
+    pub fn missing(&self) -> u64 {
+        self.positions.iter().map(|position| position.missing).sum()
+    }
+
+    /// Of several states that apply, a group shows the most severe one.
+    fn worsen(&mut self, state: GroupState) {
+        if state.severity() > self.state.severity() {
+            self.state = state;
+        }
+    }
+
     fn failure(&self) -> Option<&Error> {
         if let GroupState::Failing(error) = &self.state { Some(error) } else { None }
     }
@@ -96,12 +142,12 @@ impl Groups {
         self.lock().clone()
     }
 
-    fn set(&self, route: &RouteName, begun: Instant, found: Result<Vec<GroupStatus>, Error>) {
+    fn set(&self, route: &RouteName, begun: Instant, found: Result<Looked, Error>) {
         let mut all = self.lock();
         let known = all.entry(route.clone()).or_default();
         match found {
-            Ok(groups) => *known = Looked { groups, begun: Some(begun) },
-            Err(error) => known.groups.iter_mut().for_each(|group| group.state = GroupState::Failing(error.clone())),
+            Ok(looked) => *known = Looked { begun: Some(begun), ..looked },
+            Err(error) => known.failure = Some(error),
         }
     }
 }
@@ -118,6 +164,8 @@ pub(super) struct View {
     pub writes_checkpoints: bool,
     /// The copied topics, and their names at the target.
     pub topics: BTreeMap<TopicName, TopicName>,
+    /// The topics that a route in the opposite direction writes.
+    pub copies_of_target: BTreeSet<TopicName>,
 }
 
 impl View {
@@ -129,6 +177,9 @@ impl View {
             .filter(|route| route.incarnation == *incarnation && !route.leaving && !route.switched)?;
         let cluster = |name| state.clusters().get(name).cloned();
         let copied = state.topics_of(name).filter(|(_, topic)| topic.facts.is_some() && !topic.leaving);
+        let opposite = state.routes().values().filter(|other| {
+            (&other.settings.source, &other.settings.target) == (&route.settings.target, &route.settings.source)
+        });
         Some(Self {
             source: cluster(&route.settings.source)?,
             target: cluster(&route.settings.target)?,
@@ -137,6 +188,7 @@ impl View {
             rewinds: route.settings.rewinds_groups && !route.paused,
             writes_checkpoints: route.settings.writes_checkpoints,
             topics: copied.map(|(name, topic)| (name.clone(), topic.target.clone())).collect(),
+            copies_of_target: opposite.flat_map(|other| other.sources.keys().cloned()).collect(),
         })
     }
 
@@ -177,7 +229,7 @@ async fn watch(context: Context, access: Arc<dyn ClusterAccess>, incarnation: In
             found
         });
         let failure = match &found {
-            Ok(groups) => groups.iter().find_map(GroupStatus::failure),
+            Ok(looked) => looked.unlisted.as_ref().or_else(|| looked.groups.iter().find_map(GroupStatus::failure)),
             Err(error) => Some(error),
         };
         match failure.cloned() {
@@ -185,6 +237,6 @@ async fn watch(context: Context, access: Arc<dyn ClusterAccess>, incarnation: In
             None => context.group_troubles.clear(&incarnation.0),
         }
         context.groups.set(&incarnation.0, begun, found);
-        sleep(LOOK_EVERY.max(begun.elapsed() * LOOK_REST)).await;
+        sleep((begun.elapsed() * 2).clamp(PAUSE_MIN, PAUSE_MAX)).await;
     }
 }

@@ -32,18 +32,22 @@ pub enum Place {
 }
 
 impl Places {
-    /// Learns from the stored offset of a route.
-    pub fn learn(&mut self, next_offset: i64, trail: &Trail) {
-        if self.producer != trail.producer {
+    /// Learns from the stored offset of a route. Returns whether the places that were known before are still true.
+    pub fn learn(&mut self, next_offset: i64, trail: &Trail) -> bool {
+        let is_same_count = self.producer == trail.producer;
+        if !is_same_count {
             *self = Self { producer: trail.producer, ..Self::default() };
         }
         self.copied = next_offset;
         // If the target has lost records, they were copied again to other places.
         let newest = trail.newest();
-        self.marks.retain(|known| {
-            known.sequence < newest.sequence && trail.marks().iter().all(|mark| can_both_be_true(*known, *mark))
-        });
+        let is_true = |known: &Mark| {
+            known.sequence <= newest.sequence && trail.marks().iter().all(|mark| can_both_be_true(*known, *mark))
+        };
+        let are_true = self.marks.iter().all(is_true);
+        self.marks.retain(|known| known.sequence < newest.sequence && is_true(known));
         trail.marks().iter().for_each(|mark| self.add(*mark));
+        is_same_count && are_true
     }
 
     /// Adds a mark. Keeps none between two others that already tell everything between them.
@@ -96,7 +100,7 @@ impl Places {
 fn can_both_be_true(one: Mark, other: Mark) -> bool {
     let (from, to) = if one.sequence <= other.sequence { (one, other) } else { (other, one) };
     let records = (to.sequence - from.sequence).cast_signed();
-    to.source - from.source >= records && to.target - from.target >= records
+    records == 0 || to.source - from.source >= records && to.target - from.target >= records
 }
 
 #[cfg(test)]
@@ -146,11 +150,12 @@ mod tests {
         }
         assert!(places.marks.len() > 90, "{places:?}");
         assert!(places.has_copied(1_101) && !places.has_copied(1_102));
+        assert!(places.learn(1_101, &trail));
         trail.go_back_to(trail.marks()[2]);
-        places.learn(0, &trail);
+        assert!(!places.learn(0, &trail));
         assert_eq!(places.marks.last(), Some(&trail.newest()));
         let other = Trail::begin("b", 7, 9);
-        places.learn(0, &other);
+        assert!(!places.learn(0, &other));
         assert_eq!(places.marks, [mark(7, 0, 9)]);
     }
 
@@ -163,7 +168,7 @@ mod tests {
         places.learn(1_000, &trail);
         // The target has lost all of them, and has other records there now.
         trail.reach(mark(1_200, 1_200, 1_200));
-        places.learn(1_200, &trail);
+        assert!(!places.learn(1_200, &trail));
         assert_eq!(places.of(1_000), Place::At(1_000));
     }
 

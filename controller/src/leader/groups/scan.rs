@@ -1,5 +1,9 @@
 //! Reads batches of a partition to find out where its records are at the target. Blocks.
 
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::{Duration, Instant};
+
 use common::ids::TopicPartition;
 use common::reason::Side;
 use common::trail::Mark;
@@ -7,16 +11,28 @@ use kafka::batch::{Batch, Damaged, Number, RawRecord, Transactions};
 use kafka::error::{Error, ErrorKind};
 use kafka::reader::Reader;
 use kafka::relay::{Fetched, Relay};
-use std::collections::BTreeSet;
 
 /// How much is read for one position in bytes. A greater distance is counted in several looks.
 const BYTES_MAX: u64 = 64 << 20;
 /// How many records of the source are searched for at the target at a time. Compaction may have removed the first ones there.
 const WANTED_MAX: usize = 10_000;
 
-/// Reads from both clusters of a route.
+/// Reads from both clusters of a route. All offsets that it gets must have existed.
 pub(super) struct Scanner {
     reader: Reader,
+    /// The last answer of each cluster, with the offsets that it covers. Many groups are close to each other.
+    last: [Option<(TopicPartition, Range<i64>, Fetched)>; 2],
+}
+
+/// The result of a search for records of the source at the target.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Match {
+    /// The first record that both have is at these offsets.
+    At { source: i64, target: i64 },
+    /// The target has none of them.
+    None,
+    /// There is too much to read.
+    Unknown,
 }
 
 /// The result of a count.
@@ -31,119 +47,125 @@ pub(super) struct Counted {
 }
 
 impl Scanner {
-    pub fn new(relay: Box<dyn Relay>) -> Self {
-        Self { reader: Reader::new(relay) }
+    pub fn new(relay: Box<dyn Relay>, patience: Duration) -> Self {
+        Self { reader: Reader::new(relay, patience), last: [None, None] }
     }
 
-    /// Counts the records of a source partition from one offset up to another.
-    pub fn count(&mut self, partition: &TopicPartition, from: i64, to: i64) -> Result<Counted, Error> {
+    /// Drops the last answers. The logs can change before the next look.
+    pub fn forget(&mut self) {
+        self.last = [None, None];
+    }
+
+    /// Counts the records of a source partition from one offset up to another. A count without gaps can be continued later.
+    /// With a deadline, it also ends there, and at a read that fails after others have succeeded.
+    pub fn count(
+        &mut self,
+        partition: &TopicPartition,
+        Range { start: from, end: to }: Range<i64>,
+        deadline: Option<Instant>,
+    ) -> Result<Counted, Error> {
         self.reader.bytes = 0;
         let mut counted = Counted { records: 0, until: from, has_gaps: false };
         while counted.until < to && self.reader.bytes < BYTES_MAX {
-            let before = counted.until;
-            let fetched = self.reader.fetch(Side::Source, partition, before)?;
-            if fetched.start > before {
+            let fetched = match self.read(Side::Source, partition, counted.until) {
+                Err(_) if deadline.is_some() && !counted.has_gaps && counted.until > from => break,
+                fetched => fetched?,
+            };
+            if fetched.start > counted.until {
                 (counted.has_gaps, counted.until) = (true, fetched.start);
                 continue;
             }
             count_in(fetched, to, &mut counted).map_err(damaged)?;
-            if counted.until == before {
-                // Compaction has removed all that follows.
-                (counted.has_gaps, counted.until) = (true, to);
+            if !counted.has_gaps && deadline.is_some_and(|deadline| Instant::now() > deadline) {
+                break;
             }
         }
         counted.until = counted.until.min(to);
         Ok(counted)
     }
 
-    /// The offset at the target of the record with this number. If it is gone, that of the next one.
+    /// The offset at the target of the record with this number. If it is gone, the last offset that it can have had.
     pub fn find_number(
         &mut self,
         partition: &TopicPartition,
         number: Number,
         (from, to): (Mark, Mark),
     ) -> Result<i64, Error> {
-        self.reader.bytes = 0;
-        // This is the place unless others write to the topic, too.
-        let guess = from.target + (number.sequence - from.sequence).cast_signed();
-        let fetched = self.reader.fetch(Side::Target, partition, guess)?;
-        if let Some(Ok(batch)) = Batch::take(&mut fetched.batches.clone())
-            && place_in(&batch, number) == Some(guess)
-        {
-            return Ok(guess);
-        }
-        let mut next = from.target;
+        let place_by = |mark: Mark| mark.target + number.sequence.cast_signed() - mark.sequence.cast_signed();
+        // The first one is the place unless others write to the topic, too.
+        let (first, last) = (place_by(from), place_by(to));
+        let mut next = first;
         while next < to.target {
-            let before = next;
-            let mut fetched = self.reader.fetch(Side::Target, partition, next)?;
+            let mut fetched = self.read(Side::Target, partition, next)?;
             next = next.max(fetched.start);
             while let Some(batch) = Batch::take(&mut fetched.batches) {
                 let batch = batch.map_err(damaged)?;
-                if let Some(offset) = place_in(&batch, number).filter(|offset| *offset >= from.target) {
+                if let Some(offset) = place_by_batch(&batch, number).filter(|offset| *offset >= first) {
                     return Ok(offset);
                 }
                 next = next.max(batch.header.next_offset());
             }
-            if next == before {
-                break;
-            }
         }
-        Ok(to.target)
+        Ok(last.max(first))
     }
 
-    /// Finds the first record of a source partition between two offsets that the target also has between two others. Both sides
-    /// have them in the same order. `None` if the target has none of them. If there is too much to read, returns the first target
-    /// offset: nothing is before it.
+    /// Finds the first of some records of the source that the target also has. Both sides have them in the same order.
     pub fn find_record(
         &mut self,
-        (source, mut from, to): (&TopicPartition, i64, i64),
-        (target, first, last): (&TopicPartition, i64, i64),
-    ) -> Result<Option<i64>, Error> {
+        (source, mut here): (&TopicPartition, Range<i64>),
+        (target, there): (&TopicPartition, Range<i64>),
+    ) -> Result<Match, Error> {
+        if there.is_empty() {
+            return Ok(Match::None);
+        }
         self.reader.bytes = 0;
-        let without_time = self.has_append_time(target, first)?;
+        let without_time = self.has_append_time(target, there.clone())?;
         loop {
-            let (mut wanted, mut next) = (BTreeSet::new(), to);
-            let is_read = self.each_record(Side::Source, source, (from, to), |record| {
-                wanted.insert(record.fingerprint(without_time));
-                next = record.offset + 1;
+            let mut wanted = BTreeMap::new();
+            let is_read = self.each_record(Side::Source, source, here.clone(), |record| {
+                wanted.entry(record.fingerprint(without_time)).or_insert(record.offset);
+                here.start = record.offset + 1;
                 wanted.len() < WANTED_MAX
             })?;
             if is_read && wanted.is_empty() {
-                return Ok(None);
+                return Ok(Match::None);
             }
             let mut found = None;
-            let is_searched = self.each_record(Side::Target, target, (first, last), |record| {
-                found = wanted.contains(&record.fingerprint(without_time)).then_some(record.offset);
+            let is_searched = self.each_record(Side::Target, target, there.clone(), |record| {
+                let at = |source: &i64| Match::At { source: *source, target: record.offset };
+                found = wanted.get(&record.fingerprint(without_time)).map(at);
                 found.is_none()
             })?;
-            if found.is_some() {
-                return Ok(found);
+            match found {
+                Some(found) => return Ok(found),
+                None if !is_read || !is_searched => return Ok(Match::Unknown),
+                None if wanted.len() < WANTED_MAX => return Ok(Match::None),
+                None => {}
             }
-            if !is_read || !is_searched {
-                return Ok(Some(first));
-            }
-            if wanted.len() < WANTED_MAX {
-                return Ok(None);
-            }
-            from = next;
         }
     }
 
-    /// Whether the target sets the timestamps of records.
-    fn has_append_time(&mut self, target: &TopicPartition, from: i64) -> Result<bool, Error> {
-        let mut batches = self.reader.fetch(Side::Target, target, from)?.batches;
-        Ok(matches!(Batch::take(&mut batches), Some(Ok(batch)) if batch.header.has_append_time()))
-    }
-
-    /// The least timestamp of the first records from a source offset on. `None` if there are none before `to`.
-    pub fn least_time(&mut self, source: &TopicPartition, from: i64, to: i64) -> Result<Option<i64>, Error> {
+    /// The least timestamp of the first of these records of the source. `None` if it has found none.
+    pub fn least_time(&mut self, source: &TopicPartition, offsets: Range<i64>) -> Result<Option<i64>, Error> {
         self.reader.bytes = 0;
         let mut times = Vec::new();
-        self.each_record(Side::Source, source, (from, to), |record| {
+        self.each_record(Side::Source, source, offsets, |record| {
             times.push(record.timestamp_ms);
             times.len() < WANTED_MAX
         })?;
         Ok(times.into_iter().min())
+    }
+
+    /// Whether the target has set the timestamps of these records.
+    pub fn has_append_time(&mut self, target: &TopicPartition, mut offsets: Range<i64>) -> Result<bool, Error> {
+        while !offsets.is_empty() {
+            let mut fetched = self.read(Side::Target, target, offsets.start)?;
+            if let Some(batch) = Batch::take(&mut fetched.batches) {
+                return Ok(batch.map_err(damaged)?.header.has_append_time());
+            }
+            offsets.start = fetched.start;
+        }
+        Ok(false)
     }
 
     /// Calls `look` with each record that consumers see, until it returns `false`. Returns `false` if there is too much to read.
@@ -151,35 +173,48 @@ impl Scanner {
         &mut self,
         side: Side,
         partition: &TopicPartition,
-        (from, to): (i64, i64),
+        mut offsets: Range<i64>,
         mut look: impl FnMut(&RawRecord<'_>) -> bool,
     ) -> Result<bool, Error> {
-        let mut next = from;
-        while next < to {
+        while !offsets.is_empty() {
             if self.reader.bytes >= BYTES_MAX {
                 return Ok(false);
             }
-            let before = next;
-            let Fetched { mut batches, aborted, start, .. } = self.reader.fetch(side, partition, next)?;
-            next = next.max(start);
+            let Fetched { mut batches, aborted, start, .. } = self.read(side, partition, offsets.start)?;
+            offsets.start = offsets.start.max(start);
             let mut transactions = Transactions::new(aborted);
-            while let Some(batch) = Batch::take(&mut batches) {
+            while !offsets.is_empty()
+                && let Some(batch) = Batch::take(&mut batches)
+            {
                 let batch = batch.map_err(damaged)?;
-                if transactions.shows(&batch) {
+                if transactions.shows(&batch) && batch.header.next_offset() > offsets.start {
                     for record in batch.records().map_err(damaged)?.iter() {
                         let record = record.map_err(damaged)?;
-                        if (next..to).contains(&record.offset) && !look(&record) {
+                        if offsets.contains(&record.offset) && !look(&record) {
                             return Ok(true);
                         }
                     }
                 }
-                next = next.max(batch.header.next_offset());
-            }
-            if next == before {
-                break;
+                offsets.start = offsets.start.max(batch.header.next_offset());
             }
         }
         Ok(true)
+    }
+
+    /// Like `Reader::read`, but the answer can begin with earlier batches.
+    fn read(&mut self, side: Side, partition: &TopicPartition, offset: i64) -> Result<Fetched, Error> {
+        let last = &mut self.last[usize::from(side == Side::Target)];
+        if let Some((known, offsets, fetched)) = last
+            && known == partition
+            && offsets.contains(&offset)
+        {
+            return Ok(fetched.clone());
+        }
+        let fetched = self.reader.read(side, partition, offset)?;
+        let mut rest = fetched.batches.clone();
+        let batches = std::iter::from_fn(|| Batch::take(&mut rest)?.ok());
+        *last = batches.last().map(|batch| (partition.clone(), offset..batch.header.next_offset(), fetched.clone()));
+        Ok(fetched)
     }
 }
 
@@ -195,6 +230,7 @@ fn count_in(fetched: Fetched, to: i64, counted: &mut Counted) -> Result<(), Dama
         if end <= from {
             if header.base_offset >= to {
                 (counted.has_gaps, counted.until) = (counted.has_gaps || counted.until < to, to);
+                break;
             }
             continue;
         }
@@ -214,19 +250,15 @@ fn count_in(fetched: Fetched, to: i64, counted: &mut Counted) -> Result<(), Dama
     Ok(())
 }
 
-/// The offset of a numbered record in a batch, or of the batch's first record if the number is before it.
-fn place_in(batch: &Batch, number: Number) -> Option<i64> {
+/// The offset of a numbered record by a batch that contains it or follows it.
+fn place_by_batch(batch: &Batch, number: Number) -> Option<i64> {
     let header = &batch.header;
     if header.producer != number.producer || header.is_control() {
         return None;
     }
-    let behind = number.wire_sequence().wrapping_sub(header.base_sequence) & i32::MAX;
-    match i64::from(behind) {
-        behind if behind <= i64::from(header.last_offset_delta) => Some(header.base_offset + behind),
-        // Before the batch: the record itself is gone.
-        behind if behind >= 1 << 30 => Some(header.base_offset),
-        _ => None,
-    }
+    // Sequence numbers have 31 bits, and start again at 0.
+    let distance = number.wire_sequence().wrapping_sub(header.base_sequence) << 1 >> 1;
+    (distance <= header.last_offset_delta).then(|| header.base_offset + i64::from(distance))
 }
 
 fn damaged(error: Damaged) -> Error {

@@ -1,5 +1,4 @@
 use std::collections::VecDeque;
-use std::time::Duration;
 
 use common::ids::{Partition, TopicName};
 use kafka::batch::{Aborted, Builder, Codec, RawRecord, Stamped};
@@ -10,6 +9,7 @@ use super::*;
 
 const OURS: i64 = 1 << 62;
 const OTHER: i64 = 5;
+const PATIENCE: Duration = Duration::from_secs(60);
 
 /// Both partitions. An answer has two batches.
 #[derive(Default)]
@@ -17,6 +17,8 @@ struct Logs {
     source: Vec<Batch>,
     target: Vec<Batch>,
     aborted: Vec<Aborted>,
+    /// How many of the next answers have no records, as if they were in a slow tiered storage.
+    empty_answers: usize,
     answers: VecDeque<Event>,
 }
 
@@ -28,7 +30,9 @@ impl Relay for Logs {
             log.last().map_or(0, |batch| batch.header.next_offset()),
         );
         let mut batches = BytesMut::new();
-        if (start..=end).contains(&from.offset) {
+        if self.empty_answers > 0 {
+            self.empty_answers -= 1;
+        } else if (start..=end).contains(&from.offset) {
             let found = log.iter().filter(|batch| batch.header.next_offset() > from.offset);
             found.take(2).for_each(|batch| batches.extend_from_slice(batch.bytes()));
         }
@@ -64,8 +68,9 @@ fn numbered(offset: i64, values: &str, producer: i64, sequence: i32) -> Batch {
     batch(offset, values, |header| (header.producer, header.base_sequence) = (producer, sequence))
 }
 
+/// Each of its first answers is empty, which must change no result.
 fn scanner(source: Vec<Batch>, target: Vec<Batch>) -> Scanner {
-    Scanner::new(Box::new(Logs { source, target, ..Logs::default() }))
+    Scanner::new(Box::new(Logs { source, target, empty_answers: 3, ..Logs::default() }), PATIENCE)
 }
 
 fn place() -> TopicPartition {
@@ -87,8 +92,9 @@ fn only_records_that_consumers_see_are_counted() {
         batch(12, "i", |_| ()),
     ];
     let count = |aborted: &[Aborted], from, to| {
-        let logs = Logs { source: source.clone(), aborted: aborted.to_vec(), ..Logs::default() };
-        let Counted { records, until, has_gaps } = Scanner::new(Box::new(logs)).count(&place(), from, to).unwrap();
+        let logs = Logs { source: source.clone(), aborted: aborted.to_vec(), empty_answers: 3, ..Logs::default() };
+        let Counted { records, until, has_gaps } =
+            Scanner::new(Box::new(logs), PATIENCE).count(&place(), from..to, None).unwrap();
         assert_eq!(until, to);
         (records, has_gaps)
     };
@@ -115,7 +121,7 @@ fn a_number_is_found_between_records_of_others_and_after_compaction() {
         scanner(Vec::new(), target.clone()).find_number(&place(), number, ends).unwrap()
     };
     let found: Vec<i64> = (0..9).map(find).collect();
-    assert_eq!(found, [10, 11, 12, 15, 16, 20, 20, 20, 21], "the records 5 and 6 are gone");
+    assert_eq!(found, [10, 11, 12, 15, 16, 18, 19, 20, 21], "the records 5 and 6 are gone");
 }
 
 #[test]
@@ -124,11 +130,30 @@ fn the_next_record_that_both_sides_have_is_found() {
     let target = vec![batch(100, "xab", |_| ()), batch(103, "de", |_| ())];
     let find = |from| {
         let mut scanner = scanner(source.clone(), target.clone());
-        scanner.find_record((&place(), from, 5), (&place(), 100, 105)).unwrap()
+        scanner.find_record((&place(), from..5), (&place(), 100..105)).unwrap()
     };
-    assert_eq!([0, 1, 2, 3, 4, 5].map(find), [Some(101), Some(102), Some(103), Some(103), Some(104), None]);
+    let at = |source, target| Match::At { source, target };
+    assert_eq!([0, 1, 2, 3, 4, 5].map(find), [at(0, 101), at(1, 102), at(3, 103), at(3, 103), at(4, 104), Match::None]);
     let target = vec![batch(100, "bcd", |header| (header.attributes, header.max_timestamp) = (1 << 3, 99))];
-    let found = scanner(source.clone(), target).find_record((&place(), 2, 5), (&place(), 100, 105));
-    assert_eq!(found, Ok(Some(101)), "the target has set other timestamps");
-    assert_eq!(scanner(source, Vec::new()).least_time(&place(), 2, 5), Ok(Some(7)));
+    let found = scanner(source.clone(), target).find_record((&place(), 2..5), (&place(), 100..103));
+    assert_eq!(found, Ok(at(2, 101)), "the target has set other timestamps");
+    assert_eq!(scanner(source, Vec::new()).least_time(&place(), 2..5), Ok(Some(7)));
+}
+
+#[test]
+fn what_cannot_be_read_is_an_error_and_not_the_end() {
+    let log = vec![numbered(0, "abcde", OURS, 0)];
+    let ends = (Mark { source: 0, sequence: 0, target: 0 }, Mark { source: 9, sequence: 9, target: 9 });
+    for (empty_answers, why) in [(usize::MAX, "remote.fetch.max.wait.ms"), (0, "it now ends at offset 5")] {
+        let logs = Logs { source: log.clone(), target: log.clone(), empty_answers, ..Logs::default() };
+        let mut scanner = Scanner::new(Box::new(logs), Duration::from_millis(200));
+        let number = Number { producer: OURS, sequence: if empty_answers > 0 { 2 } else { 7 } };
+        let errors = [
+            scanner.count(&place(), 0..9, None).unwrap_err(),
+            scanner.find_number(&place(), number, ends).unwrap_err(),
+            scanner.find_record((&place(), 0..9), (&place(), 0..9)).unwrap_err(),
+            scanner.least_time(&place(), 0..9).unwrap_err(),
+        ];
+        assert!(errors.iter().all(|error| error.text.contains(why)), "{errors:?}");
+    }
 }

@@ -1,33 +1,31 @@
 //! One look at the consumer groups of a route. Blocks, so it runs outside of the runtime's threads.
+//!
+//! Each step asks a cluster about all groups at once, so the number of round trips does not grow with the number of groups.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use common::config::ClusterConfig;
 use common::identity::StoredOffset;
-use common::ids::TopicPartition;
-use common::offsets::NextOffset;
-use common::trail::Mark;
+use common::ids::{TopicName, TopicPartition};
 use kafka::admin::{ClusterAdmin, OffsetQuery};
-use kafka::batch::Number;
 use kafka::checkpoints::{Checkpoint, CheckpointWriter};
 use kafka::error::{Error, ErrorKind};
 use kafka::offsets::GroupOffset;
-use tokio::time::Instant;
-use tracing::debug;
 
 use super::super::now_ms;
 use super::super::topics::{ClusterAccess, NameMatcher};
-use super::places::{Place, Places};
+use super::commits::{self, AtTarget, Offsets};
 use super::scan::Scanner;
-use super::{GroupState, GroupStatus, Position, View};
+use super::translate::{Question, Translator};
+use super::{GroupState, GroupStatus, Looked, Position, View};
 
 /// How often unchanged offsets are stored again. Kafka deletes the offsets of a group without members after a week
 /// (`offsets.retention.minutes`).
 const RENEW_EVERY: Duration = Duration::from_secs(3_600);
-/// How long the result of a search counts. Compaction can change it.
-const SEARCH_EVERY: Duration = Duration::from_secs(30);
+/// How long one read of a search may take. All groups of the route wait meanwhile.
+const READ_MAX: Duration = Duration::from_secs(6);
 
 /// The start of the names of the groups in which routes store their offsets. A copy that came back would move a route.
 const OWN_GROUPS: &str = "replisome.";
@@ -37,13 +35,9 @@ pub(super) struct Syncer {
     clusters: (ClusterConfig, ClusterConfig),
     source: Arc<dyn ClusterAdmin>,
     target: Arc<dyn ClusterAdmin>,
-    scanner: Scanner,
-    places: BTreeMap<TopicPartition, Places>,
-    /// Target offsets that were searched for, by source offset.
-    searched: BTreeMap<(TopicPartition, i64), (i64, Instant)>,
-    /// The first available offsets at the target.
-    starts: BTreeMap<TopicPartition, i64>,
-    stored: BTreeMap<String, Stored>,
+    translator: Translator,
+    /// The groups of the last look.
+    known: BTreeMap<String, Stored>,
     /// The writer for the topics of MirrorMaker 2, and the current checkpoints in them.
     checkpoints: Option<(CheckpointWriter, BTreeSet<Checkpoint>)>,
 }
@@ -51,26 +45,22 @@ pub(super) struct Syncer {
 /// What was last stored at the target for a group.
 #[derive(Default)]
 struct Stored {
-    offsets: BTreeMap<TopicPartition, NextOffset>,
+    offsets: Offsets,
     renewed: Option<Instant>,
 }
 
-/// A group with the offsets of copied partitions.
-type Found = (String, Result<Vec<(TopicPartition, i64)>, Error>);
+/// The first available offsets of a partition at the source and at the target.
+type Starts = BTreeMap<TopicPartition, Result<(i64, i64), Error>>;
 
 impl Syncer {
     /// Creates the clients, which connect in the background.
     pub fn new(access: &dyn ClusterAccess, view: &View) -> Result<Self, Error> {
-        let (places, searched, starts, stored) = Default::default();
         Ok(Self {
             clusters: (view.source.clone(), view.target.clone()),
             source: access.admin(&view.source)?,
             target: access.admin(&view.target)?,
-            scanner: Scanner::new(access.relay(&view.source, &view.target)?),
-            places,
-            searched,
-            starts,
-            stored,
+            translator: Translator::new(Scanner::new(access.relay(&view.source, &view.target)?, READ_MAX)),
+            known: BTreeMap::new(),
             checkpoints: None,
         })
     }
@@ -81,20 +71,172 @@ impl Syncer {
     }
 
     /// Brings the offsets of all groups to the target.
-    pub fn look(&mut self, access: &dyn ClusterAccess, view: &View) -> Result<Vec<GroupStatus>, Error> {
-        let groups = self.find(view)?;
-        // Read after the offsets of the groups, so that it tells more.
-        self.learn(view, &groups)?;
-        self.stored.retain(|name, _| groups.iter().any(|(group, _)| group == name));
-        let sync = |(name, offsets): Found| match offsets {
-            Ok(offsets) => self.sync(view, name, offsets),
-            Err(error) => GroupStatus { name, state: GroupState::Failing(error), positions: Vec::new() },
+    pub fn look(&mut self, access: &dyn ClusterAccess, view: &View) -> Result<Looked, Error> {
+        // The known groups do not wait for a broker that fails to list its own.
+        let (listed, unlisted) = match self.source.groups() {
+            Ok(listed) => (listed, None),
+            Err(error) if self.known.is_empty() || error.kind == ErrorKind::Authentication => return Err(error),
+            Err(error) => (Vec::new(), Some(error)),
         };
-        let groups: Vec<GroupStatus> = groups.into_iter().map(sync).collect();
+        let mut groups = self.read(view, listed)?;
+        // Read after the offsets of the groups, so that it tells more.
+        self.learn(view)?;
+        self.translate(view, &mut groups)?;
+        self.store(view, &mut groups)?;
         if view.writes_checkpoints {
             self.write_checkpoints(access, view, &groups)?;
         }
+        Ok(Looked { groups: groups.into(), unlisted, ..Looked::default() })
+    }
+
+    /// The selected groups that read topics of the route, with their offsets at the source.
+    fn read(&mut self, view: &View, listed: Vec<String>) -> Result<Vec<GroupStatus>, Error> {
+        let matcher = NameMatcher::new(&view.filter).map_err(|error| Error::new(ErrorKind::Config, error))?;
+        // No broker lists a group while its coordinator is replaced.
+        let mut names: BTreeSet<String> = listed.into_iter().chain(self.known.keys().cloned()).collect();
+        // `import mm2` keeps the positions of MirrorMaker in such groups.
+        let imported = format!("mm2.{}-", view.source.name);
+        names.retain(|name| !name.starts_with(OWN_GROUPS) && !name.starts_with(&imported));
+        let names: Vec<String> = names.into_iter().filter(|name| matcher.selects(name) != Ok(false)).collect();
+        let offsets = self.source.offsets_of_groups(&names)?;
+        let group = |(name, offsets): (String, _)| match (group(view, name.clone(), offsets)?, matcher.selects(&name)) {
+            (group, Ok(_)) => Some(group),
+            (group, Err(undecided)) => {
+                let state = GroupState::Failing(Error::new(ErrorKind::Config, undecided));
+                Some(GroupStatus { state, positions: Vec::new(), ..group })
+            }
+        };
+        let groups: Vec<GroupStatus> = names.into_iter().zip(offsets).filter_map(group).collect();
+        let mut before = std::mem::take(&mut self.known);
+        let keep = |group: &GroupStatus| (group.name.clone(), before.remove(&group.name).unwrap_or_default());
+        self.known = groups.iter().map(keep).collect();
         Ok(groups)
+    }
+
+    /// Reads how far each partition is copied.
+    fn learn(&mut self, view: &View) -> Result<(), Error> {
+        let own = self.source.group_offsets(&view.own_group)?.into_iter();
+        let trails = own.filter_map(|(place, offset)| Some((place, (offset.next_offset.0, parsed(&offset).trail?))));
+        self.translator.learn(&trails.collect());
+        Ok(())
+    }
+
+    /// Finds the target offset of each position, and how many unread records the target lacks.
+    fn translate(&mut self, view: &View, groups: &mut [GroupStatus]) -> Result<(), Error> {
+        let starts = self.starts(view, groups)?;
+        // The offset of a group, and the first record that it can still read at the source.
+        let questions = |Position { source, target, next_at_source, .. }: &Position| {
+            let (source_start, target_start) = starts[source].clone()?;
+            let question = |next| Question { source: source.clone(), next, target: target.clone(), target_start };
+            Ok::<_, Error>([*next_at_source, source_start.max(*next_at_source)].map(question))
+        };
+        let all = groups.iter().flat_map(|group| &group.positions).flat_map(questions).flatten();
+        self.translator.search(&all.collect(), &*self.target);
+        let translate = |position: &mut Position| {
+            let [next, readable] = questions(position)?;
+            let (Some(found), Some(unread)) = (self.translator.get(&next)?, self.translator.get(&readable)?) else {
+                return Ok(());
+            };
+            // The target may have deleted more than the source.
+            position.next_at_target = Some(found.offset.max(next.target_start));
+            position.missing = unread.missing + u64::try_from(next.target_start - unread.offset).unwrap_or(0);
+            position.is_copied = self.translator.has_copied(&next.source, next.next);
+            position.is_exact = position.is_copied && found.is_exact;
+            Ok(())
+        };
+        for group in groups {
+            if let Some(error) = group.positions.iter_mut().map(translate).filter_map(Result::err).last() {
+                group.state = GroupState::Failing(error);
+            }
+        }
+        Ok(())
+    }
+
+    /// Reads where the partitions of these groups begin. The start at the source matters only where the target has deleted records.
+    fn starts(&self, view: &View, groups: &[GroupStatus]) -> Result<Starts, Error> {
+        let earliest = |admin: &dyn ClusterAdmin, places: Vec<TopicPartition>| {
+            let queries: Vec<_> = places.into_iter().map(|place| (place, OffsetQuery::Earliest)).collect();
+            if queries.is_empty() { Ok(Vec::new()) } else { admin.offsets(&queries) }
+        };
+        let positions = groups.iter().flat_map(|group| &group.positions);
+        let places: BTreeSet<&TopicPartition> = positions.map(|position| &position.source).collect();
+        let there = earliest(&*self.target, places.iter().map(|place| view.at_target(place)).collect())?;
+        let mut starts: Starts = places
+            .into_iter()
+            .zip(there)
+            .map(|(place, start)| (place.clone(), start.map(|start| (0, start.0))))
+            .collect();
+        let shortened: Vec<_> = starts.iter_mut().filter(|(_, starts)| matches!(starts, Ok((_, 1..)))).collect();
+        let here = earliest(&*self.source, shortened.iter().map(|(place, _)| (*place).clone()).collect())?;
+        for ((_, starts), here) in shortened.into_iter().zip(here) {
+            *starts = starts.clone().and_then(|(_, there)| Ok((here?.0, there)));
+        }
+        Ok(starts)
+    }
+
+    /// Stores the offsets at the target, and decides the state of each group.
+    fn store(&mut self, view: &View, groups: &mut [GroupStatus]) -> Result<(), Error> {
+        let names: Vec<String> = groups.iter().map(|group| group.name.clone()).collect();
+        let (mut commits, mut committing) = (Vec::new(), Vec::new());
+        for (group, current) in groups.iter_mut().zip(self.target.offsets_of_groups(&names)?) {
+            let current: Offsets = match current {
+                Ok(current) => current.into_iter().collect(),
+                Err(error) => {
+                    group.worsen(GroupState::Failing(error));
+                    continue;
+                }
+            };
+            for position in &mut group.positions {
+                position.stored_at_target = current.get(&position.target).map(|offset| offset.next_offset.0);
+            }
+            let is_copied = group.positions.iter().all(|position| position.is_copied);
+            let rewinds = view.rewinds && group.positions.iter().all(|position| position.is_exact);
+            let known = &self.known[&group.name];
+            let renews = known.renewed.is_none_or(|renewed| renewed.elapsed() >= RENEW_EVERY);
+            let target = AtTarget { current: &current, ours: &known.offsets, rewinds, renews };
+            let (offsets, state) = commits::plan(&group.positions, &target);
+            group.worsen(state);
+            if !is_copied {
+                group.worsen(GroupState::Copying);
+            } else if group.missing() > 0 {
+                group.worsen(GroupState::Incomplete);
+            }
+            if !offsets.is_empty() {
+                commits.push((group.name.clone(), offsets));
+                committing.push((group, renews));
+            }
+        }
+        let outcomes = self.target.set_offsets_of_groups(&commits)?;
+        for (((group, renews), (name, offsets)), outcome) in committing.into_iter().zip(commits).zip(outcomes) {
+            match outcome {
+                Err(error) if error.kind == ErrorKind::GroupHasMembers => group.worsen(GroupState::InUse),
+                Err(error) => group.worsen(GroupState::Failing(error)),
+                Ok(()) => {
+                    let offsets: Offsets = offsets.into_iter().collect();
+                    for position in &mut group.positions {
+                        let committed = offsets.get(&position.target).map(|offset| offset.next_offset.0);
+                        position.stored_at_target = committed.or(position.stored_at_target);
+                    }
+                    let known = self.known.entry(name).or_default();
+                    known.offsets.extend(offsets);
+                    known.renewed = renews.then(Instant::now).or(known.renewed);
+                }
+            }
+        }
+        self.find_moved(groups);
+        Ok(())
+    }
+
+    /// A group that is ahead and has members at the target has moved there. While that is unknown, it stays ahead.
+    fn find_moved(&self, groups: &mut [GroupStatus]) {
+        let mut ahead = groups.iter_mut().filter(|group| group.state == GroupState::Ahead).peekable();
+        if ahead.peek().is_some()
+            && let Ok(all) = self.target.groups()
+            && let Ok(empty) = self.target.empty_groups()
+        {
+            let busy = &BTreeSet::from_iter(all) - &BTreeSet::from_iter(empty);
+            ahead.filter(|group| busy.contains(&group.name)).for_each(|group| group.state = GroupState::InUse);
+        }
     }
 
     /// Writes the positions that have changed to the topics of MirrorMaker 2.
@@ -113,11 +255,9 @@ impl Syncer {
         };
         let mut current = BTreeSet::new();
         for group in groups {
-            for Position { source, target, next_at_source: source_offset, next_at_target } in
-                group.positions.iter().cloned()
-            {
-                let is_copied = self.places.get(&source).is_some_and(|places| places.has_copied(source_offset));
-                let Some(target_offset) = next_at_target.filter(|_| is_copied) else { continue };
+            for position in group.positions.iter().filter(|position| position.is_copied) {
+                let Position { source, target, next_at_source: source_offset, next_at_target, .. } = position.clone();
+                let Some(target_offset) = next_at_target else { continue };
                 current.insert(Checkpoint { source, source_offset, target, target_offset, group: group.name.clone() });
             }
         }
@@ -125,176 +265,37 @@ impl Syncer {
         self.checkpoints = Some((writer, current));
         Ok(())
     }
+}
 
-    /// The selected groups that read copied topics.
-    fn find(&self, view: &View) -> Result<Vec<Found>, Error> {
-        let matcher = NameMatcher::new(&view.filter).map_err(|error| Error::new(ErrorKind::Config, error))?;
-        let mut names = self.source.groups()?;
-        names.retain(|name| !name.starts_with(OWN_GROUPS) && matcher.matches_name(name));
-        names.sort();
-        let mut groups: Vec<Found> = Vec::new();
-        for name in names {
-            let offsets = match self.source.group_offsets(&name) {
-                // Probably the whole cluster does not answer.
-                Err(error) if error.kind == ErrorKind::Unreachable && groups.is_empty() => return Err(error),
-                Err(error) => Err(error),
-                // The group of a mirror.
-                Ok(offsets) if offsets.iter().any(|(_, offset)| parsed(offset).owner().is_some()) => continue,
-                Ok(offsets) => {
-                    let copied = offsets.into_iter().filter(|(place, _)| view.topics.contains_key(&place.topic));
-                    Ok(copied.map(|(place, offset)| (place, offset.next_offset.0)).collect::<Vec<_>>())
-                }
-            };
-            if offsets.as_ref().is_ok_and(Vec::is_empty) {
-                continue;
-            }
-            groups.push((name, offsets));
-        }
-        Ok(groups)
+/// A group with its offsets at the source. `None` if it does not concern the route.
+fn group(view: &View, name: String, offsets: Result<Vec<(TopicPartition, GroupOffset)>, Error>) -> Option<GroupStatus> {
+    let (mut state, offsets) = match offsets {
+        // The group of a mirror.
+        Ok(offsets) if offsets.iter().any(|(_, offset)| parsed(offset).owner().is_some()) => return None,
+        Ok(offsets) => (GroupState::Synced, offsets),
+        Err(error) => (GroupState::Failing(error), Vec::new()),
+    };
+    let (mut copied, others): (Vec<_>, Vec<_>) =
+        offsets.into_iter().partition(|(place, _)| view.topics.contains_key(&place.topic));
+    let left_out: BTreeSet<TopicName> = others.into_iter().map(|(place, _)| place.topic).collect();
+    if !left_out.is_disjoint(&view.copies_of_target) {
+        state = GroupState::Incomplete;
+    } else if copied.is_empty() && state == GroupState::Synced {
+        return None;
     }
-
-    /// Reads how far each partition is copied, and where it begins at the target.
-    fn learn(&mut self, view: &View, groups: &[Found]) -> Result<(), Error> {
-        let own: BTreeMap<_, _> = self.source.group_offsets(&view.own_group)?.into_iter().collect();
-        self.places.retain(|place, _| own.contains_key(place));
-        for (place, offset) in own {
-            let next_offset = offset.next_offset.0;
-            if let Some(trail) = parsed(&offset).trail {
-                self.places.entry(place).or_default().learn(next_offset, &trail);
-            }
-        }
-        let read = groups.iter().filter_map(|(_, offsets)| offsets.as_ref().ok()).flatten();
-        let targets: BTreeSet<TopicPartition> = read.map(|(place, _)| view.at_target(place)).collect();
-        let queries: Vec<_> = targets.iter().map(|place| (place.clone(), OffsetQuery::Earliest)).collect();
-        let starts = if queries.is_empty() { Vec::new() } else { self.target.offsets(&queries)? };
-        self.starts =
-            targets.into_iter().zip(starts).filter_map(|(place, start)| Some((place, start.ok()?.0))).collect();
-        self.searched.retain(|_, (_, at)| at.elapsed() < SEARCH_EVERY);
-        Ok(())
-    }
-
-    fn sync(&mut self, view: &View, name: String, offsets: Vec<(TopicPartition, i64)>) -> GroupStatus {
-        let mut positions = Vec::new();
-        let (mut is_copied, mut failure) = (true, None);
-        for (source, next) in offsets {
-            let target = view.at_target(&source);
-            let found = self.translate(&source, &target, next).unwrap_or_else(|error| {
-                failure = Some(error);
-                None
-            });
-            // The target may have deleted more than the source.
-            let found = found.map(|offset| offset.max(self.starts.get(&target).copied().unwrap_or_default()));
-            let has_copied = self.places.get(&source).is_some_and(|places| places.has_copied(next));
-            is_copied &= has_copied && found.is_some();
-            positions.push(Position { source, target, next_at_source: next, next_at_target: found });
-        }
-        let state = self.store(&name, &positions, view.rewinds && is_copied).unwrap_or_else(|error| match error.kind {
-            ErrorKind::GroupHasMembers => GroupState::InUse,
-            _ => GroupState::Failing(error),
-        });
-        let state = match (failure, state) {
-            (Some(error), _) => GroupState::Failing(error),
-            (None, GroupState::Synced) if !is_copied => GroupState::Copying,
-            (None, state) => state,
-        };
-        GroupStatus { name, state, positions }
-    }
-
-    /// Stores the offsets of a group at the target. Without `rewinds`, it leaves out those that would go back, or that somebody
-    /// has set back.
-    fn store(&mut self, name: &str, positions: &[Position], rewinds: bool) -> Result<GroupState, Error> {
-        let there: BTreeMap<_, _> = self.target.group_offsets(name)?.into_iter().collect();
-        let known = self.stored.entry(name.to_owned()).or_default();
-        let is_due = known.renewed.is_none_or(|renewed| renewed.elapsed() >= RENEW_EVERY);
-        let (mut offsets, mut state) = (Vec::new(), GroupState::Synced);
-        for Position { target, next_at_target, .. } in positions {
-            let Some(next) = next_at_target.map(NextOffset) else { continue };
-            match there.get(target).map(|offset| offset.next_offset) {
-                Some(offset) if rewinds && offset != next => offsets.push((target.clone(), next)),
-                Some(offset) if offset > next => state = GroupState::Ahead,
-                Some(offset) if known.offsets.get(target).is_some_and(|stored| offset < *stored) => {
-                    state = GroupState::InUse;
-                }
-                Some(offset) if offset == next && !is_due => {}
-                _ => offsets.push((target.clone(), next)),
-            }
-        }
-        if !offsets.is_empty() {
-            debug!(group = name, ?offsets, "storing the offsets of a group at the target");
-            self.target.set_group_offsets(name, &offsets)?;
-            known.offsets.extend(offsets);
-            known.renewed = is_due.then(Instant::now).or(known.renewed);
-        }
-        Ok(state)
-    }
-
-    /// The target offset of the first record from a source offset on. `None` if it is not known yet.
-    fn translate(&mut self, source: &TopicPartition, target: &TopicPartition, next: i64) -> Result<Option<i64>, Error> {
-        let Some(places) = self.places.get(source) else { return Ok(None) };
-        let place = places.of(next);
-        if let Place::At(offset) = place {
-            return Ok(Some(offset));
-        }
-        let key = (source.clone(), next);
-        if let Some((offset, _)) = self.searched.get(&key) {
-            return Ok(Some(*offset));
-        }
-        let found = match place {
-            Place::Between(before, after) => self.count(source, target, next, (before, after))?,
-            Place::Before(first) => Some(self.search(source, target, next, first)?),
-            Place::At(_) | Place::Unknown => None,
-        };
-        self.searched.extend(found.map(|offset| (key, (offset, Instant::now()))));
-        Ok(found)
-    }
-
-    /// Counts the records from a mark on.
-    fn count(
-        &mut self,
-        source: &TopicPartition,
-        target: &TopicPartition,
-        next: i64,
-        (before, after): (Mark, Mark),
-    ) -> Result<Option<i64>, Error> {
-        let counted = self.scanner.count(source, before.source, next)?;
-        if counted.has_gaps {
-            // The source had more records when they were copied. The next one is behind those that are left.
-            let first = before.target + counted.records.cast_signed();
-            let found = self.scanner.find_record((source, next, after.source), (target, first, after.target))?;
-            return Ok(Some(found.unwrap_or(after.target)));
-        }
-        let sequence = before.sequence + counted.records;
-        let Some(places) = self.places.get_mut(source) else { return Ok(None) };
-        let number = Number { producer: places.producer, sequence };
-        let found = self.scanner.find_number(target, number, (before, after))?;
-        places.add(Mark { source: counted.until, sequence, target: found });
-        // There can be too much to count at once.
-        Ok((counted.until == next).then_some(found))
-    }
-
-    /// Searches for a record that was copied before the first known mark, perhaps by another engine or tool.
-    fn search(
-        &mut self,
-        source: &TopicPartition,
-        target: &TopicPartition,
-        next: i64,
-        first: Mark,
-    ) -> Result<i64, Error> {
-        let Some(time) = self.scanner.least_time(source, next, first.source)? else { return Ok(first.target) };
-        let start = self.starts.get(target).copied().unwrap_or_default();
-        let since = match time {
-            0.. => self.target.offsets(&[(target.clone(), OffsetQuery::Time(time))])?.pop().transpose()?,
-            _ => None,
-        };
-        // Records with other timestamps may be before this time.
-        for from in [since.map_or(start, |since| since.0), start] {
-            let found = self.scanner.find_record((source, next, first.source), (target, from, first.target))?;
-            if let Some(found) = found {
-                return Ok(found);
-            }
-        }
-        Ok(first.target)
-    }
+    copied.sort_by(|(one, _), (other, _)| one.cmp(other));
+    let position = |(source, offset): (TopicPartition, GroupOffset)| Position {
+        target: view.at_target(&source),
+        source,
+        next_at_source: offset.next_offset.0,
+        metadata: offset.metadata,
+        next_at_target: None,
+        is_copied: false,
+        is_exact: false,
+        stored_at_target: None,
+        missing: 0,
+    };
+    Some(GroupStatus { name, state, positions: copied.into_iter().map(position).collect(), left_out })
 }
 
 fn parsed(offset: &GroupOffset) -> StoredOffset {

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use common::ids::{TopicName, TopicPartition};
 use common::offsets::NextOffset;
-use kafka::admin::{ClusterAdmin, GroupMember, NewTopic, OffsetQuery, TopicConfigs, TopicDescription};
+use kafka::admin::{ClusterAdmin, GroupMember, GroupOffsets, NewTopic, OffsetQuery, TopicConfigs, TopicDescription};
 use kafka::error::Error;
 use kafka::offsets::GroupOffset;
 
@@ -86,8 +86,8 @@ impl ClusterAdmin for ViewedAdmin {
         self.reached()?.group_offsets(group)
     }
 
-    fn set_group_offsets(&self, group: &str, offsets: &[(TopicPartition, NextOffset)]) -> Result<(), Error> {
-        self.reached()?.set_group_offsets(group, offsets)
+    fn set_offsets_of_groups(&self, commits: &[(String, GroupOffsets)]) -> Result<Vec<Result<(), Error>>, Error> {
+        self.reached()?.set_offsets_of_groups(commits)
     }
 
     fn delete_group(&self, group: &str) -> Result<(), Error> {

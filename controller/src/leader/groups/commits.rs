@@ -1,0 +1,118 @@
+//! Decides which offsets of a group are committed at the target. Pure.
+
+use std::collections::BTreeMap;
+
+use common::ids::TopicPartition;
+use common::offsets::NextOffset;
+use kafka::offsets::GroupOffset;
+
+use super::{GroupState, Position};
+
+pub(super) type Offsets = BTreeMap<TopicPartition, GroupOffset>;
+
+/// What is known of a group at the target.
+pub(super) struct AtTarget<'a> {
+    pub current: &'a Offsets,
+    /// What this leader has committed last.
+    pub ours: &'a Offsets,
+    /// Whether offsets may go back, and replace what others have committed.
+    pub rewinds: bool,
+    /// Whether unchanged offsets are committed, too.
+    pub renews: bool,
+}
+
+/// The offsets to commit, and the state of the group after that.
+pub(super) fn plan(positions: &[Position], target: &AtTarget<'_>) -> (Vec<(TopicPartition, GroupOffset)>, GroupState) {
+    let (mut commits, mut is_ahead, mut is_in_use) = (Vec::new(), false, false);
+    for position in positions {
+        let Some(next_offset) = position.next_at_target.map(NextOffset) else { continue };
+        let (current, ours) = (target.current.get(&position.target), target.ours.get(&position.target));
+        // Metadata describes all records before the offset. With an earlier offset, Kafka Streams would drop records as late.
+        let metadata = match current {
+            _ if position.is_exact => position.metadata.clone(),
+            Some(current) => current.metadata.clone(),
+            None => String::new(),
+        };
+        let wanted = GroupOffset { next_offset, leader_epoch: None, metadata };
+        let is_changed = |current: &GroupOffset, ours: &GroupOffset| {
+            current.next_offset < ours.next_offset || *ours == wanted && current.next_offset == next_offset
+        };
+        match current {
+            Some(current) if (current.next_offset, &current.metadata) == (next_offset, &wanted.metadata) => {
+                commits.extend(target.renews.then(|| (position.target.clone(), wanted)));
+            }
+            Some(current) if !target.rewinds && current.next_offset > next_offset => is_ahead = true,
+            Some(current) if !target.rewinds && ours.is_some_and(|ours| is_changed(current, ours)) => is_in_use = true,
+            _ => commits.push((position.target.clone(), wanted)),
+        }
+    }
+    let state = match (is_ahead, is_in_use) {
+        (true, _) => GroupState::Ahead,
+        (false, true) => GroupState::InUse,
+        (false, false) => GroupState::Synced,
+    };
+    (commits, state)
+}
+
+#[cfg(test)]
+mod tests {
+    use common::ids::{Partition, TopicName};
+
+    use super::*;
+
+    type Commit = Option<(i64, &'static str)>;
+
+    /// The plan for a group that belongs at offset 50, with the metadata `new`.
+    fn planned(is_exact: bool, current: Commit, ours: Commit, rewinds: bool) -> (Option<(i64, String)>, GroupState) {
+        let place = TopicPartition::new(TopicName::new("t").unwrap(), Partition(0));
+        let offsets = |commit: Commit| {
+            let offset = |(next, metadata): (i64, &str)| GroupOffset {
+                next_offset: NextOffset(next),
+                leader_epoch: None,
+                metadata: metadata.to_owned(),
+            };
+            Offsets::from_iter(commit.map(|commit| (place.clone(), offset(commit))))
+        };
+        let position = Position {
+            source: place.clone(),
+            target: place.clone(),
+            next_at_source: 70,
+            metadata: "new".to_owned(),
+            next_at_target: Some(50),
+            is_copied: true,
+            is_exact,
+            stored_at_target: None,
+            missing: 0,
+        };
+        let target = AtTarget { current: &offsets(current), ours: &offsets(ours), rewinds, renews: false };
+        let (mut commits, state) = plan(&[position], &target);
+        (commits.pop().map(|(_, offset)| (offset.next_offset.0, offset.metadata)), state)
+    }
+
+    #[test]
+    fn metadata_arrives_with_the_offset_that_it_belongs_to() {
+        for (is_exact, current, expected) in [
+            (true, None, Some("new")),
+            (true, Some((40, "old")), Some("new")),
+            (true, Some((50, "old")), Some("new")),
+            (true, Some((50, "new")), None),
+            (false, None, Some("")),
+            (false, Some((40, "old")), Some("old")),
+            (false, Some((50, "old")), None),
+        ] {
+            let expected = (expected.map(|metadata| (50, metadata.to_owned())), GroupState::Synced);
+            assert_eq!(planned(is_exact, current, current, false), expected, "{is_exact} {current:?}");
+        }
+    }
+
+    #[test]
+    fn commits_of_others_are_replaced_only_on_request() {
+        for (current, state) in
+            [((60, ""), GroupState::Ahead), ((30, "new"), GroupState::InUse), ((50, "newer"), GroupState::InUse)]
+        {
+            let plan = |rewinds| planned(true, Some(current), Some((50, "new")), rewinds);
+            assert_eq!(plan(false), (None, state), "{current:?}");
+            assert_eq!(plan(true), (Some((50, "new".to_owned())), GroupState::Synced), "{current:?}");
+        }
+    }
+}

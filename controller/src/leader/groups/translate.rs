@@ -1,0 +1,262 @@
+//! Translates offsets of the source to offsets of the target. Most are known from marks. The others need a search, which blocks.
+//!
+//! - A result is exact or earlier. What cannot be read is an error, and what does not fit into this look is not known yet.
+//! - Searches get a limited time in each look, so that a slow partition does not delay the groups of others for long.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use common::ids::TopicPartition;
+use common::trail::{Mark, Trail};
+use kafka::admin::{ClusterAdmin, OffsetQuery};
+use kafka::batch::Number;
+use kafka::error::Error;
+
+use super::super::topics::configs::is_compacted;
+use super::places::{Place, Places};
+use super::scan::{Match, Scanner};
+
+/// For how long searches begin in one look: first ones, and repeated ones.
+const SEARCHING_MAX: Duration = Duration::from_secs(3);
+const REPEATING_MAX: Duration = Duration::from_millis(500);
+/// When a comparison is repeated. Compaction can change its result.
+const COMPARE_EVERY: Duration = Duration::from_secs(30);
+/// For how long a partition is left alone after a failed search.
+const RETRY_AFTER: Duration = Duration::from_secs(10);
+
+/// An offset of a source partition.
+type Key = (TopicPartition, i64);
+
+/// An offset to translate.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) struct Question {
+    pub source: TopicPartition,
+    pub next: i64,
+    pub target: TopicPartition,
+    /// The first available offset of the target partition.
+    pub target_start: i64,
+}
+
+/// The translation of an offset.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct Found {
+    /// The place of the next record. The target may have deleted it.
+    pub offset: i64,
+    /// Otherwise, there was too much to compare, and the offset is an earlier one.
+    pub is_exact: bool,
+    /// How many unread records are not at this offset or behind it.
+    pub missing: u64,
+}
+
+pub(super) struct Translator {
+    scanner: Scanner,
+    places: BTreeMap<TopicPartition, Places>,
+    searched: BTreeMap<Key, Searched>,
+    /// The partitions whose last search has failed, and when.
+    failed: BTreeMap<TopicPartition, (Error, Instant)>,
+    /// The partition of the last search. The next look begins after it.
+    turn: Option<TopicPartition>,
+}
+
+struct Searched {
+    found: Found,
+    /// When to search again. A count never changes.
+    due: Option<Instant>,
+}
+
+impl Question {
+    fn key(&self) -> Key {
+        (self.source.clone(), self.next)
+    }
+}
+
+impl Found {
+    fn at(offset: i64) -> Self {
+        Self { offset, is_exact: true, missing: 0 }
+    }
+}
+
+impl Searched {
+    fn compared(found: Found) -> Self {
+        Self { found, due: Some(Instant::now() + COMPARE_EVERY) }
+    }
+}
+
+impl Translator {
+    pub fn new(scanner: Scanner) -> Self {
+        Self { scanner, places: BTreeMap::new(), searched: BTreeMap::new(), failed: BTreeMap::new(), turn: None }
+    }
+
+    /// Learns from the stored offsets of the route.
+    pub fn learn(&mut self, stored: &BTreeMap<TopicPartition, (i64, Trail)>) {
+        self.places.retain(|place, _| stored.contains_key(place));
+        let mut unchanged = BTreeSet::new();
+        for (place, (next_offset, trail)) in stored {
+            if self.places.entry(place.clone()).or_default().learn(*next_offset, trail) {
+                unchanged.insert(place);
+            }
+        }
+        self.searched.retain(|(place, _), _| unchanged.contains(place));
+    }
+
+    /// Whether everything before this source offset is copied.
+    pub fn has_copied(&self, source: &TopicPartition, next: i64) -> bool {
+        self.places.get(source).is_some_and(|places| places.has_copied(next))
+    }
+
+    /// The translation of an offset. `None` if it is not known yet.
+    pub fn get(&self, question: &Question) -> Result<Option<Found>, Error> {
+        match (self.place(question), self.searched.get(&question.key())) {
+            (Place::At(offset), _) => Ok(Some(Found::at(offset))),
+            (_, Some(searched)) => Ok(Some(searched.found)),
+            (_, None) => self.failed.get(&question.source).map_or(Ok(None), |(error, _)| Err(error.clone())),
+        }
+    }
+
+    /// Searches for as many of these offsets as there is time for, and forgets all others.
+    pub fn search(&mut self, questions: &BTreeSet<Question>, target: &dyn ClusterAdmin) {
+        let open: BTreeMap<Key, &Question> = questions
+            .iter()
+            .filter(|question| matches!(self.place(question), Place::Between(..) | Place::Before(_)))
+            .map(|question| (question.key(), question))
+            .collect();
+        self.searched.retain(|key, _| open.contains_key(key));
+        self.failed.retain(|place, _| open.keys().any(|(source, _)| source == place));
+        let now = Instant::now();
+        let (mut new, mut due) = (Vec::new(), Vec::new());
+        for (key, question) in open {
+            match self.searched.get(&key) {
+                None => new.push(question),
+                Some(searched) => due.extend(searched.due.filter(|due| *due <= now).map(|due| (due, question))),
+            }
+        }
+        let served = new.partition_point(|question| Some(&question.source) <= self.turn.as_ref());
+        new.rotate_left(served);
+        due.sort();
+        self.turn = self.search_for(SEARCHING_MAX, new, target);
+        self.search_for(REPEATING_MAX, due.into_iter().map(|(_, question)| question).collect(), target);
+        self.scanner.forget();
+    }
+
+    /// Searches in this order until the time is up. Returns the partition at which that happened.
+    fn search_for(
+        &mut self,
+        time: Duration,
+        questions: Vec<&Question>,
+        target: &dyn ClusterAdmin,
+    ) -> Option<TopicPartition> {
+        let deadline = Instant::now() + time;
+        for question in questions {
+            if self.failed.get(&question.source).is_some_and(|(_, at)| at.elapsed() < RETRY_AFTER) {
+                continue;
+            }
+            let found = match self.place(question) {
+                Place::Between(before, after) => self.count(question, (before, after), deadline, target),
+                Place::Before(first) => self.compare_before(question, first, target).map(Searched::compared).map(Some),
+                Place::At(_) | Place::Unknown => Ok(None),
+            };
+            match found {
+                Ok(searched) => {
+                    self.failed.remove(&question.source);
+                    self.searched.extend(searched.map(|searched| (question.key(), searched)));
+                }
+                Err(error) => drop(self.failed.insert(question.source.clone(), (error, Instant::now()))),
+            }
+            if Instant::now() > deadline {
+                return Some(question.source.clone());
+            }
+        }
+        None
+    }
+
+    fn place(&self, question: &Question) -> Place {
+        self.places.get(&question.source).map_or(Place::Unknown, |places| places.of(question.next))
+    }
+
+    /// Counts the records from a mark on. `None` if there is too much to count at once; the next count continues.
+    fn count(
+        &mut self,
+        question: &Question,
+        (before, after): (Mark, Mark),
+        deadline: Instant,
+        admin: &dyn ClusterAdmin,
+    ) -> Result<Option<Searched>, Error> {
+        let Question { source, next, target, .. } = question;
+        let counted = self.scanner.count(source, before.source..*next, Some(deadline))?;
+        if counted.has_gaps {
+            // The source had more records when they were copied. The next one is behind those that are left.
+            let first = before.target + counted.records.cast_signed();
+            return self.compare_between(question, first, after, admin).map(Searched::compared).map(Some);
+        }
+        let places = self.places.get_mut(source).expect("the marks are from there");
+        let sequence = before.sequence + counted.records;
+        let offset =
+            self.scanner.find_number(target, Number { producer: places.producer, sequence }, (before, after))?;
+        places.add(Mark { source: counted.until, sequence, target: offset });
+        Ok((counted.until == *next).then_some(Searched { found: Found::at(offset), due: None }))
+    }
+
+    /// Searches for a record that this route has copied, from a target offset up to a mark.
+    fn compare_between(
+        &mut self,
+        question: &Question,
+        from: i64,
+        after: Mark,
+        admin: &dyn ClusterAdmin,
+    ) -> Result<Found, Error> {
+        let from = from.max(question.target_start);
+        let (matched, offset) = match self.find(question, from, after, admin)? {
+            Match::At { source, target } => (source, target),
+            Match::None => (after.source, after.target),
+            Match::Unknown => return Ok(Found { is_exact: false, ..Found::at(from) }),
+        };
+        let unread = first_needed(question, (matched, offset), admin)?;
+        let missing = self.scanner.count(&question.source, unread..matched, None)?.records;
+        Ok(Found { missing, ..Found::at(offset) })
+    }
+
+    /// Searches for a record before the first known mark. Another engine or tool may have copied it, or nobody.
+    fn compare_before(&mut self, question: &Question, first: Mark, admin: &dyn ClusterAdmin) -> Result<Found, Error> {
+        let found = self.find(question, question.target_start, first, admin)?;
+        let (unread, offset) = match found {
+            Match::At { source, target } => (first_needed(question, (source, target), admin)?, target),
+            Match::None => (question.next, first.target),
+            Match::Unknown => (question.next, question.target_start),
+        };
+        let counted = self.scanner.count(&question.source, unread..first.source, None)?;
+        // If there is too much to count and no sign of a copy, each further offset counts as a record.
+        let rest = if matches!(found, Match::At { .. }) { 0 } else { first.source.abs_diff(counted.until) };
+        let missing = (counted.records + rest).saturating_sub(first.target.abs_diff(offset));
+        Ok(Found { offset, is_exact: found != Match::Unknown, missing })
+    }
+
+    /// Finds the first unread record at the target, from an offset up to a mark. Its timestamp tells where to begin.
+    fn find(&mut self, question: &Question, from: i64, end: Mark, admin: &dyn ClusterAdmin) -> Result<Match, Error> {
+        let Question { source, next, target, .. } = question;
+        let unread = (source, *next..end.source);
+        if from < end.target
+            && let Some(time @ 0..) = self.scanner.least_time(source, *next..end.source)?
+            && let Some(since) = admin.offsets(&[(target.clone(), OffsetQuery::Time(time))])?.pop().transpose()?
+            && since.0 > from
+        {
+            let found = self.scanner.find_record(unread.clone(), (target, since.0..end.target))?;
+            // If the target sets the timestamps, earlier records can be before that time.
+            if let Match::At { source: matched, .. } = found
+                && (!self.scanner.has_append_time(target, since.0..end.target)?
+                    || self.scanner.count(source, *next..matched, None)?.records == 0)
+            {
+                return Ok(found);
+            }
+        }
+        self.scanner.find_record(unread, (target, from..end.target))
+    }
+}
+
+/// The source offset from which on a group needs all records, if the first one that the target has is at these offsets. Records
+/// that compaction has replaced are not needed.
+fn first_needed(question: &Question, (source, target): (i64, i64), admin: &dyn ClusterAdmin) -> Result<i64, Error> {
+    let is_replaced = source > question.next
+        && target > question.target_start
+        && is_compacted(&admin.topic_configs(std::slice::from_ref(&question.target.topic))?.remove(0)?);
+    Ok(if is_replaced { source } else { question.next })
+}
