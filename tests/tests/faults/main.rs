@@ -22,6 +22,7 @@ mod other_brokers;
 mod provenance;
 mod refused_producers;
 mod switch;
+mod switch_checks;
 mod target_settings;
 mod target_topics;
 mod test_helpers;

@@ -143,6 +143,9 @@ fn groups_continue_exactly_after_a_switch_a_killed_worker_and_a_lost_source() {
     let expected = apps.positions(west, "");
     wait::until_true("the groups are level", PATIENCE, || apps.positions(east, "") == expected);
     west.kill();
+    wait::until_true("a group is unknown, and not missing", PATIENCE, || {
+        fleet.cli(&["group", "describe", "--route", "apps", "app-other"]).stderr.contains("are not known")
+    });
     assert_eq!(fleet.json(&["route", "switch", "apps", "--now"])["missing_records"], 0);
     apps.assert_continue("with a lost source", east, &expected);
 

@@ -1,0 +1,366 @@
+//! `replisome route switch`: moves the work of a route to its target cluster, and prepares the way back.
+//!
+//! ```text
+//! quiet? ──> checks ──> pause ──> still all copied? ──> route back, after the copies ──> done
+//!   └── no: wait   └── a risk: refuse     └── no: resume
+//! ```
+//!
+//! Each step finds out what is done already, so the command can be repeated.
+
+mod checks;
+mod scene;
+
+use std::collections::BTreeSet;
+use std::time::{Duration, Instant};
+
+use common::command;
+use common::ids::RouteName;
+use proto::v1::{
+    AddRouteRequest, ChangeReply, CheckRouteReply, CheckRouteRequest, ListAssignmentsRequest, ListGroupsRequest,
+    ListTopicsRequest, PauseRouteRequest, Route, RouteCheck, Topic,
+};
+use serde::Serialize;
+use tokio::time::sleep;
+use tonic::{Code, Response};
+
+use super::apply::{self, RouteFile, Step, TopicFile};
+use super::attempt::Admin;
+use super::print::Format;
+use super::route::routes;
+use super::route_options::{Options, Provenance};
+use super::{Fleet, print};
+use crate::failure::{Exit, Failure};
+use crate::output;
+use checks::{Accepted, Check, Risk};
+use scene::{Look, Scene, listed};
+
+/// For how long nothing may change before the producers count as stopped. Offsets are stored and read every few seconds.
+const QUIET: Duration = Duration::from_secs(6);
+const LOOK_EVERY: Duration = Duration::from_millis(500);
+/// How long workers may take to give up the partitions of a route.
+const READY_MAX: Duration = Duration::from_secs(60);
+
+#[derive(clap::Args)]
+pub struct SwitchArgs {
+    /// Name of the route
+    name: RouteName,
+    /// Name of the route back [default: NAME-back, or NAME without -back]
+    #[arg(long, value_name = "ROUTE")]
+    back: Option<RouteName>,
+    /// How long to wait until the producers have stopped and everything is copied
+    #[arg(long, value_name = "TIME", default_value = "60s", value_parser = crate::values::duration)]
+    wait: Duration,
+    /// Switch at once, although records may be missing: for a source that is lost
+    #[arg(long, conflicts_with = "wait")]
+    now: bool,
+    /// Switch although a check has found that records can be lost or skipped
+    #[arg(long, value_name = "RISK", value_delimiter = ',')]
+    accept: Vec<Risk>,
+    /// Only print the checks; the exit code is 4 if the switch would wait or stop
+    #[arg(long)]
+    dry_run: bool,
+}
+
+/// The result in JSON output.
+#[derive(Serialize)]
+struct Switched<'a> {
+    cluster: &'a str,
+    back: &'a str,
+    /// As far as known. `None` if an earlier command has switched.
+    missing_records: Option<u64>,
+    /// Empty if an earlier command has switched.
+    partitions: Vec<Copied>,
+    checks: Vec<Check>,
+}
+
+/// How far a partition was copied at least.
+#[derive(Serialize)]
+struct Copied {
+    topic: String,
+    partition: u32,
+    next_offset: Option<i64>,
+}
+
+pub async fn switch(fleet: Fleet, args: SwitchArgs) -> Result<(), Failure> {
+    super::route::check_leader(&fleet).await?;
+    let name = args.name.as_str();
+    let back = args.back.as_ref().map_or_else(|| name_of_way_back(name), ToString::to_string);
+    let routes = routes(&fleet).await?;
+    let find = |name: &str| routes.iter().find(|route| route.name == name && route.state != "leaving").cloned();
+    let missing = || Failure { exit: Exit::NotFound, text: format!("route {name} does not exist") };
+    let route = find(name).ok_or_else(missing)?;
+    let known = find(&back);
+    if Options::of(&route).provenance == Provenance::Header {
+        return Err(Failure::conflict(format!(
+            "route {name} has --provenance header and needs no switch: with a route in the opposite direction, applications can \
+             use both clusters"
+        )));
+    }
+    match &known {
+        Some(known) if (&known.source, &known.target) != (&route.target, &route.source) => {
+            return Err(Failure::conflict(format!("route {back} has other clusters: choose another name with --back")));
+        }
+        Some(known) if known.state != "paused" && !route.switched => {
+            return Err(Failure::conflict(format!("route {back} copies in the opposite direction already")));
+        }
+        None if route.switched => {
+            return Err(Failure::conflict(format!(
+                "route {name} was switched before, and its way back is not route {back}"
+            )));
+        }
+        _ => {}
+    }
+    let (mut last, mut checks, mut refusal) = (None, Vec::new(), None);
+    if !route.switched {
+        let (scene, found, late) = check(&fleet, &route, &args).await?;
+        refusal = late.or_else(|| checks::refusal(&found)).map(|why| format!("{why}; nothing was changed"));
+        (last, checks) = (Some(scene), found);
+    }
+    if !args.dry_run {
+        if !checks.is_empty() {
+            print::table(&checks, 0).lines().for_each(output::note);
+        }
+        if let Some(why) = refusal.take() {
+            return Err(Failure::conflict(why));
+        }
+        if !route.switched {
+            stop(&fleet, &route, args.now).await?;
+            add_way_back(&fleet, &route, &back, known).await?;
+        }
+        add_named_topics(&fleet, name, &back).await?;
+    }
+    let missing_records = last.as_ref().map(|scene| scene.missing);
+    let copied = |((topic, partition), next_offset)| Copied { topic, partition, next_offset };
+    let partitions = last.unwrap_or_default().next.into_iter().map(copied).collect();
+    let switched = Switched { cluster: &route.target, back: &back, missing_records, partitions, checks };
+    match fleet.format {
+        Format::Json => print::json(&switched)?,
+        Format::Table if args.dry_run && !route.switched => output::result(print::table(&switched.checks, 0))?,
+        Format::Table => {
+            let (what, cluster) = (if route.switched { "switched before" } else { "switched" }, &route.target);
+            output::result(format!(
+                "{what}: use cluster {cluster} now; route {back} copies new records to the other cluster"
+            ))?;
+        }
+    }
+    refusal.map_or(Ok(()), |why| Err(Failure::conflict(why)))
+}
+
+/// Waits until the route is quiet, if the flags allow that, and makes all checks. The text tells why the wait was in vain.
+async fn check(
+    fleet: &Fleet,
+    route: &Route,
+    args: &SwitchArgs,
+) -> Result<(Scene, Vec<Check>, Option<String>), Failure> {
+    let (look, late) = match args.now || args.dry_run {
+        true => (look(fleet, route).await?, None),
+        false => wait_until_quiet(fleet, route, args.wait).await?,
+    };
+    let clusters = check_clusters(fleet, &route.name).await?;
+    let checks = checks::list(&look, clusters, &Accepted { risks: &args.accept, now: args.now });
+    Ok((look.scene, checks, late))
+}
+
+async fn check_clusters(fleet: &Fleet, route: &str) -> Result<Vec<RouteCheck>, Failure> {
+    let call = async |mut admin: Admin| match admin.check_route(CheckRouteRequest { name: route.to_owned() }).await {
+        Err(status) if status.code() == Code::Unimplemented => Ok(Response::new(CheckRouteReply::default())),
+        reply => reply,
+    };
+    Ok(fleet.client.read(call).await?.checks)
+}
+
+/// Pauses the route, and waits until no worker writes any more.
+async fn stop(fleet: &Fleet, route: &Route, now: bool) -> Result<(), Failure> {
+    let (name, was_paused) = (&route.name, route.state == "paused");
+    if !was_paused {
+        let reason = format!("switch to cluster {}", route.target);
+        let call = async |mut admin: Admin, context| {
+            let request = PauseRouteRequest { context: Some(context), name: name.clone(), reason: reason.clone() };
+            admin.pause_route(request).await
+        };
+        report(format!("pause route {name}"), fleet.client.change("replisome route list", call).await)?;
+    }
+    let late = format!("workers still copy route {name}: repeat the command after a look at `replisome status`");
+    wait_until(&late, async || Ok(!look(fleet, route).await?.scene.has_workers)).await?;
+    if now { Ok(()) } else { check_paused(fleet, route, was_paused).await }
+}
+
+/// Adds the topics to the way back that its patterns do not select.
+async fn add_named_topics(fleet: &Fleet, route: &str, back: &str) -> Result<(), Failure> {
+    let added: BTreeSet<String> =
+        topics(fleet, back).await?.into_iter().filter(|topic| topic.by_name).map(|topic| topic.topic).collect();
+    for Topic { topic, target_topic, by_name, .. } in topics(fleet, route).await? {
+        if (by_name || topic != target_topic) && !added.contains(&target_topic) {
+            let file = TopicFile { target: Some(topic), start: None };
+            make(fleet, Step::AddTopic(back.to_owned(), target_topic, file)).await?;
+        }
+    }
+    Ok(())
+}
+
+/// Adds the same route in the opposite direction, for the records that the route has not written. It replaces `known`, whose offsets
+/// are from before these records.
+async fn add_way_back(fleet: &Fleet, route: &Route, back: &str, known: Option<Route>) -> Result<(), Failure> {
+    let settings = match known.clone().filter(|known| !known.rename.is_empty()) {
+        Some(known) => apply::of_route(known)?,
+        None => reversed(apply::of_route(route.clone())?, &topics(fleet, &route.name).await?),
+    };
+    // The first source has the originals, perhaps with records that were never copied.
+    let on_delete = known.as_ref().map(|known| Options::of(known).on_delete).unwrap_or_default();
+    let settings = RouteFile { on_delete, ..settings };
+    if settings.include.is_empty() {
+        let update = command!("replisome route update {} --include REGEX --rename TEMPLATE", back);
+        output::note(format!(
+            "note: route {back} will have no patterns, so it finds no new topics; to change that: {update}"
+        ));
+    }
+    if known.is_some() {
+        make(fleet, Step::RemoveRoute(back.to_owned())).await?;
+    }
+    let late = format!("route {back} is still being removed: repeat the command");
+    wait_until(&late, async || Ok(routes(fleet).await?.iter().all(|route| route.name != back))).await?;
+    let request = AddRouteRequest { start: None, way_back_of: route.name.clone(), ..settings.request(back.to_owned()) };
+    report(format!("add route {back}"), apply::add_route(fleet, request).await)
+}
+
+fn name_of_way_back(name: &str) -> String {
+    name.strip_suffix("-back").map_or_else(|| format!("{name}-back"), str::to_owned)
+}
+
+/// A route in the opposite direction. Its patterns select no renamed topics: those are added by name.
+fn reversed(mut route: RouteFile, topics: &[Topic]) -> RouteFile {
+    std::mem::swap(&mut route.source, &mut route.target);
+    if !route.rename.is_empty() || route.include.is_empty() {
+        return RouteFile { include: Vec::new(), exclude: Vec::new(), rename: String::new(), ..route };
+    }
+    let renamed = topics.iter().filter(|topic| topic.topic != topic.target_topic);
+    let names = renamed.flat_map(|topic| [&topic.topic, &topic.target_topic]).map(|name| regex::escape(name));
+    let exclude: BTreeSet<String> = route.exclude.into_iter().chain(names).collect();
+    RouteFile { exclude: exclude.into_iter().collect(), ..route }
+}
+
+async fn make(fleet: &Fleet, step: Step) -> Result<(), Failure> {
+    report(step.to_string(), apply::make(fleet, step).await)
+}
+
+fn report(what: String, outcome: Result<ChangeReply, Failure>) -> Result<(), Failure> {
+    print::notes(&outcome.map_err(|Failure { exit, text }| Failure { exit, text: format!("{what}: {text}") })?);
+    output::note(what);
+    Ok(())
+}
+
+async fn wait_until(late: &str, is_so: impl AsyncFn() -> Result<bool, Failure>) -> Result<(), Failure> {
+    let deadline = Instant::now() + READY_MAX;
+    while !is_so().await? {
+        if Instant::now() > deadline {
+            return Err(Failure::conflict(late));
+        }
+        sleep(LOOK_EVERY).await;
+    }
+    Ok(())
+}
+
+async fn topics(fleet: &Fleet, route: &str) -> Result<Vec<Topic>, Failure> {
+    let request = ListTopicsRequest { route: route.to_owned(), topic: String::new() };
+    let reply = fleet.client.read(async |mut admin| admin.list_topics(request.clone()).await).await?;
+    Ok(reply.topics.into_iter().filter(|topic| topic.state != "leaving").collect())
+}
+
+async fn look(fleet: &Fleet, route: &Route) -> Result<Look, Failure> {
+    let name = &route.name;
+    let partitions = ListAssignmentsRequest { route: name.clone(), ..ListAssignmentsRequest::default() };
+    let partitions = fleet.client.read(async |mut admin| admin.list_assignments(partitions.clone()).await).await?;
+    let groups = ListGroupsRequest { route: name.clone(), group: String::new() };
+    let mut groups = fleet.client.read(async |mut admin| admin.list_groups(groups.clone()).await).await?;
+    let topics = topics(fleet, name).await?;
+    let names = |is_meant: fn(&Topic) -> bool| -> BTreeSet<String> {
+        topics.iter().filter(|topic| is_meant(topic)).map(|topic| topic.topic.clone()).collect()
+    };
+    let mut scene = Scene::new(partitions.assignments, &groups.groups);
+    // A topic that waits can have records without having partitions in the table.
+    scene.waiting = names(|topic| (topic.reason.is_some() || topic.state == "paused") && topic.lag != Some(0));
+    scene.behind.extend(scene.waiting.clone());
+    Ok(Look {
+        scene,
+        keeps_groups: !route.groups.is_empty(),
+        groups_age: groups.age_ms.map(Duration::from_millis),
+        unread: groups.unread.remove(name),
+        groups: groups.groups,
+        shared: names(|topic| topic.foreign_records > 0),
+        damaged: names(|topic| topic.lost_records > 0),
+    })
+}
+
+/// Waits until everything is copied and nothing has changed for a while. Returns the last look, and why the wait was in vain.
+async fn wait_until_quiet(fleet: &Fleet, route: &Route, wait: Duration) -> Result<(Look, Option<String>), Failure> {
+    let (name, deadline) = (&route.name, Instant::now() + wait.max(QUIET));
+    let (mut last, mut since, mut told) = (look(fleet, route).await?.scene, Instant::now(), String::new());
+    loop {
+        sleep(LOOK_EVERY).await;
+        let now = look(fleet, route).await?;
+        let late = if route.state == "paused" && now.scene.missing > 0 {
+            let text = paused_behind(name, &now.scene);
+            return Ok((now, Some(text)));
+        } else if !now.scene.is_level() || now.scene != last {
+            let obstacles = now.scene.obstacles(&last);
+            if !obstacles.is_empty() && told != obstacles {
+                output::note(format!("waiting: {obstacles}"));
+                told.clone_from(&obstacles);
+            }
+            (last, since) = (now.scene.clone(), Instant::now());
+            format!("{obstacles}; stop all producers and consumers, then repeat the command")
+        } else if since.elapsed() < QUIET {
+            continue;
+        } else {
+            // Nothing changes either while the leader cannot read the clusters.
+            let is_read = |found: &Route| found.name == *name && ["running", "paused"].contains(&found.state.as_str());
+            let are_groups_read = now.unread.is_none() && now.groups_age.is_some_and(|age| age < since.elapsed());
+            if routes(fleet).await?.iter().any(is_read) && (!now.keeps_groups || are_groups_read) {
+                return Ok((now, None));
+            }
+            format!("the topics or groups of route {name} were not read in time; if the source is lost, add --now")
+        };
+        if Instant::now() > deadline {
+            return Ok((now, Some(late)));
+        }
+    }
+}
+
+fn paused_behind(route: &str, scene: &Scene) -> String {
+    let topics = listed(&scene.behind);
+    format!(
+        "route {route} is paused, and records of these topics are not at the target: {topics}; resume it first, or add --now"
+    )
+}
+
+/// Checks that no records arrived before the pause took effect. Otherwise they would be left behind.
+async fn check_paused(fleet: &Fleet, route: &Route, was_paused: bool) -> Result<(), Failure> {
+    let deadline = Instant::now() + READY_MAX;
+    loop {
+        let scene = look(fleet, route).await?.scene;
+        if scene.behind.is_empty() {
+            return Ok(());
+        }
+        if scene.missing > 0 || Instant::now() > deadline {
+            if was_paused {
+                return Err(Failure::conflict(paused_behind(&route.name, &scene)));
+            }
+            let topics = listed(&scene.behind);
+            make(fleet, Step::ResumeRoute(route.name.clone())).await?;
+            return Err(Failure::conflict(format!(
+                "records have just arrived in these topics: {topics}; stop their producers"
+            )));
+        }
+        sleep(LOOK_EVERY).await;
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_way_back_of_the_way_back_has_the_first_name() {
+        assert_eq!((name_of_way_back("a"), name_of_way_back("a-back")), ("a-back".to_owned(), "a".to_owned()));
+    }
+}
