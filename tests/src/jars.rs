@@ -25,6 +25,7 @@ pub enum Jars {
     MirrorMaker,
     /// Kafka Connect with MirrorMaker 2.
     Connect,
+    Streams,
 }
 
 impl Jars {
@@ -38,12 +39,14 @@ impl Jars {
         static KAFKA_2_8: OnceLock<PathBuf> = OnceLock::new();
         static MIRROR_MAKER: OnceLock<PathBuf> = OnceLock::new();
         static CONNECT: OnceLock<PathBuf> = OnceLock::new();
+        static STREAMS: OnceLock<PathBuf> = OnceLock::new();
         match self {
             Self::Kafka => KAFKA.get_or_init(|| self.fetch()),
             Self::Kafka24 => KAFKA_2_4.get_or_init(|| self.fetch()),
             Self::Kafka28 => KAFKA_2_8.get_or_init(|| self.fetch()),
             Self::MirrorMaker => MIRROR_MAKER.get_or_init(|| self.fetch()),
             Self::Connect => CONNECT.get_or_init(|| self.fetch()),
+            Self::Streams => STREAMS.get_or_init(|| self.fetch()),
         }
     }
 
@@ -54,7 +57,9 @@ impl Jars {
         command.arg(format!("-Xmx{heap_mib_max}m")).arg("-cp").arg(directory.join("*"));
         let logging = directory.join(self.logging().0);
         match self {
-            Self::Kafka | Self::Connect => command.arg(format!("-Dlog4j2.configurationFile={}", logging.display())),
+            Self::Kafka | Self::Connect | Self::Streams => {
+                command.arg(format!("-Dlog4j2.configurationFile={}", logging.display()))
+            }
             Self::Kafka24 | Self::Kafka28 | Self::MirrorMaker => {
                 command.arg(format!("-Dlog4j.configuration=file:{}", logging.display()))
             }
@@ -83,6 +88,7 @@ impl Jars {
             Self::Kafka28 => "kafka-2.8",
             Self::MirrorMaker => "mirror-maker",
             Self::Connect => "connect",
+            Self::Streams => "streams",
         }
     }
 
@@ -93,12 +99,13 @@ impl Jars {
             Self::Kafka28 => include_str!("../jars/kafka-2.8.xml"),
             Self::MirrorMaker => include_str!("../jars/mirror-maker.xml"),
             Self::Connect => include_str!("../jars/connect.xml"),
+            Self::Streams => include_str!("../jars/streams.xml"),
         }
     }
 
     fn logging(self) -> (&'static str, &'static str) {
         match self {
-            Self::Kafka | Self::Connect => ("log4j2.xml", include_str!("../jars/log4j2.xml")),
+            Self::Kafka | Self::Connect | Self::Streams => ("log4j2.xml", include_str!("../jars/log4j2.xml")),
             Self::Kafka24 | Self::Kafka28 | Self::MirrorMaker => {
                 ("log4j.properties", include_str!("../jars/log4j.properties"))
             }

@@ -277,7 +277,8 @@ impl KafkaCluster {
     pub fn stored_bytes(&self, topic: &str, partition: i32) -> u64 {
         let files = fs::read_dir(self.scratch.path().join(format!("data/{topic}-{partition}"))).expect("list the log");
         let segments = files.flatten().filter(|file| file.path().extension().is_some_and(|ending| ending == "log"));
-        segments.map(|file| file.metadata().expect("read the size of the log").len()).sum()
+        // The broker can delete a segment meanwhile.
+        segments.filter_map(|file| file.metadata().ok()).map(|metadata| metadata.len()).sum()
     }
 
     /// The last lines of the broker's log.

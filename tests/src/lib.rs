@@ -37,4 +37,5 @@ pub mod raw_produce;
 pub mod replicated_cluster;
 pub mod rolling;
 pub mod scratch;
+pub mod tiered_storage;
 pub mod wait;

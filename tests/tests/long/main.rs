@@ -1,5 +1,8 @@
-//! `make test-long`: tests with other programs, namely old brokers, both MirrorMakers and the previous release.
+//! `make test-long`: tests at scale, and with other programs: old brokers, tiered storage, Kafka Streams, both MirrorMakers and the
+//! previous release.
 
+mod kafka_streams;
+mod many_groups;
 mod many_topics;
 mod memory;
 mod migration_manual;
@@ -10,3 +13,4 @@ mod nearest_replica;
 mod old_brokers;
 mod previous_release;
 mod stalls;
+mod tiered_storage;
