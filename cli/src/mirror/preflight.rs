@@ -13,6 +13,7 @@ use common::ids::{Partition, TopicName, TopicPartition};
 use common::offsets::NextOffset;
 use common::plural::counted;
 use common::reason::Side;
+use controller::leader::topics::is_provisional;
 use kafka::admin::OffsetQuery;
 use kafka::clients::Clients;
 use kafka::engines::{self, Wanted};
@@ -67,7 +68,8 @@ pub async fn check<C: Clients>(config: &MirrorConfig, args: &MirrorArgs, clients
         }
         tracing::warn!("{text}; waiting for one");
     }
-    let stored = stored_offsets(config, &source, clients, &topics).await?;
+    let mut stored = stored_offsets(config, &source, clients, &topics).await?;
+    stored.retain(|_, offset| !is_provisional(&parse(offset)));
     if config.needs_stored_offset && stored.is_empty() {
         return Err(Failure::failed(format!(
             "group {} has no offsets, and auto.offset.reset=none allows no other start position: set it to earliest \

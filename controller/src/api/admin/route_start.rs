@@ -15,6 +15,7 @@ use super::super::errors::ApiError;
 use super::super::probes::PATIENCE;
 use super::{clusters, routes};
 use crate::leader::topics::selection::describe;
+use crate::leader::topics::way_back::originals;
 
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 
@@ -80,27 +81,27 @@ pub async fn after_copies(
 
 /// Lets a topic start at its first records, if it waits because its target topic was lost. No worker stores offsets of such a topic.
 pub async fn from_start(api: &Api, route: &RouteName, topic: &TopicName) -> Result<(), ApiError> {
-    let (row, own, source, target) = {
+    let (row, settings, original, source, target) = {
         let leading = api.leading().await?;
         let state = leading.handle.state();
-        let settings = &routes::find(&state, route)?.settings;
+        let settings = routes::find(&state, route)?.settings.clone();
         let unknown = || ApiError::NotFound(format!("there is no topic {topic} on route {route}"));
         let row = state.topics().get(&(route.clone(), topic.clone())).ok_or_else(unknown)?.clone();
-        (
-            row,
-            settings.group.clone(),
-            clusters::find(&state, &settings.source)?,
-            clusters::find(&state, &settings.target)?,
-        )
+        let (source, target) = (clusters::find(&state, &settings.source)?, clusters::find(&state, &settings.target)?);
+        let original = originals(&state, &settings).remove(topic);
+        (row, settings, original, source, target)
     };
+    // The topic that has the records before the stored offsets. A way back can have forgotten it, and leaves that to the operator.
+    let known = row.facts.map(|facts| facts.target_topic_id).or(original);
+    let is_way_back = settings.way_back_of.is_some();
+    let has_records = move |id| known.map_or(!is_way_back, |known| !known.contradicts(id));
     let topics = BTreeSet::from([topic.clone()]);
     let question = move |source: &dyn ClusterAdmin, target: &dyn ClusterAdmin| {
         let found = describe(target, [&row.target].into_iter())?.0.into_values().collect::<Result<Vec<_>, _>>()?;
-        let is_copy = |id| row.facts.is_some_and(|facts| !facts.target_topic_id.contradicts(id));
-        if row.waiting.is_none() || found.into_iter().flatten().any(|found| is_copy(found.id)) {
+        if row.waiting.is_none() || found.into_iter().flatten().any(|found| has_records(found.id)) {
             return Ok(false);
         }
-        store(source, &own, &topics, OffsetQuery::Earliest).map(|()| true)
+        store(source, &settings.group, &topics, OffsetQuery::Earliest).map(|()| true)
     };
     match api.probes.ask_both((source, target), PATIENCE, question).await {
         Ok(true) => Ok(()),

@@ -15,7 +15,7 @@ use std::time::Duration;
 use common::command;
 use common::ids::{TopicId, TopicName};
 use common::plural::counted_with;
-use kafka::acl::Acl;
+use kafka::acl::{Acl, Resource};
 use kafka::admin::ClusterAdmin;
 use kafka::error::{Error, ErrorKind};
 use tokio::time::Instant;
@@ -34,6 +34,8 @@ const CHANGES_MAX: usize = 1_000;
 pub(super) struct Acls {
     looked: Option<Instant>,
     history: History,
+    /// The ids of the source topics at the last look.
+    source_ids: BTreeMap<TopicName, TopicId>,
     /// What was wrong at the last look, and the remedy.
     problems: Vec<(String, String)>,
 }
@@ -57,24 +59,49 @@ struct Follower {
     has_arrived: bool,
 }
 
+/// What a route may change. Names are those of the target.
+#[derive(Default)]
+struct Scope {
+    /// The topics that are being copied, and the selected groups.
+    topics: BTreeSet<String>,
+    groups: BTreeSet<String>,
+    /// Its other topics, such as paused ones. Their applications may have moved to the target.
+    other_topics: BTreeSet<String>,
+    /// The topics that are known to be newer than the switch.
+    new_topics: BTreeSet<String>,
+    /// Whether the target is, or was, a source of ACLs.
+    target_withdraws: bool,
+}
+
 /// The result of a comparison, as ACLs of the target.
 #[derive(PartialEq, Eq, Debug, Default)]
 struct Steps {
     add: Vec<Acl>,
     remove: Vec<Acl>,
-    /// Withdrawn at the source, but not added by the route.
+    /// Withdrawn at the source, but not the route's to remove.
     remaining: Vec<Acl>,
     withheld: Vec<Acl>,
 }
 
 impl Acls {
-    /// Notes the ACLs that the source of a way back has at its start. Needs no answer of the target, which may be lost.
+    /// Notes the ACLs that the source has at first, if the target may have withdrawn some. Needs no answer of the target, which may be
+    /// lost.
     pub fn begin(&mut self, view: &RouteView, source: &dyn ClusterAdmin) {
         if !view.settings.copies_acls {
+            // An operator who switches the copy on asks for all ACLs.
             *self = Self::default();
-        } else if view.settings.way_back_of.is_some() && self.history.withheld.is_none() {
+            self.history.withheld = Some(BTreeSet::new());
+        } else if self.history.withheld.is_none() {
+            let has_past = view.settings.way_back_of.is_some() || view.gets_acls_back && view.surveyed;
             // After a failure, a later read withholds more.
-            self.history.withheld = source.acls().ok().map(Option::unwrap_or_default);
+            let found = if has_past { source.acls() } else { Ok(None) };
+            self.history.withheld = found.ok().map(Option::unwrap_or_default);
+        }
+        // A source with other topics may be a rebuilt one, which has lost its ACLs and withdrawn none.
+        let ids = view.topics.iter().filter_map(|(name, topic)| Some((name.clone(), topic.facts?.source_topic_id)));
+        let before = std::mem::replace(&mut self.source_ids, ids.collect());
+        if before.iter().any(|(topic, id)| self.source_ids.get(topic).is_some_and(|now| now != id)) {
+            self.history.copies.values_mut().for_each(|copy| copy.is_ours = false);
         }
     }
 
@@ -118,15 +145,23 @@ impl Acls {
         };
         let (here, there) = (read(source, "source")?, read(target, "target")?);
         let groups = if view.settings.groups.is_some() { source.groups()? } else { Vec::new() };
-        let wanted = Names::new(&view.settings, topics, &groups, &here).translate(&here);
+        let topics: BTreeMap<_, _> = topics.collect();
+        let names = Names::new(&view.settings, topics.clone().into_iter(), &groups, here.iter().chain(&there));
         let is_way_back = view.settings.way_back_of.is_some() && !has_rebuilt_target(view);
-        let target_withdraws = is_way_back || view.gets_acls_back;
-        if !target_withdraws {
-            self.history.withheld = Some(BTreeSet::new());
-        } else if is_way_back {
-            self.history.withheld.get_or_insert_with(|| here.clone());
+        let others = view.topics.iter().filter(|(name, _)| !topics.contains_key(name)).map(|(_, topic)| &topic.target);
+        let new = topics.iter().filter(|(name, _)| !view.originals.is_empty() && !view.originals.contains_key(**name));
+        let scope = Scope {
+            topics: topics.values().map(ToString::to_string).collect(),
+            groups: names.groups().cloned().collect(),
+            other_topics: others.chain(&view.removed_topics).map(ToString::to_string).collect(),
+            new_topics: new.map(|(_, target)| target.to_string()).collect(),
+            target_withdraws: is_way_back || view.gets_acls_back,
+        };
+        match scope.target_withdraws {
+            true => _ = self.history.withheld.get_or_insert_with(|| here.clone()),
+            false => self.history.withheld = Some(BTreeSet::new()),
         }
-        let mut steps = self.history.compare(&here, &there, wanted, target_withdraws);
+        let mut steps = self.history.compare(&here, &there, names.translate(&here), &scope);
         let mut tell = |acls: &[Acl], what: &str| {
             let text = format!("{} at the target: {}", counted(acls, what), examples(acls));
             look.events.push(NewEvent::new(EventKind::Topic, text).on_route(&view.route));
@@ -146,7 +181,7 @@ impl Acls {
         let remaining = (
             format!("{} at cluster {source}, but not at cluster {target}", counted(&steps.remaining, "withdrawn")),
             format!(
-                "the route removes only ACLs that it is known to have added; remove these with kafka-acls; to list them: {plan}"
+                "the route removes only ACLs that it is known to have added, for what it copies now; unless they are intended, remove these with kafka-acls; to list them: {plan}"
             ),
             steps.remaining,
         );
@@ -163,31 +198,31 @@ impl Acls {
 }
 
 impl History {
-    /// Compares both clusters. `wanted` has the ACLs for the target with those that they follow. With `target_withdraws`, an ACL that
-    /// has left the target is not added again.
+    /// Compares both clusters. `wanted` has the ACLs for the target with those that they follow.
     fn compare(
         &mut self,
         source: &BTreeSet<Acl>,
         target: &BTreeSet<Acl>,
         wanted: BTreeMap<Acl, &Acl>,
-        target_withdraws: bool,
+        scope: &Scope,
     ) -> Steps {
         let withheld = self.withheld.get_or_insert_default();
         for (_, gone) in self.copies.extract_if(.., |acl, _| !target.contains(acl)) {
-            withheld.extend((gone.has_arrived && target_withdraws).then_some(gone.of));
+            withheld.extend((gone.has_arrived && scope.target_withdraws).then_some(gone.of));
         }
         withheld.retain(|acl| source.contains(acl));
         let mut steps = Steps::default();
         for (acl, copy) in &mut self.copies {
             copy.has_arrived = true;
             if !source.contains(&copy.of) && !wanted.contains_key(acl) {
-                if copy.is_ours { &mut steps.remove } else { &mut steps.remaining }.push(acl.clone());
+                if copy.is_ours && scope.may_remove(acl) { &mut steps.remove } else { &mut steps.remaining }
+                    .push(acl.clone());
             }
         }
         let index = Index::of(target);
         for (acl, of) in wanted {
             let has_arrived = target.contains(&acl);
-            if !has_arrived && withheld.contains(of) {
+            if !has_arrived && withheld.contains(of) && !scope.is_new(&acl) {
                 steps.withheld.extend((!index.covers(&acl)).then_some(acl));
                 continue;
             }
@@ -209,6 +244,22 @@ impl History {
         for acl in acls {
             self.copies.entry(acl.clone()).and_modify(|copy| copy.has_arrived = true);
         }
+    }
+}
+
+impl Scope {
+    fn may_remove(&self, acl: &Acl) -> bool {
+        let concerns =
+            |names: &BTreeSet<String>| names.range(acl.name.clone()..).next().is_some_and(|name| acl.applies_to(name));
+        match acl.resource {
+            Resource::Topic => concerns(&self.topics) && !concerns(&self.other_topics),
+            _ => concerns(&self.groups),
+        }
+    }
+
+    /// Whether the target cannot have withdrawn the ACL before the switch.
+    fn is_new(&self, acl: &Acl) -> bool {
+        acl.resource == Resource::Topic && !acl.is_prefix && self.new_topics.contains(&acl.name)
     }
 }
 
@@ -239,7 +290,8 @@ mod tests {
 
     fn compare(history: &mut History, source: &[&str], target: &[&str], target_withdraws: bool) -> Steps {
         let source = acls(source);
-        history.compare(&source, &acls(target), names("orders", &source).translate(&source), target_withdraws)
+        let scope = Scope { topics: ["orders".to_owned()].into(), target_withdraws, ..Scope::default() };
+        history.compare(&source, &acls(target), names("orders", &source).translate(&source), &scope)
     }
 
     fn list(texts: &[&str]) -> Vec<Acl> {
@@ -261,8 +313,24 @@ mod tests {
         let history = &mut History::default();
         compare(history, &[APP], &[], false);
         assert_eq!(compare(history, &["app topic *"], &[APP], false), Steps::default());
-        assert_eq!(history.compare(&acls(&["app topic *"]), &acls(&[APP]), BTreeMap::new(), false), Steps::default());
+        let paused = Scope {
+            topics: ["other".to_owned()].into(),
+            other_topics: ["orders".to_owned()].into(),
+            ..Scope::default()
+        };
+        let steps = history.compare(&acls(&[]), &acls(&[APP]), BTreeMap::new(), &paused);
+        assert_eq!(steps, Steps { remaining: list(&[APP]), ..Steps::default() });
+        assert!(!paused.may_remove(&list(&["app topic o+"])[0]), "the prefix is also for the paused topic");
         assert_eq!(compare(history, &[], &[APP], false).remove, list(&[APP]));
+    }
+
+    #[test]
+    fn a_way_back_gives_old_acls_to_a_new_topic() {
+        let source = acls(&["app topic *"]);
+        let mut history = History { withheld: Some(source.clone()), ..History::default() };
+        let scope = Scope { new_topics: ["orders".to_owned()].into(), target_withdraws: true, ..Scope::default() };
+        let steps = history.compare(&source, &acls(&[]), names("orders", &source).translate(&source), &scope);
+        assert_eq!(steps.add, list(&[APP]));
     }
 
     #[test]

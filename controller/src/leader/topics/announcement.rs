@@ -7,14 +7,17 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use common::identity::{Identity, Owner, StoredBy, StoredOffset};
-use common::ids::{SessionId, TopicId, TopicName, TopicPartition};
+use common::ids::{Epoch, SessionId, TopicId, TopicName, TopicPartition};
 use common::offsets::{Position, StartPosition};
 use kafka::admin::OffsetQuery;
-use kafka::error::{Error, ErrorKind};
+use kafka::error::Error;
+use kafka::offsets::GroupOffset;
 
 use super::clusters::RouteClients;
-use super::look::Findings;
+use super::look::{Findings, parse};
 use super::view::RouteView;
+use super::way_back::offsets;
+use crate::state::TopicFacts;
 use crate::state::command::Finding;
 
 /// A session id begins with the time in 48 bits (ULID). They are zero in an announcement.
@@ -30,8 +33,13 @@ pub(super) fn is_announced(owner: Owner) -> bool {
     owner.session < SessionId::from_number(1 << (u128::BITS - TIME_BITS))
 }
 
-/// Announces the topics that are ready and `is_new`, and returns them. A partition that cannot be announced is left to its claim, which
-/// reports the reason.
+/// Whether an offset was announced for a partition that had none. It counts as missing: a mirror that only waited has not begun.
+pub fn is_provisional(stored: &StoredOffset) -> bool {
+    stored.owner().is_some_and(|owner| owner.epoch == Epoch(0) && is_announced(owner))
+}
+
+/// Announces the topics that are ready and `is_new`, and returns them. Offsets of other tools and foreign offsets stay as they are. A
+/// refusal is left to the claim, which reports the reason.
 ///
 /// # Errors
 /// If the source does not answer.
@@ -39,60 +47,54 @@ pub(super) fn store(
     view: &RouteView,
     clients: &mut RouteClients,
     session: SessionId,
-    stored: &BTreeMap<TopicPartition, StoredOffset>,
     findings: &Findings,
     is_new: impl Fn(&TopicName) -> bool,
 ) -> Result<BTreeSet<TopicName>, Error> {
-    let (mut topics, mut offsets, mut queries, mut owners) = (BTreeSet::new(), Vec::new(), Vec::new(), Vec::new());
-    let at = |next_offset, identity| StoredOffset {
-        position: Position::at(next_offset),
-        trail: None,
-        stored_by: StoredBy::Us(identity),
-    };
+    let mut new = BTreeMap::new();
     for (topic, finding) in findings.iter().filter(|(topic, _)| is_new(topic)) {
         let Finding::Ready { facts, new_partitions, .. } = finding else { continue };
         // The other mirror recognises a topic by its ids.
-        if facts.source_topic_id == TopicId::NONE || facts.target_topic_id == TopicId::NONE {
-            continue;
-        }
-        topics.insert(topic.clone());
-        for (partition, new) in new_partitions {
-            let place = TopicPartition::new(topic.clone(), *partition);
-            let stored = stored.get(&place);
-            let identity = Identity {
-                fleet: view.fleet.clone(),
-                route_incarnation: view.incarnation,
-                source_topic_id: facts.source_topic_id,
-                target_topic_id: facts.target_topic_id,
-                owner: Owner { epoch: stored.map(StoredOffset::epoch).unwrap_or_default(), session },
-            };
-            match (stored, new.start) {
-                (Some(stored), _) if identity.mismatch(&stored.stored_by, view.incarnation).is_some() => {}
-                (Some(stored), _) => {
-                    offsets.push((place, StoredOffset { stored_by: StoredBy::Us(identity), ..stored.clone() }.into()));
-                }
-                (None, StartPosition::Offset(offset)) => offsets.push((place, at(offset, identity).into())),
-                (None, StartPosition::Earliest) => {
-                    queries.push((place, OffsetQuery::Earliest));
-                    owners.push(identity);
-                }
-                (None, StartPosition::Latest | StartPosition::Time(_)) => {}
-            }
+        if facts.source_topic_id != TopicId::NONE && facts.target_topic_id != TopicId::NONE {
+            new.extend(
+                new_partitions.iter().map(|(at, new)| (TopicPartition::new(topic.clone(), *at), (facts, new.start))),
+            );
         }
     }
-    if !queries.is_empty() {
-        let starts = unless_refused(clients.source.offsets(&queries))?;
-        let found = queries.into_iter().zip(owners).zip(starts);
-        offsets.extend(found.filter_map(|(((place, _), owner), start)| Some((place, at(start.ok()?, owner).into()))));
+    if new.is_empty() {
+        return Ok(BTreeSet::new());
     }
-    if !offsets.is_empty() {
-        let outcomes = unless_refused(clients.offsets.commit(&offsets))?;
-        outcomes.into_iter().try_for_each(unless_refused)?;
+    let places: Vec<TopicPartition> = new.keys().cloned().collect();
+    let earliest = unless_refused(offsets(&*clients.source, places.iter().cloned(), OffsetQuery::Earliest))?;
+    // Read last: a mirror with the same group may just have stored its final offsets.
+    let stored = clients.offsets.read(&places)?;
+    let announce = |((place, (facts, start)), stored): ((TopicPartition, (&TopicFacts, _)), Option<GroupOffset>)| {
+        let stored = stored.map(|offset| parse(&offset)).filter(|stored| !is_provisional(stored));
+        let identity = Identity {
+            fleet: view.fleet.clone(),
+            route_incarnation: view.incarnation,
+            source_topic_id: facts.source_topic_id,
+            target_topic_id: facts.target_topic_id,
+            owner: Owner { epoch: stored.as_ref().map(StoredOffset::epoch).unwrap_or_default(), session },
+        };
+        let is_own = |stored: &StoredOffset| {
+            stored.owner().is_some() && identity.mismatch(&stored.stored_by, view.incarnation).is_none()
+        };
+        let (position, trail) = match (stored, start) {
+            (Some(stored), _) => is_own(&stored).then_some((stored.position, stored.trail))?,
+            (None, StartPosition::Offset(offset)) => (Position::at(offset), None),
+            (None, StartPosition::Earliest) => (Position::at(earliest.get(&place)?.clone().ok()?), None),
+            (None, StartPosition::Latest | StartPosition::Time(_)) => return None,
+        };
+        Some((place, StoredOffset { position, trail, stored_by: StoredBy::Us(identity) }.into()))
+    };
+    let announced: Vec<(TopicPartition, GroupOffset)> = new.into_iter().zip(stored).filter_map(announce).collect();
+    if !announced.is_empty() {
+        unless_refused(clients.offsets.commit(&announced))?.into_iter().try_for_each(unless_refused)?;
     }
-    Ok(topics)
+    Ok(places.into_iter().map(|place| place.topic).collect())
 }
 
-/// Keeps only the errors of a cluster that does not answer.
+/// Keeps only the errors that may pass.
 fn unless_refused<T: Default>(answer: Result<T, Error>) -> Result<T, Error> {
-    answer.or_else(|error| if error.kind == ErrorKind::Unreachable { Err(error) } else { Ok(T::default()) })
+    answer.or_else(|error| if error.is_retryable() { Err(error) } else { Ok(T::default()) })
 }

@@ -66,7 +66,7 @@ impl Creator {
             Err(error) if error.is_retryable() => return,
             defaults => defaults.ok(),
         };
-        let mut rest = &missing[..];
+        let (mut rest, mut is_first) = (&missing[..], true);
         while !rest.is_empty() && look.may_change() {
             let batch;
             (batch, rest) = rest.split_at(batch_length(rest));
@@ -75,8 +75,11 @@ impl Creator {
             let outcomes = each(clients.target.create_topics(&new), new.len());
             for ((one, selection), outcome) in selected.into_iter().zip(outcomes) {
                 let outcome = match outcome {
-                    Err(error) if error.kind == ErrorKind::InvalidConfig && !look.may_change() => continue,
                     Err(error) if error.kind == ErrorKind::InvalidConfig => {
+                        // The request alone may have taken all the time of the look.
+                        if !std::mem::take(&mut is_first) && !look.may_change() {
+                            continue;
+                        }
                         create_alone(&*clients.target, one, &selection)
                     }
                     outcome => outcome.map(|()| Vec::new()),

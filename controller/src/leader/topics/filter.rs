@@ -65,11 +65,11 @@ impl NameMatcher {
 
     /// Whether the topic belongs to the route. One that is undecided does, and waits. Kafka's own topics never do.
     pub fn matches(&self, topic: &TopicName) -> bool {
-        !topic.is_internal() && self.matches_name(topic.as_str())
+        !topic.is_internal() && self.selects(topic.as_str()) != Ok(false)
     }
 
     pub fn matches_name(&self, name: &str) -> bool {
-        self.selects(name) != Ok(false)
+        self.selects(name) == Ok(true)
     }
 
     /// The name at the target of a topic that no operator named: see `RouteSettings::rename`. `None` if that is no valid name, or

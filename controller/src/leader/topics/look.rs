@@ -197,7 +197,7 @@ impl Looker {
         way_back::check(view, clients, &topics, &answers.stored, &mut findings, &mut look)?;
         if let Some(session) = self.opposite.session() {
             let new = |topic: &TopicName| view.facts(topic).is_none() && !self.opposite.has_announced(topic);
-            let announced = announcement::store(view, clients, session, &answers.stored, &findings, new)?;
+            let announced = announcement::store(view, clients, session, &findings, new)?;
             self.opposite.announced(announced);
         }
         self.search_opposite(view, clients, &topics, &answers);
@@ -414,8 +414,7 @@ impl Looker {
                 }
                 all => all?,
             };
-            let stored: BTreeMap<_, _> =
-                all.into_iter().map(|(partition, offset)| (partition, parse(&offset))).collect();
+            let stored = parsed(all);
             let is_fresh = is_first_start(stored.values());
             let ends = match view.settings.start {
                 StartPosition::Latest if is_fresh => ends(&*clients.source, partitions)?,
@@ -426,7 +425,7 @@ impl Looker {
             return Ok(stored);
         }
         let read = if partitions.is_empty() { Vec::new() } else { read(clients, partitions)? };
-        Ok(read.into_iter().map(|(partition, offset)| (partition, parse(&offset))).collect())
+        Ok(parsed(read))
     }
 
     /// All facts about a topic of the source.
@@ -606,6 +605,12 @@ fn read(
     Ok(partitions.iter().cloned().zip(read).filter_map(|(partition, offset)| Some((partition, offset?))).collect())
 }
 
-fn parse(offset: &GroupOffset) -> StoredOffset {
+/// The offsets from which copying continues.
+fn parsed(offsets: Vec<(TopicPartition, GroupOffset)>) -> BTreeMap<TopicPartition, StoredOffset> {
+    let parsed = offsets.into_iter().map(|(partition, offset)| (partition, parse(&offset)));
+    parsed.filter(|(_, stored)| !announcement::is_provisional(stored)).collect()
+}
+
+pub(super) fn parse(offset: &GroupOffset) -> StoredOffset {
     StoredOffset::parse(offset.next_offset, offset.leader_epoch, &offset.metadata)
 }

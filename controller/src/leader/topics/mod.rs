@@ -64,6 +64,7 @@ use crate::state::{Cause, Command, Effect, Life, Move, Outcome, Slot, State, Ste
 use look::{Look, Looker, Memory};
 use view::{RouteView, Wishes};
 
+pub use announcement::is_provisional;
 pub use clusters::ClusterAccess;
 pub use filter::{NameMatcher, Undecided};
 

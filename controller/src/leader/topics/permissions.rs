@@ -24,11 +24,12 @@ impl Names {
     pub fn new<'a>(
         settings: &RouteSettings,
         topics: impl Iterator<Item = (&'a TopicName, &'a TopicName)>,
-        groups: &[String],
-        acls: &BTreeSet<Acl>,
+        groups: &'a [String],
+        acls: impl IntoIterator<Item = &'a Acl>,
     ) -> Self {
         let matcher = settings.groups.as_ref().and_then(|filter| NameMatcher::new(filter).ok());
-        let named = acls.iter().filter(|acl| acl.resource == Resource::Group && !acl.is_prefix && acl.name != WILDCARD);
+        let named =
+            acls.into_iter().filter(|acl| acl.resource == Resource::Group && !acl.is_prefix && acl.name != WILDCARD);
         let selected = groups.iter().chain(named.map(|acl| &acl.name)).filter(|group| {
             !group.starts_with(OWN_GROUPS) && matcher.as_ref().is_some_and(|matcher| matcher.selects(group) == Ok(true))
         });
@@ -36,6 +37,10 @@ impl Names {
             topics: topics.map(|(topic, target)| (topic.to_string(), target.to_string())).collect(),
             groups: selected.map(|group| (group.clone(), group.clone())).collect(),
         }
+    }
+
+    pub fn groups(&self) -> impl Iterator<Item = &String> {
+        self.groups.keys()
     }
 
     /// The same from the view of the other cluster.

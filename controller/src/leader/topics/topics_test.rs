@@ -340,4 +340,12 @@ async fn a_mirror_announces_a_topic_where_it_starts_before_a_worker_gets_it() {
     let GroupOffset { next_offset, metadata, .. } = fleet.source.group_offset(GROUP, "a", 0).unwrap();
     let owner = StoredOffset::parse(next_offset, None, &metadata).owner().unwrap();
     assert_eq!((next_offset, owner.epoch, is_announced(owner)), (NextOffset(1), Epoch(0), true));
+
+    let clusters = (fleet.source.clone(), fleet.target.clone());
+    drop(fleet);
+    clusters.0.append_text("a", 0, "k", "new", 1);
+    let fleet = lead_mirror(clusters, settings()).await;
+    fleet.until(|state| state.slots().len() == 1).await;
+    let announced = fleet.source.group_offset(GROUP, "a", 0).unwrap().next_offset;
+    assert_eq!(announced, NextOffset(2), "a mirror that has claimed nothing starts at the latest record again");
 }

@@ -99,7 +99,6 @@ pub(super) fn check(
                 continue;
             }
             (Err(error), _) | (_, Err(error)) => format!("cannot be checked ({error})"),
-            _ if view.settings.accept_foreign_offsets => continue,
             _ if original.is_some() => "was created again and has records".to_owned(),
             _ => "cannot be recognised without the switched route".to_owned(),
         };
@@ -118,7 +117,7 @@ pub(super) fn check(
 }
 
 /// One offset of each partition, or why it is unknown.
-fn offsets(
+pub(super) fn offsets(
     admin: &dyn ClusterAdmin,
     places: impl Iterator<Item = TopicPartition>,
     query: OffsetQuery,
