@@ -196,6 +196,10 @@ fn wrong_unit(timestamp: i64) -> Option<&'static str> {
     units.into_iter().find(|(per_second, _)| DATES.contains(&(timestamp / per_second))).map(|(_, unit)| unit)
 }
 
+/// The way out if the stored offset cannot be used.
+const DECIDE: &str = "decide where to continue: `kafka-consumer-groups --reset-offsets --bootstrap-server SOURCE --group GROUP \
+                      --topic TOPIC:PARTITION --to-offset OFFSET --execute`";
+
 impl fmt::Display for Reason {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
@@ -254,19 +258,18 @@ impl fmt::Display for Reason {
             Self::OutOfRange { next, log_start, log_end } if next < log_start => write!(
                 f,
                 "the source deleted offsets {next} to {} before they were copied: {} offsets are gone, the source now \
-                 holds {log_start} to {log_end}; decide with kafka-consumer-groups --reset-offsets",
+                 holds {log_start} to {log_end}; {DECIDE}",
                 log_start.0 - 1,
                 log_start.0 - next.0
             ),
             Self::OutOfRange { next, log_start, log_end } => write!(
                 f,
-                "next offset {next} lies past the end of the source, which holds {log_start} to {log_end}; decide with \
-                 kafka-consumer-groups --reset-offsets"
+                "next offset {next} lies past the end of the source, which holds {log_start} to {log_end}; {DECIDE}"
             ),
             Self::Truncated { next, log_end } => write!(
                 f,
                 "the source lost records that were copied before offset {next} (an unclean leader election), its log now \
-                 ends at {log_end}; decide with kafka-consumer-groups --reset-offsets"
+                 ends at {log_end}; {DECIDE}"
             ),
             Self::Superseded { epoch, session: Some(session) } => {
                 write!(f, "session {session} took the partition over under epoch {epoch}")
@@ -279,8 +282,8 @@ impl fmt::Display for Reason {
             }
             Self::TooFewPartitions { topic, source, target } => write!(
                 f,
-                "the target topic's partitions are {target}, the source's {source}; add them with kafka-topics \
-                 --bootstrap-server TARGET --alter --topic {topic} --partitions {source}"
+                "the target topic's partitions are {target}, the source's {source}; add them with `kafka-topics \
+                 --bootstrap-server TARGET --alter --topic {topic} --partitions {source}`"
             ),
             Self::Unreachable { side, error } => write!(f, "trouble with the {side} cluster: {error}"),
             Self::Waiting { text } => f.write_str(text),
@@ -289,7 +292,7 @@ impl fmt::Display for Reason {
                 f,
                 "a transaction at the source has been open for {seconds} s or longer and blocks all records from offset \
                  {from} on; brokers abort it after the producer's transaction.timeout.ms, unless it hangs: see \
-                 kafka-transactions --bootstrap-server SOURCE find-hanging --topic TOPIC"
+                 `kafka-transactions --bootstrap-server SOURCE find-hanging --topic TOPIC`"
             ),
         }
     }

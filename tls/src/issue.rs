@@ -29,11 +29,11 @@ const BEFORE: Duration = Duration::hours(1);
 
 #[derive(Debug, thiserror::Error)]
 pub enum IssueError {
-    #[error("{} exists already: issue further certificates with `replisome tls issue`, or name another folder", .0.display())]
+    #[error("{} exists already: name another folder, or issue further certificates: `replisome tls issue DIR MEMBER`", .0.display())]
     Exists(PathBuf),
     #[error("{} cannot be {done}: {error}", path.display())]
     File { path: PathBuf, done: &'static str, error: io::Error },
-    #[error("{} is not an authority's certificate or key: {why}; `replisome tls init` creates an authority", path.display())]
+    #[error("{} is not an authority's certificate or key: {why}; to create an authority: `replisome tls init DIR`", path.display())]
     Authority { path: PathBuf, why: String },
     #[error("cannot create a certificate: {0}")]
     Failed(#[from] rcgen::Error),

@@ -126,7 +126,7 @@ async fn a_change_without_an_answer_has_an_unknown_outcome_and_a_read_none() {
     let controller = Fake::start(|_| Status::deadline_exceeded("no quorum")).await;
     let failure = change(&client(&[&controller.address])).await;
     assert_eq!(failure.exit, Exit::Unknown);
-    for text in ["outcome unknown", &controller.address, "no quorum", "find out with: replisome topic list"] {
+    for text in ["outcome unknown", &controller.address, "no quorum", "find out with: `replisome topic list`"] {
         assert!(failure.text.contains(text), "{text:?} is not in: {failure}");
     }
     assert_eq!(read(&client(&[&controller.address])).await.exit, Exit::NoController);

@@ -77,12 +77,12 @@ impl From<Token> for TokenRow {
 }
 
 impl Row for TokenRow {
-    const COLUMNS: &'static [&'static str] = &["NAME", "ROLE", "STATE", "EXPIRES", "CREATED?", "CREATED BY?"];
+    const COLUMNS: &'static [&'static str] = &["NAME", "ROLE", "EXPIRES", "CREATED?", "CREATED BY?", "STATE"];
 
     fn cells(&self) -> Vec<String> {
         let Self { name, role, created, created_by, expires, expired } = self;
         let state = if *expired { "expired" } else { "valid" };
-        [name, role, state, expires, created, created_by].map(str::to_owned).to_vec()
+        [name, role, expires, created, created_by, state].map(str::to_owned).to_vec()
     }
 }
 
@@ -142,7 +142,7 @@ mod tests {
 
     #[test]
     fn a_token_past_its_time_is_shown_as_expired() {
-        let state = |expires_ms| TokenRow::from(Token { expires_ms, ..Token::default() }).cells().remove(2);
+        let state = |expires_ms| TokenRow::from(Token { expires_ms, ..Token::default() }).cells().remove(5);
         assert_eq!([state(1), state(Timestamp::MAX.as_millisecond())], ["expired", "valid"]);
     }
 }

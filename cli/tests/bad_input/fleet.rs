@@ -63,7 +63,7 @@ fn an_unanswered_change_has_an_unknown_outcome() {
     let address = silent.local_addr().expect("bound").to_string();
     // The kernel accepts the connection, but no process answers.
     let add = ["topic", "add", "--route", "west-east", "orders", "--timeout", "1500ms"];
-    let texts = ["outcome unknown", &address, "find out with: replisome topic describe --route west-east orders"];
+    let texts = ["outcome unknown", &address, "find out with:\n    replisome topic describe --route west-east orders"];
     fails(&at(&address, &add), 5, &texts);
     fails(&at(&address, &["topic", "list", "--timeout", "1500ms"]), 6, &[&address]);
 }

@@ -34,7 +34,7 @@ impl Certificates {
         let problem = |(member, life): &(Member, Life)| {
             let what = format!("the certificate of {member} {}", tls::expiry(*life, now)?);
             let remedy =
-                format!("replace tls.crt and tls.key there, for example with: replisome tls issue DIR {member}");
+                format!("replace tls.crt and tls.key there, for example with: `replisome tls issue DIR {member}`");
             Some(Problem { what, remedy })
         };
         self.all().values().filter_map(problem).collect()

@@ -24,8 +24,8 @@ pub enum ApiError {
     NotLeading(String),
     /// The change may or may not have been applied.
     #[error(
-        "the outcome is unknown: {0}; the change may be applied, now or later: check `replisome event list`, or repeat \
-         the command, which is safe"
+        "the outcome is unknown: {0}; the change may be applied, now or later: repeat the command, which is safe, or \
+         check: `replisome event list`"
     )]
     Unknown(String),
 }

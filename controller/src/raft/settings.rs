@@ -108,7 +108,7 @@ pub enum OpenError {
     /// sled cannot open the log.
     #[error(
         "the log in the data directory {0} is damaged ({what}): to check and repair it without deleting anything, run \
-         replisome controller repair --config FILE with this controller's file", dir.display()
+         `replisome controller repair --config FILE` with this controller's file", dir.display()
     )]
     Damaged {
         dir: PathBuf,

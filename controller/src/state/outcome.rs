@@ -60,39 +60,39 @@ pub enum Rejection {
     UnknownWorker(WorkerId),
     #[error("session {0} is not registered")]
     UnknownSession(SessionId),
-    #[error("cluster {0} exists with other properties; to change them: replisome cluster update {0}")]
+    #[error("cluster {0} exists with other properties; to change them: `replisome cluster update {0}`")]
     ClusterDiffers(ClusterName),
     #[error(
-        "cluster {cluster} is used by route {route}; remove the route first: replisome route remove {route} \
-         --keep-offsets"
+        "cluster {cluster} is used by route {route}; remove the route first: `replisome route remove {route} \
+         --keep-offsets`"
     )]
     ClusterInUse { cluster: ClusterName, route: RouteName },
     /// The offsets of a removed route are not deleted yet.
     #[error(
         "the offsets of removed route {route} are not deleted from cluster {cluster} yet; try again later, or keep \
-         them: replisome route remove {route} --keep-offsets"
+         them: `replisome route remove {route} --keep-offsets`"
     )]
     OffsetsPending {
         route: RouteName,
         /// The source cluster of the removed route.
         cluster: ClusterName,
     },
-    #[error("route {0} exists with other settings; to change them: replisome route update {0}")]
+    #[error("route {0} exists with other settings; to change them: `replisome route update {0}`")]
     RouteDiffers(RouteName),
     #[error(
         "topic {topic} exists on route {route} with another target or start; to change them, remove it first: \
-         replisome topic remove --route {route} {topic}"
+         `replisome topic remove --route {route} {topic}`"
     )]
     TopicDiffers { route: RouteName, topic: TopicName },
     #[error("cluster {0} has been changed meanwhile; try again")]
     ClusterChanged(ClusterName),
     #[error("route {0} has been changed meanwhile; try again")]
     RouteChanged(RouteName),
-    #[error("token {0} exists; revoke it first, or use another name: replisome token revoke {0}")]
+    #[error("token {0} exists; revoke it first, or use another name: `replisome token revoke {0}`")]
     TokenExists(MemberName),
     #[error("there is no token {0}")]
     UnknownToken(MemberName),
-    #[error("there are too many tokens; revoke some: replisome token list")]
+    #[error("there are too many tokens; revoke some: `replisome token list`")]
     TooManyTokens,
     #[error("source and target of route {0} are the same cluster")]
     SameCluster(RouteName),
@@ -100,7 +100,7 @@ pub enum Rejection {
     RouteLeaving(RouteName),
     /// The topic is being removed, or an operator removed it.
     #[error(
-        "topic {topic} was removed from route {route}; to copy it again: replisome topic add --route {route} {topic}"
+        "topic {topic} was removed from route {route}; to copy it again: `replisome topic add --route {route} {topic}`"
     )]
     TopicRemoved { route: RouteName, topic: TopicName },
     #[error("topic {other} already writes to target topic {target}; choose another --target")]
@@ -135,22 +135,22 @@ pub enum Rejection {
     SessionEnded(SessionId),
     /// During a hold, missing workers keep their partitions.
     #[error(
-        "session {0} keeps its partitions while many workers are missing; to reassign them now: replisome worker \
-         release-hold"
+        "session {0} keeps its partitions while many workers are missing; to reassign them now: `replisome worker \
+         release-hold`"
     )]
     MovesHeld(SessionId),
     #[error("session {0} is draining")]
     SessionDraining(SessionId),
-    #[error("worker {0} is draining; if an operator drained it: replisome worker undrain {0}")]
+    #[error("worker {0} is draining; if an operator drained it: `replisome worker undrain {0}`")]
     WorkerDraining(WorkerId),
     /// The worker is still registered.
     #[error(
-        "worker {0} is registered; stop its process first, or only take its partitions away: replisome \
-         worker drain {0}"
+        "worker {0} is registered; stop its process first, or only take its partitions away: `replisome \
+         worker drain {0}`"
     )]
     WorkerPresent(WorkerId),
     /// The worker has no session.
-    #[error("worker {0} is not registered; start it, or choose another one: replisome worker list")]
+    #[error("worker {0} is not registered; start it, or choose another one: `replisome worker list`")]
     WorkerAbsent(WorkerId),
     /// The worker is in another pool than the route.
     #[error(
@@ -160,8 +160,8 @@ pub enum Rejection {
     OtherPool { worker: WorkerId, of_worker: PoolName, route: RouteName, of_route: PoolName },
     /// The partition is pinned to another worker.
     #[error(
-        "{partition} is pinned to worker {worker}, which accepts partitions; unpin it first: replisome assignment \
-         unpin --route {} --topic {} --partition {}",
+        "{partition} is pinned to worker {worker}, which accepts partitions; unpin it first: `replisome assignment \
+         unpin --route {} --topic {} --partition {}`",
         partition.route, partition.topic, partition.partition
     )]
     Pinned { partition: RoutePartition, worker: WorkerId },
@@ -184,7 +184,7 @@ pub enum Rejection {
     /// An optional move is refused.
     #[error("{partition} stays where it is: {why}")]
     Stays { partition: RoutePartition, why: String },
-    #[error("moves for balance are frozen; unfreeze them first: replisome rebalance unfreeze")]
+    #[error("moves for balance are frozen; unfreeze them first: `replisome rebalance unfreeze`")]
     Frozen,
     #[error("the command has {bytes} bytes, but a log entry can hold only {bytes_max}")]
     TooLarge { bytes: usize, bytes_max: usize },

@@ -227,12 +227,14 @@ pub async fn make(fleet: &Fleet, step: Step) -> Result<ChangeReply, Failure> {
         Step::AddRoute(name, route) => add_route(fleet, route.request(name)).await,
         Step::UpdateRoute(name, route, keys) => {
             let patterns = |key: &str, patterns: Vec<String>| keys.contains(&key).then_some(TopicPatterns { patterns });
+            // The promise is checked again, because other patterns mean other topics.
+            let delivery = route.wants_exact().then_some(Delivery::ExactlyOnce.into());
             let route = route.request(name);
             let request = UpdateRouteRequest {
                 name: route.name,
                 options: route.options,
                 engine: keys.contains(&"engine").then_some(route.engine),
-                delivery: keys.contains(&"delivery").then_some(route.delivery),
+                delivery,
                 include: patterns("include", route.include),
                 exclude: patterns("exclude", route.exclude),
                 groups: patterns("groups", route.groups),

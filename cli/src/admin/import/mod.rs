@@ -12,14 +12,18 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use clap::Subcommand;
-use common::config::{ClientProperties, ClusterConfig};
+use common::config::{ClientProperties, ClusterConfig, NameFilter};
 use common::ids::TopicName;
 use common::plural::{counted, counted_with};
+use controller::leader::topics::NameMatcher;
 
 use super::apply::{FleetFile, Properties, RouteFile, TopicFile};
 use crate::failure::Failure;
 use crate::other_tools::{self, MirrorMaker2, PositionStore, Route, Setup};
 use crate::{output, properties_file};
+
+/// How many topics a note names.
+const NAMED_MAX: usize = 5;
 
 /// Take over what another tool copies
 #[derive(clap::Args)]
@@ -123,17 +127,25 @@ fn take_positions(
             if route.start.is_none() { "everything is copied again" } else { "the route starts at the end" }
         ));
     }
-    keep_names(route, store, found.next.keys().map(|place| &place.topic));
-    Ok(())
-}
-
-/// Names the copied topics to which MirrorMaker 2 gave other names than the route would.
-fn keep_names<'a>(route: &mut RouteFile, store: &PositionStore, copied: impl Iterator<Item = &'a TopicName>) {
-    for topic in copied.collect::<BTreeSet<_>>() {
-        let Some(target) = store.policy.exception(topic.as_str()) else { continue };
+    let filter = NameFilter { include: route.include.clone(), exclude: route.exclude.clone() };
+    let selected = NameMatcher::new(&filter).map_err(Failure::usage)?;
+    let selected = |topic: &&TopicName| selected.matches(topic);
+    let new: Vec<&TopicName> = found.topics_without.iter().filter(selected).collect();
+    if !new.is_empty() && !found.next.is_empty() {
+        let names: Vec<&str> = new.iter().take(NAMED_MAX).map(|topic| topic.as_str()).collect();
+        output::note(format!(
+            "note: {what}: the route also copies {} without a position, such as {}; exclude those that MirrorMaker 2 left out",
+            counted(new.len(), "topic"),
+            names.join(", ")
+        ));
+    }
+    let all: BTreeSet<&TopicName> = found.next.keys().map(|place| &place.topic).filter(selected).chain(new).collect();
+    for (topic, target) in all.into_iter().filter_map(|topic| Some((topic, store.policy.exception(topic.as_str())?))) {
+        output::note(format!("note: {what}: topic {topic} is copied to {target}, as the identity policy names it"));
         route.exclude.push(regex::escape(topic.as_str()));
         route.topics.insert(topic.to_string(), TopicFile { target: Some(target), start: None });
     }
+    Ok(())
 }
 
 /// The file for `replisome apply`. Secrets remain in the file at `path`.

@@ -33,6 +33,8 @@ pub struct Positions {
     pub next: BTreeMap<TopicPartition, NextOffset>,
     /// Partitions with a position that the source does not list.
     pub not_at_source: Vec<TopicPartition>,
+    /// The topics of the source that have no position.
+    pub topics_without: BTreeSet<TopicName>,
     /// Some other sources that have positions in the same topics.
     pub other_aliases: BTreeSet<String>,
 }
@@ -66,6 +68,10 @@ pub fn take(
     let is_missing = |place: &TopicPartition| topics.get(&place.topic).is_none_or(|count| place.partition.0 >= *count);
     positions.not_at_source =
         positions.next.extract_if(.., |place, _| is_missing(place)).map(|(place, _)| place).collect();
+    positions.topics_without = topics.into_keys().collect();
+    for place in positions.next.keys() {
+        positions.topics_without.remove(&place.topic);
+    }
     if !positions.next.is_empty() {
         at_source.set_group_offsets(group, &Vec::from_iter(positions.next.clone())).map_err(failed)?;
     }

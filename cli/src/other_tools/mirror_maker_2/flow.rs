@@ -138,6 +138,12 @@ impl Flow<'_> {
             }
             return (groups, Vec::new());
         }
+        let checkpoints = (self.keys_of)("emit.checkpoints.enabled");
+        if let Some(entry) = keys.peek(&checkpoints).filter(|entry| entry.value.trim().eq_ignore_ascii_case("false")) {
+            let why = "with it, MirrorMaker 2 stores no offsets of groups in spite of sync.group.offsets.enabled; the route does, unless \
+                       you remove its groups and exclude-groups";
+            keys.pass(&[entry.key], why);
+        }
         (groups, self.patterns(keys, &EXCLUDE, &EXCLUDED_GROUPS))
     }
 

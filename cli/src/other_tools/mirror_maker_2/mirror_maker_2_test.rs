@@ -93,7 +93,7 @@ fn what_would_be_copied_otherwise_is_refused_with_the_way_out() {
         ("a->b.topics = ${env:TOPICS}", "write the value into the file"),
         ("topics = a*+", "possessive"),
         ("b->a.enabled = yes", "must be true or false"),
-        ("a->b.source.cluster.bootstrap.servers = c:1", "differs from a.bootstrap.servers"),
+        ("a->b.source.cluster.bootstrap.servers = c:1", "a.bootstrap.servers differs from"),
     ] {
         let refusals = with(more).setup.refusals;
         assert!(refusals.len() == 1 && refusals[0].contains(part), "{more}: {refusals:?}");
@@ -115,7 +115,7 @@ fn each_key_is_taken_over_or_named_with_its_reason() {
         ("replication.factor = 3", "default.replication.factor"),
         ("b.producer.compression.type = zstd", "add it to its cluster"),
         ("a.client.rack = r", "add it to its cluster"),
-        ("b.admin.ssl.ca.location = other", "another key gives it"),
+        ("b.ssl.ca.location = other", "another key gives it"),
         ("groups = x", "more specific"),
         ("tasks.max = 4", "processes"),
         ("a->b.topic = orders", "did you mean topics?"),

@@ -59,9 +59,8 @@ pub fn read(properties: &Properties) -> Option<MirrorMaker2> {
     }
     let (mut routes, mut positions, mut enabled) = (Vec::new(), Vec::new(), Vec::new());
     let mut copies_acls = false;
-    let of_cluster =
-        |alias: &String| ["", "consumer.", "producer.", "admin."].map(|role| format!("{alias}.{role}")).to_vec();
-    let mut prefixes: BTreeMap<&String, Vec<String>> = aliases.iter().map(|alias| (alias, of_cluster(alias))).collect();
+    // For each cluster, the prefixes of the clients that copy records. Their properties override those of the cluster.
+    let mut prefixes: BTreeMap<&String, Vec<String>> = aliases.iter().map(|alias| (alias, Vec::new())).collect();
     let pairs = aliases.iter().flat_map(|source| aliases.iter().map(move |target| (source, target)));
     for (source, target) in pairs.filter(|(source, target)| source != target) {
         let own = format!("{source}->{target}.");
@@ -79,17 +78,18 @@ pub fn read(properties: &Properties) -> Option<MirrorMaker2> {
             policy,
         });
         copies_acls |= keys.peek(&keys_of(source, target, "sync.topic.acls.enabled")).is_none();
-        for (cluster, roles) in [
-            (source, ["source.cluster.", "source.consumer.", "source.admin.", "consumer."]),
-            (target, ["target.cluster.", "target.producer.", "target.admin.", "producer.override."]),
-        ] {
-            prefixes.entry(cluster).or_default().extend(roles.map(|role| format!("{own}{role}")));
-        }
+        let reader = [format!("{own}source.consumer."), format!("{source}.consumer."), format!("{own}consumer.")];
+        prefixes.entry(source).or_default().extend(reader.into_iter().chain([format!("{own}source.cluster.")]));
+        let writer =
+            [format!("{own}producer.override."), format!("{target}.producer."), format!("{own}target.cluster.")];
+        prefixes.entry(target).or_default().extend(writer);
         routes.push(route);
         enabled.push(own);
     }
-    let connection =
-        |(alias, own): (&String, Vec<String>)| (alias.clone(), keys.connection(&[own, vec![String::new()]].concat()));
+    let connection = |(alias, mut prefixes): (&String, Vec<String>)| {
+        prefixes.extend([format!("{alias}."), format!("{alias}.admin."), String::new()]);
+        (alias.clone(), keys.connection(&prefixes))
+    };
     let clusters = prefixes.into_iter().map(connection).collect();
     let mut notes = left_over::notes(&keys, &aliases, &enabled);
     notes.extend(

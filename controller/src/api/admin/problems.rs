@@ -4,9 +4,11 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use common::command;
 use common::ids::{
     ClusterName, FleetId, Partition, PoolName, RouteName, RoutePartition, SessionId, TopicName, WorkerId,
 };
+use common::plural::{counted, counted_with};
 use common::reason::{Reason, Side};
 use kafka::error::ErrorKind;
 use proto::v1;
@@ -50,7 +52,7 @@ pub fn of_controllers(controllers: &[v1::Controller], standing: &Standing, node:
         _ if is_led => {}
         Some((leader, address)) if *leader != node && standing.has_quorum => problems.push(problem(
             format!("controller {node} does not lead, so this page is incomplete"),
-            format!("ask controller {leader}, which leads: replisome status --controllers {address}"),
+            format!("ask controller {leader}, which leads: {}", command!("replisome status --controllers {}", address)),
         )),
         // The controller waits to join a fleet; its trouble says so.
         _ if !standing.initialized && controllers.is_empty() => {}
@@ -62,8 +64,8 @@ pub fn of_controllers(controllers: &[v1::Controller], standing: &Standing, node:
             "no controller leads; workers continue to copy, but nothing can be changed",
             format!(
                 "start {majority} of the {all} controllers with their data directories, and check the network between them; if a \
-                 majority is lost for ever, run replisome controller backup FILE with one that still runs, then replisome \
-                 controller restore FILE"
+                 majority is lost for ever, save the table of one that still runs: `replisome controller backup FILE`; then \
+                 restore it: `replisome controller restore FILE`"
             ),
         )),
     }
@@ -90,15 +92,15 @@ pub fn of_controllers(controllers: &[v1::Controller], standing: &Standing, node:
         problems.push(problem(
             format!("controller {id} at {address} is a learner and has no vote"),
             format!(
-                "to give it a vote: replisome controller add {id} --address {address}; to remove it: replisome controller \
-                 remove {id}"
+                "to give it a vote: {}; to remove it: `replisome controller remove {id}`",
+                command!("replisome controller add {} --address {}", id, address)
             ),
         ));
     }
     if all > 0 && all.is_multiple_of(2) {
         problems.push(problem(
             format!("{all} controllers vote, which tolerates no more failures than {}", all - 1),
-            "add one: replisome controller add ID --address HOST:PORT; or remove one: replisome controller remove ID",
+            "add one: `replisome controller add ID --address HOST:PORT`; or remove one: `replisome controller remove ID`",
         ));
     }
     problems
@@ -118,7 +120,10 @@ pub fn of_old_versions(controllers: &[v1::Controller], workers: &[v1::Worker]) -
     if let Some(v1::Worker { id, version, .. }) = old.first() {
         let count = old.len();
         problems.push(problem(
-            format!("{count} workers run an older release than the leader, for example {id} ({version})"),
+            format!(
+                "{} an older release than the leader, for example {id} ({version})",
+                counted_with(count, "worker", ["runs", "run"])
+            ),
             "upgrade them one at a time",
         ));
     }
@@ -133,12 +138,13 @@ pub fn of_holds(state: &State, workers: &[v1::Worker]) -> Vec<Problem> {
         let waiting: u32 = missing.map(|worker| worker.partitions).sum();
         problem(
             format!(
-                "{lost} of {registered} workers of pool {pool} were lost at once: {waiting} partitions stay with the missing \
-                 workers until these are back, at most for {lasts:?}"
+                "{lost} of {registered} workers of pool {pool} were lost at once: {} with the missing workers until \
+                 these are back, at most for {lasts:?}",
+                counted_with(waiting, "partition", ["stays", "stay"])
             ),
             format!(
-                "check their hosts, and the network between them and the controllers; if they will not come back: replisome \
-                 worker release-hold --pool {pool}"
+                "check their hosts, and the network between them and the controllers; if they will not come back: `replisome \
+                 worker release-hold --pool {pool}`"
             ),
         )
     };
@@ -150,9 +156,12 @@ pub fn of_pools(unassigned: &BTreeMap<PoolName, u32>, workers: &[v1::Worker]) ->
     let is_served = |pool: &PoolName| named(workers, "live").any(|worker| worker.pool == pool.as_str());
     let tell = |(pool, partitions): (&PoolName, &u32)| {
         problem(
-            format!("no worker of pool {pool} takes work, and {partitions} partitions wait for one"),
             format!(
-                "start one (replisome worker run, with pool = \"{pool}\"), or end a drain: replisome worker undrain ID"
+                "no worker of pool {pool} takes work, and {} for one",
+                counted_with(partitions, "partition", ["waits", "wait"])
+            ),
+            format!(
+                "start one with pool = \"{pool}\": `replisome worker run --config FILE`; or end a drain: `replisome worker undrain ID`"
             ),
         )
     };
@@ -167,7 +176,7 @@ pub fn of_workers(workers: &[v1::Worker], holds: &BTreeMap<PoolName, Hold>) -> V
         let others_have_them = if is_served { ", and other workers have its partitions" } else { "" };
         problems.push(problem(
             format!("worker {id} at {address} is lost{others_have_them}"),
-            format!("start it again, or remove it from the list: replisome worker remove {id}"),
+            format!("start it again, or remove it from the list: `replisome worker remove {id}`"),
         ));
     }
     for v1::Worker { id, address, partitions, pool, .. } in named(workers, "suspect") {
@@ -178,7 +187,7 @@ pub fn of_workers(workers: &[v1::Worker], holds: &BTreeMap<PoolName, Hold>) -> V
             }
         };
         problems.push(problem(
-            format!("worker {id} at {address} does not answer, and has {partitions} partitions"),
+            format!("worker {id} at {address} does not answer, and has {}", counted(partitions, "partition")),
             remedy,
         ));
     }
@@ -203,7 +212,10 @@ pub fn of_releases(
     let describe = |(id, (count, example, waited)): (&WorkerId, (usize, RoutePartition, Duration))| {
         let seconds = waited.as_secs();
         problem(
-            format!("worker {id} has not released {count} partitions for {seconds} s, for example {example}"),
+            format!(
+                "worker {id} has not released {} for {seconds} s, for example {example}",
+                counted(count, "partition")
+            ),
             "find the cause in its log; if the worker hangs, end its process: then other workers get the partitions, and copy \
              the records since its last stored offsets again",
         )
@@ -234,8 +246,8 @@ pub fn of_strangers(state: &State, strangers: &BTreeMap<WorkerId, FleetId>) -> O
     );
     Some(problem(
         what,
-        "if the controllers lost their data directories and created a new fleet: stop them, and restore a backup \
-         (replisome controller restore); if the workers are to join this fleet: restart them",
+        "if the controllers lost their data directories and created a new fleet: stop them, and restore a backup: \
+         `replisome controller restore FILE`; if the workers are to join this fleet: restart them",
     ))
 }
 
@@ -365,8 +377,8 @@ pub fn of_timestamps(state: &State, notes: &BTreeMap<RouteName, Notes>) -> Optio
     Some(problem(
         format!("{what} the timestamps of the records by the time of the copy (message.timestamp.type=LogAppendTime)"),
         format!(
-            "kafka-configs --bootstrap-server TARGET --alter --entity-type topics --entity-name {topic} --add-config \
-             message.timestamp.type=CreateTime; records that are there already keep their new timestamps"
+            "change it: `kafka-configs --bootstrap-server TARGET --alter --entity-type topics --entity-name {topic} --add-config \
+             message.timestamp.type=CreateTime`; records that are there already keep their new timestamps"
         ),
     ))
 }
@@ -403,7 +415,7 @@ pub fn of_groups(troubles: &Troubles) -> impl Iterator<Item = Problem> {
     troubles.iter().map(|(route, error)| {
         problem(
             format!("route {route}: the offsets of consumer groups do not reach the target: {error}"),
-            format!("correct the cause; to see which groups are concerned: replisome group list --route {route}"),
+            format!("correct the cause; to see which groups are concerned: `replisome group list --route {route}`"),
         )
     })
 }
@@ -413,7 +425,7 @@ pub fn of_retired(state: &State, troubles: &Troubles) -> Vec<Problem> {
     let describe = |(route, Retired { source, group, .. }): (&RouteName, &Retired)| {
         let error = troubles.get(route)?;
         let what = format!("removed route {route}: its offsets (group {group} on cluster {source}) cannot be deleted");
-        let leave = format!("replisome route remove {route} --keep-offsets");
+        let leave = format!("`replisome route remove {route} --keep-offsets`");
         Some(problem(
             format!("{what}: {error}"),
             format!("correct the cause on cluster {source}, or keep the offsets: {leave}"),
@@ -428,7 +440,7 @@ pub fn of_balance(balance: Balance) -> Option<Problem> {
     let what = format!(
         "balancing is frozen since revision {since}: a new worker gets only partitions without a worker, and pins wait"
     );
-    Some(problem(what, "to end it: replisome rebalance unfreeze"))
+    Some(problem(what, "to end it: `replisome rebalance unfreeze`"))
 }
 
 impl Standstill {
@@ -446,11 +458,11 @@ fn remedy(standstill: &Standstill) -> String {
     match reason {
         Reason::TopicRecreated { side: Side::Target, .. } => choices(route, topic),
         Reason::TopicRecreated { .. } | Reason::ForeignOffset { .. } => {
-            format!("if the current topics and offsets are correct: {resume} --continue")
+            format!("if the current topics and offsets are correct: `{resume} --continue`")
         }
         Reason::OutOfRange { .. } | Reason::Truncated { .. } => format!(
-            "decide where to continue: set the offset with kafka-consumer-groups --reset-offsets on the source, for the group \
-             that replisome route describe {route} shows; then {resume} --continue"
+            "set the offset on the source with --reset-offsets, for the group that this shows: `replisome route describe {route}`; \
+             then: `{resume} --continue`"
         ),
         Reason::TopicMissing { side: Side::Source } => {
             let similar: Vec<&str> = similar.iter().map(TopicName::as_str).collect();
@@ -458,14 +470,14 @@ fn remedy(standstill: &Standstill) -> String {
                 0 => String::new(),
                 _ => format!("; similar topics of the source: {}", similar.join(", ")),
             };
-            format!("create it at the source, or remove it: replisome topic remove --route {route} {topic}{similar}")
+            format!("create it at the source, or remove it: `replisome topic remove --route {route} {topic}`{similar}")
         }
         Reason::Superseded { .. } => {
-            format!("find the other process that copies it, and stop one of the two; then {resume} --continue")
+            format!("find the other process that copies it, and stop one of the two; then `{resume} --continue`")
         }
         Reason::OpenTransaction { from, .. } => format!(
-            "wait if its producer still runs; otherwise abort it on the source cluster of route {route}: kafka-transactions \
-             --bootstrap-server SOURCE abort --topic {topic}{partition} --start-offset {from}"
+            "wait if its producer still runs; otherwise abort it on the source cluster of route {route}: `kafka-transactions \
+             --bootstrap-server SOURCE abort --topic {topic}{partition} --start-offset {from}`"
         ),
         _ => "correct the cause; copying then continues by itself".to_owned(),
     }

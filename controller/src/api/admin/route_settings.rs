@@ -144,7 +144,7 @@ pub fn updated(
         if !asked.is_empty() && asked != known.as_str() {
             return Err(ApiError::Conflict(format!(
                 "route {route}: its {side} cluster is {known} and cannot be changed, because the stored offsets belong to \
-                 its clusters; if only the address has changed: replisome cluster update {known}; otherwise add another \
+                 its clusters; if only the address has changed: `replisome cluster update {known}`; otherwise add another \
                  route"
             )));
         }

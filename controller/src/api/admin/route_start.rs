@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use common::config::{ClusterConfig, RouteSettings};
 use common::ids::{Partition, RouteName, TopicName, TopicPartition};
+use common::plural::counted_with;
 use kafka::admin::{ClusterAdmin, OffsetQuery};
 use kafka::error::Error;
 use tokio::time::{Instant, sleep};
@@ -24,7 +25,7 @@ pub async fn wait_for_deletion(api: &Api, route: &RouteName) -> Result<(), ApiEr
     let (leading, deadline) = (api.leading().await?, Instant::now() + PATIENCE);
     while leading.handle.state().retired().contains_key(route) {
         if Instant::now() > deadline {
-            let text = format!("the offsets of an earlier route {route} are not deleted yet: see replisome status");
+            let text = format!("the offsets of an earlier route {route} are not deleted yet: see `replisome status`");
             return Err(ApiError::Conflict(text));
         }
         sleep(LOOK_EVERY).await;
@@ -49,7 +50,10 @@ pub async fn take_over(api: &Api, group: String, own: String, source: ClusterCon
     };
     match api.probes.ask(source, PATIENCE, question).await {
         Ok(Some(0)) => Err(failed(format!("it has no offsets on cluster {cluster}"))),
-        Ok(Some(count)) => Ok(format!("{count} partitions continue at the offsets of group {group}")),
+        Ok(Some(count)) => Ok(format!(
+            "{} at the offsets of group {group}",
+            counted_with(count, "partition", ["continues", "continue"])
+        )),
         Ok(None) => Err(failed("it has members: stop the other tool first, so that it stores its last offsets".into())),
         Err(error) => Err(failed(error.to_string())),
     }

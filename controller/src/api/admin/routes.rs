@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use common::config::{ClusterConfig, Engine, RouteSettings};
 use common::ids::{ClusterName, PoolName, RouteName, TopicId, TopicName};
+use common::plural::counted_with;
 use kafka::error::Error;
 use proto::v1;
 
@@ -182,7 +183,8 @@ pub async fn check_update(api: &Api, asked: v1::UpdateRouteRequest) -> Result<(C
     if let Some(example) = unmatched.first() {
         let count = unmatched.len();
         notes.push(format!(
-            "{count} topics are no longer copied, because no pattern matches them, for example {example}"
+            "{} no longer copied, because no pattern matches, for example {example}",
+            counted_with(count, "topic", ["is", "are"])
         ));
     }
     if from != to {
@@ -312,8 +314,8 @@ pub async fn resume(api: &Api, asked: v1::ResumeRouteRequest) -> Result<v1::Chan
         let state = leading.handle.state();
         if state.routes().get(&resumed).is_some_and(|route| route.switched) {
             return Err(ApiError::Conflict(format!(
-                "route {resumed} was switched, and would copy the records of its target back to it; to return, run replisome \
-                 route switch with the route in the opposite direction"
+                "route {resumed} was switched, and would copy the records of its target back to it; to return, switch the route \
+                 in the opposite direction: `replisome route switch ROUTE`"
             )));
         }
         let topics = state.topics_of(&resumed).filter(|(_, topic)| !topic.paused);

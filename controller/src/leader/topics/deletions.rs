@@ -97,8 +97,8 @@ impl Deletions {
                     }
                     if missing.since.elapsed() < grace {
                         Err(format!(
-                            "target topic {target} will be deleted after {grace:?} without new records; to keep it: replisome \
-                             topic remove --route {route} {topic}"
+                            "target topic {target} will be deleted after {grace:?} without new records; to keep it: `replisome \
+                             topic remove --route {route} {topic}`"
                         ))
                     } else if look.may_change() {
                         let deleted = admin.delete_topic(target).map_err(|error| error.text);

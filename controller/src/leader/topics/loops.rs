@@ -213,7 +213,7 @@ pub(super) fn hold_back(state: &State, route: &RouteName, look: &mut Look, is_th
 fn waits(flows: &Flows<'_>, flow: &Flow) -> Option<Finding> {
     let Flow { route, source: Place { topic, .. }, .. } = flow;
     let with_fix = |conflict| {
-        format!("{conflict}; remove the topic from one of the routes: replisome topic remove --route {route} {topic}")
+        format!("{conflict}; remove the topic from one of the routes: `replisome topic remove --route {route} {topic}`")
     };
     let text = flows.conflict(flow).map(with_fix).or_else(|| flows.wrong_way(flow))?;
     Some(Finding::Waiting(Reason::Waiting { text }))

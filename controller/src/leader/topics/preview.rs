@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use common::ids::{RouteName, TopicName};
+use common::plural::counted;
 use common::reason::{Reason, Side};
 use kafka::admin::{ClusterAdmin, TopicConfigs};
 use kafka::error::Error;
@@ -70,7 +71,7 @@ impl Preview {
                 accept_foreign: view.settings.accept_foreign_offsets,
                 accept_recreated: false,
             };
-            let partitions = format!("{} partitions", source.partitions);
+            let partitions = counted(source.partitions, "partition");
             match decide(&sight) {
                 Decision::Create => Some(match configs {
                     Ok(configs) => {

@@ -5,6 +5,7 @@
 //! answer when a leader contacts it, because a node that is just being added may have asked a member that did not know
 //! about it yet.
 
+use common::command;
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::time::Duration;
@@ -59,7 +60,8 @@ fn farewell(node: &Inner, member: String) -> Absence {
     let (id, address) = (node.own.node, &node.settings.advertise);
     let why = format!(
         "controller {id} was removed from the fleet: stop it. To add it again, empty its data directory, start it, and \
-         run: replisome controller add {id} --address {address}"
+         run: {}",
+        command!("replisome controller add {} --address {}", id, address)
     );
     Absence { why, referral: Some(member) }
 }

@@ -4,6 +4,7 @@
 //! If this member has lost its directory, it is empty too, but its peers are not, so it creates no second fleet. A node
 //! without `initial-members` creates no fleet either; it waits until a fleet adds it.
 
+use common::command;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
@@ -53,8 +54,8 @@ fn absent(why: String) -> Absence {
 
 fn waits(node: u64, address: &str) -> String {
     format!(
-        "controller {node} waits until a fleet adds it: replisome controller add {node} --address {address}; to create \
-         a new fleet instead, set initial-members"
+        "controller {node} waits until a fleet adds it: {}; to create a new fleet instead, set initial-members",
+        command!("replisome controller add {} --address {}", node, address)
     )
 }
 

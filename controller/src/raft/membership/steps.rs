@@ -79,8 +79,8 @@ impl Members {
         match known {
             Some(member) if member.address != address => {
                 return refused(format!(
-                    "controller {id} is at {}: to change its address, remove it first: replisome controller \
-                     remove {id}",
+                    "controller {id} is at {}: to change its address, remove it first: `replisome controller \
+                     remove {id}`",
                     member.address
                 ));
             }
@@ -188,7 +188,7 @@ fn check_newcomer(
     match known {
         Some(member) if member.store != reply.store => refused(format!(
             "controller {id} answers with another data directory than the one that was added: remove it first: \
-             replisome controller remove {id}"
+             `replisome controller remove {id}`"
         )),
         None if !reply.empty => refused(format!(
             "controller {id} at {address} already has a log, and only an empty controller can be added: stop it, \

@@ -28,8 +28,8 @@ use crate::raft::types::Held;
 /// with an empty directory could vote twice in a term.
 pub(crate) fn lost(node: u64) -> String {
     format!(
-        "if it is lost for good, replace this controller: replisome controller remove {node}; \
-         then start it with an empty data directory, and: replisome controller add {node} --address HOST:PORT"
+        "if it is lost for good, replace this controller: `replisome controller remove {node}`; \
+         then start it with an empty data directory, and: `replisome controller add {node} --address HOST:PORT`"
     )
 }
 

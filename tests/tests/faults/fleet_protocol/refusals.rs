@@ -148,7 +148,7 @@ fn without_a_quorum_changes_fail_or_have_an_unknown_outcome() {
     // A controller that accepts the connection but does not answer may have made the change.
     fleet.controllers[leader].signal(Signal::Stop);
     let asked = fleet.cli_at(fleet.controllers[leader].address(), &impatient);
-    refused(&asked, UNKNOWN, &["unknown", "find out with: replisome cluster describe west"]);
+    refused(&asked, UNKNOWN, &["unknown", "find out with:\n    replisome cluster describe west"]);
     fleet.controllers[leader].signal(Signal::Continue);
     fleet.leader();
     assert_eq!(fleet.cli(&cluster).code, 0, "the cluster already exists");
