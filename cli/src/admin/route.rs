@@ -375,7 +375,13 @@ impl Row for RouteRow {
             self.topics.to_string(),
             self.partitions.to_string(),
             self.lag_cell(),
-            self.trouble.clone().or(self.pause_reason.as_deref().map(reason::paused)).unwrap_or_default(),
+            self.pause_reason
+                .as_deref()
+                .map(reason::paused)
+                .into_iter()
+                .chain(self.trouble.clone())
+                .collect::<Vec<_>>()
+                .join("; "),
         ]
     }
 }
