@@ -14,7 +14,7 @@ use crate::ids::{
 };
 use crate::lag::{Basis, Lag};
 use crate::offsets::{NextOffset, StartPosition};
-use crate::reason::Reason;
+use crate::reason::{Reason, Side};
 use crate::weight::Weight;
 
 /// The right to copy one partition, under one epoch.
@@ -106,6 +106,9 @@ pub struct Progress {
     pub source_high_watermark: Option<NextOffset>,
     /// Whether the source did not answer the last check. Both offsets are then older.
     pub source_silent: bool,
+    /// Whether a broker has recently paused the connections that carry this partition, because of a quota.
+    pub source_throttled: bool,
+    pub target_throttled: bool,
     /// When the open transaction at `source_end` was first seen, if there is one. In milliseconds since the Unix epoch,
     /// by the worker's clock.
     pub transaction_since_ms: Option<i64>,
@@ -139,6 +142,12 @@ impl Incident {
 }
 
 impl Progress {
+    /// The clusters that slow the partition down because of a quota.
+    pub fn throttled(&self) -> impl Iterator<Item = Side> + use<> {
+        let sides = [self.source_throttled.then_some(Side::Source), self.target_throttled.then_some(Side::Target)];
+        sides.into_iter().flatten()
+    }
+
     /// The progress of a partition before anything is known about it.
     pub fn unknown(partition: RoutePartition, epoch: Epoch) -> Self {
         Self {
@@ -149,6 +158,8 @@ impl Progress {
             source_end: None,
             source_high_watermark: None,
             source_silent: false,
+            source_throttled: false,
+            target_throttled: false,
             transaction_since_ms: None,
             lag_time: Duration::ZERO,
             records: 0,

@@ -61,7 +61,7 @@ pub fn only_empty_answers(partition: &TopicPartition, offset: i64) -> String {
     format!(
         "the broker returns no records of {partition} from offset {offset} on, although it has more offsets; with tiered \
          storage, raise remote.fetch.max.wait.ms or remote.log.manager.fetch.max.bytes.per.second of the brokers; if \
-         compaction has removed the last records, the next record ends the wait"
+         compaction has removed the last records, write any record to the partition"
     )
 }
 

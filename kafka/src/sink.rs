@@ -45,6 +45,11 @@ pub trait Sink<F: Form = OneByOne>: Send {
         false
     }
 
+    /// The end of the last pause that a broker has announced because of a quota.
+    fn throttled_until(&self) -> Option<Instant> {
+        None
+    }
+
     /// Whether batches are compressed.
     fn compresses(&self) -> bool {
         false

@@ -35,6 +35,11 @@ pub trait Source<F: Form = OneByOne>: Send {
     fn silence(&self, _slot: Slot) -> Option<(Instant, String)> {
         None
     }
+
+    /// The end of the last pause that a broker has announced because of a quota.
+    fn throttled_until(&self) -> Option<Instant> {
+        None
+    }
 }
 
 /// An event of a source.

@@ -35,6 +35,9 @@ pub const STATE: &str = "replisome_partition_state";
 /// 1 while a partition is held for this reason.
 pub const HELD: &str = "replisome_partition_held";
 
+/// 1 while the cluster on this side pauses the connections that carry a partition, because of a quota.
+pub const THROTTLED: &str = "replisome_partition_throttled";
+
 /// The values of the label `state`.
 const STATES: [&str; 4] = ["claiming", "copying", "held", "draining"];
 
@@ -44,7 +47,7 @@ const PUBLISH_EVERY: Duration = Duration::from_millis(500);
 /// Publishes the state and the progress of all running partitions, even without a leader. Never returns.
 pub(crate) async fn publish(engine: &impl Engine) -> Infallible {
     let mut counted: BTreeMap<RoutePartition, Counted> = BTreeMap::new();
-    let mut held = Shown::default();
+    let (mut held, mut throttled) = (Shown::default(), Shown::default());
     loop {
         tokio::time::sleep(PUBLISH_EVERY.max(report_interval(counted.len()))).await;
         let statuses = engine.statuses();
@@ -57,6 +60,7 @@ pub(crate) async fn publish(engine: &impl Engine) -> Infallible {
             runs
         });
         show_held(&statuses, &mut held);
+        show_throttled(&statuses, &mut throttled);
         for status in statuses {
             let counted = counted.entry(status.running.partition.clone()).or_default();
             if counted.shown.as_ref() != Some(&status) {
@@ -129,6 +133,16 @@ fn show_held(statuses: &[Status], shown: &mut Shown<(RoutePartition, &'static st
     shown.show(statuses.iter().filter_map(why), |(partition, reason), value| {
         let [route, topic, partition] = labels(partition);
         metrics::gauge!(HELD, &[route, topic, partition, ("reason", (*reason).to_owned())]).set(value);
+    });
+}
+
+fn show_throttled(statuses: &[Status], shown: &mut Shown<(RoutePartition, String)>) {
+    let known = statuses.iter().filter_map(|status| status.progress.as_ref());
+    let series =
+        known.flat_map(|known| known.throttled().map(|side| ((known.partition.clone(), side.to_string()), 1.0)));
+    shown.show(series, |(partition, side), value| {
+        let [route, topic, partition] = labels(partition);
+        metrics::gauge!(THROTTLED, &[route, topic, partition, ("side", side.clone())]).set(value);
     });
 }
 

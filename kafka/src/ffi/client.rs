@@ -124,6 +124,11 @@ impl Client {
         self.callbacks.sockets.check(silence_max)
     }
 
+    /// The end of the last pause that a broker has announced because of a quota.
+    pub fn throttled_until(&self) -> Option<std::time::Instant> {
+        self.callbacks.sockets.throttled_until()
+    }
+
     /// The failure, with the reason if it is one of a TLS handshake.
     pub(super) fn explain(&self, failure: Failure) -> Failure {
         match &self.callbacks.handshakes {

@@ -151,6 +151,10 @@ impl Sockets {
         Some(!system::IS_SUPPORTED || state.has_answered(WORKS_AFTER, now))
     }
 
+    pub(super) fn throttled_until(&self) -> Option<Instant> {
+        self.state().throttled_until
+    }
+
     /// The address that the client tried last.
     pub(super) fn tried(&self) -> Option<Address> {
         let (host, port) = self.state().tried.clone()?;

@@ -1,7 +1,7 @@
 //! The producer of one lane.
 
 use std::ffi::CString;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use common::ids::TopicPartition;
 use tracing::warn;
@@ -229,6 +229,10 @@ impl Sink for LibrdkafkaSink {
 
     fn trouble(&self) -> Option<&str> {
         self.trouble.as_deref()
+    }
+
+    fn throttled_until(&self) -> Option<Instant> {
+        self.producer.client().throttled_until()
     }
 
     fn is_cut_off(&self) -> bool {

@@ -338,6 +338,10 @@ impl Source for LibrdkafkaSource {
         Ok(())
     }
 
+    fn throttled_until(&self) -> Option<Instant> {
+        self.reader.client().throttled_until()
+    }
+
     fn unassign(&mut self, slots: &[Slot]) -> Result<(), Error> {
         self.take_out(slots)
     }

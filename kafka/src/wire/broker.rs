@@ -17,6 +17,7 @@ use super::fetch_answer::FetchAnswer;
 use super::flow::{self, Flow, Wanted};
 use super::line::Line;
 use super::link::unreachable;
+use super::messages::Versions;
 use super::quota::Quota;
 use super::reads::{self, Answered, Outcome, Read};
 use super::settings::Address;
@@ -138,6 +139,10 @@ impl Broker {
         })
     }
 
+    pub(super) fn shows_truncation(&self) -> bool {
+        self.is_asked_for_epochs() || self.line.versions.as_ref().is_some_and(Versions::checks_epochs_with_fetch)
+    }
+
     /// Sends what is waiting. Returns when more is due.
     pub(super) fn send(&mut self, numbers: &mut u64, round: Round, events: &mut VecDeque<Event>) -> Option<Instant> {
         let Round { opener, now, .. } = round;
@@ -248,8 +253,13 @@ impl Broker {
         let wanted = Wanted {
             partitions: chosen.len(),
             has_lag: reads().any(|read| read.lag() > 0),
-            wait_max: if stops_at_end { Some(Duration::ZERO) } else { due.map(|due| due - now) },
-            effort: reads().map(|read| read.seen.effort).max().unwrap_or_default(),
+            // A broker answers in order, so further questions would wait, too.
+            wait_max: if stops_at_end || !self.queries.is_empty() {
+                Some(Duration::ZERO)
+            } else {
+                due.map(|due| due - now)
+            },
+            effort: reads().filter(|read| read.may_have_lag()).map(|read| read.seen.effort).max().unwrap_or_default(),
             bytes_max: self.quota.bytes_max(self.round_trip, now),
             batch_bytes: reads().map(|read| read.batch_bytes).max().unwrap_or_default(),
         };
@@ -283,6 +293,8 @@ impl Broker {
         let (version, size) = (self.line.version::<FetchRequest>().map_err(|error| error.text)?, bytes.len());
         let FetchAnswer { throttle_time_ms, error_code, parts } = FetchAnswer::read(bytes, version, fetch.reads.len())?;
         self.is_fetching = false;
+        // A broker takes up a request only after the pause that it has announced.
+        let taken_up = self.line.throttled_until.map_or(fetch.at, |until| until.max(fetch.at));
         let pause = self.line.throttle(throttle_time_ms, now);
         if error_code != 0 {
             return Err(format!("the broker refuses to read: {}", Code(error_code.into())));
@@ -294,7 +306,7 @@ impl Broker {
         }
         let batches = parts.iter().map(|part| part.batches.len()).sum();
         self.flow = self.flow.after(batches, (now - fetch.at).saturating_sub(self.round_trip));
-        let effort = began.saturating_duration_since(fetch.at).saturating_sub(self.round_trip + fetch.idle);
+        let effort = began.saturating_duration_since(taken_up).saturating_sub(self.round_trip + fetch.idle);
         let mut answered = Answered { side, request: self.fetches, effort, has_records: false, now };
         let mut unanswered: Vec<_> = fetch.reads.iter().map(|(_, ticket)| Some(*ticket)).collect();
         let mut ended = Vec::new();

@@ -159,7 +159,7 @@ impl Cluster {
             self.unrouted_reads.insert(ticket, read);
             return;
         };
-        read.epoch = leader.epoch;
+        (read.epoch, read.is_at_replica) = (leader.epoch, false);
         if read.seen == Seen::default() {
             read.seen = leader.seen;
         }
@@ -170,6 +170,7 @@ impl Cluster {
             broker.query(ticket, read, Question::Epoch(epoch));
         } else {
             let id = leader.replica.filter(|_| !read.from.or_end).unwrap_or(leader.broker);
+            read.is_at_replica = id != leader.broker;
             self.brokers.get_mut(&id).expect("brokers are never forgotten").reads.insert(ticket, read);
         }
     }
@@ -239,16 +240,7 @@ impl Cluster {
         }
         let Some((&id, broker)) = self.brokers.iter_mut().find(|(_, broker)| broker.line.is(number)) else { return };
         match happened {
-            Happened::Opened { address, versions, round_trip } => {
-                let shows_truncation =
-                    versions.checks_epochs_with_fetch() || versions.of::<OffsetForLeaderEpochRequest>().is_ok();
-                let is_copied = || broker.reads.values().any(|read| !read.from.or_end);
-                if !shows_truncation && is_copied() && !std::mem::replace(&mut self.has_warned, true) {
-                    tracing::warn!(
-                        broker = %address,
-                        "the source has no leader epochs: if it loses records and accepts others in their place, those are skipped"
-                    );
-                }
+            Happened::Opened { versions, round_trip, .. } => {
                 broker.round_trip = round_trip;
                 broker.line.opened(versions, now);
             }
@@ -280,7 +272,10 @@ impl Cluster {
             match sent {
                 Sent::Produce(tickets, _) => events.extend(tickets.into_values().map(failed)),
                 // The broker may have been reading from slow storage. Next time it gets longer.
-                Sent::Fetch(fetch) => broker.reads.values_mut().for_each(|read| read.seen.effort = now - fetch.at),
+                Sent::Fetch(fetch) => {
+                    let may_have_records = broker.reads.values_mut().filter(|read| read.may_have_lag());
+                    may_have_records.for_each(|read| read.seen.effort = now - fetch.at);
+                }
                 Sent::Query(_) => {}
             }
         }
@@ -435,11 +430,18 @@ impl Cluster {
     ) -> Result<(), String> {
         let Some(broker) = self.brokers.get_mut(&id) else { return Ok(()) };
         let ended = broker.fetched(fetch, answer, self.opener.side, (began, now))?;
+        let is_copied = ended.iter().any(|(_, read, _)| !read.from.or_end);
+        if is_copied && !broker.shows_truncation() && !std::mem::replace(&mut self.has_warned, true) {
+            tracing::warn!(
+                broker = %broker.address,
+                "the source has no leader epochs: if it loses records and accepts others in their place, those are skipped"
+            );
+        }
         self.trouble = broker.reads.values().find_map(|read| Some(read.delay.as_ref()?.1.clone()));
         for (ticket, mut read, outcome) in ended {
             let is_known = |replica| replica != id && self.brokers.contains_key(&replica);
             let mut leader = self.leaders.get_mut(&read.partition);
-            let is_replica = leader.as_ref().is_some_and(|leader| leader.broker != id);
+            let is_replica = read.is_at_replica;
             match outcome {
                 Outcome::Is(Ok(fetched)) => {
                     leader.iter_mut().for_each(|leader| leader.seen = read.seen);
@@ -562,7 +564,7 @@ impl Cluster {
             Question::Start => broker.query(ticket, read, Question::End { start: Some(offset) }),
             Question::End { start } => {
                 leader.into_iter().for_each(|leader| leader.is_level = true);
-                read.seen.end = offset;
+                read.seen.end = Some(offset);
                 match start {
                     Some(start) if !(start..=offset).contains(&read.from.offset) => {
                         end_with(Ok(Fetched { start, end: offset, ..Fetched::default() }));

@@ -65,7 +65,7 @@ impl Quota {
 
     /// How much a request may read, if there is a limit.
     pub(super) fn bytes_max(&self, round_trip: Duration, now: Instant) -> Option<i32> {
-        let pace = self.pace.filter(|pace| now < pace.until)?;
+        let pace = self.pace.filter(|pace| now < pace.until && pace.bytes_per_second > 0.0)?;
         Some((pace.bytes_per_second * STEP.max(2 * round_trip).as_secs_f64()).max(STEP_BYTES_MIN) as i32)
     }
 }

@@ -41,6 +41,8 @@ pub(super) struct Read {
     /// Brokers that lead the partition no longer, or not yet, refuse this epoch. Followers would answer otherwise, and may lack
     /// records.
     pub epoch: i32,
+    /// Whether it goes to a nearer replica, and not to the leader.
+    pub is_at_replica: bool,
     /// Since when the cluster says that the topic does not exist.
     pub missing_since: Option<Instant>,
     pub seen: Seen,
@@ -58,7 +60,7 @@ pub(super) struct Read {
 /// What the last answer has shown about a partition.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(super) struct Seen {
-    pub end: i64,
+    pub end: Option<i64>,
     /// How long the broker has worked on the answer.
     pub effort: Duration,
 }
@@ -119,13 +121,28 @@ pub(super) fn choose(
 
 impl Read {
     pub(super) fn new(partition: TopicPartition, from: From) -> Self {
-        let (missing_since, seen, batch_bytes, delay, passed_over, misses, paused_until) = Default::default();
-        Self { partition, from, epoch: -1, missing_since, seen, batch_bytes, delay, passed_over, misses, paused_until }
+        Self {
+            partition,
+            from,
+            epoch: -1,
+            is_at_replica: false,
+            missing_since: None,
+            seen: Seen::default(),
+            batch_bytes: 0,
+            delay: None,
+            passed_over: None,
+            misses: 0,
+            paused_until: None,
+        }
     }
 
     /// How many offsets are known to follow.
     pub(super) fn lag(&self) -> i64 {
-        self.seen.end.saturating_sub(self.from.offset)
+        self.seen.end.map_or(0, |end| end.saturating_sub(self.from.offset))
+    }
+
+    pub(super) fn may_have_lag(&self) -> bool {
+        self.seen.end.is_none_or(|end| end > self.from.offset)
     }
 
     /// Whether it may wait for others. Something waits for each read that stops at the end.
@@ -162,7 +179,7 @@ impl Read {
         // A broker without transactions may name no last stable offset.
         let is_committed = answered.side == Side::Source && part.last_stable >= 0;
         let end = if is_committed { part.last_stable } else { part.high_watermark };
-        self.seen = Seen { end, effort: answered.effort };
+        self.seen = Seen { end: Some(end), effort: answered.effort };
         let (batch_bytes, Part { start, aborted, batches, .. }) = (first_batch_bytes(&part.batches), part);
         if batches.len() >= batch_bytes {
             return Outcome::Is(Ok(Fetched { batches, aborted, start, end }));

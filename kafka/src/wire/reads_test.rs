@@ -79,7 +79,7 @@ fn each_error_code_leads_to_another_leader_or_is_reported() {
 fn served(lags: &[i64], requests: u64) -> Vec<u32> {
     let (now, mut tickets) = (Instant::now(), (0..).map(Ticket));
     let new = |partition: u32| Read {
-        seen: Seen { end: lags[partition as usize], ..Seen::default() },
+        seen: Seen { end: Some(lags[partition as usize]), ..Seen::default() },
         ..read(partition, 0, false)
     };
     let mut reads: BTreeMap<_, _> = (0..lags.len() as u32).map(new).zip(&mut tickets).map(|(a, b)| (b, a)).collect();
@@ -108,7 +108,7 @@ fn a_small_lag_waits_for_one_request_at_most_and_each_backlog_has_its_turn() {
 
 #[test]
 fn a_request_names_a_partition_once_and_no_backlog_before_its_time() {
-    let (now, seen) = (Instant::now(), Seen { end: 1_000, ..Seen::default() });
+    let (now, seen) = (Instant::now(), Seen { end: Some(1_000), ..Seen::default() });
     let reads = [read(0, 9, true), read(0, 3, true), Read { seen, ..read(1, 0, false) }];
     let (mut reads, later) = ((0..).map(Ticket).zip(reads).collect(), now + Duration::from_secs(1));
     let (chosen, due) = choose(&mut reads, 1, Some(later), now);

@@ -29,6 +29,9 @@ use crate::engine::keeper::LedgerHandle;
 use crate::engine::lane::{Lane, LaneBounds, Now, PartitionStatus, Wait};
 use crate::host::{Host, Turn, Work};
 
+/// How long a quota is reported after its last pause. Brokers average over eleven seconds, so pauses can be that far apart.
+const THROTTLED_FOR: Duration = Duration::from_secs(15);
+
 /// The maximum batch size in bytes, unless a topic accepts less. This is librdkafka's default (`batch.size`).
 const BATCH_BYTES: usize = 1_000_000;
 /// The codec for records that are otherwise too large for the target. No other codec of Kafka makes smaller batches.
@@ -283,7 +286,12 @@ impl<K: Kit> Copying<K> {
         if due {
             lane.see_ends(|source| setup.source_ends.of(source), |target| setup.target_ends.of(target));
         }
-        if let Some(statuses) = lane.statuses(now, due, source, sink) {
+        if let Some(mut statuses) = lane.statuses(now, due, source, sink) {
+            let throttled = [source.throttled_until(), sink.throttled_until()]
+                .map(|until| until.is_some_and(|until| now.instant.into_std() < until + THROTTLED_FOR));
+            for PartitionStatus { progress, .. } in &mut statuses {
+                [progress.source_throttled, progress.target_throttled] = throttled;
+            }
             setup.board.update(statuses, lane.take_released());
             self.reported = now.instant;
         }

@@ -8,7 +8,7 @@ use common::command;
 use common::config::{ClusterConfig, Engine, RouteSettings};
 use common::ids::{RouteName, TopicName};
 use common::reason::Side;
-use kafka::admin::{ClusterAdmin, TopicDescription};
+use kafka::admin::ClusterAdmin;
 use kafka::engines::{Wanted, choose, obstacle};
 use kafka::error::{Error, ErrorKind};
 use proto::v1;
@@ -207,9 +207,14 @@ pub async fn older_workers(api: &Api, ability: fn(Abilities) -> bool) -> Result<
 async fn unreadable(api: &Api, cluster: &ClusterConfig, written: Written) -> Result<Option<TopicName>, Error> {
     let question = move |admin: &dyn ClusterAdmin| {
         let topics: Vec<TopicName> = admin.topics()?.into_keys().filter(|topic| written.has(topic)).collect();
-        let is_denied = |found: &Result<TopicDescription, Error>| found.as_ref().is_ok_and(|topic| !topic.may_read);
-        let denied = admin.describe_topics(&topics)?.iter().position(is_denied);
-        Ok(denied.map(|at| topics[at].clone()))
+        for (topic, found) in topics.iter().zip(admin.describe_topics(&topics)?) {
+            match found {
+                Ok(found) if !found.may_read => return Ok(Some(topic.clone())),
+                Err(error) if error.kind != ErrorKind::UnknownTopic => return Err(error),
+                _ => {}
+            }
+        }
+        Ok(None)
     };
     api.probes.ask(cluster.clone(), PATIENCE, question).await
 }

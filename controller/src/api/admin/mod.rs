@@ -11,6 +11,7 @@ mod pauses;
 mod problems;
 #[cfg(test)]
 mod problems_test;
+mod quotas;
 mod rebalance;
 mod route_check;
 mod route_plan;

@@ -9,6 +9,7 @@ use proto::v1;
 use super::super::view::{Condition, NEVER_SEEN, Observed};
 use super::super::{Api, Leading};
 use super::problems::{self, Standstill};
+use super::quotas::Quotas;
 use super::{clusters, controllers, rebalance, routes, workers};
 use crate::state::Wish;
 
@@ -36,7 +37,9 @@ fn led(leading: &Leading) -> v1::GetStatusReply {
     let mut unassigned = BTreeMap::<PoolName, u32>::new();
     let notes = leading.handle.topic_notes();
     let mut standstills: Vec<Standstill> = problems::standing_topics(&state, &notes).collect();
+    let mut quotas = Quotas::default();
     let sums = observed.sums(&state, |row| {
+        row.progress.iter().for_each(|progress| quotas.note(progress));
         *partitions.entry(row.condition).or_default() += 1;
         if row.condition == Condition::Unassigned && state.wish_in(row.topic, row.id) == Wish::Run {
             *unassigned.entry(state.routes()[&row.id.route].settings.pool.clone()).or_default() += 1;
@@ -58,6 +61,7 @@ fn led(leading: &Leading) -> v1::GetStatusReply {
     problems.extend(problems::of_routes(&state, &troubles));
     problems.extend(problems::of_standstills(standstills));
     problems.extend(problems::of_incidents(&state, &leading.handle.incidents(&state)));
+    problems.extend(quotas.problems(&state));
     problems.extend(problems::of_timestamps(&state, &notes));
     problems.extend(problems::of_acls(&notes));
     problems.extend(problems::of_retired(&state, &troubles));

@@ -39,6 +39,8 @@ struct Headway {
     /// In seconds since the Unix epoch; 0 for none.
     transaction_since: u32,
     source_silent: bool,
+    source_throttled: bool,
+    target_throttled: bool,
 }
 
 impl Reports {
@@ -167,6 +169,8 @@ impl From<&Progress> for Headway {
             bytes: progress.bytes,
             transaction_since: progress.transaction_since_ms.map_or(0, |ms| u32::try_from(ms / 1_000).unwrap_or(0)),
             source_silent: progress.source_silent,
+            source_throttled: progress.source_throttled,
+            target_throttled: progress.target_throttled,
         }
     }
 }
@@ -181,6 +185,8 @@ impl Headway {
             source_end: self.source_end.get(),
             source_high_watermark: self.source_high_watermark.get(),
             source_silent: self.source_silent,
+            source_throttled: self.source_throttled,
+            target_throttled: self.target_throttled,
             transaction_since_ms: (self.transaction_since > 0).then_some(i64::from(self.transaction_since) * 1_000),
             lag_time: Duration::from_millis(self.lag_ms),
             records: self.records,

@@ -193,15 +193,15 @@ fn empty_answers_below_the_end_are_no_result_and_are_explained() {
 fn a_record_does_not_wait_for_the_backlog_of_another_partition() {
     let (source, topic) = (shared().0.bootstrap(), "relay-fair");
     Admin::new(source).create_topic(topic, 20, &[]);
-    load::fill(source, topic, 1, 2_000, 1_000);
-    Producer::new(source).send_all(topic, &[NewRecord::new(1, "k", "v")]);
+    let backlog = vec![load::numbered(18, 1_000); 2_000];
+    Producer::with(source, &[("linger.ms", "5")]).send_all(topic, backlog.iter().chain([&load::numbered(19, 0)]));
     let mut line = Line::between(source, source);
     let from = From { offset: 0, leader_epoch: None, or_end: false };
     (0..20).for_each(|number| line.relay.fetch(Ticket(number.into()), Side::Source, &place(topic, number), from));
     let mut answers = 0;
-    while !matches!(line.answer(), Event::Fetched { ticket: Ticket(1), .. }) {
+    while !matches!(line.answer(), Event::Fetched { ticket: Ticket(19), .. }) {
         answers += 1;
-        line.relay.fetch(Ticket(100 + answers), Side::Source, &place(topic, 0), from);
+        line.relay.fetch(Ticket(100 + answers), Side::Source, &place(topic, 18), from);
     }
     assert!(answers <= 1, "it came after {answers} answers with the backlog");
 }

@@ -68,6 +68,10 @@ impl<R: Relay> Source<InBatches> for Intake<R> {
         Ok(())
     }
 
+    fn throttled_until(&self) -> Option<Instant> {
+        lock(&self.0).requests.relay().throttled_until(Side::Source)
+    }
+
     fn poll(&mut self, wait: Duration) -> Option<Polled<'_, InBatches>> {
         lock(&self.0).poll(wait)
     }
@@ -139,6 +143,10 @@ impl<R: Relay> Sink<InBatches> for Outlet<R> {
         let (line, relay) = (copier.lines.get(&slot)?, copier.requests.relay());
         let delay = line.request.and_then(|ticket| relay.delay(ticket)).map(|(_, why)| why);
         line.silence(copier.now, delay.or(relay.trouble(Side::Target)))
+    }
+
+    fn throttled_until(&self) -> Option<Instant> {
+        lock(&self.0).requests.relay().throttled_until(Side::Target)
     }
 
     fn abandon(&mut self, slot: Slot) {

@@ -1,0 +1,40 @@
+//! The routes that lag because a cluster enforces a quota. Pure.
+
+use std::collections::BTreeSet;
+
+use common::assignment::Progress;
+use common::command;
+use common::ids::RouteName;
+use common::reason::Side;
+use proto::v1::Problem;
+
+use crate::state::State;
+
+/// Each route, and whether the quota is at its source.
+#[derive(Default)]
+pub struct Quotas(BTreeSet<(RouteName, bool)>);
+
+impl Quotas {
+    pub fn note(&mut self, progress: &Progress) {
+        let sides = progress.throttled().filter(|_| progress.lag().records() > 0);
+        self.0.extend(sides.map(|side| (progress.partition.route.clone(), side == Side::Source)));
+    }
+
+    pub fn problems(self, state: &State) -> Vec<Problem> {
+        let describe = |(route, is_source): (RouteName, bool)| {
+            let settings = &state.routes().get(&route)?.settings;
+            let (cluster, side, quota) = match is_source {
+                true => (&settings.source, "SOURCE", "consumer_byte_rate"),
+                false => (&settings.target, "TARGET", "producer_byte_rate"),
+            };
+            let list = command!("kafka-configs --bootstrap-server {} --describe --entity-type users", side);
+            Some(Problem {
+                what: format!("route {route} lags, and cluster {cluster} slows it down because of a quota"),
+                remedy: format!(
+                    "wait, or raise {quota} or request_percentage of its user or client id; to list the quotas of users: {list}"
+                ),
+            })
+        };
+        self.0.into_iter().filter_map(describe).collect()
+    }
+}
