@@ -139,6 +139,8 @@ pub struct TopicDescription {
     pub may_read: bool,
     /// Whether we may write it; true where the cluster does not tell.
     pub may_write: bool,
+    /// Whether the cluster tells these rights.
+    pub tells_rights: bool,
 }
 
 /// A topic's settings.

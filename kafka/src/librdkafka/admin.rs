@@ -333,6 +333,7 @@ impl ClusterAdmin for LibrdkafkaAdmin {
                 partitions: u32::try_from(topic.partitions).unwrap_or(u32::MAX),
                 may_read,
                 may_write,
+                tells_rights: topic.rights.is_some(),
             }
         }))
     }

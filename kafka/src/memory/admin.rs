@@ -49,6 +49,7 @@ impl ClusterAdmin for MemoryAdmin {
                 partitions: partitions(topic),
                 may_read: !state.read_denied.contains(name),
                 may_write: !state.write_denied.contains(name),
+                tells_rights: true,
             })
         };
         Ok(topics.iter().map(describe).collect())

@@ -53,8 +53,9 @@ fn a_fleet_copies_moves_groups_and_verifies_with_older_versions_behind_a_silent_
         fleet.ok(&["cluster", "add", name, "--bootstrap", &bootstrap]);
     }
     fleet.ok(&["route", "add", "r", "--source", "west", "--target", "east", "--include", topic, "--groups", topic]);
-    assert_eq!(fleet.json(&["route", "describe", "r"])["engine_reason"], "both clusters support it");
     fleet.wait_until_caught_up(shared().0.bootstrap(), &[topic]);
+    let reason = fleet.json(&["route", "describe", "r"])["engine_reason"].to_string();
+    assert!(reason.contains("both clusters support it; it is not known whether cluster east grants Read"), "{reason}");
     assert_copied(topic);
     let moved = || Admin::new(shared().1.bootstrap()).committed(topic, topic).get(&0).map(|found| found.offset);
     wait::until_true("the group is at the target", PATIENCE, || moved() == Some(40));

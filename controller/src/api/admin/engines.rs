@@ -210,6 +210,9 @@ async fn unreadable(api: &Api, cluster: &ClusterConfig, written: Written) -> Res
         for (topic, found) in topics.iter().zip(admin.describe_topics(&topics)?) {
             match found {
                 Ok(found) if !found.may_read => return Ok(Some(topic.clone())),
+                Ok(found) if !found.tells_rights => {
+                    return Err(Error::new(ErrorKind::Unsupported, "it does not name the permissions of a user"));
+                }
                 Err(error) if error.kind != ErrorKind::UnknownTopic => return Err(error),
                 _ => {}
             }

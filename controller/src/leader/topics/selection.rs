@@ -103,7 +103,13 @@ pub(crate) fn describe<'a>(
             let listing = admin.topics()?;
             let found = |name: &TopicName| {
                 let partitions = *listing.get(name)?;
-                Some(TopicDescription { id: TopicId::NONE, partitions, may_read: true, may_write: true })
+                Some(TopicDescription {
+                    id: TopicId::NONE,
+                    partitions,
+                    may_read: true,
+                    may_write: true,
+                    tells_rights: false,
+                })
             };
             Ok((names.into_iter().map(|name| (name.clone(), Ok(found(&name)))).collect(), true))
         }

@@ -239,7 +239,13 @@ fn describe<'a>(
     topics.dedup();
     let descriptions = match admin.describe_topics(&topics) {
         Err(error) if error.kind == ErrorKind::Unsupported => {
-            let unknown = TopicDescription { id: TopicId::NONE, partitions: u32::MAX, may_read: true, may_write: true };
+            let unknown = TopicDescription {
+                id: TopicId::NONE,
+                partitions: u32::MAX,
+                may_read: true,
+                may_write: true,
+                tells_rights: false,
+            };
             topics.iter().map(|_| Ok(unknown.clone())).collect()
         }
         descriptions => descriptions?,
