@@ -1,6 +1,7 @@
 //! `make test-long`: tests at scale, and with other programs: old brokers, tiered storage, Kafka Streams, both MirrorMakers and the
 //! previous release.
 
+mod backlogs;
 mod kafka_streams;
 mod many_groups;
 mod many_topics;

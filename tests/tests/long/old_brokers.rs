@@ -10,6 +10,7 @@ use replisome_tests::fleet::{Fleet, PATIENCE};
 use replisome_tests::kafka_cluster::{KafkaCluster, Options, Release, shared};
 use replisome_tests::mirror::Mirror;
 use replisome_tests::produce::{NewRecord, Producer};
+use replisome_tests::proxy::{ApiKey, Proxy};
 use replisome_tests::random::Random;
 use replisome_tests::wait;
 
@@ -94,18 +95,19 @@ fn whole_batches_are_copied_from_and_to_kafka_2_4_by_a_mirror_and_by_a_fleet() {
     }
 }
 
-/// Its Fetch request does not check epochs.
+/// Kafka 2.4 keeps the epoch when its only broker restarts, so a current broker is used.
 #[test]
-fn records_that_kafka_2_4_has_lost_and_replaced_are_noticed() {
-    let old = KafkaCluster::start("truncated", Options { release: Release::V2_4, ..Options::default() });
-    let topic = "truncated-2.4";
+fn lost_and_replaced_records_are_noticed_with_a_fetch_request_that_checks_no_epochs() {
+    let old = KafkaCluster::start("truncated", Options::default());
+    let (proxy, topic) = (Proxy::to(old.bootstrap()), "truncated-without-epochs");
+    proxy.limit_versions(&[(ApiKey::Fetch, 11)]);
     let append = |count| {
         let producer = Producer::with(old.bootstrap(), &[("batch.num.messages", "1")]);
         producer.send_all(topic, &vec![NewRecord::new(0, "k", "v"); count]);
     };
     Admin::new(old.bootstrap()).create_topic(topic, 1, &[]);
     append(10);
-    let mirror = Mirror::new(old.bootstrap(), shared().1.bootstrap(), topic, topic).flags(Engine::Batches.flag());
+    let mirror = Mirror::new(proxy.bootstrap(), shared().1.bootstrap(), topic, topic).flags(Engine::Batches.flag());
     mirror.run_until_end(PATIENCE);
     old.stop();
     old.lose_latest(topic, 0, old.stored_bytes(topic, 0) / 2);
