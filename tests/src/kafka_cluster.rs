@@ -259,6 +259,14 @@ impl KafkaCluster {
         assert!(previous.is_none(), "the broker already runs");
     }
 
+    /// After [`Self::kill`], starts an empty cluster with the same address and the same cluster id.
+    pub fn rebuild(&self) {
+        let data = self.scratch.path().join("data");
+        fs::remove_dir_all(&data).expect("remove the data");
+        format_storage(self.jars, &data, self.port, 1);
+        self.start_again();
+    }
+
     /// [`Self::stop`] and [`Self::start_again`].
     pub fn restart(&self) {
         self.stop();

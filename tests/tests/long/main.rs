@@ -13,5 +13,6 @@ mod mirror_maker_2;
 mod nearest_replica;
 mod old_brokers;
 mod previous_release;
+mod rebuilt_cluster;
 mod stalls;
 mod tiered_storage;

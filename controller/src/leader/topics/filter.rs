@@ -68,10 +68,6 @@ impl NameMatcher {
         !topic.is_internal() && self.selects(topic.as_str()) != Ok(false)
     }
 
-    pub fn matches_name(&self, name: &str) -> bool {
-        self.selects(name) == Ok(true)
-    }
-
     /// The name at the target of a topic that no operator named: see `RouteSettings::rename`. `None` if that is no valid name, or
     /// if it needs captures and no pattern is known to match first.
     pub fn renamed(&self, template: Option<&str>, topic: &TopicName) -> Option<TopicName> {

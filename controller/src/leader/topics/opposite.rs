@@ -28,6 +28,7 @@ use kafka::offsets::GroupOffset;
 use tokio::time::Instant;
 
 use super::announcement::is_announced;
+use super::create::each;
 
 /// How long a copier is watched before its topic is copied: it stores offsets once a second.
 const WATCHED: Duration = Duration::from_millis(1500);
@@ -56,7 +57,8 @@ const SEARCH_MAX: Duration = Duration::from_secs(2);
 /// The topic ids at the source and at the target.
 pub type Ids = (TopicId, TopicId);
 
-/// How many partitions one request asks for.
+/// How many groups and partitions one request asks for.
+const GROUPS_MAX: usize = 500;
 const PARTITIONS_MAX: usize = 1_000;
 
 /// The known copiers in the opposite direction.
@@ -149,20 +151,20 @@ impl Opposite {
         let copiers: BTreeSet<String> = self.copiers.keys().map(|(_, group)| group.clone()).collect();
         self.read.retain(|group, _| groups.contains(group) && !copiers.contains(group));
         let is_due = self.search.is_none_or(|(due, _)| now >= due);
-        let mut open: Vec<&String> = groups.iter().filter(|group| is_due || !self.read.contains_key(*group)).collect();
-        open.sort_by_cached_key(|group| (!copiers.contains(*group), self.read.get(*group).copied()));
+        let mut open: Vec<String> =
+            groups.iter().filter(|group| is_due || !self.read.contains_key(*group)).cloned().collect();
+        open.sort_by_cached_key(|group| (!copiers.contains(group), self.read.get(group).copied()));
         let by_ids = self.by_ids();
-        for group in open {
-            if now.elapsed() > SEARCH_MAX {
-                break;
+        for some in open.chunks(GROUPS_MAX).take_while(|_| now.elapsed() <= SEARCH_MAX) {
+            for (group, offsets) in some.iter().zip(each(target.offsets_of_groups(some), some.len())) {
+                match offsets {
+                    Ok(offsets) => _ = self.take_in(group, &offsets, &by_ids),
+                    Err(error) if error.is_retryable() => continue,
+                    // The permission is optional.
+                    Err(_) => {}
+                }
+                self.read.insert(group.clone(), Instant::now());
             }
-            match target.group_offsets(group) {
-                Ok(offsets) => _ = self.take_in(group, &offsets, &by_ids),
-                Err(error) if error.is_retryable() => continue,
-                // The permission is optional.
-                Err(_) => {}
-            }
-            self.read.insert(group.clone(), Instant::now());
         }
         self.is_incomplete = self.read.len() < groups.len();
         if is_due {
