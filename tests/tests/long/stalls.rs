@@ -8,7 +8,7 @@ use replisome_tests::engine::Engine;
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::mirror::Mirror;
 use replisome_tests::proxy::Proxy;
-use replisome_tests::{contents, load, with_both_engines};
+use replisome_tests::{contents, load, wait, with_both_engines};
 
 const DEADLINE: Duration = Duration::from_secs(90);
 const UNKNOWN_PRODUCER_ID: i16 = 59;
@@ -16,12 +16,15 @@ const UNKNOWN_PRODUCER_ID: i16 = 59;
 /// Copies a new topic between these addresses. Calls `mend` when the mirror has printed `reason`.
 fn copy_after(topic: &str, (from, to): (&str, &str), engine: Engine, reason: &str, mend: impl FnOnce()) {
     let (source, target) = shared();
-    Admin::new(source.bootstrap()).create_topic(topic, 1, &[]);
+    let admin = Admin::new(source.bootstrap());
+    admin.create_topic(topic, 1, &[]);
     load::fill(source.bootstrap(), topic, 1, 100, 10);
-    let mut mirror = Mirror::new(from, to, topic, topic).flags(engine.flag()).flags(["--until-end"]).start();
+    let mut mirror = Mirror::new(from, to, topic, topic).flags(engine.flag()).start();
     mirror.wait_for_output(reason, DEADLINE);
     mend();
-    mirror.wait_for_code(0, DEADLINE);
+    wait::until_true("everything is copied", DEADLINE, || {
+        admin.committed(topic, topic).get(&0).is_some_and(|stored| stored.offset == 100)
+    });
     assert_equal(&contents::read(source.bootstrap(), topic), &contents::read(target.bootstrap(), topic));
 }
 

@@ -317,17 +317,23 @@ impl<F: Form> Lane<F> {
         if !std::mem::take(&mut self.changed) && !always {
             return None;
         }
-        let busy = self.busy.into_std();
-        for (slot, partition) in self.entries() {
-            partition.target_silence = sink.silence(slot);
+        let (mut statuses, mut is_logged) = (Vec::new(), false);
+        for (index, partition) in self.partitions.iter_mut().enumerate() {
+            let Some(partition) = partition else { continue };
+            partition.target_silence = sink.silence(slot(index));
             // In a busy lane, a partition can just wait for its turn.
-            partition.source_silence = source.silence(slot).or_else(|| Some((busy, partition.deafness()?)));
+            partition.source_silence =
+                source.silence(slot(index)).or_else(|| Some((self.busy.into_std(), partition.deafness()?)));
+            let phase = partition.phase(now.instant, self.sink_failures, self.sink_trouble.as_deref());
+            // One line stands for all partitions that stall together.
+            if let Some(reason) = partition.newly_stalled(&phase)
+                && !std::mem::replace(&mut is_logged, true)
+            {
+                say!(warn, partition.grant.partition, partition.grant.epoch, %reason, "partition makes no progress");
+            }
+            statuses.push(PartitionStatus { phase, progress: partition.progress(now.instant, now.wall_ms) });
         }
-        let status = |partition: &LanePartition| PartitionStatus {
-            phase: partition.phase(now.instant, self.sink_failures, self.sink_trouble.as_deref()),
-            progress: partition.progress(now.instant, now.wall_ms),
-        };
-        Some(self.partitions.iter().flatten().map(status).collect())
+        Some(statuses)
     }
 
     /// The partitions that were released since the last call. This lane can neither write them nor store their offsets.

@@ -109,6 +109,8 @@ pub(super) struct LanePartition {
     /// When and why records were last copied again.
     pub copied_again: Option<(Instant, String)>,
     pub tally: Tally,
+    /// Whether it was last reported as held, although nothing was refused.
+    was_stalled: bool,
     last_timestamp_ms: Option<i64>,
 }
 
@@ -157,6 +159,7 @@ impl LanePartition {
             bytes: 0,
             copied_again: None,
             tally: Tally::new(now),
+            was_stalled: false,
             last_timestamp_ms: None,
         }
     }
@@ -283,6 +286,16 @@ impl LanePartition {
             },
             (_, Some(_)) | (Stage::Released { .. }, None) => Phase::Draining,
         }
+    }
+
+    /// The reason in the phase, if the partition has just begun to count as held, although nothing was refused.
+    pub(super) fn newly_stalled<'a>(&mut self, phase: &'a Phase) -> Option<&'a Reason> {
+        let reason = match (phase, &self.stage) {
+            (Phase::Held(reason), Stage::Copying | Stage::Rewinding { .. }) => Some(&**reason),
+            _ => None,
+        };
+        let was_stalled = std::mem::replace(&mut self.was_stalled, reason.is_some());
+        reason.filter(|_| !was_stalled)
     }
 
     /// Why there has been no progress for a while, although nothing was refused.
