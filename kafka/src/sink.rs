@@ -97,6 +97,16 @@ pub trait Sink<F: Form = OneByOne>: Send {
         None
     }
 
+    /// Whether the trail counts all copies that the target has of the records that were read.
+    fn is_counted(&self, _slot: Slot) -> bool {
+        true
+    }
+
+    /// How many acknowledged records the target has lost for good since the last call, if the sink reads the target.
+    fn take_lost(&mut self, _slot: Slot) -> u64 {
+        0
+    }
+
     /// Throws away everything queued or in flight: each such record is served as `Purged`, though it may have been
     /// written. The sink is of no more use for new records.
     fn purge(&mut self);

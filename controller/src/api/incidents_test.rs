@@ -21,7 +21,8 @@ async fn foreign_and_lost_records_are_events_and_problems_unless_a_second_route_
     let (served, worker, snapshot) = Served::with_granted_topic().await;
     worker.run(&snapshot, Phase::Copying).await;
     let grant = &snapshot.grants[0];
-    let incident = |records, age_ms| Some(Incident { records, at_ms: now_ms() - age_ms });
+    let now_ms = now_ms();
+    let incident = |records, age_ms| Some(Incident { records, at_ms: now_ms - age_ms });
     let reports = [
         (incident(1, 7_200_000), None),
         (incident(3, 0), None),

@@ -33,7 +33,7 @@ pub(crate) struct Incidents(Mutex<Sums>);
 #[derive(Debug, Default)]
 struct Sums {
     /// How many records of each partition are in the sums.
-    counted: BTreeMap<(Kind, RoutePartition), (Epoch, u64)>,
+    counted: BTreeMap<(Kind, RoutePartition), (Epoch, Incident)>,
     topics: BTreeMap<Subject, Incident>,
 }
 
@@ -63,7 +63,7 @@ impl Incidents {
                 let RoutePartition { route, topic, .. } = partition;
                 let text = match kind {
                     Kind::Lost => format!(
-                        "the target has lost {} that it had acknowledged, and the engine records does not copy them again; \
+                        "the target has lost {} that it had acknowledged, and they are not copied again; \
                          to find them: {}",
                         counted(records, "record"),
                         command!("replisome verify --route {}", route)
@@ -108,8 +108,12 @@ impl Sums {
         incident: Incident,
         now_ms: i64,
     ) -> Option<(u64, bool)> {
-        let before = self.counted.insert((kind, id.clone()), (epoch, incident.records));
-        let before = before.filter(|(under, _)| *under == epoch).map_or(0, |(_, records)| records);
+        let before = self.counted.insert((kind, id.clone()), (epoch, incident));
+        // A worker counts from 0 again if it restarts a partition under the same epoch.
+        let continues = |(under, before): &(Epoch, Incident)| {
+            *under == epoch && (before.records < incident.records || before.at_ms >= incident.at_ms)
+        };
+        let before = before.filter(continues).map_or(0, |(_, before)| before.records);
         let records = incident.records.checked_sub(before).filter(|records| *records > 0)?;
         let subject = (kind, id.route.clone(), id.topic.clone());
         let earlier = self.topics.get(&subject).copied().filter(|earlier| kind.is_recent(earlier, now_ms));

@@ -345,7 +345,7 @@ pub fn of_incidents(state: &State, incidents: &BTreeMap<Subject, u64>) -> Vec<Pr
             Kind::Lost => problem(
                 format!("route {route}: target topic {target} has lost {records} that it had acknowledged{others}"),
                 format!(
-                    "this is shown for a day; the engine records does not copy them again, so set the route's offset back to \
+                    "this is shown for a day; they are not copied again, so set the route's offset back to \
                      the first of them; to find it: {verify}"
                 ),
             ),

@@ -170,6 +170,14 @@ impl<R: Relay> Sink<InBatches> for Outlet<R> {
         Some(*trail)
     }
 
+    fn is_counted(&self, slot: Slot) -> bool {
+        lock(&self.0).lines.get(&slot).is_some_and(Line::is_counted)
+    }
+
+    fn take_lost(&mut self, slot: Slot) -> u64 {
+        lock(&self.0).lines.get_mut(&slot).map_or(0, |line| std::mem::take(&mut line.lost))
+    }
+
     fn purge(&mut self) {
         let slots: Vec<Slot> = lock(&self.0).lines.keys().copied().collect();
         slots.into_iter().for_each(|slot| self.abandon(slot));

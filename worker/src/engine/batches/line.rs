@@ -30,6 +30,9 @@ const REPETITIONS_MAX: u32 = 3;
 /// After so many refusals of its numbers with nothing written, a producer id is replaced. The first one can be caused by a batch
 /// that arrived during the search.
 const REFUSALS_MAX: u32 = 2;
+/// The same if other producers keep moving the end, so that no search is complete. With the pauses, this takes longer than a leader
+/// waits for a replica (`replica.lag.time.max.ms`).
+const REFUSALS_WHILE_BUSY_MAX: u32 = 30;
 /// How long the source may lack records that the target has. A new leader needs time until it returns everything.
 const PATIENCE: Duration = Duration::from_secs(10);
 
@@ -56,8 +59,14 @@ pub(super) struct Line {
     /// How often it has failed since the last acknowledgement, and when it may go on.
     failures: u32,
     pub paused_until: Option<Instant>,
-    /// How often the target has refused numbers since the last acknowledgement, and the last of them.
+    /// The number that the target has refused since the last acknowledgement, and how often. Successors continue the count.
     refusals: Option<(u32, Number)>,
+    /// The number at which the producer id is used up, if the next batch has it.
+    pub exhausted: Option<Number>,
+    /// How many acknowledged records the target has lost for good, until the lane learns of it.
+    pub lost: u64,
+    /// When a batch was last acknowledged, or was the first one in the outbox.
+    pub moved_at: Instant,
     silence: Option<Silence>,
 }
 
@@ -133,6 +142,9 @@ impl Line {
             failures: 0,
             paused_until: None,
             refusals: None,
+            exhausted: None,
+            lost: 0,
+            moved_at: now,
             silence: None,
         }
     }
@@ -164,7 +176,7 @@ impl Line {
             let (end, witness) = (mark.target, Witness::default());
             let number = Number { producer: trail.producer, sequence: mark.sequence };
             self.found(
-                Found { mark, beyond: 0, number, end, own_end: end, witness, starts_again: false },
+                Found { mark, beyond: 0, number, end, own_end: end, witness, is_complete: false, starts_again: false },
                 position,
                 now,
             );
@@ -218,6 +230,11 @@ impl Line {
 impl Line {
     pub(super) fn is_reading(&self) -> bool {
         matches!(self.stage, Stage::Reading { .. })
+    }
+
+    /// Whether the search has ended, and the source has passed the records that it found.
+    pub(super) fn is_counted(&self) -> bool {
+        matches!(&self.stage, Stage::Reading { feed, .. } if !feed.is_skipping())
     }
 
     /// Whether the source had further records at its last answer.
@@ -301,7 +318,7 @@ impl Line {
     /// Starts to read the source.
     fn found(&mut self, found: Found, position: Position, now: Instant) {
         let Some(trail) = &mut self.trail else { return };
-        let Found { mark, beyond, mut number, end, own_end, witness, starts_again } = found;
+        let Found { mark, beyond, mut number, end, own_end, witness, is_complete, starts_again } = found;
         let stamps = witness.has_append_time || self.on_repeat == OnRepeat::ReadBack;
         self.on_repeat = if stamps { OnRepeat::ReadBack } else { OnRepeat::Search };
         self.silence = self.silence.take().filter(|_| self.failures > 0);
@@ -312,6 +329,7 @@ impl Line {
         let restart = Restart { mark, target_end: end, own_end, floor, has_losses: lost > 0 };
         let skip = (beyond > 0 && !bug::is(Bug::RepeatsKnown)).then(|| Skip::new(beyond, witness));
         if starts_again && end < mark.target {
+            self.lost += (mark.target - end).unsigned_abs();
             let why = format!(
                 "the target has lost its offsets {end} to {} (these are not copied again) and does not show which later records it has",
                 mark.target - 1
@@ -327,7 +345,12 @@ impl Line {
             number.producer = trail.producer;
         }
         self.outbox.start(number);
-        if self.refused() == Some(number) && !bug::is(Bug::KeepsRefusedId) {
+        let enough = if is_complete { REFUSALS_MAX } else { REFUSALS_WHILE_BUSY_MAX };
+        if self.exhausted.take() == Some(number) {
+            self.outbox.retire();
+        } else if self.refusals.is_some_and(|(count, refused)| count >= enough && refused == number)
+            && !bug::is(Bug::KeepsRefusedId)
+        {
             if number.sequence > 0 {
                 tracing::info!(target_partition = %self.target, "the target refuses the producer id; taking a new one");
             }
@@ -377,6 +400,9 @@ impl Line {
                 } else {
                     let gone = || format!("both clusters have lost the records from source offset {} on", feed.next);
                     let why = restart.has_losses.then(gone);
+                    if why.is_some() {
+                        self.lost += (fetched.start - feed.next).unsigned_abs();
+                    }
                     feed.begin_at(fetched.start, why);
                 }
             }
@@ -487,7 +513,8 @@ impl Line {
             self.failures += 1;
         }
         if kind == ErrorKind::ProducerFatal {
-            self.refusals = Some((self.refusals.map_or(1, |(count, _)| count.saturating_add(1)), number));
+            let earlier = self.refusals.filter(|(_, refused)| *refused == number || number.sequence == 0);
+            self.refusals = Some((earlier.map_or(1, |(count, _)| count.saturating_add(1)), number));
         }
         // The lane shows the reason for the first record. The others wait for it.
         let first = if of_topic || of_record && records == 1 { kind } else { ErrorKind::Purged };

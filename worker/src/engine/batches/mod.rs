@@ -47,7 +47,7 @@ use requests::Requests;
 const READ_AHEAD_BYTES_IN_ALL: usize = 4 << 20;
 /// A batch keeps the whole answer in memory that it came in. So small parts of an answer are copied out of it,
 const SMALL_BYTES: usize = 64 << 10;
-/// and so are batches that have waited this long for the target.
+/// and so are batches if they or those before them have waited this long for the target.
 const SLOW: Duration = Duration::from_millis(200);
 /// Connections work at least each time the lane has taken so many pieces.
 const PIECES_BETWEEN_IO: u32 = 100;
@@ -151,7 +151,10 @@ impl<R: Relay> Copier<R> {
                 return Some(match ready {
                     Ready::Piece(mut record) => {
                         self.ready_bytes -= record.batch.size();
-                        if self.now.duration_since(line.fetched_at) >= SLOW {
+                        if line.outbox.is_empty() {
+                            line.moved_at = self.now;
+                        }
+                        if self.now.duration_since(line.fetched_at.min(line.moved_at)) >= SLOW {
                             record.batch.detach();
                         }
                         Polled::Record { slot, record }
@@ -183,6 +186,12 @@ impl<R: Relay> Copier<R> {
             let Some(line) = self.lines.get_mut(&slot) else { continue };
             while let Some(batch) = line.next_write(self.requests.next_ticket(), self.wall_ms) {
                 self.requests.write(slot, &line.target, batch);
+            }
+            if line.outbox.is_exhausted() {
+                // The lane assigns the partition again. That search is the last one that can go back to the marks of this id.
+                line.exhausted = Some(line.outbox.number());
+                self.give_up(slot, Outbox::clear);
+                continue;
             }
             line.paused_until.take_if(|until| *until <= now);
             if line.paused_until.is_some() {
@@ -254,6 +263,9 @@ impl<R: Relay> Copier<R> {
     fn answered(&mut self, slot: Slot, ticket: Ticket, answer: Answer) {
         let Some(line) = self.lines.get_mut(&slot) else { return };
         let Some(Change { accepted, failed, .. }) = line.answered(ticket, answer) else { return };
+        if !accepted.is_empty() {
+            line.moved_at = self.now;
+        }
         self.deliveries.extend(accepted.into_iter().map(|offset| delivery(slot, offset, Ok(()))));
         if matches!(line.stage, Stage::Reading { failure: Some(_), .. }) {
             self.turns.push_back(slot);

@@ -5,6 +5,7 @@
 //! one batch at a time.
 
 use std::collections::VecDeque;
+use std::ops::Range;
 
 use common::bug::{self, Bug};
 use common::trail::{Mark, successor};
@@ -25,8 +26,9 @@ const SMALL_BYTES: usize = 16 << 10;
 /// Up to this size. Merging copies the records, and may have to compress them again.
 const MERGED_BYTES: usize = 128 << 10;
 
-/// No batch starts at this number or later, so none reaches 2^31. Kafka continues with 0 there, but some brokers refuse that.
-const SEQUENCE_MAX: u64 = (1 << 31) - (1 << 26);
+/// No batch starts at these numbers, so none reaches 2^31. Kafka continues with 0 there, but some brokers refuse that. A greater
+/// count is from an earlier release, and shows that the target accepts it.
+const EXHAUSTED: Range<u64> = (1 << 31) - (1 << 26)..1 << 31;
 
 /// What became of a batch.
 pub(super) type Answer = Result<Written, ErrorKind>;
@@ -42,8 +44,8 @@ pub(super) struct Outbox {
     accepted_ms: Option<i64>,
     /// Whether a batch has failed since the last start. Nothing more is sent.
     has_failed: bool,
-    /// Whether the target refuses the producer id.
-    is_refused: bool,
+    /// Whether the next batch gets the successor of the producer id.
+    is_retired: bool,
 }
 
 /// A batch that was sent.
@@ -99,16 +101,17 @@ impl Outbox {
 
     /// Sends nothing more under this producer id.
     pub(super) fn retire(&mut self) {
-        self.is_refused = true;
+        self.is_retired = true;
     }
 
-    fn needs_successor(&self) -> bool {
-        self.is_refused || self.sequence >= SEQUENCE_MAX
+    /// Whether the next batch waits only because the numbers of the producer id are used up.
+    pub(super) fn is_exhausted(&self) -> bool {
+        EXHAUSTED.contains(&self.sequence) && !self.is_retired && self.sent.is_empty() && !self.queue.is_empty()
     }
 
-    /// Changes to the successor of the producer id, if the next batch needs that and all earlier ones are written. Returns it.
+    /// Changes to the successor of a retired producer id, if there is something to send. Returns it.
     pub(super) fn renumber(&mut self) -> Option<i64> {
-        if !self.needs_successor() || self.has_failed || !self.sent.is_empty() || self.queue.is_empty() {
+        if !self.is_retired || self.queue.is_empty() {
             return None;
         }
         let (producer, queue) = (successor(self.producer, self.sequence), std::mem::take(&mut self.queue));
@@ -122,7 +125,7 @@ impl Outbox {
 
     /// The next batch to send, if one may be sent.
     pub(super) fn next(&mut self, ticket: Ticket, size: Size, wall_ms: i64) -> Option<Stamped> {
-        let first = self.queue.front().filter(|_| !self.has_failed && !self.needs_successor())?;
+        let first = self.queue.front().filter(|_| !self.has_failed && !EXHAUSTED.contains(&self.sequence))?;
         let is_recent = |timestamp: i64| timestamp >= 0 && wall_ms.saturating_sub(timestamp) < REMEMBERED_MS;
         let is_remembered = self.accepted_ms.is_some_and(is_recent)
             && self.sent.iter().all(|sent| is_recent(sent.max_timestamp))

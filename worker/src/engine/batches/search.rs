@@ -51,6 +51,8 @@ pub(super) enum Tail {
     Await,
     /// That request is open.
     Awaiting,
+    /// The leader had nothing behind the end.
+    Empty,
 }
 
 /// What to do next.
@@ -78,6 +80,8 @@ pub(super) struct Found {
     pub own_end: i64,
     /// The same records, to compare them with the source.
     pub witness: Witness,
+    /// Whether the leader certainly had no further batches.
+    pub is_complete: bool,
     /// Whether the numbers must start again.
     pub starts_again: bool,
 }
@@ -116,7 +120,9 @@ impl Search {
     pub(super) fn see(&mut self, fetched: Fetched) -> Step {
         let Fetched { batches, start, end, .. } = fetched;
         if self.tail == Tail::Awaiting {
-            (self.tail, self.until) = (Tail::Ignore, None);
+            // If the end has moved, further batches can wait behind it.
+            self.tail = if end <= self.next { Tail::Empty } else { Tail::Ignore };
+            self.until = None;
             return Step::Read(self.next);
         }
         let until = *self.until.insert(self.until.map_or(end, |until| until.min(end)));
@@ -215,7 +221,16 @@ impl Search {
 
     fn done(&self, end: i64, starts_again: bool) -> Step {
         let Self { mark, beyond, number, own_end, witness, .. } = *self;
-        Step::Done(Found { mark, beyond, number, end, own_end, witness, starts_again })
+        Step::Done(Found {
+            mark,
+            beyond,
+            number,
+            end,
+            own_end,
+            witness,
+            is_complete: self.tail == Tail::Empty,
+            starts_again,
+        })
     }
 }
 

@@ -140,5 +140,10 @@ fn after_refusals_a_batch_that_waits_for_its_replicas_is_counted() {
     let (mut search, _) = Search::new(trail, Tail::Await);
     assert_eq!(search.see(answer(&log[1..2], 50)), Step::Read(51));
     assert_eq!(search.see(answer(&[], 51)), Step::Read(50));
-    assert!(matches!(search.see(answer(&log[2..], 51)), Step::Done(Found { beyond: 1, .. })));
+    assert!(matches!(search.see(answer(&log[2..], 51)), Step::Done(Found { beyond: 1, is_complete: false, .. })));
+
+    let (mut search, _) = Search::new(trail, Tail::Await);
+    assert_eq!(search.see(answer(&log[1..2], 50)), Step::Read(51));
+    assert_eq!(search.see(answer(&[], 50)), Step::Read(50));
+    assert!(matches!(search.see(answer(&[], 50)), Step::Done(Found { beyond: 0, is_complete: true, .. })));
 }

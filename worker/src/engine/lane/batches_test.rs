@@ -459,25 +459,44 @@ fn a_target_that_refuses_each_producer_id_is_reported_with_the_other_engine() {
     world.check_once(0);
 }
 
+/// The last sequence number at which a batch starts.
+const LAST_START: i32 = i32::MAX - (1 << 26);
+
+/// A world whose first record gets this sequence number, and its stored offset.
+fn counted_to(sequence: i32) -> (BatchWorld, StoredOffset) {
+    let mut world = BatchWorld::new(1);
+    world.start(1);
+    world.run_until("it is claimed", |world| world.is_copied(0));
+    let offset = world.source.group_offset(GROUP, "t", 0).expect("it is stored");
+    let mut stored = StoredOffset::parse(offset.next_offset, offset.leader_epoch, &offset.metadata);
+    let mark = Mark { source: 0, sequence: sequence.unsigned_abs().into(), target: 0 };
+    stored.trail = stored.trail.map(|trail| Trail::at(trail.producer, mark));
+    world.source.set_group_offset(GROUP, "t", 0, stored.clone().into());
+    world.start(1);
+    (world, stored)
+}
+
 #[test]
 fn a_new_producer_id_is_taken_before_the_sequence_numbers_wrap() {
-    let last_start: i32 = i32::MAX - (1 << 26);
     // An earlier release can have counted further.
-    for (sequence, expected) in [(last_start - 10, vec![last_start - 10, 0]), (i32::MAX - 3, vec![0])] {
-        let mut world = BatchWorld::new(1);
-        world.start(1);
-        world.run_until("it is claimed", |world| world.is_copied(0));
-        let offset = world.source.group_offset(GROUP, "t", 0).expect("it is stored");
-        let mut stored = StoredOffset::parse(offset.next_offset, offset.leader_epoch, &offset.metadata);
-        let mark = Mark { source: 0, sequence: sequence.unsigned_abs().into(), target: 0 };
-        stored.trail = stored.trail.map(|trail| Trail::at(trail.producer, mark));
-        world.source.set_group_offset(GROUP, "t", 0, stored.clone().into());
+    for (sequence, expected) in [(LAST_START - 10, vec![LAST_START - 10, 0]), (i32::MAX - 3, vec![0])] {
+        let (mut world, stored) = counted_to(sequence);
         fill(&world, 0, 0..60);
-        world.start(1);
         finish(&mut world);
         world.source.set_group_offset(GROUP, "t", 0, stored.into());
         continue_once(&mut world);
         world.check_once(0);
         assert_eq!(first_sequences(&world), expected);
     }
+}
+
+#[test]
+fn the_last_records_of_a_producer_id_are_copied_again_if_the_target_loses_them() {
+    let (mut world, _) = counted_to(LAST_START);
+    fill(&world, 0, 0..5);
+    finish(&mut world);
+    world.target.truncate("t", 0, 2);
+    fill(&world, 0, 5..10);
+    finish(&mut world);
+    world.check_once(0);
 }

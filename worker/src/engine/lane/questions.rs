@@ -95,7 +95,8 @@ impl<F: Form> Lane<F> {
                 // Any check can store the floor: before the offset expires, or over a late commit of a previous owner.
                 let trail = if ask == Ask::Claim { None } else { partition.claimed_trail.or_else(|| sink.trail(slot)) };
                 trail.inspect(|trail| partition.tally.follow(trail, now.instant));
-                if partition.is_read() {
+                partition.tally.lose(sink.take_lost(slot), now);
+                if partition.is_read() && sink.is_counted(slot) {
                     partition.tally.review(partition.flight.floor().next_offset, partition.end, now);
                 }
                 Question { slot, grant: partition.grant.clone(), ask, trail, closely, stalled }

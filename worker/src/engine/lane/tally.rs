@@ -100,8 +100,15 @@ impl Tally {
         self.settled.get_or_insert(others);
         let lost = before.map(|(end, _)| offset..end).filter(|lost| !lost.is_empty())?;
         (self.settled, self.look, self.target_end, self.since) = (Some(others), None, None, now.instant);
-        self.lost = Some(Incident::after(self.lost, (lost.end - lost.start).unsigned_abs(), now.wall_ms));
+        self.lose((lost.end - lost.start).unsigned_abs(), now);
         Some(lost)
+    }
+
+    /// Counts acknowledged records that the target has lost and does not get again.
+    pub(super) fn lose(&mut self, records: u64, now: Now) {
+        if records > 0 {
+            self.lost = Some(Incident::after(self.lost, records, now.wall_ms));
+        }
     }
 
     /// Takes the count from a trail.

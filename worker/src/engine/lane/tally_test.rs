@@ -1,5 +1,7 @@
 //! Tests that a lane notices other writers and lost records, and takes no owner of the partition for another writer.
 
+use kafka::memory::Faults;
+
 use super::world_test::*;
 use super::*;
 
@@ -84,4 +86,30 @@ fn single_records_that_the_target_loses_are_reported_with_the_next_one() {
     copy(&mut world, 50..51);
     world.run_for(MINUTE);
     assert_eq!(world.incidents(), (0, 20));
+}
+
+#[test]
+fn own_batches_that_a_slow_search_has_not_found_yet_are_not_foreign() {
+    let mut world = copied(BatchWorld::new(1));
+    let mut stored = world.source.group_offset(GROUP, "t", 0).expect("it is stored");
+    copy(&mut world, 50..60);
+    // A claim of the leader can store a later offset with the same trail.
+    stored.next_offset = NextOffset(60);
+    world.source.set_group_offset(GROUP, "t", 0, stored);
+    world.target.set_faults(Faults { empty_answer: 1_000, ..Faults::none() });
+    world.start(1);
+    world.run_for(MINUTE);
+    world.target.set_faults(Faults::none());
+    world.run_for(MINUTE);
+    assert_eq!(world.incidents(), (0, 0));
+}
+
+#[test]
+fn whole_batches_that_both_clusters_have_lost_are_reported() {
+    let mut world = copied(BatchWorld::new(1));
+    world.target.truncate("t", 0, 7 + 30);
+    world.source.delete_records("t", 0, 40);
+    copy(&mut world, 50..51);
+    world.run_for(MINUTE);
+    assert_eq!(world.incidents().1, 10);
 }
