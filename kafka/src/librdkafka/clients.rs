@@ -36,8 +36,7 @@ pub struct LibrdkafkaClients;
 /// librdkafka wants a group of each consumer. Nobody commits under this one.
 const READER_GROUP: &str = "replisome-reader";
 
-/// What is read at most by one Fetch request: half of what may be read ahead, within these bounds, so that the bound is
-/// overshot by little. A larger record comes alone.
+/// What is read at most by one Fetch request: half of what may be read ahead, within these bounds. A larger record comes alone.
 const FETCH_BYTES: (usize, usize) = (1 << 20, 48 << 20);
 
 /// The one file that librdkafka itself reads when it makes a client.
@@ -187,8 +186,11 @@ impl Settings {
         let fetch_bytes = (bounds.queued_bytes / 2).clamp(FETCH_BYTES.0, FETCH_BYTES.1);
         self.consumer(READER_GROUP).set("auto.offset.reset", "error").set("enable.partition.eof", true);
         self.default("check.crcs", true);
-        self.set("queued.max.messages.kbytes", (bounds.queued_bytes / 1024).clamp(1, 2_097_151));
-        self.set("queued.min.messages", (bounds.queued_bytes / QUEUED_RECORD_BYTES).clamp(1, 10_000_000));
+        // The client sends a request while less than this is queued. An answer stays in memory until its last record is taken, so
+        // the two that then exist fill the bound.
+        let queued_bytes = bounds.queued_bytes / 4;
+        self.set("queued.max.messages.kbytes", (queued_bytes / 1024).clamp(1, 2_097_151));
+        self.set("queued.min.messages", (queued_bytes / QUEUED_RECORD_BYTES).clamp(1, 10_000_000));
         self.set("fetch.queue.backoff.ms", 10);
         self.default("fetch.wait.max.ms", 100).default("fetch.error.backoff.ms", 100);
         // librdkafka has one Fetch request under way for each broker. On a link with a long delay its size decides how much

@@ -25,8 +25,8 @@ pub(crate) fn connect<R: Relay>(
     provenance: Option<Provenance>,
     bounds: SourceBounds,
 ) -> (Intake<R>, Outlet<R>) {
-    // The other half is for the answers to open requests.
-    let copier = Arc::new(Mutex::new(Copier::new(relay, provenance, bounds.queued_bytes / 2)));
+    // The rest is for the answers to open requests, and for the parts of answers that batches keep in memory.
+    let copier = Arc::new(Mutex::new(Copier::new(relay, provenance, bounds.queued_bytes / 4)));
     (Intake(copier.clone()), Outlet(copier))
 }
 

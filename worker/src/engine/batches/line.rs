@@ -117,8 +117,8 @@ pub(super) struct Restart {
     own_end: i64,
     /// The source offset at which the lane stands.
     floor: i64,
-    /// Whether the target has lost records before the floor.
-    has_losses: bool,
+    /// How many of the last records before the floor the target has lost.
+    lost: u64,
 }
 
 /// Starting and stopping.
@@ -292,7 +292,7 @@ impl Line {
                 let (mark, floor) = (trail.newest(), position.next_offset.0);
                 // An earlier owner may have started here too, with other records. So the producer id must be a new one.
                 *trail = Trail::begin(&format!("{} {}", trail.producer, wall_ms), mark.source, mark.target);
-                let restart = Restart { mark, target_end: mark.target, own_end: mark.target, floor, has_losses: false };
+                let restart = Restart { mark, target_end: mark.target, own_end: mark.target, floor, lost: 0 };
                 self.on_repeat = OnRepeat::Accept;
                 tracing::warn!(
                     target_partition = %self.target,
@@ -326,7 +326,7 @@ impl Line {
         let newest = trail.newest();
         let lost = newest.sequence.saturating_sub(mark.sequence + beyond);
         let floor = position.next_offset.0;
-        let restart = Restart { mark, target_end: end, own_end, floor, has_losses: lost > 0 };
+        let restart = Restart { mark, target_end: end, own_end, floor, lost };
         let skip = (beyond > 0 && !bug::is(Bug::RepeatsKnown)).then(|| Skip::new(beyond, witness));
         if starts_again && end < mark.target {
             self.lost += (mark.target - end).unsigned_abs();
@@ -394,15 +394,15 @@ impl Line {
             Err(error) => *failure = Some(error),
             // The source has deleted records before the floor.
             Ok(fetched) if (feed.next + 1..=restart.floor).contains(&fetched.start) => {
+                let has_losses = restart.lost > 0;
+                let gone = restart.lost.saturating_sub((restart.floor - fetched.start).unsigned_abs());
+                (self.lost, restart.lost) = (self.lost + gone, restart.lost - gone);
                 if feed.is_skipping() {
                     let restart = Restart { mark: Mark { source: fetched.start, ..restart.mark }, ..*restart };
                     self.repeat(restart, "the source has deleted records that the target has");
                 } else {
                     let gone = || format!("both clusters have lost the records from source offset {} on", feed.next);
-                    let why = restart.has_losses.then(gone);
-                    if why.is_some() {
-                        self.lost += (fetched.start - feed.next).unsigned_abs();
-                    }
+                    let why = has_losses.then(gone);
                     feed.begin_at(fetched.start, why);
                 }
             }
