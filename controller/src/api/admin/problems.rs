@@ -396,9 +396,12 @@ pub fn of_claims(state: &State, troubles: &Troubles) -> Vec<Problem> {
         let claimed = state.slots().iter().filter(|(id, slot)| id.route == *route && slot.owes_claim());
         let source = &state.routes().get(route)?.settings.source;
         let what = format!(
-            "route {route}: {} partitions lost their worker and cannot be claimed, so a worker without connection may \
-             still copy them: {error}",
-            claimed.filter(|(_, slot)| slot.leader_claim.is_some()).count()
+            "route {route}: {} worker and cannot be claimed, so a worker without connection may still copy there: {error}",
+            counted_with(
+                claimed.filter(|(_, slot)| slot.leader_claim.is_some()).count(),
+                "partition",
+                ["lost its", "lost their"]
+            )
         );
         Some(problem(
             what,

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use common::ids::{RouteName, TopicName};
+use common::plural::counted;
 use common::reason::Reason;
 use kafka::admin::{ClusterAdmin, NewTopic, TopicConfigs};
 use kafka::error::{Error, ErrorKind};
@@ -123,7 +124,8 @@ impl Missing {
         });
         let notes =
             selection.notes.iter().cloned().chain(left_out).map(move |note| format!("target topic {name}: {note}"));
-        std::iter::once(format!("target topic {name} was created with {partitions} partitions")).chain(notes)
+        std::iter::once(format!("target topic {name} was created with {}", counted(partitions, "partition")))
+            .chain(notes)
     }
 }
 
