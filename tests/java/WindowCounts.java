@@ -7,6 +7,7 @@ import org.apache.kafka.streams.StreamsBuilder;
 import org.apache.kafka.streams.kstream.EmitStrategy;
 import org.apache.kafka.streams.kstream.KGroupedStream;
 import org.apache.kafka.streams.kstream.KTable;
+import org.apache.kafka.streams.kstream.Materialized;
 import org.apache.kafka.streams.kstream.Suppressed;
 import org.apache.kafka.streams.kstream.TimeWindows;
 import org.apache.kafka.streams.kstream.Windowed;
@@ -27,6 +28,8 @@ public class WindowCounts {
         properties.put("commit.interval.ms", "100");
         properties.put("session.timeout.ms", "6000");
         properties.put("heartbeat.interval.ms", "1000");
+        // With a cache, the first emission walks through all segments since 1970.
+        properties.put("statestore.cache.max.bytes", "0");
         // Otherwise, closed windows are emitted only once a second.
         properties.put("__emit.interval.ms.kstreams.windowed.aggregation__", "0");
 
@@ -35,7 +38,7 @@ public class WindowCounts {
         TimeWindows seconds = TimeWindows.ofSizeWithNoGrace(Duration.ofSeconds(1));
         write(input.windowedBy(seconds).emitStrategy(EmitStrategy.onWindowClose()).count(), name + "-closed");
         write(
-                input.windowedBy(seconds).count()
+                input.windowedBy(seconds).count(Materialized.with(Serdes.String(), Serdes.Long()))
                         .suppress(Suppressed.untilWindowCloses(Suppressed.BufferConfig.unbounded())),
                 name + "-suppressed");
 

@@ -28,7 +28,9 @@ impl Clusters {
                 ["tiered-source", "tiered-target"].map(start).map(|one| one.join().expect("it starts")),
             ))
         });
-        CLUSTERS.lock().unwrap_or_else(PoisonError::into_inner)
+        let clusters = CLUSTERS.lock().unwrap_or_else(PoisonError::into_inner);
+        clusters.set(Store::Fast);
+        clusters
     }
 
     fn addresses(&self) -> [&str; 2] {
@@ -91,7 +93,6 @@ fn groups_and_verify(topic: &str, store: Store) {
     let report = fleet.json(&["verify", "--route", "tiered"]);
     assert_eq!((report["equal"].as_u64(), &report["lag"]), (Some(records[0].len() as u64), &0.into()), "{report:#}");
     eprintln!("{store:?}: {GROUPS} groups continue exactly; verify found all {} records equal", records[0].len());
-    clusters.set(Store::Fast);
 }
 
 #[test]
@@ -126,13 +127,18 @@ fn a_new_owner_finds_the_records_of_a_killed_one_in_a_slow_store() {
         clusters.wait_until_moved(topic);
 
         clusters.set(store);
-        let mut second = mirror.flags(["--until-end"]).start();
+        let second = mirror.start();
         if store == Store::AlwaysSlow {
             wait::until_true("it names the cause", PATIENCE, || second.stderr().contains("remote.fetch.max.wait.ms"));
             clusters.set(Store::Fast);
         }
-        second.wait_for_code(0, 2 * PATIENCE);
+        wait::until_true("the new record is copied", 2 * PATIENCE, || {
+            Admin::new(target).offsets(topic, 0, true).1 > count
+        });
         clusters.set(Store::Fast);
+        wait::until_true("its offset is stored", PATIENCE, || {
+            Admin::new(source).committed(topic, topic)[&0].offset == Admin::new(source).offsets(topic, 0, true).1
+        });
         let [here, there] = clusters.contents(topic);
         assert_equal(&here, &there);
         eprintln!("{store:?}: {} records, none lost, none twice", here.len());
