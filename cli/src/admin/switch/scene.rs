@@ -76,9 +76,7 @@ impl Scene {
         }
         if !self.waiting.is_empty() {
             let topics = listed(&self.waiting);
-            texts.push(format!(
-                "these topics wait or are paused (see replisome topic list; resume or remove them): {topics}"
-            ));
+            texts.push(format!("these topics wait or are paused (resume or remove them): {topics}"));
         }
         if !self.groups.is_empty() {
             texts

@@ -15,6 +15,7 @@ use std::sync::Arc;
 
 use common::config::{ClientProperties, ClusterConfig};
 use common::ids::{Partition, RouteName, TopicName, TopicPartition};
+use common::plural::counted_with;
 use common::reason::Side;
 use controller::leader::topics::configs::is_compacted;
 use jiff::Timestamp;
@@ -138,14 +139,14 @@ impl VerifyCommand {
         }
         if report.lag > 0 {
             output::note(format!(
-                "note: {} records were not copied yet; they do not count as missing",
-                grouped(report.lag)
+                "note: {} not copied yet, which is no difference",
+                records(report.lag, ["was", "were"])
             ));
         }
         if report.skipped > 0 {
             output::note(format!(
-                "note: {} records of the source are from before the first record of the target, and were not compared",
-                grouped(report.skipped)
+                "note: {} not compared, because the target begins later than the source",
+                records(report.skipped, ["was", "were"])
             ));
         }
         let is_left_out =
@@ -156,8 +157,8 @@ impl VerifyCommand {
             Format::Json => print::json(&report)?,
             Format::Table if is_nothing && report.differences.is_empty() => {}
             Format::Table if report.differences.is_empty() => output::result(format!(
-                "no differences: {} records are equal ({} read)",
-                grouped(report.equal),
+                "no differences: {} equal ({} read)",
+                records(report.equal, ["is", "are"]),
                 units::bytes(Some(report.bytes))
             ))?,
             Format::Table => output::result(print::table(&report.differences, 0))?,
@@ -168,8 +169,8 @@ impl VerifyCommand {
             }
             0 => Ok(()),
             count => Err(Failure::failed(format!(
-                "the clusters differ in {count} places; {} records are equal",
-                grouped(report.equal)
+                "the clusters differ in {count} places; {} equal",
+                records(report.equal, ["is", "are"])
             ))),
         }
     }
@@ -206,7 +207,7 @@ impl VerifyCommand {
             let what = if topic.is_empty() { "no topic".to_owned() } else { format!("no topic {topic}") };
             return Err(Failure {
                 exit: Exit::NotFound,
-                text: format!("route {name} copies {what}: see replisome topic list"),
+                text: format!("route {name} copies {what}: see `replisome topic list`"),
             });
         }
         let provenance = route.options.is_some_and(|options| options.provenance_header()).then(|| Provenance {
@@ -369,6 +370,10 @@ impl<P: FnMut(u64)> Feed for Sides<'_, P> {
     fn take_gap(&mut self) -> bool {
         std::mem::take(&mut self.source.has_gap) | std::mem::take(&mut self.target.has_gap)
     }
+}
+
+fn records(count: u64, verbs: [&str; 2]) -> String {
+    counted_with(grouped(count), "record", verbs)
 }
 
 /// The timestamp of the first available record.
