@@ -73,10 +73,13 @@ fn an_application_that_moves_and_moves_back_emits_each_window_once() {
         timestamp: Some(start + millis),
         ..NewRecord::new(0, format!("key {key}"), "value")
     };
-    // Each part ends within a window, and the next one begins with a record that is too late.
+    // Each part ends within a window. The later ones have a record that is too late.
     let parts = [0, 1, 2].map(|part| {
-        let late = (part > 0).then(|| record(0, 0));
-        Vec::from_iter(late.into_iter().chain((part * 55..(part + 1) * 55).map(|at| record(at % 3, at * 100))))
+        let mut records: Vec<_> = (part * 55..(part + 1) * 55).map(|at| record(at % 3, at * 100)).collect();
+        if part > 0 {
+            records.insert(1, record(0, 0));
+        }
+        records
     });
 
     let resting = Application { name: "streams-resting", folder };
