@@ -15,9 +15,9 @@ use kafka::relay::Relay;
 use kafka::sink::{Delivery, Sink};
 use kafka::source::{Polled, Source, SourceBounds};
 
-use super::Copier;
 use super::line::Line;
 use super::outbox::Outbox;
+use super::{Copier, SLOW_FOR};
 
 /// The source and the sink of a lane that copies whole batches. Both belong to one thread.
 pub(crate) fn connect<R: Relay>(
@@ -55,7 +55,9 @@ impl<R: Relay> Source<InBatches> for Intake<R> {
     }
 
     fn pause(&mut self, slot: Slot) -> Result<(), Error> {
-        lock(&self.0).stop(slot, Line::pause);
+        let mut copier = lock(&self.0);
+        copier.stop(slot, Line::pause);
+        copier.slow_until = Some(copier.now + SLOW_FOR);
         Ok(())
     }
 

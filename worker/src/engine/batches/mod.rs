@@ -45,10 +45,11 @@ use requests::Requests;
 
 /// With more than this in bytes, partitions with a backlog are not read further ahead.
 const READ_AHEAD_BYTES_IN_ALL: usize = 4 << 20;
-/// A batch keeps the whole answer in memory that it came in. So small parts of an answer are copied out of it,
+/// A batch keeps the whole answer in memory that it came in. So parts of an answer below this size are copied out of it.
 const SMALL_BYTES: usize = 64 << 10;
-/// and so are batches if they or those before them have waited this long for the target.
+/// If a batch waits this long for the target, all batches are copied out of their answers for `SLOW_FOR`.
 const SLOW: Duration = Duration::from_millis(200);
+const SLOW_FOR: Duration = Duration::from_secs(60);
 /// Connections work at least each time the lane has taken so many pieces.
 const PIECES_BETWEEN_IO: u32 = 100;
 
@@ -66,6 +67,8 @@ struct Copier<R> {
     /// The memory of what was read for the lane. At the limit, the source is not asked at all: each open read can add an answer.
     ready_bytes: usize,
     ready_bytes_max: usize,
+    /// Until when the target counts as slow.
+    slow_until: Option<Instant>,
     deliveries: Vec<Delivery>,
     outstanding: usize,
     /// How many pieces the lane has taken since the connections last worked.
@@ -87,6 +90,7 @@ impl<R: Relay> Copier<R> {
             deferred,
             ready_bytes: 0,
             ready_bytes_max,
+            slow_until: None,
             deliveries,
             outstanding: 0,
             taken: 0,
@@ -155,6 +159,9 @@ impl<R: Relay> Copier<R> {
                             line.moved_at = self.now;
                         }
                         if self.now.duration_since(line.fetched_at.min(line.moved_at)) >= SLOW {
+                            self.slow_until = Some(self.now + SLOW_FOR);
+                        }
+                        if Some(self.now) < self.slow_until {
                             record.batch.detach();
                         }
                         Polled::Record { slot, record }
@@ -232,7 +239,9 @@ impl<R: Relay> Copier<R> {
         match event {
             Event::Fetched { ticket, mut outcome } if line.request == Some(ticket) => {
                 line.request = None;
-                if let Some(fetched) = outcome.as_mut().ok().filter(|fetched| fetched.batches.len() < SMALL_BYTES) {
+                if let Ok(fetched) = &mut outcome
+                    && (fetched.batches.len() < SMALL_BYTES || Some(self.now) < self.slow_until)
+                {
                     fetched.batches = Bytes::copy_from_slice(&fetched.batches);
                 }
                 let (now, wall_ms) = (self.now, self.wall_ms);

@@ -158,6 +158,8 @@ pub struct Lane<F = OneByOne> {
     delivered: Instant,
     /// When the source last had more records than the lane could take.
     busy: Instant,
+    /// When it last had none.
+    drained: Instant,
     /// The time of the last step.
     stepped: Moment,
     /// The end of the last suspension. Answers to earlier questions are outdated.
@@ -212,6 +214,7 @@ impl<F: Form> Lane<F> {
             questions: questions::Open::new(now),
             delivered: now,
             busy: now,
+            drained: now,
             stepped: Moment::at(now),
             woke: None,
             attention: false,
@@ -364,6 +367,7 @@ impl<F: Form> Lane<F> {
                 return Wait::Deliveries(if is_soon { WAIT_FOR_ROOM } else { WAIT_FOR_ANSWERS });
             }
             let Some(polled) = source.poll(std::mem::take(&mut wait)) else {
+                self.drained = now.instant;
                 return Wait::Source(self.next_patience(now, sink));
             };
             match self.take(polled, now, sink) {

@@ -230,6 +230,8 @@ impl<F: Form> Lane<F> {
         if self.was_suspended_since(asked) {
             return self.ask_soon(now.instant);
         }
+        // Otherwise the records can be in the client's queue. Discarding them there frees no memory, but makes it read further.
+        let is_drained = self.drained >= asked;
         let partition = self.partition_mut(slot);
         match &partition.stage {
             Stage::Held(hold)
@@ -267,7 +269,7 @@ impl<F: Form> Lane<F> {
                     None => partition.stage = Stage::Rewinding { doubt: None },
                 }
             }
-            Stage::Copying if F::LOSES_TRACK && partition.is_deaf(now.instant) => {
+            Stage::Copying if F::LOSES_TRACK && is_drained && partition.is_deaf(now.instant) => {
                 let grant = &partition.grant;
                 say!(
                     warn,
