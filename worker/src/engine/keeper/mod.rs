@@ -139,7 +139,7 @@ impl Keeper {
             trail: case.trail.filter(|_| case.question.ask == Ask::Claim),
             has_rival: case
                 .stored
-                .is_some_and(|stored| stored.owner().is_some() && (case.trail.is_none() || case.trail != stored.trail)),
+                .is_some_and(|stored| stored.epoch().0 > 0 && (case.trail.is_none() || case.trail != stored.trail)),
             verdict: case.verdict.expect("every case is answered or the work failed"),
             limits: case.limits,
             range: case.range,
