@@ -24,6 +24,8 @@ fn a_target_that_has_lost_the_originals_gets_all_records() {
     let fleet = Fleet::start(1, 1);
     fleet.add_route("lost", west, east, &["--include", TOPIC]);
     fleet.wait_until_caught_up(west.bootstrap(), &[TOPIC]);
+    // The first commit on a cluster creates its group coordinator, which can take longer than a switch waits.
+    Admin::new(east.bootstrap()).commit("way-back-reader", TOPIC, 0, 0, "");
     at_west.delete_topic(TOPIC);
     fleet.ok(&["route", "switch", "lost", "--now"]);
     fill(east.bootstrap(), TOPIC, 1, 500, 0);
