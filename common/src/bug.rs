@@ -70,7 +70,7 @@ bugs! {
     ForgottenFlight = "forgotten-flight",
     /// Records of the source are only counted, and not compared with those at the target.
     OnlyCounts = "only-counts",
-    /// An empty answer below the end of a target partition ends the search.
+    /// The search takes an empty answer for the end of the target partition.
     EmptyIsEnd = "empty-is-end",
     /// A producer id that the target refuses is used for ever.
     KeepsRefusedId = "keeps-refused-id",

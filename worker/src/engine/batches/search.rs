@@ -119,6 +119,7 @@ impl Search {
     /// Goes on with the batches at the requested offset.
     pub(super) fn see(&mut self, fetched: Fetched) -> Step {
         let Fetched { batches, start, end, .. } = fetched;
+        let end = if batches.is_empty() && bug::is(Bug::EmptyIsEnd) { end.min(self.next) } else { end };
         if self.tail == Tail::Awaiting {
             // If the end has moved, further batches can wait behind it.
             self.tail = if end <= self.next { Tail::Empty } else { Tail::Ignore };
@@ -148,7 +149,6 @@ impl Search {
                 Step::Read(self.next + 1)
             }
             Verdict::Fine if self.next >= until => self.done(until, false),
-            Verdict::Fine if self.next == before && bug::is(Bug::EmptyIsEnd) => self.done(until, false),
             Verdict::Fine if self.next == before => Step::Again,
             Verdict::Fine => Step::Read(self.next),
         }
