@@ -10,7 +10,7 @@ use common::command;
 use common::config::Engine;
 use common::identity::{StoredBy, StoredOffset};
 use common::ids::{Partition, TopicName, TopicPartition};
-use common::offsets::NextOffset;
+use common::offsets::{NextOffset, StartPosition};
 use common::plural::counted;
 use common::reason::Side;
 use controller::leader::topics::is_provisional;
@@ -79,7 +79,10 @@ pub async fn check<C: Clients>(config: &MirrorConfig, args: &MirrorArgs, clients
         )));
     }
     check_room(config, &target, &topics, &stored).await?;
-    let ranges = ranges(&source, &topics, if args.until_end { ENDS_PATIENCE } else { Duration::ZERO }).await?;
+    let may_skip =
+        stored.is_empty() && config.settings.start == StartPosition::Latest && !config.settings.accept_foreign_offsets;
+    let ranges =
+        ranges(&source, &topics, if args.until_end || may_skip { ENDS_PATIENCE } else { Duration::ZERO }).await?;
     if ranges.is_none() && args.until_end {
         let text = "the source cluster does not support end offsets of partitions, which --until-end needs";
         return Err(Failure::failed(text));
@@ -89,8 +92,11 @@ pub async fn check<C: Clients>(config: &MirrorConfig, args: &MirrorArgs, clients
     let parsed = stored.iter().map(|(partition, offset)| (partition.clone(), parse(offset))).collect();
     let backlog = Backlog::new(&known, &parsed, config.settings.start);
     if stored.is_empty()
-        && let Some(topic) = filled(&target, &topics).await?
+        && let Some(topic) = filled(&target, &topics, may_skip).await?
     {
+        if let Some((partition, _)) = ranges.iter().find(|(_, range)| may_skip && range.is_none()) {
+            return Err(end_unknown(partition, Side::Source));
+        }
         check_for_expired_offsets(config, &source, &backlog, &topic)?;
     }
     let end = |(partition, range): (TopicPartition, Option<Range<NextOffset>>)| {
@@ -123,15 +129,33 @@ async fn choose_engine(
         .map_err(|why| Failure::failed(format!("--engine batches: {why}; use --engine records")))
 }
 
-/// One of the topics that already have records at the target.
-async fn filled(target: &Peer, topics: &BTreeMap<TopicName, u32>) -> Result<Option<TopicName>, Failure> {
+/// One of the topics that already have records at the target. With `must_know`, a partition without an answer is an error.
+async fn filled(
+    target: &Peer,
+    topics: &BTreeMap<TopicName, u32>,
+    must_know: bool,
+) -> Result<Option<TopicName>, Failure> {
     let mut there = target.ask("listing topics", |admin| admin.topics()).await?.unwrap_or_default();
     there.retain(|topic, _| topics.contains_key(topic));
     let asked: Vec<_> = partitions(&there).map(|partition| (partition, OffsetQuery::HighWatermark)).collect();
     let places: Vec<_> = partitions(&there).collect();
     let ends = target.ask("looking up offsets", move |admin| admin.offsets(&asked)).await?.unwrap_or_default();
-    let filled = places.into_iter().zip(ends).find(|(_, end)| end.as_ref().is_ok_and(|end| *end > NextOffset::ZERO));
-    Ok(filled.map(|(place, _)| place.topic))
+    let mut unknown = None;
+    for (place, end) in places.into_iter().zip(ends) {
+        match end {
+            Ok(end) if end > NextOffset::ZERO => return Ok(Some(place.topic)),
+            Err(_) if must_know => unknown = Some(place),
+            _ => {}
+        }
+    }
+    unknown.map_or(Ok(None), |place| Err(end_unknown(&place, Side::Target)))
+}
+
+fn end_unknown(partition: &TopicPartition, side: Side) -> Failure {
+    Failure::failed(format!(
+        "the {side} cluster does not tell where {partition} ends, so it is not known whether auto.offset.reset=latest would skip \
+         records whose offsets have expired; repeat the command, or add --continue to start at the latest records"
+    ))
 }
 
 /// Handles a group without offsets whose target already has records of `topic`. The offsets may have expired. A note is
