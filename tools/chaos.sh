@@ -4,7 +4,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-tools/optimized.sh replisome
+tools/optimized.sh
 tools/cargo.sh build --bin replisome-chaos
 target=$(tools/target-directory.sh)
 REPLISOME_BIN="$target/optimized/replisome" exec "$target/debug/replisome-chaos" "$@"

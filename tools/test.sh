@@ -29,7 +29,7 @@ run() { tools/cargo.sh test --no-fail-fast "$@"; }
 # Leaves more of the cores to the brokers. Limits on time apply to an optimised binary.
 use_optimised_binary() {
   REPLISOME_BIN=$target/optimized/replisome
-  section "optimised build" tools/optimized.sh replisome
+  section "optimised build" tools/optimized.sh
 }
 
 provide_previous_release() {

@@ -198,6 +198,20 @@ fn the_list_of_make_targets_fits_a_terminal() {
     assert!(wide.is_empty(), "these lines are longer than 80 columns\n{}", wide.join("\n"));
 }
 
+#[test]
+fn each_test_binary_belongs_to_a_tier() {
+    let arguments = ["metadata", "--format-version", "1", "--no-deps", "--offline"];
+    let output = Command::new(env!("CARGO")).args(arguments).current_dir(root()).output().expect("run cargo");
+    let workspace: serde_json::Value = serde_json::from_slice(&output.stdout).expect("JSON");
+    let packages = workspace["packages"].as_array().expect("a list");
+    let targets = packages.iter().flat_map(|package| package["targets"].as_array().expect("a list"));
+    let names: Vec<&str> = targets.filter(|it| it["kind"][0] == "test").filter_map(|it| it["name"].as_str()).collect();
+    assert!(names.contains(&"tidy"), "{names:?}");
+    let script = include_str!("../../tools/test.sh");
+    let forgotten: Vec<_> = names.iter().filter(|name| !script.contains(&format!("--test {name}"))).collect();
+    assert!(forgotten.is_empty(), "add these to tools/test.sh: {forgotten:?}");
+}
+
 /// The anchors that GitHub gives to the headings of a Markdown text.
 fn anchors(text: &str) -> impl Iterator<Item = String> {
     let outside_code = text.split("```").step_by(2).flat_map(str::lines);
