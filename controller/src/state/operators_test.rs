@@ -67,7 +67,7 @@ fn a_pin_survives_restarts_and_overrides_a_move() {
     assert_eq!(sent(&state, 0), None, "the last command counts");
     assert_eq!(effect(&mut state, pin("w0")), Ok(Effect::Exists));
     let pinned = Rejection::Pinned { partition: id(0), worker: worker("w0") };
-    assert!(pinned.to_string().ends_with("replisome assignment unpin --route r0 --topic t0 --partition 0"));
+    assert!(pinned.to_string().ends_with("`replisome assignment unpin --route r0 --topic t0 --partition 0`"));
     assert_eq!(effect(&mut state, move_to("w1")), Err(pinned));
     done(&mut state, register(7, 0, Some(session(0))));
     assert_eq!(state.pinned_session(&id(0), &state.slots[&id(0)]), Some(session(7)));
