@@ -167,7 +167,8 @@ fn topics_or_refusal(fleet: &mut Fleet) -> Result<BTreeSet<String>, String> {
         Err((exit, said)) => {
             assert_eq!(exit.code, Some(1), "{said}");
             assert!(!said.contains("panicked"), "{said}");
-            Err(said.lines().last().unwrap_or_default().to_owned())
+            // A suggested command has a line of its own.
+            Err(said.lines().skip_while(|line| !line.starts_with("error: ")).collect::<Vec<_>>().join(" "))
         }
     }
 }
