@@ -72,6 +72,15 @@ impl LibrdkafkaOffsets {
         Ok(list)
     }
 
+    /// Replaces the client if it has asked a broker that does not coordinate the group. It can keep asking that one after an
+    /// election, and for a list of all offsets it always does (`rdkafka_coord.c`).
+    fn forget_coordinator(&mut self, failure: &Failure) -> Result<(), Error> {
+        if failure.code == Code::NOT_COORDINATOR {
+            self.client = (self.make_client)()?;
+        }
+        Ok(())
+    }
+
     fn error(&self, doing: &str, operation: &str, failure: &Failure) -> Error {
         let doing = format_args!("{doing} the offsets of group {}", self.group);
         self.causes.error(&self.client, doing, failure).needing(operation)
@@ -96,8 +105,11 @@ impl OffsetStore for LibrdkafkaOffsets {
         for partition in partitions {
             list.add(partition.topic.as_str(), number(partition)?);
         }
-        group::committed(&self.client, &mut list, ANSWER_WAIT)
-            .map_err(|failure| self.error("reading", "Describe", &failure))?;
+        if let Err(failure) = group::committed(&self.client, &mut list, ANSWER_WAIT) {
+            let error = self.error("reading", "Describe", &failure);
+            self.forget_coordinator(&failure)?;
+            return Err(error);
+        }
         // An element of a missing topic has no offset and no error, as one without a commit.
         list.elements()
             .map(|element| match element.code {
@@ -115,9 +127,8 @@ impl OffsetStore for LibrdkafkaOffsets {
 
     fn read_all(&mut self) -> Result<Vec<(TopicPartition, GroupOffset)>, Error> {
         let mut answer = group::list_offsets(&self.client, &self.group, ANSWER_WAIT);
-        if answer.as_ref().is_err_and(|failure| failure.code == Code::NOT_COORDINATOR) {
-            // The client never forgets the coordinator that it asks such questions (`rdkafka_coord.c`).
-            self.client = (self.make_client)()?;
+        if let Err(failure) = &answer {
+            self.forget_coordinator(failure)?;
         }
         if answer.as_ref().is_err_and(coordinator_starts) {
             answer = ask_coordinator(|| group::list_offsets(&self.client, &self.group, ANSWER_WAIT));
