@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use common::config::ClusterConfig;
 use common::identity::StoredOffset;
 use common::ids::{TopicName, TopicPartition};
-use kafka::admin::{ClusterAdmin, OffsetQuery};
+use kafka::admin::{ClusterAdmin, GroupOffsets, OffsetQuery};
 use kafka::checkpoints::{Checkpoint, CheckpointWriter};
 use kafka::error::{Error, ErrorKind};
 use kafka::offsets::GroupOffset;
@@ -97,16 +97,18 @@ impl Syncer {
         // `import mm2` keeps the positions of MirrorMaker in such groups.
         let imported = format!("mm2.{}-", view.source.name);
         names.retain(|name| !name.starts_with(OWN_GROUPS) && !name.starts_with(&imported));
-        let names: Vec<String> = names.into_iter().filter(|name| matcher.selects(name) != Ok(false)).collect();
+        let selected = names.into_iter().map(|name| (matcher.selects(&name), name));
+        let (selections, names): (Vec<_>, Vec<_>) = selected.filter(|(selection, _)| *selection != Ok(false)).unzip();
         let offsets = self.source.offsets_of_groups(&names)?;
-        let group = |(name, offsets): (String, _)| match (group(view, name.clone(), offsets)?, matcher.selects(&name)) {
-            (group, Ok(_)) => Some(group),
-            (group, Err(undecided)) => {
-                let state = GroupState::Failing(Error::new(ErrorKind::Config, undecided));
-                Some(GroupStatus { state, positions: Vec::new(), ..group })
+        let mut groups = Vec::new();
+        for ((name, offsets), selection) in names.into_iter().zip(offsets).zip(selections) {
+            let Some(mut group) = status_of(view, name, offsets) else { continue };
+            if let Err(undecided) = selection {
+                group.state = GroupState::Failing(Error::new(ErrorKind::Config, undecided));
+                group.positions.clear();
             }
-        };
-        let groups: Vec<GroupStatus> = names.into_iter().zip(offsets).filter_map(group).collect();
+            groups.push(group);
+        }
         let mut before = std::mem::take(&mut self.known);
         let keep = |group: &GroupStatus| (group.name.clone(), before.remove(&group.name).unwrap_or_default());
         self.known = groups.iter().map(keep).collect();
@@ -268,7 +270,7 @@ impl Syncer {
 }
 
 /// A group with its offsets at the source. `None` if it does not concern the route.
-fn group(view: &View, name: String, offsets: Result<Vec<(TopicPartition, GroupOffset)>, Error>) -> Option<GroupStatus> {
+fn status_of(view: &View, name: String, offsets: Result<GroupOffsets, Error>) -> Option<GroupStatus> {
     let (mut state, offsets) = match offsets {
         // The group of a mirror.
         Ok(offsets) if offsets.iter().any(|(_, offset)| parsed(offset).owner().is_some()) => return None,

@@ -42,9 +42,9 @@ pub(super) struct Question {
 pub(super) struct Found {
     /// The place of the next record. The target may have deleted it.
     pub offset: i64,
-    /// Otherwise, there was too much to compare, and the offset is an earlier one.
+    /// False if there was too much to compare. The offset is then an earlier one.
     pub is_exact: bool,
-    /// How many unread records are not at this offset or behind it.
+    /// How many unread records the target lacks, apart from those that it has deleted from this offset on.
     pub missing: u64,
 }
 
@@ -54,7 +54,7 @@ pub(super) struct Translator {
     searched: BTreeMap<Key, Searched>,
     /// The partitions whose last search has failed, and when.
     failed: BTreeMap<TopicPartition, (Error, Instant)>,
-    /// The partition of the last search. The next look begins after it.
+    /// The partition at which the time of the last look ran out. The next look begins after it.
     turn: Option<TopicPartition>,
 }
 
@@ -252,8 +252,8 @@ impl Translator {
     }
 }
 
-/// The source offset from which on a group needs all records, if the first one that the target has is at these offsets. Records
-/// that compaction has replaced are not needed.
+/// The first source offset that a group needs. `source` and `target` are the offsets of its first unread record that the target has.
+/// The group does not need the records before that one if compaction has replaced them.
 fn first_needed(question: &Question, (source, target): (i64, i64), admin: &dyn ClusterAdmin) -> Result<i64, Error> {
     let is_replaced = source > question.next
         && target > question.target_start
