@@ -1,9 +1,10 @@
-//! The allocator of programs that run a controller: jemalloc, with settings for a large table.
+//! The allocator of programs that run a controller or a worker: jemalloc, also for librdkafka.
 
-/// jemalloc's settings. A background thread returns free memory to the system within a second, and two arenas serve all
-/// threads. With the defaults, a leader keeps about twice the memory that a large table needs (docs/design/scale.md).
+/// jemalloc's settings. A background thread returns free memory to the system within 100 ms, and two arenas serve all threads.
+/// With the defaults, a leader keeps about twice the memory that a large table needs (docs/design/scale.md), and a worker keeps
+/// the memory of several large Fetch responses beside its limit.
 /// The settings are compiled in, so that they apply however the program is built.
-pub const SETTINGS: &std::ffi::CStr = c"background_thread:true,dirty_decay_ms:1000,narenas:2";
+pub const SETTINGS: &std::ffi::CStr = c"background_thread:true,dirty_decay_ms:100,narenas:2";
 
 /// Makes jemalloc the allocator of a binary. The binary depends on `tikv-jemallocator`.
 #[macro_export]
@@ -15,7 +16,8 @@ macro_rules! use_jemalloc {
         /// jemalloc reads this symbol before `main`.
         // SAFETY: jemalloc declares this symbol as a weak pointer to a NUL-terminated string, which `SETTINGS` is.
         #[allow(unsafe_code)]
-        #[unsafe(export_name = "_rjem_malloc_conf")]
+        #[cfg_attr(target_vendor = "apple", unsafe(export_name = "_rjem_malloc_conf"))]
+        #[cfg_attr(not(target_vendor = "apple"), unsafe(export_name = "malloc_conf"))]
         static JEMALLOC_SETTINGS: &'static std::ffi::c_char = {
             // SAFETY: the first byte of a string that lives as long as the program.
             unsafe { &*$crate::allocator::SETTINGS.as_ptr() }

@@ -26,6 +26,29 @@ impl From<StoredOffset> for GroupOffset {
     }
 }
 
+/// The offsets in one commit. librdkafka's time for a list grows with the square of its length.
+const COMMIT_OFFSETS_MAX: usize = 500;
+/// The size of one commit. The coordinator writes it as one batch, and refuses more than 1 MiB by default.
+const COMMIT_BYTES_MAX: usize = 256 << 10;
+/// The size of a stored offset without its texts, rounded up.
+const STORED_OFFSET_BYTES: usize = 64;
+
+/// Splits offsets of a group into parts that a coordinator accepts in one request.
+pub(crate) fn commits<'a>(
+    group: &'a str,
+    mut offsets: &'a [(TopicPartition, GroupOffset)],
+) -> impl Iterator<Item = &'a [(TopicPartition, GroupOffset)]> {
+    std::iter::from_fn(move || {
+        let mut bytes = 0;
+        let fits = |(place, offset): &&(TopicPartition, GroupOffset)| {
+            bytes += STORED_OFFSET_BYTES + group.len() + place.topic.as_str().len() + offset.metadata.len();
+            bytes <= COMMIT_BYTES_MAX
+        };
+        let count = offsets.iter().take(COMMIT_OFFSETS_MAX).take_while(fits).count();
+        offsets.split_off(..count.max(1))
+    })
+}
+
 /// A group's offsets on one cluster. Calls wait for the answer, up to the client's request timeout.
 ///
 /// Nothing is fenced: whoever stores last wins. Comparing is the caller's part.
@@ -39,7 +62,7 @@ pub trait OffsetStore: Send {
     /// Stores offsets; one outcome for each, in the order given. A topic that does not exist fails alone.
     ///
     /// # Errors
-    /// The whole call fails, with `GroupHasMembers` when the group has members.
+    /// The whole call fails, with `GroupHasMembers` when the group has members. Of many offsets, the first may be stored then.
     fn commit(&mut self, offsets: &[(TopicPartition, GroupOffset)]) -> Result<Vec<Result<(), Error>>, Error>;
 
     /// Has the cluster keep the group's offsets for their whole retention time from now on. Needed only where a group had members:
@@ -47,5 +70,26 @@ pub trait OffsetStore: Send {
     /// stored meanwhile. `topic` is any topic that exists.
     fn renew(&mut self, _topic: &TopicName) -> Result<(), Error> {
         Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use common::ids::Partition;
+
+    use super::*;
+
+    #[test]
+    fn a_commit_is_bounded_by_offsets_and_by_bytes() {
+        let lengths = |count, metadata_bytes| {
+            let metadata = "m".repeat(metadata_bytes);
+            let offset = GroupOffset { next_offset: NextOffset(0), leader_epoch: None, metadata };
+            let offsets = vec![(TopicPartition::new(TopicName::new("t").unwrap(), Partition(0)), offset); count];
+            commits("g", &offsets).map(<[_]>::len).collect::<Vec<_>>()
+        };
+        assert_eq!(lengths(0, 0), [0; 0]);
+        assert_eq!(lengths(1_001, 100), [500, 500, 1]);
+        assert_eq!(lengths(100, 4_096), [62, 38]);
+        assert_eq!(lengths(2, 1 << 20), [1, 1]);
     }
 }

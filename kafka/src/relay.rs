@@ -37,6 +37,9 @@ pub trait Relay: Send {
     /// While this is set, no further requests are sent to the source. Its reads stay open.
     fn pause_source(&mut self, _is_paused: bool) {}
 
+    /// Asks the source for about so many bytes at a time, if that is less than usual.
+    fn limit_source(&mut self, _bytes: Option<usize>) {}
+
     /// Whether `poll` waits for events. An in-memory cluster has them at once or never.
     fn waits(&self) -> bool {
         true

@@ -139,12 +139,12 @@ async fn filled(
     there.retain(|topic, _| topics.contains_key(topic));
     let asked: Vec<_> = partitions(&there).map(|partition| (partition, OffsetQuery::HighWatermark)).collect();
     let places: Vec<_> = partitions(&there).collect();
-    let ends = target.ask("looking up offsets", move |admin| admin.offsets(&asked)).await?.unwrap_or_default();
-    let mut unknown = None;
-    for (place, end) in places.into_iter().zip(ends) {
-        match end {
-            Ok(end) if end > NextOffset::ZERO => return Ok(Some(place.topic)),
-            Err(_) if must_know => unknown = Some(place),
+    let ends = target.ask("looking up offsets", move |admin| admin.offsets(&asked)).await?;
+    let (mut ends, mut unknown) = (ends.into_iter().flatten(), None);
+    for place in places {
+        match ends.next() {
+            Some(Ok(end)) if end > NextOffset::ZERO => return Ok(Some(place.topic)),
+            Some(Err(_)) | None if must_know => unknown = Some(place),
             _ => {}
         }
     }

@@ -15,7 +15,7 @@ use crate::ffi::client::Client;
 use crate::ffi::code::{Code, Failure};
 use crate::ffi::partitions::{Element, PartitionList};
 use crate::ffi::{admin, admin_reads, group};
-use crate::offsets::{GroupOffset, OffsetStore};
+use crate::offsets::{GroupOffset, OffsetStore, commits};
 use crate::reach::Reach;
 use crate::wire::Groups;
 
@@ -70,6 +70,32 @@ impl LibrdkafkaOffsets {
             group::committed(&self.client, &mut list, ANSWER_WAIT)?;
         }
         Ok(list)
+    }
+
+    fn commit_part(&mut self, offsets: &[(TopicPartition, GroupOffset)]) -> Result<Vec<Result<(), Error>>, Error> {
+        let mut list = PartitionList::with_capacity(offsets.len());
+        for (place, offset) in offsets {
+            let epoch = offset.leader_epoch.map_or(-1, |epoch| epoch.0);
+            let (topic, partition) = (place.topic.as_str(), number(place)?);
+            list.add_commit(topic, partition, offset.next_offset.0, epoch, &offset.metadata);
+        }
+        let Err(failure) = group::commit(&self.client, &list, ANSWER_WAIT) else {
+            return Ok(offsets.iter().map(|_| Ok(())).collect());
+        };
+        if !is_of_one_partition(&failure) {
+            return Err(self.error("committing", "Read", &failure));
+        }
+        // The client blames all partitions for one (`rd_kafka_cgrp_update_committed_offsets`): see what was stored.
+        let places: Vec<_> = offsets.iter().map(|(place, _)| place.clone()).collect();
+        let stored = self.read(&places)?;
+        let outcome = |((place, offset), stored): (&(TopicPartition, GroupOffset), &Option<GroupOffset>)| {
+            let doing = format_args!("committing the offset of {place} of group {}", self.group);
+            match stored.as_ref() == Some(offset) {
+                true => Ok(()),
+                false => Err(errors::error(doing, &failure).needing("Read")),
+            }
+        };
+        Ok(offsets.iter().zip(&stored).map(outcome).collect())
     }
 
     /// Replaces the client if it has asked a broker that does not coordinate the group. It can keep asking that one after an
@@ -143,32 +169,11 @@ impl OffsetStore for LibrdkafkaOffsets {
     }
 
     fn commit(&mut self, offsets: &[(TopicPartition, GroupOffset)]) -> Result<Vec<Result<(), Error>>, Error> {
-        if offsets.is_empty() {
-            return Ok(Vec::new());
+        let mut outcomes = Vec::with_capacity(offsets.len());
+        for part in commits(&self.group.clone(), offsets) {
+            outcomes.extend(self.commit_part(part)?);
         }
-        let mut list = PartitionList::with_capacity(offsets.len());
-        for (place, offset) in offsets {
-            let epoch = offset.leader_epoch.map_or(-1, |epoch| epoch.0);
-            let (topic, partition) = (place.topic.as_str(), number(place)?);
-            list.add_commit(topic, partition, offset.next_offset.0, epoch, &offset.metadata);
-        }
-        let Err(failure) = group::commit(&self.client, &list, ANSWER_WAIT) else {
-            return Ok(offsets.iter().map(|_| Ok(())).collect());
-        };
-        if !is_of_one_partition(&failure) {
-            return Err(self.error("committing", "Read", &failure));
-        }
-        // The client blames all partitions for one (`rd_kafka_cgrp_update_committed_offsets`): see what was stored.
-        let places: Vec<_> = offsets.iter().map(|(place, _)| place.clone()).collect();
-        let stored = self.read(&places)?;
-        let outcome = |((place, offset), stored): (&(TopicPartition, GroupOffset), &Option<GroupOffset>)| {
-            let doing = format_args!("committing the offset of {place} of group {}", self.group);
-            match stored.as_ref() == Some(offset) {
-                true => Ok(()),
-                false => Err(errors::error(doing, &failure).needing("Read")),
-            }
-        };
-        Ok(offsets.iter().zip(&stored).map(outcome).collect())
+        Ok(outcomes)
     }
 
     fn renew(&mut self, topic: &TopicName) -> Result<(), Error> {

@@ -13,11 +13,9 @@ use kafka_protocol::messages::{
 use super::link::Link;
 use super::messages::Versioned;
 use super::settings::Settings;
-use super::within;
+use super::{coordinators, within};
 use crate::acl::{Acl, Resource, ScramUser};
 use crate::error::Error;
-use crate::ffi::code::{Code, Failure};
-use crate::librdkafka::error_kind;
 
 // Kafka's numbers in `ResourceType`, `PatternType`, `AclOperation` and `AclPermissionType`.
 const ANY: i8 = 1;
@@ -130,5 +128,5 @@ fn ask<R: Versioned>(values: &BTreeMap<String, String>, request: &R, wait: Durat
 }
 
 fn check(code: i16) -> Result<(), Error> {
-    Failure::check(Code(code.into())).map_err(|failure| Error::new(error_kind(failure.code), failure.text))
+    coordinators::check(code).map_err(coordinators::error)
 }

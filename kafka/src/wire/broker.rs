@@ -20,7 +20,7 @@ use super::link::unreachable;
 use super::messages::Versions;
 use super::quota::Quota;
 use super::reads::{self, Answered, Outcome, Read};
-use super::settings::Address;
+use super::settings::{Address, FetchSettings};
 use super::{Opener, messages};
 use crate::batch::Stamped;
 use crate::error::Error;
@@ -102,6 +102,7 @@ pub(super) struct Fetch {
 #[derive(Clone, Copy)]
 pub(super) struct Round<'a> {
     pub opener: &'a Opener,
+    pub fetch: FetchSettings,
     /// The number of brokers with reads.
     pub reading: usize,
     /// Set if leaders may name a nearer replica.
@@ -242,7 +243,7 @@ impl Broker {
     }
 
     /// Sends a Fetch request, unless all reads must wait. Then it returns for how long.
-    fn send_reads(&mut self, Round { opener, reading, rack, now }: Round) -> Result<Option<Instant>, Error> {
+    fn send_reads(&mut self, Round { opener, fetch, reading, rack, now }: Round) -> Result<Option<Instant>, Error> {
         let version = self.line.version::<FetchRequest>()?;
         let (chosen, due) = reads::choose(&mut self.reads, self.fetches + 1, self.quota.backlog_at(), now);
         if chosen.is_empty() {
@@ -263,7 +264,7 @@ impl Broker {
             bytes_max: self.quota.bytes_max(self.round_trip, now),
             batch_bytes: reads().map(|read| read.batch_bytes).max().unwrap_or_default(),
         };
-        let settings = self.flow.request(opener.settings.fetch, wanted, self.round_trip, reading);
+        let settings = self.flow.request(fetch, wanted, self.round_trip, reading);
         // Only the leader knows where a partition ends.
         let rack = rack.filter(|_| !stops_at_end);
         let request = messages::fetch(reads(), opener.side == Side::Source, rack, &settings, version);

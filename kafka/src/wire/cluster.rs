@@ -32,7 +32,7 @@ use super::flow::Flow;
 use super::metadata::Metadata;
 use super::reads::{Outcome, Read, Seen, passes, refused};
 use super::settings::Address;
-use super::{Opener, messages};
+use super::{Opener, flow, messages};
 use crate::batch::Stamped;
 use crate::error::{Error, ErrorKind};
 use crate::ffi::code::Code;
@@ -60,6 +60,8 @@ pub(super) struct Cluster {
     metadata: Metadata,
     /// The number of the last connection.
     connections: u64,
+    /// What all brokers together are asked for while memory is short.
+    pub fetch_bytes_max: Option<usize>,
     rack_paused_until: Option<Instant>,
     /// Whether the log says that a broker cannot show a truncated log.
     has_warned: bool,
@@ -101,6 +103,7 @@ impl Cluster {
             unrouted_writes: VecDeque::new(),
             metadata,
             connections: 0,
+            fetch_bytes_max: None,
             rack_paused_until: None,
             has_warned: false,
             trouble: None,
@@ -181,8 +184,9 @@ impl Cluster {
         let Self { brokers, opener, connections, .. } = self;
         let reading = brokers.values().filter(|broker| !broker.reads.is_empty()).count();
         let rack = opener.settings.rack.as_deref().filter(|_| self.rack_paused_until.is_none_or(|until| until <= now));
+        let fetch = flow::within(opener.settings.fetch, self.fetch_bytes_max);
         for broker in brokers.values_mut() {
-            let later = broker.send(connections, Round { opener, reading, rack, now }, events);
+            let later = broker.send(connections, Round { opener, fetch, reading, rack, now }, events);
             due = due.into_iter().chain(later).min();
         }
         due

@@ -32,6 +32,8 @@ const CHECK_EVERY: Duration = Duration::from_secs(1);
 pub(super) const ANSWER_BYTES_MAX: usize = 512 << 20;
 /// The memory for answers. One that needs more gets it when its length is known.
 const BUFFER_BYTES: usize = 64 << 10;
+/// The memory of a larger answer is not kept for the next one.
+const KEPT_BYTES_MAX: usize = 2 << 20;
 /// With less space than this, more memory is reserved.
 const SPACE_MIN: usize = 4 << 10;
 /// How much is read before the memory for the rest of an answer is reserved.
@@ -290,6 +292,9 @@ pub(super) async fn read(
                 if buffer.len() >= LENGTH + length {
                     buffer.advance(LENGTH);
                     let mut answer = buffer.split_to(length).freeze();
+                    if length > KEPT_BYTES_MAX {
+                        *buffer = BytesMut::from(&buffer[..]);
+                    }
                     return Ok((answer.get_i32(), answer));
                 }
                 LENGTH + length - buffer.len()

@@ -256,7 +256,7 @@ fn is_moving(code: Code) -> bool {
     [Code::COORDINATOR_LOAD_IN_PROGRESS, Code::COORDINATOR_NOT_AVAILABLE, Code::NOT_COORDINATOR].contains(&code)
 }
 
-fn error(failure: Failure) -> Error {
+pub(super) fn error(failure: Failure) -> Error {
     Error::new(if is_moving(failure.code) { ErrorKind::Unreachable } else { error_kind(failure.code) }, failure.text)
 }
 

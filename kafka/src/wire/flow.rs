@@ -122,6 +122,12 @@ impl Flow {
     }
 }
 
+/// The settings while the answers of all brokers may have only so many bytes.
+pub(super) fn within(settings: FetchSettings, bytes: Option<usize>) -> FetchSettings {
+    let limit = bytes.and_then(|bytes| i32::try_from(bytes).ok()).unwrap_or(i32::MAX);
+    FetchSettings { bytes_max: settings.bytes_max.min(limit.max(FETCH_BYTES_MIN as i32)), ..settings }
+}
+
 /// How long a broker may work on an answer, if the last one took so long.
 pub(super) fn patience(effort: Duration) -> Duration {
     effort.saturating_mul(4).min(READ_WAITS.1)
@@ -162,6 +168,13 @@ mod tests {
         };
         let expected = [(512, 500, 0), (4_096, 1_200, 0), (4_096, 30_000, 0)];
         assert_eq!([2, 300, 20_000].map(request), expected);
+    }
+
+    #[test]
+    fn a_lack_of_memory_makes_requests_smaller_but_not_empty() {
+        let settings = FetchSettings { wait: GATHER, bytes_min: 1, bytes_max: 24 << 20, partition_bytes_max: 4 << 20 };
+        let kib = |bytes| within(settings, bytes).bytes_max >> 10;
+        assert_eq!([None, Some(usize::MAX), Some(6 << 20), Some(0)].map(kib), [24 << 10, 24 << 10, 6 << 10, 512]);
     }
 
     #[test]

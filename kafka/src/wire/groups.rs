@@ -25,7 +25,7 @@ use super::messages::{Versioned, by_topic, place, wire_name};
 use super::settings::{Address, Settings};
 use crate::admin::{GroupMember, GroupOffsets};
 use crate::error::Error;
-use crate::offsets::GroupOffset;
+use crate::offsets::{self, GroupOffset};
 
 /// The protocols of groups that have offsets. A group that has never had members has none.
 const READING: [&str; 3] = ["", "consumer", "streams"];
@@ -96,7 +96,17 @@ impl Groups {
         commits: &[(String, GroupOffsets)],
         wait: Duration,
     ) -> Result<Vec<Result<(), Error>>, Error> {
-        self.ask(&Vec::from_iter(commits.iter().map(|(group, offsets)| Commit { group, offsets })), wait)
+        let parts = commits.iter().enumerate().flat_map(|(at, (group, offsets))| {
+            offsets::commits(group, offsets).map(move |offsets| (at, Commit { group, offsets }))
+        });
+        let (places, parts): (Vec<_>, Vec<_>) = parts.unzip();
+        let mut outcomes = vec![Ok(()); commits.len()];
+        for (at, outcome) in places.into_iter().zip(self.ask(&parts, wait)?) {
+            if outcome.is_err() {
+                outcomes[at] = outcome;
+            }
+        }
+        Ok(outcomes)
     }
 
     fn ask<Q: Question>(&mut self, questions: &[Q], wait: Duration) -> Result<Vec<Result<Q::Answer, Error>>, Error> {

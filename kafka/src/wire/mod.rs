@@ -228,6 +228,10 @@ impl Relay for WireRelay {
         self.is_source_paused = is_paused;
     }
 
+    fn limit_source(&mut self, bytes: Option<usize>) {
+        self.source.fetch_bytes_max = bytes;
+    }
+
     fn poll(&mut self, wait: Duration) -> Option<Event> {
         if let Some(event) = self.events.pop_front() {
             return Some(event);

@@ -22,7 +22,6 @@ fn measure(cluster: &KafkaCluster, topics: &[String], create: impl FnOnce()) -> 
 }
 
 #[test]
-#[ignore = "the limit is not met: a route takes 2.3 times as long"]
 fn a_route_creates_topics_in_at_most_twice_the_time_of_an_admin_client_timed() {
     let (source, target) = KafkaCluster::start_pair("many", Options::default());
     let topics: Vec<String> = (0..TOPICS).map(|number| format!("many-{number:04}")).collect();

@@ -22,7 +22,6 @@ const COPIED_BYTES: u64 = 40_000_000;
 const DEADLINE: Duration = Duration::from_secs(300);
 
 #[test]
-#[ignore = "the bound is not met: see \"Memory\" in docs/design/batches.md"]
 fn a_backlog_in_many_partitions_stays_within_the_memory_limit() {
     let partitions = if is_full() { 10_000 } else { 1_000 };
     let (source, target) = KafkaCluster::start_pair("memory", Options::default());

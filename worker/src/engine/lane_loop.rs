@@ -63,8 +63,15 @@ pub(super) trait Kit: Send + 'static {
 
     /// The maximum batch size of the first sink in bytes; 0 if the sink finds it out by itself.
     const BATCH_BYTES: usize;
+    /// The memory of the lane is divided by these numbers: for reading, and for the records in flight.
+    const MEMORY_DIVISORS: [usize; 2];
 
-    fn make(&self, route: &RouteConfig, memory_bytes: usize) -> Result<(Self::Source, Self::Sink), Error>;
+    fn make(
+        &self,
+        route: &RouteConfig,
+        source: SourceBounds,
+        sink: SinkBounds,
+    ) -> Result<(Self::Source, Self::Sink), Error>;
 
     /// A new sink for a lane whose sink has broken.
     fn replace(&self, route: &RouteConfig, bounds: SinkBounds) -> Result<Self::Sink, Error>;
@@ -82,11 +89,11 @@ impl<C: Clients> Kit for ByRecords<C> {
     type Sink = C::Sink;
 
     const BATCH_BYTES: usize = BATCH_BYTES;
+    /// The rest is for what librdkafka keeps beside each record, and for answers with few records left.
+    const MEMORY_DIVISORS: [usize; 2] = [3, 4];
 
-    fn make(&self, route: &RouteConfig, memory_bytes: usize) -> Result<(C::Source, C::Sink), Error> {
-        let source = self.0.source(&route.source, SourceBounds { queued_bytes: memory_bytes })?;
-        let bounds = SinkBounds { queued_bytes: memory_bytes, batch_bytes: Self::BATCH_BYTES };
-        Ok((source, self.replace(route, bounds)?))
+    fn make(&self, route: &RouteConfig, source: SourceBounds, sink: SinkBounds) -> Result<(C::Source, C::Sink), Error> {
+        Ok((self.0.source(&route.source, source)?, self.replace(route, sink)?))
     }
 
     fn replace(&self, route: &RouteConfig, bounds: SinkBounds) -> Result<C::Sink, Error> {
@@ -100,9 +107,14 @@ impl<C: Clients> Kit for ByBatches<C> {
     type Sink = Outlet<C::Relay>;
 
     const BATCH_BYTES: usize = 0;
+    const MEMORY_DIVISORS: [usize; 2] = [2, 2];
 
-    fn make(&self, route: &RouteConfig, memory_bytes: usize) -> Result<(Self::Source, Self::Sink), Error> {
-        let bounds = SourceBounds { queued_bytes: memory_bytes };
+    fn make(
+        &self,
+        route: &RouteConfig,
+        bounds: SourceBounds,
+        _: SinkBounds,
+    ) -> Result<(Self::Source, Self::Sink), Error> {
         let relay = self.0.relay(&route.source, &route.target, bounds)?;
         Ok(batches::connect(relay, Provenance::of(route), bounds))
     }
@@ -310,14 +322,13 @@ impl<K: Kit> Copying<K> {
 }
 
 fn make_clients<K: Kit>(setup: &LaneSetup<K>) -> Result<(K::Source, K::Sink, LaneBounds), Error> {
-    // Half for the source, half for the sink.
-    let memory_bytes = setup.memory_bytes.max(MEMORY_MIN) / 2;
-    let (source, sink) = setup.kit.make(&setup.route, memory_bytes)?;
-    let bounds = LaneBounds {
-        in_flight_bytes: memory_bytes,
-        batch_bytes: K::BATCH_BYTES,
-        commit_interval: setup.route.commit_interval,
-    };
+    let [queued_bytes, in_flight_bytes] =
+        K::MEMORY_DIVISORS.map(|divisor| setup.memory_bytes.max(MEMORY_MIN) / divisor);
+    let reading = SourceBounds { queued_bytes };
+    let writing = SinkBounds { queued_bytes: in_flight_bytes, batch_bytes: K::BATCH_BYTES };
+    let (source, sink) = setup.kit.make(&setup.route, reading, writing)?;
+    let bounds =
+        LaneBounds { in_flight_bytes, batch_bytes: K::BATCH_BYTES, commit_interval: setup.route.commit_interval };
     Ok((source, sink, bounds))
 }
 

@@ -24,6 +24,8 @@ const PARTITIONS_MAX: u32 = 2_000;
 
 /// The pause before the next attempt to create a topic after the target rejected its settings. An attempt takes several requests.
 const REJECTED_PAUSE: Duration = Duration::from_secs(15);
+/// How long a topic that was created may be missing before it is created again. A broker needs a while for thousands.
+const SHOWN_WITHIN: Duration = Duration::from_secs(20);
 
 /// A source topic whose target topic does not exist.
 pub(super) struct Missing {
@@ -37,6 +39,8 @@ pub(super) struct Missing {
 #[derive(Debug, Default)]
 pub(super) struct Creator {
     created: BTreeSet<TopicName>,
+    /// The created topics that the target does not show yet, and since when.
+    unseen: BTreeMap<TopicName, Instant>,
     /// The target topics whose settings the target rejected, when and why.
     rejected: BTreeMap<TopicName, (Instant, Reason)>,
 }
@@ -59,6 +63,12 @@ impl Creator {
         self.rejected.retain(|_, (since, _)| since.elapsed() < REJECTED_PAUSE);
         for Missing { topic, name, .. } in missing.extract_if(.., |one| self.rejected.contains_key(&one.name)) {
             findings.insert(topic, Finding::Waiting(self.rejected[&name].1.clone()));
+        }
+        let mut unseen = std::mem::take(&mut self.unseen);
+        unseen.retain(|_, since| since.elapsed() < SHOWN_WITHIN);
+        for Missing { name, .. } in missing.extract_if(.., |one| unseen.contains_key(&one.name)) {
+            self.unseen.insert(name.clone(), unseen[&name]);
+            look.awaits_topics = true;
         }
         if missing.is_empty() {
             return;
@@ -90,6 +100,7 @@ impl Creator {
                         let event = |text| NewEvent::new(EventKind::Topic, text).on_topic(route, &one.topic);
                         look.events.extend(one.news(&selection, &left_out, &defaults).map(event));
                         self.created.insert(one.name.clone());
+                        self.unseen.insert(one.name.clone(), Instant::now());
                         look.again = true;
                     }
                     Err(error) if error.kind == ErrorKind::TopicExists => look.again = true,

@@ -50,6 +50,8 @@ pub(crate) struct Look {
     pub is_complete: bool,
     /// Whether the next look should follow soon, because something was changed or remains to be changed.
     pub again: bool,
+    /// Whether the target does not show all created topics yet.
+    pub awaits_topics: bool,
     /// Topics whose partitions are released. They are granted again unless the topic waits.
     pub stop: BTreeSet<TopicName>,
     /// Topics to forget, because the source has deleted them, or they are copies.
@@ -122,6 +124,11 @@ impl Answers {
 }
 
 impl Look {
+    /// Whether it has changed nothing, and waits for topics that earlier looks have created.
+    pub(super) fn only_waits(&self) -> bool {
+        self.awaits_topics && self.changing_since.is_none()
+    }
+
     /// Whether this look may make one more change at the target. If not, the next look follows soon.
     pub(super) fn may_change(&mut self) -> bool {
         let may = self.changing_since.get_or_insert_with(Instant::now).elapsed() < CHANGES_MAX;

@@ -70,6 +70,9 @@ pub use filter::{NameMatcher, Undecided};
 
 /// The pause after a look that changed something, which a cluster shows a moment later.
 const AFTER_CHANGE: Duration = Duration::from_millis(100);
+/// While the target does not show created topics, the pause is so many times as long as the look. Looks at thousands of topics keep the
+/// brokers busy.
+const PAUSE_PER_LOOK: u32 = 4;
 
 /// The longest pause after failed looks. Each failure doubles the pause.
 const AFTER_FAILURE_MAX: Duration = Duration::from_secs(8);
@@ -116,6 +119,7 @@ async fn watch(
             context.topic_notes.clear(&route);
             return None;
         };
+        let began = Instant::now();
         let looked = call(&*access, move || {
             let look = looker.look(&view);
             (looker, look)
@@ -135,11 +139,18 @@ async fn watch(
                     look
                 });
                 let look = compared.await;
-                let again = look.again;
+                let interval = context.config.topics_interval;
+                let pause = if look.only_waits() {
+                    (began.elapsed() * PAUSE_PER_LOOK).max(AFTER_CHANGE).min(interval)
+                } else if look.again {
+                    AFTER_CHANGE
+                } else {
+                    interval
+                };
                 if let Err(end) = report(&context, &route, incarnation, look).await {
                     return Some(end);
                 }
-                if again { AFTER_CHANGE } else { context.config.topics_interval }
+                pause
             }
             Err(error) => {
                 context.troubles.note(&route, "looking at the topics", error);

@@ -25,8 +25,7 @@ pub(crate) fn connect<R: Relay>(
     provenance: Option<Provenance>,
     bounds: SourceBounds,
 ) -> (Intake<R>, Outlet<R>) {
-    // The rest is for the answers to open requests, and for the parts of answers that batches keep in memory.
-    let copier = Arc::new(Mutex::new(Copier::new(relay, provenance, bounds.queued_bytes / 4)));
+    let copier = Arc::new(Mutex::new(Copier::new(relay, provenance, bounds.queued_bytes)));
     (Intake(copier.clone()), Outlet(copier))
 }
 
@@ -63,7 +62,7 @@ impl<R: Relay> Source<InBatches> for Intake<R> {
 
     fn resume(&mut self, slot: Slot) -> Result<(), Error> {
         let mut copier = lock(&self.0);
-        if copier.change(slot, |line| line.is_paused = false).is_some() {
+        if copier.change(slot, |line| (line.is_paused, line.stalled_bytes) = (false, 0)).is_some() {
             copier.turns.push_back(slot);
             copier.stirred.insert(slot);
         }

@@ -47,6 +47,8 @@ pub(super) struct Line {
     /// When the last one was answered.
     pub fetched_at: Instant,
     pub is_paused: bool,
+    /// The size of its batches in flight when it was paused.
+    pub stalled_bytes: usize,
     /// Whether the lane has taken a piece and not produced it yet.
     pub is_taken: bool,
     pub outbox: Outbox,
@@ -133,6 +135,7 @@ impl Line {
             request: None,
             fetched_at: now,
             is_paused: false,
+            stalled_bytes: 0,
             is_taken: false,
             outbox: Outbox::default(),
             size: Size::MAX,
@@ -186,13 +189,13 @@ impl Line {
     /// Returns the request to cancel.
     pub(super) fn stop_reading(&mut self) -> Option<Ticket> {
         self.pass_left_out();
-        self.stage = Stage::Idle;
+        (self.stage, self.stalled_bytes) = (Stage::Idle, 0);
         self.request.take()
     }
 
     /// Reads nothing more for the lane for now, and keeps nothing in memory. Returns the request to cancel.
     pub(super) fn pause(&mut self) -> Option<Ticket> {
-        self.is_paused = true;
+        (self.is_paused, self.stalled_bytes) = (true, self.outbox.bytes());
         let Stage::Reading { feed, failure: None, .. } = &mut self.stage else { return None };
         feed.clear();
         self.request.take()

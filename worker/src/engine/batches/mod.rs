@@ -64,9 +64,11 @@ struct Copier<R> {
     stirred: BTreeSet<Slot>,
     /// Slots with a backlog that are read when less is read ahead.
     deferred: BTreeSet<Slot>,
-    /// The memory of what was read for the lane. At the limit, the source is not asked at all: each open read can add an answer.
+    /// The memory for reading, and the size of what was read for the lane.
+    memory_bytes: usize,
     ready_bytes: usize,
-    ready_bytes_max: usize,
+    /// The size of the batches in flight of paused partitions.
+    stalled_bytes: usize,
     /// Until when the target counts as slow.
     slow_until: Option<Instant>,
     deliveries: Vec<Delivery>,
@@ -79,7 +81,7 @@ struct Copier<R> {
 }
 
 impl<R: Relay> Copier<R> {
-    fn new(relay: R, provenance: Option<Provenance>, ready_bytes_max: usize) -> Self {
+    fn new(relay: R, provenance: Option<Provenance>, memory_bytes: usize) -> Self {
         let (lines, turns, stirred, deferred, deliveries) = Default::default();
         Self {
             requests: Requests::new(relay),
@@ -88,8 +90,9 @@ impl<R: Relay> Copier<R> {
             turns,
             stirred,
             deferred,
+            memory_bytes,
             ready_bytes: 0,
-            ready_bytes_max,
+            stalled_bytes: 0,
             slow_until: None,
             deliveries,
             outstanding: 0,
@@ -116,8 +119,10 @@ impl<R: Relay> Copier<R> {
     fn change<T>(&mut self, slot: Slot, change: impl FnOnce(&mut Line) -> T) -> Option<T> {
         let line = self.lines.get_mut(&slot)?;
         self.ready_bytes -= line.ready_bytes();
+        self.stalled_bytes -= line.stalled_bytes;
         let result = change(line);
         self.ready_bytes += line.ready_bytes();
+        self.stalled_bytes += line.stalled_bytes;
         Some(result)
     }
 
@@ -229,7 +234,7 @@ impl<R: Relay> Copier<R> {
 
     /// Handles the next answer. Waits for up to `wait`, and returns whether there was one.
     fn receive(&mut self, wait: Duration) -> bool {
-        let answer = self.requests.poll(wait, self.ready_bytes < self.ready_bytes_max);
+        let answer = self.requests.poll(wait, room(self.memory_bytes, self.ready_bytes, self.stalled_bytes));
         answer.map(|(slot, event)| self.hear(slot, event)).is_some()
     }
 
@@ -324,7 +329,27 @@ impl<R: Relay> Copier<R> {
     }
 }
 
+/// How large the next answers of the source may be, if that is limited.
+///
+/// A quarter of the memory for reading is for what was read ahead. Beyond it, the source is not asked at all, because each open read
+/// can add an answer. Stalled batches leave less room for others in flight, so a large answer would only wait.
+fn room(memory_bytes: usize, ready_bytes: usize, stalled_bytes: usize) -> Option<usize> {
+    if ready_bytes >= memory_bytes / 4 {
+        return Some(0);
+    }
+    (stalled_bytes > 0).then(|| (memory_bytes / 2).saturating_sub(stalled_bytes).max(1))
+}
+
 /// The trail tells where batches are at the target.
 fn delivery(slot: Slot, offset: i64, outcome: Result<(), ErrorKind>) -> Delivery {
     Delivery { slot, offset, target_offset: None, outcome }
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn stalled_batches_make_answers_smaller_but_never_stop_reading() {
+        let room = |(ready, stalled)| super::room(48, ready, stalled);
+        assert_eq!([(11, 0), (12, 0), (0, 4), (0, 48)].map(room), [None, Some(0), Some(20), Some(1)]);
+    }
 }

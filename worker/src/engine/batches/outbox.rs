@@ -94,6 +94,11 @@ impl Outbox {
         self.queue.is_empty() && self.sent.is_empty()
     }
 
+    /// The size of its batches.
+    pub(super) fn bytes(&self) -> usize {
+        self.queue.iter().map(|piece| piece.batch.size()).chain(self.sent.iter().map(|sent| sent.bytes)).sum()
+    }
+
     /// The number of the next record.
     pub(super) fn number(&self) -> Number {
         Number { producer: self.producer, sequence: self.sequence }

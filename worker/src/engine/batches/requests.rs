@@ -56,9 +56,11 @@ impl<R: Relay> Requests<R> {
         }
     }
 
-    /// The next answer to an open request. Waits for up to `wait`. Without room, no further request is sent to the source.
-    pub(super) fn poll(&mut self, mut wait: Duration, has_room: bool) -> Option<(Slot, Event)> {
-        self.relay.pause_source(!has_room);
+    /// The next answer to an open request. Waits for up to `wait`. `room` is the size in bytes that further answers of the source may have,
+    /// if it is limited.
+    pub(super) fn poll(&mut self, mut wait: Duration, room: Option<usize>) -> Option<(Slot, Event)> {
+        self.relay.pause_source(room == Some(0));
+        self.relay.limit_source(room);
         loop {
             let event = self.relay.poll(std::mem::take(&mut wait))?;
             let (Event::Fetched { ticket, .. } | Event::Written { ticket, .. }) = &event;

@@ -30,6 +30,8 @@ const LAST_ANSWERS_MAX: Duration = Duration::from_secs(1);
 const LAST_STORE_MAX: Duration = Duration::from_secs(5);
 /// The minimum batch size, even if a topic's limit is smaller. An empty batch has 61 bytes.
 const BATCH_BYTES_MIN: usize = 256;
+/// The partitions that one step starts to read. librdkafka needs over a second for ten thousand, which would look like a suspension.
+const READS_PER_STEP: usize = 250;
 
 impl<F: Form> Lane<F> {
     /// Advances all partitions that can continue. Returns immediately if nothing has happened.
@@ -87,6 +89,7 @@ impl<F: Form> Lane<F> {
                 (_, Some(by)) if now.instant >= by && sink.isolates_failures() => sink.abandon(slot),
                 (_, Some(by)) => overdue |= now.instant >= by,
                 (Stage::Claiming(None) | Stage::Rewinding { doubt: Some(_) }, None) => urgent = true,
+                (Stage::Rewinding { doubt: None }, None) if reads.len() >= READS_PER_STEP => self.attention = true,
                 (Stage::Rewinding { doubt: None }, None) if partition.flight.outstanding() == 0 && working => {
                     let opened = if partition.open { Ok(()) } else { sink.open(slot, &partition.grant.target()) };
                     if let Some(trail) = partition.claimed_trail.take() {
@@ -288,19 +291,18 @@ impl<F: Form> Lane<F> {
                 && now.instant.saturating_duration_since(partition.last_arrival) > STALL_MAX
         };
         let full = !self.has_room();
+        // One line stands for all partitions that are paused together.
+        let mut is_logged = false;
         let someone_moves = self.partitions.iter().flatten().any(|p| p.is_read() && !p.kept_back && !stalled(p));
         for index in 0..self.partitions.len() {
-            let Some(partition) = self.partitions[index].as_mut().filter(|partition| partition.is_read()) else {
+            let Some(partition) = self.partitions[index].as_ref().filter(|partition| partition.is_read()) else {
                 continue;
             };
-            let slot = super::slot(index);
-            let outcome = if partition.kept_back && !is_cut_off && !stalled(partition) {
-                partition.kept_back = false;
-                self.kept_back -= 1;
-                self.kept_back_bytes -= partition.flight.bytes();
-                source.resume(slot)
+            let may_send = sink.isolates_failures() || partition.may_send();
+            if partition.kept_back && !is_cut_off && !stalled(partition) && may_send {
+                self.keep_back(super::slot(index), false, source);
             } else if !partition.kept_back && (is_cut_off || full && someone_moves && stalled(partition)) {
-                if !is_cut_off {
+                if !is_cut_off && !std::mem::replace(&mut is_logged, true) {
                     let grant = &partition.grant;
                     say!(
                         info,
@@ -309,16 +311,29 @@ impl<F: Form> Lane<F> {
                         "reading is paused, because the target acknowledges none of the partition's records"
                     );
                 }
-                partition.kept_back = true;
-                self.kept_back += 1;
-                self.kept_back_bytes += partition.flight.bytes();
-                source.pause(slot)
-            } else {
-                Ok(())
-            };
-            if let Err(error) = outcome {
-                tracing::warn!(%error, "cannot pause or resume reading a partition");
+                self.keep_back(super::slot(index), true, source);
             }
+        }
+    }
+
+    /// Pauses or resumes a partition at the source.
+    pub(super) fn keep_back(&mut self, slot: Slot, is_kept_back: bool, source: &mut impl Source<F>) {
+        let partition = self.partition_mut(slot);
+        if std::mem::replace(&mut partition.kept_back, is_kept_back) == is_kept_back {
+            return;
+        }
+        let bytes = partition.flight.bytes();
+        let outcome = if is_kept_back {
+            self.kept_back += 1;
+            self.kept_back_bytes += bytes;
+            source.pause(slot)
+        } else {
+            self.kept_back -= 1;
+            self.kept_back_bytes -= bytes;
+            source.resume(slot)
+        };
+        if let Err(error) = outcome {
+            tracing::warn!(%error, "cannot pause or resume reading a partition");
         }
     }
 }

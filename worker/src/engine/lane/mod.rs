@@ -191,6 +191,8 @@ enum RecordOutcome {
     GoOn,
     Hold(Slot, Reason, Option<RecordShape>),
     Again(Slot),
+    /// The first record through a sink must be acknowledged before the next one is read.
+    KeepBack(Slot),
     SinkBroken,
     /// The target takes the record only in a compressed batch.
     Compress,
@@ -374,6 +376,7 @@ impl<F: Form> Lane<F> {
                 RecordOutcome::GoOn => {}
                 RecordOutcome::Hold(slot, reason, record) => self.hold(slot, reason, record, now, source),
                 RecordOutcome::Again(slot) => self.rewind(slot, None, source),
+                RecordOutcome::KeepBack(slot) => self.keep_back(slot, true, source),
                 RecordOutcome::Doubt(slot, doubt) => self.rewind(slot, Some(doubt), source),
                 RecordOutcome::SinkBroken => {
                     self.break_sink(now, source);
@@ -448,9 +451,10 @@ impl<F: Form> Lane<F> {
         match sink.produce(slot, record) {
             Ok(()) => {
                 partition.produced(record, now.instant);
+                let may_go_on = sink.isolates_failures() || partition.may_send();
                 self.in_flight_bytes += record.payload_bytes() + partition::RECORD_OVERHEAD_BYTES;
                 crash_point::pass("after-produce");
-                RecordOutcome::GoOn
+                if may_go_on { RecordOutcome::GoOn } else { RecordOutcome::KeepBack(slot) }
             }
             Err(error) => match error.kind {
                 ErrorKind::QueueFull => RecordOutcome::Again(slot),

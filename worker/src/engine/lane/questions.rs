@@ -329,9 +329,12 @@ impl<F: Form> Lane<F> {
     }
 }
 
-/// Whether a reason was not logged yet. Adds it to `logged`.
+/// Whether a reason was not logged yet. Adds it to `logged`. One error stands for all of its cluster, because each names its partition.
 fn is_new(reason: &Reason, logged: &mut Vec<Reason>) -> bool {
-    let is_new = !logged.contains(reason);
+    let is_new = !logged.iter().any(|known| match (known, reason) {
+        (Reason::Unreachable { side: known, .. }, Reason::Unreachable { side, .. }) => known == side,
+        _ => known == reason,
+    });
     if is_new {
         logged.push(reason.clone());
     }

@@ -8,6 +8,7 @@ use kafka::admin::OffsetQuery;
 use kafka::clients::Clients;
 use kafka::memory::{MemoryClients, MemoryCluster};
 use kafka::sink::SinkBounds;
+use kafka::source::SourceBounds;
 
 use super::*;
 use crate::engine::keeper::Keeper;
@@ -145,7 +146,9 @@ impl<K: Tested> WorldOf<K> {
         self.session += 1;
         self.epoch += 1;
         let route = RouteConfig { engine: K::ENGINE, ..route() };
-        let (source, sink) = K::with(self.clients.clone()).make(&route, 1 << 20).expect("known");
+        let reading = SourceBounds { queued_bytes: 1 << 20 };
+        let writing = SinkBounds { queued_bytes: 1 << 20, batch_bytes: K::BATCH_BYTES };
+        let (source, sink) = K::with(self.clients.clone()).make(&route, reading, writing).expect("known");
         let (from, to) = (self.clients.admin(&route.source), self.clients.admin(&route.target));
         let offsets = self.clients.offsets(&route.source, GROUP).expect("known");
         let session = SessionId::from_number(self.session);
