@@ -45,6 +45,11 @@ pub trait Sink<F: Form = OneByOne>: Send {
         false
     }
 
+    /// Whether `produce` would fail with `QueueFull`.
+    fn is_full(&self) -> bool {
+        false
+    }
+
     /// The end of the last pause that a broker has announced because of a quota.
     fn throttled_until(&self) -> Option<Instant> {
         None

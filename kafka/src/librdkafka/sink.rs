@@ -162,7 +162,7 @@ impl Sink for LibrdkafkaSink {
         let place = place.expect("a record is produced for an open slot only");
         let bytes = record_bytes(record.key.map_or(0, <[u8]>::len) + record.value.map_or(0, <[u8]>::len));
         // Overshot by one record, so that a large one is not kept waiting by smaller ones of others.
-        if self.queued_bytes >= self.queued_bytes_max {
+        if self.is_full() {
             return Err(queue_full());
         }
         let number = delivery_number(slot, record.offset);
@@ -237,6 +237,10 @@ impl Sink for LibrdkafkaSink {
 
     fn is_cut_off(&self) -> bool {
         self.outage.is_on()
+    }
+
+    fn is_full(&self) -> bool {
+        self.queued_bytes >= self.queued_bytes_max
     }
 
     fn compresses(&self) -> bool {

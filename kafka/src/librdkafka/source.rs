@@ -285,6 +285,18 @@ impl LibrdkafkaSource {
         Some(Polled::Failed { slot: Some(slot), error: Error::new(kind, &failure.text) })
     }
 
+    /// Seeks to where a partition stands. After a resume alone, the thread of an idle broker sleeps on for up to a second
+    /// (`rd_kafka_toppar_pause_resume`).
+    fn wake(&self, slot: Slot) {
+        let Some(Reading { place, number, position, .. }) = &self.slots[usize::from(slot.0)] else { return };
+        let epoch = position.leader_epoch.map_or(-1, |epoch| epoch.0);
+        let mut list = PartitionList::with_capacity(1);
+        list.add_position(place.topic.as_str(), *number, position.next_offset.0, epoch);
+        if let Err(failure) = self.reader.client().seek(&mut list, BEGINS_WITHIN) {
+            debug!(error = &*failure.text, "a resumed partition is read a moment later");
+        }
+    }
+
     /// The list of one assigned slot.
     fn list_of(&mut self, slot: Slot, is_paused: bool) -> Option<PartitionList> {
         let reading = self.slots.get_mut(usize::from(slot.0))?.as_mut()?;
@@ -354,8 +366,9 @@ impl Source for LibrdkafkaSource {
 
     fn resume(&mut self, slot: Slot) -> Result<(), Error> {
         let Some(mut list) = self.list_of(slot, false) else { return Ok(()) };
-        let outcome = self.reader.client().resume(&mut list);
-        outcome.map_err(|failure| errors::error("resuming a partition", &failure))
+        self.reader.client().resume(&mut list).map_err(|failure| errors::error("resuming a partition", &failure))?;
+        self.wake(slot);
+        Ok(())
     }
 
     fn poll(&mut self, wait: Duration) -> Option<Polled<'_>> {

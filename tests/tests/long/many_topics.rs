@@ -25,7 +25,8 @@ fn measure(cluster: &KafkaCluster, topics: &[String], create: impl FnOnce()) -> 
 fn a_route_creates_topics_in_at_most_twice_the_time_of_an_admin_client_timed() {
     let (source, target) = KafkaCluster::start_pair("many", Options::default());
     let topics: Vec<String> = (0..TOPICS).map(|number| format!("many-{number:04}")).collect();
-    let fleet = Fleet::start(1, 1);
+    // The worker starts later: on two cores, copying would take half of the processor time from the target broker.
+    let mut fleet = Fleet::start(1, 0);
     fleet.add_route("many", &source, &target, &[]);
     let admin = Admin::new(source.bootstrap());
     let of_client = measure(&source, &topics, || topics.chunks(500).for_each(|some| admin.create_topics(some)));
@@ -33,6 +34,7 @@ fn a_route_creates_topics_in_at_most_twice_the_time_of_an_admin_client_timed() {
     eprintln!("{TOPICS} topics: {of_client:.1?} by an admin client, {of_route:.1?} by a route");
     time_limit::check("a route creates the topics", of_route, 2 * of_client);
 
+    fleet.add_worker().start();
     fleet.wait_for_table("all partitions have a worker", DEADLINE, |table| {
         table.counts().values().sum::<usize>() == TOPICS
     });

@@ -55,7 +55,7 @@ pub async fn take_over(api: &Api, group: String, own: String, source: ClusterCon
             counted_with(count, "partition", ["continues", "continue"])
         )),
         Ok(None) => Err(failed("it has members: stop the other tool first, so that it stores its last offsets".into())),
-        Err(error) => Err(failed(error.to_string())),
+        Err(error) => Err(failed(format!("{error}; some offsets may be taken over, so repeat it with this flag"))),
     }
 }
 

@@ -24,7 +24,7 @@
 //! - The floor never passes an unacknowledged record (D6). It is stored only after a check of both topics that started
 //!   after the floor was reached.
 //! - In-flight records need at most `LaneBounds::in_flight_bytes`. Partitions without acknowledgements never use all of
-//!   it.
+//!   it, except with their first records through a sink.
 
 mod advance;
 mod hold;
@@ -363,7 +363,8 @@ impl<F: Form> Lane<F> {
         // This step may have asked the ledger.
         let mut wait = patience.min(self.next_patience(now, sink));
         for _ in 0..records {
-            if !self.has_room() {
+            // First records are kept back at once, so they can fill the sink although `has_room` holds.
+            if !self.has_room() || sink.is_full() {
                 self.busy = now.instant;
                 let is_soon = !self.is_silent(now) && !sink.wakes_source();
                 return Wait::Deliveries(if is_soon { WAIT_FOR_ROOM } else { WAIT_FOR_ANSWERS });
