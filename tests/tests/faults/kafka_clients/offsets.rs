@@ -62,22 +62,26 @@ fn an_offset_is_read_back_with_its_epoch_and_metadata() {
 fn more_offsets_than_fit_into_a_batch_of_the_coordinator_are_stored() {
     let (broker, _) = shared();
     let judge = Admin::new(broker.bootstrap());
-    judge.create_topic("clients-large", 300, &[]);
+    judge.create_topic("clients-many-offsets", 300, &[]);
     // This waits for the coordinator.
-    judge.commit("clients-large", "clients-large", 0, 0, "");
+    judge.commit("clients-many-offsets", "clients-many-offsets", 0, 0, "");
     let metadata = "m".repeat(4_000);
     let large = |offset| -> Vec<_> {
-        (0..300).map(|partition| (place("clients-large", partition), stored(offset, None, &metadata))).collect()
+        (0..300).map(|partition| (place("clients-many-offsets", partition), stored(offset, None, &metadata))).collect()
     };
     let count = |offset| {
-        judge.committed("clients-large", "clients-large").values().filter(|stored| stored.offset == offset).count()
+        judge
+            .committed("clients-many-offsets", "clients-many-offsets")
+            .values()
+            .filter(|stored| stored.offset == offset)
+            .count()
     };
 
-    let outcomes = offsets(broker.bootstrap(), "clients-large").commit(&large(1)).unwrap();
+    let outcomes = offsets(broker.bootstrap(), "clients-many-offsets").commit(&large(1)).unwrap();
     assert_eq!((outcomes, count(1)), (vec![Ok(()); 300], 300));
 
     let admin = LibrdkafkaClients.admin(&cluster(broker.bootstrap(), &[])).unwrap();
-    let outcomes = admin.set_offsets_of_groups(&[("clients-large".to_owned(), large(2))]).unwrap();
+    let outcomes = admin.set_offsets_of_groups(&[("clients-many-offsets".to_owned(), large(2))]).unwrap();
     assert_eq!((outcomes, count(2)), (vec![Ok(())], 300));
 }
 
