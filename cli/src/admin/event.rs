@@ -57,7 +57,7 @@ struct Filter {
     since: Option<Timestamp>,
 }
 
-const KINDS: [&str; 7] = ["topic", "pause", "move", "session", "fence", "admin", "audit"];
+pub const KINDS: [&str; 7] = ["topic", "pause", "move", "session", "fence", "admin", "audit"];
 
 /// A time, or a duration before now.
 pub fn since(text: &str) -> Result<Timestamp, String> {

@@ -77,7 +77,7 @@ impl Check {
         Self { names: names.into_iter().cloned().collect(), ..self }
     }
 
-    fn text(&self) -> String {
+    pub fn text(&self) -> String {
         if self.names.is_empty() { self.detail.clone() } else { format!("{}: {}", listed(&self.names), self.detail) }
     }
 }

@@ -7,7 +7,7 @@
 //!
 //! Each step finds out what is done already, so the command can be repeated.
 
-mod checks;
+pub mod checks;
 mod scene;
 
 use std::collections::BTreeSet;
@@ -16,8 +16,8 @@ use std::time::{Duration, Instant};
 use common::command;
 use common::ids::RouteName;
 use proto::v1::{
-    AddRouteRequest, ChangeReply, CheckRouteReply, CheckRouteRequest, ListAssignmentsRequest, ListGroupsRequest,
-    ListTopicsRequest, PauseRouteRequest, Route, RouteCheck, Topic,
+    AddRouteRequest, Assignment, ChangeReply, CheckRouteReply, CheckRouteRequest, ListAssignmentsRequest,
+    ListGroupsRequest, ListTopicsRequest, PauseRouteRequest, Route, RouteCheck, Topic,
 };
 use serde::Serialize;
 use tokio::time::sleep;
@@ -146,6 +146,28 @@ pub async fn switch(fleet: Fleet, args: SwitchArgs) -> Result<(), Failure> {
     refusal.map_or(Ok(()), |why| Err(Failure::conflict(why)))
 }
 
+/// The checks of a switch, from the sums of the topics instead of all partitions. The clusters are checked only with `may_ask_clusters`,
+/// because that needs the role operator.
+pub async fn dry_run(fleet: &Fleet, route: &Route, may_ask_clusters: bool) -> Result<Vec<Check>, Failure> {
+    let clusters = async {
+        match may_ask_clusters {
+            true => check_clusters(fleet, &route.name).await,
+            false => Ok(vec![RouteCheck {
+                subject: "clusters".to_owned(),
+                summary: "clusters, permissions and users are checked only for the role operator".to_owned(),
+                ..RouteCheck::default()
+            }]),
+        }
+    };
+    let (topics, clusters) = tokio::try_join!(topics(fleet, &route.name), clusters)?;
+    let mut look = look_at(fleet, route, &topics, Vec::new()).await?;
+    for topic in topics.into_iter().filter(|topic| topic.lag != Some(0)) {
+        look.scene.missing += topic.lag_records;
+        look.scene.behind.insert(topic.topic);
+    }
+    Ok(checks::list(&look, clusters, &Accepted { risks: &[], now: false }))
+}
+
 /// Waits until the route is quiet, if the flags allow that, and makes all checks. The text tells why the wait was in vain.
 async fn check(
     fleet: &Fleet,
@@ -270,13 +292,17 @@ async fn look(fleet: &Fleet, route: &Route) -> Result<Look, Failure> {
     let name = &route.name;
     let partitions = ListAssignmentsRequest { route: name.clone(), ..ListAssignmentsRequest::default() };
     let partitions = fleet.client.read(async |mut admin| admin.list_assignments(partitions.clone()).await).await?;
+    look_at(fleet, route, &topics(fleet, name).await?, partitions.assignments).await
+}
+
+async fn look_at(fleet: &Fleet, route: &Route, topics: &[Topic], partitions: Vec<Assignment>) -> Result<Look, Failure> {
+    let name = &route.name;
     let groups = ListGroupsRequest { route: name.clone(), group: String::new() };
     let mut groups = fleet.client.read(async |mut admin| admin.list_groups(groups.clone()).await).await?;
-    let topics = topics(fleet, name).await?;
     let names = |is_meant: fn(&Topic) -> bool| -> BTreeSet<String> {
         topics.iter().filter(|topic| is_meant(topic)).map(|topic| topic.topic.clone()).collect()
     };
-    let mut scene = Scene::new(partitions.assignments, &groups.groups);
+    let mut scene = Scene::new(partitions, &groups.groups);
     // A topic that waits can have records without having partitions in the table.
     scene.waiting = names(|topic| (topic.reason.is_some() || topic.state == "paused") && topic.lag != Some(0));
     scene.behind.extend(scene.waiting.clone());
