@@ -21,6 +21,7 @@ mod demo;
 pub mod examine;
 mod failure;
 mod java_regex;
+mod man_pages;
 mod mirror;
 mod other_tools;
 mod output;
@@ -32,6 +33,7 @@ mod tls;
 mod values;
 mod worker;
 
+use std::path::PathBuf;
 use std::process::ExitCode;
 
 use clap::error::{ContextKind, ContextValue};
@@ -54,7 +56,7 @@ To start a fleet:\n  \
 3. Add both Kafka clusters with `replisome cluster add`.\n  \
 4. Add a route between them with `replisome route add`.\n  \
 5. Check the result with `replisome status`.\n\n\
-Documentation: docs/ in the source tree (operations.md, failure-modes.md, reference/)"
+Documentation: docs/ in /usr/share/doc/replisome or the source tree (install.md, operations.md, reference/)"
 )]
 struct CommandLine {
     #[command(subcommand)]
@@ -88,6 +90,11 @@ enum Verb {
     Completions {
         /// The shell
         shell: clap_complete::Shell,
+    },
+    /// Write a man page for each command
+    ManPages {
+        /// The directory for the pages, such as ~/.local/share/man/man1
+        directory: PathBuf,
     },
 }
 
@@ -131,6 +138,7 @@ fn run(verb: Verb) -> Result<(), Failure> {
         Verb::Token(token) => token.run(),
         Verb::Tls(tls) => tls.run(),
         Verb::Completions { shell } => completions(shell),
+        Verb::ManPages { directory } => man_pages::write(command(), &directory),
     }
 }
 

@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::raft_settings;
 use crate::config_file::ControllerFile;
-use crate::daemon::{self, ProcessArgs, http};
+use crate::daemon::{self, ProcessArgs, http, systemd};
 use crate::failure::Failure;
 
 /// The flags of `controller run`.
@@ -52,5 +52,7 @@ async fn serve(file: ControllerFile, stop: CancellationToken) -> Result<(), Fail
     let (raft, listen) = (raft_settings(&file), file.listen.to_string());
     let config = ControllerConfig { raft, listen, doors: file.doors, leader };
     let (readiness, _until_the_end) = http::open(file.http_listen, metrics::describe).await?;
+    // The readiness first changes when the port and the data directory are open.
+    systemd::started_on_change(&readiness);
     node::run(config, Arc::new(LibrdkafkaClients), &readiness, stop).await.map_err(Failure::failed)
 }

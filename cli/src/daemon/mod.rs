@@ -1,7 +1,9 @@
-//! Shared code of long-running commands: signals, the port for metrics and health checks, logging, the async runtime.
+//! Shared code of long-running commands: signals, systemd, the port for metrics and health checks, logging, the async
+//! runtime.
 
 pub mod http;
 pub mod signals;
+pub mod systemd;
 pub mod worker_metrics;
 
 use clap::builder::BoolishValueParser;
@@ -39,7 +41,7 @@ pub struct ProcessArgs {
 }
 
 /// Runs a long-running command until its work ends. The first signal cancels the token, the second one ends the process
-/// at once.
+/// at once. SIGHUP is ignored.
 pub fn run(
     args: &ProcessArgs,
     notes: &[String],
@@ -55,12 +57,14 @@ pub fn run(
         .build()
         .map_err(|error| Failure::failed(format!("can't start: {error}")))?;
     let outcome = runtime.block_on(async {
+        signals::ignore_hangup()?;
         let (mut signals, stop) = (Signals::listen()?, CancellationToken::new());
         let mut work = std::pin::pin!(work(stop.clone()));
         tokio::select! {
             outcome = &mut work => return outcome,
             name = signals.next() => tracing::info!(signal = name, "stopping; a second signal stops at once"),
         }
+        systemd::stopping().await;
         stop.cancel();
         tokio::select! {
             outcome = &mut work => outcome,

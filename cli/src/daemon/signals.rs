@@ -15,8 +15,6 @@ pub struct Signals {
 impl Signals {
     /// Starts to receive the signals. From now on they no longer end the process by themselves.
     pub fn listen() -> Result<Self, Failure> {
-        let listen =
-            |kind| signal(kind).map_err(|error| Failure::failed(format!("cannot listen for signals: {error}")));
         Ok(Self { interrupt: listen(SignalKind::interrupt())?, terminate: listen(SignalKind::terminate())? })
     }
 
@@ -35,4 +33,19 @@ pub async fn unless_signal<T>(work: impl Future<Output = T>, signals: &mut Signa
         done = work => Ok(done),
         name = signals.next() => Err(name),
     }
+}
+
+/// From now on SIGHUP no longer ends the process. Operators send it to reload a service or to rotate its logs.
+pub fn ignore_hangup() -> Result<(), Failure> {
+    let mut hangup = listen(SignalKind::hangup())?;
+    tokio::spawn(async move {
+        while hangup.recv().await.is_some() {
+            tracing::info!("ignoring SIGHUP; a changed configuration takes effect after a restart");
+        }
+    });
+    Ok(())
+}
+
+fn listen(kind: SignalKind) -> Result<Signal, Failure> {
+    signal(kind).map_err(|error| Failure::failed(format!("cannot listen for signals: {error}")))
 }

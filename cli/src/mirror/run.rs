@@ -25,7 +25,8 @@ use super::summary;
 use super::tally::Tally;
 use super::watch::{NextStep, View, Watch};
 use crate::daemon::http::{self, Readiness};
-use crate::daemon::signals::Signals;
+use crate::daemon::signals::{Signals, ignore_hangup};
+use crate::daemon::systemd;
 use crate::failure::{Exit, Failure};
 use crate::output;
 
@@ -55,16 +56,17 @@ pub fn run(args: &MirrorArgs) -> Result<(), Failure> {
 
 /// Runs the mirror within the runtime.
 async fn mirror(config: &MirrorConfig, args: &MirrorArgs) -> Result<(), Failure> {
+    // A mirror that shows its progress on a terminal ends with the terminal.
+    if !output::stderr_is_terminal() {
+        ignore_hangup()?;
+    }
     let mut signals = Signals::listen()?;
     let served = tokio_util::sync::CancellationToken::new();
-    let readiness = match &args.http_listen {
-        Some(address) => {
-            let readiness = http::not_ready();
-            http::serve("--http-listen", address, &readiness, metric_names::describe, served.clone()).await?;
-            Some(readiness)
-        }
-        None => None,
-    };
+    let readiness = http::not_ready();
+    if let Some(address) = &args.http_listen {
+        http::serve("--http-listen", address, &readiness, metric_names::describe, served.clone()).await?;
+    }
+    systemd::started(&readiness);
     let clients = Arc::new(LibrdkafkaClients);
     let found = tokio::select! {
         found = preflight::check(config, args, &clients) => found?,
@@ -104,7 +106,7 @@ async fn mirror(config: &MirrorConfig, args: &MirrorArgs) -> Result<(), Failure>
         process,
         tally: Tally::default(),
         teller: Teller::new(args.until_end, Instant::now()),
-        topics: metric_names::Topics::default(),
+        topics: args.http_listen.is_some().then(metric_names::Topics::default),
         readiness,
         started: Instant::now(),
         skips: skipped > 0,
@@ -112,6 +114,7 @@ async fn mirror(config: &MirrorConfig, args: &MirrorArgs) -> Result<(), Failure>
     };
     let watch = Watch::new(found.ends, args.aborts_on_refused_record(), &config.settings.group);
     let end = mirror.watch(watch, &mut signals).await;
+    systemd::stopping().await;
     let outcome = mirror.stop(end, &mut signals).await;
     served.cancel();
     outcome
@@ -133,8 +136,9 @@ struct Mirror<'a> {
     process: Process,
     tally: Tally,
     teller: Teller,
-    topics: metric_names::Topics,
-    readiness: Option<Readiness>,
+    /// The metrics of the topics, if a port serves them.
+    topics: Option<metric_names::Topics>,
+    readiness: Readiness,
     started: Instant,
     /// Whether it skips records that existed at the start.
     skips: bool,
@@ -169,10 +173,10 @@ impl Mirror<'_> {
     fn look(&mut self) -> View {
         let view = self.process.view();
         self.tally.take(&view);
-        if let Some(readiness) = &self.readiness {
-            self.topics.show(&self.config.route, &view);
-            readiness.send_replace(view.missing_for_readiness());
+        if let Some(topics) = &mut self.topics {
+            topics.show(&self.config.route, &view);
         }
+        self.readiness.send_replace(view.missing_for_readiness());
         view
     }
 

@@ -3,7 +3,10 @@
 
 mod apply;
 mod data_directory;
+mod man_pages;
 mod released;
+#[cfg(target_os = "linux")]
+mod systemd;
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read};
