@@ -23,6 +23,8 @@ pub enum Exit {
     Unknown = 5,
     /// No controller can be reached, or none leads.
     NoController = 6,
+    /// The condition of a wait was not met in time.
+    TimedOut = 7,
 }
 
 /// Why a command failed: the operation, the value and the fix.

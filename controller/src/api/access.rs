@@ -54,6 +54,7 @@ const CALLS: &[(&str, &[Role], &[&str])] = &[
         &[
             "ListClusters",
             "ListRoutes",
+            "ReadPositions",
             "ListTopics",
             "ListGroups",
             "ListAssignments",

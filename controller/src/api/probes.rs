@@ -33,6 +33,11 @@ impl Probes {
         Self { clusters, threads: Arc::new(Semaphore::new(QUESTIONS_MAX)) }
     }
 
+    /// For questions that need further clients.
+    pub fn access(&self) -> Arc<dyn ClusterAccess> {
+        self.clusters.clone()
+    }
+
     /// Sends requests to both clusters of a route.
     pub async fn ask_both<T: Send + 'static>(
         &self,

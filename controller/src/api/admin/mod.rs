@@ -15,6 +15,7 @@ mod quotas;
 mod rebalance;
 mod route_check;
 mod route_plan;
+mod route_positions;
 mod route_settings;
 mod route_start;
 mod routes;
@@ -91,6 +92,7 @@ service! {
         list_routes: ListRoutesRequest => ListRoutesReply by routes::list;
         plan_route: PlanRouteRequest => PlanRouteReply by route_plan::plan;
         check_route: CheckRouteRequest => CheckRouteReply by route_check::check;
+        read_positions: ReadPositionsRequest => ReadPositionsReply by route_positions::read;
         list_topics: ListTopicsRequest => ListTopicsReply by topics::list;
         list_groups: ListGroupsRequest => ListGroupsReply by groups::list;
         list_assignments: ListAssignmentsRequest => ListAssignmentsReply by assignments::list;

@@ -37,6 +37,7 @@ pub mod notes;
 mod opposite;
 mod origins;
 pub(crate) mod permissions;
+pub(crate) mod positions;
 pub(crate) mod preview;
 pub(crate) mod selection;
 mod state_topics;
