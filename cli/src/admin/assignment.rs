@@ -86,6 +86,7 @@ impl AssignmentCommand {
                     route: text(route.map(String::from)),
                     topic: text(topic.map(String::from)),
                     worker: text(worker.map(String::from)),
+                    ..Default::default()
                 };
                 self.fleet.run(async |fleet| list(fleet, request).await)
             }

@@ -77,7 +77,7 @@ struct OffsetRow {
 }
 
 impl From<Group> for GroupRow {
-    fn from(Group { route, name, state, trouble, offsets, left_out }: Group) -> Self {
+    fn from(Group { route, name, state, trouble, offsets, left_out, .. }: Group) -> Self {
         let missing_records = offsets.iter().map(|offset| offset.missing_records).sum();
         let offsets = offsets.into_iter().map(OffsetRow::from).collect();
         Self { route, group: name, state, trouble: units::given(trouble), missing_records, left_out, offsets }
@@ -132,7 +132,7 @@ impl Row for OffsetRow {
 
 /// The groups, and for each route why the list can lack some of its groups.
 async fn groups(fleet: &Fleet, route: String, group: String) -> Result<(Vec<GroupRow>, Vec<String>), Failure> {
-    let request = ListGroupsRequest { route, group };
+    let request = ListGroupsRequest { route, group, ..Default::default() };
     let reply = fleet.client.read(async |mut admin| admin.list_groups(request.clone()).await).await?;
     let unread = reply.unread.iter().map(|(route, why)| format!("the groups of route {route} are not known: {why}"));
     Ok((reply.groups.into_iter().map(GroupRow::from).collect(), unread.collect()))

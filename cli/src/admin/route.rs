@@ -475,7 +475,7 @@ async fn update(fleet: Fleet, request: UpdateRouteRequest) -> Result<(), Failure
 
 /// Checks that the leader knows consumer groups, new names and the options of routes. An earlier release would ignore them.
 pub async fn check_leader(fleet: &Fleet) -> Result<(), Failure> {
-    let nothing = ListGroupsRequest { route: String::new(), group: "-".to_owned() };
+    let nothing = ListGroupsRequest { group: "-".to_owned(), ..Default::default() };
     fleet.client.read(async |mut admin| admin.list_groups(nothing.clone()).await).await.map(drop)
 }
 
@@ -493,7 +493,7 @@ async fn describe(fleet: Fleet, name: &RouteName) -> Result<(), Failure> {
     let request = ListRoutesRequest { name: name.to_string(), with_engine_reason: true };
     let reply = fleet.client.read(async |mut admin| admin.list_routes(request.clone()).await).await?;
     let route = print::only(reply.routes, &format!("route {name}"))?;
-    let request = ListTopicsRequest { route: name.to_string(), topic: String::new() };
+    let request = ListTopicsRequest { route: name.to_string(), ..Default::default() };
     let details = RouteDetails {
         engine_reason: route.engine_reason.clone(),
         route: route.into(),

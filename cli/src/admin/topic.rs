@@ -214,16 +214,16 @@ pub async fn topics(fleet: &Fleet, request: ListTopicsRequest) -> Result<Vec<Top
 }
 
 async fn list(fleet: Fleet, route: Option<RouteName>) -> Result<(), Failure> {
-    let request = ListTopicsRequest { route: route.map(String::from).unwrap_or_default(), topic: String::new() };
+    let request = ListTopicsRequest { route: route.map(String::from).unwrap_or_default(), ..Default::default() };
     let rows = topics(&fleet, request).await?;
     print::list(fleet.format, &rows, "no topics; add one with: `replisome topic add --route ROUTE TOPIC`")
 }
 
 async fn describe(fleet: Fleet, named: Named) -> Result<(), Failure> {
     let (route, topic) = (named.route.to_string(), named.topic.to_string());
-    let request = ListTopicsRequest { route: route.clone(), topic: topic.clone() };
+    let request = ListTopicsRequest { route: route.clone(), topic: topic.clone(), ..Default::default() };
     let row = print::only(topics(&fleet, request).await?, &named.what(None))?;
-    let request = ListAssignmentsRequest { route, topic, worker: String::new() };
+    let request = ListAssignmentsRequest { route, topic, ..Default::default() };
     let details = TopicDetails { topic: row, assignments: assignments(&fleet, request).await? };
     print::object(fleet.format, &details, || {
         let TopicDetails { topic, assignments } = &details;

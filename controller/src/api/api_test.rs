@@ -208,7 +208,7 @@ async fn each_kind_of_mistake_has_its_status_and_names_what_is_wrong() {
     refused!(add_topic(v1::AddTopicRequest { start: before_all, ..add_topic("t") }), InvalidArgument, "negative");
     let remove = v1::RemoveTopicRequest { context: context(), route: "r".into(), topic: "no".into() };
     refused!(remove_topic(remove), NotFound, "topic no");
-    let list = v1::ListTopicsRequest { route: "r".into(), topic: "no".into() };
+    let list = v1::ListTopicsRequest { route: "r".into(), topic: "no".into(), ..Default::default() };
     refused!(list_topics(list), NotFound, "topic no", "route r");
 
     let list = v1::ListAssignmentsRequest { worker: "no".into(), ..Default::default() };

@@ -9,7 +9,7 @@ use crate::leader::now_ms;
 /// The foreign and the lost records of the topic, and the problems that name a target topic.
 async fn shown(served: &Served) -> ((u64, u64), Vec<String>) {
     let mut admin = served.admin().await;
-    let request = v1::ListTopicsRequest { route: "r".into(), topic: "orders".into() };
+    let request = v1::ListTopicsRequest { route: "r".into(), topic: "orders".into(), ..Default::default() };
     let topic = admin.list_topics(request).await.unwrap().into_inner().topics.remove(0);
     let status = admin.get_status(v1::GetStatusRequest::default()).await.unwrap().into_inner();
     let problems = status.problems.into_iter().map(|problem| problem.what).filter(|what| what.starts_with("route r: "));

@@ -25,10 +25,12 @@ mod certificates;
 mod controllers_test;
 mod errors;
 mod fleet;
+mod history;
 #[cfg(test)]
 mod incidents_test;
 #[cfg(test)]
 mod lag_test;
+mod page;
 mod parse;
 mod probes;
 #[cfg(test)]

@@ -22,7 +22,10 @@ fn fill(cluster: &MemoryCluster, topic: &str, records: usize) {
 
 /// Waits until a topic has a partition or a reason to wait, and returns the reason.
 async fn settled(served: &Served, route: &str, topic: &str, waits: bool) -> String {
-    let (admin, request) = (served.admin().await, v1::ListTopicsRequest { route: route.into(), topic: topic.into() });
+    let (admin, request) = (
+        served.admin().await,
+        v1::ListTopicsRequest { route: route.into(), topic: topic.into(), ..Default::default() },
+    );
     until(|| async {
         let topic = admin.clone().list_topics(request.clone()).await.ok()?.into_inner().topics.pop()?;
         let is_settled = if waits { topic.state == "waiting" } else { topic.partitions > 0 && topic.reason.is_none() };

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
+use super::history::History;
 use crate::leader::LeaderHandle;
 use crate::leader::net::Dialer;
 
@@ -20,6 +21,7 @@ pub struct Leading {
     pub handle: LeaderHandle,
     /// The entry point for workers' connections.
     pub dialer: Dialer,
+    pub(crate) history: History,
     /// Cancelled when the leadership ends.
     pub over: CancellationToken,
 }
@@ -33,7 +35,8 @@ impl Default for Seat {
 impl Seat {
     /// Sets the current leadership. Its barrier entry must be committed.
     pub fn take(&self, term: u64, handle: LeaderHandle, dialer: Dialer) {
-        self.0.send_replace(Some(Leading { term, handle, dialer, over: CancellationToken::new() }));
+        let (history, over) = (History::default(), CancellationToken::new());
+        self.0.send_replace(Some(Leading { term, handle, dialer, history, over }));
     }
 
     /// Ends the current leadership, if any, and all its streams.

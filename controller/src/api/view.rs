@@ -9,6 +9,7 @@ use common::ids::{PoolName, RouteName, RoutePartition, SessionId, TopicName};
 use common::lag::Lag;
 use common::reason::Reason;
 
+use crate::leader::throughput::Copied;
 use crate::leader::{LeaderHandle, Liveness, now_ms};
 use crate::state::{Cause, Life, Slot, State, Topic, Wish};
 
@@ -90,11 +91,16 @@ pub struct Sum {
     pub partitions: u32,
     /// Source records not yet at the target, those of partitions that the table does not have included.
     pub lag: Lag,
+    /// The greatest lag in time that a worker reports.
+    lag_time: Duration,
+    /// Whether a worker has one of its partitions, and whether such a worker is heard.
+    is_owned: bool,
+    is_heard: bool,
 }
 
 impl Default for Sum {
     fn default() -> Self {
-        Self { partitions: 0, lag: Lag::ZERO }
+        Self { partitions: 0, lag: Lag::ZERO, lag_time: Duration::ZERO, is_owned: false, is_heard: false }
     }
 }
 
@@ -109,17 +115,6 @@ impl Observed {
     pub fn is_heard(&self, session: SessionId) -> bool {
         let heard = self.liveness.get(&session);
         heard.is_some_and(|heard| heard.connected && heard.silent_for <= self.missing_after)
-    }
-
-    /// The rows of one topic.
-    pub fn rows_of<'a>(
-        &'a self,
-        state: &'a State,
-        route: &RouteName,
-        name: &TopicName,
-        topic: &'a Topic,
-    ) -> impl Iterator<Item = Row<'a>> {
-        state.slots_of(route, name).map(move |(id, slot)| self.row(state, topic, id, slot))
     }
 
     /// What a row's partition brings, in bytes a second; known a while after its owner first reported it.
@@ -153,10 +148,17 @@ impl Observed {
         topic: &Topic,
         mut see: impl FnMut(Row<'_>),
     ) -> Sum {
-        let mut sum =
-            Sum { partitions: 0, lag: unless_switched(state, route, self.handle.lag_beyond(route, name, topic)) };
-        for row in self.rows_of(state, route, name, topic) {
-            sum.add(1, row.lag);
+        let beyond = unless_switched(state, route, self.handle.lag_beyond(route, name, topic));
+        let mut sum = Sum { lag: beyond, ..Sum::default() };
+        for (id, slot) in state.slots_of(route, name) {
+            let (row, owner) = (self.row(state, topic, id, slot), slot.life.owner());
+            sum.add(Sum {
+                partitions: 1,
+                lag: row.lag,
+                lag_time: row.progress.as_ref().map(|progress| progress.lag_time).unwrap_or_default(),
+                is_owned: owner.is_some(),
+                is_heard: owner.is_some_and(|(owner, _)| self.is_heard(owner)),
+            });
             see(row);
         }
         sum
@@ -166,6 +168,23 @@ impl Observed {
     pub fn lag_of_new_topics(&self, state: &State, route: &RouteName) -> Lag {
         let (topics, basis) = self.handle.new_topics(state, route);
         unless_switched(state, route, topics.into_values().sum::<Lag>() + Lag::new(0, basis))
+    }
+
+    /// What a route with this sum copies per second. Unknown if none of its workers is heard: they may still copy.
+    pub fn throughput(&self, route: &RouteName, sum: Sum) -> Option<Copied> {
+        match (sum.is_owned, sum.is_heard) {
+            (true, false) => None,
+            (true, true) => self.handle.throughput(route),
+            (false, _) => Some(self.handle.throughput(route).unwrap_or_default()),
+        }
+    }
+
+    /// How far a route with this sum is behind in time. Zero only if the target certainly has all records.
+    pub fn lag_time(&self, route: &RouteName, sum: Sum) -> Option<Duration> {
+        match sum.lag.certain()? {
+            0 => Some(Duration::ZERO),
+            _ => Some(sum.lag_time.max(self.handle.unreported_lag_time(route))).filter(|time| !time.is_zero()),
+        }
     }
 
     /// Why nobody of a partition's pool can take it, if so.
@@ -198,7 +217,8 @@ impl Observed {
         Some(Reason::Waiting { text })
     }
 
-    fn row<'a>(&'a self, state: &State, topic: &'a Topic, id: &'a RoutePartition, slot: &'a Slot) -> Row<'a> {
+    /// The row of one partition.
+    pub fn row<'a>(&'a self, state: &State, topic: &'a Topic, id: &'a RoutePartition, slot: &'a Slot) -> Row<'a> {
         let (phase, progress) = slot.life.owner().map(|owner| self.handle.reported(owner, id)).unwrap_or_default();
         let (condition, reason) = condition(slot.life, state.wish_in(topic, id), phase.as_ref());
         let reason = reason.or_else(|| match slot.life {
@@ -226,9 +246,12 @@ impl Row<'_> {
 
 impl Sum {
     /// Adds partitions.
-    pub fn add(&mut self, partitions: u32, lag: Lag) {
-        self.partitions += partitions;
-        self.lag = self.lag + lag;
+    pub fn add(&mut self, other: Self) {
+        self.partitions += other.partitions;
+        self.lag = self.lag + other.lag;
+        self.lag_time = self.lag_time.max(other.lag_time);
+        self.is_owned |= other.is_owned;
+        self.is_heard |= other.is_heard;
     }
 }
 

@@ -23,6 +23,7 @@ use super::sessions::quick_returns::QuickReturns;
 use super::sessions::strangers::Strangers;
 use super::table_work::TableWork;
 use super::tasks::End;
+use super::throughput::Throughput;
 use super::topics;
 use super::traffic::{self, Meters};
 use super::troubles::Troubles;
@@ -104,6 +105,7 @@ pub(crate) struct Context {
     /// Under which session the leader itself claims.
     pub session: SessionId,
     pub meters: Arc<Meters>,
+    pub throughput: Arc<Throughput>,
     /// How far behind is what no worker reports.
     pub lags: Arc<Lags>,
     /// The consumer groups whose offsets are kept at the target.
@@ -142,6 +144,7 @@ impl Context {
             group_troubles: Arc::default(),
             session: SessionId::generate(),
             meters: Arc::default(),
+            throughput: Arc::default(),
             lags: Arc::default(),
             groups: Arc::default(),
             leaving: Arc::default(),

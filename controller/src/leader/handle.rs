@@ -17,6 +17,7 @@ use super::incidents::Subject;
 use super::lag;
 use super::sessions::board::Liveness;
 use super::table_work::TableWork;
+use super::throughput::Copied;
 use super::topics::notes::Notes;
 use crate::state::{Command, Envelope, Outcome, RequestId, State, Topic};
 
@@ -113,6 +114,16 @@ impl LeaderHandle {
         topics.retain(|topic, _| !state.topics().contains_key(&(route.clone(), topic.clone())));
         // Of a route that was never looked at the table has no topics to rely on.
         (topics, if basis == Basis::LastKnown && !is_surveyed { Basis::Partial } else { basis })
+    }
+
+    /// How long records of a route have been waiting, as far as this leader has seen, in partitions that no worker reports.
+    pub fn unreported_lag_time(&self, route: &RouteName) -> Duration {
+        self.context.lags.behind_since(route).map(|since| since.elapsed()).unwrap_or_default()
+    }
+
+    /// What the workers have copied of a route per second lately.
+    pub fn throughput(&self, route: &RouteName) -> Option<Copied> {
+        self.context.throughput.per_second(route, Instant::now())
     }
 
     /// What a partition brings, in bytes a second; known a while after it was first reported.

@@ -61,6 +61,7 @@ mod retire;
 mod sessions;
 mod table_work;
 mod tasks;
+pub mod throughput;
 pub mod topics;
 mod traffic;
 mod troubles;

@@ -283,7 +283,7 @@ async fn wait_until(late: &str, is_so: impl AsyncFn() -> Result<bool, Failure>) 
 }
 
 async fn topics(fleet: &Fleet, route: &str) -> Result<Vec<Topic>, Failure> {
-    let request = ListTopicsRequest { route: route.to_owned(), topic: String::new() };
+    let request = ListTopicsRequest { route: route.to_owned(), ..Default::default() };
     let reply = fleet.client.read(async |mut admin| admin.list_topics(request.clone()).await).await?;
     Ok(reply.topics.into_iter().filter(|topic| topic.state != "leaving").collect())
 }
@@ -297,7 +297,7 @@ async fn look(fleet: &Fleet, route: &Route) -> Result<Look, Failure> {
 
 async fn look_at(fleet: &Fleet, route: &Route, topics: &[Topic], partitions: Vec<Assignment>) -> Result<Look, Failure> {
     let name = &route.name;
-    let groups = ListGroupsRequest { route: name.clone(), group: String::new() };
+    let groups = ListGroupsRequest { route: name.clone(), ..Default::default() };
     let mut groups = fleet.client.read(async |mut admin| admin.list_groups(groups.clone()).await).await?;
     let names = |is_meant: fn(&Topic) -> bool| -> BTreeSet<String> {
         topics.iter().filter(|topic| is_meant(topic)).map(|topic| topic.topic.clone()).collect()

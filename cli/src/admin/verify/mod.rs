@@ -198,7 +198,7 @@ impl VerifyCommand {
         let is_complete = |start: Option<&_>| start::shown(start) == "earliest";
         let complete = topics.iter().filter(|topic| is_complete(topic.start.as_ref().or(route.start.as_ref())));
         let complete = complete.map(|topic| topic.topic.clone()).collect();
-        let request = ListAssignmentsRequest { route: name.clone(), topic: topic.clone(), worker: String::new() };
+        let request = ListAssignmentsRequest { route: name.clone(), topic: topic.clone(), ..Default::default() };
         let partitions =
             fleet.client.read(async |mut admin| admin.list_assignments(request.clone()).await).await?.assignments;
         let waiting = topics.into_iter().filter(|row| row.partitions == 0 && (topic.is_empty() || row.topic == topic));

@@ -4,11 +4,12 @@ use common::ids::{RouteName, RoutePartition, TopicName, WorkerId};
 use proto::{Malformed, v1};
 
 use super::super::errors::ApiError;
+use super::super::page::Page;
 use super::super::view::{Observed, Row};
 use super::super::{Api, parse};
 use super::pauses::Pauses;
 use super::routes;
-use crate::state::{Command, State};
+use crate::state::{Command, Slot, State};
 
 /// Gives one partition to another worker.
 pub async fn change_owner(api: &Api, asked: v1::MoveAssignmentRequest) -> Result<v1::ChangeReply, ApiError> {
@@ -56,16 +57,20 @@ pub async fn list(api: &Api, asked: v1::ListAssignmentsRequest) -> Result<v1::Li
         if let Some(worker) = worker.as_ref().filter(|worker| !state.workers().contains_key(worker)) {
             return Err(ApiError::NotFound(format!("there is no worker {worker}")));
         }
-        let is_wanted = |row: &v1::Assignment| worker.as_ref().is_none_or(|worker| worker.as_str() == row.worker);
-        let (mut assignments, pauses) = (Vec::new(), Pauses::of(&state));
+        let is_of_worker = |slot: &Slot| {
+            let owner = || state.sessions().get(&slot.life.owner()?.0).map(|session| &session.worker);
+            worker.is_none() || worker.as_ref() == owner()
+        };
+        let (mut assignments, mut page, pauses) = (Vec::new(), Page::new(asked.skip, asked.limit), Pauses::of(&state));
         for ((its_route, name), its_topic) in state.topics() {
             let is_its_route = route.as_ref().is_none_or(|route| route == its_route);
             if is_its_route && topic.as_ref().is_none_or(|topic| topic == name) {
-                let rows = observed.rows_of(&state, its_route, name, its_topic);
-                assignments.extend(rows.map(|row| describe(&state, &observed, &pauses, row)).filter(is_wanted));
+                let slots = state.slots_of(its_route, name).filter(|(_, slot)| is_of_worker(slot) && page.takes_next());
+                let rows = slots.map(|(id, slot)| observed.row(&state, its_topic, id, slot));
+                assignments.extend(rows.map(|row| describe(&state, &observed, &pauses, row)));
             }
         }
-        Ok(v1::ListAssignmentsReply { assignments, revision: state.revision().0 })
+        Ok(v1::ListAssignmentsReply { assignments, revision: state.revision().0, total: page.total })
     })
     .await?
 }

@@ -6,6 +6,7 @@ use kafka::error::Error;
 use proto::v1;
 
 use super::super::errors::ApiError;
+use super::super::page::Page;
 use super::super::{Api, parse};
 use super::routes;
 use crate::leader::groups::{GroupState, GroupStatus, Looked, Position};
@@ -23,21 +24,23 @@ pub async fn list(api: &Api, asked: v1::ListGroupsRequest) -> Result<v1::ListGro
         keeping.map(|(name, _)| name.clone()).collect()
     };
     let (mut all, mut reply) = (leading.handle.groups(), v1::ListGroupsReply::default());
+    let mut page = Page::new(asked.skip, asked.limit);
     for route in keeping {
         let Looked { groups, begun, unlisted, failure } = all.remove(&route).unwrap_or_default();
         let groups = groups.iter().filter(|group| asked.group.is_empty() || group.name == asked.group);
-        reply.groups.extend(groups.map(|group| row(&route, group, failure.as_ref())));
+        let groups = groups.filter(|_| page.takes_next());
+        reply.groups.extend(groups.map(|group| row(&route, group, failure.as_ref(), asked.without_offsets)));
         reply.age_ms = begun.filter(|_| wanted.is_some()).map(|begun| begun.elapsed().as_millis() as u64);
         let not_yet = || begun.is_none().then(|| "the leader has not read them yet".to_owned());
         reply.unread.extend(
             failure.or(unlisted).map(|error| error.to_string()).or_else(not_yet).map(|why| (route.to_string(), why)),
         );
     }
-    Ok(reply)
+    Ok(v1::ListGroupsReply { total: page.total, ..reply })
 }
 
 /// `failure` tells why the group could not be read again.
-fn row(route: &RouteName, group: &GroupStatus, failure: Option<&Error>) -> v1::Group {
+fn row(route: &RouteName, group: &GroupStatus, failure: Option<&Error>, without_offsets: bool) -> v1::Group {
     let left_out: Vec<String> = group.left_out.iter().map(ToString::to_string).collect();
     let (state, trouble) = match (failure, &group.state) {
         (Some(error), _) | (None, GroupState::Failing(error)) => ("failing", error.to_string()),
@@ -61,7 +64,8 @@ fn row(route: &RouteName, group: &GroupStatus, failure: Option<&Error>) -> v1::G
         name: group.name.clone(),
         state: state.to_owned(),
         trouble,
-        offsets: group.positions.iter().map(offset).collect(),
+        offsets: if without_offsets { Vec::new() } else { group.positions.iter().map(offset).collect() },
+        partitions: group.positions.len() as u32,
         left_out,
     }
 }

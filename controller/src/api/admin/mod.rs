@@ -78,9 +78,10 @@ macro_rules! service {
 
             async fn get_status(
                 &self,
-                _: Request<v1::GetStatusRequest>,
+                request: Request<v1::GetStatusRequest>,
             ) -> Result<Response<v1::GetStatusReply>, Status> {
-                Ok(self.0.with_hint(status::get(&self.0).await))
+                let api = self.0.of(request.extensions().get::<Peer>());
+                Ok(api.with_hint(status::get(&api).await))
             }
         }
     };
@@ -90,6 +91,7 @@ service! {
     reads {
         list_clusters: ListClustersRequest => ListClustersReply by clusters::list;
         list_routes: ListRoutesRequest => ListRoutesReply by routes::list;
+        get_history: GetHistoryRequest => GetHistoryReply by routes::history;
         plan_route: PlanRouteRequest => PlanRouteReply by route_plan::plan;
         check_route: CheckRouteRequest => CheckRouteReply by route_check::check;
         read_positions: ReadPositionsRequest => ReadPositionsReply by route_positions::read;

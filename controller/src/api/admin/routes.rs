@@ -358,6 +358,20 @@ pub async fn list(api: &Api, asked: v1::ListRoutesRequest) -> Result<v1::ListRou
     Ok(v1::ListRoutesReply { routes })
 }
 
+/// Lag and throughput of routes during the last hour.
+pub async fn history(api: &Api, asked: v1::GetHistoryRequest) -> Result<v1::GetHistoryReply, ApiError> {
+    let only: Option<RouteName> = parse::filter(&asked.route)?;
+    api.look(move |leading| {
+        let state = leading.handle.state();
+        if let Some(only) = &only {
+            find(&state, only)?;
+        }
+        let routes = state.routes().keys().filter(|route| only.as_ref().is_none_or(|only| only == *route));
+        Ok(v1::GetHistoryReply { routes: routes.map(|route| leading.history.of(route.as_str())).collect() })
+    })
+    .await?
+}
+
 /// A route of the table.
 pub fn find<'a>(state: &'a State, name: &RouteName) -> Result<&'a Route, ApiError> {
     state.routes().get(name).ok_or_else(|| ApiError::NotFound(format!("there is no route {name}")))
@@ -374,15 +388,19 @@ pub fn all(
     for ((route, _), sum) in sums {
         let (topics, total) = by_route.entry(route).or_default();
         *topics += 1;
-        total.add(sum.partitions, sum.lag);
+        total.add(*sum);
     }
     let pauses = Pauses::of(state);
     let row = |(name, route): (&RouteName, &Route)| {
         let (topics, mut sum) = by_route.get(name).copied().unwrap_or_default();
-        sum.add(0, observed.lag_of_new_topics(state, name));
+        sum.lag = sum.lag + observed.lag_of_new_topics(state, name);
+        let copied = observed.throughput(name, sum);
         let left_out = state.left_out(name).into_iter().flatten().map(String::from).collect();
         v1::Route {
             left_out,
+            bytes_per_second: copied.map(|copied| copied.bytes),
+            records_per_second: copied.map(|copied| copied.records),
+            lag_seconds: observed.lag_time(name, sum).map(|time| time.as_secs_f64()),
             pause_reason: pauses.reason(name, None, None),
             ..row(name, route, topics, sum, troubles.get(name))
         }

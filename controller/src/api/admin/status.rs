@@ -5,9 +5,10 @@ use std::time::SystemTime;
 
 use common::ids::{PoolName, RoutePartition};
 use proto::v1;
+use tls::Role;
 
 use super::super::view::{Condition, NEVER_SEEN, Observed};
-use super::super::{Api, Leading};
+use super::super::{Api, Caller, Leading};
 use super::problems::{self, Standstill};
 use super::quotas::Quotas;
 use super::{clusters, controllers, rebalance, routes, workers};
@@ -26,6 +27,9 @@ pub async fn get(api: &Api) -> v1::GetStatusReply {
     page.problems.extend(problems::of_old_versions(&controllers, &page.workers));
     page.problems.extend(api.certificates.problems(SystemTime::now()));
     page.controllers = controllers;
+    if let Some(Caller { member, .. }) = &api.caller {
+        (page.caller, page.read_only) = (member.to_string(), member.role != Role::Operator);
+    }
     page
 }
 
@@ -73,7 +77,6 @@ fn led(leading: &Leading) -> v1::GetStatusReply {
         led: true,
         revision: state.revision().0,
         controller_epoch: state.controller_epoch().0,
-        controllers: Vec::new(),
         workers,
         routes,
         problems,
@@ -83,6 +86,7 @@ fn led(leading: &Leading) -> v1::GetStatusReply {
             .chain([(NEVER_SEEN.to_owned(), 0)])
             .collect(),
         rebalance: Some(rebalance::state(&state)),
+        ..v1::GetStatusReply::default()
     }
 }
 

@@ -7,6 +7,7 @@ use kafka::error::ErrorKind;
 use proto::v1;
 
 use super::super::errors::ApiError;
+use super::super::page::Page;
 use super::super::probes::BRIEFLY;
 use super::super::view::{Observed, Sum};
 use super::super::{Api, Leading, parse};
@@ -137,13 +138,14 @@ pub async fn resume(api: &Api, asked: v1::ResumeTopicRequest) -> Result<v1::Chan
 pub async fn list(api: &Api, asked: v1::ListTopicsRequest) -> Result<v1::ListTopicsReply, ApiError> {
     let (route, topic): (Option<RouteName>, Option<TopicName>) =
         (parse::filter(&asked.route)?, parse::filter(&asked.topic)?);
-    api.look(move |leading| found(leading, route.as_ref(), topic.as_ref())).await?
+    api.look(move |leading| found(leading, route.as_ref(), topic.as_ref(), Page::new(asked.skip, asked.limit))).await?
 }
 
 fn found(
     leading: &Leading,
     route: Option<&RouteName>,
     topic: Option<&TopicName>,
+    mut page: Page,
 ) -> Result<v1::ListTopicsReply, ApiError> {
     let observed = Observed::of(&leading.handle);
     let state = leading.handle.state();
@@ -155,7 +157,7 @@ fn found(
     };
     let (mut topics, pauses) = (Vec::new(), Pauses::of(&state));
     let incidents = leading.handle.incidents(&state);
-    for ((its_route, name), row) in state.topics().iter().filter(|(key, _)| is_wanted(key)) {
+    for ((its_route, name), row) in state.topics().iter().filter(|(key, _)| is_wanted(key) && page.takes_next()) {
         let mut standing = Vec::new();
         let sum = observed.sum_of(&state, (its_route, name), row, |row| {
             standing.extend(row.standstill().map(|reason| (row.id.partition, reason.clone())));
@@ -171,11 +173,11 @@ fn found(
         });
     }
     match topic {
-        Some(topic) if topics.is_empty() => {
+        Some(topic) if page.total == 0 => {
             let place = route.map_or_else(|| "any route".to_owned(), |route| format!("route {route}"));
             Err(ApiError::NotFound(format!("there is no topic {topic} on {place}")))
         }
-        _ => Ok(v1::ListTopicsReply { topics }),
+        _ => Ok(v1::ListTopicsReply { topics, total: page.total }),
     }
 }
 

@@ -41,7 +41,7 @@ pub(super) fn look(wanted: &Wanted, clients: &mut Clients) -> Result<RouteLags, 
     };
     let lags = lags(&wanted.partitions, wanted, clients)?;
     let partitions = wanted.partitions.iter().map(|unreported| unreported.partition.clone()).zip(lags).collect();
-    Ok(RouteLags { partitions, beyond, silent: false })
+    Ok(RouteLags { partitions, beyond, ..RouteLags::default() })
 }
 
 /// The lag of the partitions that the source has and the table does not, by topic.

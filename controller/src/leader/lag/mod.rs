@@ -54,6 +54,8 @@ pub(super) struct RouteLags {
     beyond: Option<BTreeMap<TopicName, Lag>>,
     /// Whether the source did not answer the last time.
     silent: bool,
+    /// Since when each look has found records that wait.
+    behind_since: Option<Instant>,
 }
 
 impl Lags {
@@ -83,7 +85,15 @@ impl Lags {
         }
     }
 
-    fn set(&self, route: &RouteName, lags: RouteLags) {
+    /// Since when records have been waiting in these partitions.
+    pub fn behind_since(&self, route: &RouteName) -> Option<Instant> {
+        self.lock().get(route)?.behind_since
+    }
+
+    fn set(&self, route: &RouteName, mut lags: RouteLags) {
+        let beyond = lags.beyond.iter().flat_map(BTreeMap::values);
+        let is_behind = lags.partitions.values().chain(beyond).any(|lag| lag.records() > 0);
+        lags.behind_since = is_behind.then(|| self.behind_since(route).unwrap_or_else(Instant::now));
         self.lock().insert(route.clone(), lags);
     }
 

@@ -9,12 +9,13 @@ use common::assignment::{
     Abilities, Down, Heartbeat, Inventory, Phase, Progress, Refusal, RefusalKind, Renewal, Snapshot,
 };
 use common::bug::{self, Bug};
-use common::ids::{Epoch, Revision, RoutePartition, SessionId};
+use common::ids::{Epoch, Revision, RouteName, RoutePartition, SessionId};
 use common::net::ToWorker;
 use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::reports::Reports;
+use crate::leader::throughput::Copied;
 
 /// What a leader knows of its workers. Locked for moments only.
 #[derive(Debug)]
@@ -199,10 +200,12 @@ impl Board {
         self.announce();
     }
 
-    /// Takes over progress. The first under a grant also says whether it could be claimed.
-    pub fn add_progress(&self, session: SessionId, progress: Vec<Progress>) {
-        let mut is_first = false;
+    /// Takes over progress. The first under a grant also says whether it could be claimed. Returns what was copied since the
+    /// previous report.
+    pub fn add_progress(&self, session: SessionId, progress: Vec<Progress>) -> BTreeMap<RouteName, Copied> {
+        let (mut is_first, mut copied) = (false, BTreeMap::new());
         if let Some(live) = self.live().get_mut(&session) {
+            copied = live.reports.count(&progress);
             for progress in progress {
                 is_first |= live.reports.add_progress(progress);
             }
@@ -211,6 +214,7 @@ impl Board {
         if is_first {
             self.announce();
         }
+        copied
     }
 
     /// Forgets a session that ended, and tells it so if it is connected.

@@ -1,11 +1,14 @@
 //! What one session runs and how far that is, as it said last. A fleet has many partitions, so what is kept of each is small.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use common::assignment::{Inventory, Phase, Progress, Running, UncleanRelease, Version};
-use common::ids::{Epoch, RoutePartition};
+use common::ids::{Epoch, RouteName, RoutePartition};
 use common::offsets::OptionalOffset;
 use common::reason::Reason;
+
+use crate::leader::throughput::Copied;
 
 /// What one session reported.
 #[derive(Debug, Default)]
@@ -14,6 +17,8 @@ pub(super) struct Reports {
     unclean: Vec<UncleanRelease>,
     /// In the order of partitions.
     rows: Vec<Row>,
+    /// Whether any progress was reported. The counters of the first report can include what an earlier leader has counted.
+    has_counted: bool,
 }
 
 /// What was reported of one partition.
@@ -69,6 +74,21 @@ impl Reports {
         let listed = self.rows.iter().filter_map(|row| Some((&row.partition, row.running.as_ref()?)));
         let named = running.iter().map(|running| (&running.partition, running.epoch, &running.phase));
         listed.map(|(partition, (epoch, phase))| (partition, *epoch, phase)).eq(named)
+    }
+
+    /// What a report adds to the known counters, by route. Call it before the report is taken over.
+    pub fn count(&mut self, report: &[Progress]) -> BTreeMap<RouteName, Copied> {
+        let mut routes = BTreeMap::<RouteName, Copied>::new();
+        for &Progress { ref partition, epoch, records, bytes, .. } in report {
+            let known = self.row(partition).and_then(|row| row.progress.as_ref()).filter(|known| known.epoch == epoch);
+            let before = known.map(|known| Copied { records: known.records, bytes: known.bytes });
+            let sum = routes.entry(partition.route.clone()).or_default();
+            if self.has_counted {
+                *sum = *sum + Copied { records, bytes }.since(before.unwrap_or_default());
+            }
+        }
+        self.has_counted = true;
+        routes
     }
 
     /// Takes over a partition's progress. Returns whether it is the first under its grant.

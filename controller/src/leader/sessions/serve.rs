@@ -116,7 +116,7 @@ async fn listen(
             Up::Progress(progress) => {
                 context.repeats.note(&progress);
                 context.repeats.add(context.incidents.note(&progress, || context.log.read(), crate::leader::now_ms()));
-                board.add_progress(session, progress);
+                context.throughput.add(board.add_progress(session, progress), Instant::now());
             }
             Up::Draining => {
                 leaves = true;

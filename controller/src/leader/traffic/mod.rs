@@ -63,7 +63,11 @@ pub(crate) async fn run(context: Context) -> Option<End> {
 
 /// Reads the reported progress session by session, which locks each one only briefly.
 fn look(context: &Context, now: Instant) {
-    context.meters.align(context.log.read().slots().keys());
+    {
+        let state = context.log.read();
+        context.meters.align(state.slots().keys());
+        context.throughput.retain(|route| state.routes().contains_key(route));
+    }
     for session in context.board.sessions() {
         context.meters.look(&context.board.progress_of(session), now);
     }

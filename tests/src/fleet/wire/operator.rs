@@ -43,7 +43,7 @@ impl Operator {
 
     /// The names of the route's topics.
     pub fn topics(&mut self, route: &str) -> Result<Vec<String>, Status> {
-        let request = v1::ListTopicsRequest { route: route.to_owned(), topic: String::new() };
+        let request = v1::ListTopicsRequest { route: route.to_owned(), ..Default::default() };
         let reply = self.call(async |client| client.list_topics(with_deadline(request.clone())).await)?;
         Ok(reply.topics.into_iter().map(|topic| topic.topic).collect())
     }
