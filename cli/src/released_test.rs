@@ -91,11 +91,10 @@ impl Recorder for Described {
 #[test]
 fn no_metric_of_an_earlier_release_disappears() {
     let described = Described::default();
-    metrics::with_local_recorder(&described, || {
-        ::controller::metrics::describe();
-        crate::daemon::worker_metrics::describe();
-    });
-    let names = described.0.into_inner();
+    metrics::with_local_recorder(&described, ::controller::metrics::describe);
+    let mut names = described.0.into_inner();
+    let families = ::controller::metrics::FAMILIES.iter().chain(::worker::metrics::FAMILIES);
+    names.extend(families.map(|family| family.name.to_owned()));
     let missing: Vec<_> = lines("metrics.txt").into_iter().filter(|name| !names.contains(name)).collect();
     assert!(missing.is_empty(), "{missing:?} disappeared");
 }

@@ -120,6 +120,9 @@ pub struct Progress {
     pub bytes: u64,
     /// Why records were recently copied again, and from which source offset on.
     pub copied_again: Option<String>,
+    /// How many records this worker has copied again under this epoch, or has found a second time at the target. For its
+    /// metrics: the leader is not told.
+    pub repeated: u64,
     /// Records that other producers have written to the target partition.
     pub foreign: Option<Incident>,
     /// Records that the target had acknowledged, has lost, and does not get again.
@@ -165,6 +168,7 @@ impl Progress {
             records: 0,
             bytes: 0,
             copied_again: None,
+            repeated: 0,
             foreign: None,
             lost: None,
         }

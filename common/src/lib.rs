@@ -1,5 +1,5 @@
 //! What several crates use: ids, offsets, their identity and their trail, lag, the messages between leader and worker and their
-//! connection, blocking calls, gauges, logging, reading files, and the form of messages.
+//! connection, blocking calls, metrics, logging, reading files, and the form of messages.
 //!
 //! Makes no decisions and copies no records; `controller` and `worker` do. Depends on no library for Kafka, Raft or
 //! gRPC. Data is validated when it is created (`TopicName::new`) and trusted afterwards.
@@ -20,8 +20,8 @@ pub mod pace;
 pub mod plural;
 pub mod printable;
 pub mod reason;
+pub mod scrape;
 pub mod shell;
-pub mod shown;
 pub mod telemetry;
 pub mod text;
 pub mod trail;

@@ -1,10 +1,7 @@
-//! The names and descriptions of the controller's metrics, and the gauges of topics. Other modules update the counters, and
-//! `node/gauges.rs` publishes the gauges of a controller. The caller installs the recorder.
+//! The names and descriptions of the controller's metrics. Those that always exist go through the recorder, which the caller
+//! installs. The families at the end exist only on the leader, and `api/figures.rs` writes them.
 
-use common::ids::{RouteName, TopicName};
-use common::lag::Lag;
-use common::shown::Shown;
-use metrics::{Unit, describe_counter, describe_gauge, describe_histogram, gauge};
+use metrics::{Unit, describe_counter, describe_gauge, describe_histogram};
 
 /// The revision of the last change of the table.
 pub const REVISION: &str = "replisome_controller_revision";
@@ -24,13 +21,6 @@ pub const SESSIONS: &str = "replisome_controller_sessions";
 pub const MOVES_HELD: &str = "replisome_controller_moves_held";
 /// Partitions by state; only on the leader.
 pub const PARTITIONS: &str = "replisome_controller_partitions";
-/// Source records that are not at the target, by topic, whether or not a worker copies the topic. NaN while unknown,
-/// and on a controller that no longer leads.
-pub const TOPIC_LAG_RECORDS: &str = "replisome_topic_lag_records";
-/// 1 while a topic, or source partitions that its target lacks, wait for this reason; only on the leader.
-pub const TOPIC_WAITING: &str = "replisome_topic_waiting";
-/// The throughput of each worker's partitions in bytes per second; only on the leader.
-pub const WORKER_BYTES_PER_SECOND: &str = "replisome_worker_bytes_per_second";
 /// Applied moves, by reason.
 pub const MOVES_TOTAL: &str = "replisome_moves_total";
 /// Workers that restarted while they were registered, by whether they got their own partitions back at once.
@@ -56,12 +46,6 @@ pub fn describe() {
     describe_gauge!(SESSIONS, "Registered worker sessions by state, on the leader; 0 elsewhere");
     describe_gauge!(MOVES_HELD, "1 while moves are held because many workers are missing, else 0");
     describe_gauge!(PARTITIONS, "Partitions by state, on the leader; 0 elsewhere");
-    describe_gauge!(TOPIC_LAG_RECORDS, "Source records that are not at the target, on the leader; NaN while unknown");
-    describe_gauge!(
-        TOPIC_WAITING,
-        "1 while the topic, or source partitions that its target lacks, wait for this reason"
-    );
-    describe_gauge!(WORKER_BYTES_PER_SECOND, "Throughput of a worker's partitions in bytes per second, on the leader");
     describe_counter!(MOVES_TOTAL, "Applied moves by reason");
     describe_counter!(QUICK_RETURNS_TOTAL, "Restarted workers, by whether they got their own partitions back");
     describe_counter!(UNCLEAN_RELEASES_TOTAL, "Partitions released with unacknowledged records or an unstored offset");
@@ -70,24 +54,51 @@ pub fn describe() {
     describe_histogram!(FSYNC_SECONDS, Unit::Seconds, "Latency of syncs of the data directory");
 }
 
-/// A waiting topic and the kind of its reason.
-pub type Waiting = (RouteName, TopicName, &'static str);
-
-/// Publishes the reasons of waiting topics.
-pub fn show_waiting(now: impl IntoIterator<Item = Waiting>, shown: &mut Shown<Waiting>) {
-    shown.show(now.into_iter().map(|waiting| (waiting, 1.0)), |(route, topic, reason), value| {
-        gauge!(TOPIC_WAITING, "route" => route.to_string(), "topic" => topic.to_string(), "reason" => *reason)
-            .set(value);
-    });
-}
-
-/// Publishes the lag of topics.
-pub fn show_lags(
-    now: impl IntoIterator<Item = ((RouteName, TopicName), Lag)>,
-    shown: &mut Shown<(RouteName, TopicName)>,
-) {
-    let gauges = now.into_iter().map(|(topic, lag)| (topic, lag.gauge()));
-    shown.show_or(f64::NAN, gauges, |(route, topic), lag| {
-        gauge!(TOPIC_LAG_RECORDS, "route" => route.to_string(), "topic" => topic.to_string()).set(lag);
-    });
+common::families! {
+    /// Problems that `replisome status` lists, by kind
+    PROBLEMS = gauge("replisome_problems");
+    /// 1 if the leader reaches all brokers of the cluster, else 0
+    CLUSTER_REACHABLE = gauge("replisome_cluster_reachable");
+    /// 1 while a route lags and the cluster slows it down because of a quota, else 0
+    CLUSTER_THROTTLED = gauge("replisome_cluster_throttled");
+    /// Always 1; the labels have the settings of the route
+    ROUTE_INFO = gauge("replisome_route_info");
+    /// 1 for the current state of the route, 0 for all others
+    ROUTE_STATE = gauge("replisome_route_state");
+    /// Topics of the route
+    ROUTE_TOPICS = gauge("replisome_route_topics");
+    /// Partitions of the route by state
+    ROUTE_PARTITIONS = gauge("replisome_route_partitions");
+    /// Source records of the route that are not at the target; NaN while unknown
+    ROUTE_LAG_RECORDS = gauge("replisome_route_lag_records");
+    /// Lag in seconds of the partition that is furthest behind; NaN while unknown
+    ROUTE_LAG_SECONDS = gauge("replisome_route_lag_seconds");
+    /// Bytes copied per second during the last ten seconds; NaN while unknown
+    ROUTE_BYTES_PER_SECOND = gauge("replisome_route_bytes_per_second");
+    /// Records copied per second during the last ten seconds; NaN while unknown
+    ROUTE_RECORDS_PER_SECOND = gauge("replisome_route_records_per_second");
+    /// Consumer groups that the route keeps at the target, by state; NaN until they are read
+    ROUTE_GROUPS = gauge("replisome_route_groups");
+    /// How long ago the offsets of the route's consumer groups were read; NaN until they are read
+    ROUTE_GROUPS_AGE = gauge("replisome_route_groups_age_seconds");
+    /// 1 for the current state of the consumer group
+    GROUP_STATE = gauge("replisome_group_state");
+    /// Source records of the topic that are not at the target, whether a worker copies them or not; NaN while unknown
+    TOPIC_LAG_RECORDS = gauge("replisome_topic_lag_records");
+    /// 1 while the topic, or source partitions that its target lacks, wait for this reason
+    TOPIC_WAITING = gauge("replisome_topic_waiting");
+    /// Records of other producers in the target topic, until an hour after the last one
+    TOPIC_FOREIGN_RECORDS = gauge("replisome_topic_foreign_records");
+    /// Acknowledged records that the target topic has lost and does not get again, until a day after the last loss
+    TOPIC_LOST_RECORDS = gauge("replisome_topic_lost_records");
+    /// 1 for the current state of the worker
+    WORKER_STATE = gauge("replisome_worker_state");
+    /// Partitions that are assigned to the worker
+    WORKER_PARTITIONS = gauge("replisome_worker_partitions");
+    /// Load of the worker's partitions in bytes per second, as used for balancing
+    WORKER_BYTES_PER_SECOND = gauge("replisome_worker_bytes_per_second");
+    /// When the token was created, in seconds since the Unix epoch
+    TOKEN_START = gauge("replisome_token_start_timestamp_seconds");
+    /// When the token expires, in seconds since the Unix epoch
+    TOKEN_EXPIRY = gauge("replisome_token_expiry_timestamp_seconds");
 }

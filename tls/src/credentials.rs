@@ -7,6 +7,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use common::file::{self, VALUE_MIB_MAX};
 use common::member::{Member, Role};
+use common::scrape::{Collector, Scrape};
 use rustls::client::danger::ServerCertVerifier;
 use rustls::client::{Resumption, WebPkiServerVerifier};
 use rustls::crypto::{CryptoProvider, ring};
@@ -20,6 +21,7 @@ use tokio::sync::watch;
 use x509_parser::extensions::GeneralName;
 
 use crate::explain::explain;
+use crate::metrics;
 use crate::names::{CONTROLLER, member_of};
 
 /// The certificates of all authorities whose members are accepted.
@@ -139,8 +141,11 @@ impl Credentials {
         }
     }
 
-    /// Reads the files again and again. Keeps the last usable ones. Logs when the certificate expires soon.
+    /// Reads the files again and again. Keeps the last usable ones. Logs when the certificate expires soon, and publishes
+    /// its dates as metrics.
     pub async fn keep_current(self) {
+        let credentials = self.clone();
+        let _metrics = Collector::new(move |scrape| credentials.write_metrics(scrape));
         let (mut last, mut told, mut expires) = (None, None, false);
         loop {
             let warning = self.warning(SystemTime::now());
@@ -157,6 +162,17 @@ impl Credentials {
             }
             last = error;
         }
+    }
+
+    fn write_metrics(&self, scrape: &mut Scrape) {
+        let current = self.current();
+        let authorities = certificates(AUTHORITY.into(), &current.files.authority).unwrap_or_default();
+        metrics::write(
+            scrape,
+            AUTHORITY,
+            &Vec::from_iter(authorities.iter().filter_map(|it| Some(identify(it).ok()?.1))),
+        );
+        metrics::write(scrape, CERTIFICATE, current.own.as_ref().map_or(&[], |own| &own.lives));
     }
 
     pub(crate) fn read_again(&self) -> Result<(), Unusable> {

@@ -18,6 +18,7 @@ mod credentials;
 mod explain;
 mod handshakes;
 pub mod issue;
+pub mod metrics;
 mod names;
 mod quota;
 mod refusals;

@@ -100,7 +100,7 @@ pub async fn run<C: Clients>(
         };
         let end = tokio::select! {
             end = session.keep(&mut dial) => end?,
-            never = metrics::publish(engine.as_ref()) => match never {},
+            never = metrics::publish(&config, engine.as_ref()) => match never {},
         };
         match end {
             End::Shutdown => return Ok(()),

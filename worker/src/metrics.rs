@@ -1,173 +1,205 @@
-//! The names of the worker's metrics, and their publication. Only running partitions have current values.
+//! The worker's metrics. A partition has series while it runs here, and a route while one of its partitions does.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::convert::Infallible;
+use std::sync::Arc;
 use std::time::Duration;
 
-use common::assignment::{Incident, Phase};
-use common::ids::{Epoch, RoutePartition};
+use common::assignment::{Incident, Phase, Progress};
+use common::ids::{Epoch, RouteName, RoutePartition};
 use common::pace::report_interval;
-use common::shown::Shown;
+use common::scrape::{Collector, Label, Scrape};
 
+use crate::WorkerConfig;
 use crate::engine::{Engine, Status};
 
-/// The first source offset that the target has not acknowledged.
-pub const NEXT_OFFSET: &str = "replisome_partition_next_offset";
-/// The last stored value of that offset.
-pub const STORED_OFFSET: &str = "replisome_partition_stored_offset";
-/// Source records that are not at the target, including those behind an open transaction; NaN while unknown.
-pub const LAG_RECORDS: &str = "replisome_partition_lag_records";
-/// The age of the last copied record in seconds, while there is lag.
-pub const LAG_SECONDS: &str = "replisome_partition_lag_seconds";
-/// Source records behind an open transaction, which consumers of committed records cannot read yet.
-pub const OPEN_TRANSACTION_RECORDS: &str = "replisome_partition_open_transaction_records";
-/// Records copied by this process.
-pub const RECORDS_TOTAL: &str = "replisome_partition_records_total";
-/// Bytes of keys, values and headers copied by this process.
-pub const BYTES_TOTAL: &str = "replisome_partition_bytes_total";
-/// Records of other producers that this process has noticed in the target partition. Missing while there are none.
-pub const FOREIGN_RECORDS_TOTAL: &str = "replisome_partition_foreign_records_total";
-/// Acknowledged records that the target has lost and does not get again. Missing while there are none.
-pub const LOST_RECORDS_TOTAL: &str = "replisome_partition_lost_records_total";
-/// 1 for the current state of a partition, 0 for all others.
-pub const STATE: &str = "replisome_partition_state";
-
-/// 1 while a partition is held for this reason.
-pub const HELD: &str = "replisome_partition_held";
-
-/// 1 while the cluster on this side pauses the connections that carry a partition, because of a quota.
-pub const THROTTLED: &str = "replisome_partition_throttled";
+common::families! {
+    /// Always 1; the labels name the worker of this process
+    INFO = gauge("replisome_worker_info");
+    /// First source offset that is not yet at the target
+    NEXT_OFFSET = gauge("replisome_partition_next_offset");
+    /// First source offset that is not yet at the target, as stored in the consumer group
+    STORED_OFFSET = gauge("replisome_partition_stored_offset");
+    /// Source records that are not yet at the target; NaN while unknown
+    LAG_RECORDS = gauge("replisome_partition_lag_records");
+    /// Age of the last copied record while there is lag, else 0; NaN while unknown
+    LAG_SECONDS = gauge("replisome_partition_lag_seconds");
+    /// Source records behind an open transaction
+    OPEN_TRANSACTION_RECORDS = gauge("replisome_partition_open_transaction_records");
+    /// Records that this worker has copied
+    RECORDS_TOTAL = counter("replisome_partition_records_total");
+    /// Bytes that this worker has copied
+    BYTES_TOTAL = counter("replisome_partition_bytes_total");
+    /// Records of other producers that this worker has noticed in the target partition
+    FOREIGN_RECORDS_TOTAL = counter("replisome_partition_foreign_records_total");
+    /// Acknowledged records that the target has lost and does not get again
+    LOST_RECORDS_TOTAL = counter("replisome_partition_lost_records_total");
+    /// 1 for the current state of the partition, 0 for all others
+    STATE = gauge("replisome_partition_state");
+    /// 1 while the partition is held for this reason
+    HELD = gauge("replisome_partition_held");
+    /// 1 while the cluster on this side slows the partition down because of a quota
+    THROTTLED = gauge("replisome_partition_throttled");
+    /// Records that this worker has copied again, or has found a second time at the target
+    REPEATED_RECORDS_TOTAL = counter("replisome_route_repeated_records_total");
+}
 
 /// The values of the label `state`.
 const STATES: [&str; 4] = ["claiming", "copying", "held", "draining"];
 
-/// How often metrics are published. For many partitions, lanes report less often.
+/// How often the engine is read. For many partitions, lanes report less often.
 const PUBLISH_EVERY: Duration = Duration::from_millis(500);
 
 /// Publishes the state and the progress of all running partitions, even without a leader. Never returns.
-pub(crate) async fn publish(engine: &impl Engine) -> Infallible {
-    let mut counted: BTreeMap<RoutePartition, Counted> = BTreeMap::new();
-    let (mut held, mut throttled) = (Shown::default(), Shown::default());
+pub(crate) async fn publish(config: &WorkerConfig, engine: &impl Engine) -> Infallible {
+    let (id, pool) = (config.id.clone(), config.pool.clone());
+    let _info = Collector::new(move |scrape| scrape.add(INFO, &[("worker", &id), ("pool", &pool)], 1));
+    let (collector, mut figures) = (Collector::default(), Arc::new(Figures::default()));
     loop {
-        tokio::time::sleep(PUBLISH_EVERY.max(report_interval(counted.len()))).await;
-        let statuses = engine.statuses();
-        let running: BTreeSet<&RoutePartition> = statuses.iter().map(|status| &status.running.partition).collect();
-        counted.retain(|partition, _| {
-            let runs = running.contains(partition);
-            if !runs {
-                withdraw(partition);
-            }
-            runs
-        });
-        show_held(&statuses, &mut held);
-        show_throttled(&statuses, &mut throttled);
+        tokio::time::sleep(PUBLISH_EVERY.max(report_interval(figures.partitions.len()))).await;
+        figures = Arc::new(figures.next(engine.statuses()));
+        let published = figures.clone();
+        collector.set(move |scrape| published.write(scrape));
+    }
+}
+
+/// What the worker runs at one time.
+#[derive(Default)]
+struct Figures {
+    partitions: BTreeMap<RoutePartition, (Status, Counters)>,
+    repeated: BTreeMap<RouteName, u64>,
+}
+
+/// Progress starts at 0 with each grant, but these go on for as long as the partition runs here.
+#[derive(Clone, Copy, Default)]
+struct Counters {
+    records: Counter,
+    bytes: Counter,
+    foreign: Counter,
+    lost: Counter,
+    repeated: Counter,
+}
+
+#[derive(Clone, Copy, Default)]
+struct Counter {
+    total: u64,
+    /// The last value in the progress, and its epoch.
+    last: (Epoch, u64),
+}
+
+impl Figures {
+    fn next(&self, statuses: Vec<Status>) -> Self {
+        let mut next = Self::default();
         for status in statuses {
-            let counted = counted.entry(status.running.partition.clone()).or_default();
-            if counted.shown.as_ref() != Some(&status) {
-                show(&status);
-                count(&status, counted);
-                counted.shown = Some(status);
-            }
+            let id = status.running.partition.clone();
+            let before = self.partitions.get(&id).map(|(_, counters)| *counters).unwrap_or_default();
+            let counters = status.progress.as_ref().map_or(before, |progress| before.after(progress));
+            let known = self.repeated.get(&id.route).copied().unwrap_or_default();
+            *next.repeated.entry(id.route.clone()).or_insert(known) += counters.repeated.total - before.repeated.total;
+            next.partitions.insert(id, (status, counters));
+        }
+        next
+    }
+
+    fn write(&self, scrape: &mut Scrape) {
+        for (status, counters) in self.partitions.values() {
+            write_partition(scrape, status, counters);
+        }
+        for (route, repeated) in &self.repeated {
+            scrape.add(REPEATED_RECORDS_TOTAL, &[("route", route)], *repeated as f64);
         }
     }
 }
 
-/// The part of a grant's progress that the counters already include.
-#[derive(Default)]
-struct Counted {
-    epoch: Epoch,
-    records: u64,
-    bytes: u64,
-    foreign: u64,
-    lost: u64,
-    /// What was published last. Most partitions of a large fleet are idle, and each metric costs a lookup.
-    shown: Option<Status>,
-}
-
-/// Updates the counters. Progress starts at 0 with each grant, but the counters cover the whole process.
-fn count(status: &Status, counted: &mut Counted) {
-    let Some(progress) = &status.progress else { return };
-    if counted.epoch != progress.epoch {
-        *counted = Counted { epoch: progress.epoch, ..Counted::default() };
-    }
-    let labels = labels(&progress.partition);
-    metrics::counter!(RECORDS_TOTAL, &labels).increment(progress.records.saturating_sub(counted.records));
-    metrics::counter!(BYTES_TOTAL, &labels).increment(progress.bytes.saturating_sub(counted.bytes));
-    (counted.records, counted.bytes) = (progress.records, progress.bytes);
-    for (name, incident, counted) in [
-        (FOREIGN_RECORDS_TOTAL, progress.foreign, &mut counted.foreign),
-        (LOST_RECORDS_TOTAL, progress.lost, &mut counted.lost),
-    ] {
-        let Some(Incident { records, .. }) = incident else { continue };
-        metrics::counter!(name, &labels).increment(records.saturating_sub(std::mem::replace(counted, records)));
+impl Counters {
+    fn after(self, progress: &Progress) -> Self {
+        let records = |incident: Option<Incident>| incident.map_or(0, |incident| incident.records);
+        Self {
+            records: self.records.after(progress.epoch, progress.records),
+            bytes: self.bytes.after(progress.epoch, progress.bytes),
+            foreign: self.foreign.after(progress.epoch, records(progress.foreign)),
+            lost: self.lost.after(progress.epoch, records(progress.lost)),
+            repeated: self.repeated.after(progress.epoch, progress.repeated),
+        }
     }
 }
 
-fn labels(partition: &RoutePartition) -> [(&'static str, String); 3] {
-    let RoutePartition { route, topic, partition } = partition;
-    [("route", route.to_string()), ("topic", topic.to_string()), ("partition", partition.to_string())]
-}
-
-/// Clears the gauges of a partition that no longer runs here: all states are 0, all other values NaN.
-fn withdraw(partition: &RoutePartition) {
-    show_state(partition, None);
-    for name in [NEXT_OFFSET, STORED_OFFSET, LAG_RECORDS, LAG_SECONDS, OPEN_TRANSACTION_RECORDS] {
-        metrics::gauge!(name, &labels(partition)).set(f64::NAN);
+impl Counter {
+    /// A value that has fallen shows that the partition has restarted under the same epoch.
+    fn after(self, epoch: Epoch, value: u64) -> Self {
+        let added = value.checked_sub(self.last.1).filter(|_| epoch == self.last.0).unwrap_or(value);
+        Self { total: self.total.saturating_add(added), last: (epoch, value) }
     }
 }
 
-fn show_state(partition: &RoutePartition, state: Option<&str>) {
-    for other in STATES {
-        let [route, topic, partition] = labels(partition);
-        let value = if state == Some(other) { 1.0 } else { 0.0 };
-        metrics::gauge!(STATE, &[route, topic, partition, ("state", other.to_owned())]).set(value);
-    }
-}
-
-/// Publishes the reasons of held partitions.
-fn show_held(statuses: &[Status], shown: &mut Shown<(RoutePartition, &'static str)>) {
-    let why = |status: &Status| match &status.running.phase {
-        Phase::Held(reason) => Some(((status.running.partition.clone(), reason.kind()), 1.0)),
-        Phase::Claiming | Phase::Copying | Phase::Draining => None,
-    };
-    shown.show(statuses.iter().filter_map(why), |(partition, reason), value| {
-        let [route, topic, partition] = labels(partition);
-        metrics::gauge!(HELD, &[route, topic, partition, ("reason", (*reason).to_owned())]).set(value);
-    });
-}
-
-fn show_throttled(statuses: &[Status], shown: &mut Shown<(RoutePartition, String)>) {
-    let known = statuses.iter().filter_map(|status| status.progress.as_ref());
-    let series =
-        known.flat_map(|known| known.throttled().map(|side| ((known.partition.clone(), side.to_string()), 1.0)));
-    shown.show(series, |(partition, side), value| {
-        let [route, topic, partition] = labels(partition);
-        metrics::gauge!(THROTTLED, &[route, topic, partition, ("side", side.clone())]).set(value);
-    });
-}
-
-fn show(status: &Status) {
-    let Status { running, progress, .. } = status;
-    let state = match running.phase {
+fn write_partition(scrape: &mut Scrape, Status { running, progress, .. }: &Status, counters: &Counters) {
+    let RoutePartition { route, topic, partition } = &running.partition;
+    let labels: [Label<'_>; 3] = [("route", route), ("topic", topic), ("partition", partition)];
+    let [route, topic, partition] = labels;
+    let current = match &running.phase {
         Phase::Claiming => "claiming",
         Phase::Copying => "copying",
         Phase::Held(_) => "held",
         Phase::Draining => "draining",
     };
-    show_state(&running.partition, Some(state));
+    for state in STATES {
+        scrape.add(STATE, &[route, topic, partition, ("state", &state)], state == current);
+    }
+    if let Phase::Held(reason) = &running.phase {
+        scrape.add(HELD, &[route, topic, partition, ("reason", &reason.kind())], 1);
+    }
     let Some(progress) = progress else { return };
+    for side in progress.throttled() {
+        scrape.add(THROTTLED, &[route, topic, partition, ("side", &side)], 1);
+    }
     let (lag, behind_transaction) = (progress.lag(), progress.source_end.zip(progress.source_high_watermark));
-    let gauges = [
+    let if_any = |counter: Counter| (counter.total > 0).then_some(counter.total as f64);
+    let values = [
         (NEXT_OFFSET, progress.next_offset.map(|offset| offset.0 as f64)),
         (STORED_OFFSET, progress.stored_offset.map(|offset| offset.0 as f64)),
         (LAG_RECORDS, Some(lag.gauge())),
         (LAG_SECONDS, Some(lag.certain().map_or(f64::NAN, |_| progress.lag_time.as_secs_f64()))),
         (OPEN_TRANSACTION_RECORDS, behind_transaction.map(|(end, high)| end.lag_to(high) as f64)),
+        (RECORDS_TOTAL, Some(counters.records.total as f64)),
+        (BYTES_TOTAL, Some(counters.bytes.total as f64)),
+        (FOREIGN_RECORDS_TOTAL, if_any(counters.foreign)),
+        (LOST_RECORDS_TOTAL, if_any(counters.lost)),
     ];
-    let labels = labels(&running.partition);
-    for (name, value) in gauges {
+    for (family, value) in values {
         if let Some(value) = value {
-            metrics::gauge!(name, &labels).set(value);
+            scrape.add(family, &labels, value);
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use common::assignment::Running;
+    use common::ids::{Partition, TopicName};
+
+    use super::*;
+
+    fn status(partition: u32, epoch: u64, records: u64, repeated: u64) -> Status {
+        let (route, topic) = (RouteName::new("r").unwrap(), TopicName::new("t").unwrap());
+        let (partition, epoch) = (RoutePartition { route, topic, partition: Partition(partition) }, Epoch(epoch));
+        let progress = Some(Progress { records, repeated, ..Progress::unknown(partition.clone(), epoch) });
+        Status { running: Running { partition, epoch, phase: Phase::Copying }, stopping: false, progress }
+    }
+
+    fn text(figures: &Figures) -> String {
+        let mut scrape = Scrape::default();
+        figures.write(&mut scrape);
+        scrape.to_string()
+    }
+
+    #[test]
+    fn counters_go_on_under_a_new_grant_and_a_partition_that_has_left_has_no_series() {
+        let both = Figures::default().next(vec![status(0, 1, 10, 1), status(1, 1, 5, 2)]);
+        assert!(text(&both).contains(r#"replisome_partition_lag_records{route="r",topic="t",partition="1"} NaN"#));
+        let one = both.next(vec![status(0, 2, 20, 4)]).next(vec![status(0, 2, 21, 4)]);
+        assert!(text(&one).contains("replisome_partition_records_total{route=\"r\",topic=\"t\",partition=\"0\"} 31\n"));
+        assert!(text(&one).contains("replisome_route_repeated_records_total{route=\"r\"} 7\n"));
+        assert!(!text(&one).contains(r#"partition="1""#));
+        assert_eq!(text(&one.next(Vec::new())), "");
     }
 }

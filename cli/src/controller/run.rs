@@ -4,7 +4,6 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use ::controller::leader::LeaderConfig;
-use ::controller::metrics;
 use ::controller::node::{self, ControllerConfig};
 use kafka::librdkafka::LibrdkafkaClients;
 use tls::Doors;
@@ -51,7 +50,7 @@ async fn serve(file: ControllerFile, stop: CancellationToken) -> Result<(), Fail
     }
     let (raft, listen) = (raft_settings(&file), file.listen.to_string());
     let config = ControllerConfig { raft, listen, doors: file.doors, leader };
-    let (readiness, _until_the_end) = http::open(file.http_listen, metrics::describe).await?;
+    let (readiness, _until_the_end) = http::open(file.http_listen).await?;
     // The readiness first changes when the port and the data directory are open.
     systemd::started_on_change(&readiness);
     node::run(config, Arc::new(LibrdkafkaClients), &readiness, stop).await.map_err(Failure::failed)

@@ -5,11 +5,12 @@
 
 use std::collections::VecDeque;
 use std::net::SocketAddr;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use axum::Router;
 use axum::http::StatusCode;
 use axum::routing::get;
+use common::scrape::{self, Scrape};
 use hyper::server::conn::http1;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
@@ -19,6 +20,7 @@ use tokio::sync::watch;
 use tokio_util::sync::{CancellationToken, DropGuard};
 use tokio_util::task::AbortOnDropHandle;
 
+use super::process_metrics;
 use crate::failure::Failure;
 
 /// With more connections, the oldest one is closed. They must not use up the file descriptors of the process.
@@ -43,7 +45,6 @@ pub async fn serve(
     setting: &str,
     address: &str,
     readiness: &Readiness,
-    describe: fn(),
     shutdown: CancellationToken,
 ) -> Result<(), Failure> {
     let listener = TcpListener::bind(address).await.map_err(|error| {
@@ -55,7 +56,8 @@ pub async fn serve(
     let metrics = recorder.handle();
     metrics::set_global_recorder(recorder)
         .map_err(|error| Failure::failed(format!("{setting} {address}: cannot record metrics: {error}")))?;
-    describe();
+    controller::metrics::describe();
+    scrape::set_served();
     tokio::spawn(shutdown.run_until_cancelled_owned(accept_all(listener, routes(metrics, readiness.subscribe()))));
     tracing::info!(%address, "serving metrics and health");
     Ok(())
@@ -63,10 +65,10 @@ pub async fn serve(
 
 /// Serves metrics and health checks of a controller or a worker, if its configuration contains an address. Returns the
 /// readiness, and a guard that stops the server when it is dropped.
-pub async fn open(address: Option<SocketAddr>, describe: fn()) -> Result<(Readiness, DropGuard), Failure> {
+pub async fn open(address: Option<SocketAddr>) -> Result<(Readiness, DropGuard), Failure> {
     let (readiness, served) = (not_ready(), CancellationToken::new());
     if let Some(address) = address {
-        serve("http-listen", &address.to_string(), &readiness, describe, served.clone()).await?;
+        serve("http-listen", &address.to_string(), &readiness, served.clone()).await?;
     }
     Ok((readiness, served.drop_guard()))
 }
@@ -91,9 +93,17 @@ async fn accept_all(listener: TcpListener, routes: Router) {
 }
 
 fn routes(metrics: PrometheusHandle, missing: watch::Receiver<Option<String>>) -> Router {
-    let render = move || async move {
+    let (started, readiness) = (SystemTime::now(), missing.clone());
+    let text = move || {
+        let mut scrape = Scrape::collect();
+        process_metrics::write(&mut scrape, started, readiness.borrow().is_none());
         metrics.run_upkeep();
-        ([("content-type", "text/plain; version=0.0.4; charset=utf-8")], metrics.render())
+        format!("{}{scrape}", metrics.render())
+    };
+    // A worker can have a hundred thousand series, and its heartbeats must not wait for them.
+    let render = move || async move {
+        let text = tokio::task::spawn_blocking(text).await.map_err(|_| StatusCode::INTERNAL_SERVER_ERROR)?;
+        Ok::<_, StatusCode>(([("content-type", "text/plain; version=0.0.4; charset=utf-8")], text))
     };
     let ready = move || async move {
         match missing.borrow().clone() {

@@ -2,9 +2,9 @@
 //! runtime.
 
 pub mod http;
+mod process_metrics;
 pub mod signals;
 pub mod systemd;
-pub mod worker_metrics;
 
 use clap::builder::BoolishValueParser;
 use common::telemetry;

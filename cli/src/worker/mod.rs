@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::admin::host;
 use crate::config_file::WorkerFile;
-use crate::daemon::{self, ProcessArgs, http, systemd, worker_metrics};
+use crate::daemon::{self, ProcessArgs, http, systemd};
 use crate::failure::Failure;
 
 /// The flags of `worker run`.
@@ -43,7 +43,7 @@ pub fn run(args: &RunArgs) -> Result<(), Failure> {
 }
 
 async fn serve(file: WorkerFile, stop: CancellationToken) -> Result<(), Failure> {
-    let (readiness, _until_the_end) = http::open(file.http_listen, worker_metrics::describe).await?;
+    let (readiness, _until_the_end) = http::open(file.http_listen).await?;
     systemd::started(&readiness);
     let config = WorkerConfig {
         id: file.id,

@@ -18,12 +18,16 @@ pub(crate) mod access;
 #[cfg(test)]
 mod access_test;
 mod admin;
+pub(crate) mod answers;
 #[cfg(test)]
 mod api_test;
 mod certificates;
 #[cfg(test)]
 mod controllers_test;
 mod errors;
+pub(crate) mod figures;
+#[cfg(test)]
+mod figures_test;
 mod fleet;
 mod history;
 #[cfg(test)]

@@ -31,7 +31,7 @@ pub enum Condition {
 }
 
 impl Condition {
-    /// All there are.
+    /// All there are, in the order above.
     pub const ALL: [Self; 6] =
         [Self::Unassigned, Self::Assigned, Self::Releasing, Self::Waiting, Self::Paused, Self::Failed];
 
@@ -91,6 +91,8 @@ pub struct Sum {
     pub partitions: u32,
     /// Source records not yet at the target, those of partitions that the table does not have included.
     pub lag: Lag,
+    /// How many partitions are in each of `Condition::ALL`.
+    conditions: [u32; Condition::ALL.len()],
     /// The greatest lag in time that a worker reports.
     lag_time: Duration,
     /// Whether a worker has one of its partitions, and whether such a worker is heard.
@@ -100,7 +102,14 @@ pub struct Sum {
 
 impl Default for Sum {
     fn default() -> Self {
-        Self { partitions: 0, lag: Lag::ZERO, lag_time: Duration::ZERO, is_owned: false, is_heard: false }
+        Self {
+            partitions: 0,
+            lag: Lag::ZERO,
+            conditions: Default::default(),
+            lag_time: Duration::ZERO,
+            is_owned: false,
+            is_heard: false,
+        }
     }
 }
 
@@ -155,6 +164,7 @@ impl Observed {
             sum.add(Sum {
                 partitions: 1,
                 lag: row.lag,
+                conditions: Condition::ALL.map(|condition| u32::from(condition == row.condition)),
                 lag_time: row.progress.as_ref().map(|progress| progress.lag_time).unwrap_or_default(),
                 is_owned: owner.is_some(),
                 is_heard: owner.is_some_and(|(owner, _)| self.is_heard(owner)),
@@ -245,10 +255,16 @@ impl Row<'_> {
 }
 
 impl Sum {
+    /// How many of its partitions are in this condition.
+    pub fn count(&self, condition: Condition) -> u32 {
+        self.conditions[condition as usize]
+    }
+
     /// Adds partitions.
     pub fn add(&mut self, other: Self) {
         self.partitions += other.partitions;
         self.lag = self.lag + other.lag;
+        self.conditions.iter_mut().zip(other.conditions).for_each(|(count, more)| *count += more);
         self.lag_time = self.lag_time.max(other.lag_time);
         self.is_owned |= other.is_owned;
         self.is_heard |= other.is_heard;

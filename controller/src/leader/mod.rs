@@ -41,7 +41,7 @@ mod lag;
 #[cfg(test)]
 mod leader_test;
 pub mod net;
-mod off_runtime;
+pub(crate) mod off_runtime;
 mod offsets;
 #[cfg(test)]
 mod offsets_test;

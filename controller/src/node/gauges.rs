@@ -1,28 +1,28 @@
-//! Publishes the gauges of a controller once a second, from its log and, on the leader, from the table and the reports of
-//! the workers.
+//! Publishes the gauges of a controller once a second. The leader adds those of the whole fleet and keeps the history of
+//! routes, both from the model that answers `status`.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::future::pending;
 use std::time::Duration;
 
-use common::ids::{RouteName, TopicName, WorkerId};
-use common::lag::Lag;
-use common::shown::Shown;
+use common::scrape::{self, Collector};
 use metrics::gauge;
-use tokio::time::{Instant, MissedTickBehavior, interval};
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep};
 
-use crate::api::Seat;
-use crate::api::view::{Condition, NEVER_SEEN, Observed};
-use crate::leader::LeaderHandle;
-use crate::metrics::{
-    APPLIED, EPOCH, HAS_QUORUM, IS_LEADER, MOVES_HELD, PARTITIONS, REVISION, SESSIONS, TERM, WORKER_BYTES_PER_SECOND,
-    Waiting, show_lags, show_waiting,
-};
+use crate::api::answers::{self, Answers};
+use crate::api::figures::Figures;
+use crate::api::view::{Condition, NEVER_SEEN};
+use crate::api::{Api, Leading, Seat};
+use crate::leader::{LeaderHandle, now_ms};
+use crate::metrics::{APPLIED, EPOCH, HAS_QUORUM, IS_LEADER, MOVES_HELD, PARTITIONS, REVISION, SESSIONS, TERM};
 use crate::raft::RaftNode;
 
 /// How often the gauges are published.
 const INTERVAL: Duration = Duration::from_secs(1);
-/// The sums over all partitions are updated again after this multiple of the time that they took: 100,000 partitions
-/// take 250 ms.
+/// The figures of the fleet are updated again after this multiple of the time that they took: 100,000 partitions take
+/// 250 ms.
 const REST: u32 = 60;
 /// The maximum pause between two updates.
 const REST_MAX: Duration = Duration::from_secs(30);
@@ -31,39 +31,71 @@ const REST_MAX: Duration = Duration::from_secs(30);
 const SESSION_STATES: [&str; 3] = ["connected", "disconnected", "draining"];
 
 /// Publishes the gauges until it is cancelled.
-pub(super) async fn publish(raft: RaftNode, seat: Seat) {
+pub(super) async fn publish(raft: RaftNode, seat: Seat, api: Api) {
+    tokio::select! {
+        never = of_controller(&raft, &seat) => match never {},
+        never = of_leaderships(&seat, &api) => match never {},
+    }
+}
+
+async fn of_controller(raft: &RaftNode, seat: &Seat) -> Infallible {
     let (log, standing) = (raft.log(), raft.standing());
-    let (mut known, mut rests_until) = (Known::default(), Instant::now());
-    let mut ticks = interval(INTERVAL);
-    ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
-        ticks.tick().await;
         let (revision, epoch) = {
             let state = log.read();
             (state.revision().0, state.controller_epoch().0)
         };
-        let ((term, applied), leading) = (raft.position(), seat.leading());
+        let ((term, applied), handle) = (raft.position(), seat.leading().map(|leading| leading.handle));
         gauge!(TERM).set(term as f64);
         gauge!(APPLIED).set(applied as f64);
         gauge!(REVISION).set(revision as f64);
         gauge!(EPOCH).set(epoch as f64);
-        gauge!(IS_LEADER).set(flag(leading.is_some()));
-        gauge!(HAS_QUORUM).set(flag(standing.borrow().has_quorum));
-        let handle = leading.map(|leading| leading.handle);
+        gauge!(IS_LEADER).set(f64::from(handle.is_some()));
+        gauge!(HAS_QUORUM).set(f64::from(standing.borrow().has_quorum));
         handle.as_ref().map(Sessions::of).unwrap_or_default().publish();
-        let begun = Instant::now();
-        let sums = match handle {
-            Some(_) if begun < rests_until => continue,
-            Some(handle) => handle.clone().table_work().run(move || Sums::of(&handle)).await,
-            None => Sums::default(),
-        };
-        rests_until = Instant::now() + (begun.elapsed() * REST).min(REST_MAX);
-        sums.publish(&mut known);
+        drop(handle);
+        sleep(INTERVAL).await;
     }
 }
 
-fn flag(is_so: bool) -> f64 {
-    if is_so { 1.0 } else { 0.0 }
+async fn of_leaderships(seat: &Seat, api: &Api) -> Infallible {
+    let mut seats = seat.changes();
+    loop {
+        publish_partitions(|_| 0);
+        let leading = seats.borrow_and_update().clone();
+        let lead = async {
+            let Some(leading) = leading else { return pending().await };
+            let answers = watch::Sender::default();
+            tokio::select! {
+                never = of_fleet(api, &leading, &answers) => never,
+                never = answers::ask(api, &leading.handle, &answers), if scrape::is_served() => never,
+            }
+        };
+        tokio::select! {
+            // `seat` keeps the sender.
+            _ = seats.changed() => {}
+            never = lead => match never {},
+        }
+    }
+}
+
+/// Its series disappear when it is dropped.
+async fn of_fleet(api: &Api, leading: &Leading, answers: &watch::Sender<Answers>) -> Infallible {
+    let collector = Collector::default();
+    loop {
+        let (begun, api, of, answers) = (Instant::now(), api.clone(), leading.clone(), answers.borrow().clone());
+        let figures = leading.handle.table_work().run(move || Figures::of(&api, &of, answers)).await;
+        leading.history.record(&figures.page.routes, Instant::now(), now_ms());
+        publish_partitions(|state| figures.page.partitions.get(state).copied().unwrap_or_default());
+        collector.set(move |scrape| figures.write(scrape));
+        sleep((begun.elapsed() * REST).clamp(INTERVAL, REST_MAX)).await;
+    }
+}
+
+fn publish_partitions(count: impl Fn(&str) -> u32) {
+    for state in Condition::ALL.map(Condition::name).into_iter().chain([NEVER_SEEN]) {
+        gauge!(PARTITIONS, "state" => state).set(count(state));
+    }
 }
 
 /// The state of the leader's sessions. Followers publish the default: zeros.
@@ -71,23 +103,6 @@ fn flag(is_so: bool) -> f64 {
 struct Sessions {
     by_state: BTreeMap<&'static str, u32>,
     is_held: bool,
-}
-
-/// The sums over all partitions, on the leader.
-#[derive(Default)]
-struct Sums {
-    partitions: BTreeMap<&'static str, u32>,
-    lags: BTreeMap<(RouteName, TopicName), Lag>,
-    waiting: BTreeSet<Waiting>,
-    rates: BTreeMap<WorkerId, u64>,
-}
-
-/// The published series whose labels change over time.
-#[derive(Default)]
-struct Known {
-    lags: Shown<(RouteName, TopicName)>,
-    waiting: Shown<Waiting>,
-    rates: Shown<WorkerId>,
 }
 
 impl Sessions {
@@ -111,66 +126,6 @@ impl Sessions {
         for state in SESSION_STATES {
             gauge!(SESSIONS, "state" => state).set(self.by_state.get(state).copied().unwrap_or_default());
         }
-        gauge!(MOVES_HELD).set(flag(self.is_held));
-    }
-}
-
-impl Sums {
-    fn of(handle: &LeaderHandle) -> Self {
-        let (observed, mut sums) = (Observed::of(handle), Self::default());
-        let state = handle.state();
-        let rates = observed.rates_of_sessions(&state).into_iter();
-        sums.rates = rates.map(|(session, rate)| (state.sessions()[&session].worker.clone(), rate)).collect();
-        let waiting = state.waiting_topics();
-        sums.waiting = waiting.map(|(route, name, reason)| (route.clone(), name.clone(), reason.kind())).collect();
-        let lags = observed.sums(&state, |row| *sums.partitions.entry(row.condition.name()).or_default() += 1);
-        sums.lags = lags.into_iter().map(|(topic, sum)| (topic, sum.lag)).collect();
-        for (route, _) in state.routes().iter().filter(|(_, route)| !route.switched) {
-            let (new, _) = handle.new_topics(&state, route);
-            sums.lags.extend(new.into_iter().map(|(topic, lag)| ((route.clone(), topic), lag)));
-        }
-        sums
-    }
-
-    /// Publishes the sums. A series that disappears becomes 0, a lag NaN, because a lag of 0 would mean that everything
-    /// is copied.
-    fn publish(self, known: &mut Known) {
-        for state in Condition::ALL.map(Condition::name).into_iter().chain([NEVER_SEEN]) {
-            gauge!(PARTITIONS, "state" => state).set(self.partitions.get(state).copied().unwrap_or_default());
-        }
-        known.rates.show(self.rates.into_iter().map(|(worker, rate)| (worker, rate as f64)), |worker, rate| {
-            gauge!(WORKER_BYTES_PER_SECOND, "worker" => worker.to_string()).set(rate);
-        });
-        show_waiting(self.waiting, &mut known.waiting);
-        show_lags(self.lags, &mut known.lags);
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use common::lag::Basis;
-    use metrics_exporter_prometheus::PrometheusBuilder;
-
-    #[test]
-    fn a_series_that_disappears_becomes_zero_and_a_lag_nan() {
-        let recorder = PrometheusBuilder::new().build_recorder();
-        let handle = recorder.handle();
-        let topic = (RouteName::new("r").unwrap(), TopicName::new("t").unwrap());
-        metrics::with_local_recorder(&recorder, || {
-            let mut known = Known::default();
-            let (lags, rates) = (
-                BTreeMap::from([(topic, Lag::new(5, Basis::Current))]),
-                BTreeMap::from([(WorkerId::new("w1").unwrap(), 7)]),
-            );
-            let sums = Sums { lags, rates, ..Sums::default() };
-            sums.publish(&mut known);
-            assert!(handle.render().contains(r#"replisome_topic_lag_records{route="r",topic="t"} 5"#));
-            assert!(handle.render().contains(r#"replisome_worker_bytes_per_second{worker="w1"} 7"#));
-            Sums::default().publish(&mut known);
-            assert!(handle.render().contains(r#"replisome_topic_lag_records{route="r",topic="t"} NaN"#));
-            assert!(handle.render().contains(r#"replisome_worker_bytes_per_second{worker="w1"} 0"#));
-            assert!(known.lags.is_empty() && known.rates.is_empty());
-        });
+        gauge!(MOVES_HELD).set(f64::from(self.is_held));
     }
 }

@@ -134,14 +134,14 @@ impl<I: Incoming> Node<I> {
         let (id, stop) = (raft.id(), CancellationToken::new());
         let api = Api::new(id, raft.clone(), seat.clone(), clusters.clone());
         let (health, health_service) = tonic_health::server::health_reporter();
-        let services = (raft.clone(), api);
+        let services = (raft.clone(), api.clone());
         let mut serving = tokio::spawn(server::serve(services, health_service, leader.lease, incoming, stop.clone()));
         let mut background = JoinSet::new();
         background.spawn({
             let (raft, stop) = (raft.clone(), stop.clone());
             async move { raft.run(stop).await }
         });
-        background.spawn(gauges::publish(raft.clone(), seat.clone()));
+        background.spawn(gauges::publish(raft.clone(), seat.clone(), api));
 
         let broken = |what: String| Err(RunError::Broken(what));
         let result = tokio::select! {

@@ -51,6 +51,7 @@ fn messages_of_a_worker_survive_the_round_trip() {
         bytes: 11,
         copied_again: Some("the reason".into()),
         foreign: Some(common::assignment::Incident { records: 12, at_ms: 13 }),
+        repeated: 0,
         lost: Some(common::assignment::Incident { records: 14, at_ms: 15 }),
     };
     let hello = Hello {

@@ -236,6 +236,7 @@ impl TryFrom<v1::Progress> for Progress {
             records: from.records,
             bytes: from.bytes,
             copied_again: Some(from.copied_again).filter(|text| !text.is_empty()),
+            repeated: 0,
             foreign: from.foreign.map(incident),
             lost: from.lost.map(incident),
         })

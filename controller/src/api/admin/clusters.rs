@@ -147,7 +147,7 @@ pub async fn misconfigured(api: &Api, clusters: Vec<ClusterConfig>) -> Vec<Error
 }
 
 /// The routes that use each cluster.
-fn users(state: &State) -> BTreeMap<ClusterName, Vec<String>> {
+pub fn users(state: &State) -> BTreeMap<ClusterName, Vec<String>> {
     let mut users = BTreeMap::<ClusterName, Vec<String>>::new();
     for (name, route) in state.routes() {
         for cluster in [&route.settings.source, &route.settings.target] {

@@ -10,6 +10,7 @@ use super::super::page::Page;
 use super::super::{Api, parse};
 use super::routes;
 use crate::leader::groups::{GroupState, GroupStatus, Looked, Position};
+use crate::state::State;
 
 pub async fn list(api: &Api, asked: v1::ListGroupsRequest) -> Result<v1::ListGroupsReply, ApiError> {
     let wanted: Option<RouteName> = parse::filter(&asked.route)?;
@@ -19,9 +20,7 @@ pub async fn list(api: &Api, asked: v1::ListGroupsRequest) -> Result<v1::ListGro
         if let Some(route) = &wanted {
             routes::find(&state, route)?;
         }
-        let routes = state.routes().iter().filter(|(name, _)| wanted.as_ref().is_none_or(|wanted| wanted == *name));
-        let keeping = routes.filter(|(_, route)| route.settings.groups.is_some() && !route.switched && !route.leaving);
-        keeping.map(|(name, _)| name.clone()).collect()
+        keepers(&state).filter(|name| wanted.as_ref().is_none_or(|wanted| wanted == *name)).cloned().collect()
     };
     let (mut all, mut reply) = (leading.handle.groups(), v1::ListGroupsReply::default());
     let mut page = Page::new(asked.skip, asked.limit);
@@ -39,16 +38,33 @@ pub async fn list(api: &Api, asked: v1::ListGroupsRequest) -> Result<v1::ListGro
     Ok(v1::ListGroupsReply { total: page.total, ..reply })
 }
 
-/// `failure` tells why the group could not be read again.
+/// The routes that keep groups at their targets.
+pub fn keepers(state: &State) -> impl Iterator<Item = &RouteName> {
+    let routes = state.routes().iter();
+    routes
+        .filter(|(_, route)| route.settings.groups.is_some() && !route.switched && !route.leaving)
+        .map(|(name, _)| name)
+}
+
+/// The state of a group. `failure` tells why it could not be read again.
+pub fn state(group: &GroupStatus, failure: Option<&Error>) -> &'static str {
+    match group.state {
+        _ if failure.is_some() => "failing",
+        GroupState::Failing(_) => "failing",
+        GroupState::Synced => "synced",
+        GroupState::Incomplete => "incomplete",
+        GroupState::Copying => "copying",
+        GroupState::InUse => "in-use",
+        GroupState::Ahead => "ahead",
+    }
+}
+
 fn row(route: &RouteName, group: &GroupStatus, failure: Option<&Error>, without_offsets: bool) -> v1::Group {
     let left_out: Vec<String> = group.left_out.iter().map(ToString::to_string).collect();
-    let (state, trouble) = match (failure, &group.state) {
-        (Some(error), _) | (None, GroupState::Failing(error)) => ("failing", error.to_string()),
-        (None, GroupState::Synced) => ("synced", String::new()),
-        (None, GroupState::Incomplete) => ("incomplete", lacking(group.missing(), &left_out)),
-        (None, GroupState::Copying) => ("copying", String::new()),
-        (None, GroupState::InUse) => ("in-use", String::new()),
-        (None, GroupState::Ahead) => ("ahead", String::new()),
+    let trouble = match (failure, &group.state) {
+        (Some(error), _) | (None, GroupState::Failing(error)) => error.to_string(),
+        (None, GroupState::Incomplete) => lacking(group.missing(), &left_out),
+        (None, _) => String::new(),
     };
     let offset = |position: &Position| v1::GroupOffset {
         topic: position.source.topic.to_string(),
@@ -62,7 +78,7 @@ fn row(route: &RouteName, group: &GroupStatus, failure: Option<&Error>, without_
     v1::Group {
         route: route.to_string(),
         name: group.name.clone(),
-        state: state.to_owned(),
+        state: state(group, failure).to_owned(),
         trouble,
         offsets: if without_offsets { Vec::new() } else { group.positions.iter().map(offset).collect() },
         partitions: group.positions.len() as u32,

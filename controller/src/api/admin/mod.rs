@@ -2,11 +2,11 @@
 
 mod assignments;
 mod backup;
-mod clusters;
-mod controllers;
+pub(super) mod clusters;
+pub(super) mod controllers;
 mod engines;
 mod events;
-mod groups;
+pub(super) mod groups;
 mod pauses;
 mod problems;
 #[cfg(test)]
@@ -20,8 +20,8 @@ mod route_settings;
 mod route_start;
 mod routes;
 mod same_cluster;
-mod status;
-mod tokens;
+pub(super) mod status;
+pub(super) mod tokens;
 mod topics;
 mod workers;
 

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use common::assignment::Progress;
 use common::command;
-use common::ids::RouteName;
+use common::ids::{ClusterName, RouteName};
 use common::reason::Side;
 use proto::v1::Problem;
 
@@ -18,6 +18,15 @@ impl Quotas {
     pub fn note(&mut self, progress: &Progress) {
         let sides = progress.throttled().filter(|_| progress.lag().records() > 0);
         self.0.extend(sides.map(|side| (progress.partition.route.clone(), side == Side::Source)));
+    }
+
+    /// The clusters with these quotas.
+    pub fn clusters(&self, state: &State) -> BTreeSet<ClusterName> {
+        let cluster = |(route, is_source): &(RouteName, bool)| {
+            let settings = &state.routes().get(route)?.settings;
+            Some(if *is_source { settings.source.clone() } else { settings.target.clone() })
+        };
+        self.0.iter().filter_map(cluster).collect()
     }
 
     pub fn problems(self, state: &State) -> Vec<Problem> {

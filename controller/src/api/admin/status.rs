@@ -1,31 +1,68 @@
 //! One page about the fleet. Answered by every controller: one that leads says all, another what it knows.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::SystemTime;
 
-use common::ids::{PoolName, RoutePartition};
+use common::config::ClusterConfig;
+use common::ids::{ClusterName, PoolName, RouteName, RoutePartition, TopicName};
+use kafka::error::Error;
 use proto::v1;
 use tls::Role;
 
-use super::super::view::{Condition, NEVER_SEEN, Observed};
+use super::super::view::{Condition, NEVER_SEEN, Observed, Sum};
 use super::super::{Api, Caller, Leading};
 use super::problems::{self, Standstill};
 use super::quotas::Quotas;
 use super::{clusters, controllers, rebalance, routes, workers};
 use crate::state::Wish;
 
+/// What the leader knows without a request. The page, the metrics and the history are made from it.
+#[derive(Default)]
+pub struct Survey {
+    /// Without controllers and problems.
+    pub page: v1::GetStatusReply,
+    pub problems: Problems,
+    pub topics: BTreeMap<(RouteName, TopicName), Sum>,
+    /// The clusters whose quotas cause lag.
+    pub throttled: BTreeSet<ClusterName>,
+    /// The clusters that no route uses. The problems of the others are among their routes'.
+    pub unused: Vec<ClusterConfig>,
+}
+
+/// The most severe first. A kind can come more than once.
+pub type Problems = Vec<(Kind, Vec<v1::Problem>)>;
+
+/// What a problem concerns.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Kind {
+    Controllers,
+    Workers,
+    Routes,
+    Partitions,
+    Topics,
+    Quotas,
+    Balancing,
+    Groups,
+    Clusters,
+    Versions,
+    Certificates,
+}
+
+impl Kind {
+    /// Its name in metrics.
+    pub fn name(self) -> String {
+        format!("{self:?}").to_lowercase()
+    }
+}
+
 /// The page.
 pub async fn get(api: &Api) -> v1::GetStatusReply {
-    let look = api.look(|leading| (led(leading), clusters::unused(&leading.handle.state())));
-    let (controllers, led) = tokio::join!(controllers::all(api), look);
-    let is_led = led.is_ok();
-    let (mut page, unused) = led.unwrap_or_else(|_| (unled(api), Vec::new()));
-    // The problems of a cluster that a route uses are among the route's.
-    page.problems.extend(problems::of_clusters(clusters::misconfigured(api, unused).await));
-    let of_controllers = problems::of_controllers(&controllers, &api.standing(), api.node, is_led);
-    page.problems.splice(..0, of_controllers);
-    page.problems.extend(problems::of_old_versions(&controllers, &page.workers));
-    page.problems.extend(api.certificates.problems(SystemTime::now()));
+    let (controllers, led) = tokio::join!(controllers::all(api), api.look(survey));
+    let Survey { mut page, problems, unused, .. } =
+        led.unwrap_or_else(|_| Survey { page: unled(api), ..Survey::default() });
+    let misconfigured = clusters::misconfigured(api, unused).await;
+    let problems = all_problems(api, &page, problems, &controllers, misconfigured);
+    page.problems = problems.into_iter().flat_map(|(_, problems)| problems).collect();
     page.controllers = controllers;
     if let Some(Caller { member, .. }) = &api.caller {
         (page.caller, page.read_only) = (member.to_string(), member.role != Role::Operator);
@@ -33,18 +70,33 @@ pub async fn get(api: &Api) -> v1::GetStatusReply {
     page
 }
 
-/// What the leader knows.
-fn led(leading: &Leading) -> v1::GetStatusReply {
+/// The problems of a survey, and those that the answers of controllers and clusters show.
+pub fn all_problems(
+    api: &Api,
+    page: &v1::GetStatusReply,
+    mut problems: Problems,
+    controllers: &[v1::Controller],
+    misconfigured: Vec<Error>,
+) -> Problems {
+    problems.insert(0, (Kind::Controllers, problems::of_controllers(controllers, &api.standing(), api.node, page.led)));
+    problems.extend([
+        (Kind::Clusters, problems::of_clusters(misconfigured).collect()),
+        (Kind::Versions, problems::of_old_versions(controllers, &page.workers)),
+        (Kind::Certificates, api.certificates.problems(SystemTime::now())),
+    ]);
+    problems
+}
+
+/// Visits each partition of the table.
+pub fn survey(leading: &Leading) -> Survey {
     let (observed, troubles) = (Observed::of(&leading.handle), leading.handle.troubles());
     let state = leading.handle.state();
-    let mut partitions: BTreeMap<Condition, u32> = Condition::ALL.into_iter().map(|one| (one, 0)).collect();
     let mut unassigned = BTreeMap::<PoolName, u32>::new();
     let notes = leading.handle.topic_notes();
     let mut standstills: Vec<Standstill> = problems::standing_topics(&state, &notes).collect();
     let mut quotas = Quotas::default();
     let sums = observed.sums(&state, |row| {
         row.progress.iter().for_each(|progress| quotas.note(progress));
-        *partitions.entry(row.condition).or_default() += 1;
         if row.condition == Condition::Unassigned && state.wish_in(row.topic, row.id) == Wish::Run {
             *unassigned.entry(state.routes()[&row.id.route].settings.pool.clone()).or_default() += 1;
         }
@@ -55,39 +107,40 @@ fn led(leading: &Leading) -> v1::GetStatusReply {
     });
     let workers = workers::all(&state, &observed);
     let routes = routes::all(&state, &observed, &sums, &troubles);
-    let mut problems = problems::of_holds(&state, &workers);
-    problems.extend(problems::of_pools(&unassigned, &workers));
-    problems.extend(problems::of_workers(&workers, state.holds()));
     let is_there = |session| observed.liveness.get(&session).is_some_and(|heard| heard.connected);
-    problems.extend(problems::of_releases(&state, is_there, leading.handle.overdue_releases()));
-    problems.extend(problems::of_flapping(leading.handle.flapping()));
-    problems.extend(problems::of_strangers(&state, &leading.handle.strangers()));
-    problems.extend(problems::of_routes(&state, &troubles));
-    problems.extend(problems::of_standstills(standstills));
-    problems.extend(problems::of_incidents(&state, &leading.handle.incidents(&state)));
-    problems.extend(quotas.problems(&state));
-    problems.extend(problems::of_timestamps(&state, &notes));
-    problems.extend(problems::of_acls(&notes));
-    problems.extend(problems::of_retired(&state, &troubles));
-    problems.extend(problems::of_balance(state.balance()));
-    problems.extend(problems::of_claims(&state, &leading.handle.claim_troubles()));
-    problems.extend(problems::of_groups(&leading.handle.group_troubles()));
-    v1::GetStatusReply {
+    let throttled = quotas.clusters(&state);
+    let problems = vec![
+        (Kind::Workers, problems::of_holds(&state, &workers)),
+        (Kind::Workers, problems::of_pools(&unassigned, &workers)),
+        (Kind::Workers, problems::of_workers(&workers, state.holds())),
+        (Kind::Workers, problems::of_releases(&state, is_there, leading.handle.overdue_releases())),
+        (Kind::Workers, problems::of_flapping(leading.handle.flapping()).collect()),
+        (Kind::Workers, Vec::from_iter(problems::of_strangers(&state, &leading.handle.strangers()))),
+        (Kind::Routes, problems::of_routes(&state, &troubles)),
+        (Kind::Partitions, problems::of_standstills(standstills)),
+        (Kind::Topics, problems::of_incidents(&state, &leading.handle.incidents(&state))),
+        (Kind::Quotas, quotas.problems(&state)),
+        (Kind::Topics, Vec::from_iter(problems::of_timestamps(&state, &notes))),
+        (Kind::Topics, problems::of_acls(&notes).collect()),
+        (Kind::Routes, problems::of_retired(&state, &troubles)),
+        (Kind::Balancing, Vec::from_iter(problems::of_balance(state.balance()))),
+        (Kind::Routes, problems::of_claims(&state, &leading.handle.claim_troubles())),
+        (Kind::Groups, problems::of_groups(&leading.handle.group_troubles()).collect()),
+    ];
+    let count =
+        |condition: Condition| (condition.name().to_owned(), sums.values().map(|sum| sum.count(condition)).sum());
+    let page = v1::GetStatusReply {
         fleet: state.fleet().to_string(),
         led: true,
         revision: state.revision().0,
         controller_epoch: state.controller_epoch().0,
         workers,
         routes,
-        problems,
-        partitions: partitions
-            .into_iter()
-            .map(|(condition, count)| (condition.name().to_owned(), count))
-            .chain([(NEVER_SEEN.to_owned(), 0)])
-            .collect(),
+        partitions: Condition::ALL.map(count).into_iter().chain([(NEVER_SEEN.to_owned(), 0)]).collect(),
         rebalance: Some(rebalance::state(&state)),
         ..v1::GetStatusReply::default()
-    }
+    };
+    Survey { page, problems, topics: sums, throttled, unused: clusters::unused(&state) }
 }
 
 /// What any controller knows: its own table, which may be old.

@@ -9,7 +9,7 @@ use proto::v1;
 use super::super::errors::ApiError;
 use super::super::{Api, parse};
 use crate::leader::now_ms;
-use crate::state::{Command, Token};
+use crate::state::{Command, State, Token};
 
 /// The size of SHA-256.
 const HASH_BYTES: usize = 32;
@@ -45,6 +45,12 @@ pub async fn revoke(api: &Api, asked: v1::RevokeTokenRequest) -> Result<v1::Chan
 }
 
 pub async fn list(api: &Api, _: v1::ListTokensRequest) -> Result<v1::ListTokensReply, ApiError> {
+    let tokens = api.look(|leading| all(&leading.handle.state())).await?;
+    Ok(v1::ListTokensReply { tokens })
+}
+
+/// All tokens by name.
+pub fn all(state: &State) -> Vec<v1::Token> {
     let row = |(name, token): (&MemberName, &Token)| v1::Token {
         name: name.to_string(),
         role: token.role.name().to_owned(),
@@ -52,6 +58,5 @@ pub async fn list(api: &Api, _: v1::ListTokensRequest) -> Result<v1::ListTokensR
         expires_ms: token.expires_ms,
         created_by: token.created_by.clone(),
     };
-    let tokens = api.look(move |leading| leading.handle.state().tokens().iter().map(row).collect()).await?;
-    Ok(v1::ListTokensReply { tokens })
+    state.tokens().iter().map(row).collect()
 }

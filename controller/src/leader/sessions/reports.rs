@@ -213,6 +213,7 @@ impl Headway {
             bytes: self.bytes,
             // Not kept here: few partitions have them.
             copied_again: None,
+            repeated: 0,
             foreign: None,
             lost: None,
         }

@@ -482,6 +482,7 @@ impl<F: Form> Lane<F> {
                 let text = format!("{why}; copying again from source offset {position}");
                 say!(warn, partition.grant.partition, partition.grant.epoch, "{text}");
                 partition.copied_again = Some((now.instant, text));
+                partition.tally.repeated += position.lag_to(partition.flight.head());
             }
             partition.flight = InFlight::new(Position::at(position));
         }

@@ -338,6 +338,7 @@ impl LanePartition {
             records: self.records,
             bytes: self.bytes,
             copied_again: copied_again.map(|(_, why)| why.clone()),
+            repeated: self.tally.repeated,
             foreign: self.tally.foreign,
             lost: self.tally.lost,
             ..Progress::unknown(self.grant.partition.clone(), self.grant.epoch)

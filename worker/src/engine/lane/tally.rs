@@ -49,6 +49,8 @@ pub(super) struct Tally {
     strays: (i64, Instant),
     /// The source offset up to which the reads of an earlier owner are in `strays`, and when it stops reading.
     rival: Option<(i64, Instant)>,
+    /// The strays that have arrived, and the records that were copied again.
+    pub repeated: u64,
     pub foreign: Option<Incident>,
     pub lost: Option<Incident>,
 }
@@ -74,6 +76,7 @@ impl Tally {
             owned: None,
             strays: (0, now),
             rival: None,
+            repeated: 0,
             foreign: None,
             lost: None,
         }
@@ -165,6 +168,7 @@ impl Tally {
         let strays = new.min(self.strays.0);
         *settled += new;
         self.strays.0 -= strays;
+        self.repeated += strays.unsigned_abs();
         if new > strays {
             self.foreign = Some(Incident::after(self.foreign, (new - strays).unsigned_abs(), wall_ms));
         }

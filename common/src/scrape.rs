@@ -1,0 +1,155 @@
+//! Metrics whose series come and go. A recorder of the `metrics` crate cannot remove a series, so these are written anew for
+//! each scrape, in the text format of Prometheus: a series exists for as long as its collector writes it.
+
+use std::collections::BTreeMap;
+use std::fmt::{self, Display, Write};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+/// The series with one name.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct Family {
+    pub name: &'static str,
+    /// `gauge` or `counter`.
+    pub kind: &'static str,
+    pub help: &'static str,
+}
+
+/// Declares a constant for each family, and `FAMILIES` with all of them. The comment, of one line, is the help text.
+#[macro_export]
+macro_rules! families {
+    ($(#[doc = $help:literal] $constant:ident = $kind:ident($name:literal);)*) => {
+        $(
+            #[doc = $help]
+            pub const $constant: $crate::scrape::Family =
+                $crate::scrape::Family { name: $name, kind: stringify!($kind), help: $help.trim_ascii() };
+        )*
+        /// All families of this module.
+        pub const FAMILIES: &[$crate::scrape::Family] = &[$($constant),*];
+    };
+}
+
+/// The name and the value of a label.
+pub type Label<'a> = (&'static str, &'a dyn Display);
+
+/// The series of one scrape, by family.
+#[derive(Default)]
+pub struct Scrape(BTreeMap<Family, String>);
+
+type Collect = Arc<dyn Fn(&mut Scrape) + Send + Sync>;
+
+static COLLECTORS: Mutex<BTreeMap<u64, Collect>> = Mutex::new(BTreeMap::new());
+static IS_SERVED: AtomicBool = AtomicBool::new(false);
+
+/// Adds series to each scrape of this process until it is dropped.
+pub struct Collector(u64);
+
+impl Scrape {
+    /// The series of all collectors.
+    pub fn collect() -> Self {
+        let (all, mut scrape) = (Vec::from_iter(collectors().values().cloned()), Self::default());
+        all.iter().for_each(|collect| collect(&mut scrape));
+        scrape
+    }
+
+    /// Adds one series. An unknown value is NaN.
+    pub fn add(&mut self, family: Family, labels: &[Label<'_>], value: impl Into<f64>) {
+        write_series(self.0.entry(family).or_default(), family.name, labels, value.into())
+            .expect("a string takes any text");
+    }
+}
+
+impl Display for Scrape {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        self.0.iter().try_for_each(|(Family { name, kind, help }, series)| {
+            writeln!(f, "# HELP {name} {help}\n# TYPE {name} {kind}\n{series}")
+        })
+    }
+}
+
+impl Collector {
+    pub fn new(collect: impl Fn(&mut Scrape) + Send + Sync + 'static) -> Self {
+        let collector = Self::default();
+        collector.set(collect);
+        collector
+    }
+
+    /// Replaces what it adds.
+    pub fn set(&self, collect: impl Fn(&mut Scrape) + Send + Sync + 'static) {
+        collectors().insert(self.0, Arc::new(collect));
+    }
+}
+
+impl Default for Collector {
+    fn default() -> Self {
+        static NEXT: AtomicU64 = AtomicU64::new(0);
+        Self(NEXT.fetch_add(1, Ordering::Relaxed))
+    }
+}
+
+impl Drop for Collector {
+    fn drop(&mut self) {
+        collectors().remove(&self.0);
+    }
+}
+
+/// Notes that this process has a port for scrapes.
+pub fn set_served() {
+    IS_SERVED.store(true, Ordering::Relaxed);
+}
+
+/// Whether this process has a port for scrapes. Without one, no metric is worth a request.
+pub fn is_served() -> bool {
+    IS_SERVED.load(Ordering::Relaxed)
+}
+
+fn collectors() -> MutexGuard<'static, BTreeMap<u64, Collect>> {
+    COLLECTORS.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+fn write_series(text: &mut String, name: &str, labels: &[Label<'_>], value: f64) -> fmt::Result {
+    text.push_str(name);
+    for (place, (label, value)) in labels.iter().enumerate() {
+        write!(text, "{}{label}=\"", if place == 0 { '{' } else { ',' })?;
+        write!(Escaped(text), "{value}")?;
+        text.push('"');
+    }
+    writeln!(text, "{} {value}", if labels.is_empty() { "" } else { "}" })
+}
+
+/// Writes the value of a label.
+struct Escaped<'a>(&'a mut String);
+
+impl Write for Escaped<'_> {
+    fn write_str(&mut self, text: &str) -> fmt::Result {
+        for character in text.chars() {
+            match character {
+                '\\' | '"' => self.0.extend(['\\', character]),
+                '\n' => self.0.push_str("\\n"),
+                _ => self.0.push(character),
+            }
+        }
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    families! {
+        /// A test
+        TEST = gauge("test");
+    }
+
+    #[test]
+    fn a_series_exists_while_its_collector_adds_it_and_labels_stay_text() {
+        let header = "# HELP test A test\n# TYPE test gauge\n";
+        let collector = Collector::new(|scrape| scrape.add(TEST, &[("a", &"\"} 1\n\\"), ("b", &2)], f64::NAN));
+        assert_eq!(Scrape::collect().to_string(), format!("{header}{}\n\n", r#"test{a="\"} 1\n\\",b="2"} NaN"#));
+        collector.set(|scrape| scrape.add(FAMILIES[0], &[], 7));
+        assert_eq!(Scrape::collect().to_string(), format!("{header}test 7\n\n"));
+        drop(collector);
+        assert_eq!(Scrape::collect().to_string(), "");
+    }
+}

@@ -1,0 +1,87 @@
+//! What only a request can tell: whether the clusters and the other controllers answer. `status` and `cluster list` ask when
+//! they are called. A scrape must not wait, so for metrics the leader asks at intervals.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::sync::Arc;
+use std::time::Duration;
+
+use common::blocking::call;
+use common::config::ClusterConfig;
+use common::ids::ClusterName;
+use futures_util::future::join_all;
+use kafka::admin::ClusterAdmin;
+use kafka::error::Error;
+use proto::v1;
+use tokio::sync::watch;
+use tokio::time::sleep;
+
+use super::{Api, admin};
+use crate::leader::LeaderHandle;
+use crate::leader::off_runtime::OffRuntime;
+use crate::leader::topics::ClusterAccess;
+
+/// The pause between two rounds of requests.
+const INTERVAL: Duration = Duration::from_secs(5);
+
+/// The latest answers of one leadership. What was not asked yet is missing.
+#[derive(Clone, Default)]
+pub struct Answers {
+    pub controllers: Option<Vec<v1::Controller>>,
+    /// Whether all brokers of each cluster can be reached.
+    pub clusters: BTreeMap<ClusterName, Result<(), Error>>,
+}
+
+/// A client that is kept while it works, so that a round needs no new login.
+type Client = OffRuntime<(ClusterConfig, Arc<dyn ClusterAdmin>)>;
+
+/// Keeps the answers current. A cluster that does not answer does not delay the news about controllers.
+pub async fn ask(api: &Api, handle: &LeaderHandle, answers: &watch::Sender<Answers>) -> Infallible {
+    tokio::select! {
+        never = ask_controllers(api, answers) => never,
+        never = ask_clusters(api.probes.access(), handle, answers) => never,
+    }
+}
+
+async fn ask_controllers(api: &Api, answers: &watch::Sender<Answers>) -> Infallible {
+    loop {
+        let controllers = admin::controllers::all(api).await;
+        answers.send_modify(|answers| answers.controllers = Some(controllers));
+        sleep(INTERVAL).await;
+    }
+}
+
+async fn ask_clusters(
+    access: Arc<dyn ClusterAccess>,
+    handle: &LeaderHandle,
+    answers: &watch::Sender<Answers>,
+) -> Infallible {
+    let mut clients = BTreeMap::<ClusterName, Client>::new();
+    loop {
+        let clusters = handle.state().clusters().clone();
+        answers.send_modify(|answers| answers.clusters.retain(|name, _| clusters.contains_key(name)));
+        let round = clusters.into_iter().map(|(name, cluster)| {
+            let (mut client, access) =
+                (clients.remove(&name).unwrap_or_else(|| OffRuntime::new(access.clone())), access.clone());
+            async move {
+                let answer = reach(access, cluster, &mut client).await;
+                answers.send_modify(|answers| _ = answers.clusters.insert(name.clone(), answer));
+                (name, client)
+            }
+        });
+        let asked = join_all(round).await;
+        clients = asked.into_iter().collect();
+        sleep(INTERVAL).await;
+    }
+}
+
+async fn reach(access: Arc<dyn ClusterAccess>, cluster: ClusterConfig, client: &mut Client) -> Result<(), Error> {
+    let (known, factory) = (client.take(), access.clone());
+    let asked = call(&*access, move || {
+        let known = known.filter(|(properties, _)| *properties == cluster);
+        let admin = known.map_or_else(|| factory.admin(&cluster), |(_, admin)| Ok(admin))?;
+        admin.check_brokers()?.map_or(Ok((cluster, admin)), Err)
+    });
+    client.put(asked.await.expect("a request does not panic")?);
+    Ok(())
+}

@@ -1,0 +1,172 @@
+//! The leader's metrics: what `status` and the lists show, as series. Reads no partition by itself.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use common::ids::{ClusterName, RouteName, TopicName};
+use common::lag::Lag;
+use common::scrape::{Label, Scrape};
+use kafka::error::ErrorKind;
+use proto::v1;
+
+use super::admin::status::{self, Kind, Survey};
+use super::admin::{clusters, groups, tokens};
+use super::answers::Answers;
+use super::view::{Condition, Sum};
+use super::{Api, Leading};
+use crate::leader::groups::Looked;
+use crate::leader::incidents;
+use crate::metrics::*;
+
+/// The values of the label `state`.
+const ROUTE_STATES: [&str; 5] = ["starting", "running", "failing", "paused", "leaving"];
+const GROUP_STATES: [&str; 6] = ["synced", "copying", "in-use", "ahead", "incomplete", "failing"];
+
+/// So many groups have a series of their own, those that are not `synced` first.
+const GROUPS_MAX: usize = 1_000;
+
+/// What the leader knows at one time.
+pub struct Figures {
+    pub page: v1::GetStatusReply,
+    /// A kind is missing until all its requests are answered.
+    problems: BTreeMap<Kind, u32>,
+    routes: BTreeMap<RouteName, Sum>,
+    lags: BTreeMap<(RouteName, TopicName), Lag>,
+    waiting: BTreeSet<(RouteName, TopicName, &'static str)>,
+    incidents: BTreeMap<incidents::Subject, u64>,
+    groups: Vec<(RouteName, Looked)>,
+    reachable: BTreeMap<ClusterName, bool>,
+    /// The clusters that routes use.
+    throttled: BTreeMap<ClusterName, bool>,
+    tokens: Vec<v1::Token>,
+}
+
+impl Figures {
+    /// Visits each partition of the table.
+    pub fn of(api: &Api, leading: &Leading, Answers { controllers, clusters: answered }: Answers) -> Self {
+        let Survey { page, problems, topics, throttled, unused } = status::survey(leading);
+        let answer = |cluster: &ClusterName| answered.get(cluster).cloned();
+        let errors: Option<Vec<_>> = unused.iter().map(|cluster| answer(&cluster.name)).collect();
+        let mut counts = BTreeMap::new();
+        let misconfigured = errors.iter().flatten().filter_map(|answer| answer.clone().err());
+        let misconfigured = misconfigured.filter(|error| error.kind == ErrorKind::Config).collect();
+        let known = controllers.as_deref().unwrap_or_default();
+        for (kind, problems) in status::all_problems(api, &page, problems, known, misconfigured) {
+            *counts.entry(kind).or_default() += problems.len() as u32;
+        }
+        counts.retain(|kind, _| match kind {
+            Kind::Controllers | Kind::Versions => controllers.is_some(),
+            Kind::Clusters => errors.is_some(),
+            _ => true,
+        });
+
+        let (handle, mut routes) = (&leading.handle, BTreeMap::<RouteName, Sum>::new());
+        topics.iter().for_each(|((route, _), sum)| routes.entry(route.clone()).or_default().add(*sum));
+        let mut lags: BTreeMap<_, _> = topics.into_iter().map(|(topic, sum)| (topic, sum.lag)).collect();
+        let (mut looked, state) = (handle.groups(), handle.state());
+        for (route, _) in state.routes().iter().filter(|(_, route)| !route.switched) {
+            let (new, _) = handle.new_topics(&state, route);
+            lags.extend(new.into_iter().map(|(topic, lag)| ((route.clone(), topic), lag)));
+        }
+        let waiting = state.waiting_topics().map(|(route, name, reason)| (route.clone(), name.clone(), reason.kind()));
+        let groups = groups::keepers(&state).map(|route| (route.clone(), looked.remove(route).unwrap_or_default()));
+        let used = clusters::users(&state).into_keys();
+        Self {
+            page,
+            problems: counts,
+            routes,
+            lags,
+            waiting: waiting.collect(),
+            incidents: handle.incidents(&state),
+            groups: groups.collect(),
+            reachable: state.clusters().keys().filter_map(|name| Some((name.clone(), answer(name)?.is_ok()))).collect(),
+            throttled: used.map(|name| (name.clone(), throttled.contains(&name))).collect(),
+            tokens: tokens::all(&state),
+        }
+    }
+
+    /// Adds all series.
+    pub fn write(&self, scrape: &mut Scrape) {
+        for (kind, count) in &self.problems {
+            scrape.add(PROBLEMS, &[("kind", &kind.name())], *count);
+        }
+        for (family, clusters) in [(CLUSTER_REACHABLE, &self.reachable), (CLUSTER_THROTTLED, &self.throttled)] {
+            clusters.iter().for_each(|(cluster, is_so)| scrape.add(family, &[("cluster", cluster)], *is_so));
+        }
+        for v1::Token { name, role, created_ms, expires_ms, .. } in &self.tokens {
+            for (family, time_ms) in [(TOKEN_START, created_ms), (TOKEN_EXPIRY, expires_ms)] {
+                scrape.add(family, &[("token", name), ("role", role)], *time_ms as f64 / 1e3);
+            }
+        }
+        self.page.workers.iter().for_each(|worker| write_worker(scrape, worker));
+        self.page.routes.iter().for_each(|route| write_route(scrape, route));
+        self.write_topics(scrape);
+        self.write_groups(scrape);
+    }
+
+    fn write_topics(&self, scrape: &mut Scrape) {
+        for (route, sum) in &self.routes {
+            for condition in Condition::ALL {
+                scrape.add(ROUTE_PARTITIONS, &[("route", route), ("state", &condition.name())], sum.count(condition));
+            }
+        }
+        for ((route, topic), lag) in &self.lags {
+            scrape.add(TOPIC_LAG_RECORDS, &[("route", route), ("topic", topic)], lag.gauge());
+        }
+        for (route, topic, reason) in &self.waiting {
+            scrape.add(TOPIC_WAITING, &[("route", route), ("topic", topic), ("reason", reason)], 1);
+        }
+        for ((kind, route, topic), records) in &self.incidents {
+            let family = if *kind == incidents::Kind::Lost { TOPIC_LOST_RECORDS } else { TOPIC_FOREIGN_RECORDS };
+            scrape.add(family, &[("route", route), ("topic", topic)], *records as f64);
+        }
+    }
+
+    fn write_groups(&self, scrape: &mut Scrape) {
+        let mut all = Vec::new();
+        for (route, Looked { groups, begun, failure, .. }) in &self.groups {
+            let age = begun.map_or(f64::NAN, |begun| begun.elapsed().as_secs_f64());
+            scrape.add(ROUTE_GROUPS_AGE, &[("route", route)], age);
+            let states = groups.iter().map(|group| (route, &group.name, groups::state(group, failure.as_ref())));
+            for state in GROUP_STATES {
+                let count = states.clone().filter(|(.., other)| *other == state).count();
+                let count = begun.map_or(f64::NAN, |_| count as f64);
+                scrape.add(ROUTE_GROUPS, &[("route", route), ("state", &state)], count);
+            }
+            all.extend(states);
+        }
+        all.sort_by_key(|(.., state)| *state == "synced");
+        for (route, group, state) in all.into_iter().take(GROUPS_MAX) {
+            scrape.add(GROUP_STATE, &[("route", route), ("group", group), ("state", &state)], 1);
+        }
+    }
+}
+
+fn write_worker(scrape: &mut Scrape, worker: &v1::Worker) {
+    let id: Label<'_> = ("worker", &worker.id);
+    scrape.add(WORKER_STATE, &[id, ("state", &worker.state)], 1);
+    scrape.add(WORKER_PARTITIONS, &[id], worker.partitions);
+    if let Some(rate) = worker.bytes_per_second {
+        scrape.add(WORKER_BYTES_PER_SECOND, &[id], rate as f64);
+    }
+}
+
+fn write_route(scrape: &mut Scrape, route: &v1::Route) {
+    let v1::Route { name, source, target, pool, .. } = route;
+    let name: Label<'_> = ("route", name);
+    let engine = if route.engine() == v1::Engine::Batches { "batches" } else { "records" };
+    scrape.add(ROUTE_INFO, &[name, ("source", source), ("target", target), ("pool", pool), ("engine", &engine)], 1);
+    for state in ROUTE_STATES {
+        scrape.add(ROUTE_STATE, &[name, ("state", &state)], route.state == state);
+    }
+    scrape.add(ROUTE_TOPICS, &[name], route.topics);
+    let number = |count: Option<u64>| count.map(|count| count as f64);
+    let values = [
+        (ROUTE_LAG_RECORDS, number(route.lag)),
+        (ROUTE_LAG_SECONDS, route.lag_seconds),
+        (ROUTE_BYTES_PER_SECOND, number(route.bytes_per_second)),
+        (ROUTE_RECORDS_PER_SECOND, number(route.records_per_second)),
+    ];
+    for (family, value) in values {
+        scrape.add(family, &[name], value.unwrap_or(f64::NAN));
+    }
+}
