@@ -6,7 +6,7 @@
 SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
-.PHONY: demo install test test-faults test-long test-one chaos bugs fuzz deny bench bench-control check fix help
+.PHONY: demo install dist test test-dist test-faults test-long test-one chaos bugs fuzz deny bench bench-control check fix help
 
 # `make install` writes to its folder `bin`.
 PREFIX = $(HOME)/.cargo
@@ -28,6 +28,10 @@ install: ## install an optimised replisome into ~/.cargo/bin
 	@install -Dv "$$(tools/target-directory.sh)/debug/replisome" "$(PREFIX)/bin/replisome"
 	@tools/setup.sh path
 
+dist: ## build an archive, a .deb and an .rpm; ARCH=aarch64 for arm64
+	@tools/setup.sh dist
+	@tools/dist.sh $(ARCH)
+
 test: ## run the unit tests, and each main job on real Kafka
 	@tools/setup.sh test
 	@tools/test.sh quick
@@ -39,6 +43,10 @@ test-faults: ## run the fault tests on real Kafka, and short chaos
 test-long: ## run the tests before a release; needs an idle machine
 	@tools/setup.sh test
 	@tools/test.sh long
+
+test-dist: ## test the packages of make dist on a bare Debian; needs root
+	@tools/setup.sh test-dist
+	@tools/dist-test.sh
 
 test-one: ## run the tests whose names contain NAME=TEXT
 	@tools/setup.sh test

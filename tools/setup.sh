@@ -4,11 +4,15 @@ set -euo pipefail
 
 usage() {
   cat <<'TEXT'
-Usage: tools/setup.sh build|test|path
+Usage: tools/setup.sh build|test|dist|test-dist|path
 
   build   installs what a build needs: C and C++ compilers, make, the headers
           of OpenSSL, pkg-config, Rust
   test    installs the same, and for the tests git, Java 17 or later, Maven
+  dist    installs what a build needs, and for the packages Perl, Python, jq,
+          readelf, dpkg-deb, rpmbuild
+  test-dist
+          installs what a build needs, and debootstrap, systemd-nspawn, rpm
   path    prints the line that makes cargo and replisome available in this
           shell, if it is needed
 
@@ -18,7 +22,7 @@ TEXT
 }
 
 case "$#:${1:-}" in
-  1:build | 1:test | 1:path) purpose=$1 ;;
+  1:build | 1:test | 1:dist | 1:test-dist | 1:path) purpose=$1 ;;
   1:-h | 1:--help | 1:help) usage; exit 0 ;;
   *) usage >&2; exit 2 ;;
 esac
@@ -75,6 +79,15 @@ package_of() {
     java:pacman) echo jdk17-openjdk ;;
     java:zypper) echo java-17-openjdk-headless ;;
     maven:*) echo maven ;;
+    python:apt-get) echo python3-venv ;;
+    python:pacman) echo python ;;
+    python:*) echo python3 ;;
+    readelf:*) echo binutils ;;
+    dpkg-deb:*) echo dpkg ;;
+    rpmbuild:dnf | rpmbuild:zypper) echo rpm-build ;;
+    rpmbuild:pacman) echo rpm-tools ;;
+    rpmbuild:*) echo rpm ;;
+    systemd-nspawn:*) echo systemd-container ;;
     *) echo "$1" ;;
   esac
 }
@@ -110,6 +123,14 @@ missing_tools() {
     has git || echo git
     has_java || echo java
     has mvn || echo maven
+  fi
+  if [ "$purpose" = dist ]; then
+    has_perl_modules || echo perl
+    python3 -c 'import ensurepip, venv' 2>/dev/null || echo python
+    for tool in jq readelf dpkg-deb rpmbuild; do has "$tool" || echo "$tool"; done
+  fi
+  if [ "$purpose" = test-dist ]; then
+    for tool in debootstrap systemd-nspawn rpm; do has "$tool" || echo "$tool"; done
   fi
   return 0
 }
