@@ -18,6 +18,8 @@ fail() { say "error: $*"; exit 1; }
 install_toolchain() {
   [ -x "$target/dist-tools/bin/pip" ] || python3 -m venv "$target/dist-tools"
   "$target/dist-tools/bin/pip" install --quiet --disable-pip-version-check --only-binary :all: "${toolchain[@]}"
+  # CC cannot contain the path of the checkout, which may have spaces.
+  install tools/dist-cc.sh "$target/dist-tools/bin/replisome-cc"
   PATH=$target/dist-tools/bin:$PATH
 }
 
@@ -28,7 +30,7 @@ build() { # ARCHITECTURE
   rustc --print target-libdir --target "$triple" | xargs -d '\n' test -d || rustup target add "$triple"
   # librdkafka's configure script reads only CC and CXX, and must not find the libraries of this machine.
   # jemalloc fails on pages that are larger than it was built for, and arm64 kernels use up to 64 KiB.
-  CC="cargo-zigbuild zig cc -- -target $1-linux-gnu.$glibc" CXX="cargo-zigbuild zig c++ -- -target $1-linux-gnu.$glibc" \
+  CC="replisome-cc cc $1-linux-gnu.$glibc" CXX="replisome-cc c++ $1-linux-gnu.$glibc" \
     PKG_CONFIG_LIBDIR=/nonexistent OPENSSL_NO_VENDOR=0 AARCH64_UNKNOWN_LINUX_GNU_JEMALLOC_SYS_WITH_LG_PAGE=16 \
     cargo zigbuild --release --locked -p replisome --target "$triple.$glibc"
   check_libraries "$(binary_of "$1")"
