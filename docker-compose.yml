@@ -1,6 +1,7 @@
 # Two Kafka clusters and a whole fleet on one machine: three controllers, three workers. See docs/operations.md.
 #
 #   docker compose up -d --build
+#   docker compose --profile monitoring up -d    # adds Prometheus and Grafana; see docs/monitoring.md
 #
 # Connections are neither encrypted nor authenticated. The network is private to this file, and ports are published only on
 # 127.0.0.1.
@@ -154,7 +155,33 @@ services:
       REPLISOME_ID: worker-3
     ports: ["127.0.0.1:7423:7421"]
 
+  prometheus:
+    profiles: [monitoring]
+    image: ${PROMETHEUS_IMAGE:-prom/prometheus:v3.5.0}
+    restart: unless-stopped
+    volumes:
+      - ./deploy/monitoring/prometheus.yml:/etc/prometheus/prometheus.yml:ro
+      - ./deploy/monitoring/alerts.yml:/etc/prometheus/alerts.yml:ro
+      - prometheus:/prometheus
+    ports: ["127.0.0.1:9090:9090"]
+
+  grafana:
+    profiles: [monitoring]
+    image: ${GRAFANA_IMAGE:-grafana/grafana:12.1.0}
+    restart: unless-stopped
+    depends_on: [prometheus]
+    environment:
+      # Everybody may look without a login.
+      GF_AUTH_ANONYMOUS_ENABLED: "true"
+      GF_DASHBOARDS_DEFAULT_HOME_DASHBOARD_PATH: /etc/grafana/dashboards/replisome/fleet.json
+    volumes:
+      - ./deploy/monitoring/grafana/datasources.yml:/etc/grafana/provisioning/datasources/replisome.yml:ro
+      - ./deploy/monitoring/grafana/dashboards.yml:/etc/grafana/provisioning/dashboards/replisome.yml:ro
+      - ./deploy/monitoring/dashboards:/etc/grafana/dashboards/replisome:ro
+    ports: ["127.0.0.1:3000:3000"]
+
 volumes:
+  prometheus:
   source:
   target:
   controller-1:

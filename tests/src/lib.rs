@@ -31,6 +31,7 @@ pub mod ports;
 pub mod probe;
 pub mod process;
 pub mod produce;
+pub mod prometheus;
 pub mod proxy;
 pub mod random;
 pub mod raw_produce;

@@ -10,6 +10,7 @@ mod migration_manual;
 mod mirror_maker_1;
 mod mirror_maker_1_cost;
 mod mirror_maker_2;
+mod monitoring;
 mod nearest_replica;
 mod old_brokers;
 mod previous_release;
