@@ -41,7 +41,7 @@ test-faults: ## run the fault tests on real Kafka, and short chaos
 	@tools/test.sh faults
 
 test-long: ## run the tests before a release; needs an idle machine
-	@tools/setup.sh test
+	@tools/setup.sh test-long
 	@tools/test.sh long
 
 test-dist: ## test the packages of make dist on a bare Debian; needs root

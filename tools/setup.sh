@@ -4,11 +4,13 @@ set -euo pipefail
 
 usage() {
   cat <<'TEXT'
-Usage: tools/setup.sh build|test|dist|test-dist|path
+Usage: tools/setup.sh build|test|test-long|dist|test-dist|path
 
   build   installs what a build needs: C and C++ compilers, make, the headers
           of OpenSSL, pkg-config, Rust
   test    installs the same, and for the tests git, Java 17 or later, Maven
+  test-long
+          installs the same as test, and Prometheus
   dist    installs what a build needs, and for the packages Perl, Python, jq,
           readelf, dpkg-deb, rpmbuild
   test-dist
@@ -22,7 +24,7 @@ TEXT
 }
 
 case "$#:${1:-}" in
-  1:build | 1:test | 1:dist | 1:test-dist | 1:path) purpose=$1 ;;
+  1:build | 1:test | 1:test-long | 1:dist | 1:test-dist | 1:path) purpose=$1 ;;
   1:-h | 1:--help | 1:help) usage; exit 0 ;;
   *) usage >&2; exit 2 ;;
 esac
@@ -119,7 +121,8 @@ missing_tools() {
   has make || echo make
   if [ "${OPENSSL_NO_VENDOR:-1}" = 0 ]; then has_perl_modules || echo perl; else has_openssl || echo openssl; fi
   if ! has_rust && ! has rustup; then has curl || { echo curl; echo certificates; }; fi
-  if [ "$purpose" = test ]; then
+  if [ "$purpose" = test-long ]; then has prometheus && has promtool || echo prometheus; fi
+  if [ "$purpose" = test ] || [ "$purpose" = test-long ]; then
     has git || echo git
     has_java || echo java
     has mvn || echo maven

@@ -12,7 +12,7 @@ use crate::probe::Probe;
 use crate::scratch::Scratch;
 use crate::wait;
 
-const MISSING: &str = "this test needs prometheus and promtool: install them with `tools/setup.sh long`";
+const MISSING: &str = "this test needs prometheus and promtool: install them with `tools/setup.sh test-long`";
 
 /// A server that scrapes once a second. Killed when dropped.
 #[derive(Debug)]
