@@ -39,6 +39,11 @@ impl Lag {
         (self.records > 0 || self.basis == Basis::Current).then_some(self.records)
     }
 
+    /// The number of records, if it is neither old nor incomplete.
+    pub fn current(self) -> Option<u64> {
+        (self.basis == Basis::Current).then_some(self.records)
+    }
+
     /// The number of records that are known to be missing at the target, or were missing when the source last answered.
     pub fn records(self) -> u64 {
         self.records

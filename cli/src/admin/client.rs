@@ -5,7 +5,7 @@
 use std::cell::Cell;
 use std::time::Duration;
 
-use proto::v1::{ChangeReply, ControllerChangeReply, RequestContext};
+use proto::v1::{ChangeReply, Controller, ControllerChangeReply, RequestContext};
 use tokio::time::{Instant, sleep_until};
 use tonic::{Response, Status};
 
@@ -41,6 +41,15 @@ impl Client {
     /// Creates a client for these controllers. `timeout` limits each request, including all attempts.
     pub fn new(access: Access, controllers: Vec<String>, timeout: Duration) -> Self {
         Self { access, controllers, timeout, is_wait_told: Cell::new(false) }
+    }
+
+    /// Also asks these controllers from now on, so that a long command outlasts those that the user has named.
+    pub fn learn(&mut self, controllers: &[Controller]) {
+        for Controller { address, .. } in controllers {
+            if !self.controllers.contains(address) {
+                self.controllers.push(address.clone());
+            }
+        }
     }
 
     /// Sends a read-only request to the leader.

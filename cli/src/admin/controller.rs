@@ -128,7 +128,7 @@ impl From<Controller> for ControllerRow {
 }
 
 impl Row for ControllerRow {
-    const COLUMNS: &'static [&'static str] = &["ID>", "ADDRESS", "ROLE", "TERM>", "APPLIED>", "VERSION"];
+    const COLUMNS: &'static [&'static str] = &["ID>", "ADDRESS", "ROLE", "TERM>?", "APPLIED>?", "VERSION?"];
 
     fn cells(&self) -> Vec<String> {
         let told = |number: Option<u64>| units::text(&number.map(|number| number.to_string()).unwrap_or_default());

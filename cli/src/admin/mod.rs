@@ -34,6 +34,7 @@ mod rebalance;
 mod route;
 mod route_options;
 mod route_plan;
+mod route_wait;
 #[cfg(test)]
 mod rows_test;
 mod search;
@@ -63,7 +64,6 @@ use crate::output;
 use crate::values::{duration, host_and_port};
 use attempt::{Access, Admin, Token};
 use client::Client;
-use print::Format;
 
 pub use actor::host;
 pub use apply::ApplyCommand;
@@ -74,6 +74,7 @@ pub use event::EventCommand;
 pub use group::GroupCommand;
 pub use import::ImportCommand;
 pub use leading_flags::behind_the_noun;
+pub use print::Format;
 pub use rebalance::RebalanceCommand;
 pub use route::RouteCommand;
 pub use status::StatusCommand;

@@ -12,6 +12,7 @@ use super::lag::LagFields;
 use super::print::{self, Row};
 use super::route_options::{OptionArgs, Options};
 use super::route_plan::plan;
+use super::route_wait::{self, WaitArgs};
 use super::switch::{SwitchArgs, switch};
 use super::topic::{TopicRow, topics};
 use super::{Admin, Fleet, FleetArgs, apply, reason, start, units};
@@ -71,6 +72,13 @@ enum Verb {
         /// Name of the route
         name: RouteName,
     },
+    /// Wait until a route has no lag
+    #[command(
+        after_help = "It succeeds when the lag is 0 and the target has all records that were written before the command began. The \
+        exit code is 7 if the time is up, and 6 if no controller leads then.\n\n\
+        Example:\n  replisome route wait west-east --timeout 1h"
+    )]
+    Wait(WaitArgs),
     /// Move the work to the target cluster: wait until everything is copied, pause the route, and prepare the way back
     #[command(
         after_help = "Stop the producers and consumers at the source first, and start them at the target afterwards. The \
@@ -278,6 +286,7 @@ impl RouteCommand {
             Verb::Describe { name } => self.fleet.run(async |fleet| describe(fleet, &name).await),
             Verb::Pause { name, reason } => self.fleet.run(async |fleet| pause(fleet, &name, &reason).await),
             Verb::Resume { name } => self.fleet.run(async |fleet| resume(fleet, &name).await),
+            Verb::Wait(args) => route_wait::run(self.fleet, &args),
             Verb::Switch(args) => self.fleet.run(async |fleet| switch(fleet, args).await),
             Verb::Remove { name, keep_offsets } => {
                 self.fleet.run(async |fleet| remove(fleet, &name, keep_offsets).await)
@@ -300,6 +309,9 @@ pub struct RouteRow {
     partitions: u32,
     #[serde(flatten)]
     lag: LagFields,
+    lag_seconds: Option<f64>,
+    records_per_second: Option<u64>,
+    bytes_per_second: Option<u64>,
     trouble: Option<String>,
     pause_reason: Option<String>,
     pool: String,
@@ -338,6 +350,9 @@ impl From<Route> for RouteRow {
             topics: route.topics,
             partitions: route.partitions,
             lag: LagFields::new(route.lag, route.lag_records, route.lag_state),
+            lag_seconds: route.lag_seconds,
+            records_per_second: route.records_per_second,
+            bytes_per_second: route.bytes_per_second,
             trouble: units::given(route.trouble),
             pause_reason: units::given(route.pause_reason),
             pool: route.pool,
@@ -363,7 +378,7 @@ impl RouteRow {
 
 impl Row for RouteRow {
     const COLUMNS: &'static [&'static str] =
-        &["NAME", "SOURCE", "TARGET", "POOL", "STATE", "TOPICS>", "PARTITIONS>", "LAG>", "TROUBLE~"];
+        &["NAME", "SOURCE?", "TARGET?", "POOL?", "STATE", "TOPICS>?", "PARTITIONS>", "LAG>", "RECORDS/S>", "TROUBLE~"];
 
     fn cells(&self) -> Vec<String> {
         vec![
@@ -375,6 +390,7 @@ impl Row for RouteRow {
             self.topics.to_string(),
             self.partitions.to_string(),
             self.lag_cell(),
+            units::count(self.records_per_second),
             self.pause_reason
                 .as_deref()
                 .map(reason::paused)
@@ -523,6 +539,9 @@ async fn describe(fleet: Fleet, name: &RouteName) -> Result<(), Failure> {
         ];
         let progress = [
             ("Lag", route.lag_cell()),
+            ("Behind", units::behind(route.lag_seconds)),
+            ("Records/s", units::count(route.records_per_second)),
+            ("Throughput", units::rate(route.bytes_per_second)),
             ("Topics", route.topics.to_string()),
             ("Partitions", route.partitions.to_string()),
         ];

@@ -109,7 +109,7 @@ impl From<Worker> for WorkerRow {
 }
 
 impl Row for WorkerRow {
-    const COLUMNS: &'static [&'static str] = &["ID", "STATE", "POOL", "PARTITIONS>", "LOAD>", "MEMORY>", "ADDRESS"];
+    const COLUMNS: &'static [&'static str] = &["ID", "STATE", "POOL?", "PARTITIONS>", "LOAD>", "MEMORY>?", "ADDRESS"];
 
     fn cells(&self) -> Vec<String> {
         let known = |text: &Option<String>| units::text(text.as_deref().unwrap_or_default());

@@ -2,10 +2,14 @@
 
 use std::time::Duration;
 
+use common::plural::counted;
 use tokio::time::Instant;
 
 use super::tally::{Amount, Standing};
-use crate::output::{self, LiveLine, grouped};
+use crate::output::estimate::Estimate;
+use crate::output::fit::{Part, Rank};
+use crate::output::grouped;
+use crate::output::live::LiveLine;
 
 /// The interval between updates on a terminal.
 const LIVE_INTERVAL: Duration = Duration::from_millis(500);
@@ -17,20 +21,28 @@ const LOG_INTERVAL: Duration = Duration::from_secs(10);
 pub struct Teller {
     live: Option<LiveLine>,
     until_end: bool,
+    backlog: Estimate,
     told: (Instant, Amount),
     /// Records and bytes per second, smoothed.
     rate: Option<(f64, f64)>,
 }
 
 impl Teller {
-    /// Starts at `now`. With `until_end`, the line includes the remaining time.
-    pub fn new(until_end: bool, now: Instant) -> Self {
-        let live = output::stderr_is_terminal().then(LiveLine::default);
-        Self { live, until_end, told: (now, Amount::default()), rate: None }
+    /// Starts at `now`, with a backlog of so many records.
+    pub fn new(until_end: bool, backlog: u64, now: Instant) -> Self {
+        let (live, backlog) = (LiveLine::on_terminal(), Estimate::of(backlog));
+        Self { live, until_end, backlog, told: (now, Amount::default()), rate: None }
     }
 
-    /// Prints the progress if the interval has passed.
-    pub fn tell(&mut self, standing: &Standing, now: Instant) {
+    /// Prints the progress if the interval has passed. `to_end` is what `--until-end` still waits for.
+    pub fn tell(&mut self, standing: &Standing, to_end: Option<u64>, now: Instant) {
+        match if self.until_end { to_end } else { standing.lag.current() } {
+            // A mirror that keeps up is behind by up to a second. That is no backlog.
+            Some(lag) if !self.until_end && lag as f64 <= self.rate.unwrap_or_default().0 => {
+                self.backlog = Estimate::default();
+            }
+            left => self.backlog.observe(left, now.into_std()),
+        }
         let interval = if self.live.is_some() { LIVE_INTERVAL } else { LOG_INTERVAL };
         let elapsed = now - self.told.0;
         if elapsed < interval {
@@ -48,16 +60,11 @@ impl Teller {
             _ => latest,
         };
         self.rate = Some(rate);
-        match &mut self.live {
-            Some(line) => line.show(&text(standing, rate, self.until_end)),
-            None => log(standing, rate),
-        }
-    }
-
-    /// Clears the line before other output.
-    pub fn clear(&mut self) {
-        if let Some(line) = &mut self.live {
-            line.clear();
+        // Without an end, only a lag that shrinks is a backlog.
+        let backlog = Some(&self.backlog).filter(|backlog| self.until_end || backlog.seconds_left().is_some());
+        match &self.live {
+            Some(line) => line.show(&parts(standing, rate, backlog)),
+            None => log(standing, rate, backlog),
         }
     }
 }
@@ -66,25 +73,20 @@ fn blend(before: f64, latest: f64) -> f64 {
     0.7 * before + 0.3 * latest
 }
 
-fn text(standing: &Standing, (records, bytes): (f64, f64), until_end: bool) -> String {
-    let mut text = format!(
-        "{} partitions  {} records  {} records/s  {:.1} MB/s  lag {}",
-        standing.partitions,
-        grouped(standing.amount.records),
-        grouped(records as u64),
-        bytes / 1e6,
-        standing.lag.text(grouped)
-    );
-    for (reason, count) in &standing.held {
-        text.push_str(&format!("  {count} held: {reason}"));
-    }
-    if until_end && standing.lag.records() > 0 && records >= 1.0 {
-        text.push_str(&format!("  {} left", brief(standing.lag.records() as f64 / records)));
-    }
-    text
+fn parts(standing: &Standing, (records, bytes): (f64, f64), backlog: Option<&Estimate>) -> Vec<Part> {
+    let figures = [
+        Part::new(Rank::Detail, counted(standing.partitions, "partition")),
+        Part::new(Rank::Detail, counted(grouped(standing.amount.records), "record")),
+        Part::new(Rank::Important, format!("{} records/s", grouped(records as u64))),
+        Part::new(Rank::Detail, format!("{:.1} MB/s", bytes / 1e6)),
+        Part::new(Rank::Important, format!("lag {}", standing.lag.text(grouped))),
+    ];
+    let held =
+        standing.held.iter().map(|(reason, count)| Part::new(Rank::Essential, format!("{count} held: {reason}")));
+    backlog.unwrap_or(&Estimate::default()).around(figures.into_iter().chain(held))
 }
 
-fn log(standing: &Standing, (records, bytes): (f64, f64)) {
+fn log(standing: &Standing, (records, bytes): (f64, f64), backlog: Option<&Estimate>) {
     let held: usize = standing.held.values().sum();
     let reasons: Vec<_> = standing.held.keys().copied().collect();
     tracing::info!(
@@ -95,18 +97,10 @@ fn log(standing: &Standing, (records, bytes): (f64, f64)) {
         lag = %standing.lag,
         held,
         reasons = %reasons.join(","),
+        percent_done = backlog.and_then(Estimate::percent),
+        seconds_left = backlog.and_then(Estimate::seconds_left),
         "mirroring"
     );
-}
-
-/// A duration in one or two units.
-fn brief(seconds: f64) -> String {
-    let seconds = seconds.ceil() as u64;
-    match (seconds / 3600, seconds / 60 % 60, seconds % 60) {
-        (0, 0, seconds) => format!("{seconds} s"),
-        (0, minutes, seconds) => format!("{minutes} min {seconds} s"),
-        (hours, minutes, _) => format!("{hours} h {minutes} min"),
-    }
 }
 
 #[cfg(test)]
@@ -114,6 +108,7 @@ mod tests {
     use common::lag::{Basis, Lag};
 
     use super::*;
+    use crate::output::fit;
 
     #[test]
     fn the_line_names_what_is_held_and_when_it_will_be_over() {
@@ -123,11 +118,17 @@ mod tests {
             lag: Lag::new(1_200_000, Basis::Current),
             held: [("record-too-large", 1)].into(),
         };
-        let line = text(&standing, (10_000.0, 1e6), true);
+        let (mut backlog, start) = (Estimate::default(), std::time::Instant::now());
+        backlog.observe(Some(1_400_000), start);
+        backlog.observe(Some(1_200_000), start + Duration::from_secs(20));
+        let line = |backlog, columns| fit::line(&parts(&standing, (10_000.0, 1e6), backlog), columns);
         assert_eq!(
-            line,
-            "4 partitions  1,500,000 records  10,000 records/s  1.0 MB/s  lag 1,200,000  1 held: record-too-large  2 min 0 s left"
+            line(None, 120),
+            "4 partitions  1,500,000 records  10,000 records/s  1.0 MB/s  lag 1,200,000  1 held: record-too-large"
         );
-        assert!(!text(&standing, (10_000.0, 1e6), false).contains("left"));
+        assert_eq!(
+            line(Some(&backlog), 79),
+            "14%  10,000 records/s  lag 1,200,000  1 held: record-too-large  2 min 0 s left"
+        );
     }
 }

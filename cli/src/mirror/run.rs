@@ -105,7 +105,7 @@ async fn mirror(config: &MirrorConfig, args: &MirrorArgs) -> Result<(), Failure>
         config,
         process,
         tally: Tally::default(),
-        teller: Teller::new(args.until_end, Instant::now()),
+        teller: Teller::new(args.until_end, *to_copy, Instant::now()),
         topics: args.http_listen.is_some().then(metric_names::Topics::default),
         readiness,
         started: Instant::now(),
@@ -156,7 +156,7 @@ impl Mirror<'_> {
                 _ = ticks.tick() => {
                     let view = self.look();
                     ticks.reset_after(report_interval(view.partitions.len()));
-                    self.teller.tell(&self.tally.standing(&view), Instant::now());
+                    self.teller.tell(&self.tally.standing(&view), watch.left(&view), Instant::now());
                     match watch.judge(&view, Instant::now()) {
                         NextStep::GoOn => {}
                         NextStep::Done => return End::Decided(Ok(())),
@@ -182,7 +182,7 @@ impl Mirror<'_> {
 
     /// Finishes the in-flight records, stores offsets and prints the summary.
     async fn stop(mut self, end: End, signals: &mut Signals) -> Result<(), Failure> {
-        self.teller.clear();
+        output::live::erase_line();
         let (outcome, why) = match end {
             End::Decided(Ok(())) if self.skips => (Ok(()), "all records after the skipped ones are copied"),
             End::Decided(Ok(())) => (Ok(()), "all records that existed at the start are copied"),

@@ -168,6 +168,15 @@ impl Watch {
         }
     }
 
+    /// How many offsets are left until `--until-end` is reached. `None` without that flag, or while a position is unknown.
+    pub fn left(&self, view: &View) -> Option<u64> {
+        let left = |(partition, end): (&TopicPartition, &NextOffset)| {
+            let next = view.partitions.get(partition)?.progress.as_ref()?.next_offset?;
+            (*end != NO_END).then(|| next.lag_to(*end))
+        };
+        self.until_end.as_ref()?.iter().map(left).sum()
+    }
+
     /// Decides for a view at `now`.
     pub fn judge(&mut self, view: &View, now: Instant) -> NextStep {
         if let Some(failure) = self.conflict(view, now) {

@@ -10,3 +10,4 @@ mod import;
 mod kafka_tls;
 mod switch;
 mod verify;
+mod watching;

@@ -15,6 +15,7 @@ use std::time::{Duration, Instant};
 
 use common::command;
 use common::ids::RouteName;
+use common::lag::{Basis, Lag};
 use proto::v1::{
     AddRouteRequest, Assignment, ChangeReply, CheckRouteReply, CheckRouteRequest, ListAssignmentsRequest,
     ListGroupsRequest, ListTopicsRequest, PauseRouteRequest, Route, RouteCheck, Topic,
@@ -30,7 +31,10 @@ use super::route::routes;
 use super::route_options::{Options, Provenance};
 use super::{Fleet, print};
 use crate::failure::{Exit, Failure};
-use crate::output;
+use crate::output::estimate::Estimate;
+use crate::output::fit::{Part, Rank};
+use crate::output::live::Progress;
+use crate::output::{self, grouped};
 use checks::{Accepted, Check, Risk};
 use scene::{Look, Scene, listed};
 
@@ -321,9 +325,12 @@ async fn look_at(fleet: &Fleet, route: &Route, topics: &[Topic], partitions: Vec
 async fn wait_until_quiet(fleet: &Fleet, route: &Route, wait: Duration) -> Result<(Look, Option<String>), Failure> {
     let (name, deadline) = (&route.name, Instant::now() + wait.max(QUIET));
     let (mut last, mut since, mut told) = (look(fleet, route).await?.scene, Instant::now(), String::new());
+    let (mut estimate, mut progress) = (Estimate::default(), Progress::start());
     loop {
         sleep(LOOK_EVERY).await;
         let now = look(fleet, route).await?;
+        estimate.observe((!now.scene.is_uncertain).then_some(now.scene.missing), Instant::now());
+        progress.tell(|| progress_line(&now.scene, &estimate, (now.scene == last).then(|| since.elapsed())));
         let late = if route.state == "paused" && now.scene.missing > 0 {
             let text = paused_behind(name, &now.scene);
             return Ok((now, Some(text)));
@@ -350,6 +357,19 @@ async fn wait_until_quiet(fleet: &Fleet, route: &Route, wait: Duration) -> Resul
             return Ok((now, Some(late)));
         }
     }
+}
+
+/// The progress of the wait. `unchanged` is for how long the scene has been the same.
+fn progress_line(scene: &Scene, estimate: &Estimate, unchanged: Option<Duration>) -> Vec<Part> {
+    if scene.is_level() {
+        let left = QUIET.saturating_sub(unchanged.unwrap_or_default()).as_secs_f64().ceil();
+        let what = Part::new(Rank::Important, "all copied; checking that nothing changes");
+        return vec![what, Part::new(Rank::Essential, format!("{left} s left"))];
+    }
+    let lag = Lag::new(scene.missing, if scene.is_uncertain { Basis::Partial } else { Basis::Current });
+    estimate.around(
+        estimate.rate_part().into_iter().chain([Part::new(Rank::Important, format!("lag {}", lag.text(grouped)))]),
+    )
 }
 
 fn paused_behind(route: &str, scene: &Scene) -> String {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use common::lag::Lag;
 use proto::v1::{Assignment, Group};
 
 /// What the leader tells about a route.
@@ -31,6 +32,8 @@ pub struct Scene {
     pub waiting: BTreeSet<String>,
     /// How many records are known to be missing.
     pub missing: u64,
+    /// Whether the lag of a partition is old or unknown, so that more can be missing.
+    pub is_uncertain: bool,
     /// Groups whose offsets are not at the target, with their states.
     groups: BTreeMap<String, String>,
     positions: BTreeMap<(String, String, u32), i64>,
@@ -41,7 +44,8 @@ pub struct Scene {
 impl Scene {
     pub fn new(partitions: Vec<Assignment>, groups: &[Group]) -> Self {
         let mut scene = Self::default();
-        for Assignment { partition, next_offset, lag, lag_records, worker, .. } in partitions {
+        for Assignment { partition, next_offset, lag, lag_records, lag_state, worker, .. } in partitions {
+            scene.is_uncertain |= Lag::read(lag_records, &lag_state).and_then(Lag::current).is_none();
             scene.has_workers |= !worker.is_empty();
             let partition = partition.unwrap_or_default();
             if lag != Some(0) {

@@ -9,6 +9,7 @@
 //! It reads the clusters itself, with the client properties that the fleet has for them.
 
 mod compare;
+mod progress;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -31,8 +32,9 @@ use super::print::{self, Format, Row};
 use super::read::{Span, Throttled};
 use super::{Fleet, FleetArgs, event, start, units};
 use crate::failure::{Exit, Failure};
-use crate::output::{self, LiveLine, grouped};
+use crate::output::{self, grouped};
 use compare::{Compared, Difference, Feed, Kind, MayLack, Terms, compare};
+use progress::Teller;
 
 /// Compare the records of a route's topics on both clusters
 #[derive(clap::Args)]
@@ -225,10 +227,12 @@ impl VerifyCommand {
         let throttled = Throttled::new(&plan.source, &plan.target, self.rate);
         let mut throttled = throttled.map_err(|error| on(&plan.source, error))?;
         let mut report = Report { left_out: plan.waiting.clone(), ..Report::default() };
-        let mut live = output::stderr_is_terminal().then(LiveLine::default);
-        for (number, assignment) in plan.partitions.iter().enumerate() {
+        let start = self.since.map_or(OffsetQuery::Earliest, |since| OffsetQuery::Time(since.as_millisecond()));
+        let mut teller = Teller::start(&*admins.0, &plan.partitions, start);
+        for assignment in &plan.partitions {
             let place = assignment.partition.clone().unwrap_or_default();
             if report.left_out.contains_key(&place.topic) {
+                teller.skip();
                 continue;
             }
             let what = format!("{}-{}", place.topic, place.partition);
@@ -239,17 +243,11 @@ impl VerifyCommand {
                 && let Some(why) = obstacle(&admins, &topics).map_err(failed)?
             {
                 report.left_out.insert(place.topic, why);
+                teller.skip();
                 continue;
             }
             let partition = Partition(place.partition);
             let sides = (TopicPartition { topic: topics.0, partition }, TopicPartition { topic: topics.1, partition });
-            let progress = |bytes| {
-                if let Some(live) = &mut live {
-                    let total = plan.partitions.len();
-                    let read = units::bytes(Some(bytes));
-                    live.show(&format!("{what}, partition {} of {total}, {read} read", number + 1));
-                }
-            };
             let is_complete = plan.complete.contains(&place.topic);
             let copied_until = assignment.next_offset.or(assignment.stored_offset);
             let (compared, lag) = self
@@ -259,9 +257,10 @@ impl VerifyCommand {
                     sides,
                     (is_complete, copied_until),
                     plan.provenance.as_ref(),
-                    progress,
+                    &mut teller,
                 )
                 .map_err(failed)?;
+            teller.finish();
             if copied_until.is_none() && lag > 0 {
                 let why =
                     "the fleet does not know how far it is copied; wait until a worker has it, then repeat the command";
@@ -294,7 +293,7 @@ impl VerifyCommand {
         (source, target): (TopicPartition, TopicPartition),
         (is_complete, copied_until): (bool, Option<i64>),
         provenance: Option<&Provenance>,
-        progress: impl FnMut(u64),
+        teller: &mut Teller,
     ) -> Result<(Compared, u64), Error> {
         let offset = |side, query| {
             let (admin, partition) = if side == Side::Source { (&admins.0, &source) } else { (&admins.1, &target) };
@@ -332,31 +331,29 @@ impl VerifyCommand {
         let source = Span::new(Side::Source, source, (starts.0, source_end));
         let target = Span::new(Side::Target, target, (starts.1, target_end));
         let terms = Terms { copied_until: copied_until.unwrap_or(0), starts, may_lack };
-        let compared = compare(&mut Sides { throttled, source, target, marker, progress }, terms)?;
+        let compared = compare(&mut Sides { throttled, source, target, marker, teller }, terms)?;
         let lag = compared.uncopied_from.map_or(0, |from| u64::try_from(source_end - from).unwrap_or(0));
         Ok((Compared { skipped: compared.skipped + skipped, ..compared }, lag))
     }
 }
 
 /// Both sides of a partition.
-struct Sides<'a, P> {
+struct Sides<'a> {
     throttled: &'a mut Throttled,
     source: Span,
     target: Span,
     /// Set if both sides also have records that the route does not copy.
     marker: Option<Marker>,
-    /// Called with the number of bytes that were read.
-    progress: P,
+    teller: &'a mut Teller,
 }
 
-impl<P: FnMut(u64)> Feed for Sides<'_, P> {
+impl Feed for Sides<'_> {
     fn next(&mut self, side: Side) -> Result<Option<Batch>, Error> {
         let span = if side == Side::Source { &mut self.source } else { &mut self.target };
         loop {
-            let before = self.throttled.bytes();
             let batch = span.next(self.throttled)?;
-            if self.throttled.bytes() > before {
-                (self.progress)(self.throttled.bytes());
+            if let (Side::Source, Some(batch)) = (side, &batch) {
+                self.teller.tell(batch.header.base_offset, self.throttled.bytes());
             }
             let (Some(batch), Some(marker)) = (&batch, &self.marker) else { return Ok(batch) };
             if let Some(copies) =

@@ -4,6 +4,10 @@
 //!
 //! Names, reasons and properties come from outside, so control characters are shown as text.
 
+pub mod estimate;
+pub mod fit;
+pub mod live;
+
 use std::fmt;
 use std::io::{self, IsTerminal, Write};
 
@@ -19,7 +23,11 @@ pub fn result(text: impl fmt::Display) -> Result<(), Failure> {
 
 /// Writes a part of a stream of results to stdout. Returns false if the reader has closed the pipe.
 pub fn streamed(text: impl fmt::Display) -> Result<bool, Failure> {
-    write_line(text.to_string().split('\n').map(printable::line).collect::<Vec<_>>().join("\n"))
+    write_line(printable_lines(&text.to_string()))
+}
+
+fn printable_lines(text: &str) -> String {
+    text.split('\n').map(printable::line).collect::<Vec<_>>().join("\n")
 }
 
 /// Writes a result whose control characters belong to its format: a script, a TOML file, or a line with colours.
@@ -47,6 +55,7 @@ pub fn note(message: impl fmt::Display) {
     let message = message.to_string();
     let text = message.trim_start_matches(' ');
     let text = prose::wrap(text, &message[..message.len() - text.len()], prose::stderr_width());
+    live::erase_line();
     let _ = writeln!(io::stderr().lock(), "{text}");
 }
 
@@ -57,39 +66,21 @@ pub fn failure(label: &str, failure: &Failure) {
 
 /// Whether stderr is a terminal that can rewrite a line in place.
 pub fn stderr_is_terminal() -> bool {
-    io::stderr().is_terminal() && std::env::var_os("TERM").is_none_or(|term| term != "dumb")
+    can_rewrite(&io::stderr())
+}
+
+/// The same for stdout.
+pub fn stdout_is_terminal() -> bool {
+    can_rewrite(&io::stdout())
+}
+
+fn can_rewrite(stream: &impl IsTerminal) -> bool {
+    stream.is_terminal() && std::env::var_os("TERM").is_none_or(|term| term != "dumb")
 }
 
 /// Whether to use colours on stdout: only on a terminal, and not with `NO_COLOR`.
 pub fn stdout_takes_colour() -> bool {
     io::stdout().is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty())
-}
-
-/// A line on stderr that is rewritten in place. The cursor stays at its beginning, so log lines can appear in between.
-#[derive(Default)]
-pub struct LiveLine {
-    shown: bool,
-}
-
-impl LiveLine {
-    /// Replaces the line.
-    pub fn show(&mut self, text: &str) {
-        // Line wrapping is disabled for this text, so that a narrow terminal cuts it off.
-        let _ = write!(io::stderr().lock(), "\x1b[2K\x1b[?7l{}\x1b[?7h\r", printable::line(text));
-        self.shown = true;
-    }
-
-    pub fn clear(&mut self) {
-        if std::mem::take(&mut self.shown) {
-            let _ = write!(io::stderr().lock(), "\x1b[2K");
-        }
-    }
-}
-
-impl Drop for LiveLine {
-    fn drop(&mut self) {
-        self.clear();
-    }
 }
 
 /// A number with commas as thousands separators.

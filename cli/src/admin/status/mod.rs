@@ -1,5 +1,7 @@
 //! `replisome status`: one page about the whole fleet. Without a leader, the page says so and shows the controllers.
 
+mod watch;
+
 use std::collections::BTreeMap;
 
 use proto::v1::{GetStatusReply, GetStatusRequest, RebalanceState};
@@ -20,6 +22,9 @@ use crate::prose;
         the JSON."
 )]
 pub struct StatusCommand {
+    /// Continue until Ctrl-C: redraw the page on a terminal, otherwise print it after each change; with -o json, one object per line
+    #[arg(long, short)]
+    watch: bool,
     #[command(flatten)]
     fleet: FleetArgs,
 }
@@ -27,7 +32,7 @@ pub struct StatusCommand {
 impl StatusCommand {
     /// Runs the command.
     pub fn run(self) -> Result<(), Failure> {
-        self.fleet.run(status)
+        if self.watch { self.fleet.run(watch::watch) } else { self.fleet.run(status) }
     }
 }
 
@@ -102,17 +107,19 @@ impl Rebalance {
 }
 
 async fn status(fleet: Fleet) -> Result<(), Failure> {
+    let status = Status::from(ask(&fleet).await?);
+    print::object(fleet.format, &status, || status.page(String::new()))
+}
+
+/// The answer of the leader, or else that of the controller with the newest table.
+async fn ask(fleet: &Fleet) -> Result<GetStatusReply, Failure> {
     let call = async |mut admin: Admin| admin.get_status(GetStatusRequest {}).await;
-    let reply = fleet
-        .client
-        .survey(call, |reply| reply.led, |reply| reply.revision, |reply| leader(&reply.controllers))
-        .await?;
-    let status = Status::from(reply);
-    print::object(fleet.format, &status, || status.page())
+    fleet.client.survey(call, |reply| reply.led, |reply| reply.revision, |reply| leader(&reply.controllers)).await
 }
 
 impl Status {
-    fn page(&self) -> String {
+    /// The page. It shows the time unless that is empty.
+    fn page(&self, time: String) -> String {
         let known = |text: &Option<String>| units::text(text.as_deref().unwrap_or_default());
         let mut page = if self.led {
             let partitions: Vec<_> = self
@@ -122,13 +129,18 @@ impl Status {
                 .map(|(state, count)| format!("{count} {state}"))
                 .collect();
             print::page(&[
+                ("Time", time),
                 ("Fleet", known(&self.fleet)),
                 ("Revision", self.revision.to_string()),
                 ("Partitions", if partitions.is_empty() { "none".to_owned() } else { partitions.join(", ") }),
                 ("Rebalance", self.rebalance.as_ref().map(Rebalance::text).unwrap_or_default()),
             ])
         } else {
-            print::page(&[("Fleet", known(&self.fleet)), ("Leader", "none: the table can't be read".to_owned())])
+            print::page(&[
+                ("Time", time),
+                ("Fleet", known(&self.fleet)),
+                ("Leader", "none: the table can't be read".to_owned()),
+            ])
         };
         section(&mut page, "Controllers", &self.controllers, "none known");
         if self.led {
