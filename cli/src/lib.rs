@@ -72,6 +72,7 @@ enum Verb {
     Demo(demo::DemoArgs),
     /// Show the fleet on one page: controllers, workers, routes, lag, and problems with their fixes
     Status(admin::StatusCommand),
+    Console(admin::ConsoleCommand),
     Apply(admin::ApplyCommand),
     Import(admin::ImportCommand),
     Cluster(admin::ClusterCommand),
@@ -123,6 +124,7 @@ fn run(verb: Verb) -> Result<(), Failure> {
         Verb::Mirror(args) => mirror::run(&args),
         Verb::Demo(args) => demo::run(&args),
         Verb::Status(status) => status.run(),
+        Verb::Console(console) => console.run(),
         Verb::Apply(apply) => apply.run(),
         Verb::Import(import) => import.run(),
         Verb::Cluster(cluster) => cluster.run(),

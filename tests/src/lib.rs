@@ -11,6 +11,7 @@
 
 pub mod admin;
 pub mod arrivals;
+pub mod browser;
 pub mod certificates;
 pub mod child;
 pub mod compare;
@@ -19,6 +20,7 @@ pub mod engine;
 pub mod fleet;
 pub mod flow;
 pub mod groups;
+pub mod http;
 pub mod identity_provider;
 pub mod jars;
 pub mod kafka_cluster;

@@ -8,9 +8,14 @@ const PREFIX: &str = "rpl_";
 
 /// A new token.
 pub fn create() -> String {
-    let mut bytes = [0; 32];
+    PREFIX.to_owned() + &secret::<32>()
+}
+
+/// So many random bytes, in hexadecimal digits.
+pub fn secret<const BYTES: usize>() -> String {
+    let mut bytes = [0; BYTES];
     SystemRandom::new().fill(&mut bytes).expect("the system has random numbers");
-    PREFIX.to_owned() + &bytes.iter().map(|byte| format!("{byte:02x}")).collect::<String>()
+    bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
 /// What the fleet stores of a token.

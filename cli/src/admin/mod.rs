@@ -20,6 +20,7 @@ mod client;
 #[cfg(test)]
 mod client_test;
 mod cluster;
+mod console;
 mod controller;
 mod event;
 mod group;
@@ -69,6 +70,7 @@ pub use actor::host;
 pub use apply::ApplyCommand;
 pub use assignment::AssignmentCommand;
 pub use cluster::ClusterCommand;
+pub use console::ConsoleCommand;
 pub use controller::ControllerCommand;
 pub use event::EventCommand;
 pub use group::GroupCommand;

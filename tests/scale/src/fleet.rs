@@ -2,6 +2,7 @@
 
 use std::io::{BufRead, BufReader};
 use std::net::TcpListener;
+use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
@@ -35,13 +36,16 @@ const SPREAD: Duration = Duration::from_secs(1);
 const GRACE: Duration = Duration::from_secs(1);
 
 /// Runs all measurements.
-pub fn measure(shape: Shape, controllers: usize, figures: &mut impl Figures) -> Result<()> {
+pub fn measure(shape: Shape, controllers: usize, console: Option<&Path>, figures: &mut impl Figures) -> Result<()> {
     let runtime = tokio::runtime::Builder::new_multi_thread().enable_all().build()?;
     runtime.block_on(async {
         let mut fleet = Fleet::start(shape, controllers).await?;
         let of = format!("{} sessions, {} partitions", shape.workers, shape.partitions);
         fleet.assign(&of, figures).await?;
         fleet.watch(&of, figures).await?;
+        if let Some(binary) = console {
+            crate::console::measure(binary, &fleet.operator.addresses, &of, figures).await?;
+        }
         fleet.deaths_and_joins(&of, figures).await?;
         if controllers > 1 {
             fleet.restart(&of, figures).await?;

@@ -9,6 +9,7 @@
 //!
 //! Owns the load and the clock. Uses the measured controllers only through gRPC and process statistics.
 
+mod console;
 mod fleet;
 mod measure;
 mod node;
@@ -18,6 +19,7 @@ mod session;
 mod shape;
 mod table;
 
+use std::path::PathBuf;
 use std::process::ExitCode;
 
 use anyhow::Result;
@@ -46,6 +48,9 @@ struct Args {
     /// Number of controllers: 1, 3 or 5
     #[arg(long, default_value_t = 3)]
     controllers: usize,
+    /// Also measure the pages of the console of this replisome binary
+    #[arg(long, value_name = "BINARY")]
+    console: Option<PathBuf>,
     /// Print the results as JSON
     #[arg(long)]
     json: bool,
@@ -67,7 +72,7 @@ fn main() -> Result<ExitCode> {
     let shape = Shape { workers: args.workers, partitions: args.partitions };
     let mut report = Report::default();
     // Measure the processes first, so that the memory for the tables cannot affect them.
-    let trouble = fleet::measure(shape, args.controllers, &mut report).err();
+    let trouble = fleet::measure(shape, args.controllers, args.console.as_deref(), &mut report).err();
     table::measure(shape, &mut report)?;
     if args.also > 0 {
         table::measure(Shape { partitions: args.also, ..shape }, &mut report.without_gates())?;

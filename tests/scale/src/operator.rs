@@ -18,7 +18,7 @@ const CALL_MAX: Duration = Duration::from_secs(10);
 
 /// An operator that knows the addresses of the controllers.
 pub struct Operator {
-    addresses: Vec<String>,
+    pub addresses: Vec<String>,
 }
 
 impl Operator {

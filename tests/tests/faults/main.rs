@@ -2,6 +2,7 @@
 //! A test that disturbs a broker starts its own.
 
 mod broker_outages;
+mod console;
 mod controller_membership;
 mod controller_storage;
 mod engine_change;
