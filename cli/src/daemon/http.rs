@@ -3,33 +3,21 @@
 //! `/healthz` answers 200 while the process runs. `/readyz` answers 200 when the process does its work, and 503 with
 //! the reason otherwise.
 
-use std::collections::VecDeque;
 use std::net::SocketAddr;
-use std::time::{Duration, SystemTime};
+use std::time::SystemTime;
 
 use axum::Router;
 use axum::http::StatusCode;
 use axum::routing::get;
 use common::scrape::{self, Scrape};
-use hyper::server::conn::http1;
-use hyper_util::rt::{TokioIo, TokioTimer};
 use hyper_util::service::TowerToHyperService;
 use metrics_exporter_prometheus::{PrometheusBuilder, PrometheusHandle};
 use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio_util::sync::{CancellationToken, DropGuard};
-use tokio_util::task::AbortOnDropHandle;
 
-use super::process_metrics;
+use super::{connections, process_metrics};
 use crate::failure::Failure;
-
-/// With more connections, the oldest one is closed. They must not use up the file descriptors of the process.
-const CONNECTIONS_MAX: usize = 64;
-/// How long a client may take for its next request, and how large that may be.
-const SILENCE_MAX: Duration = Duration::from_secs(10);
-const REQUEST_BYTES_MAX: usize = 16 << 10;
-/// The pause after an error of the listener, such as too many open files.
-const PAUSE: Duration = Duration::from_millis(100);
 
 /// The reason why the process is not ready; `None` when it is ready.
 pub type Readiness = watch::Sender<Option<String>>;
@@ -58,7 +46,11 @@ pub async fn serve(
         .map_err(|error| Failure::failed(format!("{setting} {address}: cannot record metrics: {error}")))?;
     controller::metrics::describe();
     scrape::set_served();
-    tokio::spawn(shutdown.run_until_cancelled_owned(accept_all(listener, routes(metrics, readiness.subscribe()))));
+    let service = TowerToHyperService::new(routes(metrics, readiness.subscribe()));
+    let serving = connections::accept_all(listener, move |http, stream| {
+        tokio::spawn(http.serve_connection(stream, service.clone()))
+    });
+    tokio::spawn(shutdown.run_until_cancelled_owned(serving));
     tracing::info!(%address, "serving metrics and health");
     Ok(())
 }
@@ -71,25 +63,6 @@ pub async fn open(address: Option<SocketAddr>) -> Result<(Readiness, DropGuard),
         serve("http-listen", &address.to_string(), &readiness, served.clone()).await?;
     }
     Ok((readiness, served.drop_guard()))
-}
-
-async fn accept_all(listener: TcpListener, routes: Router) {
-    let mut http = http1::Builder::new();
-    http.timer(TokioTimer::new()).header_read_timeout(SILENCE_MAX).max_buf_size(REQUEST_BYTES_MAX);
-    let (mut open, refusals) = (VecDeque::<AbortOnDropHandle<_>>::new(), tls::Refusals::default());
-    loop {
-        let accepted = listener.accept().await.inspect_err(|error| refusals.add("HTTP connections", None, error));
-        let Ok((stream, _)) = accepted else {
-            tokio::time::sleep(PAUSE).await;
-            continue;
-        };
-        open.retain(|connection| !connection.is_finished());
-        if open.len() >= CONNECTIONS_MAX {
-            open.pop_front();
-        }
-        let connection = http.serve_connection(TokioIo::new(stream), TowerToHyperService::new(routes.clone()));
-        open.push_back(AbortOnDropHandle::new(tokio::spawn(connection)));
-    }
 }
 
 fn routes(metrics: PrometheusHandle, missing: watch::Receiver<Option<String>>) -> Router {
