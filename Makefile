@@ -37,7 +37,7 @@ test: ## run the unit tests, and each main job on real Kafka
 	@tools/test.sh quick
 
 test-faults: ## run the fault tests on real Kafka, and short chaos
-	@tools/setup.sh test
+	@tools/setup.sh test-faults
 	@tools/test.sh faults
 
 test-long: ## run the tests before a release; needs an idle machine
@@ -70,7 +70,8 @@ deny: ## check licenses, sources and known weaknesses of dependencies
 
 bench-control: ## benchmark the controllers; ARGS=--json for scripts
 	@tools/setup.sh build
-	@cargo run --release -q --locked -p replisome-scale -- $(ARGS)
+	@cargo build --release --locked -p replisome -p replisome-scale
+	@cd "$$(tools/target-directory.sh)/release" && ./replisome-scale --console ./replisome $(ARGS)
 
 bench: ## compare the CPU cost of both engines and MirrorMaker 2
 	@tools/setup.sh test
@@ -79,7 +80,8 @@ bench: ## compare the CPU cost of both engines and MirrorMaker 2
 	  && REPLISOME_BIN="$$target_directory/release/replisome" cargo run -q --locked -p replisome-bench -- $(ARGS)
 
 check: ## check formatting and lints; change nothing
-	@tools/setup.sh build
+	@tools/setup.sh check
+	@git grep -Ilz '^#!.*sh$$' -- ':!*.md' ':!*.rs' | xargs -0 shellcheck
 	@cargo fmt --all --check
 	@cargo clippy --workspace --all-targets --locked -- -D warnings
 

@@ -33,4 +33,5 @@ fuzz() {
   fi
 }
 export -f fuzz
+# shellcheck disable=SC2016 # The inner shell expands $0.
 printf '%s\n' "${targets[@]}" | xargs -P "$(nproc)" -n 1 bash -c 'fuzz "$0"'

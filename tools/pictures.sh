@@ -3,7 +3,7 @@
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-tools/setup.sh faults
+tools/setup.sh test-faults
 command -v jq >/dev/null || { echo "install jq first" >&2; exit 1; }
 tools/cargo.sh build --bin replisome
 replisome=$(tools/target-directory.sh)/debug/replisome

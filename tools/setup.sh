@@ -4,13 +4,16 @@ set -euo pipefail
 
 usage() {
   cat <<'TEXT'
-Usage: tools/setup.sh build|test|test-long|dist|test-dist|path
+Usage: tools/setup.sh build|check|test|test-faults|test-long|dist|test-dist|path
 
   build   installs what a build needs: C and C++ compilers, make, the headers
           of OpenSSL, pkg-config, Rust
   test    installs the same, and for the tests git, Java 17 or later, Maven
+  check   installs what a build needs, and ShellCheck
+  test-faults
+          installs the same as test, and Chromium with its driver
   test-long
-          installs the same as test, and Prometheus
+          installs the same as test-faults, and Prometheus
   dist    installs what a build needs, and for the packages Perl, Python, jq,
           readelf, dpkg-deb, rpmbuild
   test-dist
@@ -24,13 +27,14 @@ TEXT
 }
 
 case "$#:${1:-}" in
-  1:build | 1:test | 1:test-long | 1:dist | 1:test-dist | 1:path) purpose=$1 ;;
+  1:build | 1:check | 1:test | 1:test-faults | 1:test-long | 1:dist | 1:test-dist | 1:path) purpose=$1 ;;
   1:-h | 1:--help | 1:help) usage; exit 0 ;;
   *) usage >&2; exit 2 ;;
 esac
 
 # make extends PATH for its own commands. USER_PATH is the PATH of the calling shell.
 if [ "$purpose" = path ]; then
+  # shellcheck disable=SC2016 # The user's shell expands the variables.
   case ":${USER_PATH:-$PATH}:" in
     *":$HOME/.cargo/bin:"*) ;;
     *) printf '\nTo use cargo and replisome in this shell, run:\n  export PATH="$HOME/.cargo/bin:$PATH"\n' ;;
@@ -84,6 +88,11 @@ package_of() {
     python:apt-get) echo python3-venv ;;
     python:pacman) echo python ;;
     python:*) echo python3 ;;
+    chromedriver:apt-get) echo chromium chromium-driver ;;
+    chromedriver:apk) echo chromium chromium-chromedriver ;;
+    chromedriver:pacman) echo chromium ;;
+    chromedriver:*) echo chromium chromedriver ;;
+    shellcheck:dnf | shellcheck:zypper) echo ShellCheck ;;
     readelf:*) echo binutils ;;
     dpkg-deb:*) echo dpkg ;;
     rpmbuild:dnf | rpmbuild:zypper) echo rpm-build ;;
@@ -122,7 +131,9 @@ missing_tools() {
   if [ "${OPENSSL_NO_VENDOR:-1}" = 0 ]; then has_perl_modules || echo perl; else has_openssl || echo openssl; fi
   if ! has_rust && ! has rustup; then has curl || { echo curl; echo certificates; }; fi
   if [ "$purpose" = test-long ]; then has prometheus && has promtool || echo prometheus; fi
-  if [ "$purpose" = test ] || [ "$purpose" = test-long ]; then
+  if [ "$purpose" = check ]; then has shellcheck || echo shellcheck; fi
+  case $purpose in test-faults | test-long) has chromedriver || echo chromedriver ;; esac
+  if [[ $purpose =~ ^test(-faults|-long)?$ ]]; then
     has git || echo git
     has_java || echo java
     has mvn || echo maven

@@ -28,7 +28,7 @@ impl Browser {
         let (scratch, port) = (Scratch::new("browser"), ports::free());
         let mut command = Command::new("chromedriver");
         command.arg(format!("--port={port}")).stdout(scratch.log("driver.log")).stderr(scratch.log("driver.log"));
-        let driver = child::spawn(command).expect("start chromedriver (tools/setup.sh faults installs it)");
+        let driver = child::spawn(command).expect("start chromedriver (tools/setup.sh test-faults installs it)");
         let address = format!("127.0.0.1:{port}");
         wait::until("chromedriver answers", DEADLINE, || http::request(&address, "GET", "/status", &[], ""));
 
