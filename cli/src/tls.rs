@@ -38,7 +38,8 @@ struct Request {
     /// Folder of the authority
     #[arg(value_name = "DIR")]
     dir: PathBuf,
-    /// Members, such as controller/1, worker/w1 (with the worker's id), operator/anna or viewer/grafana
+    /// Members, such as controller/1, worker/w1 (with the worker's id), operator/anna or viewer/grafana.
+    /// 'worker/eu-*' is one certificate for all workers whose ids start with eu-
     #[arg(value_name = "ROLE/NAME", required = true)]
     members: Vec<Member>,
     /// How long the certificates are valid

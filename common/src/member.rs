@@ -3,7 +3,7 @@
 use std::fmt;
 use std::str::FromStr;
 
-use crate::ids::{InvalidName, MemberName};
+use crate::ids::{InvalidName, MemberName, WorkerId};
 
 /// What a member is allowed to do.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -45,13 +45,43 @@ pub struct UnknownRole(String);
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Member {
     pub role: Role,
-    pub name: MemberName,
+    pub name: Name,
+}
+
+/// The name of a member. Only workers can share one.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Name {
+    One(MemberName),
+    /// `PREFIX-*`: each id that starts with the prefix and a hyphen, like the pods of a StatefulSet.
+    Prefix(MemberName),
+    /// `*`: each id.
+    Any,
+}
+
+impl Member {
+    /// Whether this member may act as the worker with this id.
+    pub fn is_worker(&self, id: &WorkerId) -> bool {
+        let rest = |prefix: &MemberName| id.as_str().strip_prefix(prefix.as_str());
+        self.role == Role::Worker
+            && match &self.name {
+                Name::One(name) => rest(name) == Some(""),
+                Name::Prefix(prefix) => rest(prefix).is_some_and(|rest| rest.starts_with('-')),
+                Name::Any => true,
+            }
+    }
+
+    /// Whether it stands for many workers.
+    pub fn is_shared(&self) -> bool {
+        !matches!(self.name, Name::One(_))
+    }
 }
 
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 pub enum InvalidMember {
     #[error("{0:?} has no role: write ROLE/NAME, such as worker/w1")]
     NoRole(String),
+    #[error("{0:?} is not valid: only workers can share a name, written as worker/PREFIX-* or worker/*")]
+    Wildcard(String),
     #[error(transparent)]
     Role(#[from] UnknownRole),
     #[error(transparent)]
@@ -64,12 +94,29 @@ impl fmt::Display for Member {
     }
 }
 
+impl fmt::Display for Name {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::One(name) => write!(f, "{name}"),
+            Self::Prefix(prefix) => write!(f, "{prefix}-*"),
+            Self::Any => write!(f, "*"),
+        }
+    }
+}
+
 impl FromStr for Member {
     type Err = InvalidMember;
 
     fn from_str(text: &str) -> Result<Self, InvalidMember> {
         let (role, name) = text.split_once('/').ok_or_else(|| InvalidMember::NoRole(text.to_owned()))?;
-        Ok(Self { role: role.parse()?, name: MemberName::new(name)? })
+        let role = role.parse()?;
+        let name = match (role, name.strip_suffix("-*")) {
+            (Role::Worker, Some(prefix)) => Name::Prefix(MemberName::new(prefix)?),
+            (Role::Worker, None) if name == "*" => Name::Any,
+            _ if name.contains('*') => return Err(InvalidMember::Wildcard(text.to_owned())),
+            _ => Name::One(MemberName::new(name)?),
+        };
+        Ok(Self { role, name })
     }
 }
 
@@ -85,6 +132,22 @@ mod tests {
         {
             let error = text.parse::<Member>().unwrap_err().to_string();
             assert!(error.contains(why), "{error}");
+        }
+    }
+
+    #[test]
+    fn only_workers_share_a_name_and_only_within_its_prefix() {
+        let ids = ["eu", "eu-0", "eu-west-12", "europe-0", "us-eu-0"];
+        let allowed = |member: &str| {
+            let member: Member = member.parse().unwrap();
+            ids.into_iter().filter(|id| member.is_worker(&id.parse().unwrap())).collect::<Vec<_>>()
+        };
+        assert_eq!(allowed("worker/eu"), ["eu"]);
+        assert_eq!(allowed("worker/eu-*"), ["eu-0", "eu-west-12"]);
+        assert_eq!(allowed("worker/*"), ids);
+        assert!(allowed("operator/eu").is_empty());
+        for text in ["operator/*", "controller/c-*", "worker/eu*", "worker/*-0", "worker/-*", "worker/*-*"] {
+            assert!(text.parse::<Member>().is_err(), "{text}");
         }
     }
 }

@@ -108,7 +108,8 @@ impl Authority {
             params.extended_key_usages.push(ExtendedKeyUsagePurpose::ServerAuth);
         }
         let certificate = params.signed_by(&key, &self.issuer)?.pem();
-        let dir = self.dir.join(member.role.name()).join(member.name.as_str());
+        // A shell would expand `*` in the name of the folder.
+        let dir = self.dir.join(member.role.name()).join(member.name.to_string().replace('*', "all"));
         create_dir(&dir)?;
         write(&dir.join(KEY), &key.serialize_pem(), true)?;
         write(&dir.join(CERTIFICATE), &certificate, false)?;

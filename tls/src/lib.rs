@@ -28,7 +28,7 @@ mod tls_test;
 pub mod token;
 
 pub use client::Secure;
-pub use common::member::{Member, Role};
+pub use common::member::{Member, Name, Role};
 pub use credentials::{Credentials, Life, Unusable, expiry};
 pub use explain::Refused;
 pub use quota::Permit;

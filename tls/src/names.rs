@@ -2,9 +2,11 @@
 //!
 //! A certificate has the DNS name `NAME.ROLE.replisome`. Controllers also have `controller.replisome`: this is what others expect
 //! when they connect. So certificates do not depend on addresses.
+//!
+//! A wildcard must be a whole label. So `worker/PREFIX-*` is `*.PREFIX.worker.replisome`, and `worker/*` is `*.worker.replisome`.
 
 use common::ids::MemberName;
-use common::member::{Member, Role};
+use common::member::{Member, Name, Role};
 
 /// The last part of the names.
 const DOMAIN: &str = ".replisome";
@@ -14,6 +16,10 @@ pub const CONTROLLER: &str = "controller.replisome";
 
 /// The DNS names in the certificate of a member.
 pub fn names_of(Member { role, name }: &Member) -> Vec<String> {
+    let name = match name {
+        Name::Prefix(prefix) => format!("*.{prefix}"),
+        name => name.to_string(),
+    };
     let own = format!("{name}.{}{DOMAIN}", role.name());
     if *role == Role::Controller { vec![CONTROLLER.to_owned(), own] } else { vec![own] }
 }
@@ -35,11 +41,17 @@ fn find(name: &str) -> Option<Member> {
         return Some(some_controller());
     }
     let (name, role) = name.strip_suffix(DOMAIN)?.rsplit_once('.')?;
-    Some(Member { role: role.parse().ok()?, name: MemberName::new(name).ok()? })
+    let role = role.parse().ok()?;
+    let name = match (role, name.strip_prefix("*.")) {
+        (Role::Worker, Some(prefix)) => Name::Prefix(MemberName::new(prefix).ok()?),
+        (Role::Worker, None) if name == "*" => Name::Any,
+        _ => Name::One(MemberName::new(name).ok()?),
+    };
+    Some(Member { role, name })
 }
 
 fn some_controller() -> Member {
-    Member { role: Role::Controller, name: MemberName::new("controller").expect("legal") }
+    Member { role: Role::Controller, name: Name::One(MemberName::new("controller").expect("legal")) }
 }
 
 #[cfg(test)]
@@ -49,16 +61,22 @@ mod tests {
     #[test]
     fn a_certificate_names_one_member() {
         let found = |names: &[&str]| member_of(names.iter().copied()).map(|member| member.to_string());
-        for member in ["controller/1", "worker/eu.w-1_a", "operator/anna", "viewer/grafana"] {
+        for member in ["controller/1", "worker/eu.w-1_a", "worker/eu-*", "worker/*", "operator/anna", "viewer/grafana"]
+        {
             let names = names_of(&member.parse().unwrap());
             let names: Vec<&str> = names.iter().map(String::as_str).collect();
             assert_eq!(found(&names).as_deref(), Some(member));
         }
+        assert_eq!(found(&["*.eu.worker.replisome"]).as_deref(), Some("worker/eu-*"));
         assert_eq!(found(&["controller.replisome", "10.example.com"]).as_deref(), Some("controller/controller"));
         for names in [
             &["w1.worker.replisome", "w2.worker.replisome"][..],
             &["controller.replisome", "1.controller.replisome", "w1.worker.replisome"],
             &["controller.replisome", "w1.worker.replisome"],
+            &["*.operator.replisome"],
+            &["*.eu.controller.replisome"],
+            &["*.replisome"],
+            &["eu-*.worker.replisome"],
             &["w1.replisome"],
             &["worker.replisome"],
             &["w1.worker.replisome.example.com"],

@@ -13,6 +13,8 @@ use tokio::time::timeout;
 
 /// How many connections a client can have.
 const OWN_MAX: usize = 100;
+/// How many connections the workers with a shared certificate can have: two for each worker of the largest tested fleet.
+const SHARED_MAX: usize = 2_000;
 /// How many connections all clients without a certificate can have.
 const STRANGERS_MAX: usize = 200;
 /// How long a connection can stay unconfirmed.
@@ -67,7 +69,8 @@ impl Quota {
         let mut open = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         open.retain(|(_, permit)| !permit.0.is_closed());
         let is_stranger = |client: &Client| matches!(client, Client::Stranger(_));
-        make_room(&mut open, OWN_MAX, |other| *other == client).ok_or("the client has too many connections")?;
+        let limit = if matches!(&client, Client::Member(member) if member.is_shared()) { SHARED_MAX } else { OWN_MAX };
+        make_room(&mut open, limit, |other| *other == client).ok_or("the client has too many connections")?;
         let permit = Permit::default();
         if is_stranger(&client) {
             make_room(&mut open, STRANGERS_MAX, is_stranger).ok_or("too many clients with tokens are connected")?;
@@ -105,10 +108,12 @@ mod tests {
     fn a_member_with_too_many_connections_locks_out_only_itself() {
         let quota = Quota::default();
         let enter = |name: &str| quota.enter(Client::Member(name.parse().unwrap()));
-        let mut open: Vec<_> = (0..OWN_MAX).map(|_| enter("viewer/a").unwrap()).collect();
-        assert!(enter("viewer/a").is_err() && enter("viewer/b").is_ok());
-        open.pop();
-        assert!(enter("viewer/a").is_ok());
+        for (name, limit) in [("viewer/a", OWN_MAX), ("worker/eu-*", SHARED_MAX)] {
+            let mut open: Vec<_> = (0..limit).map(|_| enter(name).unwrap()).collect();
+            assert!(enter(name).is_err() && enter("viewer/b").is_ok());
+            open.pop();
+            assert!(enter(name).is_ok());
+        }
     }
 
     #[tokio::test(start_paused = true)]

@@ -27,7 +27,7 @@ pub fn read(layers: &Layers, owner: Owner<'_>) -> Result<Option<Credentials>, Fa
     };
     let is_own = match owner {
         Owner::Controller => member.role == Role::Controller,
-        Owner::Worker(id) => member.role == Role::Worker && id.is_none_or(|id| id.as_str() == member.name.as_str()),
+        Owner::Worker(id) => member.role == Role::Worker && id.is_none_or(|id| member.is_worker(id)),
     };
     let expected = match owner {
         Owner::Controller => "a controller".to_owned(),

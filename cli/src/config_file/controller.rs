@@ -80,7 +80,7 @@ impl ControllerFile {
     }
 
     fn of(layers: Layers, insecure: bool) -> Result<Self, Failure> {
-        let node_id = layers.whole(&NODE_ID, 1, u64::MAX)?;
+        let node_id = layers.whole_or_name(&NODE_ID, "the name of a pod such as \"controller-0\"", node_of_pod)?;
         let node_id = layers.needed(&NODE_ID, node_id, "1")?;
         let data_dir = data_dir(&layers)?;
         let doors = doors(&layers)?;
@@ -132,6 +132,13 @@ impl ControllerFile {
             notes: layers.notes,
         })
     }
+}
+
+/// The node id of a StatefulSet's pod. Their ordinals start at 0, node ids at 1.
+fn node_of_pod(name: &str) -> Option<u64> {
+    let (_, ordinal) = name.rsplit_once('-').filter(|(set, _)| set.contains(char::is_alphabetic))?;
+    let number: u64 = ordinal.parse().ok()?;
+    number.checked_add(1).filter(|_| number.to_string() == ordinal)
 }
 
 /// Which connections are accepted.
@@ -203,6 +210,20 @@ fn members(layers: &Layers, node_id: u64, advertise: &str) -> Result<BTreeMap<u6
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_node_id_can_be_the_name_of_a_pod() {
+        let id = |text: &str| {
+            let file = ("c.toml".to_owned(), "data-dir = 'd'\nlisten = '127.0.0.1:1'".to_owned());
+            let layers = Layers::of(Some(file), [("REPLISOME_NODE_ID".to_owned(), text.to_owned())].into_iter(), KEYS)?;
+            ControllerFile::of(layers, false).map(|file| file.node_id)
+        };
+        assert_eq!(["2", "c-0", "eu-1-controller-12"].map(|text| id(text).unwrap()), [2, 1, 13]);
+        for text in ["0", "-1", "1-2", "c", "c-", "c-01", "c-+1", "c-0.fleet", "$(POD_NAME)", "c-18446744073709551615"]
+        {
+            assert!(id(text).unwrap_err().text.contains("or the name of a pod"), "{text}");
+        }
+    }
 
     #[test]
     fn http_insecure_opens_only_the_port_for_metrics() {

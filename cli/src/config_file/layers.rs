@@ -162,14 +162,28 @@ impl Layers {
         })
     }
 
-    /// A whole number of at least `min`.
+    /// A whole number within these bounds.
     pub fn whole(&self, key: &Key, min: u64, max: u64) -> Result<Option<u64>, Failure> {
-        let form =
-            format!("a whole number from {min}{}", if max == u64::MAX { String::new() } else { format!(" to {max}") });
-        self.take_form(key, &form, |value| match value {
+        self.take_form(key, &format!("a whole number from {min} to {max}"), |value| match value {
             Value::Whole(text) | Value::Environment(text) => {
                 text.trim().parse().ok().filter(|number| (min..=max).contains(number))
             }
+            _ => None,
+        })
+    }
+
+    /// A whole number from 1, or a text that `of_name` converts to one. `names` describes these texts.
+    pub fn whole_or_name(
+        &self,
+        key: &Key,
+        names: &str,
+        of_name: fn(&str) -> Option<u64>,
+    ) -> Result<Option<u64>, Failure> {
+        let whole = |text: &str| text.trim().parse().ok().filter(|number| *number >= 1);
+        self.take_form(key, &format!("a whole number from 1, or {names}"), |value| match value {
+            Value::Whole(text) => whole(text),
+            Value::Text(text) => of_name(text),
+            Value::Environment(text) => whole(text).or_else(|| of_name(text)),
             _ => None,
         })
     }

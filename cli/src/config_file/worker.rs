@@ -5,11 +5,12 @@ use std::path::Path;
 
 use common::ids::{PoolName, WorkerId};
 use common::weight::{WEIGHT_MAX, Weight};
-use tls::Credentials;
+use tls::{Credentials, Member, Name};
 
 use super::certificates::{self, Owner, TLS};
 use super::layers::{Key, Layers, key};
 use super::listen::{self, HTTP_INSECURE, HTTP_LISTEN};
+use crate::admin::host;
 use crate::failure::Failure;
 use crate::values::{host_and_port, memory_bytes};
 
@@ -51,7 +52,7 @@ pub struct WorkerFile {
 impl WorkerFile {
     /// Loads and validates the configuration.
     pub fn load(path: Option<&Path>, insecure: bool) -> Result<Self, Failure> {
-        let layers = Layers::read(path, KEYS)?;
+        let mut layers = Layers::read(path, KEYS)?;
         let id = layers.parsed(&ID, |text| {
             WorkerId::new(text).map_err(|error| format!("a worker id consists of {}", error.rule))
         })?;
@@ -70,11 +71,20 @@ impl WorkerFile {
             return Err(layers.wrong(&HTTP_LISTEN, format_args!("{address:?} {text}")));
         }
         let credentials = certificates::read(&layers, Owner::Worker(id.as_ref()))?;
+        let id = match id {
+            Some(id) => id,
+            None => {
+                let (id, origin) = default_id(credentials.as_ref().and_then(Credentials::member), &host())
+                    .map_err(|why| layers.wrong(&ID, format_args!("is not set, and {why}: set id or REPLISOME_ID")))?;
+                layers.notes.push(format!("id is not set, so this worker is {id}, after its {origin}"));
+                id
+            }
+        };
         let lanes = layers.whole(&LANES, 1, LANES_MAX)?.unwrap_or(LANES_DEFAULT);
         let weight = layers.whole(&WEIGHT, 1, u64::from(WEIGHT_MAX))?;
         let weight = weight.map(|weight| u32::try_from(weight).expect("at most WEIGHT_MAX"));
         Ok(Self {
-            id: layers.needed(&ID, id, "\"w1\"")?,
+            id,
             controllers: layers.needed(&CONTROLLERS, controllers, "[\"127.0.0.1:7401\"]")?,
             credentials,
             http_listen,
@@ -84,5 +94,34 @@ impl WorkerFile {
             pool: pool.unwrap_or_default(),
             notes: layers.notes,
         })
+    }
+}
+
+/// The id of a worker whose configuration names none, and where it comes from.
+fn default_id(owner: Option<Member>, host: &str) -> Result<(WorkerId, &'static str), String> {
+    if let Some(Member { name: Name::One(name), .. }) = &owner {
+        return Ok((WorkerId::new(name.as_str()).expect("all names have the same rule"), "certificate"));
+    }
+    let id = WorkerId::new(host).map_err(|_| format!("the host name {host:?} is not a valid id"))?;
+    match owner.filter(|owner| !owner.is_worker(&id)) {
+        Some(owner) => Err(format!("the certificate of {owner} does not cover the host name {host:?}")),
+        None => Ok((id, "host name")),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_default_id_is_the_name_in_the_certificate_or_the_host_name() {
+        let id = |owner: Option<&str>, host| {
+            default_id(owner.map(|owner| owner.parse().unwrap()), host).map(|(id, _)| id.to_string())
+        };
+        assert_eq!(id(None, "eu-0").unwrap(), "eu-0");
+        assert_eq!(id(Some("worker/w1"), "eu-0").unwrap(), "w1");
+        assert_eq!(id(Some("worker/eu-*"), "eu-0").unwrap(), "eu-0");
+        assert!(id(Some("worker/us-*"), "eu-0").unwrap_err().contains("worker/us-* does not cover"));
+        assert!(id(None, "(none)").unwrap_err().contains("not a valid id"));
     }
 }

@@ -86,8 +86,8 @@ fn a_file_may_have_any_common_encoding() {
 #[test]
 fn a_missing_file_or_key_is_named() {
     let empty = Configured::new("worker", "");
-    empty.fails(2, &["c.toml: key id is missing", "REPLISOME_ID", "id = \"w1\""]);
-    fails(&empty.run(&[], &[]), 2, &["key id is missing", "--config", "REPLISOME_ID"]);
+    empty.fails(2, &["c.toml: key controllers is missing", "REPLISOME_CONTROLLERS", "controllers = ["]);
+    fails(&empty.run(&[], &[]), 2, &["key controllers is missing", "--config", "REPLISOME_CONTROLLERS"]);
     fails(&empty.run(&["--config", "none.toml"], &[]), 2, &["--config none.toml: can't be read"]);
     controller("data-dir = \"data\"\n", "").fails(2, &["c.toml: key data-dir is missing"]);
 }

@@ -54,7 +54,7 @@ impl Checked {
         };
         let text =
             format!("the certificate belongs to {member}, not to worker/{}: use its own certificate", hello.worker);
-        let is_own = hello.worker.as_str() == member.name.as_str();
+        let is_own = member.is_worker(&hello.worker);
         (!is_own).then_some(Refusal { kind: RefusalKind::Fatal, lease: Duration::ZERO, text })
     }
 }

@@ -1,4 +1,5 @@
-//! Reports to operators and load balancers whether this controller takes part in a fleet with a quorum.
+//! Reports to operators and load balancers whether this controller takes part in a fleet with a quorum, or is ready to
+//! create one.
 
 use std::convert::Infallible;
 
@@ -47,6 +48,8 @@ pub async fn tell(
 fn missing(standing: &Standing, is_seated: bool) -> Option<String> {
     let is_led = standing.has_quorum && standing.leader.is_some();
     match &standing.trouble {
+        // A StatefulSet or a rolling deployment may start the other members only when this one is ready.
+        Some(_) if standing.awaits_others => None,
         Some(trouble) => Some(trouble.clone()),
         None if !standing.initialized => Some("the fleet is not created yet".to_owned()),
         None if !is_led => Some("no leader with a quorum is known".to_owned()),

@@ -193,6 +193,7 @@ impl RaftNode {
             tokio::select! {
                 () = self.0.keep_standing() => {}
                 never = belong => match never {},
+                never = founding::warn_if_outgrown(&self.0) => match never {},
                 never = self.0.settle_members() => match never {},
                 never = self.0.bound_log() => match never {},
             }

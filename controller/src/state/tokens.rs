@@ -1,7 +1,7 @@
 //! Tokens, which people and scripts use instead of certificates. The table contains only their hashes.
 
 use common::ids::MemberName;
-use common::member::{Member, Role};
+use common::member::{Member, Name, Role};
 
 use super::State;
 use super::events::{EventKind, NewEvent, Stamp};
@@ -56,6 +56,6 @@ impl State {
     /// The owner of the token with this hash, if it is valid.
     pub fn owner_of_token(&self, hash: &[u8], now_ms: i64) -> Option<Member> {
         let (name, token) = self.tokens.iter().find(|(_, token)| token.hash == hash && token.expires_ms > now_ms)?;
-        Some(Member { role: token.role, name: name.clone() })
+        Some(Member { role: token.role, name: Name::One(name.clone()) })
     }
 }

@@ -22,6 +22,7 @@ mod mirror_groups;
 mod other_brokers;
 mod provenance;
 mod refused_producers;
+mod same_configuration;
 mod switch;
 mod switch_checks;
 mod target_settings;

@@ -63,7 +63,7 @@ fn farewell(node: &Inner, member: String) -> Absence {
          run: {}",
         command!("replisome controller add {} --address {}", id, address)
     );
-    Absence { why, referral: Some(member) }
+    Absence { referral: Some(member), ..Absence::because(why) }
 }
 
 impl Inner {

@@ -1,90 +1,123 @@
 //! Creates the fleet, once: the initial member with the lowest id does it when all initial members have answered that
 //! they are empty.
 //!
-//! If this member has lost its directory, it is empty too, but its peers are not, so it creates no second fleet. A node
-//! without `initial-members` creates no fleet either; it waits until a fleet adds it.
+//! If this member has lost its directory, it is empty too, but its peers are not, so it creates no second fleet. A majority of
+//! empty members would not be enough: the silent one may have the only log. A node without `initial-members` creates no fleet
+//! either; it waits until a fleet adds it.
 
 use common::command;
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::time::Duration;
 
 use proto::v1::ProbeReply;
-use tokio::time::sleep;
-use tracing::info;
+use tokio::time::{Instant, sleep};
+use tracing::{info, warn};
 
 use super::standing::Absence;
 use crate::raft::node::Inner;
 use crate::raft::storage::data_dir::lost;
-use crate::raft::types::Member;
+use crate::raft::types::{Member, Metrics};
 
 /// The interval between attempts.
 const INTERVAL: Duration = Duration::from_millis(300);
+/// After this time, initial members that do not answer are late. By then, members that start together have created their fleet,
+/// and an existing fleet has contacted this node: its elections take up to two seconds.
+const LATE_AFTER: Duration = Duration::from_secs(3);
 
 /// The result of asking the initial members.
 #[derive(PartialEq, Debug)]
 enum FoundingCheck {
+    /// All are empty.
     Found(BTreeMap<u64, Member>),
-    Trouble(String),
+    /// These do not answer, and the others are empty.
+    Silent(String),
+    /// These have a log.
+    Taken(String),
+    /// One answers with another id.
+    Crossed(String),
 }
 
 /// Waits until this node belongs to a fleet. Creates the fleet if this is the node's task.
 pub(crate) async fn found(node: &Inner) {
-    let initial = &node.settings.initial_members;
-    let founds = initial.keys().next() == Some(&node.own.node);
+    let (started, mut knows_a_fleet) = (Instant::now(), false);
     loop {
         match node.service.who(&node.asker()).await {
             Ok(own) if !own.empty => break,
-            Ok(_) if founds => {
-                node.absence.send_replace(try_to_found(node).await.map(absent));
+            Ok(_) => {
+                let absence = attempt(node, started.elapsed() >= LATE_AFTER, &mut knows_a_fleet).await;
+                node.absence.send_replace(absence);
             }
-            Ok(_) if initial.is_empty() => {
-                node.absence.send_replace(Some(absent(waits(node.own.node, &node.settings.advertise))));
-            }
-            // Another node creates the fleet, or the log has stopped, which also ends the whole node.
-            Ok(_) | Err(_) => {}
+            // The log has stopped, which also ends the whole node.
+            Err(_) => {}
         }
         sleep(INTERVAL).await;
     }
     node.absence.send_replace(None);
 }
 
-fn absent(why: String) -> Absence {
-    Absence { why, referral: None }
-}
-
-fn waits(node: u64, address: &str) -> String {
-    format!(
-        "controller {node} waits until a fleet adds it: {}; to create a new fleet instead, set initial-members",
-        command!("replisome controller add {} --address {}", node, address)
-    )
-}
-
-async fn try_to_found(node: &Inner) -> Option<String> {
-    let answers = node.ask(&node.settings.initial_members).await;
-    let members = match judge(node.own.node, &node.settings.initial_members, &answers) {
-        FoundingCheck::Found(members) => members,
-        FoundingCheck::Trouble(trouble) => return Some(trouble),
-    };
-    match node.raft.initialize(members).await {
-        Ok(()) => {
-            info!(controller = node.own.node, "fleet founded");
-            None
-        }
-        Err(error) => Some(format!("the fleet cannot be created: {error}")),
+/// Warns once if this node is the only initial member, but its fleet has grown. With an empty directory, it would ask nobody.
+pub(crate) async fn warn_if_outgrown(node: &Inner) -> Infallible {
+    let has_grown = |metrics: &Metrics| metrics.membership_config.nodes().count() > 1;
+    if node.settings.initial_members.len() == 1 && node.raft.metrics().wait_for(has_grown).await.is_ok() {
+        warn!(
+            "initial-members names only this controller, so it would create a second fleet if it lost its data directory: \
+             list all controllers there, or remove the key"
+        );
     }
+    std::future::pending().await
 }
 
-fn judge(
-    own: u64,
-    initial: &BTreeMap<u64, String>,
-    answers: &BTreeMap<u64, Result<ProbeReply, String>>,
-) -> FoundingCheck {
+/// Asks the initial members, and creates the fleet if it may. Returns why this node does not belong to a fleet yet.
+/// `knows_a_fleet` remembers any sign of an existing fleet, because its members may fall silent.
+async fn attempt(node: &Inner, is_late: bool, knows_a_fleet: &mut bool) -> Option<Absence> {
+    let (own, initial) = (node.own.node, &node.settings.initial_members);
+    let add = command!("replisome controller add {} --address {}", own, &node.settings.advertise);
+    let waits = format!("controller {own} waits until a fleet adds it: {add}");
+    let Some(&founder) = initial.keys().next() else {
+        return Some(Absence::because(format!("{waits}; to create a new fleet instead, set initial-members")));
+    };
+    let check = judge(initial, &node.ask(initial).await);
+    *knows_a_fleet |= matches!(check, FoundingCheck::Taken(_)) || node.heard.recent_mistake().is_some();
+    let awaits = |why| Some(Absence { awaits_others: is_late, ..Absence::because(why) });
+    let why = match check {
+        // The founder is probably at work.
+        _ if own != founder && !is_late => return None,
+        FoundingCheck::Crossed(why) => why,
+        FoundingCheck::Taken(taken) if own == founder => format!(
+            "this data directory is empty, but controller {taken} already has a log: controller {own} lost its directory \
+             or uses another one, so it creates no new fleet. Put the old directory back; {}. If this fleet never ran, \
+             stop all its controllers and empty their data directories",
+            lost(own)
+        ),
+        FoundingCheck::Taken(_) => waits,
+        _ if *knows_a_fleet => {
+            format!("{waits}; it has heard of an existing fleet, so it creates no new one until it restarts")
+        }
+        FoundingCheck::Silent(silent) => {
+            return awaits(format!("the fleet is created when all initial members answer; no answer from: {silent}"));
+        }
+        FoundingCheck::Found(_) if own != founder => {
+            return awaits(format!("controller {founder} creates the fleet when it reaches all initial members"));
+        }
+        FoundingCheck::Found(members) => match node.raft.initialize(members).await {
+            Ok(()) => {
+                info!(controller = own, "fleet founded");
+                return None;
+            }
+            Err(error) => format!("the fleet cannot be created: {error}"),
+        },
+    };
+    Some(Absence::because(why))
+}
+
+fn judge(initial: &BTreeMap<u64, String>, answers: &BTreeMap<u64, Result<ProbeReply, String>>) -> FoundingCheck {
     let mut members = BTreeMap::new();
     let (mut silent, mut taken) = (Vec::new(), Vec::new());
     for (id, address) in initial {
         match answers.get(id) {
             Some(Ok(reply)) if reply.node != *id => {
-                return FoundingCheck::Trouble(format!(
+                return FoundingCheck::Crossed(format!(
                     "{address} answers as controller {}, but initial-members lists it as {id}: correct initial-members",
                     reply.node
                 ));
@@ -98,18 +131,9 @@ fn judge(
         }
     }
     if !taken.is_empty() {
-        FoundingCheck::Trouble(format!(
-            "this data directory is empty, but controller {} already has a log: controller {own} lost its directory or \
-             uses another one, so it creates no new fleet. Put the old directory back; {}. If this fleet never ran, \
-             empty the data directories of all its controllers",
-            taken.join(", "),
-            lost(own)
-        ))
+        FoundingCheck::Taken(taken.join(", "))
     } else if !silent.is_empty() {
-        FoundingCheck::Trouble(format!(
-            "the fleet is created when all initial members answer; no answer from: {}",
-            silent.join(", ")
-        ))
+        FoundingCheck::Silent(silent.join(", "))
     } else {
         FoundingCheck::Found(members)
     }
@@ -128,7 +152,7 @@ mod tests {
     }
 
     fn check(of: [(u64, Result<ProbeReply, String>); 3]) -> FoundingCheck {
-        judge(1, &initial(), &BTreeMap::from(of))
+        judge(&initial(), &BTreeMap::from(of))
     }
 
     #[test]
@@ -138,16 +162,16 @@ mod tests {
         assert_eq!(all, FoundingCheck::Found(BTreeMap::from([1, 2, 3].map(member))));
 
         let silent = check([(1, Ok(empty(1))), (2, Err("refused".into())), (3, Ok(empty(3)))]);
-        assert!(matches!(silent, FoundingCheck::Trouble(text) if text.contains("2 (host:2): refused")));
+        assert_eq!(silent, FoundingCheck::Silent("2 (host:2): refused".into()));
 
         let taken = ProbeReply { empty: false, ..empty(3) };
         let lost = check([(1, Ok(empty(1))), (2, Err("refused".into())), (3, Ok(taken))]);
-        assert!(matches!(lost, FoundingCheck::Trouble(text) if text.contains("controller 1 lost its directory")));
+        assert_eq!(lost, FoundingCheck::Taken("3 (host:3)".into()));
     }
 
     #[test]
     fn a_wrong_address_of_an_initial_member_is_reported() {
         let crossed = check([(1, Ok(empty(1))), (2, Ok(empty(3))), (3, Ok(empty(3)))]);
-        assert!(matches!(crossed, FoundingCheck::Trouble(text) if text.contains("host:2 answers as controller 3")));
+        assert!(matches!(crossed, FoundingCheck::Crossed(text) if text.contains("host:2 answers as controller 3")));
     }
 }

@@ -21,6 +21,8 @@ pub struct Standing {
     pub trouble: Option<String>,
     /// The address of a member, if this node was removed. Clients should connect there instead.
     pub referral: Option<String>,
+    /// Whether its only trouble is that other initial members of a new fleet are late.
+    pub awaits_others: bool,
 }
 
 /// Why a node does not belong to a fleet.
@@ -30,6 +32,14 @@ pub(crate) struct Absence {
     pub why: String,
     /// The address of the member that reported the removal.
     pub referral: Option<String>,
+    /// Whether the reason is that other initial members are late.
+    pub awaits_others: bool,
+}
+
+impl Absence {
+    pub fn because(why: String) -> Self {
+        Self { why, ..Self::default() }
+    }
 }
 
 /// The status of a member.
@@ -85,7 +95,8 @@ pub(crate) fn judge(
         if leads.is_some() { Some(metrics.id) } else { heard.filter(|id| metrics.current_leader == Some(*id)) };
     let address = |id| metrics.membership_config.membership().get_node(&id).map(|member| member.address.clone());
     let leader = leader.and_then(|id| Some((id, address(id)?)));
-    let (trouble, referral) = absence.map(|Absence { why, referral }| (why, referral)).unzip();
+    let awaits_others = stopped.is_none() && absence.as_ref().is_some_and(|absence| absence.awaits_others);
+    let (trouble, referral) = absence.map(|Absence { why, referral, .. }| (why, referral)).unzip();
     Standing {
         leads,
         has_quorum: leader.is_some(),
@@ -93,6 +104,7 @@ pub(crate) fn judge(
         initialized: metrics.last_applied.is_some(),
         trouble: stopped.map(|fatal| format!("the log has stopped: {fatal}; restart the controller")).or(trouble),
         referral: referral.flatten(),
+        awaits_others,
     }
 }
 

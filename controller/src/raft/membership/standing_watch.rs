@@ -60,10 +60,10 @@ impl Inner {
 
     /// Why this node cannot take part.
     fn absence(&self) -> Option<Absence> {
-        let mistaken = self.heard.recent_mistake().map(|known| {
-            let why = mistaken_for(self.own.node, &known, &self.own.store);
-            Absence { why, referral: None }
-        });
+        let mistaken = self
+            .heard
+            .recent_mistake()
+            .map(|known| Absence::because(mistaken_for(self.own.node, &known, &self.own.store)));
         mistaken.or_else(|| self.absence.borrow().clone())
     }
 }

@@ -100,7 +100,7 @@ impl Members {
             Err(why) => {
                 return refused(format!(
                     "no controller answers at {address} ({why}): start controller {id} there, with an empty data \
-                     directory and without initial-members"
+                     directory"
                 ));
             }
         };
@@ -245,7 +245,7 @@ mod tests {
         let three = members(&[1, 2, 3], &[]);
         refused(
             add(&three, Err("connection refused".into())),
-            &["host:4", "connection refused", "without initial-members"],
+            &["host:4", "connection refused", "an empty data directory"],
         );
         refused(add(&three, Ok(empty(5))), &["controller 5 answers at host:4"]);
         refused(add(&three, Ok(reply(4))), &["already has a log", "empty its data directory"]);
