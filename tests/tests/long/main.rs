@@ -3,6 +3,7 @@
 
 mod backlogs;
 mod kafka_streams;
+mod kubernetes;
 mod many_groups;
 mod many_topics;
 mod memory;

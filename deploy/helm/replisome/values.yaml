@@ -1,0 +1,124 @@
+# docs/kubernetes.md explains how to install and operate the chart.
+
+# The start of all names. Default: RELEASE-replisome, or RELEASE if that contains "replisome". Never change it after the install.
+fullnameOverride: ""
+
+image:
+  # An image that was built from deploy/Dockerfile.
+  repository: replisome
+  # Default: the appVersion of the chart.
+  tag: ""
+  pullPolicy: IfNotPresent
+  pullSecrets: []
+
+tls:
+  # Existing Secrets with ca.crt, tls.crt and tls.key. Default: NAME-controller-tls, NAME-worker-tls and NAME-operator-tls.
+  secrets:
+    controller: ""
+    worker: ""
+    operator: ""
+  certManager:
+    # Let cert-manager create these Secrets.
+    enabled: false
+    # Default: an authority for this fleet alone. Whoever can get a certificate from the issuer can control the fleet.
+    issuerRef: {}
+    duration: 2160h
+  # Use no TLS. Each pod that can reach a controller can then control the fleet and read the secrets of the Kafka clusters.
+  insecure: false
+  # Also accept connections without TLS, while a fleet moves from `insecure` to TLS.
+  upgrade: false
+
+controller:
+  # 1, 3 or 5. A later change needs `replisome controller add` or `remove`.
+  replicas: 3
+  storage:
+    size: 1Gi
+    # Default: the default class of the cluster.
+    className: ""
+    # The data directory in the volume. Change it only to restore a backup.
+    directory: data
+  resources:
+    requests: {cpu: 100m, memory: 512Mi}
+    limits: {memory: 512Mi}
+  # More variables, such as REPLISOME_TIMING_LEASE.
+  env: []
+  podLabels: {}
+  podAnnotations: {}
+  priorityClassName: ""
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
+  # Default: over nodes and zones, as far as possible.
+  topologySpreadConstraints: []
+
+# The workers of the pool "default".
+worker:
+  replicas: 3
+  lanes: 2
+  memoryPerRouteMiB: 96
+  # The memory of a pod is maxRoutes * memoryPerRouteMiB, and 160 MiB for the process with up to 10,000 partitions.
+  # A value for memory in `resources` replaces it.
+  maxRoutes: 4
+  resources:
+    requests: {cpu: 500m}
+  env: []
+  podLabels: {}
+  podAnnotations: {}
+  priorityClassName: ""
+  nodeSelector: {}
+  tolerations: []
+  affinity: {}
+  topologySpreadConstraints: []
+
+# More pools. Each has the values of `worker`, except those that it sets.
+#   billing: {replicas: 2, lanes: 4}
+pools: {}
+
+# Kafka clusters with their client properties. A value can be a key of a Secret.
+#   west:
+#     bootstrap.servers: west-kafka:9093
+#     sasl.password: {secretKeyRef: {name: west, key: password}}
+clusters: {}
+
+# Routes, with the keys of a file for `replisome apply`.
+#   west-east: {source: west, target: east, include: ["orders.*"]}
+routes: {}
+
+# The Job that applies `clusters` and `routes` after each install, upgrade and rollback. It runs on the nodes for controllers.
+apply:
+  # Remove clusters, routes and topics that the values do not name, and the stored offsets of these routes.
+  prune: false
+  resources:
+    requests: {cpu: 50m, memory: 128Mi}
+    limits: {memory: 128Mi}
+  podLabels: {}
+  podAnnotations: {}
+
+# A ServiceMonitor for the Prometheus Operator.
+serviceMonitor:
+  enabled: false
+  interval: 15s
+  labels: {}
+
+# text or json.
+logFormat: text
+# The domain of the cluster. It is part of the controllers' addresses, so never change it after the install.
+clusterDomain: cluster.local
+# "[::]" in a cluster with IPv6.
+listenHost: 0.0.0.0
+
+# For controllers and workers, such as files for ${file:PATH} that are not in Secrets.
+extraVolumes: []
+extraVolumeMounts: []
+
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 7400
+  runAsGroup: 7400
+  fsGroup: 7400
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile: {type: RuntimeDefault}
+securityContext:
+  allowPrivilegeEscalation: false
+  readOnlyRootFilesystem: true
+  capabilities: {drop: [ALL]}
