@@ -35,11 +35,9 @@ enum Verb {
     #[command(visible_alias = "ls")]
     List,
     /// Add a controller to the fleet; it is a learner until it has caught up, then a voter
-    #[command(
-        after_help = "Start the new controller first, with an empty data directory and without initial-members in its \
-        configuration. It waits until you add it, then receives the fleet's data from the leader.\n\nExample:\n  \
-        replisome controller add 4 --address 10.0.0.4:7401"
-    )]
+    #[command(after_help = "Start the new controller first, with an empty data directory. It waits until you add it, \
+        then receives the fleet's data from the leader.\n\nExample:\n  \
+        replisome controller add 4 --address 10.0.0.4:7401")]
     Add {
         /// The controller's node-id
         #[arg(value_parser = clap::value_parser!(u64).range(1..))]

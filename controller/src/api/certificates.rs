@@ -1,9 +1,10 @@
 //! When the certificates of connected workers expire, for `status`.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::SystemTime;
 
+use common::command;
 use proto::v1::Problem;
 use tls::{Life, Member, Peer, Who};
 
@@ -33,11 +34,12 @@ impl Certificates {
     pub fn problems(&self, now: SystemTime) -> Vec<Problem> {
         let problem = |(member, life): &(Member, Life)| {
             let what = format!("the certificate of {member} {}", tls::expiry(*life, now)?);
-            let remedy =
-                format!("replace tls.crt and tls.key there, for example with: `replisome tls issue DIR {member}`");
+            let issue = command!("replisome tls issue DIR {}", member);
+            let remedy = format!("replace tls.crt and tls.key there, for example with: {issue}");
             Some(Problem { what, remedy })
         };
-        self.all().values().filter_map(problem).collect()
+        // Workers can share a certificate.
+        BTreeSet::from_iter(self.all().values()).into_iter().filter_map(problem).collect()
     }
 
     fn all(&self) -> MutexGuard<'_, All> {
@@ -66,11 +68,12 @@ mod tests {
         };
         let certificates = Certificates::default();
         let _new = certificates.note(Some(&peer("worker/w1", 60)));
-        let old = certificates.note(Some(&peer("worker/w2", 3)));
+        let old = [(); 2].map(|()| certificates.note(Some(&peer("worker/eu-*", 3))));
         assert!(certificates.note(Some(&Peer::new(None, Who::Anyone))).is_none());
         let problems = certificates.problems(now);
         assert_eq!(problems.len(), 1);
-        assert_eq!(problems[0].what, "the certificate of worker/w2 expires in 3 days");
+        assert_eq!(problems[0].what, "the certificate of worker/eu-* expires in 3 days");
+        assert!(problems[0].remedy.contains("DIR 'worker/eu-*'"), "{}", problems[0].remedy);
         drop(old);
         assert!(certificates.problems(now).is_empty());
     }

@@ -103,7 +103,9 @@ impl<'a> Release<'a> {
         let status = self.cluster.until("the fleet is healthy", |node| {
             let is_ready = members(node).iter().all(|name| node.ready(name).is_some());
             let status = is_ready.then(|| cli(node, &self.tls, "status -o json")).filter(|it| it.code == 0)?.json();
-            (status["led"] == true && status["problems"] == json!([])).then_some(status)
+            // etcd and the brokers share the disk.
+            let is_about_the_disk = |problem: &Value| problem.to_string().contains("syncs writes slowly");
+            (status["led"] == true && api::items(&status["problems"]).iter().all(is_about_the_disk)).then_some(status)
         });
         let before = self.flow.counts();
         self.cluster.until("records arrive in each partition", |_| {
