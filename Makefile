@@ -20,7 +20,7 @@ demo: ## run a fleet on embedded brokers, without Docker or Java
 	@test -e "$$(tools/target-directory.sh)/debug/replisome" \
 	  || echo "building replisome; the first build takes about 7 minutes on two cores"
 	@tools/cargo.sh build --bin replisome
-	@"$$(tools/target-directory.sh)/debug/replisome" demo
+	@"$$(tools/target-directory.sh)/debug/replisome" demo $(ARGS)
 
 install: ## install an optimised replisome into ~/.cargo/bin
 	@tools/setup.sh build

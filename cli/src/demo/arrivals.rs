@@ -86,7 +86,8 @@ impl Arrivals {
         if self.thread.as_ref().is_some_and(JoinHandle::is_finished) { self.stop() } else { Ok(()) }
     }
 
-    fn stop(&mut self) -> Result<(), Failure> {
+    /// Stops measuring. Returns the error of the reader, even if it has stopped before.
+    pub fn stop(&mut self) -> Result<(), Failure> {
         self.shared.stop.store(true, Ordering::Relaxed);
         let ended = self.thread.take().map_or(Ok(Ok(())), JoinHandle::join);
         Ok(ended.map_err(|_| Failure::failed("the consumer of the target panicked"))??)

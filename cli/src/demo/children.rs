@@ -7,6 +7,8 @@ use std::fs::{self, File};
 use std::path::{Path, PathBuf};
 use std::process::{Child, ExitStatus};
 
+use serde::Serialize;
+
 use super::guard::Guard;
 use crate::failure::Failure;
 
@@ -23,9 +25,21 @@ pub struct Children {
 
 struct Node {
     name: String,
+    args: Vec<String>,
     process: Child,
     log: PathBuf,
     killed: bool,
+}
+
+/// A child in JSON output.
+#[derive(Serialize)]
+pub struct Process {
+    pub name: String,
+    /// `controller`, `worker` or `console`.
+    role: String,
+    pid: u32,
+    /// The arguments of `replisome` that start it.
+    pub args: Vec<String>,
 }
 
 impl Children {
@@ -47,13 +61,42 @@ impl Children {
 
     /// Starts a process that runs in the background.
     pub fn start(&self, name: &str, args: &[&str]) -> Result<(), Failure> {
-        let log = self.path(&format!("{name}.log"));
+        let log = self.log(name);
         let file = File::create(&log).and_then(|file| Ok((file.try_clone()?, file)));
         let (stdout, stderr) = file.map_err(|error| cannot("write", &log, &error))?;
         let process = self.guard.command(args).stdout(stdout).stderr(stderr).spawn();
         let process = process.map_err(|error| Failure::failed(format!("can't start {name}: {error}")))?;
-        self.all.borrow_mut().push(Node { name: name.to_owned(), process, log, killed: false });
+        let args = args.iter().map(|arg| (*arg).to_owned()).collect();
+        self.all.borrow_mut().push(Node { name: name.to_owned(), args, process, log, killed: false });
         Ok(())
+    }
+
+    /// Starts each child again that was killed.
+    pub fn restart_killed(&self) -> Result<(), Failure> {
+        let killed: Vec<Node> = self.all.borrow_mut().extract_if(.., |node| node.killed).collect();
+        killed
+            .iter()
+            .try_for_each(|node| self.start(&node.name, &node.args.iter().map(String::as_str).collect::<Vec<_>>()))
+    }
+
+    /// The children that were not killed.
+    pub fn running(&self) -> Vec<Process> {
+        self.all.borrow().iter().filter(|node| !node.killed).map(Node::describe).collect()
+    }
+
+    /// Forgets the children that have ended, and returns them.
+    pub fn newly_ended(&self) -> Vec<Process> {
+        let has_ended = |node: &mut Node| matches!(node.process.try_wait(), Ok(Some(_)));
+        self.all.borrow_mut().extract_if(.., has_ended).map(|node| node.describe()).collect()
+    }
+
+    /// What the child with this name has printed so far.
+    pub fn output(&self, name: &str) -> String {
+        fs::read_to_string(self.log(name)).unwrap_or_default()
+    }
+
+    fn log(&self, name: &str) -> PathBuf {
+        self.path(&format!("{name}.log"))
     }
 
     /// Runs a process to its end and returns its output. An error contains its last log lines.
@@ -110,6 +153,11 @@ impl Children {
 }
 
 impl Node {
+    fn describe(&self) -> Process {
+        let role = self.args.first().cloned().unwrap_or_default();
+        Process { name: self.name.clone(), role, pid: self.process.id(), args: self.args.clone() }
+    }
+
     fn ended(&self, status: ExitStatus) -> Failure {
         Failure::failed(format!("{} ended ({status}); its last log lines:", self.name))
             .with_lines(self.last_lines(LINES_OF_ONE))

@@ -14,13 +14,16 @@ use crate::failure::Failure;
 
 pub const CONTROLLERS: u64 = 3;
 pub const WORKERS: u64 = 3;
+/// The process name of the console.
+const CONSOLE: &str = "console";
 
 /// Below the range for outgoing connections, so that no connection takes a port before its controller does.
 const PORTS: std::ops::Range<u16> = 20_000..32_000;
 
 pub struct Fleet {
     pub children: Children,
-    addresses: String,
+    /// The addresses of the controllers, as `--controllers` takes them.
+    pub addresses: String,
 }
 
 /// The owner of a partition.
@@ -71,6 +74,28 @@ impl Fleet {
             children.start(&name, &["worker", "run", "--config", &file.display().to_string()])?;
         }
         Ok(Self { children, addresses: addresses.join(",") })
+    }
+
+    /// Starts the console on a free port.
+    pub fn start_console(&self) -> Result<(), Failure> {
+        self.children.start(CONSOLE, &["console", "--controllers", &self.addresses])
+    }
+
+    /// The URL of the console, once it has printed it.
+    pub fn console_address(&self) -> Option<String> {
+        let output = self.children.output(CONSOLE);
+        let line = output.split_inclusive('\n').find(|line| line.starts_with("http://"))?;
+        line.strip_suffix('\n').map(str::to_owned)
+    }
+
+    /// The engine of the only route.
+    pub async fn engine(&self) -> Result<String, Failure> {
+        #[derive(Deserialize)]
+        struct Route {
+            engine: String,
+        }
+        let route = self.list::<Route>("route").await?.pop();
+        route.map(|route| route.engine).ok_or_else(|| Failure::failed("the route of the demo was removed"))
     }
 
     /// Runs a `replisome` command for this fleet.

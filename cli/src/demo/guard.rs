@@ -9,6 +9,7 @@
 //! the guard removes them.
 
 use std::io::{self, BufRead, BufReader, Write};
+use std::os::unix::fs::PermissionsExt;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, ChildStdin, Command, Stdio};
@@ -89,7 +90,10 @@ pub fn stand() -> Result<(), Failure> {
     setpgid(None, None).map_err(|error| failed(error.into()))?;
     // Ignore signals to all processes with this name, because the guard must still clean up.
     let _deaf = Signals::listen()?;
-    let directory = tempfile::Builder::new().prefix("replisome-demo-").tempdir().map_err(failed)?.keep();
+    // The log of the console contains its secret.
+    let private = fs::Permissions::from_mode(0o700);
+    let directory =
+        tempfile::Builder::new().prefix("replisome-demo-").permissions(private).tempdir().map_err(failed)?.keep();
     let answer = writeln!(io::stdout(), "{}", directory.display()).and_then(|()| io::stdout().flush());
     let held = answer.and_then(|()| io::copy(&mut io::stdin(), &mut io::sink()));
     let removed = remove(&directory);

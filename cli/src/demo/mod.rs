@@ -5,6 +5,7 @@
 //!                                                    (processes of this binary)
 //! script: add a route, add a topic, kill -9 a worker, kill -9 the leader, drain ─> audit ─> verdict: checks each claim
 //! stage: queries the fleet and draws the page                  guard: ends all processes, removes all files
+//! keep: with --keep, leaves the fleet to the user until Ctrl-C
 //! ```
 //!
 //! The demo runs the embedded clusters in this thread, and owns the processes and a directory of temporary files. All
@@ -16,6 +17,7 @@ mod audit;
 mod children;
 mod fleet;
 mod guard;
+mod keep;
 mod page;
 mod producer;
 mod rates;
@@ -25,19 +27,43 @@ mod script;
 mod stage;
 mod verdict;
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
+use serde::Serialize;
+
+use crate::admin::Format;
 use crate::daemon::signals::{Signals, unless_signal};
 use crate::failure::Failure;
-use screen::{Line, Style};
+use crate::output;
+use children::Process;
+use screen::{Line, Screen, Style};
 use stage::Stage;
+use verdict::Claim;
 
 /// The flags of `replisome demo`.
 #[derive(clap::Args)]
 pub struct DemoArgs {
+    /// Afterwards, leave the fleet, its load and the console running until Ctrl-C
+    #[arg(long)]
+    keep: bool,
+    /// Output format; json prints the results and the addresses as one line, and everything else to stderr
+    #[arg(long, short, value_enum, value_name = "table|json", default_value = "table", hide_possible_values = true)]
+    output: Format,
     /// Run the process that cleans up after a demo; the demo starts it itself
     #[arg(long, hide = true)]
     guard: bool,
+}
+
+/// The result in JSON output.
+#[derive(Serialize)]
+struct Report<'a> {
+    console: &'a str,
+    controllers: &'a str,
+    route: &'a str,
+    clusters: BTreeMap<&'a str, String>,
+    processes: Vec<Process>,
+    claims: &'a [Claim],
 }
 
 /// Runs the demo. Fails if one of its claims is wrong.
@@ -46,51 +72,60 @@ pub fn run(args: &DemoArgs) -> Result<(), Failure> {
         .enable_all()
         .build()
         .map_err(|error| Failure::failed(format!("can't start: {error}")))?;
-    let outcome = runtime.block_on(async {
-        if args.guard {
-            return guard::stand();
-        }
-        let mut signals = Signals::listen()?;
-        let interrupted = |_| Err(Failure::failed("interrupted; nothing is left behind"));
-        unless_signal(show(), &mut signals).await.unwrap_or_else(interrupted)
-    });
+    let outcome = runtime.block_on(async { if args.guard { guard::stand() } else { demo(args).await } });
     // A command that is still running was killed with the other processes.
     runtime.shutdown_background();
     outcome
 }
 
-/// Runs the demo. Dropping this future also stops everything that it started.
-async fn show() -> Result<(), Failure> {
-    let stage = Stage::set()?;
-    let found = tokio::select! {
-        found = script::play(&stage) => found,
-        failure = stage.watch() => Err(failure),
-    };
-    stage.leave();
-    let found = found?;
-    stage.print(&Line::new(Style::Plain, ""))?;
-    for line in verdict::table(&found.audit) {
-        stage.print(&line)?;
+async fn demo(args: &DemoArgs) -> Result<(), Failure> {
+    let mut signals = Signals::listen()?;
+    // Its drop stops everything that the demo has started.
+    let stage = Stage::set(Screen::new(args.output))?;
+    let interrupted = |_| Err(Failure::failed("interrupted; nothing is left behind"));
+    let claims = unless_signal(show(&stage, args), &mut signals).await.unwrap_or_else(interrupted)?;
+    if args.keep
+        && let Ok(Err(failure)) = unless_signal(keep::watch(&stage), &mut signals).await
+    {
+        return Err(failure);
     }
-    stage.print(&Line::new(Style::Plain, ""))?;
-    let claims = verdict::claims(&found);
-    for claim in &claims {
-        stage.print(&claim.line())?;
-    }
-    conclude(claims.iter().filter(|claim| !claim.holds).count(), stage)
-}
-
-/// Prints the final result after everything has stopped.
-fn conclude(untrue: usize, stage: Stage) -> Result<(), Failure> {
-    let elapsed = stage.elapsed();
+    let elapsed = round(stage.elapsed());
     drop(stage);
+    let untrue = claims.iter().filter(|claim| !claim.holds).count();
     if untrue > 0 {
         return Err(Failure::failed(format!("{untrue} of these claims are wrong{}", busy())));
     }
-    crate::output::result(format_args!(
-        "\nall claims are true after {} s; no process and no file is left",
-        round(elapsed)
-    ))
+    let end = if args.keep { "stopped".to_owned() } else { format!("all claims are true after {elapsed} s") };
+    Screen::new(args.output).print(&Line::new(Style::Plain, format!("\n{end}; no process and no file is left")))
+}
+
+/// Runs the script and prints its results.
+async fn show(stage: &Stage, args: &DemoArgs) -> Result<Vec<Claim>, Failure> {
+    let played = tokio::select! {
+        played = script::play(stage) => played,
+        failure = stage.watch() => Err(failure),
+    };
+    stage.leave();
+    let (found, console) = played?;
+    let (claims, blank) = (verdict::claims(&found), || Line::new(Style::Plain, ""));
+    let table = [vec![blank()], verdict::table(&found.audit), vec![blank()]].concat();
+    table.into_iter().chain(claims.iter().map(Claim::line)).try_for_each(|line| stage.print(&line))?;
+    if args.keep {
+        keep::prepare(stage).await?;
+        keep::hints(stage, &console).iter().try_for_each(|line| stage.print(line))?;
+    }
+    if args.output == Format::Json {
+        let report = Report {
+            console: &console,
+            controllers: &stage.fleet.addresses,
+            route: scene::ROUTE,
+            clusters: stage.scene.addresses().into(),
+            processes: stage.fleet.children.running(),
+            claims: &claims,
+        };
+        output::result(serde_json::to_string(&report).expect("the report is plain data"))?;
+    }
+    Ok(claims)
 }
 
 /// A hint for machines that are too busy for the demo.

@@ -179,7 +179,7 @@ mod tests {
             elapsed: Duration::from_secs(40),
             controllers: [1, 2, 3].map(controller).into(),
             workers: ["w1", "w2", "w3"].map(worker).into(),
-            topics: ["orders", "payments", "clicks"].map(topic).into(),
+            topics: ["orders", "payments", "invoices", "clicks"].map(topic).into(),
             steps: vec![step; 8],
         };
         let lines = page.lines();

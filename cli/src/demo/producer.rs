@@ -13,14 +13,23 @@ use tokio::time::Instant;
 use super::scene::{self, Scene};
 use crate::failure::Failure;
 
-/// Records per second and partition. An embedded broker stores 5 MiB per partition: with 130 bytes per record, that is
-/// enough for 130 s.
-pub const RECORDS_PER_SECOND: u32 = 300;
+/// The pace of the script. An embedded broker stores 5 MiB per partition, which is enough for three minutes.
+pub const BRISK: Pace = Pace { records_per_second: 200, interval: Duration::from_millis(100) };
+/// The pace of a fleet that is kept. A route can be paused for a quarter of an hour before the source drops its records.
+pub const GENTLE: Pace = Pace { records_per_second: 40, interval: Duration::from_millis(200) };
 /// The size of each value in bytes.
 const RECORD_BYTES: usize = 100;
-/// The interval between writes, and the time for collecting a batch. An embedded broker serves one batch per partition
-/// at a time, and scans all batches to find it.
-const PACE: Duration = Duration::from_millis(20);
+
+/// How fast each partition is written.
+#[derive(Clone, Copy)]
+pub struct Pace {
+    pub records_per_second: u32,
+    /// The interval between writes. An embedded broker serves one batch per partition at a time, and scans all batches to find it.
+    interval: Duration,
+}
+
+/// How long the producer collects a batch.
+const LINGER: Duration = Duration::from_millis(20);
 
 /// A running producer. Dropping it stops it.
 pub struct Producer {
@@ -37,12 +46,12 @@ struct Shared {
 
 impl Producer {
     /// Starts to write to all partitions of the source.
-    pub fn start(scene: &Scene) -> Result<Self, Failure> {
-        let writer = scene.writer(PACE)?;
+    pub fn start(scene: &Scene, pace: Pace) -> Result<Self, Failure> {
+        let writer = scene.writer(LINGER)?;
         let shared = Arc::new(Shared::default());
         let thread = thread::spawn({
             let shared = Arc::clone(&shared);
-            move || produce(writer, &scene::partitions(), &shared)
+            move || produce(writer, &scene::partitions(), pace, &shared)
         });
         Ok(Self { shared, thread: Some(thread) })
     }
@@ -72,10 +81,10 @@ impl Drop for Producer {
     }
 }
 
-fn produce(writer: PlainWriter, partitions: &[TopicPartition], shared: &Shared) -> Result<(), Error> {
+fn produce(writer: PlainWriter, partitions: &[TopicPartition], pace: Pace, shared: &Shared) -> Result<(), Error> {
     let (started, mut random) = (Instant::now(), 0x9E37_79B9_7F4A_7C15_u64);
     while !shared.stop.load(Ordering::Relaxed) {
-        let due = started.elapsed().as_millis() * u128::from(RECORDS_PER_SECOND) / 1_000;
+        let due = started.elapsed().as_millis() * u128::from(pace.records_per_second) / 1_000;
         for number in shared.records.load(Ordering::Relaxed)..u64::try_from(due).unwrap_or(u64::MAX) {
             let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
             let timestamp_ms = i64::try_from(since_epoch.as_millis()).unwrap_or(0);
@@ -85,7 +94,7 @@ fn produce(writer: PlainWriter, partitions: &[TopicPartition], shared: &Shared) 
             }
             shared.records.store(number + 1, Ordering::Relaxed);
         }
-        thread::sleep(PACE);
+        thread::sleep(pace.interval);
     }
     writer.finish()
 }

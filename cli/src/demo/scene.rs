@@ -12,9 +12,9 @@ pub const TARGET: &str = "east";
 pub const ROUTE: &str = "west-east";
 
 /// Topics that match the route's filter, with their partition counts.
-pub const FILTERED: [(&str, u32); 2] = [("orders", 12), ("payments", 6)];
+pub const FILTERED: [(&str, u32); 3] = [("orders", 12), ("payments", 6), ("invoices", 6)];
 /// The topic that is added by name.
-pub const ADDED: (&str, u32) = ("clicks", 6);
+pub const ADDED: (&str, u32) = ("clicks", 12);
 
 /// Both clusters. They must stay on the thread that created them.
 pub struct Scene {

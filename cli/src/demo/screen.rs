@@ -3,12 +3,11 @@
 //! Never changes the terminal's mode, because a killed demo could not restore it.
 
 use std::fmt::Write as _;
-use std::io::{self, IsTerminal, Write};
+use std::io::{self, Write};
 
-use rustix::termios::tcgetwinsize;
-
+use crate::admin::Format;
 use crate::failure::Failure;
-use crate::output;
+use crate::output::{self, live};
 
 /// The style of a line.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -45,8 +44,10 @@ impl Line {
     }
 }
 
-/// Standard output.
+/// The output for people.
 pub struct Screen {
+    /// With JSON on stdout, the lines go to stderr.
+    format: Format,
     is_live: bool,
     colour: bool,
     /// The number of lines of the page above the cursor.
@@ -55,9 +56,9 @@ pub struct Screen {
 
 impl Screen {
     /// Detects the capabilities of stdout.
-    pub fn new() -> Self {
-        let is_dumb = std::env::var_os("TERM").is_some_and(|term| term == "dumb");
-        Self { is_live: io::stdout().is_terminal() && !is_dumb, colour: output::stdout_takes_colour(), shown: 0 }
+    pub fn new(format: Format) -> Self {
+        let is_live = format == Format::Table && output::stdout_is_terminal();
+        Self { format, is_live, colour: is_live && output::stdout_takes_colour(), shown: 0 }
     }
 
     /// Whether the page can be updated in place.
@@ -67,7 +68,7 @@ impl Screen {
 
     /// Replaces the page. Cuts off what does not fit, on the right and at the top.
     pub fn show(&mut self, page: &[Line]) {
-        let room = size().0.saturating_sub(1);
+        let room = live::size(io::stdout()).0.saturating_sub(1);
         self.rewrite(&page[page.len().saturating_sub(room)..]);
     }
 
@@ -78,7 +79,7 @@ impl Screen {
     }
 
     fn rewrite(&mut self, page: &[Line]) {
-        let (rows, columns) = size();
+        let (rows, columns) = live::size(io::stdout());
         let mut frame = String::new();
         if self.shown > 0 {
             // A terminal that became smaller has lost the upper lines.
@@ -94,17 +95,19 @@ impl Screen {
         let _ = io::stdout().flush();
     }
 
-    /// Prints a permanent line.
-    pub fn print(&self, line: &Line) -> Result<(), Failure> {
-        output::verbatim(&line.written(usize::MAX, self.colour))
+    /// Prints a permanent line. It replaces the page, which continues below it.
+    pub fn print(&mut self, line: &Line) -> Result<(), Failure> {
+        if self.shown > 0 {
+            self.rewrite(&[]);
+        }
+        match self.format {
+            Format::Table => output::verbatim(&line.written(usize::MAX, self.colour)),
+            Format::Json => {
+                line.text.split('\n').for_each(output::note);
+                Ok(())
+            }
+        }
     }
-}
-
-/// The rows and columns of the terminal.
-fn size() -> (usize, usize) {
-    let size = tcgetwinsize(io::stdout()).map_or((0, 0), |size| (size.ws_row.into(), size.ws_col.into()));
-    // If the size is unknown, assume the smallest usual one.
-    if size.0 == 0 || size.1 == 0 { (24, 80) } else { size }
 }
 
 #[cfg(test)]

@@ -7,8 +7,9 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::audit::{Audit, audit};
 use super::fleet::{CONTROLLERS, WORKERS, controller_name, worker_name};
-use super::producer::RECORDS_PER_SECOND;
+use super::producer::BRISK;
 use super::scene::{self, ADDED, FILTERED, ROUTE, SOURCE, TARGET};
+use super::screen::{Line, Style};
 use super::stage::Stage;
 use super::verdict::{Found, LeaderKilled, Owners, Silences, WorkerKilled};
 use crate::failure::Failure;
@@ -22,18 +23,20 @@ const SHOWN: Duration = Duration::from_secs(4);
 /// expired.
 const WATCHED: Duration = Duration::from_secs(10);
 /// The greatest lag of a partition that is copied as fast as it is written: the records of one second.
-const LAG_MAX: u64 = RECORDS_PER_SECOND as u64;
+const LAG_MAX: u64 = BRISK.records_per_second as u64;
 
-/// Runs all steps and returns the measurements.
-pub async fn play(stage: &Stage) -> Result<Found, Failure> {
+/// Runs all steps and returns the measurements, and the address of the console.
+pub async fn play(stage: &Stage) -> Result<(Found, String), Failure> {
     begin_fleet(stage).await?;
+    let console = open_console(stage).await?;
     add_route(stage).await?;
+    let engine = stage.fleet.engine().await?;
     add_topic(stage).await?;
     let calm = be_calm(stage).await?;
     let worker = kill_worker(stage).await?;
     let leader = kill_leader(stage).await?;
     let (audit, produced) = drain(stage).await?;
-    Ok(Found { audit, produced, calm, worker, leader })
+    Ok((Found { engine, audit, produced, calm, worker, leader }, console))
 }
 
 async fn begin_fleet(stage: &Stage) -> Result<(), Failure> {
@@ -45,6 +48,13 @@ async fn begin_fleet(stage: &Stage) -> Result<(), Failure> {
     Ok(())
 }
 
+async fn open_console(stage: &Stage) -> Result<String, Failure> {
+    stage.fleet.start_console()?;
+    let address = stage.until("starting the console", async || stage.fleet.console_address()).await?;
+    stage.print(&Line::new(Style::Bold, format!("console: {address}")))?;
+    Ok(address)
+}
+
 async fn add_route(stage: &Stage) -> Result<(), Failure> {
     for (name, address) in stage.scene.addresses() {
         stage.fleet.command(&["cluster", "add", name, "--bootstrap", &address]).await?;
@@ -53,9 +63,9 @@ async fn add_route(stage: &Stage) -> Result<(), Failure> {
     let line = format!("replisome route add {ROUTE} --include …");
     stage.begin(line.as_str());
     let route = ["route", "add", ROUTE, "--source", SOURCE, "--target", TARGET, "--include", &include];
-    // The embedded brokers cannot create topics, and do not check the sequence numbers of whole batches.
+    // The embedded brokers cannot create topics.
     let added = Instant::now();
-    stage.fleet.command(&[&route[..], &["--manage-topics", "off", "--engine", "records"]].concat()).await?;
+    stage.fleet.command(&[&route[..], &["--manage-topics", "off"]].concat()).await?;
     let partitions: u32 = FILTERED.iter().map(|(_, partitions)| partitions).sum();
     copied(stage, "copying the route's topics", |partition| partition.topic.as_str() != ADDED.0).await?;
     let after = seconds(added.elapsed());

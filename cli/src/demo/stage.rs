@@ -10,7 +10,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::arrivals::Arrivals;
 use super::fleet::{self, Controller, Fleet};
 use super::page::{ControllerRow, Copied, Page, Step, TopicRow, WorkerRow};
-use super::producer::Producer;
+use super::producer::{BRISK, Producer};
 use super::rates::Rates;
 use super::scene::{self, Scene};
 use super::screen::{Line, Screen, Style};
@@ -51,18 +51,13 @@ struct Seen {
 
 impl Stage {
     /// Starts all parts.
-    pub fn set() -> Result<Self, Failure> {
+    pub fn set(screen: Screen) -> Result<Self, Failure> {
         let scene = Scene::build()?;
-        let seen = Seen {
-            screen: Screen::new(),
-            steps: Vec::new(),
-            controllers: Vec::new(),
-            owners: Owners::new(),
-            rates: Rates::default(),
-        };
+        let seen =
+            Seen { screen, steps: Vec::new(), controllers: Vec::new(), owners: Owners::new(), rates: Rates::default() };
         Ok(Self {
             fleet: Fleet::start()?,
-            producer: RefCell::new(Producer::start(&scene)?),
+            producer: RefCell::new(Producer::start(&scene, BRISK)?),
             arrivals: RefCell::new(Arrivals::watch(scene.target_reader()?)),
             scene,
             started: Instant::now(),
@@ -105,9 +100,9 @@ impl Stage {
         }
     }
 
-    /// Prints a line below the page.
+    /// Prints a permanent line.
     pub fn print(&self, line: &Line) -> Result<(), Failure> {
-        self.seen.borrow().screen.print(line)
+        self.seen.borrow_mut().screen.print(line)
     }
 
     /// Waits until `probe` returns a value.

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use common::ids::TopicPartition;
+use common::plural::counted;
+use serde::Serialize;
 
 use super::audit::{Audit, Compared, Contents};
 use super::fleet::Owner;
@@ -26,6 +28,8 @@ pub type Silences = BTreeMap<TopicPartition, Duration>;
 
 /// The measurements of the demo.
 pub struct Found {
+    /// The engine that the fleet has chosen for the route.
+    pub engine: String,
     /// The comparison of both clusters after all records were copied.
     pub audit: Audit,
     /// The number of records written to each partition of the source.
@@ -61,7 +65,7 @@ pub struct LeaderKilled {
     pub silences: Silences,
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct Claim {
     /// Whether the claim is true.
     pub holds: bool,
@@ -105,7 +109,7 @@ pub fn claims(found: &Found) -> Vec<Claim> {
     let calm = longest(&found.calm, |_| true);
     vec![
         every_record_arrived(found),
-        only_its_records_repeat(found),
+        no_record_repeats(found),
         only_its_partitions_move(&found.worker),
         silence(longest(&found.worker.silences, lost), MOVED_SILENCE_MAX, "its partitions paused for", calm),
         silence(longest(&found.worker.silences, |p| !lost(p)), PAUSE, "the others never paused:", calm),
@@ -136,20 +140,15 @@ fn every_record_arrived(found: &Found) -> Claim {
     Claim { holds: unequal.is_empty() && short == 0 && source.records > 0, text }
 }
 
-fn only_its_records_repeat(found: &Found) -> Claim {
-    let repeated = |lost: bool| -> u64 {
-        let partitions = found.audit.iter().filter(|(partition, _)| found.worker.had(partition) == lost);
-        partitions.map(|(_, sides)| sides.target.repeated).sum()
-    };
-    let (expected, others) = (repeated(true), repeated(false));
-    let (all, id) = (grouped(expected + others), &found.worker.id);
-    let text = match others {
-        0 => format!("{all} records arrived twice: {id} had not stored their offsets yet"),
-        others => {
-            format!("{all} records arrived twice, {} of them in partitions that {id} did not own", grouped(others))
-        }
-    };
-    Claim { holds: others == 0, text }
+fn no_record_repeats(found: &Found) -> Claim {
+    let repeating: Vec<_> =
+        found.audit.iter().filter(|(_, sides)| sides.target.repeated > 0).map(|(name, _)| name).collect();
+    let repeated = Contents::sum(found.audit.values().map(|sides| sides.target)).repeated;
+    let mut text = format!("{} arrived twice, with the engine {}", counted(grouped(repeated), "record"), found.engine);
+    if repeated > 0 {
+        text += &format!(": {}", names(&repeating));
+    }
+    Claim { holds: repeated == 0, text }
 }
 
 fn only_its_partitions_move(killed: &WorkerKilled) -> Claim {

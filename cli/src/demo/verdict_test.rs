@@ -26,6 +26,7 @@ fn found() -> Found {
     let compared = Compared { source: contents, target: contents };
     let (before, after) = (owners((OTHER, 1), (KILLED, 1)), owners((OTHER, 1), (OTHER, 2)));
     Found {
+        engine: "batches".into(),
         audit: partitions().into_iter().map(|partition| (partition, compared)).collect(),
         produced: 10,
         calm: silences(20, 20),
@@ -63,12 +64,10 @@ fn a_record_missing_at_the_source_fails_a_claim() {
 }
 
 #[test]
-fn only_partitions_of_the_killed_worker_may_repeat_records() {
+fn a_repeated_record_fails_a_claim_also_in_a_partition_of_the_killed_worker() {
     let mut found = found();
-    found.audit.get_mut(&partitions()[3]).expect("there").target.repeated = 5;
-    assert!(claims(&found).iter().all(|claim| claim.holds));
-    found.audit.get_mut(&partitions()[0]).expect("there").target.repeated = 1;
-    assert!(untrue(&found).contains("6 records arrived twice, 1 of them in"));
+    found.audit.get_mut(&partitions()[3]).expect("there").target.repeated = 1;
+    assert_eq!(untrue(&found), "1 record arrived twice, with the engine batches: orders/3");
 }
 
 #[test]

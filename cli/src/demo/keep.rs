@@ -1,0 +1,78 @@
+//! `replisome demo --keep`: makes the fleet whole again after the script, and leaves it to the user.
+
+use std::convert::Infallible;
+use std::env;
+use std::time::Duration;
+
+use common::shell::word;
+use tokio::time::sleep;
+
+use super::fleet::{CONTROLLERS, WORKERS, worker_name};
+use super::producer::{GENTLE, Producer};
+use super::scene::ROUTE;
+use super::screen::{Line, Style};
+use super::stage::Stage;
+use crate::failure::Failure;
+
+/// How often the processes are checked.
+const CHECK_INTERVAL: Duration = Duration::from_millis(200);
+
+/// Starts the killed processes and the producer again.
+pub async fn prepare(stage: &Stage) -> Result<(), Failure> {
+    // It would collect arrival times without end.
+    stage.arrivals.borrow_mut().stop()?;
+    stage.producer.replace(Producer::start(&stage.scene, GENTLE)?);
+    stage.fleet.children.restart_killed()?;
+    let is_whole = async || {
+        let controllers = stage.fleet.controllers().await.ok()?;
+        let voters = controllers.iter().filter(|controller| ["leader", "follower"].contains(&controller.role.as_str()));
+        let workers = stage.fleet.live_workers().await.ok()?;
+        ((voters.count() as u64, workers as u64) == (CONTROLLERS, WORKERS)).then_some(())
+    };
+    stage.until("starting the killed processes again", is_whole).await
+}
+
+/// What to try.
+pub fn hints(stage: &Stage, console: &str) -> Vec<Line> {
+    let (heading, plain) = (|text| Line::new(Style::Bold, text), |text: String| Line::new(Style::Plain, text));
+    let tip = |command: String, what: &str| plain(format!("  {command:<38}# {what}"));
+    let worker = worker_name(1);
+    let mut lines = vec![
+        heading(""),
+        heading("The fleet and the producer run until Ctrl-C. Open the console:"),
+        plain(format!("  {console}")),
+        heading("And try this in another terminal:"),
+    ];
+    lines.extend(folder().map(|folder| plain(format!("  export PATH={folder}:\"$PATH\""))));
+    lines.extend([
+        plain(format!("  export REPLISOME_CONTROLLERS={}", stage.fleet.addresses)),
+        tip("replisome status --watch".to_owned(), "the fleet on one page"),
+        tip(format!("kill -9 {}", stage.fleet.children.id(&worker)), &format!("the partitions of {worker} move")),
+        tip(format!("replisome route pause {ROUTE}"), "the lag grows"),
+        tip(format!("replisome route resume {ROUTE}"), "and shrinks again"),
+        tip(format!("replisome worker drain {}", worker_name(WORKERS)), "the others take its partitions"),
+        tip("replisome event list".to_owned(), "what happened, and why"),
+    ]);
+    lines
+}
+
+/// Tells of each process that ends, which the user may want. Returns only if the producer fails.
+pub async fn watch(stage: &Stage) -> Result<Infallible, Failure> {
+    loop {
+        stage.producer.borrow_mut().check()?;
+        for process in stage.fleet.children.newly_ended() {
+            let args: Vec<String> = process.args.iter().map(word).collect();
+            stage.print(&Line::new(Style::Bold, format!("{} has ended. To start it again:", process.name)))?;
+            stage.print(&Line::new(Style::Plain, format!("  replisome {}", args.join(" "))))?;
+        }
+        sleep(CHECK_INTERVAL).await;
+    }
+}
+
+/// The folder of this binary, quoted for a shell, unless the shell searches it already.
+fn folder() -> Option<String> {
+    let program = env::current_exe().ok()?;
+    let folder = program.parent()?;
+    let is_searched = env::split_paths(&env::var_os("PATH").unwrap_or_default()).any(|path| path == folder);
+    (!is_searched).then(|| word(&folder.display()))
+}
