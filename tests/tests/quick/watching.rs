@@ -37,7 +37,7 @@ fn a_wait_ends_only_when_the_target_has_the_records_from_before_it() {
     fleet.ok(&["route", "resume", "r"]);
     fleet.ok(&["route", "wait", "r"]);
     assert_eq!(east.ends(&topics), west.ends(&topics));
-    fleet.cli(&["route", "wait", "other"]).expect(3, &["route other does not exist"]);
+    fleet.cli(&["route", "wait", "other"]).expect(3, &["there is no route other"]);
 }
 
 #[test]
