@@ -26,11 +26,17 @@ impl Browser {
     /// Needs `chromedriver` in `PATH`, which finds the browser.
     pub fn start() -> Self {
         let (scratch, port) = (Scratch::new("browser"), ports::free());
-        let mut command = Command::new("chromedriver");
-        command.arg(format!("--port={port}")).stdout(scratch.log("driver.log")).stderr(scratch.log("driver.log"));
-        let driver = child::spawn(command).expect("start chromedriver (tools/setup.sh test-faults installs it)");
+        // Its many processes must not starve the fleets of other tests.
+        let mut command = Command::new("nice");
+        command
+            .args(["chromedriver", &format!("--port={port}")])
+            .stdout(scratch.log("driver.log"))
+            .stderr(scratch.log("driver.log"));
+        let driver = child::spawn(command).expect("start nice");
         let address = format!("127.0.0.1:{port}");
-        wait::until("chromedriver answers", DEADLINE, || http::request(&address, "GET", "/status", &[], ""));
+        wait::until("chromedriver answers (tools/setup.sh test-faults installs it)", DEADLINE, || {
+            http::request(&address, "GET", "/status", &[], "")
+        });
 
         let profile = format!("--user-data-dir={}", scratch.path().join("profile").display());
         let mut flags =

@@ -112,7 +112,7 @@ fn an_operator_makes_changes_with_the_keyboard_and_nobody_else_can() {
     {
         let console = console_of(member, &fleet, &certificates, flags);
         browser.open(&format!("{}route?route=console-roles", console.url));
-        assert_eq!(browser.texts("#heading .button"), ["Events"]);
+        assert_eq!([browser.texts("h1"), browser.texts("#heading .button")], [vec!["console-roles"], vec![]]);
         let (status, page) = console.post(&format!("http://{}", console.address()), PAUSE);
         assert!(status == 403 && page.contains(why), "{status} {page}");
     }

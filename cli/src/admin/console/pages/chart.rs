@@ -56,7 +56,7 @@ impl Series<'_> {
         (covered.saturating_add(MINUTE_MS - 1) / MINUTE_MS).max(1) * MINUTE_MS
     }
 
-    /// The stretches without a gap, with about so many points in all. A point shows the greatest of its samples.
+    /// The stretches without a gap, with about so many points in all. A point shows the greatest known value of its samples.
     fn runs(self, points: i64) -> Vec<Vec<(i64, u64)>> {
         let (now, span, peak) = (self.samples.last().map_or(0, |last| last.time_ms), self.span_ms(), self.peak());
         let x = |sample: &Sample| {
@@ -64,10 +64,7 @@ impl Series<'_> {
         };
         // The highest point leaves a tenth free.
         let y = |value: u64| HEIGHT - (value as f64 / peak.unwrap_or(0).max(1) as f64 * 0.9 * HEIGHT as f64) as u64;
-        let point = |samples: &[Sample]| {
-            let greatest = samples.iter().try_fold(0, |greatest, sample| Some((self.value)(sample)?.max(greatest)))?;
-            Some((x(&samples[0]), y(greatest)))
-        };
+        let point = |samples: &[Sample]| Some((x(&samples[0]), y(samples.iter().filter_map(self.value).max()?)));
         let points: Vec<_> = self.samples.chunk_by(|one, other| x(one) == x(other)).map(point).collect();
         points
             .split(Option::is_none)
@@ -96,7 +93,7 @@ mod tests {
     #[test]
     fn fewer_points_keep_a_peak() {
         let mut lags = [Some(0); 360];
-        lags[100] = Some(u64::MAX);
+        (lags[100], lags[101]) = (Some(u64::MAX), None);
         let run = runs(&lags, 60).remove(0);
         assert_eq!((run.len(), run.iter().map(|(_, y)| *y).min()), (60, Some(10)));
     }

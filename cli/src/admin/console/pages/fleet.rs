@@ -40,10 +40,7 @@ pub fn page(view: View<'_>, routes: Window, workers: Window, history: &[RouteHis
 pub fn without_leader(view: View<'_>) -> Page {
     let content = html! {
         (heading(view))
-        p #unled .notice.bad {
-            "No controller leads, so routes, workers and lag are unknown, and nothing can be changed. \
-             Workers go on with the partitions that they have."
-        }
+        p #unled .notice { "Routes, workers and lag are unknown until a controller leads." }
         (parts::problems(&view.status.problems))
         (controllers(view))
     };
@@ -64,7 +61,7 @@ fn heading(View { status, .. }: View<'_>) -> Markup {
 }
 
 fn routes(view: View<'_>, window: Window, history: &[RouteHistory]) -> Markup {
-    let columns = ["Route", "State", "Topics>", "Partitions>", "Lag>", "", "Throughput>", ""];
+    let columns = ["Route", "State", "Topics>", "Partitions>", "Lag>", "History", "Throughput>", "History"];
     let row = |route: &&Route| {
         let [lag, bytes] = route::series(history, &route.name);
         html! {
@@ -112,7 +109,7 @@ fn controllers(view: View<'_>) -> Markup {
         let if_reached = |number| units::count(Some(number).filter(|_| controller.role != "unreachable"));
         html! {
             td { (controller.id) }
-            td { (state(&controller.role)) }
+            td { (state(if controller.role == "leader" && !view.status.led { "no quorum" } else { &controller.role })) }
             td { (controller.address) }
             td .number { (if_reached(controller.term)) }
             td .number { (if_reached(controller.applied)) }

@@ -10,6 +10,8 @@ use super::{View, parts};
 
 /// With more cells, they are too small for their numbers.
 const NUMBERED_MAX: usize = 300;
+/// A topic with more partitions takes the whole width.
+const NARROW_MAX: usize = 120;
 /// The workers that the legend names.
 const NAMED_MAX: usize = 20;
 
@@ -33,7 +35,7 @@ pub fn section(view: View<'_>, route: &str, cells: &Part<Assignment>) -> Markup 
                 }
                 div .map.numbered[cells.rows.len() <= NUMBERED_MAX] {
                     @for cells in cells.rows.chunk_by(|one, other| topic(one) == topic(other)) {
-                        a href=(link("topic", &[("route", route), ("topic", topic(&cells[0]))])) {
+                        a .wide[cells.len() > NARROW_MAX] href=(link("topic", &[("route", route), ("topic", topic(&cells[0]))])) {
                             span { (topic(&cells[0])) }
                             div { @for one in cells { (cell(view, one)) } }
                         }

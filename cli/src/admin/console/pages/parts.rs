@@ -44,7 +44,7 @@ pub fn state(word: &str) -> Markup {
     let tone = match word {
         "running" | "replicating" | "assigned" | "live" | "leader" | "follower" | "synced" | "ok" => "good",
         "failing" | "failed" | "lost" | "unreachable" | "incomplete" | "stop" => "bad",
-        "waiting" | "suspect" | "unassigned" | "candidate" | "ahead" | "wait" | "warning" => "warn",
+        "waiting" | "suspect" | "unassigned" | "candidate" | "no quorum" | "ahead" | "wait" | "warning" => "warn",
         _ => "plain",
     };
     html! { span .state.(tone) { (word) } }

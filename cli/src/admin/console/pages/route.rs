@@ -25,7 +25,12 @@ pub fn page(
         (state(&route.state))
         @if route.switched { span .tag { "switched" } }
         span .aside { (route.source) " → " (route.target) " · pool " (route.pool) }
-        a .button href=(link("events", &[("route", name)])) { "Events" }
+        nav .jumps aria-label="Sections" {
+            a href="#topics" { "Topics" }
+            a href="#groups" { "Groups" }
+            a href="#switch" { "Switch" }
+            a href=(link("events", &[("route", name)])) { "Events" }
+        }
         @if !route.switched && route.state != "leaving" { (parts::button(view, &action)) }
     };
     let figures = [
