@@ -1,10 +1,10 @@
 #!/usr/bin/env bash
-# Makes the pictures in docs/images from the fleet of `replisome demo --keep`. Takes about five minutes, so that the charts have a history.
+# Makes the pictures in docs/images from the fleet of `replisome demo --keep`. Takes about three minutes, so that the charts have a history.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 tools/setup.sh test-faults
-command -v jq >/dev/null || { echo "install jq first" >&2; exit 1; }
+hash curl jq
 tools/cargo.sh build --bin replisome
 replisome=$(tools/target-directory.sh)/debug/replisome
 work=$(mktemp -d)
@@ -18,25 +18,33 @@ route=$(jq -r .route <<<"$fleet")
 REPLISOME_CONTROLLERS=$(jq -r .controllers <<<"$fleet")
 export REPLISOME_CONTROLLERS
 
-# Usage: picture NAME PAGE HEIGHT [FLAG]
+# Usage: picture NAME HEIGHT
+# Draws a saved page, because a failover is over before a browser has started.
 picture() {
   local flags=(--headless --disable-gpu --disable-background-networking --hide-scrollbars --force-device-scale-factor=1.5)
   [ "$(id -u)" -ne 0 ] || flags+=(--no-sandbox)
-  chromium "${flags[@]}" --user-data-dir="$work/profile" --window-size="1200,$3" --screenshot="docs/images/$1.png" "${@:4}" \
-    "$url$2" 2>"$work/chromium.log"
+  chromium "${flags[@]}" --user-data-dir="$work/profile" --window-size="1200,$2" --screenshot="docs/images/$1.png" \
+    "file://$work/$1.html" 2>"$work/chromium.log"
 }
+save() { curl --silent --fail --noproxy '*' --output "$work/$1" "$url$2"; }
 
-# A pause gives the charts a backlog to show.
-sleep 60
+# These times shape the charts: a pause, its backlog, and a steady stream.
+sleep 15
 "$replisome" route pause "$route"
-sleep 30
+sleep 25
 "$replisome" route resume "$route"
-"$replisome" route wait "$route"
 sleep 60
+
+save style.css style.css
+save icon.svg icon.svg
+save fleet.html ""
+kill -9 "$(jq '[.processes[] | select(.role == "worker")][1].pid' <<<"$fleet")"
+for _ in $(seq 100); do
+  save route.html "route?route=$route"
+  if grep -q 'class="worker-[0-9] waiting"' "$work/route.html"; then break; fi
+done
+grep -q 'class="worker-[0-9] waiting"' "$work/route.html" || { echo "the page never showed the dead worker" >&2; exit 1; }
 
 mkdir -p docs/images
-picture fleet "" 860
-kill -9 "$(jq '[.processes[] | select(.role == "worker")][1].pid' <<<"$fleet")"
-until "$replisome" worker list -o json | jq -e 'any(.state == "lost")' >/dev/null; do sleep 0.2; done
-"$replisome" route wait "$route"
-picture route "route?route=$route" 860 --force-dark-mode
+picture fleet 880
+picture route 700
