@@ -22,7 +22,8 @@ pub fn write(command: Command, directory: &Path) -> Result<(), Failure> {
 fn write_tree(command: &Command, directory: &Path) -> io::Result<()> {
     // The library would join the lines of the examples and exit codes that follow the options.
     let page = Man::new(command.clone().after_help(None).after_long_help(None));
-    let page = page.source(concat!("replisome ", env!("CARGO_PKG_VERSION"))).manual("Replisome Manual");
+    // An empty date would shift the other fields of the title.
+    let page = page.date(" ").source(concat!("replisome ", env!("CARGO_PKG_VERSION"))).manual("Replisome Manual");
     let mut file = File::create(directory.join(page.get_filename()))?;
     page.render(&mut file)?;
     if let Some(text) = command.get_after_long_help().or(command.get_after_help()) {
