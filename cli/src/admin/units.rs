@@ -14,11 +14,12 @@ pub fn offset(offset: Option<i64>) -> String {
     offset.map_or_else(unknown, |offset| offset.to_string())
 }
 
-/// A size in KiB, MiB or GiB.
+/// A size in B, KiB, MiB or GiB.
 pub fn bytes(bytes: Option<u64>) -> String {
     let Some(bytes) = bytes else { return unknown() };
     match bytes {
-        0..0x10_0000 => format!("{}KiB", bytes >> 10),
+        1..0x400 => format!("{bytes}B"),
+        0 | 0x400..0x10_0000 => format!("{}KiB", bytes >> 10),
         0x10_0000..0x4000_0000 => format!("{}MiB", bytes >> 20),
         _ => format!("{:.1}GiB", bytes as f64 / f64::from(1 << 30)),
     }
@@ -71,7 +72,7 @@ mod tests {
     fn numbers_are_readable_and_unknown_values_are_a_dash() {
         assert_eq!([count(Some(1_234)), count(None), offset(Some(1_234)), offset(None)], ["1,234", "-", "1234", "-"]);
         assert_eq!([None, Some(2048), Some(96 << 20), Some(3 << 29)].map(bytes), ["-", "2KiB", "96MiB", "1.5GiB"]);
-        assert_eq!([rate(None), rate(Some(3 << 20))], ["-", "3MiB/s"]);
+        assert_eq!([None, Some(5), Some(3 << 20)].map(rate), ["-", "5B/s", "3MiB/s"]);
         let seconds = [None, Some(0.0), Some(61.0), Some(7_260.0)];
         assert_eq!(seconds.map(behind), ["-", "0.0s", "1m 1s", "2h 1m"]);
         assert_eq!([text(""), names(&[]), names(&["a".to_owned(), "b".to_owned()])], ["-", "-", "a, b"]);

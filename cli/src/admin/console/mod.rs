@@ -70,9 +70,10 @@ impl ConsoleCommand {
         let (secret, mut signals) = (secret()?, Signals::listen()?);
         let listener = self.bind().await?;
         let address = listener.local_addr().map_err(|error| self.cannot_listen(&error))?;
-        let (format, reads) = (fleet.format, Reads::new(fleet));
+        let (format, mut reads) = (fleet.format, Reads::new(fleet));
         // A wrong address or certificate is reported here, and not only in the browser.
-        reads.status().await?;
+        let status = reads.status().await?;
+        reads.fleet.client.learn(&status.controllers);
 
         let given = self.listen.rsplit_once(':').map_or("", |(name, _)| name);
         let name = if address.ip().is_unspecified() { host() } else { given.to_owned() };

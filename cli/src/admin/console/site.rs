@@ -85,14 +85,14 @@ impl Site {
                     reads.topics(route, "", rows),
                     reads.groups(route, query.window("groups", ROWS)),
                 )?;
-                pages::route::page(view, found, &history, &cells, &topics, &groups)
+                pages::route::page(view, found, &history, &pages::map::fitted(cells), &topics, &groups)
             }
             "/switch" => {
                 let found = find_route()?;
                 let checks = if found.switched {
                     Vec::new()
                 } else {
-                    switch::dry_run(&reads.fleet, found, !status.read_only).await?
+                    switch::dry_run(&reads.fleet, found, view.may_change).await?
                 };
                 pages::switch::page(found, &checks)
             }

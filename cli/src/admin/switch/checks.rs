@@ -125,6 +125,10 @@ fn records(look: &Look) -> Vec<Check> {
         };
         checks.push(Check::new("records", Verdict::Wait, detail).about(&scene.behind));
     }
+    if look.may_lack_topics {
+        let detail = "unknown: the topics of the source could not be read; see `replisome status`";
+        checks.push(Check::new("records", Verdict::Wait, detail));
+    }
     if !scene.waiting.is_empty() {
         let detail = "waiting or paused; see `replisome topic list`";
         checks.push(Check::new("records", Verdict::Wait, detail).about(&scene.waiting));
@@ -279,6 +283,13 @@ mod tests {
         let look = Look { keeps_groups: true, unread: Some("no answer".to_owned()), ..Look::default() };
         let checks = list(&look, Vec::new(), &Accepted { risks: &[], now: false });
         assert_eq!(lines(&checks, "groups"), ["wait unknown: no answer"]);
+    }
+
+    #[test]
+    fn topics_that_were_not_read_are_not_taken_for_copied() {
+        let look = Look { may_lack_topics: true, ..Look::default() };
+        let checks = list(&look, Vec::new(), &Accepted { risks: &[], now: false });
+        assert!(matches!(&lines(&checks, "records")[..], [line] if line.starts_with("wait unknown")), "{checks:?}");
     }
 
     #[test]

@@ -158,13 +158,14 @@ pub async fn dry_run(fleet: &Fleet, route: &Route, may_ask_clusters: bool) -> Re
             true => check_clusters(fleet, &route.name).await,
             false => Ok(vec![RouteCheck {
                 subject: "clusters".to_owned(),
-                summary: "clusters, permissions and users are checked only for the role operator".to_owned(),
+                summary: "clusters, permissions and users are checked only for an operator who may switch".to_owned(),
                 ..RouteCheck::default()
             }]),
         }
     };
     let (topics, clusters) = tokio::try_join!(topics(fleet, &route.name), clusters)?;
     let mut look = look_at(fleet, route, &topics, Vec::new()).await?;
+    look.may_lack_topics = may_lack_topics(route);
     for topic in topics.into_iter().filter(|topic| topic.lag != Some(0)) {
         look.scene.missing += topic.lag_records;
         look.scene.behind.insert(topic.topic);
@@ -179,12 +180,16 @@ async fn check(
     args: &SwitchArgs,
 ) -> Result<(Scene, Vec<Check>, Option<String>), Failure> {
     let (look, late) = match args.now || args.dry_run {
-        true => (look(fleet, route).await?, None),
+        true => (Look { may_lack_topics: may_lack_topics(route), ..look(fleet, route).await? }, None),
         false => wait_until_quiet(fleet, route, args.wait).await?,
     };
     let clusters = check_clusters(fleet, &route.name).await?;
     let checks = checks::list(&look, clusters, &Accepted { risks: &args.accept, now: args.now });
     Ok((look.scene, checks, late))
+}
+
+fn may_lack_topics(route: &Route) -> bool {
+    ["starting", "failing"].contains(&route.state.as_str())
 }
 
 async fn check_clusters(fleet: &Fleet, route: &str) -> Result<Vec<RouteCheck>, Failure> {
@@ -312,6 +317,7 @@ async fn look_at(fleet: &Fleet, route: &Route, topics: &[Topic], partitions: Vec
     scene.behind.extend(scene.waiting.clone());
     Ok(Look {
         scene,
+        may_lack_topics: false,
         keeps_groups: !route.groups.is_empty(),
         groups_age: groups.age_ms.map(Duration::from_millis),
         unread: groups.unread.remove(name),

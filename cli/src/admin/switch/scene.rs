@@ -10,6 +10,8 @@ use proto::v1::{Assignment, Group};
 #[derive(Clone, Debug, Default)]
 pub struct Look {
     pub scene: Scene,
+    /// Whether the source can have topics that the route has not found.
+    pub may_lack_topics: bool,
     pub keeps_groups: bool,
     pub groups: Vec<Group>,
     /// How long ago the groups were read, and why they are not read now.

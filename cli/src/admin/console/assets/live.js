@@ -4,6 +4,7 @@
 const PARTS = "main > *, [data-part]";
 // A slow page is loaded less often, so that it takes at most a fifth of the time.
 const REST = 4;
+const REST_MAX_MS = 10000;
 const INCLUDE_EVERY_MS = 15000;
 const LOAD_MAX_MS = 30000;
 
@@ -28,26 +29,32 @@ function cells(part) {
 
 /** Replaces a part, and keeps the focus and the scrolling within it. @param {Element} old @param {Element} part */
 function replace(old, part) {
-  const focusable = (/** @type {Element} */ root) => [...root.querySelectorAll("a, button, [tabindex]")];
-  const focus = focusable(old).findIndex((element) => element === document.activeElement);
+  const focused = old.contains(document.activeElement) ? document.activeElement : null;
   const scrolled = old.querySelector(".table")?.scrollLeft ?? 0;
   const before = cells(old);
   for (const [key, cell] of cells(part)) {
     if (before.has(key) && before.get(key)?.dataset.worker !== cell.dataset.worker) cell.classList.add("moved");
   }
+  // Rows can shift, so a link is found again by its target. Several rows can link to the same page.
+  const alike = (/** @type {Element} */ root) =>
+    [...root.querySelectorAll("a, [tabindex]")].filter((it) => it.getAttribute("href") === focused?.getAttribute("href"));
+  const place = focused ? alike(old).indexOf(focused) : -1;
   old.replaceWith(part);
   part.querySelector(".table")?.scrollTo(scrolled, 0);
-  /** @type {HTMLElement | undefined} */ (focusable(part)[focus])?.focus({ preventScroll: true });
+  /** @type {HTMLElement | undefined} */ (alike(part)[place])?.focus({ preventScroll: true });
 }
 
-/** Whether the user has selected text in a part, for example to copy a command. @param {Element} part */
-function isSelected(part) {
+/** Whether the user clicks or types in a part, or has selected text in it. @param {Element} part */
+function isInUse(part) {
   const selection = getSelection();
-  return selection !== null && !selection.isCollapsed && selection.containsNode(part, true);
+  const isSelected = selection !== null && !selection.isCollapsed && selection.containsNode(part, true);
+  return isSelected || part.matches(":active, form:focus-within");
 }
 
 async function refresh() {
-  const page = await load(location.href);
+  const page = await load(location.href).catch(() => null);
+  offline?.toggleAttribute("hidden", page !== null);
+  if (!page) return;
   const parts = [...page.querySelectorAll(PARTS)];
   document.title = page.title;
   for (const id of [...known.keys()].filter((id) => !page.getElementById(id))) {
@@ -61,7 +68,7 @@ async function refresh() {
       if (previous) previous.after(part);
       else document.querySelector("main")?.prepend(part);
       known.set(part.id, html);
-    } else if (known.get(part.id) !== html && !isSelected(old)) {
+    } else if (known.get(part.id) !== html && !isInUse(old)) {
       replace(old, part);
       known.set(part.id, html);
     }
@@ -69,23 +76,26 @@ async function refresh() {
   }
 }
 
-/** Fills the part that has a page of its own. */
+/** Fills the part that has a page of its own. Without an answer, its placeholder returns: the old result may be wrong by now. */
 async function include() {
-  const part = /** @type {HTMLElement | null} */ (document.querySelector("[data-include]"));
-  if (!part?.dataset.include || isSelected(part)) return;
-  const page = await load(part.dataset.include);
-  part.replaceChildren(...((page.getElementById(part.id) ?? page.getElementById("failure"))?.childNodes ?? []));
+  const url = /** @type {HTMLElement | null} */ (document.querySelector("[data-include]"))?.dataset.include;
+  if (!url) return;
+  const page = await load(url).catch(() => null);
+  const old = document.querySelector("[data-include]");
+  if (!old) return;
+  const part = /** @type {Element} */ (old.cloneNode());
+  const placeholder = new DOMParser().parseFromString(known.get(old.id) ?? "", "text/html");
+  const content = page?.getElementById(old.id) ?? page?.getElementById("failure") ?? placeholder.getElementById(old.id);
+  part.append(...(content?.childNodes ?? []));
+  if (part.innerHTML !== old.innerHTML) replace(old, part);
 }
 
 /** @param {() => Promise<void>} work @param {number} pauseMs */
 async function repeat(work, pauseMs) {
   const began = performance.now();
   const isOn = !document.hidden && toggle?.getAttribute("aria-pressed") === "true";
-  if (isOn) {
-    const hasWorked = await work().then(() => true, () => false);
-    offline?.toggleAttribute("hidden", hasWorked);
-  }
-  const rest = Math.min(REST * (performance.now() - began), 10 * pauseMs);
+  if (isOn) await work();
+  const rest = Math.min(REST * (performance.now() - began), REST_MAX_MS);
   setTimeout(() => repeat(work, pauseMs), isOn ? Math.max(pauseMs, rest) : 500);
 }
 

@@ -14,6 +14,15 @@ const NUMBERED_MAX: usize = 300;
 const NARROW_MAX: usize = 120;
 /// The workers that the legend names.
 const NAMED_MAX: usize = 20;
+/// The topics of one map. Their names take more space than the cells.
+const TOPICS_MAX: usize = 400;
+
+/// The first cells, as far as their topics fit on a page.
+pub fn fitted(mut cells: Part<Assignment>) -> Part<Assignment> {
+    let topics = cells.rows.chunk_by(|one, other| topic(one) == topic(other));
+    cells.rows.truncate(topics.take(TOPICS_MAX).map(<[_]>::len).sum());
+    cells
+}
 
 pub fn section(view: View<'_>, route: &str, cells: &Part<Assignment>) -> Markup {
     let mut owners = BTreeMap::<&str, usize>::new();

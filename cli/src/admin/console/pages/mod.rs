@@ -6,7 +6,7 @@ pub mod change;
 mod chart;
 pub mod events;
 pub mod fleet;
-mod map;
+pub mod map;
 #[cfg(test)]
 mod pages_test;
 mod parts;
@@ -51,6 +51,7 @@ impl Page {
 /// The whole document.
 pub fn frame(View { status, may_change, .. }: View<'_>, page: Page) -> Markup {
     let (tone, health) = match (status.led, status.problems.len()) {
+        (false, 0) => ("bad", "State unknown".to_owned()),
         (false, _) => ("bad", "No leader".to_owned()),
         (true, 0) => ("good", "No problems".to_owned()),
         (true, problems) => ("bad", counted(problems, "problem")),

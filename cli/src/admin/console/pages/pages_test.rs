@@ -53,14 +53,29 @@ fn names_and_reasons_stay_text() {
 #[test]
 fn a_route_shows_its_own_problems_and_a_button_only_to_operators() {
     let (mut status, query) = (status("a"), Query::default());
-    status.problems.push(Problem { what: "route a-back fails".to_owned(), remedy: String::new() });
+    let others = ["route a-back fails", "1 partition has failed: a:orders/0: why", "1 partition waits: a-back:t/0"];
+    status.problems.extend(others.map(|what| Problem { what: what.to_owned(), remedy: String::new() }));
     for may_change in [true, false] {
         let html = route_page(View { status: &status, query: &query, may_change }, Vec::new(), Vec::new())
             .content
             .into_string();
-        assert!(html.contains("route a: ") && !html.contains("a-back"), "{html}");
+        assert!(html.contains("route a: ") && html.contains("a:orders/0") && !html.contains("a-back"), "{html}");
         assert_eq!(html.contains("confirm?action=pause&amp;route=a"), may_change);
     }
+}
+
+#[test]
+fn a_map_with_the_longest_names_stays_below_a_megabyte() {
+    let (status, query) = (status(&"r".repeat(64)), Query::default());
+    let cell = |number: u32| Assignment {
+        partition: Some(RoutePartition { topic: format!("{number:0249}"), ..RoutePartition::default() }),
+        worker: "w".repeat(64),
+        ..Assignment::default()
+    };
+    let cells = map::fitted(query.window("cells", 2_000).of((0..2_000).map(cell).collect()));
+    let view = View { status: &status, query: &query, may_change: true };
+    let html = map::section(view, &status.routes[0].name, &cells).into_string();
+    assert!(html.len() < 500_000 && html.contains("?cells=400"), "{} bytes", html.len());
 }
 
 #[test]

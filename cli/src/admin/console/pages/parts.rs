@@ -87,11 +87,13 @@ pub fn problems<'a>(problems: impl IntoIterator<Item = &'a Problem>) -> Markup {
     }
 }
 
-/// The problems whose text names a route or a worker, such as `route a`.
+/// The problems whose text names a route or a worker, as in `route a` or `a:orders/0`.
 pub fn problems_of<'a>(view: View<'a>, noun: &'a str, name: &'a str) -> impl Iterator<Item = &'a Problem> {
     view.status.problems.iter().filter(move |problem| {
         let words = || problem.what.split(|c: char| !c.is_alphanumeric() && !"-_.".contains(c));
-        words().any(|word| word.starts_with(noun)) && words().any(|word| word == name)
+        let is_in_partition =
+            problem.what.split(' ').any(|word| word.split_once(':').is_some_and(|(route, _)| route == name));
+        is_in_partition || words().any(|word| word.starts_with(noun)) && words().any(|word| word == name)
     })
 }
 
@@ -126,12 +128,14 @@ pub fn table<T>(view: View<'_>, columns: &[&str], part: &Part<T>, empty: Markup,
 /// Links to the other parts of a list.
 pub fn pager<T>(view: View<'_>, part: &Part<T>) -> Markup {
     let (Window { key, skip, limit }, total) = (part.window, part.total);
-    let end = skip.saturating_add(limit).min(total);
+    let end = skip.saturating_add(u32::try_from(part.rows.len()).unwrap_or(limit)).min(total);
+    // A map can end before its limit, and so could the one before it.
+    let previous = if end < total { end.saturating_sub(skip).max(1) } else { limit };
     html! {
         @if skip > 0 || end < total {
             nav .pager aria-label="Parts of the list" {
                 span { (grouped(u64::from(skip.min(end)) + 1)) "–" (grouped(end.into())) " of " (grouped(total.into())) }
-                @if skip > 0 { a .button href=(view.query.with(key, skip.min(total).saturating_sub(limit))) { "Previous" } }
+                @if skip > 0 { a .button href=(view.query.with(key, skip.min(total).saturating_sub(previous))) { "Previous" } }
                 @if end < total { a .button href=(view.query.with(key, end)) { "Next" } }
             }
         }
