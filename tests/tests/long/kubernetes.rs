@@ -68,7 +68,7 @@ fn the_api_server_accepts_each_variant_and_helm_refuses_mistakes() {
 }
 
 #[test]
-fn a_fleet_with_tls_survives_restarts_and_a_lost_volume_and_grows() {
+fn a_fleet_that_has_tls_survives_restarts_and_a_lost_volume_and_grows() {
     tools::isolated(|| {
         let (kafka, mut cluster) = (start_kafka(), Cluster::start());
         let mut release = Release::prepare(&mut cluster, "secure", &kafka);
@@ -124,7 +124,7 @@ fn a_fleet_that_lost_most_volumes_is_restored_from_a_backup() {
 }
 
 #[test]
-fn a_fleet_without_tls_survives_restarts_and_moves_to_tls() {
+fn a_fleet_that_has_no_tls_survives_restarts_and_moves_to_tls() {
     tools::isolated(|| {
         let (kafka, mut cluster) = (start_kafka(), Cluster::start());
         let mut release = Release::prepare(&mut cluster, "plain", &kafka);

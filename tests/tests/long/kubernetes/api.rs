@@ -10,6 +10,10 @@ use serde_json::Value;
 const PROXY: &str = "127.0.0.1:8001";
 const ANSWER_DEADLINE: Duration = Duration::from_secs(30);
 
+pub fn is_ready() -> bool {
+    call(PROXY, "GET", "/readyz", "").is_some_and(|(status, _)| status == 200)
+}
+
 /// The object at a path, if it exists.
 pub fn get(path: &str) -> Option<Value> {
     let (status, body) = call(PROXY, "GET", path, "")?;

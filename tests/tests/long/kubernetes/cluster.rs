@@ -57,7 +57,9 @@ impl Cluster {
             scratch.path().join("certificates/apiserver.key").exists()
         });
         servers.push(serve("kubectl proxy"));
-        wait::until_true("the API server is ready", PATIENCE, || api::get("/api/v1/namespaces/default").is_some());
+        wait::until_true("the API server is ready", PATIENCE, || {
+            api::is_ready() && api::get("/api/v1/namespaces/default").is_some()
+        });
         servers.push(serve(
             "kube-controller-manager --kubeconfig kubeconfig --leader-elect=false --secure-port 0 \
              --controllers statefulset,job,disruption,garbagecollector,serviceaccount,pvc-protection",
