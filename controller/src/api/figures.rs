@@ -25,6 +25,7 @@ const GROUP_STATES: [&str; 6] = ["synced", "copying", "in-use", "ahead", "incomp
 const GROUPS_MAX: usize = 1_000;
 
 /// What the leader knows at one time.
+#[derive(Default)]
 pub struct Figures {
     pub page: v1::GetStatusReply,
     /// A kind is missing until all its requests are answered.
@@ -168,5 +169,42 @@ fn write_route(scrape: &mut Scrape, route: &v1::Route) {
     ];
     for (family, value) in values {
         scrape.add(family, &[name], value.unwrap_or(f64::NAN));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::Instant;
+
+    use super::*;
+    use crate::leader::groups::{GroupState, GroupStatus};
+
+    #[test]
+    fn the_series_of_groups_are_bounded_and_unread_groups_are_not_zero() {
+        let group = |number: usize| GroupStatus {
+            name: format!("g{number}"),
+            state: if number == 2 * GROUPS_MAX { GroupState::Copying } else { GroupState::Synced },
+            positions: Vec::new(),
+            left_out: BTreeSet::new(),
+        };
+        let read = Looked {
+            groups: (0..=2 * GROUPS_MAX).map(group).collect(),
+            begun: Some(Instant::now()),
+            ..Looked::default()
+        };
+        let groups = [("read", read), ("unread", Looked::default())];
+        let groups = groups.map(|(route, looked)| (RouteName::new(route).unwrap(), looked)).into();
+        let mut scrape = Scrape::default();
+        Figures { groups, ..Figures::default() }.write(&mut scrape);
+        let text = scrape.to_string();
+        assert_eq!(text.matches("replisome_group_state{").count(), GROUPS_MAX);
+        for series in [
+            r#"replisome_group_state{route="read",group="g2000",state="copying"} 1"#,
+            r#"replisome_route_groups{route="read",state="synced"} 2000"#,
+            r#"replisome_route_groups{route="unread",state="failing"} NaN"#,
+            r#"replisome_route_groups_age_seconds{route="unread"} NaN"#,
+        ] {
+            assert!(text.lines().any(|line| line == series), "{series}");
+        }
     }
 }

@@ -57,6 +57,9 @@ fn owners_are_not_foreign<K: Tested>(world: WorldOf<K>) {
     }
     world.run_for(11 * MINUTE);
     assert_eq!(world.incidents(), (0, 0));
+    // What the earlier owner wrote before the first copy of this one cannot be told from older records.
+    let twice = world.target.records("t", 0).len() as u64 - 200;
+    assert!((twice.min(1)..=twice).contains(&world.repeated()), "{} of {twice}", world.repeated());
     write_as_another_producer(&world, 1);
     world.run_for(NOTICED_WITHIN);
     assert_eq!(world.incidents(), (1, 0));
@@ -112,4 +115,18 @@ fn whole_batches_that_both_clusters_have_lost_are_reported() {
     copy(&mut world, 50..51);
     world.run_for(MINUTE);
     assert_eq!(world.incidents().1, 10);
+}
+
+#[test]
+fn records_that_are_copied_again_after_a_loss_are_counted() {
+    let mut world = BatchWorld::new(1);
+    world.start(1);
+    copy(&mut world, 0..50);
+    assert_eq!(world.repeated(), 0);
+    world.target.truncate("t", 0, 30);
+    copy(&mut world, 50..51);
+    world.run_for(NOTICED_WITHIN);
+    world.check_once(0);
+    // The first new record may have been sent before the loss was noticed.
+    assert!((20..=21).contains(&world.repeated()), "{}", world.repeated());
 }

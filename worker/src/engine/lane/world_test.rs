@@ -258,6 +258,12 @@ impl<K: Tested> WorldOf<K> {
         (foreign, progress().flat_map(|progress| progress.lost).map(|lost| lost.records).sum())
     }
 
+    /// How many repeated records the lane reports.
+    pub(super) fn repeated(&self) -> u64 {
+        let lane = &self.process.as_ref().expect("a process runs").lane;
+        lane.partitions.iter().flatten().map(|partition| partition.progress(self.now, 0).repeated).sum()
+    }
+
     pub(super) fn held(&self, partition: usize) -> Option<Reason> {
         match self.phases().get(partition) {
             Some(Phase::Held(reason)) => Some((**reason).clone()),
