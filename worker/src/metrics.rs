@@ -1,4 +1,5 @@
-//! The worker's metrics. A partition has series while it runs here, and a route while one of its partitions does.
+//! The worker's metrics. A partition has series while it runs here, and a route while one of its partitions does. Only
+//! the counters of foreign and lost records stay a little longer.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -9,6 +10,7 @@ use common::assignment::{Incident, Phase, Progress};
 use common::ids::{Epoch, RouteName, RoutePartition};
 use common::pace::report_interval;
 use common::scrape::{Collector, Label, Scrape};
+use tokio::time::Instant;
 
 use crate::WorkerConfig;
 use crate::engine::{Engine, Status};
@@ -50,6 +52,9 @@ const STATES: [&str; 4] = ["claiming", "copying", "held", "draining"];
 /// How often the engine is read. For many partitions, lanes report less often.
 const PUBLISH_EVERY: Duration = Duration::from_millis(500);
 
+/// How long the counters of incidents outlast their partition, so that a scrape sees one just before a move.
+const INCIDENTS_KEPT_FOR: Duration = Duration::from_secs(300);
+
 /// Publishes the state and the progress of all running partitions, even without a leader. Never returns.
 pub(crate) async fn publish(config: &WorkerConfig, engine: &impl Engine) -> Infallible {
     let (id, pool) = (config.id.clone(), config.pool.clone());
@@ -57,7 +62,7 @@ pub(crate) async fn publish(config: &WorkerConfig, engine: &impl Engine) -> Infa
     let (collector, mut figures) = (Collector::default(), Arc::new(Figures::default()));
     loop {
         tokio::time::sleep(PUBLISH_EVERY.max(report_interval(figures.partitions.len()))).await;
-        figures = Arc::new(figures.next(engine.statuses()));
+        figures = Arc::new(figures.next(engine.statuses(), Instant::now()));
         let published = figures.clone();
         collector.set(move |scrape| published.write(scrape));
     }
@@ -68,6 +73,8 @@ pub(crate) async fn publish(config: &WorkerConfig, engine: &impl Engine) -> Infa
 struct Figures {
     partitions: BTreeMap<RoutePartition, (Status, Counters)>,
     repeated: BTreeMap<RouteName, u64>,
+    /// The partitions with incidents, and when they last ran here.
+    incidents: BTreeMap<RoutePartition, (Counters, Instant)>,
 }
 
 /// Progress starts at 0 with each grant, but these go on for as long as the partition runs here.
@@ -88,14 +95,19 @@ struct Counter {
 }
 
 impl Figures {
-    fn next(&self, statuses: Vec<Status>) -> Self {
-        let mut next = Self::default();
+    fn next(&self, statuses: Vec<Status>, now: Instant) -> Self {
+        let mut next = Self { incidents: self.incidents.clone(), ..Self::default() };
+        next.incidents.retain(|_, (_, ran)| now < *ran + INCIDENTS_KEPT_FOR);
         for status in statuses {
             let id = status.running.partition.clone();
-            let before = self.partitions.get(&id).map(|(_, counters)| *counters).unwrap_or_default();
+            let before = self.partitions.get(&id).map(|(_, counters)| *counters);
+            let before = before.or_else(|| Some(next.incidents.get(&id)?.0)).unwrap_or_default();
             let counters = status.progress.as_ref().map_or(before, |progress| before.after(progress));
             let known = self.repeated.get(&id.route).copied().unwrap_or_default();
             *next.repeated.entry(id.route.clone()).or_insert(known) += counters.repeated.total - before.repeated.total;
+            if counters.foreign.total > 0 || counters.lost.total > 0 {
+                next.incidents.insert(id.clone(), (counters, now));
+            }
             next.partitions.insert(id, (status, counters));
         }
         next
@@ -104,6 +116,13 @@ impl Figures {
     fn write(&self, scrape: &mut Scrape) {
         for (status, counters) in self.partitions.values() {
             write_partition(scrape, status, counters);
+        }
+        for (id, (Counters { foreign, lost, .. }, _)) in &self.incidents {
+            for (family, counter) in [(FOREIGN_RECORDS_TOTAL, foreign), (LOST_RECORDS_TOTAL, lost)] {
+                if counter.total > 0 {
+                    scrape.add(family, &labels(id), counter.total as f64);
+                }
+            }
         }
         for (route, repeated) in &self.repeated {
             scrape.add(REPEATED_RECORDS_TOTAL, &[("route", route)], *repeated as f64);
@@ -132,9 +151,12 @@ impl Counter {
     }
 }
 
+fn labels(RoutePartition { route, topic, partition }: &RoutePartition) -> [Label<'_>; 3] {
+    [("route", route), ("topic", topic), ("partition", partition)]
+}
+
 fn write_partition(scrape: &mut Scrape, Status { running, progress, .. }: &Status, counters: &Counters) {
-    let RoutePartition { route, topic, partition } = &running.partition;
-    let labels: [Label<'_>; 3] = [("route", route), ("topic", topic), ("partition", partition)];
+    let labels = labels(&running.partition);
     let [route, topic, partition] = labels;
     let current = match &running.phase {
         Phase::Claiming => "claiming",
@@ -153,7 +175,6 @@ fn write_partition(scrape: &mut Scrape, Status { running, progress, .. }: &Statu
         scrape.add(THROTTLED, &[route, topic, partition, ("side", &side)], 1);
     }
     let (lag, behind_transaction) = (progress.lag(), progress.source_end.zip(progress.source_high_watermark));
-    let if_any = |counter: Counter| (counter.total > 0).then_some(counter.total as f64);
     let values = [
         (NEXT_OFFSET, progress.next_offset.map(|offset| offset.0 as f64)),
         (STORED_OFFSET, progress.stored_offset.map(|offset| offset.0 as f64)),
@@ -162,8 +183,6 @@ fn write_partition(scrape: &mut Scrape, Status { running, progress, .. }: &Statu
         (OPEN_TRANSACTION_RECORDS, behind_transaction.map(|(end, high)| end.lag_to(high) as f64)),
         (RECORDS_TOTAL, Some(counters.records.total as f64)),
         (BYTES_TOTAL, Some(counters.bytes.total as f64)),
-        (FOREIGN_RECORDS_TOTAL, if_any(counters.foreign)),
-        (LOST_RECORDS_TOTAL, if_any(counters.lost)),
     ];
     for (family, value) in values {
         if let Some(value) = value {
@@ -194,12 +213,22 @@ mod tests {
 
     #[test]
     fn counters_go_on_under_a_new_grant_and_a_partition_that_has_left_has_no_series() {
-        let both = Figures::default().next(vec![status(0, 1, 10, 1), status(1, 1, 5, 2)]);
+        let now = Instant::now();
+        let both = Figures::default().next(vec![status(0, 1, 10, 1), status(1, 1, 5, 2)], now);
         assert!(text(&both).contains(r#"replisome_partition_lag_records{route="r",topic="t",partition="1"} NaN"#));
-        let one = both.next(vec![status(0, 2, 20, 4)]).next(vec![status(0, 2, 21, 4)]);
+        let one = both.next(vec![status(0, 2, 20, 4)], now).next(vec![status(0, 2, 21, 4)], now);
         assert!(text(&one).contains("replisome_partition_records_total{route=\"r\",topic=\"t\",partition=\"0\"} 31\n"));
         assert!(text(&one).contains("replisome_route_repeated_records_total{route=\"r\"} 7\n"));
         assert!(!text(&one).contains(r#"partition="1""#));
-        assert_eq!(text(&one.next(Vec::new())), "");
+        assert_eq!(text(&one.next(Vec::new(), now)), "");
+    }
+
+    #[test]
+    fn a_loss_is_shown_for_a_while_after_its_partition_has_left() {
+        let (mut status, now) = (status(0, 1, 10, 0), Instant::now());
+        status.progress.as_mut().unwrap().lost = Some(Incident { records: 3, at_ms: 0 });
+        let left = Figures::default().next(vec![status], now).next(Vec::new(), now + INCIDENTS_KEPT_FOR / 2);
+        assert!(text(&left).contains("lost_records_total{route=\"r\",topic=\"t\",partition=\"0\"} 3\n"));
+        assert_eq!(text(&left.next(Vec::new(), now + INCIDENTS_KEPT_FOR)), "");
     }
 }

@@ -146,9 +146,7 @@ fn write_worker(scrape: &mut Scrape, worker: &v1::Worker) {
     let id: Label<'_> = ("worker", &worker.id);
     scrape.add(WORKER_STATE, &[id, ("state", &worker.state)], 1);
     scrape.add(WORKER_PARTITIONS, &[id], worker.partitions);
-    if let Some(rate) = worker.bytes_per_second {
-        scrape.add(WORKER_BYTES_PER_SECOND, &[id], rate as f64);
-    }
+    scrape.add(WORKER_BYTES_PER_SECOND, &[id], worker.bytes_per_second.map_or(f64::NAN, |rate| rate as f64));
 }
 
 fn write_route(scrape: &mut Scrape, route: &v1::Route) {

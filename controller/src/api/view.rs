@@ -131,12 +131,15 @@ impl Observed {
         row.progress.as_ref().and_then(|_| self.handle.rate(row.id))
     }
 
-    /// What each session copies, in bytes a second.
-    pub fn rates_of_sessions(&self, state: &State) -> BTreeMap<SessionId, u64> {
+    /// What each session with partitions copies, in bytes a second; `None` while none of them is measured.
+    pub fn rates_of_sessions(&self, state: &State) -> BTreeMap<SessionId, Option<u64>> {
         let (all, mut rates) = (self.handle.rates(), BTreeMap::new());
         for (id, slot) in state.slots() {
             let Some((session, _)) = slot.life.owner() else { continue };
-            *rates.entry(session).or_default() += all.get(id).copied().unwrap_or_default();
+            let sum: &mut Option<u64> = rates.entry(session).or_default();
+            if let Some(rate) = all.get(id) {
+                *sum.get_or_insert(0) += rate;
+            }
         }
         rates
     }

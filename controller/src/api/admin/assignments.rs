@@ -79,6 +79,7 @@ fn describe(state: &State, observed: &Observed, pauses: &Pauses<'_>, row: Row<'_
     let owner = row.slot.life.owner().map(|(session, _)| session);
     let worker = owner.and_then(|session| state.sessions().get(&session)).map(|session| session.worker.to_string());
     let (lag, rate, progress) = (row.lag, observed.rate(&row), row.progress.as_ref());
+    let is_heard = owner.is_some_and(|owner| observed.is_heard(owner));
     v1::Assignment {
         partition: Some(row.id.clone().into()),
         target_topic: row.topic.target.to_string(),
@@ -91,7 +92,7 @@ fn describe(state: &State, observed: &Observed, pauses: &Pauses<'_>, row: Row<'_
         lag: lag.certain(),
         lag_records: lag.records(),
         lag_state: lag.state().to_owned(),
-        lag_seconds: lag.certain().and(progress).map(|progress| progress.lag_time.as_secs_f64()),
+        lag_seconds: lag.certain().and(progress).filter(|_| is_heard).map(|progress| progress.lag_time.as_secs_f64()),
         reason: row.reason.map(Into::into),
         pause_reason: pauses.reason(&row.id.route, Some(&row.id.topic), Some(row.id.partition)),
         bytes_per_second: rate,

@@ -66,7 +66,7 @@ pub fn all(state: &State, observed: &Observed) -> Vec<v1::Worker> {
             partitions,
             version: worker.software.clone(),
             rss_bytes: heard.map(|heard| heard.rss_bytes).unwrap_or_default(),
-            bytes_per_second: session.map(|_| rates.get(&worker.session).copied().unwrap_or_default()),
+            bytes_per_second: session.and_then(|_| rates.get(&worker.session).copied().unwrap_or(Some(0))),
             weight: session.map(|session| session.weight.number()).unwrap_or_default(),
             pool: worker.pool.to_string(),
         })

@@ -28,6 +28,8 @@ pub(crate) struct Meter {
     /// Bytes a second: of what is copied and what arrives at the source the greater. So a worker that can't keep up is as
     /// busy as it should be, and one that catches up as busy as it is.
     pub rate: u64,
+    /// Whether `rate` says anything: that takes two looks.
+    is_measured: bool,
     looked: Instant,
     bytes: u64,
     end: OptionalOffset,
@@ -68,10 +70,11 @@ impl Meters {
         }
     }
 
-    /// What each partition brings, in bytes a second.
+    /// What each measured partition brings, in bytes a second.
     pub fn rates(&self) -> BTreeMap<RoutePartition, u64> {
-        let rate =
-            |(partition, meter): &(RoutePartition, Option<Meter>)| Some((partition.clone(), meter.as_ref()?.rate));
+        let rate = |(partition, meter): &(RoutePartition, Option<Meter>)| {
+            Some((partition.clone(), meter.as_ref().filter(|meter| meter.is_measured)?.rate))
+        };
         self.lock().iter().filter_map(rate).collect()
     }
 
@@ -90,7 +93,7 @@ fn place(meters: &[(RoutePartition, Option<Meter>)], partition: &RoutePartition)
 impl Meter {
     fn new(progress: &Progress, now: Instant) -> Self {
         let (epoch, bytes, end) = (progress.epoch, progress.bytes, progress.source_end.into());
-        Self { epoch, granted: now, rate: 0, looked: now, bytes, end, record_bytes: 0 }
+        Self { epoch, granted: now, rate: 0, is_measured: false, looked: now, bytes, end, record_bytes: 0 }
     }
 
     fn look(&mut self, progress: &Progress, now: Instant) {
@@ -110,6 +113,7 @@ impl Meter {
         let sample = u64::try_from(brought * 1_000 / millis).unwrap_or(u64::MAX);
         // Both parts are divided for themselves: their sum can't overflow.
         self.rate = self.rate - self.rate / SMOOTHING + sample / SMOOTHING;
+        self.is_measured = true;
         (self.looked, self.bytes, self.end) = (now, progress.bytes, end.or(before).into());
     }
 
