@@ -38,7 +38,7 @@ pub fn line(parts: &[Part], columns: usize) -> String {
     }
 }
 
-/// Cuts off what does not fit, and marks the cut.
+/// Cuts off the words that do not fit, and marks the cut. A part of a number would be misread.
 fn cut(text: &str, columns: usize) -> String {
     if width(text) <= columns {
         return text.to_owned();
@@ -48,7 +48,10 @@ fn cut(text: &str, columns: usize) -> String {
         used += width(c.encode_utf8(&mut [0; 4]));
         used < columns
     };
-    text.chars().take_while(fits).chain((columns > 0).then_some('…')).collect()
+    let kept: String = text.chars().take_while(fits).collect();
+    let words = kept.rsplit_once(' ').map(|(words, _)| words).filter(|words| !words.trim().is_empty());
+    let kept = words.filter(|_| !text[kept.len()..].starts_with(' ')).unwrap_or(&kept);
+    if columns == 0 { String::new() } else { format!("{kept}…") }
 }
 
 /// Fits a page of sections, which empty lines separate. If it is too long, it loses the empty lines, and then the ends of its longest
@@ -90,7 +93,7 @@ mod tests {
         assert_eq!(line(&parts, 45), "42%  4 partitions  lag 1,200  8 min 24 s left");
         assert_eq!(line(&parts, 44), "42%  lag 1,200  8 min 24 s left");
         assert_eq!(line(&parts, 30), "42%  8 min 24 s left");
-        assert_eq!(line(&parts, 6), "8 min…");
+        assert_eq!([8, 6].map(|columns| line(&parts, columns)), ["8 min…", "8 min…"]);
         assert_eq!((line(&parts, 0), line(&[], 80)), (String::new(), String::new()));
     }
 

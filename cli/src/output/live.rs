@@ -15,7 +15,8 @@ use crate::failure::Failure;
 const LIVE_INTERVAL: Duration = Duration::from_millis(200);
 const NOTE_INTERVAL: Duration = Duration::from_secs(10);
 
-const ERASE_LINE: &str = "\x1b[2K";
+/// Also erases the rows below, into which a terminal wraps the line when it becomes narrower.
+const ERASE_LINE: &str = "\r\x1b[J";
 
 /// Whether the cursor of stderr stands at the beginning of a live line.
 static IS_LINE_SHOWN: AtomicBool = AtomicBool::new(false);
@@ -91,7 +92,7 @@ impl FullScreen {
     pub fn show(&self, page: &str) -> Result<(), Failure> {
         let (rows, columns) = size(io::stdout());
         let lines = fit::page(&super::printable_lines(page), (rows - 1, columns));
-        let frame: String = lines.iter().map(|line| format!("{ERASE_LINE}{line}\r\n")).collect();
+        let frame: String = lines.iter().map(|line| format!("\x1b[2K{line}\r\n")).collect();
         write(&format!("\x1b[H{frame}\x1b[J"))
     }
 }

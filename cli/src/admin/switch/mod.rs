@@ -35,6 +35,7 @@ use crate::output::estimate::Estimate;
 use crate::output::fit::{Part, Rank};
 use crate::output::live::Progress;
 use crate::output::{self, grouped};
+use crate::prose;
 use checks::{Accepted, Check, Risk};
 use scene::{Look, Scene, listed};
 
@@ -142,9 +143,9 @@ pub async fn switch(fleet: Fleet, args: SwitchArgs) -> Result<(), Failure> {
         Format::Table if args.dry_run && !route.switched => output::result(print::table(&switched.checks, 0))?,
         Format::Table => {
             let (what, cluster) = (if route.switched { "switched before" } else { "switched" }, &route.target);
-            output::result(format!(
-                "{what}: use cluster {cluster} now; route {back} copies new records to the other cluster"
-            ))?;
+            let text =
+                format!("{what}: use cluster {cluster} now; route {back} copies new records to the other cluster");
+            output::result(prose::wrap(&text, "", prose::terminal_width()))?;
         }
     }
     refusal.map_or(Ok(()), |why| Err(Failure::conflict(why)))
