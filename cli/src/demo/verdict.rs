@@ -159,7 +159,7 @@ fn only_its_partitions_move(killed: &WorkerKilled) -> Claim {
     });
     let (moved, disturbed) = (moved.count(), different(kept, &killed.after));
     let mut text = format!(
-        "kill -9 of {}: {moved} of its {} partitions moved (epoch + 1), {} of the other {}",
+        "kill -9 of {}: {moved} of its {} partitions moved (epoch+1), {} of the other {}",
         killed.id,
         lost.len(),
         disturbed.len(),
