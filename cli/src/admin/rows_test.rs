@@ -82,8 +82,8 @@ fn a_table_has_one_line_per_row_and_hides_an_empty_last_column() {
     let fine = table(&[row("west-east", ""), row("r", "")], 0);
     let lines: Vec<_> = fine.lines().collect();
     assert_eq!(lines.len(), 3, "{fine}");
-    assert!(lines[0].starts_with("NAME       SOURCE") && lines[0].ends_with("LAG"), "{fine}");
-    assert!(lines[1].ends_with("  12,345"), "{fine}");
+    assert!(lines[0].starts_with("NAME       SOURCE") && lines[0].ends_with("LAG  RECORDS/S"), "{fine}");
+    assert!(lines[1].ends_with("  12,345          -"), "{fine}");
     let long = "no answer ".repeat(50);
     let troubled = table(&[row("west-east", &long)], 0);
     assert!(troubled.contains("TROUBLE") && troubled.contains(long.trim()), "{troubled}");
