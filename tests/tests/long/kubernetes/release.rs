@@ -104,7 +104,7 @@ impl<'a> Release<'a> {
             let is_ready = members(node).iter().all(|name| node.ready(name).is_some());
             let status = is_ready.then(|| cli(node, &self.tls, "status -o json")).filter(|it| it.code == 0)?.json();
             // etcd and the brokers share the disk.
-            let is_about_the_disk = |problem: &Value| problem.to_string().contains("syncs writes slowly");
+            let is_about_the_disk = |problem: &Value| problem.to_string().contains("to sync a write");
             (status["led"] == true && api::items(&status["problems"]).iter().all(is_about_the_disk)).then_some(status)
         });
         let before = self.flow.counts();

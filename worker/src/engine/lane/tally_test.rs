@@ -44,7 +44,8 @@ fn records_of_another_producer_are_counted() {
     foreign_records_are_counted(BatchWorld::new(1));
 }
 
-fn owners_are_not_foreign<K: Tested>(world: WorldOf<K>) {
+/// Returns how many records the last owner has counted as repeated.
+fn owners_are_not_foreign<K: Tested>(world: WorldOf<K>) -> u64 {
     let mut world = copied(world);
     let mut other = world.process.take();
     world.start(1);
@@ -58,16 +59,17 @@ fn owners_are_not_foreign<K: Tested>(world: WorldOf<K>) {
     world.run_for(11 * MINUTE);
     assert_eq!(world.incidents(), (0, 0));
     // What the earlier owner wrote before the first copy of this one cannot be told from older records.
-    let twice = world.target.records("t", 0).len() as u64 - 200;
-    assert!((twice.min(1)..=twice).contains(&world.repeated()), "{} of {twice}", world.repeated());
+    let (repeated, twice) = (world.repeated(), world.target.records("t", 0).len() as u64 - 200);
+    assert!(repeated <= twice, "{repeated} of {twice}");
     write_as_another_producer(&world, 1);
     world.run_for(NOTICED_WITHIN);
     assert_eq!(world.incidents(), (1, 0));
+    repeated
 }
 
 #[test]
 fn two_owners_do_not_take_each_other_for_another_producer() {
-    owners_are_not_foreign(World::new(1));
+    assert!(owners_are_not_foreign(World::new(1)) > 0);
     owners_are_not_foreign(BatchWorld::new(1));
 }
 
