@@ -3,15 +3,14 @@
 use std::rc::Rc;
 
 use proto::v1::{
-    Assignment, Event, GetHistoryReply, GetHistoryRequest, GetStatusReply, GetStatusRequest, Group,
-    ListAssignmentsRequest, ListEventsRequest, ListGroupsRequest, ListTopicsRequest, RouteHistory, Topic,
+    Assignment, Event, GetHistoryReply, GetHistoryRequest, GetStatusReply, Group, ListAssignmentsRequest,
+    ListEventsRequest, ListGroupsRequest, ListTopicsRequest, RouteHistory, Topic,
 };
 use tokio::sync::Mutex;
 use tokio::time::Instant;
 use tonic::{Code, Response};
 
-use super::super::controller::leader;
-use super::super::{Admin, Fleet};
+use super::super::{Admin, Fleet, status};
 use super::query::{Part, Window};
 use crate::failure::Failure;
 
@@ -36,14 +35,7 @@ impl Reads {
         if let Some((status, _)) = last.as_ref().filter(|(_, until)| began < *until) {
             return Ok(status.clone());
         }
-        let call = async |mut admin: Admin| admin.get_status(GetStatusRequest {}).await;
-        let status = self.fleet.client.survey(
-            call,
-            |reply| reply.led,
-            |reply| reply.revision,
-            |reply| leader(&reply.controllers),
-        );
-        let status = Rc::new(status.await?);
+        let status = Rc::new(status::ask(&self.fleet).await?);
         *last = Some((status.clone(), Instant::now() + (began.elapsed() * STATUS_REUSE).min(super::pages::REFRESH)));
         Ok(status)
     }

@@ -112,7 +112,7 @@ async fn status(fleet: Fleet) -> Result<(), Failure> {
 }
 
 /// The answer of the leader, or else that of the controller with the newest table.
-async fn ask(fleet: &Fleet) -> Result<GetStatusReply, Failure> {
+pub async fn ask(fleet: &Fleet) -> Result<GetStatusReply, Failure> {
     let call = async |mut admin: Admin| admin.get_status(GetStatusRequest {}).await;
     fleet.client.survey(call, |reply| reply.led, |reply| reply.revision, |reply| leader(&reply.controllers)).await
 }
