@@ -17,9 +17,9 @@ mod config_file;
 mod controller;
 mod daemon;
 mod demo;
-#[cfg(feature = "examine")]
-pub mod examine;
 mod failure;
+#[cfg(feature = "fuzz")]
+pub mod fuzz;
 mod java_regex;
 mod man_pages;
 mod mirror;

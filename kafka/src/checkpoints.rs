@@ -13,11 +13,11 @@ use std::time::{Duration, Instant};
 use bytes::{BufMut, Bytes};
 use common::ids::{ClusterName, Partition, TopicName, TopicPartition};
 
-use crate::admin::{ClusterAdmin, NewTopic};
 use crate::batch::{Builder, Codec, HEADER_BYTES, RawRecord, Stamped, body};
+use crate::client::admin::{ClusterAdmin, NewTopic};
+use crate::client::batches::{BatchClient, Event, RequestId};
+use crate::client::record::Record;
 use crate::error::{Error, ErrorKind};
-use crate::record::Record;
-use crate::relay::{Event, Relay, Ticket};
 
 /// A batch gets no further record once it has this size: half of what topics accept by default.
 const BATCH_BYTES: usize = 512 << 10;
@@ -37,7 +37,7 @@ pub struct Checkpoint {
 
 /// Writes to the target of one route.
 pub struct CheckpointWriter {
-    relay: Box<dyn Relay>,
+    relay: Box<dyn BatchClient>,
     tickets: u64,
     checkpoints: TopicName,
     syncs: TopicName,
@@ -47,7 +47,7 @@ pub struct CheckpointWriter {
 
 impl CheckpointWriter {
     /// Creates the topics if the target lacks them.
-    pub fn new(source: &ClusterName, target: &dyn ClusterAdmin, relay: Box<dyn Relay>) -> Result<Self, Error> {
+    pub fn new(source: &ClusterName, target: &dyn ClusterAdmin, relay: Box<dyn BatchClient>) -> Result<Self, Error> {
         let existing = target.topics()?;
         let topic = |name: String| {
             let name = TopicName::new(name).map_err(|error| Error::new(ErrorKind::Config, error))?;
@@ -92,7 +92,7 @@ impl CheckpointWriter {
 
     fn send(&mut self, partition: &TopicPartition, batch: Stamped) -> Result<(), Error> {
         self.tickets += 1;
-        self.relay.write(Ticket(self.tickets), partition, batch);
+        self.relay.write(RequestId(self.tickets), partition, batch);
         let deadline = Instant::now() + ANSWER_MAX;
         while let Some(left) = deadline.checked_duration_since(Instant::now()) {
             if let Some(Event::Written { outcome, .. }) = self.relay.poll(left) {

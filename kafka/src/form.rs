@@ -5,7 +5,7 @@ use std::fmt::Debug;
 use common::offsets::LeaderEpoch;
 
 use crate::batch::Batch;
-use crate::record::Record;
+use crate::client::record::Record;
 
 /// A form in which records are copied.
 pub trait Form: Debug + 'static {

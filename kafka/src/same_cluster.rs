@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 
 use common::ids::{TopicId, TopicName};
 
-use crate::admin::{ClusterAdmin, TopicDescription};
+use crate::client::admin::{ClusterAdmin, TopicDescription};
 use crate::error::{Error, ErrorKind};
 
 /// How many topics are compared, in alphabetical order.
@@ -72,7 +72,7 @@ fn if_supported<T: Default>(answer: Result<T, Error>) -> Result<T, Error> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::memory::{MemoryAdmin, MemoryCluster};
+    use crate::fake::{FakeAdmin, FakeCluster};
 
     fn picture(cluster_id: Option<&str>, bootstrap: &str, topic_id: u128) -> Picture {
         let topics = BTreeMap::from([(TopicName::new("t").unwrap(), TopicId(uuid::Uuid::from_u128(topic_id)))]);
@@ -100,9 +100,9 @@ mod tests {
 
     #[test]
     fn a_picture_contains_topic_ids_if_the_cluster_has_them() {
-        let cluster = MemoryCluster::new("c");
+        let cluster = FakeCluster::new("c");
         cluster.create_topic("t", 1);
-        let admin = MemoryAdmin::new(cluster.clone());
+        let admin = FakeAdmin::new(cluster.clone());
         let seen = Picture::of(&admin, "h1:1").unwrap();
         let expected = BTreeMap::from([(TopicName::new("t").unwrap(), cluster.topic_id("t").unwrap())]);
         assert_eq!((seen.cluster_id.as_deref(), &seen.topics), (Some("c"), &expected));

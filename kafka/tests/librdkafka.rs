@@ -11,13 +11,13 @@ use common::offsets::{LeaderEpoch, NextOffset, Position};
 use rdkafka::mocking::{MockCluster, MockCoordinator};
 use rdkafka::producer::DefaultProducerContext;
 use rdkafka::types::{RDKafkaApiKey, RDKafkaRespErr};
-use replisome_kafka::clients::Clients;
+use replisome_kafka::client::Clients;
+use replisome_kafka::client::offsets::{GroupOffset, OffsetStore};
+use replisome_kafka::client::record::{Record, Slot};
+use replisome_kafka::client::sink::{Delivery, Sink, SinkBounds};
+use replisome_kafka::client::source::{Polled, Source, SourceBounds};
 use replisome_kafka::error::ErrorKind;
 use replisome_kafka::librdkafka::{LibrdkafkaClients, LibrdkafkaSink, LibrdkafkaSource};
-use replisome_kafka::offsets::{GroupOffset, OffsetStore};
-use replisome_kafka::record::{Record, Slot};
-use replisome_kafka::sink::{Delivery, Sink, SinkBounds};
-use replisome_kafka::source::{Polled, Source, SourceBounds};
 
 const DEADLINE: Duration = Duration::from_secs(30);
 

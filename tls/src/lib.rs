@@ -36,7 +36,7 @@ pub use refusals::Refusals;
 pub use server::{Connection, Doors, Peer, Who, accept};
 
 /// Reads bytes as the certificate of a member, for fuzzing.
-#[cfg(feature = "examine")]
-pub fn examine(bytes: &[u8]) {
+#[cfg(feature = "fuzz")]
+pub fn fuzz(bytes: &[u8]) {
     let _ = credentials::identify(&bytes.into()).map(|(_, life)| expiry(life, std::time::UNIX_EPOCH));
 }

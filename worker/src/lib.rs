@@ -28,7 +28,7 @@ use std::sync::Arc;
 use common::assignment::{Abilities, Hello, PROTOCOL};
 use common::ids::{PoolName, SessionId, WorkerId};
 use common::weight::Weight;
-use kafka::clients::Clients;
+use kafka::client::Clients;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 

@@ -48,7 +48,7 @@ mod units;
 mod verify;
 mod worker;
 
-#[cfg(feature = "examine")]
+#[cfg(feature = "fuzz")]
 pub use apply::FleetFile;
 
 use std::path::PathBuf;

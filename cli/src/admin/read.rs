@@ -8,12 +8,12 @@ use common::config::ClusterConfig;
 use common::ids::TopicPartition;
 use common::reason::Side;
 use kafka::batch::{Batch, Damaged, Transactions};
-use kafka::clients::Clients;
+use kafka::client::Clients;
+use kafka::client::batches::Fetched;
+use kafka::client::reader::Reader;
+use kafka::client::source::SourceBounds;
 use kafka::error::{Error, ErrorKind};
 use kafka::librdkafka::LibrdkafkaClients;
-use kafka::reader::Reader;
-use kafka::relay::Fetched;
-use kafka::source::SourceBounds;
 
 /// The size of an answer with batches.
 const READ_BYTES: usize = 4 << 20;
@@ -33,7 +33,7 @@ pub struct Throttled {
 impl Throttled {
     pub fn new(source: &ClusterConfig, target: &ClusterConfig, rate: Option<usize>) -> Result<Self, Error> {
         let reader = |cluster| {
-            let relay = LibrdkafkaClients.relay(cluster, cluster, SourceBounds { queued_bytes: READ_BYTES })?;
+            let relay = LibrdkafkaClients.batch_client(cluster, cluster, SourceBounds { queued_bytes: READ_BYTES })?;
             Ok::<_, Error>(Reader::new(Box::new(relay), READ_MAX))
         };
         Ok(Self { source: reader(source)?, target: reader(target)?, started: Instant::now(), rate })

@@ -23,8 +23,8 @@ pub use controller::ControllerFile;
 pub use worker::WorkerFile;
 
 /// Reads a text as a configuration, for fuzzing. Resolves no address and opens no file.
-#[cfg(feature = "examine")]
-pub fn examine(text: &str) {
+#[cfg(feature = "fuzz")]
+pub fn fuzz(text: &str) {
     let file = Some((String::new(), text.to_owned()));
     let Ok(layers) = layers::Layers::of(file, std::iter::empty(), controller::KEYS) else { return };
     for key in controller::KEYS {

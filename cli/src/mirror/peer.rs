@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use common::config::ClusterConfig;
 use common::reason::Side;
-use kafka::admin::ClusterAdmin;
-use kafka::clients::Clients;
+use kafka::client::Clients;
+use kafka::client::admin::ClusterAdmin;
 use kafka::error::{Error, ErrorKind};
 use kafka::properties::bootstrap;
 use tokio::time::{Instant, sleep};

@@ -14,11 +14,11 @@ use common::offsets::{NextOffset, StartPosition};
 use common::plural::counted;
 use common::reason::Side;
 use controller::leader::topics::is_provisional;
-use kafka::admin::OffsetQuery;
-use kafka::clients::Clients;
+use kafka::client::Clients;
+use kafka::client::admin::OffsetQuery;
+use kafka::client::offsets::GroupOffset;
 use kafka::engines::{self, Wanted};
 use kafka::error::ErrorKind;
-use kafka::offsets::GroupOffset;
 use tokio::time::{Instant, sleep};
 
 use super::args::MirrorArgs;

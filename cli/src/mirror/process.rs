@@ -12,7 +12,7 @@ use controller::leader::command_log::{CommandLog, LocalLog};
 use controller::leader::net::{self, Dialer};
 use controller::leader::{Leader, LeaderConfig, LeaderHandle, now_ms};
 use controller::state::{Command, Envelope, TopicState};
-use kafka::clients::Clients;
+use kafka::client::Clients;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;

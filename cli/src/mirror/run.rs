@@ -9,7 +9,7 @@ use common::ids::TopicName;
 use common::pace::report_interval;
 use common::plural::counted;
 use common::telemetry;
-use kafka::clients::Clients;
+use kafka::client::Clients;
 use kafka::librdkafka::LibrdkafkaClients;
 use kafka::properties::bootstrap;
 use tokio::time::{Instant, MissedTickBehavior, interval};

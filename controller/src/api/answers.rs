@@ -10,7 +10,7 @@ use common::blocking::call;
 use common::config::ClusterConfig;
 use common::ids::ClusterName;
 use futures_util::future::join_all;
-use kafka::admin::ClusterAdmin;
+use kafka::client::admin::ClusterAdmin;
 use kafka::error::Error;
 use proto::v1;
 use tokio::sync::watch;

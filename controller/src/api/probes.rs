@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use common::blocking::call;
 use common::config::ClusterConfig;
-use kafka::admin::ClusterAdmin;
+use kafka::client::admin::ClusterAdmin;
 use kafka::error::{Error, ErrorKind};
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
@@ -83,9 +83,9 @@ mod tests {
     use common::blocking::{Blocking, Call, Made};
     use common::config::ClientProperties;
     use common::ids::ClusterName;
-    use kafka::clients::Clients;
-    use kafka::memory::{MemoryClients, MemoryCluster};
-    use kafka::offsets::OffsetStore;
+    use kafka::client::Clients;
+    use kafka::client::offsets::OffsetStore;
+    use kafka::fake::{FakeClients, FakeCluster};
 
     use super::*;
 
@@ -116,7 +116,11 @@ mod tests {
             unreachable!("a probe reads no offsets")
         }
 
-        fn relay(&self, _: &ClusterConfig, _: &ClusterConfig) -> Result<Box<dyn kafka::relay::Relay>, Error> {
+        fn batch_client(
+            &self,
+            _: &ClusterConfig,
+            _: &ClusterConfig,
+        ) -> Result<Box<dyn kafka::client::batches::BatchClient>, Error> {
             unreachable!("a probe reads no batches")
         }
     }
@@ -124,7 +128,7 @@ mod tests {
     #[tokio::test]
     async fn an_answer_does_not_wait_for_the_end_of_the_client() {
         let cluster = ClusterConfig { name: ClusterName::new("c").unwrap(), properties: ClientProperties::default() };
-        let clients = MemoryClients::new([(cluster.name.clone(), MemoryCluster::new("c"))]);
+        let clients = FakeClients::new([(cluster.name.clone(), FakeCluster::new("c"))]);
         let admin = Clients::admin(&clients, &cluster).unwrap();
         let probes = Probes::new(Arc::new(Clusters { admin: admin.clone(), calls: Mutex::default() }));
         let answer = probes.ask(cluster, PATIENCE, |admin| admin.cluster_id()).await;

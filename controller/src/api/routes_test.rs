@@ -1,6 +1,6 @@
 //! Routes that are added again, and the way back of a switch to a cluster that has changed.
 
-use kafka::memory::MemoryCluster;
+use kafka::fake::FakeCluster;
 use proto::v1::{self, CheckOutcome};
 use tonic::Code;
 
@@ -14,7 +14,7 @@ async fn with_clusters() -> Served {
     served
 }
 
-fn fill(cluster: &MemoryCluster, topic: &str, records: usize) {
+fn fill(cluster: &FakeCluster, topic: &str, records: usize) {
     for _ in 0..records {
         cluster.append_text(topic, 0, "k", "v", 1);
     }

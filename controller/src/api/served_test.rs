@@ -8,7 +8,7 @@ use std::time::Duration;
 use common::assignment::{Abilities, Down, Hello, Inventory, PROTOCOL, Phase, Progress, Running, Snapshot, Up};
 use common::ids::{ClusterName, PoolName, SessionId, WorkerId};
 use common::weight::Weight;
-use kafka::memory::{MemoryClients, MemoryCluster};
+use kafka::fake::{FakeClients, FakeCluster};
 use proto::v1;
 use proto::v1::admin_client::AdminClient;
 use proto::v1::fleet_client::FleetClient;
@@ -33,8 +33,8 @@ const PATIENCE: Duration = Duration::from_secs(20);
 /// A running controller.
 pub struct Served {
     pub address: String,
-    pub source: MemoryCluster,
-    pub target: MemoryCluster,
+    pub source: FakeCluster,
+    pub target: FakeCluster,
     /// How clients connect.
     pub wire: Arc<dyn Wire>,
     pub readiness: watch::Receiver<Option<String>>,
@@ -49,8 +49,8 @@ pub struct Worker {
     pub down: Streaming<v1::LeaderMessage>,
 }
 
-fn clusters() -> (MemoryCluster, MemoryCluster) {
-    (MemoryCluster::new("source-id"), MemoryCluster::new("target-id"))
+fn clusters() -> (FakeCluster, FakeCluster) {
+    (FakeCluster::new("source-id"), FakeCluster::new("target-id"))
 }
 
 /// An address on which nothing listens.
@@ -110,15 +110,15 @@ impl Served {
         all
     }
 
-    fn start_in(node: usize, addresses: &[String], dir: TempDir, clusters: (MemoryCluster, MemoryCluster)) -> Self {
+    fn start_in(node: usize, addresses: &[String], dir: TempDir, clusters: (FakeCluster, FakeCluster)) -> Self {
         let (source, target) = clusters;
         Self::start_with(config(node, addresses, &dir), dir, source, target)
     }
 
-    fn start_with(config: ControllerConfig, dir: TempDir, source: MemoryCluster, target: MemoryCluster) -> Self {
-        let named = |name: &str, cluster: &MemoryCluster| (ClusterName::new(name).unwrap(), cluster.clone());
+    fn start_with(config: ControllerConfig, dir: TempDir, source: FakeCluster, target: FakeCluster) -> Self {
+        let named = |name: &str, cluster: &FakeCluster| (ClusterName::new(name).unwrap(), cluster.clone());
         let clusters = [named("source", &source), named("target", &target), named("alias", &source)];
-        let clients = Arc::new(MemoryClients::new(clusters));
+        let clients = Arc::new(FakeClients::new(clusters));
         let (sender, readiness) = watch::channel(Some("starting".to_owned()));
         let shutdown = CancellationToken::new();
         let stop = shutdown.clone();
@@ -155,7 +155,7 @@ impl Served {
     }
 
     /// Stops it and waits for its end.
-    pub async fn stop(self) -> (String, TempDir, MemoryCluster, MemoryCluster) {
+    pub async fn stop(self) -> (String, TempDir, FakeCluster, FakeCluster) {
         self.shutdown.cancel();
         timeout(PATIENCE, self.task).await.expect("it stops").unwrap().unwrap();
         (self.address, self.dir, self.source, self.target)

@@ -16,8 +16,8 @@ use common::ids::{
 use common::offsets::{NextOffset, Position, StartPosition};
 use common::weight::Weight;
 use futures_util::future::BoxFuture;
-use kafka::memory::{MemoryClients, MemoryCluster};
-use kafka::offsets::GroupOffset;
+use kafka::client::offsets::GroupOffset;
+use kafka::fake::{FakeClients, FakeCluster};
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
@@ -31,8 +31,8 @@ pub const GROUP: &str = "g";
 
 /// A leader with two clusters, and how its route is to be.
 pub struct Fleet {
-    pub source: MemoryCluster,
-    pub target: MemoryCluster,
+    pub source: FakeCluster,
+    pub target: FakeCluster,
     pub handle: LeaderHandle,
     pub dialer: Dialer,
     /// What partitions bring, in bytes a second, whoever has them. Workers report of these alone.
@@ -105,8 +105,8 @@ pub fn settings() -> RouteSettings {
 }
 
 /// Clusters where the source has these topics.
-pub fn clusters(topics: &[(&str, u32)]) -> (MemoryCluster, MemoryCluster) {
-    let (source, target) = (MemoryCluster::new("source"), MemoryCluster::new("target"));
+pub fn clusters(topics: &[(&str, u32)]) -> (FakeCluster, FakeCluster) {
+    let (source, target) = (FakeCluster::new("source"), FakeCluster::new("target"));
     for (topic, partitions) in topics {
         source.create_topic(topic, *partitions);
     }
@@ -144,21 +144,21 @@ impl CommandLog for SlowLog {
 }
 
 /// Starts a leader and adds the route.
-pub async fn lead(clusters: (MemoryCluster, MemoryCluster), settings: RouteSettings) -> Fleet {
+pub async fn lead(clusters: (FakeCluster, FakeCluster), settings: RouteSettings) -> Fleet {
     lead_over(SlowLog::new(), clusters, settings).await
 }
 
 /// The same over a log that is kept, or whose speed the test sets.
 pub async fn lead_over(
     log: Arc<dyn CommandLog>,
-    clusters: (MemoryCluster, MemoryCluster),
+    clusters: (FakeCluster, FakeCluster),
     settings: RouteSettings,
 ) -> Fleet {
     lead_as(LeaderConfig::default(), log, clusters, settings).await
 }
 
 /// The same, as a mirror's leader: another mirror may run under its group.
-pub async fn lead_mirror(clusters: (MemoryCluster, MemoryCluster), settings: RouteSettings) -> Fleet {
+pub async fn lead_mirror(clusters: (FakeCluster, FakeCluster), settings: RouteSettings) -> Fleet {
     let config = LeaderConfig { may_have_rival: true, ..LeaderConfig::default() };
     lead_as(config, SlowLog::new(), clusters, settings).await
 }
@@ -166,11 +166,11 @@ pub async fn lead_mirror(clusters: (MemoryCluster, MemoryCluster), settings: Rou
 async fn lead_as(
     config: LeaderConfig,
     log: Arc<dyn CommandLog>,
-    (source, target): (MemoryCluster, MemoryCluster),
+    (source, target): (FakeCluster, FakeCluster),
     settings: RouteSettings,
 ) -> Fleet {
     let named = |name: &str| ClusterName::new(name).unwrap();
-    let clients = MemoryClients::new([(named("source"), source.clone()), (named("target"), target.clone())]);
+    let clients = FakeClients::new([(named("source"), source.clone()), (named("target"), target.clone())]);
     let (dialer, net) = in_process();
     let leader = Leader::start(log, Box::new(net), Arc::new(clients), config).await.unwrap();
     let handle = leader.handle();

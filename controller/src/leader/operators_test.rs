@@ -6,11 +6,11 @@ use common::config::{ClientProperties, ClusterConfig, RouteSettings};
 use common::ids::{ClusterName, Epoch, FleetId, Partition, RouteName, TopicId, WorkerId};
 use common::reason::{Reason, Side};
 use common::weight::Weight;
-use kafka::admin::{ClusterAdmin, GroupMember};
+use kafka::client::admin::{ClusterAdmin, GroupMember};
+use kafka::client::batches::BatchClient;
+use kafka::client::offsets::OffsetStore;
 use kafka::error::{Error, ErrorKind};
-use kafka::memory::{MemoryClients, MemoryCluster};
-use kafka::offsets::OffsetStore;
-use kafka::relay::Relay;
+use kafka::fake::{FakeClients, FakeCluster};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::command_log::LocalLog;
@@ -185,7 +185,7 @@ async fn a_topic_that_the_source_lacks_waits_with_that_reason() {
 
 /// Clusters, of which one never answers.
 struct OneHangs {
-    clusters: MemoryClients,
+    clusters: FakeClients,
     hanging: ClusterName,
     ends: Arc<(Mutex<bool>, Condvar)>,
 }
@@ -205,8 +205,8 @@ impl ClusterAccess for OneHangs {
         ClusterAccess::offsets(&self.clusters, cluster, group)
     }
 
-    fn relay(&self, source: &ClusterConfig, target: &ClusterConfig) -> Result<Box<dyn Relay>, Error> {
-        ClusterAccess::relay(&self.clusters, source, target)
+    fn batch_client(&self, source: &ClusterConfig, target: &ClusterConfig) -> Result<Box<dyn BatchClient>, Error> {
+        ClusterAccess::batch_client(&self.clusters, source, target)
     }
 }
 
@@ -214,10 +214,10 @@ impl ClusterAccess for OneHangs {
 async fn an_unresponsive_cluster_blocks_no_other_route() {
     let names = ["hanging", "source", "target"].map(|name| ClusterName::new(name).unwrap());
     let [hanging, source, target] = &names;
-    let cluster = MemoryCluster::new("source");
+    let cluster = FakeCluster::new("source");
     cluster.create_topic("a", 3);
-    let clients = [("hanging", MemoryCluster::new("h")), ("source", cluster), ("target", MemoryCluster::new("t"))];
-    let clients = MemoryClients::new(clients.map(|(name, cluster)| (ClusterName::new(name).unwrap(), cluster)));
+    let clients = [("hanging", FakeCluster::new("h")), ("source", cluster), ("target", FakeCluster::new("t"))];
+    let clients = FakeClients::new(clients.map(|(name, cluster)| (ClusterName::new(name).unwrap(), cluster)));
     let ends = Arc::default();
     let access = OneHangs { clusters: clients, hanging: hanging.clone(), ends: Arc::clone(&ends) };
     let (_dialer, net) = in_process();

@@ -27,8 +27,8 @@
 //! 5. Each stored value starts with the version of its format.
 
 mod backup;
-#[cfg(feature = "examine")]
-pub mod examine;
+#[cfg(feature = "fuzz")]
+pub mod fuzz;
 mod log_store;
 mod membership;
 mod node;

@@ -7,7 +7,7 @@ use proptest::prelude::*;
 
 use super::records::body;
 use super::*;
-use crate::record::{self, Record};
+use crate::client::record::{self, Record};
 
 /// A record that owns its content.
 #[derive(Clone, PartialEq, Debug)]
@@ -135,7 +135,7 @@ proptest! {
 
     #[test]
     fn damaged_batches_cause_errors_and_no_panic(choices in vec(any::<u8>(), 3..30)) {
-        examine::changed_batch(&choices);
+        fuzz::changed_batch(&choices);
     }
 }
 

@@ -19,8 +19,8 @@ mod batch_test;
 mod builder;
 mod checksum;
 mod codec;
-#[cfg(any(test, feature = "examine"))]
-pub mod examine;
+#[cfg(any(test, feature = "fuzz"))]
+pub mod fuzz;
 mod header;
 mod legacy;
 mod provenance;
@@ -32,7 +32,7 @@ use bytes::Bytes;
 
 pub use builder::Builder;
 pub use codec::Codec;
-#[cfg(any(test, feature = "memory"))]
+#[cfg(any(test, feature = "fake"))]
 pub(crate) use header::{APPEND_TIME, CONTROL, TRANSACTIONAL};
 pub use header::{HEADER_BYTES, Header};
 pub use provenance::{Marker, Provenance};

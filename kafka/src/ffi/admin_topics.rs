@@ -7,7 +7,7 @@ use rdkafka_sys as sys;
 
 use super::admin::{Owned, Request, c_text, copied, outcome};
 use super::code::{self, Code, Failure};
-use crate::admin::NewTopic;
+use crate::client::admin::NewTopic;
 
 /// A topic as its cluster describes it.
 #[derive(Clone, PartialEq, Eq, Debug)]

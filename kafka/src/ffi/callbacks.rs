@@ -9,8 +9,8 @@ use tokio::sync::Notify;
 use super::handshake::Handshakes;
 use super::sockets::Sockets;
 use super::tokens;
-use crate::oauth::Provider;
-use crate::tls::Parties;
+use crate::auth::oauth::Provider;
+use crate::auth::tls::Parties;
 
 /// Boxed, so that its address stays the same as long as the client lives.
 #[derive(Debug)]

@@ -15,9 +15,9 @@ use super::log;
 use super::partitions::PartitionList;
 use super::timestamp::ZeroTimestamps;
 use super::tokens;
-use crate::oauth::Provider;
+use crate::auth::oauth::Provider;
+use crate::auth::tls::Parties;
 use crate::reach::Address;
-use crate::tls::Parties;
 
 /// What a client is for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

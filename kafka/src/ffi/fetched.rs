@@ -10,7 +10,7 @@ use rdkafka_sys as sys;
 
 use super::code::{self, Code};
 use super::event::Event;
-use crate::record::{Header, Record};
+use crate::client::record::{Header, Record};
 
 /// A fetched record. Borrowed data is valid as long as this value.
 #[derive(Debug)]

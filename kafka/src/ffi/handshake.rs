@@ -13,7 +13,7 @@ use rdkafka_sys as sys;
 
 use super::callbacks::Callbacks;
 use super::code::{Code, Failure};
-use crate::tls::{self, Parties, Refused};
+use crate::auth::tls::{self, Parties, Refused};
 
 /// The handshakes of one client.
 #[derive(Debug)]

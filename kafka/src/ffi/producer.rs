@@ -9,7 +9,7 @@ use rdkafka_sys::rd_kafka_vtype_t as Part;
 use super::client::Client;
 use super::code::{self, Code, Failure};
 use super::timestamp::STAND_IN;
-use crate::record::{Header, Record};
+use crate::client::record::{Header, Record};
 
 /// A target topic of a client.
 ///

@@ -7,7 +7,7 @@ use super::client::Client;
 use super::code::Code;
 use super::event::{Happened, Trouble};
 use super::fetched::{Fetched, HeaderList, TopicKey};
-use crate::record::Record;
+use crate::client::record::Record;
 
 /// A consumer that keeps its current record until the next poll.
 #[derive(Debug)]

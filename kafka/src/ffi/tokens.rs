@@ -8,7 +8,7 @@ use rdkafka_sys as sys;
 
 use super::callbacks::Callbacks;
 use super::code;
-use crate::oauth::{Provider, Token};
+use crate::auth::oauth::{Provider, Token};
 
 /// Registers the callback with the configuration of a future client.
 pub(super) fn register(config: *mut sys::rd_kafka_conf_t) {

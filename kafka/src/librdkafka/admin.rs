@@ -18,8 +18,8 @@ use common::reason::Side;
 use super::admin_offsets::{self, Found};
 use super::causes::Causes;
 use super::{errors, offsets, topic_defaults};
-use crate::acl::{Acl, ScramUser};
-use crate::admin::{
+use crate::client::acl::{Acl, ScramUser};
+use crate::client::admin::{
     ClusterAdmin, GroupMember, GroupOffsets, NewTopic, OffsetQuery, TopicConfig, TopicConfigs, TopicDescription,
 };
 use crate::error::{Error, ErrorKind};

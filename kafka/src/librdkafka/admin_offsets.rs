@@ -6,7 +6,7 @@ use common::ids::TopicPartition;
 use common::offsets::NextOffset;
 
 use super::clients::partition_number;
-use crate::admin::OffsetQuery;
+use crate::client::admin::OffsetQuery;
 use crate::error::Error;
 use crate::ffi::admin::Request;
 use crate::ffi::admin_reads::{self, EARLIEST, LATEST, Offsets};

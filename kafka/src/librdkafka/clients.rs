@@ -17,17 +17,17 @@ use super::offsets::LibrdkafkaOffsets;
 use super::outage::Outage;
 use super::sink::{Compression, LibrdkafkaSink};
 use super::source::LibrdkafkaSource;
-use crate::admin::ClusterAdmin;
-use crate::clients::Clients;
+use crate::auth::oauth::{self, Provider};
+use crate::auth::tls::{self, Parties};
+use crate::client::Clients;
+use crate::client::admin::ClusterAdmin;
+use crate::client::offsets::OffsetStore;
+use crate::client::sink::SinkBounds;
+use crate::client::source::SourceBounds;
 use crate::error::{Error, ErrorKind};
 use crate::ffi::client::{Client, Kind};
-use crate::oauth::{self, Provider};
-use crate::offsets::OffsetStore;
 use crate::properties::{Role, client_config, client_tls, has_references, named_files};
-use crate::sink::SinkBounds;
-use crate::source::SourceBounds;
-use crate::tls::{self, Parties};
-use crate::wire::WireRelay;
+use crate::wire::WireBatchClient;
 
 /// Makes librdkafka's clients.
 #[derive(Clone, Copy, Debug, Default)]
@@ -63,7 +63,7 @@ impl Blocking for LibrdkafkaClients {}
 impl Clients for LibrdkafkaClients {
     type Source = LibrdkafkaSource;
     type Sink = LibrdkafkaSink;
-    type Relay = WireRelay;
+    type BatchClient = WireBatchClient;
 
     fn source(&self, cluster: &ClusterConfig, bounds: SourceBounds) -> Result<LibrdkafkaSource, Error> {
         let settings = Settings::of(cluster, Role::Consumer)?.source(bounds);
@@ -83,10 +83,15 @@ impl Clients for LibrdkafkaClients {
         Ok(LibrdkafkaSink::new(client, bounds, compression, Outage::new(cluster.name.clone())))
     }
 
-    fn relay(&self, source: &ClusterConfig, target: &ClusterConfig, bounds: SourceBounds) -> Result<WireRelay, Error> {
+    fn batch_client(
+        &self,
+        source: &ClusterConfig,
+        target: &ClusterConfig,
+        bounds: SourceBounds,
+    ) -> Result<WireBatchClient, Error> {
         let source = Settings::of(source, Role::Consumer)?.source(bounds);
         let target = Settings::of(target, Role::Producer)?;
-        WireRelay::new(&source.values, &target.values)
+        WireBatchClient::new(&source.values, &target.values)
     }
 
     fn admin(&self, cluster: &ClusterConfig) -> Result<Arc<dyn ClusterAdmin>, Error> {

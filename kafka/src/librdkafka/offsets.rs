@@ -9,13 +9,13 @@ use common::offsets::{LeaderEpoch, NextOffset};
 use super::admin::{GROUP_ID_NOT_FOUND, ask_coordinator, coordinator_starts};
 use super::causes::Causes;
 use super::errors;
+use crate::client::offsets::{GroupOffset, OffsetStore, commits};
 use crate::error::{Error, ErrorKind};
 use crate::ffi::admin::Request;
 use crate::ffi::client::Client;
 use crate::ffi::code::{Code, Failure};
 use crate::ffi::partitions::{Element, PartitionList};
 use crate::ffi::{admin, admin_reads, group};
-use crate::offsets::{GroupOffset, OffsetStore, commits};
 use crate::reach::Reach;
 use crate::wire::Groups;
 

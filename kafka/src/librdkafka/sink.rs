@@ -9,14 +9,14 @@ use tracing::warn;
 use super::clients::SILENCE_MAX;
 use super::outage::Outage;
 use super::{clients, errors};
+use crate::client::record::{Record, Slot};
+use crate::client::sink::{Delivery, Sink, SinkBounds};
 use crate::error::{Error, ErrorKind};
 use crate::ffi::client::Client;
 use crate::ffi::code::{Code, Failure};
 use crate::ffi::event::{Happened, Trouble};
 use crate::ffi::producer::Producer;
 use crate::ffi::zstd;
-use crate::record::{Record, Slot};
-use crate::sink::{Delivery, Sink, SinkBounds};
 
 /// Bits of a delivery's number that hold the offset; the slot is above them.
 const OFFSET_BITS: u32 = 48;
@@ -297,7 +297,7 @@ mod tests {
     use rdkafka_sys::{RDKafkaApiKey, RDKafkaRespErr};
 
     use super::*;
-    use crate::clients::Clients;
+    use crate::client::Clients;
 
     #[test]
     fn a_large_record_fits_beside_small_ones_and_nothing_fits_beside_it() {

@@ -23,6 +23,8 @@ use tracing::debug;
 use super::outage::Outage;
 use super::topics::Topics;
 use super::{clients, errors};
+use crate::client::record::Slot;
+use crate::client::source::{Polled, Source};
 use crate::error::{Error, ErrorKind};
 use crate::ffi::client::Client;
 use crate::ffi::code::{Code, Failure};
@@ -30,8 +32,6 @@ use crate::ffi::event::Trouble;
 use crate::ffi::fetched::TopicKey;
 use crate::ffi::partitions::PartitionList;
 use crate::ffi::reader::{Polled as Raw, Reader};
-use crate::record::Slot;
-use crate::source::{Polled, Source};
 
 /// How long the client may take to begin to read, which takes it no request: a hundred times longer than a busy machine does.
 const BEGINS_WITHIN: Duration = Duration::from_secs(5);
@@ -440,8 +440,8 @@ mod tests {
     use common::ids::ClusterName;
 
     use super::*;
-    use crate::clients::Clients;
-    use crate::source::SourceBounds;
+    use crate::client::Clients;
+    use crate::client::source::SourceBounds;
 
     /// Of a cluster that is not there, since this is about the client alone.
     fn source() -> LibrdkafkaSource {

@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 
 use common::ids::{TopicName, TopicPartition};
 
+use crate::client::record::Slot;
 use crate::ffi::client::Client;
 use crate::ffi::code::{Code, Failure};
-use crate::record::Slot;
 
 /// The maximum time for all requests of one call. One answer takes 2 ms. Without these requests, the first record of a
 /// new topic would wait for the client's timers.

@@ -530,9 +530,9 @@ fn every_property_of_javas_clients_and_librdkafka_has_its_rule() {
 #[cfg(feature = "librdkafka")]
 #[test]
 fn whatever_is_accepted_makes_every_client() {
-    use crate::clients::Clients;
-    use crate::sink::SinkBounds;
-    use crate::source::SourceBounds;
+    use crate::client::Clients;
+    use crate::client::sink::SinkBounds;
+    use crate::client::source::SourceBounds;
 
     let passed: Vec<_> =
         table::passed().filter(|(name, _)| !name.starts_with("ssl.") && *name != "bootstrap.servers").collect();

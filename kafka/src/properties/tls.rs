@@ -1,4 +1,4 @@
-//! Locations of certificates and keys, from the properties. `crate::tls` reads the files.
+//! Locations of certificates and keys, from the properties. `crate::auth::tls` reads the files.
 
 use super::{Given, shown};
 

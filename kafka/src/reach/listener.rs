@@ -163,7 +163,7 @@ fn sasl(answer: &[u8]) -> Sasl {
 }
 
 /// Reads bytes as both answers, for fuzzing.
-#[cfg(feature = "examine")]
-pub(crate) fn examine(bytes: &[u8]) {
+#[cfg(feature = "fuzz")]
+pub(crate) fn fuzz(bytes: &[u8]) {
     let _ = (has_api(bytes, METADATA), sasl(bytes));
 }

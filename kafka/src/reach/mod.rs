@@ -12,8 +12,8 @@
 
 mod listener;
 
-#[cfg(feature = "examine")]
-pub(crate) use listener::examine;
+#[cfg(feature = "fuzz")]
+pub(crate) use listener::fuzz;
 
 use std::collections::BTreeMap;
 use std::fmt;

@@ -14,7 +14,7 @@ use super::link::Link;
 use super::messages::Versioned;
 use super::settings::Settings;
 use super::{coordinators, within};
-use crate::acl::{Acl, Resource, ScramUser};
+use crate::client::acl::{Acl, Resource, ScramUser};
 use crate::error::Error;
 
 // Kafka's numbers in `ResourceType`, `PatternType`, `AclOperation` and `AclPermissionType`.

@@ -15,17 +15,17 @@ use kafka_protocol::messages::{FetchRequest, OffsetForLeaderEpochRequest, Produc
 use super::connection::OPEN_MAX;
 use super::fetch_answer::FetchAnswer;
 use super::flow::{self, Flow, Wanted};
-use super::line::Line;
 use super::link::unreachable;
 use super::messages::Versions;
 use super::quota::Quota;
 use super::reads::{self, Answered, Outcome, Read};
+use super::reconnect::Reconnecting;
 use super::settings::{Address, FetchSettings};
 use super::{Opener, messages};
 use crate::batch::Stamped;
+use crate::client::batches::{Event, RequestId};
 use crate::error::Error;
 use crate::ffi::code::Code;
-use crate::relay::{Event, Ticket};
 
 /// A request for writes gets no further batch once it has this size.
 const REQUEST_BYTES: usize = 4 << 20;
@@ -36,7 +36,7 @@ const OVER_QUOTA: &str =
 
 #[derive(Debug)]
 pub(super) struct Write {
-    pub ticket: Ticket,
+    pub ticket: RequestId,
     pub partition: TopicPartition,
     pub batch: Stamped,
 }
@@ -44,10 +44,10 @@ pub(super) struct Write {
 #[derive(Debug)]
 pub(super) struct Broker {
     pub address: Address,
-    pub line: Line,
-    pub reads: BTreeMap<Ticket, Read>,
+    pub connection: Reconnecting,
+    pub reads: BTreeMap<RequestId, Read>,
     /// Reads that need to know something about their partition first.
-    pub queries: BTreeMap<Ticket, Query>,
+    pub queries: BTreeMap<RequestId, Query>,
     pub writes: VecDeque<Write>,
     /// Whether a Fetch request is open.
     pub is_fetching: bool,
@@ -84,14 +84,14 @@ pub(super) enum Question {
 pub(super) enum Sent {
     Fetch(Fetch),
     /// The tickets of its batches by partition, and the size of their records.
-    Produce(BTreeMap<TopicPartition, Ticket>, usize),
-    Query(Ticket),
+    Produce(BTreeMap<TopicPartition, RequestId>, usize),
+    Query(RequestId),
 }
 
 #[derive(Debug)]
 pub(super) struct Fetch {
     /// Its reads in the order of their partitions. Later reads of the same partitions can ask for other offsets.
-    pub reads: Vec<(TopicPartition, Ticket)>,
+    pub reads: Vec<(TopicPartition, RequestId)>,
     pub at: Instant,
     /// How long the broker may wait for new records.
     idle: Duration,
@@ -112,10 +112,10 @@ pub(super) struct Round<'a> {
 
 impl Broker {
     pub(super) fn new(address: Address) -> Self {
-        let (line, reads, queries, writes, quota, sent) = Default::default();
+        let (connection, reads, queries, writes, quota, sent) = Default::default();
         Self {
             address,
-            line,
+            connection,
             reads,
             queries,
             writes,
@@ -129,32 +129,32 @@ impl Broker {
         }
     }
 
-    pub(super) fn query(&mut self, ticket: Ticket, read: Read, question: Question) {
+    pub(super) fn query(&mut self, ticket: RequestId, read: Read, question: Question) {
         self.queries.insert(ticket, Query { read, question, is_asked: false });
     }
 
     /// Whether a truncated log shows only in a request of its own (KIP-320), or may do so because the broker has not answered yet.
     pub(super) fn is_asked_for_epochs(&self) -> bool {
-        self.line.versions.as_ref().is_none_or(|versions| {
+        self.connection.versions.as_ref().is_none_or(|versions| {
             !versions.checks_epochs_with_fetch() && versions.of::<OffsetForLeaderEpochRequest>().is_ok()
         })
     }
 
     pub(super) fn shows_truncation(&self) -> bool {
-        self.is_asked_for_epochs() || self.line.versions.as_ref().is_some_and(Versions::checks_epochs_with_fetch)
+        self.is_asked_for_epochs() || self.connection.versions.as_ref().is_some_and(Versions::checks_epochs_with_fetch)
     }
 
     /// Sends what is waiting. Returns when more is due.
     pub(super) fn send(&mut self, numbers: &mut u64, round: Round, events: &mut VecDeque<Event>) -> Option<Instant> {
         let Round { opener, now, .. } = round;
         if self.sent.is_empty() {
-            self.line.close_if_idle(opener, now);
+            self.connection.close_if_idle(opener, now);
         }
         let wants_reads = !self.is_fetching && !self.reads.is_empty();
         if !wants_reads && self.queries.values().all(|query| query.is_asked) && self.writes.is_empty() {
             return None;
         }
-        match self.line.open(std::slice::from_ref(&self.address), numbers, opener, now) {
+        match self.connection.open(std::slice::from_ref(&self.address), numbers, opener, now) {
             Ok(true) => {}
             Ok(false) => return None,
             Err(later) => {
@@ -163,7 +163,7 @@ impl Broker {
                 return Some(later);
             }
         }
-        match self.line.version::<ProduceRequest>() {
+        match self.connection.version::<ProduceRequest>() {
             Ok(version) => self.send_writes(version, round, events),
             Err(error) => self.fail_writes(&error, events),
         }
@@ -203,7 +203,7 @@ impl Broker {
             batches.sort_by(|(a, _), (b, _)| a.cmp(b));
             let batches = batches.iter().map(|(partition, batch)| (partition, batch.clone()));
             let frame = |correlation| messages::produce(batches, version, correlation, &opener.settings.client_id);
-            match self.line.send(messages::REPLICATION, frame) {
+            match self.connection.send(messages::REPLICATION, frame) {
                 Ok(correlation) => drop(self.sent.insert(correlation, Sent::Produce(tickets, bytes))),
                 Err(error) => {
                     let failed = |ticket| Event::Written { ticket, outcome: Err(error.clone()) };
@@ -221,7 +221,7 @@ impl Broker {
             let needless = self.queries.extract_if(.., |_, query| matches!(query.question, Question::Epoch(_)));
             self.reads.extend(needless.map(|(ticket, query)| (ticket, query.read)));
         }
-        let Self { queries, line, sent, .. } = self;
+        let Self { queries, connection, sent, .. } = self;
         queries.retain(|&ticket, Query { read, question, is_asked }| {
             // One request is left for the batches.
             if *is_asked || sent.len() >= OPEN_MAX - 1 {
@@ -229,9 +229,9 @@ impl Broker {
             }
             let offset = |end| messages::offset(&read.partition, end, opener.side == Side::Source);
             let asked = match *question {
-                Question::Start => line.ask(&offset(false), SOON, opener),
-                Question::End { .. } => line.ask(&offset(true), SOON, opener),
-                Question::Epoch(epoch) => line.ask(&messages::epoch_end(read, epoch), SOON, opener),
+                Question::Start => connection.ask(&offset(false), SOON, opener),
+                Question::End { .. } => connection.ask(&offset(true), SOON, opener),
+                Question::Epoch(epoch) => connection.ask(&messages::epoch_end(read, epoch), SOON, opener),
             };
             *is_asked = asked.is_ok();
             match asked {
@@ -244,7 +244,7 @@ impl Broker {
 
     /// Sends a Fetch request, unless all reads must wait. Then it returns for how long.
     fn send_reads(&mut self, Round { opener, fetch, reading, rack, now }: Round) -> Result<Option<Instant>, Error> {
-        let version = self.line.version::<FetchRequest>()?;
+        let version = self.connection.version::<FetchRequest>()?;
         let (chosen, due) = reads::choose(&mut self.reads, self.fetches + 1, self.quota.backlog_at(), now);
         if chosen.is_empty() {
             return Ok(due);
@@ -268,7 +268,7 @@ impl Broker {
         // Only the leader knows where a partition ends.
         let rack = rack.filter(|_| !stops_at_end);
         let request = messages::fetch(reads(), opener.side == Side::Source, rack, &settings, version);
-        let correlation = self.line.ask(&request, settings.wait.max(flow::patience(wanted.effort)), opener)?;
+        let correlation = self.connection.ask(&request, settings.wait.max(flow::patience(wanted.effort)), opener)?;
         let mut fetch = Fetch {
             reads: chosen.iter().map(|(ticket, read)| (read.partition.clone(), *ticket)).collect(),
             at: now,
@@ -290,13 +290,13 @@ impl Broker {
         bytes: Bytes,
         side: Side,
         (began, now): (Instant, Instant),
-    ) -> Result<Vec<(Ticket, Read, Outcome)>, String> {
-        let (version, size) = (self.line.version::<FetchRequest>().map_err(|error| error.text)?, bytes.len());
+    ) -> Result<Vec<(RequestId, Read, Outcome)>, String> {
+        let (version, size) = (self.connection.version::<FetchRequest>().map_err(|error| error.text)?, bytes.len());
         let FetchAnswer { throttle_time_ms, error_code, parts } = FetchAnswer::read(bytes, version, fetch.reads.len())?;
         self.is_fetching = false;
         // A broker takes up a request only after the pause that it has announced.
-        let taken_up = self.line.throttled_until.map_or(fetch.at, |until| until.max(fetch.at));
-        let pause = self.line.throttle(throttle_time_ms, now);
+        let taken_up = self.connection.throttled_until.map_or(fetch.at, |until| until.max(fetch.at));
+        let pause = self.connection.throttle(throttle_time_ms, now);
         if error_code != 0 {
             return Err(format!("the broker refuses to read: {}", Code(error_code.into())));
         }
@@ -331,7 +331,7 @@ impl Broker {
         for ticket in unanswered.into_iter().flatten() {
             let Some(read) = self.reads.get_mut(&ticket) else { continue };
             read.pause(Duration::ZERO, now);
-            // A copy under a quota is slow and does not fail. `Relay::throttled_until` shows it.
+            // A copy under a quota is slow and does not fail. `BatchClient::throttled_until` shows it.
             if pause.is_none() || read.from.or_end {
                 let text = if pause.is_some() { OVER_QUOTA } else { "the broker's answers leave the partition out" };
                 read.note_delay(why.get_or_insert_with(|| text.into()).clone(), now);

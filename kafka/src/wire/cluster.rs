@@ -27,17 +27,17 @@ use kafka_protocol::messages::{
 };
 
 use super::broker::{Broker, Fetch, Query, Question, Round, SOON, Sent, Write};
-use super::connection::Happened;
+use super::connection::ConnectionEvent;
 use super::flow::Flow;
 use super::metadata::Metadata;
 use super::reads::{Outcome, Read, Seen, passes, refused};
 use super::settings::Address;
 use super::{Opener, flow, messages};
 use crate::batch::Stamped;
+use crate::client::batches::{Event, FetchPosition, Fetched, RequestId, Written};
 use crate::error::{Error, ErrorKind};
 use crate::ffi::code::Code;
 use crate::librdkafka::error_kind;
-use crate::relay::{Event, Fetched, From, Ticket, Written};
 
 /// A topic that is missing for so long does not exist. A new one needs time to become known to every broker.
 const MISSING_AFTER: Duration = Duration::from_secs(2);
@@ -55,7 +55,7 @@ pub(super) struct Cluster {
     failed: BTreeMap<TopicPartition, i32>,
     brokers: BTreeMap<i32, Broker>,
     /// Reads and writes whose leader is not known.
-    unrouted_reads: BTreeMap<Ticket, Read>,
+    unrouted_reads: BTreeMap<RequestId, Read>,
     unrouted_writes: VecDeque<Write>,
     metadata: Metadata,
     /// The number of the last connection.
@@ -85,7 +85,7 @@ struct Leader {
 
 impl Leader {
     /// The epoch before a read, unless the log is known to have the same records up to there.
-    fn doubted_epoch(&self, from: From) -> Option<i32> {
+    fn doubted_epoch(&self, from: FetchPosition) -> Option<i32> {
         let is_checked = |epoch| self.epoch_end.is_some_and(|(checked, end)| checked == epoch && from.offset <= end);
         from.leader_epoch.map(|epoch| epoch.0).filter(|epoch| *epoch != self.epoch && !is_checked(*epoch))
     }
@@ -110,14 +110,14 @@ impl Cluster {
         }
     }
 
-    pub(super) fn fetch(&mut self, ticket: Ticket, partition: &TopicPartition, from: From) {
+    pub(super) fn fetch(&mut self, ticket: RequestId, partition: &TopicPartition, from: FetchPosition) {
         self.route_read(ticket, Read::new(partition.clone(), from));
         if self.unrouted_reads.contains_key(&ticket) {
             self.metadata.hurry();
         }
     }
 
-    pub(super) fn cancel(&mut self, ticket: Ticket) {
+    pub(super) fn cancel(&mut self, ticket: RequestId) {
         self.unrouted_reads.remove(&ticket);
         for broker in self.brokers.values_mut() {
             broker.reads.remove(&ticket);
@@ -125,7 +125,7 @@ impl Cluster {
         }
     }
 
-    pub(super) fn write(&mut self, ticket: Ticket, partition: &TopicPartition, batch: Stamped) {
+    pub(super) fn write(&mut self, ticket: RequestId, partition: &TopicPartition, batch: Stamped) {
         let write = Write { ticket, partition: partition.clone(), batch };
         match self.leader(partition) {
             Some((broker, _)) => broker.writes.push_back(write),
@@ -140,7 +140,7 @@ impl Cluster {
         self.trouble.as_deref()
     }
 
-    pub(super) fn delay(&self, ticket: Ticket) -> Option<(Instant, &str)> {
+    pub(super) fn delay(&self, ticket: RequestId) -> Option<(Instant, &str)> {
         let mut routed = self.brokers.values().filter_map(|broker| {
             broker.reads.get(&ticket).or_else(|| broker.queries.get(&ticket).map(|query| &query.read))
         });
@@ -149,7 +149,7 @@ impl Cluster {
     }
 
     pub(super) fn throttled_until(&self) -> Option<Instant> {
-        self.brokers.values().filter_map(|broker| broker.line.throttled_until).max()
+        self.brokers.values().filter_map(|broker| broker.connection.throttled_until).max()
     }
 
     fn leader(&mut self, partition: &TopicPartition) -> Option<(&mut Broker, Leader)> {
@@ -157,7 +157,7 @@ impl Cluster {
         Some((self.brokers.get_mut(&leader.broker)?, leader))
     }
 
-    fn route_read(&mut self, ticket: Ticket, mut read: Read) {
+    fn route_read(&mut self, ticket: RequestId, mut read: Read) {
         let Some((broker, leader)) = self.leader(&read.partition) else {
             self.unrouted_reads.insert(ticket, read);
             return;
@@ -207,7 +207,7 @@ impl Cluster {
         if self.metadata.is_asked {
             return None;
         }
-        self.metadata.line.close_if_idle(&self.opener, now);
+        self.metadata.connection.close_if_idle(&self.opener, now);
         if !is_missing && !is_reading {
             return None;
         }
@@ -218,7 +218,7 @@ impl Cluster {
         if !is_missing {
             metadata.choose_another_broker();
         }
-        match metadata.line.open(metadata.addresses.make_contiguous(), connections, opener, now) {
+        match metadata.connection.open(metadata.addresses.make_contiguous(), connections, opener, now) {
             Ok(true) => {}
             Ok(false) => return None,
             Err(later) => return Some(later),
@@ -227,7 +227,7 @@ impl Cluster {
         let writes = self.unrouted_writes.iter().map(|write| &write.partition);
         let topics: BTreeSet<&TopicName> =
             reads.map(|read| &read.partition).chain(writes).map(|partition| &partition.topic).collect();
-        match metadata.line.ask(&messages::metadata(topics), SOON, opener) {
+        match metadata.connection.ask(&messages::metadata(topics), SOON, opener) {
             Ok(_) => metadata.is_asked = true,
             Err(error) => {
                 self.metadata_failed(error, now);
@@ -238,18 +238,20 @@ impl Cluster {
     }
 
     /// Handles the news of a connection.
-    pub(super) fn hear(&mut self, number: u64, happened: Happened, now: Instant, events: &mut VecDeque<Event>) {
-        if self.metadata.line.is(number) {
+    pub(super) fn hear(&mut self, number: u64, happened: ConnectionEvent, now: Instant, events: &mut VecDeque<Event>) {
+        if self.metadata.connection.is(number) {
             return self.hear_metadata(happened, now, events);
         }
-        let Some((&id, broker)) = self.brokers.iter_mut().find(|(_, broker)| broker.line.is(number)) else { return };
+        let Some((&id, broker)) = self.brokers.iter_mut().find(|(_, broker)| broker.connection.is(number)) else {
+            return;
+        };
         match happened {
-            Happened::Opened { versions, round_trip, .. } => {
+            ConnectionEvent::Opened { versions, round_trip, .. } => {
                 broker.round_trip = round_trip;
-                broker.line.opened(versions, now);
+                broker.connection.opened(versions, now);
             }
-            Happened::Answered { correlation, answer, began } => {
-                broker.line.answered(now);
+            ConnectionEvent::Answered { correlation, answer, began } => {
+                broker.connection.answered(now);
                 self.trouble = None;
                 let outcome = match broker.sent.remove(&correlation) {
                     Some(Sent::Fetch(fetch)) => self.fetched(id, &fetch, answer, (began, now), events),
@@ -261,14 +263,14 @@ impl Cluster {
                     self.closed(id, Error::new(ErrorKind::Protocol, why), now, events);
                 }
             }
-            Happened::Closed(error) => self.closed(id, error, now, events),
+            ConnectionEvent::Closed(error) => self.closed(id, error, now, events),
         }
     }
 
     /// Forgets what a broker was asked, and which partitions it leads. Other brokers may lead them now.
     fn closed(&mut self, id: i32, error: Error, now: Instant, events: &mut VecDeque<Event>) {
         let Some(broker) = self.brokers.get_mut(&id) else { return };
-        broker.line.closed(&self.opener, now);
+        broker.connection.closed(&self.opener, now);
         broker.is_fetching = false;
         tracing::debug!(side = %self.opener.side, broker = id, %error, "a connection has ended");
         let failed = |ticket| Event::Written { ticket, outcome: Err(error.clone()) };
@@ -304,18 +306,20 @@ impl Cluster {
         self.unrouted_reads.values_mut().for_each(|read| read.note_delay(why.clone(), now));
     }
 
-    fn hear_metadata(&mut self, happened: Happened, now: Instant, events: &mut VecDeque<Event>) {
+    fn hear_metadata(&mut self, happened: ConnectionEvent, now: Instant, events: &mut VecDeque<Event>) {
         match happened {
-            Happened::Opened { address, versions, .. } => self.metadata.opened(&address, versions, now),
-            Happened::Answered { answer, .. } => match self.metadata.line.answer::<MetadataRequest>(answer) {
-                Ok(found) => {
-                    let is_old = self.learn(&found, now, events);
-                    let is_complete = self.unrouted_reads.is_empty() && self.unrouted_writes.is_empty();
-                    self.metadata.answered(is_complete, is_old, &self.opener, now);
+            ConnectionEvent::Opened { address, versions, .. } => self.metadata.opened(&address, versions, now),
+            ConnectionEvent::Answered { answer, .. } => {
+                match self.metadata.connection.answer::<MetadataRequest>(answer) {
+                    Ok(found) => {
+                        let is_old = self.learn(&found, now, events);
+                        let is_complete = self.unrouted_reads.is_empty() && self.unrouted_writes.is_empty();
+                        self.metadata.answered(is_complete, is_old, &self.opener, now);
+                    }
+                    Err(why) => self.metadata_failed(Error::new(ErrorKind::Protocol, why), now),
                 }
-                Err(why) => self.metadata_failed(Error::new(ErrorKind::Protocol, why), now),
-            },
-            Happened::Closed(error) => self.metadata_failed(error, now),
+            }
+            ConnectionEvent::Closed(error) => self.metadata_failed(error, now),
         }
     }
 
@@ -476,7 +480,7 @@ impl Cluster {
     }
 
     /// Looks for another leader, because this one has refused a read.
-    fn refuse(&mut self, ticket: Ticket, mut read: Read, error: Error, now: Instant) {
+    fn refuse(&mut self, ticket: RequestId, mut read: Read, error: Error, now: Instant) {
         self.leaders.remove(&read.partition);
         if self.failed.insert(read.partition.clone(), read.epoch) != Some(read.epoch) {
             self.metadata.hurry();
@@ -488,15 +492,15 @@ impl Cluster {
     fn written(
         &mut self,
         id: i32,
-        mut tickets: BTreeMap<TopicPartition, Ticket>,
+        mut tickets: BTreeMap<TopicPartition, RequestId>,
         answer: Bytes,
         now: Instant,
         events: &mut VecDeque<Event>,
     ) -> Result<(), String> {
-        let line = &mut self.brokers.get_mut(&id).expect("it has answered").line;
-        let answer = line.answer::<ProduceRequest>(answer);
+        let connection = &mut self.brokers.get_mut(&id).expect("it has answered").connection;
+        let answer = connection.answer::<ProduceRequest>(answer);
         if let Ok(answer) = &answer {
-            line.throttle(answer.throttle_time_ms, now);
+            connection.throttle(answer.throttle_time_ms, now);
             for topic in &answer.responses {
                 for data in &topic.partition_responses {
                     let Some(place) = messages::place(&topic.name, data.index) else { continue };
@@ -522,7 +526,7 @@ impl Cluster {
     fn queried(
         &mut self,
         id: i32,
-        ticket: Ticket,
+        ticket: RequestId,
         answer: Bytes,
         now: Instant,
         events: &mut VecDeque<Event>,
@@ -532,11 +536,11 @@ impl Cluster {
         let is_last = !broker.sent.values().any(|sent| matches!(sent, Sent::Query(later) if *later == ticket));
         let Some(query) = broker.queries.get(&ticket).filter(|query| query.is_asked && is_last) else { return Ok(()) };
         let found = if let Question::Epoch(_) = query.question {
-            let answer = broker.line.answer::<OffsetForLeaderEpochRequest>(answer)?;
+            let answer = broker.connection.answer::<OffsetForLeaderEpochRequest>(answer)?;
             let found = answer.topics.first().and_then(|topic| topic.partitions.first());
             found.map(|found| (found.error_code, found.leader_epoch, found.end_offset))
         } else {
-            let answer = broker.line.answer::<ListOffsetsRequest>(answer)?;
+            let answer = broker.connection.answer::<ListOffsetsRequest>(answer)?;
             let found = answer.topics.first().and_then(|topic| topic.partitions.first());
             found.map(|found| (found.error_code, found.leader_epoch, found.offset))
         };

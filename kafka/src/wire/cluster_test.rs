@@ -16,10 +16,10 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::{Encodable, Request, StrBytes};
 
-use super::super::WireRelay;
+use super::super::WireBatchClient;
 use super::super::messages::Versions;
-use super::{Cluster, ErrorKind, Happened, PartitionProduceResponse, write_outcome};
-use crate::relay::{Event, From, Relay, Ticket};
+use super::{Cluster, ConnectionEvent, ErrorKind, PartitionProduceResponse, write_outcome};
+use crate::client::batches::{BatchClient, Event, FetchPosition, RequestId};
 
 /// The brokers 1 and 2, and the leader of partition 0 of topic `t`.
 fn metadata(leader: i32, epoch: i32) -> MetadataResponse {
@@ -37,14 +37,14 @@ fn metadata(leader: i32, epoch: i32) -> MetadataResponse {
 #[test]
 fn a_read_leaves_a_leader_that_does_not_know_that_another_one_was_elected() {
     let values = BTreeMap::from([("bootstrap.servers".to_owned(), "127.0.0.1:1".to_owned())]);
-    let mut relay = WireRelay::new(&values, &values).unwrap();
+    let mut relay = WireBatchClient::new(&values, &values).unwrap();
     let partition = TopicPartition { topic: TopicName::new("t").unwrap(), partition: Partition(0) };
-    let from = From { offset: 0, leader_epoch: None, or_end: false };
-    relay.fetch(Ticket(1), Side::Source, &partition, from);
+    let from = FetchPosition { offset: 0, leader_epoch: None, or_end: false };
+    relay.fetch(RequestId(1), Side::Source, &partition, from);
     let (now, mut events) = (Instant::now(), VecDeque::new());
     for (leader, epoch, reads_from) in [(1, 5, 1), (2, 6, 2), (1, 5, 2), (2, 7, 2), (1, 8, 1)] {
         relay.source.learn(&metadata(leader, epoch), now, &mut events);
-        let readers = relay.source.brokers.iter().filter(|(_, broker)| broker.reads.contains_key(&Ticket(1)));
+        let readers = relay.source.brokers.iter().filter(|(_, broker)| broker.reads.contains_key(&RequestId(1)));
         assert!(readers.map(|(id, _)| *id).eq([reads_from]), "broker {leader} leads since epoch {epoch}");
     }
     assert!(events.is_empty());
@@ -53,22 +53,22 @@ fn a_read_leaves_a_leader_that_does_not_know_that_another_one_was_elected() {
     metadata.answered(true, false, opener, now);
     let due = relay.source.ask_for_leaders(now).expect("leaders are asked for again while a partition is read");
     assert!(due > now + Duration::from_secs(10));
-    relay.cancel(Ticket(1));
+    relay.cancel(RequestId(1));
     assert_eq!(relay.source.ask_for_leaders(now), None, "nothing is read");
 }
 
 /// A relay that reads offset 100 of epoch 3 from a leader with epoch 5 and this version of Fetch. Its requests are sent.
-fn reading(fetch_version: i16, now: Instant) -> WireRelay {
+fn reading(fetch_version: i16, now: Instant) -> WireBatchClient {
     let values = [("bootstrap.servers", "127.0.0.1:1"), ("connections.max.idle.ms", "9000")];
     let values = values.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
-    let (mut relay, mut events) = (WireRelay::new(&values, &values).unwrap(), VecDeque::new());
+    let (mut relay, mut events) = (WireBatchClient::new(&values, &values).unwrap(), VecDeque::new());
     let partition = TopicPartition { topic: TopicName::new("t").unwrap(), partition: Partition(0) };
-    let from = From { offset: 100, leader_epoch: Some(LeaderEpoch(3)), or_end: false };
-    relay.fetch(Ticket(1), Side::Source, &partition, from);
+    let from = FetchPosition { offset: 100, leader_epoch: Some(LeaderEpoch(3)), or_end: false };
+    relay.fetch(RequestId(1), Side::Source, &partition, from);
     relay.source.learn(&metadata(1, 5), now, &mut events);
     relay.source.send(now, &mut events);
     let versions = Versions([(FetchRequest::KEY, 0..=fetch_version), (OffsetForLeaderEpochRequest::KEY, 0..=3)].into());
-    relay.source.brokers.get_mut(&1).unwrap().line.opened(versions, now);
+    relay.source.brokers.get_mut(&1).unwrap().connection.opened(versions, now);
     relay.source.send(now, &mut events);
     relay
 }
@@ -83,7 +83,7 @@ fn a_broker_that_checks_no_epoch_with_a_read_is_asked_where_the_epoch_ends() {
         let found = EpochEndOffset::default().with_leader_epoch(epoch).with_end_offset(end);
         let topic = OffsetForLeaderTopicResult::default().with_partitions(vec![found]);
         OffsetForLeaderEpochResponse::default().with_topics(vec![topic]).encode(&mut answer, 3).unwrap();
-        let answered = Happened::Answered { correlation: 1, answer: answer.into(), began: now };
+        let answered = ConnectionEvent::Answered { correlation: 1, answer: answer.into(), began: now };
         relay.source.hear(relay.source.connections, answered, now, &mut events);
         let is_reported = matches!(events.front(), Some(Event::Fetched { outcome: Err(error), .. }) if error.kind == ErrorKind::Truncated);
         assert_eq!(
@@ -99,10 +99,10 @@ fn a_connection_without_open_requests_is_closed_after_the_idle_time() {
     for (is_answered, seconds, is_open) in [(true, 8, true), (true, 9, false), (false, 9, true)] {
         let now = Instant::now();
         let mut relay = reading(12, now);
-        relay.cancel(Ticket(1));
+        relay.cancel(RequestId(1));
         relay.source.brokers.get_mut(&1).unwrap().sent.retain(|_, _| !is_answered);
         relay.source.send(now + Duration::from_secs(seconds), &mut VecDeque::new());
-        assert_eq!(relay.source.brokers[&1].line.versions.is_some(), is_open, "{is_answered} {seconds}");
+        assert_eq!(relay.source.brokers[&1].connection.versions.is_some(), is_open, "{is_answered} {seconds}");
     }
 }
 

@@ -41,7 +41,7 @@ const TRUSTED_BYTES: usize = 64 << 20;
 
 /// What happened at a connection.
 #[derive(Debug)]
-pub(super) enum Happened {
+pub(super) enum ConnectionEvent {
     /// It accepts requests. The network needs `round_trip` for a question and its answer.
     Opened { address: Address, versions: Versions, round_trip: Duration },
     /// The answer to a request, without its correlation id. Its first byte came at `began`.
@@ -68,14 +68,14 @@ struct Request {
 }
 
 /// Tells the relay what happens at a connection.
-struct Teller {
+struct EventSender {
     side: Side,
     number: u64,
     news: Sender<News>,
 }
 
-impl Teller {
-    async fn tell(&self, happened: Happened) {
+impl EventSender {
+    async fn tell(&self, happened: ConnectionEvent) {
         // Nobody listens while the relay is dropped.
         let _ = self.news.send((self.side, self.number, happened)).await;
     }
@@ -89,9 +89,9 @@ impl Connection {
         let open = Arc::<Mutex<Open>>::default();
         let shared = open.clone();
         let task = runtime.spawn(async move {
-            let teller = Teller { side, number, news };
-            if let Err(error) = run(&addresses, &settings, incoming, &shared, &teller).await {
-                teller.tell(Happened::Closed(error)).await;
+            let sender = EventSender { side, number, news };
+            if let Err(error) = run(&addresses, &settings, incoming, &shared, &sender).await {
+                sender.tell(ConnectionEvent::Closed(error)).await;
             }
         });
         Self { number, requests, open, task }
@@ -121,15 +121,15 @@ async fn run(
     settings: &Settings,
     mut requests: Receiver<Request>,
     open: &Mutex<Open>,
-    teller: &Teller,
+    sender: &EventSender,
 ) -> Result<(), Error> {
     let mut link = Link::to_first(addresses, HEAD_START, settings).await?;
     let (address, versions, round_trip) = (link.address.clone(), link.versions.clone(), link.round_trip);
-    teller.tell(Happened::Opened { address: address.clone(), versions, round_trip }).await;
+    sender.tell(ConnectionEvent::Opened { address: address.clone(), versions, round_trip }).await;
     let named = |Error { kind, text }| Error::new(kind, format_args!("{address}: {text}"));
     let mut first = None;
     loop {
-        first = exchange(&mut *link.stream, link.renew_at, first, &mut requests, open, teller).await.map_err(named)?;
+        first = exchange(&mut *link.stream, link.renew_at, first, &mut requests, open, sender).await.map_err(named)?;
         if first.is_none() {
             return Ok(());
         }
@@ -166,7 +166,7 @@ async fn exchange(
     mut first: Option<Request>,
     requests: &mut Receiver<Request>,
     open: &Mutex<Open>,
-    teller: &Teller,
+    sender: &EventSender,
 ) -> Result<Option<Request>, Error> {
     let (mut reader, mut writer) = tokio::io::split(stream);
     let (lock, answered) = (|| open.lock().unwrap_or_else(PoisonError::into_inner), Notify::new());
@@ -209,7 +209,7 @@ async fn exchange(
                 return Err(io::Error::other("the broker has answered another request"));
             }
             let began = began.unwrap_or_else(Instant::now).into_std();
-            teller.tell(Happened::Answered { correlation, answer, began }).await;
+            sender.tell(ConnectionEvent::Answered { correlation, answer, began }).await;
             lock().requests.pop_front();
             answered.notify_one();
         }

@@ -7,7 +7,7 @@ use super::*;
 async fn exchanged(bytes: usize, broker: impl AsyncFnOnce(&mut DuplexStream)) -> Option<(String, u64)> {
     let ((mut own, mut other), (requests, mut incoming), (news, _news)) =
         (duplex(1_000), channel(OPEN_MAX), channel(OPEN_MAX));
-    let (teller, began) = (Teller { side: Side::Target, number: 1, news }, Instant::now());
+    let (sender, began) = (EventSender { side: Side::Target, number: 1, news }, Instant::now());
     let open = Mutex::default();
     let send = async {
         for correlation in 0..60 {
@@ -17,7 +17,7 @@ async fn exchanged(bytes: usize, broker: impl AsyncFnOnce(&mut DuplexStream)) ->
         }
     };
     tokio::select! {
-        outcome = exchange(&mut own, None, None, &mut incoming, &open, &teller) => Some((outcome.unwrap_err().text, began.elapsed().as_secs())),
+        outcome = exchange(&mut own, None, None, &mut incoming, &open, &sender) => Some((outcome.unwrap_err().text, began.elapsed().as_secs())),
         _ = async { tokio::join!(send, broker(&mut other)) } => None,
     }
 }
@@ -59,7 +59,7 @@ fn silence_counts_from_the_end_of_an_announced_pause() {
 async fn a_request_waits_for_a_new_login_and_that_for_the_open_requests() {
     let ((mut own, mut other), (requests, mut incoming)) = (duplex(1_000), channel(OPEN_MAX));
     let (news, mut told) = channel(OPEN_MAX);
-    let (teller, open, began) = (Teller { side: Side::Target, number: 1, news }, Mutex::default(), Instant::now());
+    let (sender, open, began) = (EventSender { side: Side::Target, number: 1, news }, Mutex::default(), Instant::now());
     let second = Duration::from_secs(1);
     let others = async {
         for correlation in [1, 2] {
@@ -69,7 +69,7 @@ async fn a_request_waits_for_a_new_login_and_that_for_the_open_requests() {
         other.write_all(&[4, 1].map(i32::to_be_bytes).concat()).await.unwrap();
     };
     let (next, ()) =
-        tokio::join!(exchange(&mut own, Some(began + second), None, &mut incoming, &open, &teller), others);
+        tokio::join!(exchange(&mut own, Some(began + second), None, &mut incoming, &open, &sender), others);
     assert_eq!(next.unwrap().map(|request| request.correlation), Some(2));
-    assert!(matches!(told.try_recv(), Ok((.., Happened::Answered { correlation: 1, .. }))));
+    assert!(matches!(told.try_recv(), Ok((.., ConnectionEvent::Answered { correlation: 1, .. }))));
 }

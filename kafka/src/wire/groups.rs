@@ -23,9 +23,9 @@ use tokio::time::Instant;
 use super::coordinators::{Coordinators, Outcome, Question, check, in_order, text};
 use super::messages::{Versioned, by_topic, place, wire_name};
 use super::settings::{Address, Settings};
-use crate::admin::{GroupMember, GroupOffsets};
+use crate::client::admin::{GroupMember, GroupOffsets};
+use crate::client::offsets::{self, GroupOffset};
 use crate::error::Error;
-use crate::offsets::{self, GroupOffset};
 
 /// The protocols of groups that have offsets. A group that has never had members has none.
 const READING: [&str; 3] = ["", "consumer", "streams"];

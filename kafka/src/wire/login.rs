@@ -11,8 +11,8 @@ use openssl::pkcs5::pbkdf2_hmac;
 use openssl::pkey::PKey;
 use openssl::sign::Signer;
 
+use crate::auth::oauth::Provider;
 use crate::error::{Error, ErrorKind};
-use crate::oauth::Provider;
 
 /// A server may not ask for more rounds, because each login would take seconds.
 const ROUNDS_MAX: usize = 1_000_000;

@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
 use super::Opener;
-use super::line::Line;
 use super::messages::Versions;
+use super::reconnect::Reconnecting;
 use super::settings::Address;
 
 /// The first pause between requests while a leader is missing; it doubles up to the second one.
@@ -17,7 +17,7 @@ const OLD_MAX: u32 = 5;
 
 #[derive(Debug)]
 pub(super) struct Metadata {
-    pub line: Line,
+    pub connection: Reconnecting,
     /// Addresses in the order in which they are tried.
     pub addresses: VecDeque<Address>,
     pub is_asked: bool,
@@ -31,7 +31,14 @@ pub(super) struct Metadata {
 impl Metadata {
     pub(super) fn new(bootstrap: &[Address]) -> Self {
         let addresses = bootstrap.iter().cloned().collect();
-        Self { line: Line::default(), addresses, is_asked: false, answered: None, pause: PAUSES.0, old: 0 }
+        Self {
+            connection: Reconnecting::default(),
+            addresses,
+            is_asked: false,
+            answered: None,
+            pause: PAUSES.0,
+            old: 0,
+        }
     }
 
     /// When the next request may be sent. `is_missing` tells whether a leader is not known.
@@ -42,7 +49,7 @@ impl Metadata {
     /// One broker alone may be cut off from its cluster, and name old leaders.
     pub(super) fn choose_another_broker(&mut self) {
         if self.addresses.len() > 1 && self.answered.take().is_some() {
-            self.line.close();
+            self.connection.close();
             self.addresses.rotate_left(1);
         }
     }
@@ -51,7 +58,7 @@ impl Metadata {
     pub(super) fn opened(&mut self, address: &Address, versions: Versions, now: Instant) {
         let at = self.addresses.iter().position(|known| known == address);
         self.addresses.rotate_left(at.unwrap_or(0));
-        self.line.opened(versions, now);
+        self.connection.opened(versions, now);
     }
 
     /// Called when another leader is missing.
@@ -73,7 +80,7 @@ impl Metadata {
     pub(super) fn answered(&mut self, is_complete: bool, is_old: bool, opener: &Opener, now: Instant) {
         self.is_asked = false;
         self.answered = Some(now);
-        self.line.answered(now);
+        self.connection.answered(now);
         let (first, longest) = PAUSES;
         self.pause = if is_complete && !is_old { first } else { (self.pause * 2).min(longest) };
         self.old = if is_old { self.old + 1 } else { 0 };
@@ -86,7 +93,7 @@ impl Metadata {
     /// Called when the connection has ended. The next broker is asked.
     pub(super) fn closed(&mut self, opener: &Opener, now: Instant) {
         self.is_asked = false;
-        self.line.closed(opener, now);
+        self.connection.closed(opener, now);
         self.addresses.rotate_left(1);
     }
 }

@@ -1,7 +1,7 @@
 //! A client for whole batches, over Kafka's protocol. librdkafka cannot read or write them.
 //!
 //! ```text
-//!   WireRelay ──┬─ Cluster (source) ─┬─ leaders, open requests          one thread, no locks
+//!   WireBatchClient ──┬─ Cluster (source) ─┬─ leaders, open requests          one thread, no locks
 //!               └─ Cluster (target)  ├─ Connection: metadata
 //!                                    └─ Connection to each broker       tasks of the same thread
 //!                                         Link: TCP, tls, login ── messages (kafka-protocol)
@@ -19,19 +19,19 @@ mod broker;
 mod cluster;
 mod connection;
 mod coordinators;
-#[cfg(feature = "examine")]
-pub mod examine;
 mod fetch_answer;
 mod flow;
+#[cfg(feature = "fuzz")]
+pub mod fuzz;
 mod groups;
 mod lengths;
-mod line;
 mod link;
 mod login;
 mod messages;
 mod metadata;
 mod quota;
 mod reads;
+mod reconnect;
 mod settings;
 pub(crate) mod tls;
 
@@ -46,17 +46,17 @@ use tokio::runtime::Runtime;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 
 use crate::batch::Stamped;
+use crate::client::batches::{BatchClient, Event, FetchPosition, RequestId};
 use crate::error::{Error, ErrorKind};
-use crate::relay::{Event, From, Relay, Ticket};
 use cluster::Cluster;
-use connection::Happened;
+use connection::ConnectionEvent;
 use link::Link;
 use settings::Settings;
 
 pub use groups::Groups;
 
 /// What happened at a connection, by cluster and by the connection's number.
-type News = (Side, u64, Happened);
+type News = (Side, u64, ConnectionEvent);
 
 /// How many answers may wait until they are handled. Connections with more wait.
 const NEWS_MAX: usize = 64;
@@ -65,7 +65,7 @@ const RUN_EVERY: Duration = Duration::from_micros(500);
 
 /// Connections to both clusters of a route.
 #[derive(Debug)]
-pub struct WireRelay {
+pub struct WireBatchClient {
     source: Cluster,
     target: Cluster,
     news: Receiver<News>,
@@ -86,7 +86,7 @@ struct Opener {
     settings: Arc<Settings>,
 }
 
-impl WireRelay {
+impl WireBatchClient {
     /// Prepares connections to clusters with these properties, in librdkafka's words. Connects later.
     ///
     /// # Errors
@@ -175,7 +175,7 @@ async fn rest(now: Instant, end: Instant) -> Instant {
     Instant::now()
 }
 
-impl Drop for WireRelay {
+impl Drop for WireBatchClient {
     fn drop(&mut self) {
         // Does not wait for a name server.
         if let Some(runtime) = self.runtime.take() {
@@ -210,17 +210,17 @@ fn runtime() -> Result<Runtime, Error> {
     runtime.map_err(|error| Error::new(ErrorKind::Other, format_args!("cannot start I/O: {error}")))
 }
 
-impl Relay for WireRelay {
-    fn fetch(&mut self, ticket: Ticket, side: Side, partition: &TopicPartition, from: From) {
+impl BatchClient for WireBatchClient {
+    fn fetch(&mut self, ticket: RequestId, side: Side, partition: &TopicPartition, from: FetchPosition) {
         self.cluster(side).fetch(ticket, partition, from);
     }
 
-    fn cancel(&mut self, ticket: Ticket) {
+    fn cancel(&mut self, ticket: RequestId) {
         self.source.cancel(ticket);
         self.target.cancel(ticket);
     }
 
-    fn write(&mut self, ticket: Ticket, target: &TopicPartition, batch: Stamped) {
+    fn write(&mut self, ticket: RequestId, target: &TopicPartition, batch: Stamped) {
         self.target.write(ticket, target, batch);
     }
 
@@ -253,7 +253,7 @@ impl Relay for WireRelay {
         }
     }
 
-    fn delay(&self, ticket: Ticket) -> Option<(Instant, &str)> {
+    fn delay(&self, ticket: RequestId) -> Option<(Instant, &str)> {
         self.source.delay(ticket).or_else(|| self.target.delay(ticket))
     }
 
@@ -266,4 +266,4 @@ impl Relay for WireRelay {
 }
 
 #[cfg(test)]
-mod relay_test;
+mod client_test;

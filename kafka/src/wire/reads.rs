@@ -18,10 +18,10 @@ use kafka_protocol::ResponseError;
 
 use super::fetch_answer::Part;
 use crate::batch::HEADER_BYTES;
+use crate::client::batches::{FetchPosition, Fetched, RequestId, only_empty_answers};
 use crate::error::{Error, ErrorKind};
 use crate::ffi::code::{Code, Failure};
 use crate::librdkafka::error_kind;
-use crate::relay::{Fetched, From, Ticket, only_empty_answers};
 
 /// The least pause after an answer without a result. Under a quota, such answers come at once.
 const PAUSE_MIN: Duration = Duration::from_millis(100);
@@ -37,7 +37,7 @@ const FORMAT_END: usize = 17;
 #[derive(Clone, Debug)]
 pub(super) struct Read {
     pub partition: TopicPartition,
-    pub from: From,
+    pub from: FetchPosition,
     /// Brokers that lead the partition no longer, or not yet, refuse this epoch. Followers would answer otherwise, and may lack
     /// records.
     pub epoch: i32,
@@ -94,11 +94,11 @@ pub(super) enum Outcome {
 /// The reads of the request with this number, in order, and when further ones are due. Those with a backlog wait for
 /// `backlog_at`.
 pub(super) fn choose(
-    reads: &mut BTreeMap<Ticket, Read>,
+    reads: &mut BTreeMap<RequestId, Read>,
     request: u64,
     backlog_at: Option<Instant>,
     now: Instant,
-) -> (Vec<(Ticket, &mut Read)>, Option<Instant>) {
+) -> (Vec<(RequestId, &mut Read)>, Option<Instant>) {
     let (mut chosen, mut due) = (Vec::with_capacity(reads.len()), None);
     for (ticket, read) in reads {
         match read.paused_until.max(backlog_at.filter(|_| read.has_backlog())).filter(|until| *until > now) {
@@ -120,7 +120,7 @@ pub(super) fn choose(
 }
 
 impl Read {
-    pub(super) fn new(partition: TopicPartition, from: From) -> Self {
+    pub(super) fn new(partition: TopicPartition, from: FetchPosition) -> Self {
         Self {
             partition,
             from,

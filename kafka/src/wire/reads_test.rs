@@ -4,7 +4,7 @@ use super::*;
 
 fn read(partition: u32, offset: i64, or_end: bool) -> Read {
     let partition = TopicPartition::new(TopicName::new("t").unwrap(), Partition(partition));
-    Read::new(partition, From { offset, leader_epoch: None, or_end })
+    Read::new(partition, FetchPosition { offset, leader_epoch: None, or_end })
 }
 
 fn answered(request: u64, has_records: bool, now: Instant) -> Answered {
@@ -77,7 +77,7 @@ fn each_error_code_leads_to_another_leader_or_is_reported() {
 
 /// The partitions that get a batch, from a broker whose answers have room for one. Each partition keeps its lag.
 fn served(lags: &[i64], requests: u64) -> Vec<u32> {
-    let (now, mut tickets) = (Instant::now(), (0..).map(Ticket));
+    let (now, mut tickets) = (Instant::now(), (0..).map(RequestId));
     let new = |partition: u32| Read {
         seen: Seen { end: Some(lags[partition as usize]), ..Seen::default() },
         ..read(partition, 0, false)
@@ -110,7 +110,7 @@ fn a_small_lag_waits_for_one_request_at_most_and_each_backlog_has_its_turn() {
 fn a_request_names_a_partition_once_and_no_backlog_before_its_time() {
     let (now, seen) = (Instant::now(), Seen { end: Some(1_000), ..Seen::default() });
     let reads = [read(0, 9, true), read(0, 3, true), Read { seen, ..read(1, 0, false) }];
-    let (mut reads, later) = ((0..).map(Ticket).zip(reads).collect(), now + Duration::from_secs(1));
+    let (mut reads, later) = ((0..).map(RequestId).zip(reads).collect(), now + Duration::from_secs(1));
     let (chosen, due) = choose(&mut reads, 1, Some(later), now);
     assert_eq!((chosen.iter().map(|(ticket, _)| ticket.0).collect(), due), (vec![0], Some(later)));
 }

@@ -19,12 +19,12 @@ type Decoder = fn(&[u8]);
 
 static TARGET: LazyLock<Decoder> =
     LazyLock::new(|| match std::env::var("REPLISOME_FUZZ").unwrap_or_default().as_str() {
-        "answers" => |bytes| one_of(kafka::wire::examine::DECODERS, bytes),
-        "batches" => |bytes| one_of(&[batches, kafka::batch::examine::changed_batch], bytes),
+        "answers" => |bytes| one_of(kafka::wire::fuzz::DECODERS, bytes),
+        "batches" => |bytes| one_of(&[batches, kafka::batch::fuzz::changed_batch], bytes),
         "certificates" => certificates,
-        "files" => replisome::examine::file,
+        "files" => replisome::fuzz::file,
         "messages" => |bytes| one_of(&[of_worker, of_leader, of_operator, stored_offset], bytes),
-        "tables" => controller::raft::examine::stored,
+        "tables" => controller::raft::fuzz::stored,
         other => panic!("REPLISOME_FUZZ={other:?} is no target: run make fuzz"),
     });
 
@@ -36,12 +36,12 @@ fn one_of(decoders: &[Decoder], bytes: &[u8]) {
 }
 
 fn batches(bytes: &[u8]) {
-    kafka::batch::examine::answer(bytes.to_vec().into());
+    kafka::batch::fuzz::answer(bytes.to_vec().into());
 }
 
 fn certificates(bytes: &[u8]) {
-    kafka::examine_store(bytes);
-    tls::examine(bytes);
+    kafka::fuzz_store(bytes);
+    tls::fuzz(bytes);
 }
 
 fn of_worker(bytes: &[u8]) {

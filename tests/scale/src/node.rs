@@ -8,7 +8,7 @@ use anyhow::Result;
 use controller::leader::LeaderConfig;
 use controller::node::ControllerConfig;
 use controller::raft::RaftSettings;
-use kafka::memory::{MemoryClients, MemoryCluster};
+use kafka::fake::{FakeClients, FakeCluster};
 use tls::Doors;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
@@ -35,13 +35,13 @@ pub struct Args {
 /// Runs the controller until it is killed. Prints a line once the simulated Kafka exists: the memory in use at that
 /// point does not belong to the controller.
 pub fn run(args: Args) -> Result<()> {
-    let (source, target) = (MemoryCluster::new("west"), MemoryCluster::new("east"));
+    let (source, target) = (FakeCluster::new("west"), FakeCluster::new("east"));
     for (topic, partitions) in (Shape { workers: 1, partitions: args.partitions }).topics() {
         source.create_topic(&topic.to_string(), partitions);
         target.create_topic(&topic.to_string(), partitions);
     }
     writeln!(stdout(), "ready")?;
-    let clients = MemoryClients::new([(shape::source(), source), (shape::target(), target)]);
+    let clients = FakeClients::new([(shape::source(), source), (shape::target(), target)]);
     let address = args.addresses[args.number - 1].clone();
     let config = ControllerConfig {
         raft: RaftSettings {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use common::ids::{Partition, TopicPartition};
-use kafka::record::{Header, Record};
+use kafka::client::record::{Header, Record};
 
 use crate::brokers::Brokers;
 use crate::dice::Dice;

@@ -2,9 +2,9 @@
 //!
 //! The independent reader of the test library checks the written records, not only the client itself.
 
+mod batch_client;
 mod errors;
 mod offsets;
-mod relay;
 mod sink;
 mod source;
 
@@ -13,13 +13,13 @@ use std::time::{Duration, Instant};
 use common::config::ClusterConfig;
 use common::ids::{ClusterName, Partition, TopicName, TopicPartition};
 use common::offsets::{LeaderEpoch, NextOffset, Position};
-use kafka::clients::Clients;
+use kafka::client::Clients;
+use kafka::client::offsets::OffsetStore;
+use kafka::client::record::{Header, Record, Slot};
+use kafka::client::sink::{Delivery, Sink, SinkBounds};
+use kafka::client::source::{Polled, Source, SourceBounds};
 use kafka::error::ErrorKind;
 use kafka::librdkafka::{LibrdkafkaClients, LibrdkafkaSink, LibrdkafkaSource};
-use kafka::offsets::OffsetStore;
-use kafka::record::{Header, Record, Slot};
-use kafka::sink::{Delivery, Sink, SinkBounds};
-use kafka::source::{Polled, Source, SourceBounds};
 
 const MINUTE: Duration = Duration::from_secs(60);
 const MIB: usize = 1 << 20;

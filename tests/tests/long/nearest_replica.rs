@@ -5,10 +5,10 @@ use std::time::Duration;
 use common::config::ClusterConfig;
 use common::ids::{ClusterName, Partition, TopicName, TopicPartition};
 use common::reason::Side;
-use kafka::clients::Clients;
+use kafka::client::Clients;
+use kafka::client::batches::{BatchClient, Event, FetchPosition, RequestId};
+use kafka::client::source::SourceBounds;
 use kafka::librdkafka::LibrdkafkaClients;
-use kafka::relay::{Event, From, Relay, Ticket};
-use kafka::source::SourceBounds;
 use replisome_tests::admin::Admin;
 use replisome_tests::child::Signal;
 use replisome_tests::kafka_cluster::{KafkaCluster, OF_TWO, Options};
@@ -32,10 +32,15 @@ fn the_replica_in_the_rack_is_read_and_the_leader_when_that_has_failed() {
     let properties = [("bootstrap.servers", first.bootstrap()), ("client.rack", "b")].into_iter().collect();
     let cluster = ClusterConfig { name: ClusterName::new("racks").expect("a name"), properties };
     let mut relay =
-        LibrdkafkaClients.relay(&cluster, &cluster, SourceBounds { queued_bytes: 1 << 20 }).expect("a relay");
+        LibrdkafkaClients.batch_client(&cluster, &cluster, SourceBounds { queued_bytes: 1 << 20 }).expect("a relay");
     let partition = TopicPartition::new(TopicName::new(&topic).expect("a topic"), Partition(0));
     let mut is_read = |ticket, seconds| {
-        relay.fetch(Ticket(ticket), Side::Source, &partition, From { offset: 0, leader_epoch: None, or_end: false });
+        relay.fetch(
+            RequestId(ticket),
+            Side::Source,
+            &partition,
+            FetchPosition { offset: 0, leader_epoch: None, or_end: false },
+        );
         matches!(relay.poll(Duration::from_secs(seconds)), Some(Event::Fetched { outcome: Ok(_), .. }))
     };
     assert!(is_read(1, 30));

@@ -15,7 +15,7 @@ use common::ids::TopicPartition;
 use common::offsets::NextOffset;
 use common::reason::Side;
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
-use kafka::admin::{ClusterAdmin, OffsetQuery};
+use kafka::client::admin::{ClusterAdmin, OffsetQuery};
 use tokio::time::Instant;
 
 use crate::engine::board::{Board, Watchdog};
@@ -200,17 +200,17 @@ fn look(cluster: &dyn ClusterAdmin, ends: &Ends, asked: Instant) -> usize {
 mod tests {
     use common::config::{ClientProperties, ClusterConfig};
     use common::ids::{ClusterName, Partition, TopicName};
-    use kafka::clients::Clients;
-    use kafka::memory::{MemoryClients, MemoryCluster};
+    use kafka::client::Clients;
+    use kafka::fake::{FakeClients, FakeCluster};
 
     use super::*;
 
     #[test]
     fn end_offsets_stay_known_while_the_source_does_not_answer() {
-        let source = MemoryCluster::new("source");
+        let source = FakeCluster::new("source");
         source.create_topic("t", 1);
         let name = ClusterName::new("source").expect("legal");
-        let clients = MemoryClients::new([(name.clone(), source.clone())]);
+        let clients = FakeClients::new([(name.clone(), source.clone())]);
         let admin = clients.admin(&ClusterConfig { name, properties: ClientProperties::default() }).expect("known");
         let (ends, mut work) = Ends::new(admin, Side::Source, &Arc::default(), "look");
         let partition = TopicPartition::new(TopicName::new("t").expect("legal"), Partition(0));

@@ -14,11 +14,11 @@ use common::ids::RoutePartition;
 use common::pace::report_interval;
 use crossbeam_channel::{Receiver, Sender, TryRecvError, unbounded};
 use kafka::batch::Provenance;
-use kafka::clients::Clients;
+use kafka::client::Clients;
+use kafka::client::sink::{Sink, SinkBounds};
+use kafka::client::source::{Source, SourceBounds};
 use kafka::error::Error;
 use kafka::form::{Form, InBatches, OneByOne};
-use kafka::sink::{Sink, SinkBounds};
-use kafka::source::{Source, SourceBounds};
 use tokio::time::Instant;
 
 use crate::engine::Released;
@@ -103,8 +103,8 @@ impl<C: Clients> Kit for ByRecords<C> {
 
 impl<C: Clients> Kit for ByBatches<C> {
     type Form = InBatches;
-    type Source = Intake<C::Relay>;
-    type Sink = Outlet<C::Relay>;
+    type Source = Intake<C::BatchClient>;
+    type Sink = Outlet<C::BatchClient>;
 
     const BATCH_BYTES: usize = 0;
     const MEMORY_DIVISORS: [usize; 2] = [2, 2];
@@ -115,7 +115,7 @@ impl<C: Clients> Kit for ByBatches<C> {
         bounds: SourceBounds,
         _: SinkBounds,
     ) -> Result<(Self::Source, Self::Sink), Error> {
-        let relay = self.0.relay(&route.source, &route.target, bounds)?;
+        let relay = self.0.batch_client(&route.source, &route.target, bounds)?;
         Ok(batches::connect(relay, Provenance::of(route), bounds))
     }
 

@@ -8,7 +8,7 @@ use common::assignment::{Grant, UncleanRelease};
 use common::config::{Engine as Form, RouteConfig};
 use common::ids::{RouteName, RoutePartition, SessionId};
 use common::reason::Side;
-use kafka::clients::Clients;
+use kafka::client::Clients;
 use kafka::error::{Error, ErrorKind};
 use tokio::time::Instant;
 

@@ -7,7 +7,7 @@ use common::assignment::Grant;
 use common::offsets::{NextOffset, Position};
 use common::reason::Reason;
 use common::trail::Trail;
-use kafka::record::Slot;
+use kafka::client::record::Slot;
 
 use crate::engine::limits::Limits;
 

@@ -2,9 +2,9 @@
 //! whole lane its producer.
 
 use common::reason::Reason;
-use kafka::admin::TopicConfigs;
+use kafka::client::admin::TopicConfigs;
+use kafka::client::sink::Sink;
 use kafka::form::{Form, Item};
-use kafka::sink::Sink;
 
 const BEFORE: &str = "message.timestamp.before.max.ms";
 const AFTER: &str = "message.timestamp.after.max.ms";
@@ -146,10 +146,10 @@ impl Limits {
 #[cfg(test)]
 mod tests {
     use common::ids::TopicPartition;
-    use kafka::admin::TopicConfig;
+    use kafka::client::admin::TopicConfig;
+    use kafka::client::record::{Record, Slot};
+    use kafka::client::sink::Delivery;
     use kafka::error::Error;
-    use kafka::record::{Record, Slot};
-    use kafka::sink::Delivery;
 
     use super::*;
 

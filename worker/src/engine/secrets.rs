@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use common::config::RouteConfig;
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
-use kafka::clients::Clients;
+use kafka::client::Clients;
 
 use crate::engine::board::{Board, Watchdog};
 use crate::host::{Turn, Work, receive};
@@ -96,13 +96,13 @@ impl<C: Clients> Work for Look<C> {
 mod tests {
     use common::config::{ClientProperties, ClusterConfig, Delivery};
     use common::ids::{ClusterName, FleetId, Revision, RouteName};
-    use kafka::memory::{MemoryClients, MemoryCluster};
+    use kafka::fake::{FakeClients, FakeCluster};
 
     use super::*;
 
     #[test]
     fn replaced_secrets_are_noticed_once_and_unreadable_ones_are_ignored() {
-        let clusters = ["a", "b"].map(|name| (ClusterName::new(name).expect("legal"), MemoryCluster::new(name)));
+        let clusters = ["a", "b"].map(|name| (ClusterName::new(name).expect("legal"), FakeCluster::new(name)));
         let source = clusters[0].1.clone();
         let config = |name: &ClusterName| ClusterConfig { name: name.clone(), properties: ClientProperties::default() };
         let route = RouteConfig {
@@ -119,7 +119,7 @@ mod tests {
             commit_interval: Duration::from_secs(1),
             left_out: None,
         };
-        let (clients, board) = (Arc::new(MemoryClients::new(clusters)), Arc::default());
+        let (clients, board) = (Arc::new(FakeClients::new(clusters)), Arc::default());
         assert!(Secrets::watch(&clients, &route, &board, "secrets").is_none(), "there are no secrets");
         source.set_secrets(Some(1));
         let (secrets, mut look) = Secrets::watch(&clients, &route, &board, "secrets").expect("there are secrets");

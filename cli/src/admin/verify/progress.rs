@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::time::Instant;
 
 use common::ids::{Partition, TopicName, TopicPartition};
-use kafka::admin::{ClusterAdmin, OffsetQuery};
+use kafka::client::admin::{ClusterAdmin, OffsetQuery};
 use proto::v1::Assignment;
 
 use super::super::units;

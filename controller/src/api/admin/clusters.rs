@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use common::config::{ClusterConfig, Engine};
 use common::ids::ClusterName;
 use futures_util::future::join_all;
-use kafka::admin::ClusterAdmin;
+use kafka::client::admin::ClusterAdmin;
 use kafka::engines::notes_on_unused;
 use kafka::error::{Error, ErrorKind};
 use kafka::properties;

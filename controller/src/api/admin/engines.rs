@@ -8,7 +8,7 @@ use common::command;
 use common::config::{ClusterConfig, Engine, RouteSettings};
 use common::ids::{RouteName, TopicName};
 use common::reason::Side;
-use kafka::admin::ClusterAdmin;
+use kafka::client::admin::ClusterAdmin;
 use kafka::engines::{Wanted, choose, obstacle};
 use kafka::error::{Error, ErrorKind};
 use proto::v1;

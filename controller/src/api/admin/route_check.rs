@@ -8,8 +8,8 @@ use common::command;
 use common::config::{ClusterConfig, RouteSettings};
 use common::ids::{RouteName, TopicId, TopicName};
 use common::plural::counted;
-use kafka::acl::{Acl, ScramUser};
-use kafka::admin::ClusterAdmin;
+use kafka::client::acl::{Acl, ScramUser};
+use kafka::client::admin::ClusterAdmin;
 use kafka::error::Error;
 use proto::v1::{self, CheckOutcome, RouteCheck};
 

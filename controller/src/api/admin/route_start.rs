@@ -7,7 +7,7 @@ use std::time::Duration;
 use common::config::{ClusterConfig, RouteSettings};
 use common::ids::{Partition, RouteName, TopicName, TopicPartition};
 use common::plural::counted_with;
-use kafka::admin::{ClusterAdmin, OffsetQuery};
+use kafka::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka::error::Error;
 use tokio::time::{Instant, sleep};
 

@@ -2,7 +2,7 @@
 
 use common::ids::{Partition, RouteName, TopicName};
 use common::reason::Reason;
-use kafka::admin::ClusterAdmin;
+use kafka::client::admin::ClusterAdmin;
 use kafka::error::ErrorKind;
 use proto::v1;
 

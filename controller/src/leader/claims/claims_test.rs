@@ -3,8 +3,8 @@ use std::sync::Arc;
 use common::identity::StoredOffset;
 use common::ids::FleetId;
 use common::offsets::NextOffset;
+use kafka::client::offsets::GroupOffset;
 use kafka::error::ErrorKind;
-use kafka::offsets::GroupOffset;
 
 use super::super::LeaderConfig;
 use super::super::command_log::LocalLog;

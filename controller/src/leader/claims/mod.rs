@@ -32,8 +32,8 @@ use common::blocking::call;
 use common::config::ClusterConfig;
 use common::ids::{Epoch, RoutePartition};
 use common::offsets::Position;
+use kafka::client::offsets::OffsetStore;
 use kafka::error::Error;
-use kafka::offsets::OffsetStore;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::info;
 

@@ -6,8 +6,8 @@ use std::sync::Arc;
 use common::identity::{Identity, Owner, StoredBy, StoredOffset};
 use common::ids::{Epoch, FleetId, Revision, RoutePartition, SessionId, TopicPartition};
 use common::offsets::Position;
+use kafka::client::offsets::{GroupOffset, OffsetStore};
 use kafka::error::{Error, ErrorKind};
-use kafka::offsets::{GroupOffset, OffsetStore};
 
 use super::super::command_log::CommandLog;
 use super::super::context::Context;

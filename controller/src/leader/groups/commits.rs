@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use common::ids::TopicPartition;
 use common::offsets::NextOffset;
-use kafka::offsets::GroupOffset;
+use kafka::client::offsets::GroupOffset;
 
 use super::{GroupState, Position};
 

@@ -8,9 +8,9 @@ use common::ids::TopicPartition;
 use common::reason::Side;
 use common::trail::Mark;
 use kafka::batch::{Batch, Damaged, Number, RawRecord, Transactions};
+use kafka::client::batches::{BatchClient, Fetched};
+use kafka::client::reader::Reader;
 use kafka::error::{Error, ErrorKind};
-use kafka::reader::Reader;
-use kafka::relay::{Fetched, Relay};
 
 /// How much is read for one position in bytes. A greater distance is counted in several looks.
 const BYTES_MAX: u64 = 64 << 20;
@@ -47,7 +47,7 @@ pub(super) struct Counted {
 }
 
 impl Scanner {
-    pub fn new(relay: Box<dyn Relay>, patience: Duration) -> Self {
+    pub fn new(relay: Box<dyn BatchClient>, patience: Duration) -> Self {
         Self { reader: Reader::new(relay, patience), last: [None, None] }
     }
 

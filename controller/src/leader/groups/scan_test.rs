@@ -2,7 +2,7 @@ use std::collections::VecDeque;
 
 use common::ids::{Partition, TopicName};
 use kafka::batch::{Aborted, Builder, Codec, RawRecord, Stamped};
-use kafka::relay::{Event, From, Ticket};
+use kafka::client::batches::{Event, FetchPosition, RequestId};
 use tokio_util::bytes::BytesMut;
 
 use super::*;
@@ -22,8 +22,8 @@ struct Logs {
     answers: VecDeque<Event>,
 }
 
-impl Relay for Logs {
-    fn fetch(&mut self, ticket: Ticket, side: Side, _: &TopicPartition, from: From) {
+impl BatchClient for Logs {
+    fn fetch(&mut self, ticket: RequestId, side: Side, _: &TopicPartition, from: FetchPosition) {
         let log = if side == Side::Source { &self.source } else { &self.target };
         let (start, end) = (
             log.first().map_or(0, |batch| batch.header.base_offset),
@@ -40,9 +40,9 @@ impl Relay for Logs {
         self.answers.push_back(Event::Fetched { ticket, outcome: Ok(fetched) });
     }
 
-    fn cancel(&mut self, _: Ticket) {}
+    fn cancel(&mut self, _: RequestId) {}
 
-    fn write(&mut self, _: Ticket, _: &TopicPartition, _: Stamped) {
+    fn write(&mut self, _: RequestId, _: &TopicPartition, _: Stamped) {
         panic!("nothing is written");
     }
 

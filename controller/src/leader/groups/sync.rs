@@ -9,10 +9,10 @@ use std::time::{Duration, Instant};
 use common::config::ClusterConfig;
 use common::identity::StoredOffset;
 use common::ids::{TopicName, TopicPartition};
-use kafka::admin::{ClusterAdmin, GroupOffsets, OffsetQuery};
 use kafka::checkpoints::{Checkpoint, CheckpointWriter};
+use kafka::client::admin::{ClusterAdmin, GroupOffsets, OffsetQuery};
+use kafka::client::offsets::GroupOffset;
 use kafka::error::{Error, ErrorKind};
-use kafka::offsets::GroupOffset;
 
 use super::super::now_ms;
 use super::super::topics::{ClusterAccess, NameMatcher};
@@ -59,7 +59,7 @@ impl Syncer {
             clusters: (view.source.clone(), view.target.clone()),
             source: access.admin(&view.source)?,
             target: access.admin(&view.target)?,
-            translator: Translator::new(Scanner::new(access.relay(&view.source, &view.target)?, READ_MAX)),
+            translator: Translator::new(Scanner::new(access.batch_client(&view.source, &view.target)?, READ_MAX)),
             known: BTreeMap::new(),
             checkpoints: None,
         })
@@ -251,7 +251,7 @@ impl Syncer {
         let (mut writer, written) = match self.checkpoints.take() {
             Some(known) => known,
             None => {
-                let relay = access.relay(&view.source, &view.target)?;
+                let relay = access.batch_client(&view.source, &view.target)?;
                 (CheckpointWriter::new(&view.source.name, &*self.target, relay)?, BTreeSet::new())
             }
         };

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 
 use common::ids::TopicPartition;
 use common::trail::{Mark, Trail};
-use kafka::admin::{ClusterAdmin, OffsetQuery};
 use kafka::batch::Number;
+use kafka::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka::error::Error;
 
 use super::super::topics::configs::is_compacted;

@@ -9,9 +9,9 @@ use common::ids::{Partition, TopicName, TopicPartition};
 use common::lag::{Basis, Lag};
 use common::offsets::{NextOffset, StartPosition};
 use common::reason::{Reason, Side};
-use kafka::admin::{ClusterAdmin, OffsetQuery};
+use kafka::client::admin::{ClusterAdmin, OffsetQuery};
+use kafka::client::offsets::OffsetStore;
 use kafka::error::{Error, ErrorKind};
-use kafka::offsets::OffsetStore;
 
 use super::super::topics::{ClusterAccess, NameMatcher};
 use super::RouteLags;

@@ -15,8 +15,8 @@ use std::time::Duration;
 use common::command;
 use common::ids::{TopicId, TopicName};
 use common::plural::counted_with;
-use kafka::acl::{Acl, Resource};
-use kafka::admin::ClusterAdmin;
+use kafka::client::acl::{Acl, Resource};
+use kafka::client::admin::ClusterAdmin;
 use kafka::error::{Error, ErrorKind};
 use tokio::time::Instant;
 

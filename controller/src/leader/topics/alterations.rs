@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use common::ids::TopicName;
-use kafka::admin::{ClusterAdmin, TopicConfigs};
+use kafka::client::admin::{ClusterAdmin, TopicConfigs};
 use kafka::error::{Error, ErrorKind};
 use tokio::time::Instant;
 

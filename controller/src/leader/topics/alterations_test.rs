@@ -2,16 +2,16 @@ use std::sync::Arc;
 
 use common::config::{ClientProperties, ClusterConfig};
 use common::ids::ClusterName;
-use kafka::clients::Clients;
-use kafka::memory::{MemoryClients, MemoryCluster};
+use kafka::client::Clients;
+use kafka::fake::{FakeClients, FakeCluster};
 use tokio::time::advance;
 
 use super::*;
 
-fn cluster(name: &str) -> (MemoryCluster, Arc<dyn ClusterAdmin>) {
-    let (cluster, name) = (MemoryCluster::new(name), ClusterName::new(name).unwrap());
+fn cluster(name: &str) -> (FakeCluster, Arc<dyn ClusterAdmin>) {
+    let (cluster, name) = (FakeCluster::new(name), ClusterName::new(name).unwrap());
     let config = ClusterConfig { name: name.clone(), properties: ClientProperties::default() };
-    let admin = MemoryClients::new([(name, cluster.clone())]).admin(&config).unwrap();
+    let admin = FakeClients::new([(name, cluster.clone())]).admin(&config).unwrap();
     (cluster, admin)
 }
 

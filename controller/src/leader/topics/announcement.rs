@@ -9,9 +9,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use common::identity::{Identity, Owner, StoredBy, StoredOffset};
 use common::ids::{Epoch, SessionId, TopicId, TopicName, TopicPartition};
 use common::offsets::{Position, StartPosition};
-use kafka::admin::OffsetQuery;
+use kafka::client::admin::OffsetQuery;
+use kafka::client::offsets::GroupOffset;
 use kafka::error::Error;
-use kafka::offsets::GroupOffset;
 
 use super::clusters::RouteClients;
 use super::look::{Findings, parse};

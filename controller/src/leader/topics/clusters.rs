@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use common::blocking::Blocking;
 use common::config::ClusterConfig;
-use kafka::admin::ClusterAdmin;
-use kafka::clients::Clients;
+use kafka::client::Clients;
+use kafka::client::admin::ClusterAdmin;
+use kafka::client::batches::BatchClient;
+use kafka::client::offsets::OffsetStore;
+use kafka::client::source::SourceBounds;
 use kafka::error::Error;
-use kafka::offsets::OffsetStore;
-use kafka::relay::Relay;
-use kafka::source::SourceBounds;
 
 use super::view::RouteView;
 
@@ -21,7 +21,7 @@ pub trait ClusterAccess: Blocking + 'static {
     fn offsets(&self, cluster: &ClusterConfig, group: &str) -> Result<Box<dyn OffsetStore>, Error>;
 
     /// Reads batches of both clusters.
-    fn relay(&self, source: &ClusterConfig, target: &ClusterConfig) -> Result<Box<dyn Relay>, Error>;
+    fn batch_client(&self, source: &ClusterConfig, target: &ClusterConfig) -> Result<Box<dyn BatchClient>, Error>;
 }
 
 /// The size of an answer with batches.
@@ -36,8 +36,8 @@ impl<C: Clients> ClusterAccess for C {
         Clients::offsets(self, cluster, group)
     }
 
-    fn relay(&self, source: &ClusterConfig, target: &ClusterConfig) -> Result<Box<dyn Relay>, Error> {
-        Ok(Box::new(Clients::relay(self, source, target, SourceBounds { queued_bytes: READ_BYTES })?))
+    fn batch_client(&self, source: &ClusterConfig, target: &ClusterConfig) -> Result<Box<dyn BatchClient>, Error> {
+        Ok(Box::new(Clients::batch_client(self, source, target, SourceBounds { queued_bytes: READ_BYTES })?))
     }
 }
 

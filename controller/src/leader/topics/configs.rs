@@ -3,7 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use kafka::admin::TopicConfigs;
+use kafka::client::admin::TopicConfigs;
 
 /// Settings of Apache Kafka that mean the same on any cluster. Not in the list: settings that refer to the source's brokers
 /// (`min.insync.replicas`, throttles, placement), to its tiered storage (`remote.*`, `local.*`), or to one vendor. The limits
@@ -168,7 +168,7 @@ fn limit(value: &str) -> i64 {
 
 #[cfg(test)]
 mod tests {
-    use kafka::admin::TopicConfig;
+    use kafka::client::admin::TopicConfig;
 
     use super::*;
 

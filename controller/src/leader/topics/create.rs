@@ -6,7 +6,7 @@ use std::time::Duration;
 use common::ids::{RouteName, TopicName};
 use common::plural::counted;
 use common::reason::Reason;
-use kafka::admin::{ClusterAdmin, NewTopic, TopicConfigs};
+use kafka::client::admin::{ClusterAdmin, NewTopic, TopicConfigs};
 use kafka::error::{Error, ErrorKind};
 use tokio::time::Instant;
 

@@ -15,7 +15,7 @@ use common::command;
 use common::identity::{StoredBy, StoredOffset};
 use common::ids::{RouteName, TopicId, TopicName};
 use common::reason::{Reason, Side};
-use kafka::admin::TopicDescription;
+use kafka::client::admin::TopicDescription;
 
 use super::configs::Selection;
 use crate::state::TopicFacts;

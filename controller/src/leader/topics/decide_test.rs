@@ -1,6 +1,6 @@
 use common::ids::{TopicId, TopicName};
 use common::reason::Reason;
-use kafka::admin::TopicDescription;
+use kafka::client::admin::TopicDescription;
 
 use super::decide::{Decision, Sight, StoredIds, decide};
 use crate::state::TopicFacts;

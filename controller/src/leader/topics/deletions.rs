@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 
 use common::config::{ON_DELETE_AFTER, OnDelete};
 use common::ids::{Partition, TopicId, TopicName, TopicPartition};
-use kafka::admin::{ClusterAdmin, OffsetQuery, TopicDescription};
+use kafka::client::admin::{ClusterAdmin, OffsetQuery, TopicDescription};
 use tokio::time::Instant;
 
 use super::look::Look;

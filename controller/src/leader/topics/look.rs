@@ -11,9 +11,9 @@ use common::identity::StoredOffset;
 use common::ids::{Epoch, Partition, SessionId, TopicId, TopicName, TopicPartition};
 use common::offsets::{NextOffset, StartPosition};
 use common::reason::{Reason, Side};
-use kafka::admin::{ClusterAdmin, OffsetQuery, TopicDescription};
+use kafka::client::admin::{ClusterAdmin, OffsetQuery, TopicDescription};
+use kafka::client::offsets::GroupOffset;
 use kafka::error::{Error, ErrorKind};
-use kafka::offsets::GroupOffset;
 use tokio::time::Instant;
 use tracing::debug;
 

@@ -22,9 +22,9 @@ use std::time::Duration;
 use common::identity::{Owner, StoredBy, StoredOffset};
 use common::ids::{SessionId, TopicId, TopicName, TopicPartition};
 use common::offsets::NextOffset;
-use kafka::admin::{ClusterAdmin, OffsetQuery};
+use kafka::client::admin::{ClusterAdmin, OffsetQuery};
+use kafka::client::offsets::GroupOffset;
 use kafka::error::Error;
-use kafka::offsets::GroupOffset;
 use tokio::time::Instant;
 
 use super::announcement::is_announced;

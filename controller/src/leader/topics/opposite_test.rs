@@ -4,8 +4,8 @@ use common::config::{ClientProperties, ClusterConfig};
 use common::identity::Identity;
 use common::ids::{ClusterName, Epoch, FleetId, Revision};
 use common::offsets::Position;
-use kafka::clients::Clients;
-use kafka::memory::{MemoryClients, MemoryCluster};
+use kafka::client::Clients;
+use kafka::fake::{FakeClients, FakeCluster};
 use tokio::time::advance;
 
 use super::super::announcement;
@@ -15,7 +15,7 @@ const GROUP: &str = "theirs";
 
 /// Our target cluster with topic `t`, ours and theirs; theirs has copied up to an offset.
 struct Scene {
-    target: MemoryCluster,
+    target: FakeCluster,
     admin: Arc<dyn ClusterAdmin>,
     ids: Ids,
     opposite: Opposite,
@@ -31,11 +31,11 @@ fn session(number: u128) -> SessionId {
 
 impl Scene {
     fn new() -> Self {
-        let target = MemoryCluster::new("target");
+        let target = FakeCluster::new("target");
         let ids = (TopicId(uuid::Uuid::from_u128(1)), target.create_topic("t", 1));
         let name = ClusterName::new("target").unwrap();
         let config = ClusterConfig { name: name.clone(), properties: ClientProperties::default() };
-        let admin = MemoryClients::new([(name, target.clone())]).admin(&config).unwrap();
+        let admin = FakeClients::new([(name, target.clone())]).admin(&config).unwrap();
         Self { admin, target, ids, opposite: Opposite::default() }
     }
 

@@ -5,7 +5,7 @@ use std::ops::Bound;
 
 use common::config::{ClusterConfig, RouteSettings};
 use common::ids::TopicName;
-use kafka::acl::{ANYBODY, Acl, Resource, ScramUser, WILDCARD};
+use kafka::client::acl::{ANYBODY, Acl, Resource, ScramUser, WILDCARD};
 
 use super::filter::NameMatcher;
 

@@ -4,9 +4,9 @@
 use common::config::ClusterConfig;
 use common::ids::{Partition, RouteName, TopicPartition};
 use common::offsets::NextOffset;
-use kafka::admin::{ClusterAdmin, OffsetQuery};
+use kafka::client::admin::{ClusterAdmin, OffsetQuery};
+use kafka::client::offsets::OffsetStore;
 use kafka::error::Error;
-use kafka::offsets::OffsetStore;
 
 use super::ClusterAccess;
 use super::selection::Selected;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use common::ids::{RouteName, TopicName};
 use common::plural::counted;
 use common::reason::{Reason, Side};
-use kafka::admin::{ClusterAdmin, TopicConfigs};
+use kafka::client::admin::{ClusterAdmin, TopicConfigs};
 use kafka::error::Error;
 
 use super::alterations::settings;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use common::command;
 use common::ids::{TopicId, TopicName};
 use common::reason::Reason;
-use kafka::admin::{ClusterAdmin, TopicDescription};
+use kafka::client::admin::{ClusterAdmin, TopicDescription};
 use kafka::error::{Error, ErrorKind};
 
 use super::filter::NameMatcher;

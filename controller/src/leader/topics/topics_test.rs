@@ -6,8 +6,8 @@ use common::identity::StoredOffset;
 use common::ids::{ClusterName, Epoch, RouteName, TopicId};
 use common::offsets::{NextOffset, StartPosition};
 use common::reason::{Reason, Side};
-use kafka::memory::MemoryClients;
-use kafka::offsets::GroupOffset;
+use kafka::client::offsets::GroupOffset;
+use kafka::fake::FakeClients;
 use tokio::time::{Instant, sleep, timeout};
 
 use super::announcement::is_announced;
@@ -27,8 +27,8 @@ async fn a_topic_is_found_created_with_its_settings_assigned_and_pushed() {
     fleet.until_all_assigned(3).await;
 
     assert!(fleet.handle.topics_ready() && fleet.handle.troubles().is_empty());
-    let admin = kafka::clients::Clients::admin(
-        &MemoryClients::new([(ClusterName::new("target").unwrap(), fleet.target.clone())]),
+    let admin = kafka::client::Clients::admin(
+        &FakeClients::new([(ClusterName::new("target").unwrap(), fleet.target.clone())]),
         &ClusterConfig { name: ClusterName::new("target").unwrap(), properties: ClientProperties::default() },
     );
     let admin = admin.unwrap();

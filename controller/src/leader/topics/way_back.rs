@@ -16,9 +16,9 @@ use common::identity::{StoredBy, StoredOffset};
 use common::ids::{Partition, TopicId, TopicName, TopicPartition};
 use common::offsets::NextOffset;
 use common::reason::Reason;
-use kafka::admin::{ClusterAdmin, OffsetQuery};
+use kafka::client::admin::{ClusterAdmin, OffsetQuery};
+use kafka::client::offsets::GroupOffset;
 use kafka::error::Error;
-use kafka::offsets::GroupOffset;
 
 use super::clusters::RouteClients;
 use super::decide::choices;

@@ -5,9 +5,11 @@ use std::sync::Arc;
 
 use common::ids::{TopicName, TopicPartition};
 use common::offsets::NextOffset;
-use kafka::admin::{ClusterAdmin, GroupMember, GroupOffsets, NewTopic, OffsetQuery, TopicConfigs, TopicDescription};
+use kafka::client::admin::{
+    ClusterAdmin, GroupMember, GroupOffsets, NewTopic, OffsetQuery, TopicConfigs, TopicDescription,
+};
+use kafka::client::offsets::GroupOffset;
 use kafka::error::Error;
-use kafka::offsets::GroupOffset;
 
 use super::View;
 

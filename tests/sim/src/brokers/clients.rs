@@ -4,17 +4,17 @@ use std::sync::Arc;
 
 use common::blocking::{Blocking, Call, Made};
 use common::config::ClusterConfig;
-use kafka::admin::ClusterAdmin;
-use kafka::clients::Clients;
+use kafka::client::Clients;
+use kafka::client::admin::ClusterAdmin;
+use kafka::client::offsets::OffsetStore;
+use kafka::client::sink::SinkBounds;
+use kafka::client::source::SourceBounds;
 use kafka::error::Error;
-use kafka::memory::MemoryClients;
-use kafka::offsets::OffsetStore;
-use kafka::sink::SinkBounds;
-use kafka::source::SourceBounds;
+use kafka::fake::FakeClients;
 
 use super::admin::ViewedAdmin;
+use super::batch_client::ViewedBatchClient;
 use super::offsets::ViewedOffsets;
-use super::relay::ViewedRelay;
 use super::sink::ViewedSink;
 use super::source::ViewedSource;
 use super::{Brokers, Process, SOURCE, TARGET};
@@ -26,7 +26,7 @@ use crate::world::lock;
 pub struct View {
     pub(super) brokers: Arc<Brokers>,
     pub(super) process: Process,
-    clients: MemoryClients,
+    clients: FakeClients,
     dice: Arc<std::sync::Mutex<Dice>>,
 }
 
@@ -35,7 +35,7 @@ impl View {
         let named = |name: &str| name.parse().expect("a legal name");
         let clusters = [(named(SOURCE), brokers.source.clone()), (named(TARGET), brokers.target.clone())];
         let dice = Arc::new(std::sync::Mutex::new(brokers.world.dice(&format!("calls of {process}"))));
-        Self { brokers: brokers.clone(), process, clients: MemoryClients::new(clusters), dice }
+        Self { brokers: brokers.clone(), process, clients: FakeClients::new(clusters), dice }
     }
 
     /// Fails if the process cannot reach the cluster.
@@ -61,7 +61,7 @@ impl Blocking for View {
 impl Clients for View {
     type Source = ViewedSource;
     type Sink = ViewedSink;
-    type Relay = ViewedRelay;
+    type BatchClient = ViewedBatchClient;
 
     fn source(&self, cluster: &ClusterConfig, bounds: SourceBounds) -> Result<ViewedSource, Error> {
         Ok(ViewedSource::new(self.clone(), cluster.name.as_str(), self.clients.source(cluster, bounds)?))
@@ -71,13 +71,13 @@ impl Clients for View {
         Ok(ViewedSink::new(self.clone(), cluster.name.as_str(), self.clients.sink(cluster, bounds)?))
     }
 
-    fn relay(
+    fn batch_client(
         &self,
         source: &ClusterConfig,
         target: &ClusterConfig,
         bounds: SourceBounds,
-    ) -> Result<ViewedRelay, Error> {
-        Ok(ViewedRelay::new(self.clone(), self.clients.relay(source, target, bounds)?))
+    ) -> Result<ViewedBatchClient, Error> {
+        Ok(ViewedBatchClient::new(self.clone(), self.clients.batch_client(source, target, bounds)?))
     }
 
     fn admin(&self, cluster: &ClusterConfig) -> Result<Arc<dyn ClusterAdmin>, Error> {

@@ -7,9 +7,9 @@
 //! ```
 
 mod admin;
+mod batch_client;
 mod clients;
 mod offsets;
-mod relay;
 mod sink;
 mod source;
 
@@ -19,9 +19,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use common::ids::{Partition, TopicPartition};
+use kafka::client::offsets::GroupOffset;
 use kafka::error::{Error, ErrorKind};
-use kafka::memory::{Faults, MemoryCluster};
-use kafka::offsets::GroupOffset;
+use kafka::fake::{FakeCluster, Faults};
 
 use crate::checks::copies::{Copies, rank};
 use crate::dice::Dice;
@@ -47,8 +47,8 @@ impl fmt::Display for Process {
 
 pub struct Brokers {
     pub world: Arc<World>,
-    pub source: MemoryCluster,
-    pub target: MemoryCluster,
+    pub source: FakeCluster,
+    pub target: FakeCluster,
     /// The copied records and their owners.
     pub copies: Mutex<Copies>,
     trouble: Mutex<Trouble>,
@@ -74,7 +74,7 @@ struct Trouble {
 impl Brokers {
     /// Creates two empty clusters.
     pub fn new(world: &Arc<World>) -> Self {
-        let (source, target) = (MemoryCluster::new(SOURCE), MemoryCluster::new(TARGET));
+        let (source, target) = (FakeCluster::new(SOURCE), FakeCluster::new(TARGET));
         let (cuts, stalled, dice) = (BTreeMap::new(), BTreeSet::new(), world.dice("brokers"));
         let trouble = Mutex::new(Trouble { cuts, stalled, commits: 0, late_at: None, dice });
         let (copies, in_batches, earlier) = (Mutex::new(Copies::new(world)), Mutex::default(), Mutex::default());

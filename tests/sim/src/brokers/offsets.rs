@@ -1,9 +1,9 @@
 //! One process's access to a group's offsets. Reports each read and commit to the checks.
 
 use common::ids::TopicPartition;
+use kafka::client::offsets::{GroupOffset, OffsetStore};
 use kafka::error::Error;
-use kafka::memory::CommitFault;
-use kafka::offsets::{GroupOffset, OffsetStore};
+use kafka::fake::CommitFault;
 
 use super::View;
 use crate::checks::copies::rank;

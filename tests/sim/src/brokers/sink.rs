@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use common::ids::TopicPartition;
+use kafka::client::record::{Record, Slot};
+use kafka::client::sink::{Delivery, Sink};
 use kafka::error::{Error, ErrorKind};
-use kafka::memory::{MemoryCluster, MemorySink};
-use kafka::record::{Record, Slot};
-use kafka::sink::{Delivery, Sink};
+use kafka::fake::{FakeCluster, FakeSink};
 
 use super::{TARGET, View};
 use crate::world::lock;
@@ -16,23 +16,23 @@ pub struct ViewedSink {
     view: View,
     cluster: String,
     /// Taken on drop.
-    inner: Option<MemorySink>,
+    inner: Option<FakeSink>,
     open: BTreeMap<Slot, TopicPartition>,
     /// All partitions for which it was opened.
     written: Vec<TopicPartition>,
 }
 
 impl ViewedSink {
-    pub(super) fn new(view: View, cluster: &str, inner: MemorySink) -> Self {
+    pub(super) fn new(view: View, cluster: &str, inner: FakeSink) -> Self {
         assert_eq!(cluster, TARGET, "only the target is written");
         Self { view, cluster: cluster.to_owned(), inner: Some(inner), open: BTreeMap::new(), written: Vec::new() }
     }
 
-    fn inner(&mut self) -> &mut MemorySink {
+    fn inner(&mut self) -> &mut FakeSink {
         self.inner.as_mut().expect("it is there until it is dropped")
     }
 
-    fn target(&self) -> &MemoryCluster {
+    fn target(&self) -> &FakeCluster {
         &self.view.brokers.target
     }
 

@@ -4,10 +4,10 @@ use std::time::Duration;
 
 use common::ids::TopicPartition;
 use common::offsets::Position;
+use kafka::client::record::Slot;
+use kafka::client::source::{Polled, Source};
 use kafka::error::{Error, ErrorKind};
-use kafka::memory::MemorySource;
-use kafka::record::Slot;
-use kafka::source::{Polled, Source};
+use kafka::fake::FakeSource;
 
 use super::View;
 
@@ -15,12 +15,12 @@ use super::View;
 pub struct ViewedSource {
     view: View,
     cluster: String,
-    inner: MemorySource,
+    inner: FakeSource,
     has_told: bool,
 }
 
 impl ViewedSource {
-    pub(super) fn new(view: View, cluster: &str, inner: MemorySource) -> Self {
+    pub(super) fn new(view: View, cluster: &str, inner: FakeSource) -> Self {
         Self { view, cluster: cluster.to_owned(), inner, has_told: false }
     }
 }

@@ -12,8 +12,8 @@ use std::time::Duration;
 use common::identity::{Owner, StoredBy, StoredOffset};
 use common::ids::{Epoch, Revision, SessionId, TopicPartition};
 use common::offsets::NextOffset;
-use kafka::memory::StoredRecord;
-use kafka::offsets::GroupOffset;
+use kafka::client::offsets::GroupOffset;
+use kafka::fake::StoredRecord;
 
 use crate::brokers::Process;
 use crate::world::World;

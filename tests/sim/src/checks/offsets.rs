@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use common::ids::{RoutePartition, TopicPartition};
 use controller::state::{Life, Slot, State};
-use kafka::offsets::GroupOffset;
+use kafka::client::offsets::GroupOffset;
 
 use crate::checks::copies::rank;
 use crate::site::Site;

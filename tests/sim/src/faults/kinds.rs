@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use controller::state::{Life, Vacancy};
 use kafka::error::ErrorKind;
-use kafka::memory::Faults as Roughness;
+use kafka::fake::Faults as Roughness;
 use turmoil::Sim;
 
 use super::Faults;

@@ -2,10 +2,10 @@
 
 use std::time::{Duration, Instant};
 
+use kafka::client::record::Slot;
+use kafka::client::sink::{Sink, SinkBounds};
+use kafka::client::source::Source;
 use kafka::error::ErrorKind;
-use kafka::record::Slot;
-use kafka::sink::{Sink, SinkBounds};
-use kafka::source::Source;
 use replisome_tests::admin::Admin;
 use replisome_tests::child::Signal;
 use replisome_tests::kafka_cluster::{KafkaCluster, Options};
@@ -162,7 +162,7 @@ fn a_broker_restart_loses_nothing_and_a_stalled_broker_blocks_no_caller_timed() 
     cluster.signal(Signal::Continue);
 }
 
-fn stored(offset: i64) -> kafka::offsets::GroupOffset {
+fn stored(offset: i64) -> kafka::client::offsets::GroupOffset {
     let next_offset = NextOffset(offset);
-    kafka::offsets::GroupOffset { next_offset, leader_epoch: None, metadata: String::new() }
+    kafka::client::offsets::GroupOffset { next_offset, leader_epoch: None, metadata: String::new() }
 }

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
+use kafka::client::record::{Header, Record, Slot};
+use kafka::client::sink::{Sink, SinkBounds};
 use kafka::error::ErrorKind;
-use kafka::record::{Header, Record, Slot};
-use kafka::sink::{Sink, SinkBounds};
 use replisome_tests::admin::Admin;
 use replisome_tests::contents;
 use replisome_tests::kafka_cluster::shared;

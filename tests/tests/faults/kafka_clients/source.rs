@@ -2,9 +2,9 @@
 
 use std::time::{Duration, Instant};
 
+use kafka::client::record::Slot;
+use kafka::client::source::Source;
 use kafka::error::ErrorKind;
-use kafka::record::Slot;
-use kafka::source::Source;
 use replisome_tests::admin::Admin;
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::produce::{NewRecord, Producer};

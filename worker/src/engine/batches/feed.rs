@@ -9,8 +9,8 @@ use bytes::BytesMut;
 use common::bug::{self, Bug};
 use common::offsets::LeaderEpoch;
 use kafka::batch::{Batch, Builder, Codec, Damaged, Header, Marker, RawRecord, Transactions};
+use kafka::client::batches::Fetched;
 use kafka::form::Piece;
-use kafka::relay::Fetched;
 
 use super::witness::{Comparison, Skip};
 

@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 use kafka::batch::body;
-use kafka::record::Record;
+use kafka::client::record::Record;
 
 use super::*;
 

@@ -8,19 +8,19 @@ use common::offsets::Position;
 use common::reason::Side;
 use common::trail::Trail;
 use kafka::batch::Provenance;
+use kafka::client::batches::BatchClient;
+use kafka::client::record::Slot;
+use kafka::client::sink::{Delivery, Sink};
+use kafka::client::source::{Polled, Source, SourceBounds};
 use kafka::error::Error;
 use kafka::form::{InBatches, Piece};
-use kafka::record::Slot;
-use kafka::relay::Relay;
-use kafka::sink::{Delivery, Sink};
-use kafka::source::{Polled, Source, SourceBounds};
 
 use super::line::Line;
 use super::outbox::Outbox;
 use super::{Copier, SLOW_FOR};
 
 /// The source and the sink of a lane that copies whole batches. Both belong to one thread.
-pub(crate) fn connect<R: Relay>(
+pub(crate) fn connect<R: BatchClient>(
     relay: R,
     provenance: Option<Provenance>,
     bounds: SourceBounds,
@@ -40,7 +40,7 @@ fn lock<R>(copier: &Mutex<Copier<R>>) -> MutexGuard<'_, Copier<R>> {
     copier.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
-impl<R: Relay> Source<InBatches> for Intake<R> {
+impl<R: BatchClient> Source<InBatches> for Intake<R> {
     fn assign(&mut self, assignments: &[(Slot, TopicPartition, Position)]) -> Result<(), Error> {
         let mut copier = lock(&self.0);
         assignments.iter().for_each(|(slot, place, position)| copier.assign(*slot, place, *position));
@@ -70,7 +70,7 @@ impl<R: Relay> Source<InBatches> for Intake<R> {
     }
 
     fn throttled_until(&self) -> Option<Instant> {
-        lock(&self.0).requests.relay().throttled_until(Side::Source)
+        lock(&self.0).requests.batch_client().throttled_until(Side::Source)
     }
 
     fn poll(&mut self, wait: Duration) -> Option<Polled<'_, InBatches>> {
@@ -80,11 +80,11 @@ impl<R: Relay> Source<InBatches> for Intake<R> {
     fn silence(&self, slot: Slot) -> Option<(Instant, String)> {
         let copier = lock(&self.0);
         let ticket = copier.lines.get(&slot).filter(|line| line.is_reading())?.request?;
-        copier.requests.relay().delay(ticket).map(|(since, why)| (since, why.to_owned()))
+        copier.requests.batch_client().delay(ticket).map(|(since, why)| (since, why.to_owned()))
     }
 }
 
-impl<R: Relay> Sink<InBatches> for Outlet<R> {
+impl<R: BatchClient> Sink<InBatches> for Outlet<R> {
     fn open(&mut self, slot: Slot, target: &TopicPartition) -> Result<(), Error> {
         let mut copier = lock(&self.0);
         let line = Line::new(target.clone(), copier.now);
@@ -123,7 +123,7 @@ impl<R: Relay> Sink<InBatches> for Outlet<R> {
 
     fn wait(&mut self, time: Duration) -> bool {
         let mut copier = lock(&self.0);
-        let waits = copier.requests.relay().waits();
+        let waits = copier.requests.batch_client().waits();
         if waits {
             copier.wait(time);
         }
@@ -131,7 +131,7 @@ impl<R: Relay> Sink<InBatches> for Outlet<R> {
     }
 
     fn wakes_source(&self) -> bool {
-        lock(&self.0).requests.relay().waits()
+        lock(&self.0).requests.batch_client().waits()
     }
 
     fn set_time(&mut self, now: Instant, wall_ms: i64) {
@@ -141,13 +141,13 @@ impl<R: Relay> Sink<InBatches> for Outlet<R> {
 
     fn silence(&self, slot: Slot) -> Option<(Instant, String)> {
         let copier = lock(&self.0);
-        let (line, relay) = (copier.lines.get(&slot)?, copier.requests.relay());
+        let (line, relay) = (copier.lines.get(&slot)?, copier.requests.batch_client());
         let delay = line.request.and_then(|ticket| relay.delay(ticket)).map(|(_, why)| why);
         line.silence(copier.now, delay.or(relay.trouble(Side::Target)))
     }
 
     fn throttled_until(&self) -> Option<Instant> {
-        lock(&self.0).requests.relay().throttled_until(Side::Target)
+        lock(&self.0).requests.batch_client().throttled_until(Side::Target)
     }
 
     fn abandon(&mut self, slot: Slot) {

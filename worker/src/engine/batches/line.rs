@@ -8,8 +8,8 @@ use common::offsets::Position;
 use common::reason::Side;
 use common::trail::{Mark, Trail};
 use kafka::batch::{Marker, Number, Provenance, Stamped};
+use kafka::client::batches::{FetchPosition, Fetched, RequestId, Written};
 use kafka::error::{Error, ErrorKind};
-use kafka::relay::{Fetched, From, Ticket, Written};
 
 use super::feed::{Feed, Size, Trouble};
 use super::outbox::{Answer, Change, Failure, Outbox};
@@ -43,7 +43,7 @@ pub(super) struct Line {
     pub trail: Option<Trail>,
     pub stage: Stage,
     /// The open request for batches, of either cluster.
-    pub request: Option<Ticket>,
+    pub request: Option<RequestId>,
     /// When the last one was answered.
     pub fetched_at: Instant,
     pub is_paused: bool,
@@ -187,14 +187,14 @@ impl Line {
     }
 
     /// Returns the request to cancel.
-    pub(super) fn stop_reading(&mut self) -> Option<Ticket> {
+    pub(super) fn stop_reading(&mut self) -> Option<RequestId> {
         self.pass_left_out();
         (self.stage, self.stalled_bytes) = (Stage::Idle, 0);
         self.request.take()
     }
 
     /// Reads nothing more for the lane for now, and keeps nothing in memory. Returns the request to cancel.
-    pub(super) fn pause(&mut self) -> Option<Ticket> {
+    pub(super) fn pause(&mut self) -> Option<RequestId> {
         (self.is_paused, self.stalled_bytes) = (true, self.outbox.bytes());
         let Stage::Reading { feed, failure: None, .. } = &mut self.stage else { return None };
         feed.clear();
@@ -246,13 +246,16 @@ impl Line {
     }
 
     /// What to read next, and from which cluster.
-    pub(super) fn next_read(&self) -> Option<(Side, TopicPartition, From)> {
+    pub(super) fn next_read(&self) -> Option<(Side, TopicPartition, FetchPosition)> {
         match &self.stage {
-            Stage::Searching { next, .. } => {
-                Some((Side::Target, self.target.clone(), From { offset: *next, leader_epoch: None, or_end: true }))
-            }
+            Stage::Searching { next, .. } => Some((
+                Side::Target,
+                self.target.clone(),
+                FetchPosition { offset: *next, leader_epoch: None, or_end: true },
+            )),
             Stage::Reading { feed, failure: None, .. } if feed.ready_bytes() < READ_AHEAD_BYTES => {
-                let from = From { offset: feed.next, leader_epoch: feed.leader_epoch, or_end: feed.is_skipping() };
+                let from =
+                    FetchPosition { offset: feed.next, leader_epoch: feed.leader_epoch, or_end: feed.is_skipping() };
                 Some((Side::Source, self.source.clone().expect("it is assigned"), from))
             }
             _ => None,
@@ -453,7 +456,7 @@ impl Line {
 /// Writing.
 impl Line {
     /// The next batch to send, if one may be sent.
-    pub(super) fn next_write(&mut self, ticket: Ticket, wall_ms: i64) -> Option<Stamped> {
+    pub(super) fn next_write(&mut self, ticket: RequestId, wall_ms: i64) -> Option<Stamped> {
         if let Some((producer, trail)) = self.outbox.renumber().zip(self.trail.as_mut()) {
             *trail = Trail::at(producer, Mark { sequence: 0, ..trail.newest() });
         }
@@ -465,7 +468,12 @@ impl Line {
     }
 
     /// Handles the answer to a batch. Returns its outcome, unless the batch must be read back first.
-    pub(super) fn written(&mut self, ticket: Ticket, outcome: Result<Written, Error>, now: Instant) -> Option<Answer> {
+    pub(super) fn written(
+        &mut self,
+        ticket: RequestId,
+        outcome: Result<Written, Error>,
+        now: Instant,
+    ) -> Option<Answer> {
         let answer = match outcome {
             Ok(Written { is_repeated: true, .. }) if self.on_repeat == OnRepeat::Search => {
                 Err(ErrorKind::ProducerFatal)
@@ -487,7 +495,7 @@ impl Line {
     }
 
     /// Handles a batch whose outcome is clear. `None` if the batch was given up.
-    pub(super) fn answered(&mut self, ticket: Ticket, answer: Answer) -> Option<Change> {
+    pub(super) fn answered(&mut self, ticket: RequestId, answer: Answer) -> Option<Change> {
         let change = self.outbox.answered(ticket, answer)?;
         if let Some(mark) = change.mark {
             self.reach(mark);

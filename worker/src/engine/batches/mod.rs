@@ -33,12 +33,12 @@ use common::reason::Side;
 use feed::Ready;
 pub(crate) use handles::{Intake, Outlet, connect};
 use kafka::batch::Provenance;
+use kafka::client::batches::{BatchClient, Event, FetchPosition, RequestId};
+use kafka::client::record::Slot;
+use kafka::client::sink::Delivery;
+use kafka::client::source::Polled;
 use kafka::error::ErrorKind;
 use kafka::form::InBatches;
-use kafka::record::Slot;
-use kafka::relay::{Event, From, Relay, Ticket};
-use kafka::sink::Delivery;
-use kafka::source::Polled;
 use line::{Line, Stage};
 use outbox::{Answer, Change, Outbox};
 use requests::Requests;
@@ -80,7 +80,7 @@ struct Copier<R> {
     wall_ms: i64,
 }
 
-impl<R: Relay> Copier<R> {
+impl<R: BatchClient> Copier<R> {
     fn new(relay: R, provenance: Option<Provenance>, memory_bytes: usize) -> Self {
         let (lines, turns, stirred, deferred, deliveries) = Default::default();
         Self {
@@ -110,7 +110,7 @@ impl<R: Relay> Copier<R> {
     }
 
     /// Cancels the request that `stop` returns.
-    fn stop(&mut self, slot: Slot, stop: impl FnOnce(&mut Line) -> Option<Ticket>) {
+    fn stop(&mut self, slot: Slot, stop: impl FnOnce(&mut Line) -> Option<RequestId>) {
         let request = self.change(slot, stop).flatten();
         self.requests.cancel(request);
     }
@@ -217,7 +217,7 @@ impl<R: Relay> Copier<R> {
                     slot,
                     Side::Target,
                     &line.target,
-                    From { offset, leader_epoch: None, or_end: true },
+                    FetchPosition { offset, leader_epoch: None, or_end: true },
                 );
             }
             if line.request.is_some() || line.is_paused {
@@ -274,7 +274,7 @@ impl<R: Relay> Copier<R> {
     }
 
     /// Reports what became of a batch. After a failure, the lane assigns the partition again.
-    fn answered(&mut self, slot: Slot, ticket: Ticket, answer: Answer) {
+    fn answered(&mut self, slot: Slot, ticket: RequestId, answer: Answer) {
         let Some(line) = self.lines.get_mut(&slot) else { return };
         let Some(Change { accepted, failed, .. }) = line.answered(ticket, answer) else { return };
         if !accepted.is_empty() {
@@ -319,7 +319,7 @@ impl<R: Relay> Copier<R> {
 
     fn serve(&mut self, deliveries: &mut Vec<Delivery>) {
         // Real connections also work while the lane polls its source or waits for room. Each further look is a system call.
-        if !self.requests.relay().waits() || self.taken >= PIECES_BETWEEN_IO {
+        if !self.requests.batch_client().waits() || self.taken >= PIECES_BETWEEN_IO {
             self.taken = 0;
             self.request();
             while self.receive(Duration::ZERO) {}

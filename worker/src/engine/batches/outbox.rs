@@ -10,9 +10,9 @@ use std::ops::Range;
 use common::bug::{self, Bug};
 use common::trail::{Mark, successor};
 use kafka::batch::{Number, Stamped};
+use kafka::client::batches::{RequestId, Written};
 use kafka::error::ErrorKind;
 use kafka::form::Piece;
-use kafka::relay::{Ticket, Written};
 
 use super::feed::{Size, merge};
 
@@ -51,7 +51,7 @@ pub(super) struct Outbox {
 /// A batch that was sent.
 #[derive(Debug)]
 struct Sent {
-    ticket: Ticket,
+    ticket: RequestId,
     number: Number,
     /// The last source offset of each of its pieces.
     offsets: Vec<i64>,
@@ -129,7 +129,7 @@ impl Outbox {
     }
 
     /// The next batch to send, if one may be sent.
-    pub(super) fn next(&mut self, ticket: Ticket, size: Size, wall_ms: i64) -> Option<Stamped> {
+    pub(super) fn next(&mut self, ticket: RequestId, size: Size, wall_ms: i64) -> Option<Stamped> {
         let first = self.queue.front().filter(|_| !self.has_failed && !EXHAUSTED.contains(&self.sequence))?;
         let is_recent = |timestamp: i64| timestamp >= 0 && wall_ms.saturating_sub(timestamp) < REMEMBERED_MS;
         let is_remembered = self.accepted_ms.is_some_and(is_recent)
@@ -157,7 +157,7 @@ impl Outbox {
     }
 
     /// Takes in the answer to a batch. `None` if the batch was given up.
-    pub(super) fn answered(&mut self, ticket: Ticket, answer: Answer) -> Option<Change> {
+    pub(super) fn answered(&mut self, ticket: RequestId, answer: Answer) -> Option<Change> {
         self.sent.iter_mut().find(|sent| sent.ticket == ticket)?.answer = Some(answer);
         let mut change = Change::default();
         while let Some(Ok(written)) = self.sent.front().and_then(|first| first.answer) {

@@ -18,12 +18,12 @@ fn in_flight(age_ms: i64) -> (usize, usize) {
     let mut send = |outbox: &mut Outbox| {
         let sent = offsets.by_ref().take_while(|offset| {
             outbox.push(piece(*offset, NOW_MS - age_ms));
-            outbox.next(Ticket(offset.unsigned_abs()), Size::MAX, NOW_MS).is_some()
+            outbox.next(RequestId(offset.unsigned_abs()), Size::MAX, NOW_MS).is_some()
         });
         sent.count()
     };
     let before = send(&mut outbox);
-    let answer = outbox.answered(Ticket(0), Ok(Written { offset: 0, is_repeated: false })).expect("it was sent");
+    let answer = outbox.answered(RequestId(0), Ok(Written { offset: 0, is_repeated: false })).expect("it was sent");
     assert_eq!(answer.accepted, [0]);
     (before, outbox.sent.len() + send(&mut outbox))
 }
@@ -44,10 +44,10 @@ fn no_batch_follows_an_old_one_that_is_in_flight() {
     let mut outbox = Outbox::default();
     let send = |outbox: &mut Outbox, offset: i64, timestamp_ms| {
         outbox.push(piece(offset, timestamp_ms));
-        outbox.next(Ticket(offset.unsigned_abs()), Size::MAX, NOW_MS).is_some()
+        outbox.next(RequestId(offset.unsigned_abs()), Size::MAX, NOW_MS).is_some()
     };
     assert!(send(&mut outbox, 0, NOW_MS));
-    outbox.answered(Ticket(0), Ok(Written { offset: 0, is_repeated: false })).expect("it was sent");
+    outbox.answered(RequestId(0), Ok(Written { offset: 0, is_repeated: false })).expect("it was sent");
     assert!(send(&mut outbox, 1, 0));
     assert!(!send(&mut outbox, 2, NOW_MS));
 }

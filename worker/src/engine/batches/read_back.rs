@@ -14,8 +14,8 @@ use std::collections::VecDeque;
 use std::ops::Range;
 
 use kafka::batch::{Batch, Stamped};
+use kafka::client::batches::{Fetched, RequestId, Written};
 use kafka::error::ErrorKind;
-use kafka::relay::{Fetched, Ticket, Written};
 
 use super::outbox::Answer;
 use super::witness::Witness;
@@ -25,12 +25,12 @@ pub(super) struct ReadBack {
     /// The batches of one partition that are in flight, in order. The outbox limits their number.
     checks: VecDeque<Check>,
     /// The open request to the target, and its offset.
-    request: Option<(Ticket, i64)>,
+    request: Option<(RequestId, i64)>,
 }
 
 #[derive(Debug)]
 struct Check {
-    ticket: Ticket,
+    ticket: RequestId,
     records: i32,
     sent: Witness,
     seen: Witness,
@@ -40,7 +40,7 @@ struct Check {
 
 impl ReadBack {
     /// Remembers a batch that is sent.
-    pub(super) fn expect(&mut self, ticket: Ticket, stamped: &Stamped) {
+    pub(super) fn expect(&mut self, ticket: RequestId, stamped: &Stamped) {
         let (batch, mut sent) = (stamped.to_batch(), Witness::default());
         let records = batch.header.records;
         sent.add_any_batch(&batch, 0..records.into());
@@ -48,7 +48,7 @@ impl ReadBack {
     }
 
     /// Takes in the answer to a batch. Returns it if it is clear.
-    pub(super) fn answered(&mut self, ticket: Ticket, answer: Answer) -> Option<Answer> {
+    pub(super) fn answered(&mut self, ticket: RequestId, answer: Answer) -> Option<Answer> {
         let Some(at) = self.checks.iter().position(|check| check.ticket == ticket) else { return Some(answer) };
         if let Ok(written @ Written { offset, is_repeated: true }) = answer {
             let check = &mut self.checks[at];
@@ -60,7 +60,7 @@ impl ReadBack {
     }
 
     /// The offset of the target to request with this ticket, unless a request is open.
-    pub(super) fn next(&mut self, ticket: Ticket) -> Option<i64> {
+    pub(super) fn next(&mut self, ticket: RequestId) -> Option<i64> {
         if self.request.is_some() {
             return None;
         }
@@ -70,13 +70,13 @@ impl ReadBack {
     }
 
     /// Forgets the batches that are in flight. Returns the request to cancel.
-    pub(super) fn clear(&mut self) -> Option<Ticket> {
+    pub(super) fn clear(&mut self) -> Option<RequestId> {
         std::mem::take(self).request.map(|(ticket, _)| ticket)
     }
 
     /// Takes in the answer to a request. Returns the answers to batches that are clear now. `None` if it has no batch, although
     /// the partition goes on: the request must be repeated.
-    pub(super) fn see(&mut self, ticket: Ticket, fetched: Fetched) -> Option<Vec<(Ticket, Answer)>> {
+    pub(super) fn see(&mut self, ticket: RequestId, fetched: Fetched) -> Option<Vec<(RequestId, Answer)>> {
         let Some((_, from)) = self.request.take_if(|(open, _)| *open == ticket) else { return Some(Vec::new()) };
         let Fetched { batches: mut bytes, start, end, .. } = fetched;
         let mut batches = std::iter::from_fn(|| Batch::take(&mut bytes)).peekable();

@@ -2,8 +2,8 @@ use kafka::batch::{Builder, Codec, Number, RawRecord};
 
 use super::*;
 
-const WRITE: Ticket = Ticket(1);
-const READ: Ticket = Ticket(2);
+const WRITE: RequestId = RequestId(1);
+const READ: RequestId = RequestId(2);
 const WRITTEN: Written = Written { offset: 10, is_repeated: true };
 const FAILED: Answer = Err(ErrorKind::ProducerFatal);
 
@@ -35,7 +35,7 @@ fn outcome(sent: &Batch, reads: &[&[Batch]]) -> Option<Answer> {
     let mut answers = Vec::new();
     for batches in reads {
         assert!(read_back.next(READ).is_some());
-        assert_eq!(read_back.next(Ticket(3)), None, "one request at a time");
+        assert_eq!(read_back.next(RequestId(3)), None, "one request at a time");
         let bytes: Vec<u8> = batches.iter().flat_map(|batch| batch.bytes().to_vec()).collect();
         let fetched = Fetched { batches: bytes.into(), end: 20, ..Fetched::default() };
         answers.extend(read_back.see(READ, fetched).unwrap_or_default());

@@ -6,38 +6,44 @@ use std::time::Duration;
 use common::ids::TopicPartition;
 use common::reason::Side;
 use kafka::batch::Stamped;
-use kafka::record::Slot;
-use kafka::relay::{Event, From, Relay, Ticket};
+use kafka::client::batches::{BatchClient, Event, FetchPosition, RequestId};
+use kafka::client::record::Slot;
 
 pub(super) struct Requests<R> {
     relay: R,
-    open: BTreeMap<Ticket, Slot>,
+    open: BTreeMap<RequestId, Slot>,
     /// How many tickets were used.
     tickets: u64,
 }
 
-impl<R: Relay> Requests<R> {
+impl<R: BatchClient> Requests<R> {
     pub(super) fn new(relay: R) -> Self {
         Self { relay, open: BTreeMap::new(), tickets: 0 }
     }
 
-    pub(super) fn relay(&self) -> &R {
+    pub(super) fn batch_client(&self) -> &R {
         &self.relay
     }
 
     /// The ticket that the next request gets.
-    pub(super) fn next_ticket(&self) -> Ticket {
-        Ticket(self.tickets + 1)
+    pub(super) fn next_ticket(&self) -> RequestId {
+        RequestId(self.tickets + 1)
     }
 
-    fn begin(&mut self, slot: Slot) -> Ticket {
+    fn begin(&mut self, slot: Slot) -> RequestId {
         let ticket = self.next_ticket();
         self.tickets += 1;
         self.open.insert(ticket, slot);
         ticket
     }
 
-    pub(super) fn fetch(&mut self, slot: Slot, side: Side, partition: &TopicPartition, from: From) -> Ticket {
+    pub(super) fn fetch(
+        &mut self,
+        slot: Slot,
+        side: Side,
+        partition: &TopicPartition,
+        from: FetchPosition,
+    ) -> RequestId {
         let ticket = self.begin(slot);
         self.relay.fetch(ticket, side, partition, from);
         ticket
@@ -49,7 +55,7 @@ impl<R: Relay> Requests<R> {
     }
 
     /// Gives up a fetch, if there is one.
-    pub(super) fn cancel(&mut self, ticket: Option<Ticket>) {
+    pub(super) fn cancel(&mut self, ticket: Option<RequestId>) {
         if let Some(ticket) = ticket {
             self.relay.cancel(ticket);
             self.open.remove(&ticket);

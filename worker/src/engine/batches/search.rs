@@ -15,7 +15,7 @@ use bytes::Bytes;
 use common::bug::{self, Bug};
 use common::trail::{Mark, Trail, is_successor};
 use kafka::batch::{Batch, Number};
-use kafka::relay::Fetched;
+use kafka::client::batches::Fetched;
 
 use super::witness::Witness;
 

@@ -4,17 +4,17 @@ use common::assignment::Renewal;
 use common::config::{ClientProperties, ClusterConfig, Delivery};
 use common::ids::{ClusterName, Epoch, FleetId, Partition, Revision, RouteName, RoutePartition};
 use common::offsets::StartPosition;
-use kafka::admin::GroupMember;
-use kafka::clients::Clients;
-use kafka::memory::{CommitFault, MemoryClients, MemoryCluster};
-use kafka::record::Slot;
+use kafka::client::Clients;
+use kafka::client::admin::GroupMember;
+use kafka::client::record::Slot;
+use kafka::fake::{CommitFault, FakeClients, FakeCluster};
 
 use super::*;
 
 struct Rig {
-    source: MemoryCluster,
-    target: MemoryCluster,
-    clients: MemoryClients,
+    source: FakeCluster,
+    target: FakeCluster,
+    clients: FakeClients,
 }
 
 fn cluster(name: &str) -> ClusterConfig {
@@ -23,14 +23,14 @@ fn cluster(name: &str) -> ClusterConfig {
 
 impl Rig {
     fn new() -> Self {
-        let (source, target) = (MemoryCluster::new("source"), MemoryCluster::new("target"));
+        let (source, target) = (FakeCluster::new("source"), FakeCluster::new("target"));
         source.create_topic("t", 2);
         target.create_topic("t", 2);
         for number in 0..10 {
             source.append_text("t", 0, "key", &number.to_string(), 1_000 + number);
         }
         let named = |name| ClusterName::new(name).expect("legal");
-        let clients = MemoryClients::new([(named("source"), source.clone()), (named("target"), target.clone())]);
+        let clients = FakeClients::new([(named("source"), source.clone()), (named("target"), target.clone())]);
         Self { source, target, clients }
     }
 

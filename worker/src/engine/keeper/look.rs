@@ -6,7 +6,7 @@ use common::config::Engine;
 use common::ids::{TopicId, TopicName, TopicPartition};
 use common::offsets::{NextOffset, Position, StartPosition};
 use common::reason::{Reason, Side};
-use kafka::admin::{ClusterAdmin, OffsetQuery, TopicDescription};
+use kafka::client::admin::{ClusterAdmin, OffsetQuery, TopicDescription};
 use kafka::error::{Error, ErrorKind};
 use tokio::time::Instant;
 

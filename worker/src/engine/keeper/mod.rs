@@ -33,9 +33,9 @@ use common::ids::{SessionId, TopicName, TopicPartition};
 use common::offsets::{NextOffset, Position};
 use common::reason::{Reason, Side};
 use common::trail::Trail;
-use kafka::admin::ClusterAdmin;
+use kafka::client::admin::ClusterAdmin;
+use kafka::client::offsets::{GroupOffset, OffsetStore};
 use kafka::error::{Error, ErrorKind};
-use kafka::offsets::{GroupOffset, OffsetStore};
 use tokio::time::Instant;
 
 use crate::crash_point;

@@ -5,10 +5,10 @@ use std::time::Duration;
 use common::ids::TopicPartition;
 use common::offsets::Position;
 use common::reason::{Reason, Side};
+use kafka::client::record::Slot;
+use kafka::client::sink::Sink;
+use kafka::client::source::Source;
 use kafka::form::Form;
-use kafka::record::Slot;
-use kafka::sink::Sink;
-use kafka::source::Source;
 
 use crate::crash_point;
 use crate::engine::Released;

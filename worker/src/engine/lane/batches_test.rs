@@ -4,11 +4,11 @@ use common::identity::StoredOffset;
 use common::ids::Partition;
 use common::trail::{Mark, Trail};
 use kafka::batch::{Builder, Codec, Number, RawRecord, body};
-use kafka::clients::Clients;
-use kafka::memory::Faults;
-use kafka::record::Record;
-use kafka::relay::{Event, Relay, Ticket};
-use kafka::source::SourceBounds;
+use kafka::client::Clients;
+use kafka::client::batches::{BatchClient, Event, RequestId};
+use kafka::client::record::Record;
+use kafka::client::source::SourceBounds;
+use kafka::fake::Faults;
 
 use super::world_test::*;
 use super::*;
@@ -50,8 +50,8 @@ fn write_as_another_owner(world: &BatchWorld, records: usize) {
     let number = Number { producer: last.producer, sequence: u64::from(last.sequence.unsigned_abs()) + 1 };
     let batch = builder.finish(0, 0).expect("there is no codec").stamped(number);
     let bounds = SourceBounds { queued_bytes: 1 << 20 };
-    let mut relay = world.clients.relay(&cluster("source"), &cluster("target"), bounds).expect("known");
-    relay.write(Ticket(1), &TopicPartition::new(topic("t"), Partition(0)), batch);
+    let mut relay = world.clients.batch_client(&cluster("source"), &cluster("target"), bounds).expect("known");
+    relay.write(RequestId(1), &TopicPartition::new(topic("t"), Partition(0)), batch);
     assert!(matches!(relay.poll(Duration::ZERO), Some(Event::Written { outcome: Ok(_), .. })));
 }
 

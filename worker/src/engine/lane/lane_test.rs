@@ -1,7 +1,7 @@
 //! Tests how a lane reacts to each kind of failure.
 
 use common::ids::Epoch;
-use kafka::offsets::GroupOffset;
+use kafka::client::offsets::GroupOffset;
 
 use super::world_test::*;
 use super::*;
@@ -481,7 +481,7 @@ fn group_members_hold_partitions_with_any_commit_interval() {
     fill(&world, 0, 0..10);
     world.start_with(1, LaneBounds { commit_interval: Duration::from_secs(10), ..BOUNDS });
     world.run_for(Duration::from_secs(11));
-    let member = kafka::admin::GroupMember { member_id: "m".into(), client_id: "c".into(), host: "h".into() };
+    let member = kafka::client::admin::GroupMember { member_id: "m".into(), client_id: "c".into(), host: "h".into() };
     world.source.set_members(GROUP, vec![member]);
     fill(&world, 0, 10..20);
     world.run_until("it is held", |world| world.held(0).is_some());

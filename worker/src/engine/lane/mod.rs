@@ -42,11 +42,11 @@ use common::assignment::{Grant, Phase, Progress};
 use common::ids::{RoutePartition, TopicPartition};
 use common::offsets::{NextOffset, Position};
 use common::reason::{Reason, Side};
+use kafka::client::record::Slot;
+use kafka::client::sink::{Delivery, Sink};
+use kafka::client::source::{Polled, Source};
 use kafka::error::ErrorKind;
 use kafka::form::{Form, Item, OneByOne};
-use kafka::record::Slot;
-use kafka::sink::{Delivery, Sink};
-use kafka::source::{Polled, Source};
 use tokio::time::Instant;
 
 use crate::crash_point;

@@ -23,8 +23,8 @@ use common::assignment::{Grant, Phase, Progress};
 use common::offsets::{NextOffset, Position};
 use common::reason::{Reason, Side};
 use common::trail::Trail;
+use kafka::client::batches::only_empty_answers;
 use kafka::form::Item;
-use kafka::relay::only_empty_answers;
 use tokio::time::Instant;
 
 use crate::engine::ends::End;

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use common::offsets::Position;
 use common::reason::Reason;
+use kafka::client::record::Slot;
+use kafka::client::sink::Sink;
+use kafka::client::source::Source;
 use kafka::form::Form;
-use kafka::record::Slot;
-use kafka::sink::Sink;
-use kafka::source::Source;
 use tokio::time::Instant;
 
 use crate::crash_point;

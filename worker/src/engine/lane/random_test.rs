@@ -1,6 +1,6 @@
 //! Tests the invariants of a lane under random combinations of failures.
 
-use kafka::memory::Faults;
+use kafka::fake::Faults;
 use proptest::prelude::*;
 
 use super::world_test::*;

@@ -1,11 +1,11 @@
 //! Handles deliveries: acknowledgements advance the floor, and the first failure breaks the sink.
 
 use common::reason::{Reason, Side};
+use kafka::client::record::Slot;
+use kafka::client::sink::{Delivery, Sink};
+use kafka::client::source::Source;
 use kafka::error::ErrorKind;
 use kafka::form::Form;
-use kafka::record::Slot;
-use kafka::sink::{Delivery, Sink};
-use kafka::source::Source;
 
 use crate::engine::lane::partition::{LanePartition, Stage};
 use crate::engine::lane::{Lane, Now, SinkState};

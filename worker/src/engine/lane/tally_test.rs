@@ -1,6 +1,6 @@
 //! Tests that a lane notices other writers and lost records, and takes no owner of the partition for another writer.
 
-use kafka::memory::Faults;
+use kafka::fake::Faults;
 
 use super::world_test::*;
 use super::*;

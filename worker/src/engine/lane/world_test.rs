@@ -4,11 +4,11 @@ use common::assignment::Renewal;
 use common::config::{ClientProperties, ClusterConfig, Delivery as Promise, Engine, RouteConfig};
 use common::ids::{ClusterName, Epoch, FleetId, Partition, Revision, RouteName, SessionId, TopicName};
 use common::offsets::StartPosition;
-use kafka::admin::OffsetQuery;
-use kafka::clients::Clients;
-use kafka::memory::{MemoryClients, MemoryCluster};
-use kafka::sink::SinkBounds;
-use kafka::source::SourceBounds;
+use kafka::client::Clients;
+use kafka::client::admin::OffsetQuery;
+use kafka::client::sink::SinkBounds;
+use kafka::client::source::SourceBounds;
+use kafka::fake::{FakeClients, FakeCluster};
 
 use super::*;
 use crate::engine::keeper::Keeper;
@@ -48,29 +48,29 @@ impl Ledger for DirectLedger {
 pub(super) trait Tested: Kit {
     const ENGINE: Engine;
 
-    fn with(clients: MemoryClients) -> Self;
+    fn with(clients: FakeClients) -> Self;
 }
 
-impl Tested for ByRecords<MemoryClients> {
+impl Tested for ByRecords<FakeClients> {
     const ENGINE: Engine = Engine::Records;
 
-    fn with(clients: MemoryClients) -> Self {
+    fn with(clients: FakeClients) -> Self {
         Self(Arc::new(clients))
     }
 }
 
-impl Tested for ByBatches<MemoryClients> {
+impl Tested for ByBatches<FakeClients> {
     const ENGINE: Engine = Engine::Batches;
 
-    fn with(clients: MemoryClients) -> Self {
+    fn with(clients: FakeClients) -> Self {
         Self(Arc::new(clients))
     }
 }
 
 /// Records are copied one by one.
-pub(super) type World = WorldOf<ByRecords<MemoryClients>>;
+pub(super) type World = WorldOf<ByRecords<FakeClients>>;
 /// Whole batches are copied.
-pub(super) type BatchWorld = WorldOf<ByBatches<MemoryClients>>;
+pub(super) type BatchWorld = WorldOf<ByBatches<FakeClients>>;
 
 /// One process: a lane and its clients. Dropping it is a crash.
 pub(super) struct Process<K: Tested> {
@@ -81,9 +81,9 @@ pub(super) struct Process<K: Tested> {
 }
 
 pub(super) struct WorldOf<K: Tested> {
-    pub(super) source: MemoryCluster,
-    pub(super) target: MemoryCluster,
-    pub(super) clients: MemoryClients,
+    pub(super) source: FakeCluster,
+    pub(super) target: FakeCluster,
+    pub(super) clients: FakeClients,
     pub(super) now: Instant,
     /// When the end offsets of source partitions are requested next.
     pub(super) look_due: Instant,
@@ -128,11 +128,11 @@ pub(super) fn attached(now: Instant) -> Arc<Tether> {
 impl<K: Tested> WorldOf<K> {
     /// Both clusters have topic `t` with this many partitions.
     pub(super) fn new(partitions: u32) -> Self {
-        let (source, target) = (MemoryCluster::new("source"), MemoryCluster::new("target"));
+        let (source, target) = (FakeCluster::new("source"), FakeCluster::new("target"));
         source.create_topic("t", partitions);
         target.create_topic("t", partitions);
         let named = |name| ClusterName::new(name).expect("legal");
-        let clients = MemoryClients::new([(named("source"), source.clone()), (named("target"), target.clone())]);
+        let clients = FakeClients::new([(named("source"), source.clone()), (named("target"), target.clone())]);
         let now = Instant::now();
         Self { source, target, clients, now, look_due: now, session: 0, epoch: 0, process: None }
     }
@@ -283,7 +283,7 @@ impl<K: Tested> WorldOf<K> {
     pub(super) fn check_order(&self, partition: u32) -> usize {
         let mut first = Vec::new();
         for record in self.target.records("t", partition) {
-            if !first.iter().any(|known: &kafka::memory::StoredRecord| known.same_content(&record)) {
+            if !first.iter().any(|known: &kafka::fake::StoredRecord| known.same_content(&record)) {
                 first.push(record);
             }
         }

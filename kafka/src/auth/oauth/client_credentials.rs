@@ -1,0 +1,190 @@
+//! Tokens of an identity provider (OAuth 2.0, "client credentials": RFC 6749, section 4.4).
+
+use std::collections::BTreeMap;
+use std::path::Path;
+use std::time::Duration;
+
+use common::file::{self, VALUE_MIB_MAX};
+use hyper::body::Bytes;
+use hyper::header::{ACCEPT, AUTHORIZATION, CONTENT_TYPE};
+use hyper::{Request, StatusCode, Uri};
+use openssl::base64::encode_block;
+use serde::Deserialize;
+
+use super::{http, percent};
+use crate::error::{Error, ErrorKind};
+
+/// How long a token is valid if the provider does not say it.
+const VALID_DEFAULT: u64 = 300;
+/// The shortest and the longest time for which an answer counts.
+const VALID: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(86_400));
+
+#[derive(Clone, PartialEq, Eq)]
+pub struct ClientCredentials {
+    endpoint: Uri,
+    pub client_id: String,
+    secret: String,
+    scope: Option<String>,
+    /// Names and values that brokers receive with each token.
+    pub extensions: BTreeMap<String, String>,
+    /// A file or a folder with certificates, or the certificates, if the system's do not count.
+    trust: (Option<String>, Option<String>),
+    /// Whether name and secret are encoded as the standard demands. Many providers expect them as they are.
+    encodes: bool,
+}
+
+#[derive(Deserialize)]
+struct Granted {
+    access_token: String,
+    /// In seconds, as a number or a text.
+    expires_in: Option<serde_json::Value>,
+}
+
+#[derive(Default, Deserialize)]
+struct Denied {
+    #[serde(default)]
+    error: String,
+    #[serde(default)]
+    error_description: String,
+}
+
+impl ClientCredentials {
+    pub fn read(values: &BTreeMap<String, String>) -> Option<Self> {
+        let text = |name: &str| values.get(&format!("sasl.oauthbearer.{name}")).cloned();
+        let extensions = text("extensions").unwrap_or_default();
+        let extensions = extensions.split(',').filter_map(|pair| pair.split_once('='));
+        Some(Self {
+            endpoint: text("token.endpoint.url")?.parse().ok()?,
+            client_id: text("client.id")?,
+            secret: text("client.secret")?,
+            scope: text("scope"),
+            extensions: extensions.map(|(name, value)| (name.trim().to_owned(), value.trim().to_owned())).collect(),
+            trust: (values.get("https.ca.location").cloned(), values.get("https.ca.pem").cloned()),
+            encodes: text("header.urlencode").is_some_and(|value| value == "true"),
+        })
+    }
+
+    pub fn host(&self) -> &str {
+        self.endpoint.host().unwrap_or_default()
+    }
+
+    /// The settings for TLS.
+    fn tls(&self) -> Result<BTreeMap<String, String>, String> {
+        let (location, pem) = self.trust.clone();
+        let mut values = BTreeMap::new();
+        values.extend(pem.map(|pem| ("ssl.ca.pem".to_owned(), pem)));
+        match location {
+            Some(path) if Path::new(&path).is_dir() => drop(values.insert("ssl.ca.location".to_owned(), path)),
+            Some(path) => {
+                let pem =
+                    file::read(&path, VALUE_MIB_MAX).map_err(|error| format!("https.ca.location={path}: {error}"))?;
+                values.insert("ssl.ca.pem".to_owned(), String::from_utf8_lossy(&pem).into_owned());
+            }
+            None => {}
+        }
+        Ok(values)
+    }
+
+    /// Asks the provider. Returns the token and how long it is valid.
+    pub async fn ask(&self) -> Result<(String, Duration), Error> {
+        let failed = |why: &dyn std::fmt::Display| Error::new(ErrorKind::Unreachable, why);
+        let mut body = "grant_type=client_credentials".to_owned();
+        if let Some(scope) = &self.scope {
+            body += &format!("&scope={}", percent(scope));
+        }
+        let login = match self.encodes {
+            true => format!("{}:{}", percent(&self.client_id), percent(&self.secret)),
+            false => format!("{}:{}", self.client_id, self.secret),
+        };
+        let request = Request::post(&self.endpoint)
+            .header(AUTHORIZATION, format!("Basic {}", encode_block(login.as_bytes())))
+            .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
+            .header(ACCEPT, "application/json")
+            .body(Bytes::from(body))
+            .map_err(|error| failed(&error))?;
+        let answer = http::send(request, &self.tls().map_err(|why| failed(&why))?).await?;
+        read_answer(answer.status(), answer.body())
+    }
+}
+
+fn read_answer(status: StatusCode, body: &[u8]) -> Result<(String, Duration), Error> {
+    if status != StatusCode::OK {
+        let Denied { error, error_description } = serde_json::from_slice(body).unwrap_or_default();
+        let kind = if status.is_client_error() { ErrorKind::Authentication } else { ErrorKind::Unreachable };
+        return Err(Error::new(kind, format!("it answers {status} {error} {error_description}").trim_end()));
+    }
+    let granted: Granted = serde_json::from_slice(body)
+        .map_err(|_| Error::new(ErrorKind::Unreachable, "its answer contains no access_token"))?;
+    let seconds = granted.expires_in.and_then(|valid| valid.as_u64().or_else(|| valid.as_str()?.parse().ok()));
+    let valid = Duration::from_secs(seconds.unwrap_or(VALID_DEFAULT)).clamp(VALID.0, VALID.1);
+    Ok((granted.access_token, valid))
+}
+
+/// Handles bytes as the answers of a provider, for fuzzing.
+#[cfg(feature = "fuzz")]
+pub fn fuzz(body: &[u8]) {
+    let _ = [StatusCode::OK, StatusCode::UNAUTHORIZED].map(|status| read_answer(status, body));
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
+    use tokio::io::{AsyncReadExt, AsyncWriteExt};
+    use tokio::net::TcpListener;
+
+    use super::*;
+    use crate::auth::oauth::Provider;
+
+    /// A provider that answers each request in the same way, and the number of requests.
+    async fn provider(answer: &'static str) -> (Arc<Provider>, Arc<AtomicUsize>) {
+        let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
+        let address = listener.local_addr().unwrap();
+        let count = Arc::new(AtomicUsize::new(0));
+        let counted = count.clone();
+        tokio::spawn(async move {
+            loop {
+                let (mut stream, _) = listener.accept().await.unwrap();
+                let mut request = vec![0; 4_096];
+                let length = stream.read(&mut request).await.unwrap();
+                let request = String::from_utf8_lossy(&request[..length]).into_owned();
+                assert!(request.starts_with("POST /token HTTP/1.1\r\n"), "{request}");
+                assert!(request.contains("Basic dTpwOiU=\r\n"), "{request}");
+                counted.fetch_add(1, Ordering::Relaxed);
+                stream.write_all(answer.as_bytes()).await.unwrap();
+            }
+        });
+        let values = [
+            ("token.endpoint.url", format!("http://{address}/token")),
+            ("client.id", "u".to_owned()),
+            ("client.secret", "p:%".to_owned()),
+            ("scope", "kafka read".to_owned()),
+        ];
+        let values = values.map(|(name, value)| (format!("sasl.oauthbearer.{name}"), value));
+        (Provider::of(&values.into()).unwrap(), count)
+    }
+
+    #[tokio::test]
+    async fn a_token_is_used_until_most_of_its_time_is_over() {
+        let answer = "HTTP/1.1 200 OK\r\nContent-Length: 42\r\n\r\n{\"access_token\": \"abc\", \"expires_in\": \"9\"}";
+        let (provider, count) = provider(answer).await;
+        for _ in 0..3 {
+            assert_eq!(provider.token().await.unwrap().value, "abc");
+        }
+        assert_eq!(count.load(Ordering::Relaxed), 1);
+    }
+
+    #[tokio::test]
+    async fn a_refusal_is_reported_once_without_the_secret() {
+        let answer = "HTTP/1.1 401 Unauthorized\r\nContent-Length: 27\r\n\r\n{\"error\": \"invalid_client\"}";
+        let (provider, count) = provider(answer).await;
+        for _ in 0..3 {
+            let Error { kind, text: error } = provider.token().await.err().unwrap();
+            assert_eq!(kind, ErrorKind::Authentication);
+            assert!(error.contains("401 Unauthorized invalid_client") && !error.contains("p:%"), "{error}");
+        }
+        assert_eq!(count.load(Ordering::Relaxed), 1, "each connection would ask again");
+        assert!(!format!("{provider:?}").contains("p:%"));
+    }
+}

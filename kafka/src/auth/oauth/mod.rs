@@ -1,0 +1,177 @@
+//! Tokens for SASL/OAUTHBEARER.
+//!
+//! ```text
+//! client_credentials   asks an identity provider with a name and a secret ──┐
+//!                                                                           ├─> Provider: one token for all clients
+//! msk                  signs an address with credentials of AWS ────────────┘
+//! ```
+//!
+//! Owns: how long a token is used, and the pause after a failure. Never shows a secret or a token.
+
+mod client_credentials;
+mod http;
+mod msk;
+
+use std::collections::{BTreeMap, VecDeque};
+use std::fmt;
+use std::sync::{Arc, PoisonError};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+
+use tokio::sync::{Mutex, Notify};
+
+use crate::error::{Error, ErrorKind};
+use client_credentials::ClientCredentials;
+#[cfg(feature = "fuzz")]
+pub use client_credentials::fuzz;
+use msk::Msk;
+
+/// The time limit for a new token.
+const ANSWER_MAX: Duration = Duration::from_secs(10);
+/// After a failure, no token is requested for this time, however many connections need one.
+const PAUSE: Duration = Duration::from_secs(10);
+/// How many providers are remembered. Each client of a cluster has the same one.
+const KNOWN_MAX: usize = 100;
+
+#[derive(Clone)]
+pub struct Token {
+    pub value: String,
+    /// Milliseconds since the Unix epoch.
+    pub expires_ms: i64,
+}
+
+/// Where tokens come from.
+pub struct Provider {
+    origin: Origin,
+    /// The last answer, and until when it is used.
+    last: Mutex<Option<(Instant, Result<Token, Error>)>>,
+}
+
+#[derive(Clone, PartialEq, Eq)]
+enum Origin {
+    ClientCredentials(ClientCredentials),
+    Msk(Msk),
+}
+
+impl fmt::Debug for Provider {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Provider").field("name", &self.origin.name()).finish_non_exhaustive()
+    }
+}
+
+/// Whether a setting is for a provider. librdkafka does not know it in this build.
+pub fn is_setting(name: &str) -> bool {
+    name.starts_with("sasl.oauthbearer.") || name.starts_with("https.ca.")
+}
+
+impl Origin {
+    fn read(values: &BTreeMap<String, String>) -> Option<Self> {
+        let msk = Msk::read(values).map(Self::Msk);
+        msk.or_else(|| ClientCredentials::read(values).map(Self::ClientCredentials))
+    }
+
+    /// The name of the provider for errors.
+    fn name(&self) -> &str {
+        match self {
+            Self::ClientCredentials(it) => it.host(),
+            Self::Msk(_) => "AWS",
+        }
+    }
+
+    /// A new token, and how long it is valid.
+    async fn ask(&self) -> Result<(String, Duration), Error> {
+        match self {
+            Self::ClientCredentials(it) => it.ask().await,
+            Self::Msk(it) => it.ask().await,
+        }
+    }
+}
+
+impl Provider {
+    /// The provider of these settings, which `properties` has checked. `None` for other mechanisms. All clients with the
+    /// same settings share it, so that they ask for one token.
+    pub fn of(values: &BTreeMap<String, String>) -> Option<Arc<Self>> {
+        static KNOWN: std::sync::Mutex<VecDeque<Arc<Provider>>> = std::sync::Mutex::new(VecDeque::new());
+        let origin = Origin::read(values)?;
+        let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(provider) = known.iter().find(|provider| provider.origin == origin) {
+            return Some(provider.clone());
+        }
+        let provider = Arc::new(Self { origin, last: Mutex::default() });
+        known.push_back(provider.clone());
+        if known.len() > KNOWN_MAX {
+            known.pop_front();
+        }
+        Some(provider)
+    }
+
+    /// The name under which librdkafka logs in.
+    pub fn client(&self) -> &str {
+        match &self.origin {
+            Origin::ClientCredentials(it) => &it.client_id,
+            Origin::Msk(_) => "replisome",
+        }
+    }
+
+    /// Names and values that brokers receive with each token.
+    pub fn extensions(&self) -> impl Iterator<Item = (&str, &str)> {
+        let extensions = match &self.origin {
+            Origin::ClientCredentials(it) => Some(&it.extensions),
+            Origin::Msk(_) => None,
+        };
+        extensions.into_iter().flatten().map(|(name, value)| (name.as_str(), value.as_str()))
+    }
+
+    /// A valid token: the last one, until most of its time is over.
+    ///
+    /// # Errors
+    /// `Authentication` if the provider refuses the client, `Unreachable` if it does not answer properly. Then the next attempt is
+    /// made after a pause.
+    pub async fn token(&self) -> Result<Token, Error> {
+        let mut last = self.last.lock().await;
+        if let Some((_, answer)) = last.as_ref().filter(|(until, _)| *until > Instant::now()) {
+            return answer.clone();
+        }
+        let late = || Err(Error::new(ErrorKind::Unreachable, "it does not answer"));
+        let answer = tokio::time::timeout(ANSWER_MAX, self.origin.ask()).await.unwrap_or_else(|_| late());
+        let name = self.origin.name();
+        let answer =
+            answer.map_err(|Error { kind, text }| Error::new(kind, format_args!("no token from {name}: {text}")));
+        let used_for = match &answer {
+            Ok((_, valid)) => *valid * 4 / 5,
+            Err(_) => PAUSE,
+        };
+        let answer = answer.map(|(value, valid)| {
+            let expires_ms = (SystemTime::now() + valid).duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
+            Token { value, expires_ms: i64::try_from(expires_ms).unwrap_or(i64::MAX) }
+        });
+        *last = Some((Instant::now() + used_for, answer.clone()));
+        answer
+    }
+
+    /// The same for threads without a runtime. Ends early when the client has ended.
+    pub fn token_blocking(&self, ended: &Notify) -> Result<Token, Error> {
+        let failed = |why: &dyn fmt::Display| Err(Error::new(ErrorKind::Unreachable, why));
+        let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
+            Ok(runtime) => runtime,
+            Err(error) => return failed(&error),
+        };
+        let answer = runtime.block_on(async {
+            tokio::select! {
+                answer = self.token() => answer,
+                () = ended.notified() => failed(&"the client has ended"),
+            }
+        });
+        // Do not wait for a name server.
+        runtime.shutdown_background();
+        answer
+    }
+}
+
+/// Encodes a text for a form or a query.
+fn percent(text: &str) -> String {
+    let encode = |byte: u8| match byte {
+        b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'.' | b'_' | b'~' => char::from(byte).to_string(),
+        _ => format!("%{byte:02X}"),
+    };
+    text.bytes().map(encode).collect()
+}

@@ -1,0 +1,81 @@
+//! Handles bytes as an answer of a broker, in all ways in which batches are used. For random tests and the fuzz targets.
+
+use bytes::{Bytes, BytesMut};
+use common::ids::{ClusterName, TopicName};
+
+use super::{Batch, Builder, Codec, Number, Provenance, RawRecord, Transactions, body};
+use crate::client::record::Record;
+
+/// Reads the batches in these bytes, and builds them anew.
+///
+/// # Panics
+/// If a record changes on the way.
+pub fn answer(mut bytes: Bytes) {
+    let mut transactions = Transactions::new(Vec::new());
+    while let Some(Ok(batch)) = Batch::take(&mut bytes) {
+        let _ = (transactions.shows(&batch), batch.header.next_offset(), batch.header.is_forwardable());
+        let records = batch.records();
+        let found = records.as_ref().map(|records| records.iter().map_while(Result::ok).collect());
+        let found: Vec<RawRecord<'_>> = found.unwrap_or_default();
+        found.iter().for_each(|record| _ = (record.has_key(), record.read(|_| ())));
+        found.iter().for_each(mark);
+        let mut expected = found.iter();
+        let _ = batch.first_has_key();
+        let _ = batch.each_record(|record| {
+            assert!(expected.next().is_none_or(|expected| *expected == record), "records differ when read one by one");
+            Ok::<_, super::Damaged>(())
+        });
+        if batch.check().is_ok() && batch.header.is_forwardable() {
+            let stamped = batch.stamped(Number { producer: 1 << 62, sequence: u64::MAX });
+            let stamped = [&stamped.header[..], &stamped.records].concat();
+            let stamped = Batch::take(&mut stamped.into()).expect("complete").expect("valid");
+            assert_eq!(stamped.check(), Ok(()), "a forwarded batch is valid");
+        }
+        if !found.is_empty() {
+            let mut builder = Builder::new(Codec::None);
+            found.iter().for_each(|record| builder.push(record));
+            let built = builder.finish(0, 0).expect("nothing is compressed");
+            assert_eq!(built.check(), Ok(()), "a new batch is valid");
+            let again = built.records().expect("nothing is compressed");
+            let again = again.iter().map(|record| record.expect("a new batch is complete"));
+            let content = |record: RawRecord<'_>| (record.timestamp_ms, record.body.to_vec());
+            assert!(again.map(content).eq(found.into_iter().map(content)), "records have changed");
+        }
+    }
+}
+
+/// Adds a provenance header, and checks that the copy is not sent back.
+fn mark(record: &RawRecord<'_>) {
+    let topic = TopicName::new("t").expect("a valid name");
+    let [there, back] = [["a", "b"], ["b", "a"]].map(|names| {
+        let [source, target] = names.map(|name| ClusterName::new(name).expect("a valid name"));
+        Provenance { source, target, left_out: [].into() }.marker(&topic, &topic)
+    });
+    if let Ok(Some(copy)) = there.mark(record, &mut BytesMut::new()) {
+        assert_eq!(back.mark(&copy, &mut BytesMut::new()), Ok(None), "a copy has returned");
+    }
+}
+
+/// Reads a valid batch after some changes. The first bytes select the batch. Each change is a place and a new byte.
+pub fn changed_batch(choices: &[u8]) {
+    let Some(([codec, count, length], changes)) = choices.split_first_chunk() else { return };
+    let mut builder = Builder::new(Codec::ALL[usize::from(*codec) % Codec::ALL.len()]);
+    let value = vec![b'v'; usize::from(*length)];
+    for number in 0..=i64::from(*count) {
+        let record = Record {
+            offset: number,
+            leader_epoch: None,
+            timestamp_ms: None,
+            key: (number % 3 != 0).then_some(b"key"),
+            value: (number % 4 != 0).then_some(&value),
+            headers: &[],
+        };
+        builder.push(&RawRecord { offset: number, timestamp_ms: number * 7, body: &body(&record) });
+    }
+    let mut bytes = builder.finish(5, 1).expect("every codec is in this build").bytes.to_vec();
+    for change in changes.as_chunks::<3>().0 {
+        let place = usize::from(u16::from_be_bytes([change[0], change[1]])) % bytes.len();
+        bytes[place] = change[2];
+    }
+    answer(bytes.into());
+}

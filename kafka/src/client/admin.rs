@@ -1,0 +1,200 @@
+//! What a cluster says about itself, and the few changes we make to it. Calls wait for the answer, up to the client's
+//! request timeout, and can be made from any thread.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use common::ids::{TopicId, TopicName, TopicPartition};
+use common::offsets::NextOffset;
+use common::reason::Side;
+
+use crate::client::acl::{Acl, ScramUser};
+use crate::client::offsets::GroupOffset;
+use crate::error::{Error, ErrorKind};
+
+/// The offsets of a consumer group.
+pub type GroupOffsets = Vec<(TopicPartition, GroupOffset)>;
+
+/// The administration of one cluster.
+pub trait ClusterAdmin: Send + Sync {
+    /// The cluster's id: two clients with the same answer speak to the same cluster. `None` where there is none.
+    fn cluster_id(&self) -> Result<Option<String>, Error>;
+
+    /// Connects to each broker at the address that it advertises, since requests for a partition go to its leader there.
+    /// `Ok` with an error if only some brokers can be reached.
+    fn check_brokers(&self) -> Result<Option<Error>, Error> {
+        Ok(None)
+    }
+
+    /// Checks that the brokers have the requests that copy whole batches on this side of a route.
+    ///
+    /// # Errors
+    /// `Unsupported` if they lack one.
+    fn check_batches(&self, _side: Side) -> Result<(), Error> {
+        Ok(())
+    }
+
+    /// Every topic we may see, with its partition count.
+    fn topics(&self) -> Result<BTreeMap<TopicName, u32>, Error>;
+
+    /// Describes topics, in the order asked. A topic that is missing or denied fails alone.
+    fn describe_topics(&self, topics: &[TopicName]) -> Result<Vec<Result<TopicDescription, Error>>, Error>;
+
+    /// The settings of topics, in the order asked. A topic that is missing or denied fails alone.
+    fn topic_configs(&self, topics: &[TopicName]) -> Result<Vec<Result<TopicConfigs, Error>>, Error>;
+
+    /// The settings that a new topic has unless they are set, by the names of topic settings, as far as they are known.
+    fn topic_defaults(&self) -> Result<BTreeMap<String, String>, Error>;
+
+    /// Creates a topic with the cluster's own replication factor.
+    fn create_topic(&self, topic: &NewTopic) -> Result<(), Error>;
+
+    /// Creates topics with different names in one request. The outcomes are in the order asked.
+    fn create_topics(&self, topics: &[NewTopic]) -> Result<Vec<Result<(), Error>>, Error> {
+        Ok(topics.iter().map(|topic| self.create_topic(topic)).collect())
+    }
+
+    /// Checks whether the cluster would create the topic, and creates nothing.
+    fn check_new_topic(&self, topic: &NewTopic) -> Result<(), Error>;
+
+    /// Grows a topic to `partitions` in all.
+    fn grow_topic(&self, topic: &TopicName, partitions: u32) -> Result<(), Error>;
+
+    /// Deletes a topic with its records.
+    fn delete_topic(&self, topic: &TopicName) -> Result<(), Error>;
+
+    /// The ACLs of all topics, groups and transactional ids. `None` if the cluster has no authorizer, and allows everything.
+    fn acls(&self) -> Result<Option<BTreeSet<Acl>>, Error> {
+        Ok(None)
+    }
+
+    /// Adds ACLs. Those that exist stay as they are.
+    fn add_acls(&self, _acls: &[Acl]) -> Result<(), Error> {
+        Err(no_acls())
+    }
+
+    /// Removes exactly these ACLs, as far as they exist.
+    fn remove_acls(&self, _acls: &[Acl]) -> Result<(), Error> {
+        Err(no_acls())
+    }
+
+    /// The users that can log in with SCRAM (KIP-554).
+    fn scram_users(&self) -> Result<BTreeSet<ScramUser>, Error> {
+        Ok(BTreeSet::new())
+    }
+
+    /// Sets single settings of a topic and leaves all others (KIP-339).
+    fn set_topic_configs(&self, topic: &TopicName, configs: &BTreeMap<String, String>) -> Result<(), Error>;
+
+    /// Looks offsets up, in the order asked, within about five seconds in all. A partition that is missing or denied, or
+    /// whose leader does not answer (`Unreachable`), fails alone: what is returned as an offset was told by the leader.
+    fn offsets(&self, queries: &[(TopicPartition, OffsetQuery)]) -> Result<Vec<Result<NextOffset, Error>>, Error>;
+
+    /// The live members of a consumer group; empty when there are none or the group is unknown.
+    fn group_members(&self, group: &str) -> Result<Vec<GroupMember>, Error>;
+
+    /// The consumer groups that we may see.
+    fn groups(&self) -> Result<Vec<String>, Error>;
+
+    /// Those without members.
+    fn empty_groups(&self) -> Result<Vec<String>, Error>;
+
+    /// Every offset that a consumer group holds.
+    fn group_offsets(&self, group: &str) -> Result<GroupOffsets, Error>;
+
+    /// The same for many different groups, in the order asked. A group that is denied, or whose coordinator does not answer, fails
+    /// alone.
+    fn offsets_of_groups(&self, groups: &[String]) -> Result<Vec<Result<GroupOffsets, Error>>, Error> {
+        Ok(groups.iter().map(|group| self.group_offsets(group)).collect())
+    }
+
+    /// Sets offsets of consumer groups with their metadata. A group is created if it does not exist. One with members fails with
+    /// `GroupHasMembers`. Some offsets of a group may be set if a partition is missing or denied.
+    fn set_offsets_of_groups(&self, commits: &[(String, GroupOffsets)]) -> Result<Vec<Result<(), Error>>, Error>;
+
+    /// The same for one group, without metadata.
+    fn set_group_offsets(&self, group: &str, offsets: &[(TopicPartition, NextOffset)]) -> Result<(), Error> {
+        let offset = |(place, next): &(TopicPartition, NextOffset)| {
+            (place.clone(), GroupOffset { next_offset: *next, leader_epoch: None, metadata: String::new() })
+        };
+        self.set_offsets_of_groups(&[(group.to_owned(), offsets.iter().map(offset).collect())])?.remove(0)
+    }
+
+    /// Deletes a consumer group with its offsets (KIP-229). One that does not exist is deleted already; one with members
+    /// is refused (`GroupHasMembers`).
+    fn delete_group(&self, group: &str) -> Result<(), Error>;
+}
+
+fn no_acls() -> Error {
+    Error::new(ErrorKind::Unsupported, "the cluster has no ACLs")
+}
+
+/// A topic as its cluster describes it.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct TopicDescription {
+    /// Its id; nil where the cluster has none.
+    pub id: TopicId,
+    /// How many partitions it has.
+    pub partitions: u32,
+    /// Whether we may read it; true where the cluster does not tell.
+    pub may_read: bool,
+    /// Whether we may write it; true where the cluster does not tell.
+    pub may_write: bool,
+    /// Whether the cluster tells these rights.
+    pub tells_rights: bool,
+}
+
+/// A topic's settings.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct TopicConfigs(pub BTreeMap<String, TopicConfig>);
+
+/// One setting of a topic.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct TopicConfig {
+    /// The value in force; `None` where it is hidden.
+    pub value: Option<String>,
+    /// Whether it was set on this very topic, not inherited from the cluster or a default.
+    pub is_override: bool,
+}
+
+impl TopicConfigs {
+    /// The value in force.
+    pub fn value(&self, key: &str) -> Option<&str> {
+        self.0.get(key)?.value.as_deref()
+    }
+}
+
+/// A topic to create.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct NewTopic {
+    /// Its name.
+    pub name: TopicName,
+    /// How many partitions.
+    pub partitions: u32,
+    /// Settings of its own.
+    pub configs: BTreeMap<String, String>,
+}
+
+/// Which offset of a partition is asked for.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum OffsetQuery {
+    /// The first one the cluster still has.
+    Earliest,
+    /// One past the last record that a reader of committed records can see.
+    LastStable,
+    /// One past the last record, open transactions included.
+    HighWatermark,
+    /// The first record with this timestamp (milliseconds since the Unix epoch) or a later one; the last stable offset
+    /// if there is none.
+    Time(i64),
+}
+
+/// A live member of a consumer group.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct GroupMember {
+    /// The id the broker gave it.
+    pub member_id: String,
+    /// Its own name.
+    pub client_id: String,
+    /// Where it connects from.
+    pub host: String,
+}

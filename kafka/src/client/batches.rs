@@ -1,0 +1,109 @@
+//! Copies whole batches: reads them from one cluster of a route, and writes them to the other.
+
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use common::ids::TopicPartition;
+use common::offsets::LeaderEpoch;
+use common::reason::Side;
+
+use crate::batch::{Aborted, Stamped};
+use crate::error::Error;
+
+/// Names a request. The caller chooses it, and uses it once.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
+pub struct RequestId(pub u64);
+
+/// Connections to both clusters of a route. One thread uses them.
+///
+/// Finds the leaders of partitions by itself. Repeats reads until they succeed, but sends each batch only once: the caller
+/// finds out what became of it.
+pub trait BatchClient: Send {
+    /// Requests the batches of a partition from an offset on. One `Fetched` event follows when there are any.
+    ///
+    /// While the partition contains the offset, the event has at least one whole batch or an error. After an empty answer the
+    /// relay asks again, for as long as it takes; see `delay`.
+    fn fetch(&mut self, ticket: RequestId, side: Side, partition: &TopicPartition, from: FetchPosition);
+
+    /// Gives up a request for batches.
+    fn cancel(&mut self, ticket: RequestId);
+
+    /// Sends a batch to the target. One `Written` event follows. Batches of one partition arrive in the order of these calls.
+    fn write(&mut self, ticket: RequestId, target: &TopicPartition, batch: Stamped);
+
+    /// The next event. Waits up to `wait` for it, and only then sends new requests.
+    fn poll(&mut self, wait: Duration) -> Option<Event>;
+
+    /// While this is set, no further requests are sent to the source. Its reads stay open.
+    fn pause_source(&mut self, _is_paused: bool) {}
+
+    /// Asks the source for about so many bytes at a time, if that is less than usual.
+    fn limit_source(&mut self, _bytes: Option<usize>) {}
+
+    /// Whether `poll` waits for events. An in-memory cluster has them at once or never.
+    fn waits(&self) -> bool {
+        true
+    }
+
+    /// Why a cluster does not answer, as far as known.
+    fn trouble(&self, side: Side) -> Option<&str>;
+
+    /// Since when an open request for batches gets none, and why. `None` if it only waits for new records or for its turn.
+    fn delay(&self, _ticket: RequestId) -> Option<(Instant, &str)> {
+        None
+    }
+
+    /// The end of the last pause that a broker of a cluster has announced because of a quota.
+    fn throttled_until(&self, _side: Side) -> Option<Instant> {
+        None
+    }
+}
+
+/// Why a partition is not read although it has more offsets.
+pub fn only_empty_answers(partition: &TopicPartition, offset: i64) -> String {
+    format!(
+        "the broker returns no records of {partition} from offset {offset} on, although it has more offsets; with tiered \
+         storage, raise remote.fetch.max.wait.ms or remote.log.manager.fetch.max.bytes.per.second of the brokers; if \
+         compaction has removed the last records, write any record to the partition"
+    )
+}
+
+/// Where to read.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct FetchPosition {
+    pub offset: i64,
+    /// The leader epoch of the record before, if known. It shows whether the log was truncated since.
+    pub leader_epoch: Option<LeaderEpoch>,
+    /// Whether to answer at the end of the partition, too. Otherwise, the answer waits for the next batch.
+    pub or_end: bool,
+}
+
+/// An answer to a request.
+#[derive(Clone, PartialEq, Debug)]
+pub enum Event {
+    Fetched { ticket: RequestId, outcome: Result<Fetched, Error> },
+    Written { ticket: RequestId, outcome: Result<Written, Error> },
+}
+
+/// Batches of a partition.
+#[derive(Clone, PartialEq, Debug, Default)]
+pub struct Fetched {
+    /// Whole batches in order; the last one may be cut off. The first one contains the requested offset or follows it. Empty
+    /// only if the offset is outside of the partition or at its end.
+    pub batches: Bytes,
+    /// Aborted transactions that these batches belong to.
+    pub aborted: Vec<Aborted>,
+    /// The first available offset.
+    pub start: i64,
+    /// One past the last offset that can be read.
+    pub end: i64,
+}
+
+/// What became of a batch that the target has accepted.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Written {
+    /// The offset of its first record at the target.
+    pub offset: i64,
+    /// Whether the target already had a batch with these sequence numbers, as far as known.
+    pub is_repeated: bool,
+}

@@ -1,0 +1,53 @@
+//! Creates Kafka clients. All code that needs Kafka uses this trait, so that tests can use an in-memory cluster.
+
+pub mod acl;
+pub mod admin;
+pub mod batches;
+pub mod offsets;
+pub mod reader;
+pub mod record;
+pub mod sink;
+pub mod source;
+
+use std::sync::Arc;
+
+use common::blocking::Blocking;
+use common::config::ClusterConfig;
+
+use crate::client::admin::ClusterAdmin;
+use crate::client::batches::BatchClient;
+use crate::client::offsets::OffsetStore;
+use crate::client::sink::{Sink, SinkBounds};
+use crate::client::source::{Source, SourceBounds};
+use crate::error::Error;
+
+/// Creates clients. Creation validates the properties, and connects in the background: only the first call fails if a
+/// cluster is unreachable. Calls of administrators and offset stores block.
+pub trait Clients: Blocking + 'static {
+    type Source: Source + 'static;
+    type Sink: Sink + 'static;
+    type BatchClient: BatchClient + 'static;
+
+    /// A consumer of the cluster.
+    fn source(&self, cluster: &ClusterConfig, bounds: SourceBounds) -> Result<Self::Source, Error>;
+
+    /// A producer to the cluster.
+    fn sink(&self, cluster: &ClusterConfig, bounds: SinkBounds) -> Result<Self::Sink, Error>;
+
+    /// Connections that copy whole batches from one cluster to another.
+    fn batch_client(
+        &self,
+        source: &ClusterConfig,
+        target: &ClusterConfig,
+        bounds: SourceBounds,
+    ) -> Result<Self::BatchClient, Error>;
+
+    fn admin(&self, cluster: &ClusterConfig) -> Result<Arc<dyn ClusterAdmin>, Error>;
+
+    /// The stored offsets of a group on the cluster.
+    fn offsets(&self, cluster: &ClusterConfig, group: &str) -> Result<Box<dyn OffsetStore>, Error>;
+
+    /// A fingerprint of the secrets, certificates and keys that the cluster's properties refer to. `None` if there are none,
+    /// or one cannot be read. Blocks.
+    fn secrets(&self, cluster: &ClusterConfig) -> Option<u64>;
+}

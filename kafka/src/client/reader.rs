@@ -1,0 +1,88 @@
+//! Reads batches of single partitions, one request at a time. Calls block.
+//!
+//! A broker can answer without records although it has some: its tiered storage is slow, or a quota is used up. No caller ever gets
+//! such an answer. It is asked for again, and becomes an error in the end.
+
+use std::time::{Duration, Instant};
+
+use common::ids::TopicPartition;
+use common::reason::Side;
+
+use crate::batch::Batch;
+use crate::client::batches::{BatchClient, Event, FetchPosition, Fetched, RequestId, only_empty_answers};
+use crate::error::{Error, ErrorKind};
+
+/// How long to wait for an event at a time, and after an empty answer.
+const POLL: Duration = Duration::from_millis(100);
+
+/// Reads from both clusters of a route.
+pub struct Reader {
+    relay: Box<dyn BatchClient>,
+    /// The time limit for one read.
+    patience: Duration,
+    tickets: u64,
+    /// How much was read in bytes.
+    pub bytes: u64,
+}
+
+impl Reader {
+    pub fn new(relay: Box<dyn BatchClient>, patience: Duration) -> Self {
+        Self { relay, patience, tickets: 0, bytes: 0 }
+    }
+
+    /// The batches from an offset on, which the caller knows to be before the end. The answer has a batch that ends after the offset,
+    /// unless the partition now starts after it. So each call makes progress.
+    ///
+    /// # Errors
+    /// `Unreachable` if no such answer comes in time, and `OffsetOutOfRange` if the partition has become shorter.
+    pub fn read(&mut self, side: Side, partition: &TopicPartition, offset: i64) -> Result<Fetched, Error> {
+        let deadline = Instant::now() + self.patience;
+        let failed = |kind, why: &str| Error::new(kind, format_args!("reading {partition} at offset {offset}: {why}"));
+        let mut error = failed(ErrorKind::Unreachable, "no answer");
+        while let Some(fetched) = self.ask(side, partition, offset, deadline).transpose()? {
+            if fetched.start > offset || reaches_past(&fetched, offset) {
+                return Ok(fetched);
+            }
+            // A new leader can state an earlier end for a moment.
+            error = match fetched.end {
+                end if end <= offset => failed(ErrorKind::OffsetOutOfRange, &format!("it now ends at offset {end}")),
+                _ => Error::new(ErrorKind::Unreachable, only_empty_answers(partition, offset)),
+            };
+            self.relay.poll(POLL);
+        }
+        let ticket = RequestId(self.tickets);
+        let why = self.relay.delay(ticket).map(|(_, why)| why).or_else(|| self.relay.trouble(side));
+        let error = why.map_or(error, |why| failed(ErrorKind::Unreachable, why));
+        self.relay.cancel(ticket);
+        Err(error)
+    }
+
+    /// Sends one request. `None` if no answer comes before the deadline; then the request is still open.
+    fn ask(
+        &mut self,
+        side: Side,
+        partition: &TopicPartition,
+        offset: i64,
+        deadline: Instant,
+    ) -> Option<Result<Fetched, Error>> {
+        self.tickets += 1;
+        let ticket = RequestId(self.tickets);
+        self.relay.fetch(ticket, side, partition, FetchPosition { offset, leader_epoch: None, or_end: true });
+        while Instant::now() < deadline {
+            if let Some(Event::Fetched { ticket: answered, outcome }) = self.relay.poll(POLL)
+                && answered == ticket
+            {
+                self.bytes += outcome.as_ref().map_or(0, |fetched| fetched.batches.len() as u64);
+                return Some(outcome);
+            }
+        }
+        None
+    }
+}
+
+/// Whether an answer has a whole batch that ends after an offset. A damaged one counts, so that the caller reports it.
+fn reaches_past(fetched: &Fetched, offset: i64) -> bool {
+    let mut rest = fetched.batches.clone();
+    std::iter::from_fn(|| Batch::take(&mut rest))
+        .any(|batch| batch.ok().is_none_or(|batch| batch.header.next_offset() > offset))
+}

@@ -1,0 +1,233 @@
+//! The administration of a cluster in memory.
+
+use std::collections::BTreeMap;
+
+use common::ids::{TopicName, TopicPartition};
+use common::offsets::NextOffset;
+
+use crate::client::admin::{
+    ClusterAdmin, GroupMember, GroupOffsets, NewTopic, OffsetQuery, TopicConfig, TopicConfigs, TopicDescription,
+};
+use crate::client::offsets::{GroupOffset, OffsetStore};
+use crate::error::{Error, ErrorKind};
+use crate::fake::cluster::FakeCluster;
+use crate::fake::log::Log;
+use crate::fake::offsets::FakeOffsets;
+use crate::fake::state::{State, Topic, error};
+
+/// An administrator of a cluster in memory.
+#[derive(Debug)]
+pub struct FakeAdmin(FakeCluster);
+
+impl FakeAdmin {
+    pub(crate) fn new(cluster: FakeCluster) -> Self {
+        Self(cluster)
+    }
+}
+
+impl ClusterAdmin for FakeAdmin {
+    fn cluster_id(&self) -> Result<Option<String>, Error> {
+        let state = self.0.state();
+        state.reach()?;
+        Ok(Some(state.cluster_id.clone()))
+    }
+
+    fn topics(&self) -> Result<BTreeMap<TopicName, u32>, Error> {
+        let state = self.0.state();
+        state.reach()?;
+        let visible = state.topics.iter().filter(|(name, _)| !is_hidden(&state, name));
+        Ok(visible.map(|(name, topic)| (name.clone(), partitions(topic))).collect())
+    }
+
+    fn describe_topics(&self, topics: &[TopicName]) -> Result<Vec<Result<TopicDescription, Error>>, Error> {
+        let state = self.0.state();
+        check(&state, "describe topics")?;
+        let describe = |name: &TopicName| {
+            let topic = find(&state, "describe", name)?;
+            Ok(TopicDescription {
+                id: topic.id,
+                partitions: partitions(topic),
+                may_read: !state.read_denied.contains(name),
+                may_write: !state.write_denied.contains(name),
+                tells_rights: true,
+            })
+        };
+        Ok(topics.iter().map(describe).collect())
+    }
+
+    fn topic_configs(&self, topics: &[TopicName]) -> Result<Vec<Result<TopicConfigs, Error>>, Error> {
+        let state = self.0.state();
+        check(&state, "describe settings")?;
+        let describe = |name: &TopicName| Ok(configs(&state, find(&state, "describe the settings of", name)?));
+        Ok(topics.iter().map(describe).collect())
+    }
+
+    fn topic_defaults(&self) -> Result<BTreeMap<String, String>, Error> {
+        let state = self.0.state();
+        check(&state, "describe brokers")?;
+        Ok(state.defaults.clone())
+    }
+
+    fn create_topic(&self, topic: &NewTopic) -> Result<(), Error> {
+        let mut state = self.0.state();
+        check_new(&state, topic)?;
+        state.create(&topic.name, topic.partitions, topic.configs.clone());
+        Ok(())
+    }
+
+    fn check_new_topic(&self, topic: &NewTopic) -> Result<(), Error> {
+        check_new(&self.0.state(), topic)
+    }
+
+    fn grow_topic(&self, topic: &TopicName, partitions_in_all: u32) -> Result<(), Error> {
+        let mut state = self.0.state();
+        check_change(&state, "grow", topic)?;
+        let grown = find_mut(&mut state, topic)?;
+        if partitions_in_all <= partitions(grown) {
+            return Err(error(ErrorKind::InvalidConfig, "grow", topic));
+        }
+        grown.logs.resize_with(partitions_in_all as usize, Log::new);
+        Ok(())
+    }
+
+    fn delete_topic(&self, topic: &TopicName) -> Result<(), Error> {
+        let mut state = self.0.state();
+        check_change(&state, "delete", topic)?;
+        find_mut(&mut state, topic)?;
+        state.delete(topic);
+        Ok(())
+    }
+
+    fn set_topic_configs(&self, topic: &TopicName, configs: &BTreeMap<String, String>) -> Result<(), Error> {
+        let mut state = self.0.state();
+        check_change(&state, "set up", topic)?;
+        check_configs(&state, topic, configs)?;
+        find_mut(&mut state, topic)?.configs.extend(configs.clone());
+        Ok(())
+    }
+
+    fn offsets(&self, queries: &[(TopicPartition, OffsetQuery)]) -> Result<Vec<Result<NextOffset, Error>>, Error> {
+        let state = self.0.state();
+        state.reach()?;
+        let look_up = |(partition, query): &(TopicPartition, OffsetQuery)| {
+            let doing = "look up an offset of";
+            find(&state, doing, &partition.topic)?;
+            let log = state.log(partition).ok_or_else(|| error(ErrorKind::UnknownTopic, doing, partition))?;
+            Ok(NextOffset(match query {
+                OffsetQuery::Earliest => log.start,
+                OffsetQuery::LastStable => log.last_stable(),
+                OffsetQuery::HighWatermark => log.end,
+                OffsetQuery::Time(time) => log.first_since(*time).unwrap_or(log.last_stable()),
+            }))
+        };
+        Ok(queries.iter().map(look_up).collect())
+    }
+
+    fn group_members(&self, group: &str) -> Result<Vec<GroupMember>, Error> {
+        let state = self.0.state();
+        check(&state, "describe groups")?;
+        match state.groups.get(group) {
+            Some(found) if found.is_denied => Err(error(ErrorKind::GroupDenied, "describe group", group)),
+            found => Ok(found.map(|group| group.members.clone()).unwrap_or_default()),
+        }
+    }
+
+    fn groups(&self) -> Result<Vec<String>, Error> {
+        let state = self.0.state();
+        check(&state, "list groups")?;
+        Ok(state.groups.iter().filter(|(_, group)| !group.is_denied).map(|(name, _)| name.clone()).collect())
+    }
+
+    fn empty_groups(&self) -> Result<Vec<String>, Error> {
+        let state = self.0.state();
+        check(&state, "list groups")?;
+        let empty = state.groups.iter().filter(|(_, group)| group.members.is_empty() && !group.is_denied);
+        Ok(empty.map(|(name, _)| name.clone()).collect())
+    }
+
+    fn group_offsets(&self, group: &str) -> Result<Vec<(TopicPartition, GroupOffset)>, Error> {
+        FakeOffsets::new(self.0.clone(), group).read_all()
+    }
+
+    fn set_offsets_of_groups(&self, commits: &[(String, GroupOffsets)]) -> Result<Vec<Result<(), Error>>, Error> {
+        let set = |(group, offsets): &(String, GroupOffsets)| {
+            FakeOffsets::new(self.0.clone(), group).commit(offsets)?.into_iter().collect()
+        };
+        Ok(commits.iter().map(set).collect())
+    }
+
+    fn delete_group(&self, group: &str) -> Result<(), Error> {
+        let mut state = self.0.state();
+        check(&state, "delete groups")?;
+        let refusal = state.groups.get(group).and_then(|found| match found {
+            found if found.is_denied => Some(ErrorKind::GroupDenied),
+            found if !found.members.is_empty() => Some(ErrorKind::GroupHasMembers),
+            _ => None,
+        });
+        if let Some(kind) = refusal {
+            return Err(error(kind, "delete group", group));
+        }
+        state.groups.remove(group);
+        Ok(())
+    }
+}
+
+fn check(state: &State, doing: &str) -> Result<(), Error> {
+    state.reach()?;
+    if state.lacks_admin_calls {
+        return Err(error(ErrorKind::Unsupported, doing, "of this cluster"));
+    }
+    Ok(())
+}
+
+fn check_new(state: &State, topic: &NewTopic) -> Result<(), Error> {
+    check(state, "create topics")?;
+    let refused = |kind| Err(error(kind, "create", &topic.name));
+    if state.create_denied {
+        return refused(ErrorKind::TopicDenied);
+    }
+    if state.topics.contains_key(&topic.name) {
+        return refused(ErrorKind::TopicExists);
+    }
+    check_configs(state, &topic.name, &topic.configs)
+}
+
+fn check_change(state: &State, doing: &str, topic: &TopicName) -> Result<(), Error> {
+    check(state, doing)?;
+    find(state, doing, topic)?;
+    if state.create_denied { Err(error(ErrorKind::TopicDenied, doing, topic)) } else { Ok(()) }
+}
+
+fn check_configs(state: &State, topic: &TopicName, configs: &BTreeMap<String, String>) -> Result<(), Error> {
+    match configs.keys().find(|key| state.refused_configs.contains(*key)) {
+        Some(key) => Err(error(ErrorKind::InvalidConfig, "set", format_args!("{key} of {topic}"))),
+        None => Ok(()),
+    }
+}
+
+/// Who may neither read nor write a topic may not see it: each of the two rights includes describing.
+fn is_hidden(state: &State, topic: &TopicName) -> bool {
+    state.read_denied.contains(topic) && state.write_denied.contains(topic)
+}
+
+fn find<'a>(state: &'a State, doing: &str, name: &TopicName) -> Result<&'a Topic, Error> {
+    if is_hidden(state, name) {
+        return Err(error(ErrorKind::TopicDenied, doing, name));
+    }
+    state.topics.get(name).ok_or_else(|| error(ErrorKind::UnknownTopic, doing, name))
+}
+
+fn find_mut<'a>(state: &'a mut State, name: &TopicName) -> Result<&'a mut Topic, Error> {
+    state.topics.get_mut(name).ok_or_else(|| error(ErrorKind::UnknownTopic, "change", name))
+}
+
+fn partitions(topic: &Topic) -> u32 {
+    u32::try_from(topic.logs.len()).expect("grown from a u32")
+}
+
+fn configs(state: &State, topic: &Topic) -> TopicConfigs {
+    let defaults = state.defaults.iter().map(|(key, value)| (key.clone(), Some(value.clone()), false));
+    let overrides = topic.configs.iter().map(|(key, value)| (key.clone(), Some(value.clone()), true));
+    let all = defaults.chain(overrides);
+    TopicConfigs(all.map(|(key, value, is_override)| (key, TopicConfig { value, is_override })).collect())
+}

@@ -1,0 +1,210 @@
+//! Copies whole batches between in-memory clusters.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use common::ids::TopicPartition;
+use common::reason::Side;
+
+use crate::batch::Stamped;
+use crate::client::batches::{BatchClient, Event, FetchPosition, Fetched, RequestId};
+use crate::error::{Error, ErrorKind};
+use crate::fake::cluster::FakeCluster;
+use crate::fake::log::Found;
+use crate::fake::state::{State, error};
+
+/// Connections to two in-memory clusters. `poll` never waits.
+#[derive(Debug)]
+pub struct FakeBatchClient {
+    source: FakeCluster,
+    target: FakeCluster,
+    reads: BTreeMap<RequestId, (Side, TopicPartition, FetchPosition)>,
+    /// Batches on their way, by partition.
+    writes: BTreeMap<TopicPartition, VecDeque<(RequestId, Stamped)>>,
+    events: VecDeque<Event>,
+    /// The last ticket that was read. The next one has the next turn.
+    last: RequestId,
+    /// The clusters that cannot be reached over these connections.
+    cut: Vec<Side>,
+    is_source_paused: bool,
+}
+
+impl FakeBatchClient {
+    pub(super) fn new(source: FakeCluster, target: FakeCluster) -> Self {
+        let (reads, writes, events) = Default::default();
+        Self { source, target, reads, writes, events, last: RequestId(0), cut: Vec::new(), is_source_paused: false }
+    }
+
+    /// Whether requests to this cluster are open.
+    pub fn waits_for(&self, side: Side) -> bool {
+        self.reads.values().any(|(of, ..)| *of == side) || side == Side::Target && !self.writes.is_empty()
+    }
+
+    /// Ends the connections to these clusters, until this is called again.
+    pub fn set_cut(&mut self, cut: Vec<Side>) {
+        self.cut = cut;
+    }
+
+    /// Ends the connections. Batches on their way may still arrive.
+    pub fn disconnect(&mut self) {
+        lose(&mut self.target.state(), &mut self.writes, &mut self.events);
+    }
+
+    /// Lets a batch arrive that an earlier connection has sent.
+    pub fn serve_late(&mut self) {
+        let state = &mut *self.target.state();
+        if !state.late_batches.is_empty()
+            && state.dice.hits(state.faults.late_write)
+            && let Some((place, batch)) = state.late_batches.pop_front()
+        {
+            let _ = state.write_batch(&place, &batch);
+        }
+    }
+
+    /// Whether batches of these connections can still arrive.
+    pub fn has_writes(&self) -> bool {
+        self.writes.values().any(|queue| !queue.is_empty())
+    }
+
+    /// Whether batches of closed connections can still arrive.
+    pub fn has_late(&self) -> bool {
+        !self.target.state().late_batches.is_empty()
+    }
+
+    /// The next event of these connections.
+    pub fn poll_own(&mut self) -> Option<Event> {
+        if self.events.is_empty() {
+            self.serve_writes();
+        }
+        if self.events.is_empty() {
+            self.serve_reads();
+        }
+        self.events.pop_front()
+    }
+
+    fn serve_writes(&mut self) {
+        let is_cut = self.cut.contains(&Side::Target);
+        let state = &mut *self.target.state();
+        let mut is_lost = state.is_unreachable || is_cut;
+        for (place, queue) in &mut self.writes {
+            while !is_lost
+                && !state.is_stalled(place)
+                && !queue.is_empty()
+                && !state.dice.hits(state.faults.write_delay)
+            {
+                let Some((ticket, batch)) = queue.pop_front() else { break };
+                let outcome = state.write_batch(place, &batch);
+                is_lost = state.dice.hits(state.faults.connection_lost);
+                let outcome = if is_lost { Err(ErrorKind::Unreachable) } else { outcome };
+                let outcome = outcome.map_err(|kind| error(kind, "write a batch to", place));
+                self.events.push_back(Event::Written { ticket, outcome });
+            }
+        }
+        if is_lost {
+            lose(state, &mut self.writes, &mut self.events);
+        }
+    }
+
+    fn serve_reads(&mut self) {
+        let after = (std::ops::Bound::Excluded(self.last), std::ops::Bound::Unbounded);
+        let turns: Vec<RequestId> =
+            self.reads.range(after).chain(self.reads.range(..=self.last)).map(|(ticket, _)| *ticket).collect();
+        for ticket in turns {
+            let (side, place, from) = self.reads[&ticket].clone();
+            if self.cut.contains(&side) || side == Side::Source && self.is_source_paused {
+                continue;
+            }
+            let cluster = if side == Side::Source { &self.source } else { &self.target };
+            if let Some(outcome) = read(&mut cluster.state(), side, &place, from) {
+                self.reads.remove(&ticket);
+                self.last = ticket;
+                self.events.push_back(Event::Fetched { ticket, outcome });
+                return;
+            }
+        }
+    }
+}
+
+/// Ends the connection. Of each partition, some batches may be written now, others later, and the rest never.
+fn lose(
+    state: &mut State,
+    writes: &mut BTreeMap<TopicPartition, VecDeque<(RequestId, Stamped)>>,
+    events: &mut VecDeque<Event>,
+) {
+    for (place, queue) in std::mem::take(writes) {
+        let mut arrives = true;
+        for (ticket, batch) in queue {
+            arrives &= state.dice.hits(state.faults.late_write);
+            if arrives && state.dice.hits(500) && !state.is_stalled(&place) && state.late_batches.is_empty() {
+                let _ = state.write_batch(&place, &batch);
+            } else if arrives {
+                state.late_batches.push_back((place.clone(), batch));
+            }
+            let outcome = Err(error(ErrorKind::Unreachable, "write a batch to", &place));
+            events.push_back(Event::Written { ticket, outcome });
+        }
+    }
+}
+
+/// The answer to a request for batches. `None` if there are none yet.
+fn read(state: &mut State, side: Side, place: &TopicPartition, from: FetchPosition) -> Option<Result<Fetched, Error>> {
+    if state.is_stalled(place) {
+        return None;
+    }
+    let refused = |kind| Some(Err(error(kind, "read", place)));
+    if state.read_denied.contains(&place.topic) {
+        return refused(ErrorKind::TopicDenied);
+    }
+    let Some(log) = state.log(place) else { return refused(ErrorKind::UnknownTopic) };
+    let until = if side == Side::Source { log.last_stable() } else { log.end };
+    if from.offset < log.start || from.offset > log.end {
+        return Some(Ok(Fetched { start: log.start, end: until, ..Fetched::default() }));
+    }
+    if matches!(log.find(from.offset, from.leader_epoch), Found::Truncated) {
+        return refused(ErrorKind::Truncated);
+    }
+    let fetched = log.fetch(from.offset, until);
+    if !fetched.batches.is_empty() && state.dice.hits(state.faults.empty_answer) {
+        return Some(Ok(Fetched { start: fetched.start, end: fetched.end, ..Fetched::default() }));
+    }
+    (!fetched.batches.is_empty() || from.or_end).then_some(Ok(fetched))
+}
+
+impl BatchClient for FakeBatchClient {
+    fn fetch(&mut self, ticket: RequestId, side: Side, partition: &TopicPartition, from: FetchPosition) {
+        self.reads.insert(ticket, (side, partition.clone(), from));
+    }
+
+    fn cancel(&mut self, ticket: RequestId) {
+        self.reads.remove(&ticket);
+    }
+
+    fn write(&mut self, ticket: RequestId, target: &TopicPartition, batch: Stamped) {
+        self.writes.entry(target.clone()).or_default().push_back((ticket, batch));
+    }
+
+    fn poll(&mut self, _wait: Duration) -> Option<Event> {
+        self.serve_late();
+        self.poll_own()
+    }
+
+    fn pause_source(&mut self, is_paused: bool) {
+        self.is_source_paused = is_paused;
+    }
+
+    fn waits(&self) -> bool {
+        false
+    }
+
+    fn trouble(&self, side: Side) -> Option<&str> {
+        let cluster = if side == Side::Source { &self.source } else { &self.target };
+        cluster.state().is_unreachable.then_some("no broker can be reached (cluster in memory)")
+    }
+}
+
+impl Drop for FakeBatchClient {
+    /// A process that dies leaves requests on their way.
+    fn drop(&mut self) {
+        self.disconnect();
+    }
+}

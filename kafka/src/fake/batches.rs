@@ -1,0 +1,245 @@
+//! Batches of an in-memory cluster: how it returns them, and its check of sequence numbers
+//! (`org.apache.kafka.storage.internals.log.ProducerAppendInfo`).
+
+use std::collections::{BTreeMap, VecDeque};
+
+use bytes::BytesMut;
+use common::ids::TopicPartition;
+use common::offsets::LeaderEpoch;
+
+use crate::batch::{
+    APPEND_TIME, Aborted, Batch, Builder, CONTROL, Codec, Header, RawRecord, Stamped, TRANSACTIONAL, body,
+};
+use crate::client::batches::{Fetched, Written};
+use crate::client::record::Record;
+use crate::error::ErrorKind;
+use crate::fake::log::{Log, StoredRecord};
+use crate::fake::state::State;
+
+/// How many batches of a producer a broker remembers (`ProducerStateEntry.NUM_BATCHES_TO_RETAIN`).
+const REMEMBERED_MAX: usize = 5;
+/// How many records a returned batch has at most. Batches end where the offset is a multiple of this.
+const RECORDS_MAX: i64 = 7;
+/// How many batches an answer has at most.
+const BATCHES_MAX: usize = 4;
+
+/// The producer and the sequence number of a record that arrived in a whole batch.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Numbered {
+    pub producer: i64,
+    pub sequence: i32,
+    /// Whether its batch has the timestamp type `LogAppendTime`. Readers then see one timestamp for the whole batch.
+    pub has_append_time: bool,
+}
+
+/// The last batches of a producer, the oldest first: their first and last sequence number, and their offset.
+pub(super) type Remembered = VecDeque<(i32, i32, i64)>;
+
+/// What a log knows of producers.
+#[derive(Debug, Default)]
+pub(super) struct Producers(BTreeMap<i64, Remembered>);
+
+impl Producers {
+    /// Checks the numbers of a batch. Returns the offset of a batch that has the same ones.
+    fn check(&self, producer: i64, first: i32, last: i32) -> Result<Option<i64>, ErrorKind> {
+        let Some(known) = self.0.get(&producer).and_then(|batches| Some((batches, batches.back()?))) else {
+            return Ok(None);
+        };
+        let (batches, newest) = known;
+        if let Some((.., offset)) = batches.iter().find(|batch| (batch.0, batch.1) == (first, last)) {
+            return Ok(Some(*offset));
+        }
+        let expected = newest.1.wrapping_add(1) & i32::MAX;
+        if first == expected { Ok(None) } else { Err(ErrorKind::ProducerFatal) }
+    }
+
+    fn remember(&mut self, producer: i64, batch: (i32, i32, i64)) {
+        let batches = self.0.entry(producer).or_default();
+        batches.push_back(batch);
+        if batches.len() > REMEMBERED_MAX {
+            batches.pop_front();
+        }
+    }
+
+    pub(super) fn ids(&self) -> impl Iterator<Item = i64> {
+        self.0.keys().copied()
+    }
+
+    pub(super) fn forget(&mut self) {
+        self.0.clear();
+    }
+
+    /// Reads the state from the log, as a broker does after a loss. Only the last batch of a producer is known then.
+    pub(super) fn read<'a>(records: impl Iterator<Item = &'a StoredRecord>) -> Self {
+        let mut producers = BTreeMap::new();
+        for record in records {
+            if let Some(Numbered { producer, sequence, .. }) = record.number {
+                producers.insert(producer, VecDeque::from([(sequence, sequence, record.offset)]));
+            }
+        }
+        Self(producers)
+    }
+}
+
+impl State {
+    /// Appends a batch, or returns where it is already.
+    pub(super) fn write_batch(&mut self, target: &TopicPartition, batch: &Stamped) -> Result<Written, ErrorKind> {
+        if self.write_denied.contains(&target.topic) {
+            return Err(ErrorKind::TopicDenied);
+        }
+        let topic = self.topics.get(&target.topic).ok_or(ErrorKind::UnknownTopic)?;
+        let batch = batch.to_batch();
+        batch.check().map_err(|_| ErrorKind::Corrupt)?;
+        let bytes_max = self.config(topic, "max.message.bytes").and_then(|value| value.parse::<usize>().ok());
+        if bytes_max.is_some_and(|max| batch.size() > max) {
+            return Err(ErrorKind::RecordTooLarge);
+        }
+        let is_compacted = self.config(topic, "cleanup.policy").is_some_and(|policy| policy.contains("compact"));
+        let has_append_time = self.config(topic, "message.timestamp.type") == Some("LogAppendTime");
+        let records = batch.records().map_err(|_| ErrorKind::Corrupt)?;
+        let records = records.iter().collect::<Result<Vec<_>, _>>().map_err(|_| ErrorKind::Corrupt)?;
+        if is_compacted && records.iter().any(|record| !record.has_key()) {
+            return Err(ErrorKind::InvalidRecord);
+        }
+        let Header { producer, base_sequence, .. } = batch.header;
+        let sequence = |at: usize| base_sequence.wrapping_add(at as i32) & i32::MAX;
+        // Tests refuse a record by its source offset, which is its number if copying began at 0.
+        for at in 0..records.len() {
+            if let Some(kind) = self.refusals.get(&(target.clone(), sequence(at).into())).copied() {
+                if records.len() == 1 {
+                    self.refusals.remove(&(target.clone(), sequence(at).into()));
+                }
+                return Err(kind);
+            }
+        }
+        if self.dice.hits(self.faults.refused)
+            && let Some(kind) = self.dice.pick(&self.faults.refusals)
+        {
+            return Err(kind);
+        }
+        let log = self.log_mut(target).ok_or(ErrorKind::UnknownTopic)?;
+        if std::mem::take(&mut log.fails_next) {
+            return Err(ErrorKind::Unreachable);
+        }
+        if log.refuses_all_producers || log.refused_producers.contains(&producer) {
+            return Err(ErrorKind::ProducerFatal);
+        }
+        let (first, last) = (base_sequence, sequence(records.len() - 1));
+        if let Some(offset) = log.producers.check(producer, first, last)? {
+            return Ok(Written { offset, is_repeated: true });
+        }
+        let offset = log.end;
+        for (at, record) in records.iter().enumerate() {
+            let number = Numbered { producer, sequence: sequence(at), has_append_time };
+            let append = |record: &Record<'_>| {
+                let key = if log.alters { Some(&b"altered"[..]) } else { record.key };
+                log.append_numbered(&Record { key, ..*record }, Some(number))
+            };
+            record.read(append).ok_or(ErrorKind::Corrupt)?;
+        }
+        log.producers.remember(producer, (first, last, offset));
+        // A broker's answer has a time for a repeated batch, and for one whose timestamps it has set.
+        Ok(Written { offset, is_repeated: has_append_time })
+    }
+}
+
+impl Log {
+    /// Batches from an offset on, as a Fetch response contains them. `until` is the last offset that can be read.
+    pub(super) fn fetch(&self, from: i64, until: i64) -> Fetched {
+        let mut bytes = BytesMut::new();
+        let mut next = from;
+        for _ in 0..BATCHES_MAX {
+            if next >= until {
+                break;
+            }
+            let (batch, end) = self.batch_at(next, until);
+            if let Some(batch) = batch {
+                bytes.extend_from_slice(batch.bytes());
+            }
+            next = end;
+        }
+        let aborted = self.aborted.iter().filter(|(range, _)| range.start < next && range.end > from);
+        let aborted = aborted.map(|(range, producer)| Aborted { first_offset: range.start, producer: *producer });
+        Fetched { batches: bytes.freeze(), aborted: aborted.collect(), start: self.start, end: until }
+    }
+
+    /// The batch at an offset or after it, and where it ends. None if compaction has removed everything there.
+    fn batch_at(&self, from: i64, until: i64) -> (Option<Batch>, i64) {
+        let hidden = |at: i64| self.aborted.iter().find(|(range, _)| range.contains(&at));
+        if let Some(producer) = self.controls.get(&from) {
+            // The key of a control record: version 0, type 0 (abort) or 1 (commit).
+            let is_abort = self.aborted.iter().any(|(range, aborted)| range.end == from && aborted == producer);
+            let key = [0, 0, 0, u8::from(!is_abort)];
+            let batch = build(&[(from, &key)], self.epoch_at(from), |header| {
+                header.attributes |= TRANSACTIONAL | CONTROL;
+                header.producer = *producer;
+            });
+            return (Some(batch), from + 1);
+        }
+        if let Some((range, producer)) = hidden(from) {
+            let batch = build(&[(from, b"aborted")], self.epoch_at(from), |header| {
+                header.attributes |= TRANSACTIONAL;
+                header.producer = *producer;
+                header.last_offset_delta = (range.end - from - 1) as i32;
+            });
+            return (Some(batch), range.end);
+        }
+        let first = self.records_from(from).next().filter(|record| record.offset < until);
+        let special = self.controls.range(from..until).next().map(|(at, _)| *at);
+        let special =
+            special.into_iter().chain(self.aborted.iter().map(|(range, _)| range.start).filter(|at| *at >= from)).min();
+        let Some(first) = first.filter(|first| special.is_none_or(|special| first.offset < special)) else {
+            let end = special.unwrap_or(until).min(until);
+            // Compaction leaves an empty batch at the end of a log.
+            let empty = build(&[(from, b"")], self.epoch_at(end - 1), |header| {
+                header.records = 0;
+                header.last_offset_delta = (end - from - 1) as i32;
+            });
+            return (Some(empty).filter(|_| special.is_none()), end);
+        };
+        let mut records: Vec<&StoredRecord> = vec![first];
+        for record in self.records_from(first.offset + 1) {
+            let last = records[records.len() - 1];
+            let follows = match (last.number, record.number) {
+                (None, None) => true,
+                (Some(last), Some(next)) => {
+                    last.producer == next.producer && last.sequence.wrapping_add(1) & i32::MAX == next.sequence
+                }
+                _ => false,
+            };
+            let is_next = record.offset == last.offset + 1 && record.leader_epoch == last.leader_epoch;
+            if !follows || !is_next || record.offset % RECORDS_MAX == 0 || record.offset >= until {
+                break;
+            }
+            records.push(record);
+        }
+        let mut builder = Builder::new(Codec::None);
+        for record in &records {
+            let body = body(&record.as_record());
+            builder.push(&RawRecord { offset: 0, timestamp_ms: record.timestamp_ms.unwrap_or(-1), body: &body });
+        }
+        let batch = builder.finish_as(first.offset, first.leader_epoch.0, |header| {
+            if let Some(Numbered { producer, sequence, has_append_time }) = first.number {
+                header.attributes |= if has_append_time { APPEND_TIME } else { 0 };
+                (header.producer, header.producer_epoch, header.base_sequence) = (producer, 0, sequence);
+            }
+        });
+        (Some(batch.expect("there is no codec")), records[records.len() - 1].offset + 1)
+    }
+}
+
+fn build(records: &[(i64, &[u8])], epoch: LeaderEpoch, change: impl FnOnce(&mut Header)) -> Batch {
+    let mut builder = Builder::new(Codec::None);
+    for (_, key) in records {
+        let record = crate::client::record::Record {
+            offset: 0,
+            leader_epoch: None,
+            timestamp_ms: None,
+            key: Some(key),
+            value: None,
+            headers: &[],
+        };
+        builder.push(&RawRecord { offset: 0, timestamp_ms: 0, body: &body(&record) });
+    }
+    builder.finish_as(records[0].0, epoch.0, change).expect("there is no codec")
+}

@@ -1,0 +1,78 @@
+//! Tests of the relay on librdkafka's mock brokers.
+
+use std::net::TcpListener;
+
+use common::ids::{Partition, TopicName};
+use rdkafka::mocking::MockCluster;
+use rdkafka::producer::DefaultProducerContext;
+
+use super::*;
+use crate::batch::{Batch, Builder, Codec, Number, RawRecord, body};
+use crate::client::batches::Written;
+use crate::client::record::Record;
+
+/// Shorter than each time limit that these tests must not wait for.
+const DEADLINE: Duration = Duration::from_secs(20);
+
+/// Two brokers. The first one leads partition 0 of topic `t`.
+fn brokers() -> MockCluster<'static, DefaultProducerContext> {
+    let brokers = MockCluster::new(2).unwrap();
+    brokers.create_topic("t", 1, 2).unwrap();
+    brokers.partition_leader("t", 0, Some(1)).unwrap();
+    brokers
+}
+
+fn properties(bootstrap: &str, more: (&str, &str)) -> BTreeMap<String, String> {
+    [("bootstrap.servers", bootstrap), more].map(|(name, value)| (name.to_owned(), value.to_owned())).into()
+}
+
+fn place() -> TopicPartition {
+    TopicPartition::new(TopicName::new("t").unwrap(), Partition(0))
+}
+
+fn write(relay: &mut WireBatchClient) -> Written {
+    let record = Record { offset: 0, leader_epoch: None, timestamp_ms: Some(1), key: None, value: None, headers: &[] };
+    let mut builder = Builder::new(Codec::None);
+    builder.push(&RawRecord { offset: 0, timestamp_ms: 1, body: &body(&record) });
+    let batch = builder.finish(0, 0).unwrap().stamped(Number { producer: 1 << 62, sequence: 0 });
+    relay.write(RequestId(0), &place(), batch);
+    let Some(Event::Written { outcome, .. }) = relay.poll(DEADLINE) else {
+        panic!("{:?}", relay.trouble(Side::Target))
+    };
+    outcome.unwrap()
+}
+
+/// The offset of the first batch that a read returns.
+fn read(relay: &mut WireBatchClient, ticket: u64, offset: i64) -> i64 {
+    relay.fetch(RequestId(ticket), Side::Source, &place(), FetchPosition { offset, leader_epoch: None, or_end: false });
+    let Some(Event::Fetched { outcome, .. }) = relay.poll(DEADLINE) else {
+        panic!("{:?}", relay.delay(RequestId(ticket)))
+    };
+    Batch::take(&mut outcome.unwrap().batches).unwrap().unwrap().header.base_offset
+}
+
+#[test]
+fn a_silent_bootstrap_address_delays_nothing() {
+    let (brokers, silent) = (brokers(), TcpListener::bind("127.0.0.1:0").unwrap());
+    let (silent, patient) = (silent.local_addr().unwrap().to_string(), ("socket.connection.setup.timeout.ms", "60000"));
+    let values = properties(&format!("{silent},{}", brokers.bootstrap_servers()), patient);
+    assert_eq!(check(&values, Side::Target, DEADLINE), Ok(()));
+    let mut relay = WireBatchClient::new(&values, &values).unwrap();
+    assert_eq!(write(&mut relay), Written { offset: 0, is_repeated: false });
+    assert_eq!(read(&mut relay, 1, 0), 0);
+    let alone = check(&properties(&silent, patient), Side::Target, Duration::from_millis(100));
+    assert_eq!(alone.unwrap_err().kind, ErrorKind::Unreachable);
+}
+
+#[test]
+fn the_replica_that_the_leader_names_is_read_until_it_fails() {
+    let brokers = brokers();
+    let values = properties(&brokers.bootstrap_servers(), ("client.rack", "b"));
+    let mut relay = WireBatchClient::new(&values, &values).unwrap();
+    assert_eq!([0, 1].map(|_| write(&mut relay).offset), [0, 1]);
+    // From now on the leader returns no batches.
+    brokers.partition_follower("t", 0, 2).unwrap();
+    assert_eq!(read(&mut relay, 1, 0), 0);
+    brokers.partition_follower("t", 0, -1).unwrap();
+    assert_eq!(read(&mut relay, 2, 1), 1);
+}

@@ -1,0 +1,127 @@
+//! Handles bytes as the answers of a broker, for fuzzing. No connection is opened, because the relay is never polled.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::pin::pin;
+use std::task::{Context, Waker};
+use std::time::{Duration, Instant};
+
+use bytes::{Bytes, BytesMut};
+use common::ids::{Partition, TopicName, TopicPartition};
+use kafka_protocol::messages::metadata_response::{
+    MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
+};
+use kafka_protocol::messages::{
+    ApiVersionsRequest, CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest, DescribeGroupsRequest,
+    DescribeUserScramCredentialsRequest, FetchRequest, FindCoordinatorRequest, ListGroupsRequest, ListOffsetsRequest,
+    MetadataRequest, MetadataResponse, OffsetCommitRequest, OffsetFetchRequest, OffsetForLeaderEpochRequest,
+    ProduceRequest, SaslAuthenticateRequest, SaslHandshakeRequest,
+};
+use kafka_protocol::protocol::Encodable;
+use openssl::hash::MessageDigest;
+
+use super::WireBatchClient;
+use super::connection::{self, ConnectionEvent};
+use super::fetch_answer::FetchAnswer;
+use super::login::{Exchange, Login};
+use super::messages::{self, Versioned, Versions};
+use super::settings::Address;
+use crate::batch::{HEADER_BYTES, Stamped};
+use crate::client::batches::{FetchPosition, RequestId};
+
+/// The numbers of the connections, in the order in which a cluster opens them.
+const METADATA: u64 = 1;
+const LEADER: u64 = 2;
+
+/// One function for each kind of answer.
+pub const DECODERS: &[fn(&[u8])] = &[
+    |bytes| route(METADATA, 1, bytes),
+    // Produce, ListOffsets and Fetch
+    |bytes| route(LEADER, 1, bytes),
+    |bytes| route(LEADER, 2, bytes),
+    |bytes| route(LEADER, 3, bytes),
+    fetch,
+    decode::<ApiVersionsRequest>,
+    decode::<CreateAclsRequest>,
+    decode::<DeleteAclsRequest>,
+    decode::<DescribeAclsRequest>,
+    decode::<DescribeGroupsRequest>,
+    decode::<DescribeUserScramCredentialsRequest>,
+    decode::<FindCoordinatorRequest>,
+    decode::<ListGroupsRequest>,
+    decode::<ListOffsetsRequest>,
+    decode::<MetadataRequest>,
+    decode::<OffsetCommitRequest>,
+    decode::<OffsetFetchRequest>,
+    decode::<OffsetForLeaderEpochRequest>,
+    decode::<ProduceRequest>,
+    decode::<SaslAuthenticateRequest>,
+    decode::<SaslHandshakeRequest>,
+    frame,
+    scram,
+    crate::reach::fuzz,
+    crate::auth::oauth::fuzz,
+];
+
+fn decode<R: Versioned>(bytes: &[u8]) {
+    R::USED.for_each(|version| drop(messages::answer::<R>(Bytes::copy_from_slice(bytes), version)));
+}
+
+fn fetch(bytes: &[u8]) {
+    FetchRequest::USED.for_each(|version| drop(FetchAnswer::read(Bytes::copy_from_slice(bytes), version, 100)));
+}
+
+/// Answers a request of a cluster that reads and writes one partition.
+fn route(connection: u64, correlation: i32, bytes: &[u8]) {
+    let values = properties(&[("bootstrap.servers", "127.0.0.1:1")]);
+    let mut relay = WireBatchClient::new(&values, &values).expect("there are no certificates");
+    let (cluster, now, mut events) = (&mut relay.source, Instant::now(), VecDeque::new());
+    let partition = TopicPartition::new(TopicName::new("t").expect("a valid name"), Partition(0));
+    cluster.fetch(RequestId(1), &partition, FetchPosition { offset: 0, leader_epoch: None, or_end: false });
+    cluster.fetch(RequestId(2), &partition, FetchPosition { offset: 0, leader_epoch: None, or_end: true });
+    cluster.write(RequestId(3), &partition, Stamped { header: [0; HEADER_BYTES], records: Bytes::new() });
+    cluster.send(now, &mut events);
+    let opened = || ConnectionEvent::Opened {
+        address: Address { host: "127.0.0.1".to_owned(), port: 1 },
+        versions: Versions((0..100).map(|key| (key, 0..=100)).collect()),
+        round_trip: Duration::ZERO,
+    };
+    let answered = |answer: Vec<u8>| ConnectionEvent::Answered { correlation, answer: answer.into(), began: now };
+    for (connection, happened) in [
+        (METADATA, opened()),
+        (METADATA, answered(leader_of(&partition.topic))),
+        (LEADER, opened()),
+        (connection, answered(bytes.to_vec())),
+    ] {
+        cluster.hear(connection, happened, now, &mut events);
+        cluster.send(now, &mut events);
+    }
+    assert!((connection, correlation) != (LEADER, 1) || events.len() == 1, "each answer ends a write once: {events:?}");
+}
+
+/// The answer that broker 0 leads partition 0.
+fn leader_of(topic: &TopicName) -> Vec<u8> {
+    let broker = MetadataResponseBroker::default().with_host("127.0.0.1".into()).with_port(1);
+    let topic = MetadataResponseTopic::default().with_name(Some(messages::wire_name(topic)));
+    let topic = topic.with_partitions(vec![MetadataResponsePartition::default()]);
+    let answer = MetadataResponse::default().with_brokers(vec![broker]).with_topics(vec![topic]);
+    let mut bytes = vec![0];
+    answer.encode(&mut bytes, *MetadataRequest::USED.end()).expect("all fields exist in this version");
+    bytes
+}
+
+fn frame(mut bytes: &[u8]) {
+    let (mut buffer, mut heard) = (BytesMut::new(), || ());
+    let read = pin!(connection::read(&mut bytes, &mut buffer, &mut heard));
+    assert!(read.poll(&mut Context::from_waker(Waker::noop())).is_ready(), "reading goes on after the end");
+}
+
+fn scram(bytes: &[u8]) {
+    let values = properties(&[("sasl.mechanisms", "SCRAM-SHA-256"), ("sasl.username", "u"), ("sasl.password", "p")]);
+    let login = Login::read(&values).expect("nothing is missing");
+    let _ = Exchange::Scram { login: &login, digest: MessageDigest::sha256(), nonce: "n".to_owned() }.answer(bytes);
+    let _ = Exchange::Proof(vec![0; 32]).answer(bytes);
+}
+
+fn properties(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
+    pairs.iter().map(|&(name, value)| (name.to_owned(), value.to_owned())).collect()
+}

@@ -1,0 +1,127 @@
+//! One process's connections for whole batches. Reports the records that it writes to the target to the checks.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use common::ids::TopicPartition;
+use common::reason::Side;
+use kafka::batch::Stamped;
+use kafka::client::batches::{BatchClient, Event, FetchPosition, RequestId};
+use kafka::error::ErrorKind;
+use kafka::fake::FakeBatchClient;
+
+use super::{Process, SOURCE, TARGET, View};
+use crate::world::lock;
+
+/// Connections that may be cut.
+pub struct ViewedBatchClient {
+    view: View,
+    inner: FakeBatchClient,
+    /// All partitions that it has written.
+    written: Vec<TopicPartition>,
+    /// The partitions of the batches without an answer.
+    in_flight: BTreeMap<RequestId, TopicPartition>,
+}
+
+impl ViewedBatchClient {
+    pub(super) fn new(view: View, inner: FakeBatchClient) -> Self {
+        Self { view, inner, written: Vec::new(), in_flight: BTreeMap::new() }
+    }
+
+    /// Reports a batch that the target has refused because of its records.
+    fn report_refusal(&mut self, event: &Event) {
+        if let Event::Written { ticket, outcome } = event
+            && let Some(place) = self.in_flight.remove(ticket)
+            && let Err(error) = outcome
+            && matches!(error.kind, ErrorKind::InvalidRecord | ErrorKind::RecordTooLarge)
+        {
+            self.view.brokers.world.bit("refused-record");
+            lock(&self.view.brokers.copies).refused(&self.view.process, &place);
+        }
+    }
+
+    /// Lets the connections work, and reports the records that arrive meanwhile as those of `process`.
+    fn watch<T>(
+        &mut self,
+        process: &Process,
+        places: &[TopicPartition],
+        work: impl FnOnce(&mut FakeBatchClient) -> T,
+    ) -> T {
+        let target = self.view.brokers.target.clone();
+        let end = |place: &TopicPartition| target.end(place.topic.as_str(), place.partition.0).0;
+        let before: Vec<i64> = places.iter().map(end).collect();
+        let result = work(&mut self.inner);
+        for (place, before) in places.iter().zip(before) {
+            for record in target.records_from(place.topic.as_str(), place.partition.0, before) {
+                lock(&self.view.brokers.copies).arrived(process, place, &record);
+            }
+        }
+        result
+    }
+}
+
+impl BatchClient for ViewedBatchClient {
+    fn fetch(&mut self, ticket: RequestId, side: Side, partition: &TopicPartition, from: FetchPosition) {
+        self.inner.fetch(ticket, side, partition, from);
+    }
+
+    fn cancel(&mut self, ticket: RequestId) {
+        self.inner.cancel(ticket);
+    }
+
+    fn write(&mut self, ticket: RequestId, target: &TopicPartition, batch: Stamped) {
+        lock(&self.view.brokers.copies).produced(&self.view.process, target);
+        if self.view.brokers.is_stalled(target) {
+            self.view.brokers.world.bit("target-stall");
+        }
+        if !self.written.contains(target) {
+            self.written.push(target.clone());
+            self.view.brokers.writes_in_batches(target);
+        }
+        self.in_flight.insert(ticket, target.clone());
+        self.inner.write(ticket, target, batch);
+    }
+
+    fn poll(&mut self, _wait: Duration) -> Option<Event> {
+        let mut cut = Vec::new();
+        for (side, cluster) in [(Side::Source, SOURCE), (Side::Target, TARGET)] {
+            if self.inner.waits_for(side) && self.view.reach(cluster).is_err() {
+                cut.push(side);
+            }
+        }
+        self.inner.set_cut(cut);
+        if self.inner.has_late() {
+            // Batches of earlier connections belong to nobody any more.
+            let network = Process { host: "network".to_owned(), number: 0 };
+            let all = self.view.brokers.written_in_batches();
+            self.watch(&network, &all, FakeBatchClient::serve_late);
+        }
+        let event = if self.inner.has_writes() {
+            let (process, written) = (self.view.process.clone(), self.written.clone());
+            self.watch(&process, &written, FakeBatchClient::poll_own)
+        } else {
+            self.inner.poll_own()
+        };
+        event.inspect(|event| self.report_refusal(event))
+    }
+
+    fn pause_source(&mut self, is_paused: bool) {
+        self.inner.pause_source(is_paused);
+    }
+
+    fn waits(&self) -> bool {
+        false
+    }
+
+    fn trouble(&self, side: Side) -> Option<&str> {
+        self.inner.trouble(side)
+    }
+}
+
+impl Drop for ViewedBatchClient {
+    /// Batches that a dying process has sent may still arrive.
+    fn drop(&mut self) {
+        let (process, written) = (self.view.process.clone(), self.written.clone());
+        self.watch(&process, &written, FakeBatchClient::disconnect);
+    }
+}
