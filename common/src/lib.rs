@@ -6,6 +6,7 @@
 
 pub mod allocator;
 pub mod assignment;
+pub mod backoff;
 pub mod blocking;
 pub mod bug;
 pub mod config;
