@@ -12,7 +12,7 @@ use rdkafka::mocking::{MockCluster, MockCoordinator};
 use rdkafka::producer::DefaultProducerContext;
 use rdkafka::types::{RDKafkaApiKey, RDKafkaRespErr};
 use replisome_kafka::client::Clients;
-use replisome_kafka::client::offsets::{GroupOffset, OffsetStore};
+use replisome_kafka::client::offsets::{GroupOffset, GroupStore};
 use replisome_kafka::client::record::{Record, Slot};
 use replisome_kafka::client::sink::{Delivery, Sink, SinkBounds};
 use replisome_kafka::client::source::{Polled, Source, SourceBounds};
@@ -41,7 +41,7 @@ fn sink(bootstrap: &str) -> LibrdkafkaSink {
     LibrdkafkaClients.sink(&cluster(bootstrap), bounds).expect("make a sink")
 }
 
-fn offsets(bootstrap: &str) -> Box<dyn OffsetStore> {
+fn offsets(bootstrap: &str) -> GroupStore {
     LibrdkafkaClients.offsets(&cluster(bootstrap), "group").expect("make an offset store")
 }
 

@@ -8,7 +8,7 @@ use common::reason::{Reason, Side};
 use common::weight::Weight;
 use kafka::client::admin::{ClusterAdmin, GroupMember};
 use kafka::client::batches::BatchClient;
-use kafka::client::offsets::OffsetStore;
+use kafka::client::offsets::GroupStore;
 use kafka::error::{Error, ErrorKind};
 use kafka::fake::{FakeClients, FakeCluster};
 use tokio::time::{Instant, sleep, timeout};
@@ -201,7 +201,7 @@ impl ClusterAccess for OneHangs {
         ClusterAccess::admin(&self.clusters, cluster)
     }
 
-    fn offsets(&self, cluster: &ClusterConfig, group: &str) -> Result<Box<dyn OffsetStore>, Error> {
+    fn offsets(&self, cluster: &ClusterConfig, group: &str) -> Result<GroupStore, Error> {
         ClusterAccess::offsets(&self.clusters, cluster, group)
     }
 

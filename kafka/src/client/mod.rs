@@ -16,7 +16,7 @@ use common::config::ClusterConfig;
 
 use crate::client::admin::ClusterAdmin;
 use crate::client::batches::BatchClient;
-use crate::client::offsets::OffsetStore;
+use crate::client::offsets::{GroupStore, OffsetStore};
 use crate::client::sink::{Sink, SinkBounds};
 use crate::client::source::{Source, SourceBounds};
 use crate::error::Error;
@@ -44,8 +44,13 @@ pub trait Clients: Blocking + 'static {
 
     fn admin(&self, cluster: &ClusterConfig) -> Result<Arc<dyn ClusterAdmin>, Error>;
 
-    /// The stored offsets of a group on the cluster.
-    fn offsets(&self, cluster: &ClusterConfig, group: &str) -> Result<Box<dyn OffsetStore>, Error>;
+    /// The stored offsets of all groups on the cluster.
+    fn offset_store(&self, cluster: &ClusterConfig) -> Result<Box<dyn OffsetStore>, Error>;
+
+    /// The same for one group.
+    fn offsets(&self, cluster: &ClusterConfig, group: &str) -> Result<GroupStore, Error> {
+        Ok(GroupStore::new(self.offset_store(cluster)?, group))
+    }
 
     /// A fingerprint of the secrets, certificates and keys that the cluster's properties refer to. `None` if there are none,
     /// or one cannot be read. Blocks.

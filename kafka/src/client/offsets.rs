@@ -1,10 +1,10 @@
-//! The offsets of one consumer group, read and stored without being its member.
+//! The offsets of consumer groups, read and committed without being a member.
 
 use common::identity::StoredOffset;
 use common::ids::{TopicName, TopicPartition};
 use common::offsets::{LeaderEpoch, NextOffset};
 
-use crate::error::Error;
+use crate::error::{Error, ErrorKind};
 
 /// A group's offset of one partition, as Kafka holds it.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -49,27 +49,64 @@ pub(crate) fn commits<'a>(
     })
 }
 
-/// A group's offsets on one cluster. Calls wait for the answer, up to the client's request timeout.
+/// The offsets of any number of groups on one cluster. Calls block, for up to eight seconds.
 ///
-/// Nothing is fenced: whoever stores last wins. Comparing is the caller's part.
+/// Nothing is fenced: the last commit wins. The caller compares.
 pub trait OffsetStore: Send {
-    /// The offsets of these partitions, in the order asked; `None` where the group holds none.
-    fn read(&mut self, partitions: &[TopicPartition]) -> Result<Vec<Option<GroupOffset>>, Error>;
+    /// One result for each (group, partition), in order; `None` where the group has no offset. A failure of a group or of the
+    /// cluster is repeated for each of its entries.
+    fn read(&mut self, places: &[(&str, &TopicPartition)]) -> Vec<Result<Option<GroupOffset>, Error>>;
 
-    /// Every offset that the group holds.
-    fn read_all(&mut self) -> Result<Vec<(TopicPartition, GroupOffset)>, Error>;
+    /// One result for each offset, in order. A missing or denied topic fails alone, and a group with members fails with
+    /// `GroupHasMembers`. After `Unreachable`, an offset may be stored or not.
+    fn commit(&mut self, offsets: &[(&str, &TopicPartition, GroupOffset)]) -> Vec<Result<(), Error>>;
 
-    /// Stores offsets; one outcome for each, in the order given. A topic that does not exist fails alone.
+    /// Every offset of a group.
+    fn read_all(&mut self, group: &str) -> Result<Vec<(TopicPartition, GroupOffset)>, Error>;
+
+    /// Restarts the retention time of a group's offsets. If a group once had members, its offsets expire together, counted from
+    /// when the last member left, and later commits do not change that. Commits fail during this call. `topic` is any topic that
+    /// exists.
+    fn renew(&mut self, group: &str, topic: &TopicName) -> Result<(), Error>;
+}
+
+/// An [`OffsetStore`] for one group.
+pub struct GroupStore {
+    store: Box<dyn OffsetStore>,
+    group: String,
+}
+
+impl GroupStore {
+    pub fn new(store: Box<dyn OffsetStore>, group: &str) -> Self {
+        Self { store, group: group.to_owned() }
+    }
+
+    /// The offsets of these partitions, in order; `None` where the group has none.
+    pub fn read(&mut self, partitions: &[TopicPartition]) -> Result<Vec<Option<GroupOffset>>, Error> {
+        let places: Vec<_> = partitions.iter().map(|partition| (self.group.as_str(), partition)).collect();
+        self.store.read(&places).into_iter().collect()
+    }
+
+    pub fn read_all(&mut self) -> Result<Vec<(TopicPartition, GroupOffset)>, Error> {
+        self.store.read_all(&self.group)
+    }
+
+    /// One result for each offset, in order.
     ///
     /// # Errors
-    /// The whole call fails, with `GroupHasMembers` when the group has members. Of many offsets, the first may be stored then.
-    fn commit(&mut self, offsets: &[(TopicPartition, GroupOffset)]) -> Result<Vec<Result<(), Error>>, Error>;
+    /// A failure of the group or of the cluster. Some offsets may be stored.
+    pub fn commit(&mut self, offsets: &[(TopicPartition, GroupOffset)]) -> Result<Vec<Result<(), Error>>, Error> {
+        let offsets: Vec<_> = offsets.iter().map(|(place, offset)| (&*self.group, place, offset.clone())).collect();
+        let of_one_partition = [ErrorKind::UnknownTopic, ErrorKind::TopicDenied, ErrorKind::Other];
+        let results = self.store.commit(&offsets).into_iter().map(|result| match result {
+            Err(error) if !of_one_partition.contains(&error.kind) => Err(error),
+            result => Ok(result),
+        });
+        results.collect()
+    }
 
-    /// Has the cluster keep the group's offsets for their whole retention time from now on. Needed only where a group had members:
-    /// then its offsets expire together, counted from when the last member left, however late they were stored. Nothing can be
-    /// stored meanwhile. `topic` is any topic that exists.
-    fn renew(&mut self, _topic: &TopicName) -> Result<(), Error> {
-        Ok(())
+    pub fn renew(&mut self, topic: &TopicName) -> Result<(), Error> {
+        self.store.renew(&self.group, topic)
     }
 }
 

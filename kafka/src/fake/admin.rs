@@ -8,7 +8,7 @@ use common::offsets::NextOffset;
 use crate::client::admin::{
     ClusterAdmin, GroupMember, GroupOffsets, NewTopic, OffsetQuery, TopicConfig, TopicConfigs, TopicDescription,
 };
-use crate::client::offsets::{GroupOffset, OffsetStore};
+use crate::client::offsets::{GroupOffset, GroupStore, OffsetStore};
 use crate::error::{Error, ErrorKind};
 use crate::fake::cluster::FakeCluster;
 use crate::fake::log::Log;
@@ -146,12 +146,12 @@ impl ClusterAdmin for FakeAdmin {
     }
 
     fn group_offsets(&self, group: &str) -> Result<Vec<(TopicPartition, GroupOffset)>, Error> {
-        FakeOffsets::new(self.0.clone(), group).read_all()
+        FakeOffsets::new(self.0.clone()).read_all(group)
     }
 
     fn set_offsets_of_groups(&self, commits: &[(String, GroupOffsets)]) -> Result<Vec<Result<(), Error>>, Error> {
         let set = |(group, offsets): &(String, GroupOffsets)| {
-            FakeOffsets::new(self.0.clone(), group).commit(offsets)?.into_iter().collect()
+            GroupStore::new(Box::new(FakeOffsets::new(self.0.clone())), group).commit(offsets)?.into_iter().collect()
         };
         Ok(commits.iter().map(set).collect())
     }

@@ -6,9 +6,13 @@ use common::offsets::{LeaderEpoch, NextOffset};
 
 use crate::client::Clients;
 use crate::client::admin::{ClusterAdmin, GroupMember, NewTopic, OffsetQuery};
-use crate::client::offsets::{GroupOffset, OffsetStore};
+use crate::client::offsets::{GroupOffset, GroupStore};
 use crate::error::ErrorKind;
 use crate::fake::{CommitFault, FakeAdmin, FakeClients, FakeCluster, FakeOffsets};
+
+fn group_store(cluster: &FakeCluster, group: &str) -> GroupStore {
+    GroupStore::new(Box::new(FakeOffsets::new(cluster.clone())), group)
+}
 
 fn topic(name: &str) -> TopicName {
     TopicName::new(name).unwrap()
@@ -107,12 +111,12 @@ fn offsets_tell_the_open_transaction_from_the_end() {
 fn offsets_are_stored_per_group_and_a_missing_topic_fails_alone() {
     let cluster = FakeCluster::new("c");
     cluster.create_topic("a", 1);
-    let mut store = FakeOffsets::new(cluster.clone(), "g");
+    let mut store = group_store(&cluster, "g");
     let outcomes = store.commit(&[(place("a", 0), offset(5)), (place("b", 0), offset(6))]).unwrap();
     assert_eq!(kinds(outcomes), [None, Some(ErrorKind::UnknownTopic)]);
     assert_eq!(store.read(&[place("b", 0), place("a", 0)]).unwrap(), [None, Some(offset(5))]);
     assert_eq!(store.read_all().unwrap(), [(place("a", 0), offset(5))]);
-    assert_eq!(FakeOffsets::new(cluster.clone(), "other").read_all().unwrap(), []);
+    assert_eq!(group_store(&cluster, "other").read_all().unwrap(), []);
     cluster.delete_topic("a");
     assert_eq!(store.read_all().unwrap(), [], "a deleted topic's offsets go with it");
 }
@@ -121,7 +125,7 @@ fn offsets_are_stored_per_group_and_a_missing_topic_fails_alone() {
 fn a_group_with_members_or_denied_takes_no_offsets() {
     let cluster = FakeCluster::new("c");
     cluster.create_topic("a", 1);
-    let mut store = FakeOffsets::new(cluster.clone(), "g");
+    let mut store = group_store(&cluster, "g");
     let member = GroupMember { member_id: "1".into(), client_id: "mm".into(), host: "/127.0.0.1".into() };
     cluster.set_members("g", vec![member.clone()]);
     assert_eq!(store.commit(&[(place("a", 0), offset(5))]).unwrap_err().kind, ErrorKind::GroupHasMembers);
@@ -154,7 +158,7 @@ fn a_group_is_deleted_with_its_offsets_unless_it_has_members() {
 fn a_failed_commit_may_have_stored_the_offsets() {
     let cluster = FakeCluster::new("c");
     cluster.create_topic("a", 1);
-    let mut store = FakeOffsets::new(cluster.clone(), "g");
+    let mut store = group_store(&cluster, "g");
     for (fault, next, stored) in [(CommitFault::Lost, 1, None), (CommitFault::Unknown, 2, Some(offset(2)))] {
         cluster.fail_commit(fault);
         let error = store.commit(&[(place("a", 0), offset(next))]).unwrap_err();

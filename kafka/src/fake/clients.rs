@@ -63,8 +63,8 @@ impl Clients for FakeClients {
         Ok(Arc::new(FakeAdmin::new(self.cluster(cluster)?)))
     }
 
-    fn offsets(&self, cluster: &ClusterConfig, group: &str) -> Result<Box<dyn OffsetStore>, Error> {
-        Ok(Box::new(FakeOffsets::new(self.cluster(cluster)?, group)))
+    fn offset_store(&self, cluster: &ClusterConfig) -> Result<Box<dyn OffsetStore>, Error> {
+        Ok(Box::new(FakeOffsets::new(self.cluster(cluster)?)))
     }
 
     fn secrets(&self, cluster: &ClusterConfig) -> Option<u64> {

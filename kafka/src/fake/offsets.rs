@@ -1,6 +1,6 @@
-//! The stored offsets of a group in an in-memory cluster.
+//! The stored offsets of groups in an in-memory cluster.
 
-use common::ids::TopicPartition;
+use common::ids::{TopicName, TopicPartition};
 
 use crate::client::offsets::{GroupOffset, OffsetStore};
 use crate::error::{Error, ErrorKind};
@@ -12,61 +12,67 @@ use crate::fake::state::{State, error};
 const METADATA_BYTES_MAX: usize = 4096;
 
 #[derive(Debug)]
-pub struct FakeOffsets {
-    cluster: FakeCluster,
-    group: String,
-}
+pub struct FakeOffsets(FakeCluster);
 
 impl FakeOffsets {
-    pub(super) fn new(cluster: FakeCluster, group: &str) -> Self {
-        Self { cluster, group: group.to_owned() }
-    }
-
-    fn check_access(&self, state: &State) -> Result<(), Error> {
-        state.reach()?;
-        if state.groups.get(&self.group).is_some_and(|group| group.is_denied) {
-            return Err(error(ErrorKind::GroupDenied, "use group", &self.group));
-        }
-        Ok(())
+    pub(super) fn new(cluster: FakeCluster) -> Self {
+        Self(cluster)
     }
 }
 
 impl OffsetStore for FakeOffsets {
-    fn read(&mut self, partitions: &[TopicPartition]) -> Result<Vec<Option<GroupOffset>>, Error> {
-        let state = self.cluster.state();
-        self.check_access(&state)?;
-        let offsets = state.groups.get(&self.group).map(|group| &group.offsets);
-        Ok(partitions.iter().map(|partition| offsets?.get(partition).cloned()).collect())
+    fn read(&mut self, places: &[(&str, &TopicPartition)]) -> Vec<Result<Option<GroupOffset>, Error>> {
+        let state = self.0.state();
+        let read = |&(group, partition): &(&str, &TopicPartition)| {
+            check_access(&state, group)?;
+            Ok(state.groups.get(group).and_then(|group| group.offsets.get(partition).cloned()))
+        };
+        places.iter().map(read).collect()
     }
 
-    fn read_all(&mut self) -> Result<Vec<(TopicPartition, GroupOffset)>, Error> {
-        let state = self.cluster.state();
-        self.check_access(&state)?;
-        let offsets = state.groups.get(&self.group).into_iter().flat_map(|group| &group.offsets);
+    /// A fault concerns the whole call.
+    fn commit(&mut self, offsets: &[(&str, &TopicPartition, GroupOffset)]) -> Vec<Result<(), Error>> {
+        let mut state = self.0.state();
+        let is_sent = offsets.iter().any(|(group, ..)| check_access(&state, group).is_ok());
+        let fault = if is_sent { draw_fault(&mut state) } else { None };
+        let commit = |&(group, partition, ref offset): &(&str, &TopicPartition, GroupOffset)| {
+            check_access(&state, group)?;
+            let failed = |kind| Err(error(kind, "store offsets of group", group));
+            match fault {
+                Some(CommitFault::Lost) => {}
+                Some(CommitFault::Late) => {
+                    state.late_commits.extend([(group.into(), partition.clone(), offset.clone())])
+                }
+                _ if state.groups.get(group).is_some_and(|group| !group.members.is_empty()) => {
+                    return failed(ErrorKind::GroupHasMembers);
+                }
+                Some(CommitFault::Unknown) => drop(store(&mut state, group, partition, offset)),
+                None => return store(&mut state, group, partition, offset),
+            }
+            failed(ErrorKind::Unreachable)
+        };
+        offsets.iter().map(commit).collect()
+    }
+
+    fn read_all(&mut self, group: &str) -> Result<Vec<(TopicPartition, GroupOffset)>, Error> {
+        let state = self.0.state();
+        check_access(&state, group)?;
+        let offsets = state.groups.get(group).into_iter().flat_map(|group| &group.offsets);
         Ok(offsets.map(|(partition, offset)| (partition.clone(), offset.clone())).collect())
     }
 
-    fn commit(&mut self, offsets: &[(TopicPartition, GroupOffset)]) -> Result<Vec<Result<(), Error>>, Error> {
-        let mut state = self.cluster.state();
-        self.check_access(&state)?;
-        let fault = draw_fault(&mut state);
-        let unreachable = || error(ErrorKind::Unreachable, "store offsets of group", &self.group);
-        if fault == Some(CommitFault::Lost) {
-            return Err(unreachable());
-        }
-        if fault == Some(CommitFault::Late) {
-            let late =
-                offsets.iter().map(|(partition, offset)| (self.group.clone(), partition.clone(), offset.clone()));
-            state.late_commits.extend(late);
-            return Err(unreachable());
-        }
-        if state.groups.get(&self.group).is_some_and(|group| !group.members.is_empty()) {
-            return Err(error(ErrorKind::GroupHasMembers, "store offsets of group", &self.group));
-        }
-        let outcomes = offsets.iter().map(|(partition, offset)| store(&mut state, &self.group, partition, offset));
-        let outcomes = outcomes.collect();
-        if fault == Some(CommitFault::Unknown) { Err(unreachable()) } else { Ok(outcomes) }
+    /// Offsets in memory never expire.
+    fn renew(&mut self, _: &str, _: &TopicName) -> Result<(), Error> {
+        Ok(())
     }
+}
+
+fn check_access(state: &State, group: &str) -> Result<(), Error> {
+    state.reach()?;
+    if state.groups.get(group).is_some_and(|group| group.is_denied) {
+        return Err(error(ErrorKind::GroupDenied, "use group", group));
+    }
+    Ok(())
 }
 
 fn draw_fault(state: &mut State) -> Option<CommitFault> {

@@ -13,7 +13,7 @@ use common::file::{self, VALUE_MIB_MAX};
 use common::ids::TopicPartition;
 
 use super::admin::{FORGETS_AFTER, LibrdkafkaAdmin};
-use super::offsets::LibrdkafkaOffsets;
+use super::offsets::{LibrdkafkaOffsets, Stores};
 use super::outage::Outage;
 use super::sink::{Compression, LibrdkafkaSink};
 use super::source::LibrdkafkaSource;
@@ -100,11 +100,15 @@ impl Clients for LibrdkafkaClients {
         Ok(Arc::new(LibrdkafkaAdmin::new(client, settings.values)))
     }
 
-    fn offsets(&self, cluster: &ClusterConfig, group: &str) -> Result<Box<dyn OffsetStore>, Error> {
-        let settings = Settings::of(cluster, Role::Consumer)?.offsets(group);
-        let (cluster, values) = (cluster.clone(), settings.values.clone());
-        let client = move || settings.client(&cluster, Kind::Offsets);
-        Ok(Box::new(LibrdkafkaOffsets::new(Box::new(client), values, group)?))
+    fn offset_store(&self, cluster: &ClusterConfig) -> Result<Box<dyn OffsetStore>, Error> {
+        let settings = Settings::of(cluster, Role::Consumer)?;
+        settings.clone().offsets(READER_GROUP).client(cluster, Kind::Offsets)?;
+        let cluster = cluster.clone();
+        Ok(Box::new(Stores::new(move |group| {
+            let settings = settings.clone().offsets(group);
+            let (cluster, values) = (cluster.clone(), settings.values.clone());
+            LibrdkafkaOffsets::new(Box::new(move || settings.client(&cluster, Kind::Offsets)), values, group)
+        })))
     }
 
     fn secrets(&self, cluster: &ClusterConfig) -> Option<u64> {
@@ -122,6 +126,7 @@ impl Clients for LibrdkafkaClients {
 }
 
 /// Settings by librdkafka's names, and the certificates with TLS.
+#[derive(Clone)]
 struct Settings {
     /// What the user gave, defaults for the rest, and what correctness depends on.
     values: BTreeMap<String, String>,

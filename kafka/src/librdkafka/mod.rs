@@ -29,7 +29,6 @@ mod topics;
 pub use admin::LibrdkafkaAdmin;
 pub use clients::LibrdkafkaClients;
 pub(crate) use errors::kind as error_kind;
-pub use offsets::LibrdkafkaOffsets;
 pub use sink::LibrdkafkaSink;
 pub use source::LibrdkafkaSource;
 

@@ -113,7 +113,53 @@ impl LibrdkafkaOffsets {
     }
 }
 
-impl OffsetStore for LibrdkafkaOffsets {
+/// One client for each group.
+pub(super) struct Stores<F>(F, BTreeMap<String, LibrdkafkaOffsets>);
+
+impl<F: Fn(&str) -> Result<LibrdkafkaOffsets, Error>> Stores<F> {
+    pub(super) fn new(make: F) -> Self {
+        Self(make, BTreeMap::new())
+    }
+
+    fn of(&mut self, group: &str) -> Result<&mut LibrdkafkaOffsets, Error> {
+        if !self.1.contains_key(group) {
+            self.1.insert(group.to_owned(), self.0(group)?);
+        }
+        Ok(self.1.get_mut(group).expect("it was inserted"))
+    }
+}
+
+impl<F: Fn(&str) -> Result<LibrdkafkaOffsets, Error> + Send> OffsetStore for Stores<F> {
+    fn read(&mut self, places: &[(&str, &TopicPartition)]) -> Vec<Result<Option<GroupOffset>, Error>> {
+        let read = |part: &[(&str, &TopicPartition)]| {
+            let partitions: Vec<_> = part.iter().map(|place| place.1.clone()).collect();
+            match self.of(part[0].0).and_then(|store| store.read(&partitions)) {
+                Ok(found) => found.into_iter().map(Ok).collect(),
+                Err(error) => vec![Err(error); part.len()],
+            }
+        };
+        places.chunk_by(|a, b| a.0 == b.0).flat_map(read).collect()
+    }
+
+    fn commit(&mut self, offsets: &[(&str, &TopicPartition, GroupOffset)]) -> Vec<Result<(), Error>> {
+        let commit = |part: &[(&str, &TopicPartition, GroupOffset)]| {
+            let offsets: Vec<_> = part.iter().map(|entry| (entry.1.clone(), entry.2.clone())).collect();
+            let results = self.of(part[0].0).and_then(|store| store.commit(&offsets));
+            results.unwrap_or_else(|error| vec![Err(error); part.len()])
+        };
+        offsets.chunk_by(|a, b| a.0 == b.0).flat_map(commit).collect()
+    }
+
+    fn read_all(&mut self, group: &str) -> Result<Vec<(TopicPartition, GroupOffset)>, Error> {
+        self.of(group)?.read_all()
+    }
+
+    fn renew(&mut self, group: &str, topic: &TopicName) -> Result<(), Error> {
+        self.of(group)?.renew(topic)
+    }
+}
+
+impl LibrdkafkaOffsets {
     fn read(&mut self, partitions: &[TopicPartition]) -> Result<Vec<Option<GroupOffset>>, Error> {
         if partitions.is_empty() {
             return Ok(Vec::new());

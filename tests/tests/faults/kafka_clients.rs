@@ -14,7 +14,7 @@ use common::config::ClusterConfig;
 use common::ids::{ClusterName, Partition, TopicName, TopicPartition};
 use common::offsets::{LeaderEpoch, NextOffset, Position};
 use kafka::client::Clients;
-use kafka::client::offsets::OffsetStore;
+use kafka::client::offsets::GroupStore;
 use kafka::client::record::{Header, Record, Slot};
 use kafka::client::sink::{Delivery, Sink, SinkBounds};
 use kafka::client::source::{Polled, Source, SourceBounds};
@@ -46,7 +46,7 @@ fn sink_with(bootstrap: &str, properties: &[(&str, &str)], bounds: SinkBounds) -
     LibrdkafkaClients.sink(&cluster(bootstrap, properties), bounds).expect("make a sink")
 }
 
-fn offsets(bootstrap: &str, group: &str) -> Box<dyn OffsetStore> {
+fn offsets(bootstrap: &str, group: &str) -> GroupStore {
     LibrdkafkaClients.offsets(&cluster(bootstrap, &[]), group).expect("make an offset store")
 }
 

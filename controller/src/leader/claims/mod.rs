@@ -32,7 +32,7 @@ use common::blocking::call;
 use common::config::ClusterConfig;
 use common::ids::{Epoch, RoutePartition};
 use common::offsets::Position;
-use kafka::client::offsets::OffsetStore;
+use kafka::client::offsets::GroupStore;
 use kafka::error::Error;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::info;
@@ -67,7 +67,7 @@ struct RouteClaims {
     context: Context,
     access: Arc<dyn ClusterAccess>,
     route: Incarnation,
-    store: OffRuntime<Box<dyn OffsetStore>>,
+    store: OffRuntime<GroupStore>,
     seen: BTreeMap<(RoutePartition, Epoch), Seen>,
     look_due: Instant,
 }
@@ -168,7 +168,7 @@ impl RouteClaims {
                 Some(store) => store,
                 None => access.offsets(&source, &group)?,
             };
-            let found = round.run(&mut *store);
+            let found = round.run(&mut store);
             Ok((store, found))
         });
         let (connected, found) = looked.await.expect("a request to a cluster does not panic")?;

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use common::identity::{Identity, Owner, StoredBy, StoredOffset};
 use common::ids::{Epoch, FleetId, Revision, RoutePartition, SessionId, TopicPartition};
 use common::offsets::Position;
-use kafka::client::offsets::{GroupOffset, OffsetStore};
+use kafka::client::offsets::{GroupOffset, GroupStore};
 use kafka::error::{Error, ErrorKind};
 
 use super::super::command_log::CommandLog;
@@ -68,7 +68,7 @@ impl Round {
     }
 
     /// Checks the stored offsets, and stores claims that are missing. Returns one result per claim, in the same order.
-    pub fn run(&self, store: &mut dyn OffsetStore) -> Result<Vec<Found>, Error> {
+    pub fn run(&self, store: &mut GroupStore) -> Result<Vec<Found>, Error> {
         let mut found = Vec::with_capacity(self.claims.len());
         for claims in self.claims.chunks(PARTITIONS_MAX) {
             self.claim(claims, store, &mut found)?;
@@ -76,7 +76,7 @@ impl Round {
         Ok(found)
     }
 
-    fn claim(&self, claims: &[Claim], store: &mut dyn OffsetStore, found: &mut Vec<Found>) -> Result<(), Error> {
+    fn claim(&self, claims: &[Claim], store: &mut GroupStore, found: &mut Vec<Found>) -> Result<(), Error> {
         let places: Vec<TopicPartition> = claims.iter().map(|claim| claim.partition.source()).collect();
         let stored = store.read(&places)?;
         let judged: Vec<Judged> =

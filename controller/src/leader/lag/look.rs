@@ -10,7 +10,7 @@ use common::lag::{Basis, Lag};
 use common::offsets::{NextOffset, StartPosition};
 use common::reason::{Reason, Side};
 use kafka::client::admin::{ClusterAdmin, OffsetQuery};
-use kafka::client::offsets::OffsetStore;
+use kafka::client::offsets::GroupStore;
 use kafka::error::{Error, ErrorKind};
 
 use super::super::topics::{ClusterAccess, NameMatcher};
@@ -23,7 +23,7 @@ const PARTITIONS_MAX: usize = 1_000;
 /// The clients for the source.
 pub(super) struct Clients {
     source: Arc<dyn ClusterAdmin>,
-    offsets: Box<dyn OffsetStore>,
+    offsets: GroupStore,
 }
 
 impl Clients {

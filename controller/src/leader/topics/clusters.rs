@@ -7,7 +7,7 @@ use common::config::ClusterConfig;
 use kafka::client::Clients;
 use kafka::client::admin::ClusterAdmin;
 use kafka::client::batches::BatchClient;
-use kafka::client::offsets::OffsetStore;
+use kafka::client::offsets::GroupStore;
 use kafka::client::source::SourceBounds;
 use kafka::error::Error;
 
@@ -18,7 +18,7 @@ pub trait ClusterAccess: Blocking + 'static {
     fn admin(&self, cluster: &ClusterConfig) -> Result<Arc<dyn ClusterAdmin>, Error>;
 
     /// The stored offsets of a group on a cluster.
-    fn offsets(&self, cluster: &ClusterConfig, group: &str) -> Result<Box<dyn OffsetStore>, Error>;
+    fn offsets(&self, cluster: &ClusterConfig, group: &str) -> Result<GroupStore, Error>;
 
     /// Reads batches of both clusters.
     fn batch_client(&self, source: &ClusterConfig, target: &ClusterConfig) -> Result<Box<dyn BatchClient>, Error>;
@@ -32,7 +32,7 @@ impl<C: Clients> ClusterAccess for C {
         Clients::admin(self, cluster)
     }
 
-    fn offsets(&self, cluster: &ClusterConfig, group: &str) -> Result<Box<dyn OffsetStore>, Error> {
+    fn offsets(&self, cluster: &ClusterConfig, group: &str) -> Result<GroupStore, Error> {
         Clients::offsets(self, cluster, group)
     }
 
@@ -44,7 +44,7 @@ impl<C: Clients> ClusterAccess for C {
 pub(crate) struct RouteClients {
     pub source: Arc<dyn ClusterAdmin>,
     pub target: Arc<dyn ClusterAdmin>,
-    pub offsets: Box<dyn OffsetStore>,
+    pub offsets: GroupStore,
 }
 
 impl RouteClients {

@@ -5,7 +5,7 @@ use common::config::ClusterConfig;
 use common::ids::{Partition, RouteName, TopicPartition};
 use common::offsets::NextOffset;
 use kafka::client::admin::{ClusterAdmin, OffsetQuery};
-use kafka::client::offsets::OffsetStore;
+use kafka::client::offsets::GroupStore;
 use kafka::error::Error;
 
 use super::ClusterAccess;
@@ -52,7 +52,7 @@ impl Question {
         }
         let mut positions = Vec::with_capacity(partitions.len());
         for partitions in partitions.chunks(PARTITIONS_MAX) {
-            positions.extend(read(partitions, source, &mut *offsets)?);
+            positions.extend(read(partitions, source, &mut offsets)?);
         }
         Ok(positions)
     }
@@ -61,7 +61,7 @@ impl Question {
 fn read(
     partitions: &[TopicPartition],
     source: &dyn ClusterAdmin,
-    offsets: &mut dyn OffsetStore,
+    offsets: &mut GroupStore,
 ) -> Result<Vec<Position>, Error> {
     let ask = |query| source.offsets(&partitions.iter().map(|place| (place.clone(), query)).collect::<Vec<_>>());
     let (stored, starts, ends) =

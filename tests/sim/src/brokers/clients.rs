@@ -85,9 +85,9 @@ impl Clients for View {
         Ok(Arc::new(ViewedAdmin { view: self.clone(), cluster: name, inner }))
     }
 
-    fn offsets(&self, cluster: &ClusterConfig, group: &str) -> Result<Box<dyn OffsetStore>, Error> {
-        let (name, inner) = (cluster.name.to_string(), self.clients.offsets(cluster, group)?);
-        Ok(Box::new(ViewedOffsets { view: self.clone(), cluster: name, group: group.to_owned(), inner }))
+    fn offset_store(&self, cluster: &ClusterConfig) -> Result<Box<dyn OffsetStore>, Error> {
+        let (name, inner) = (cluster.name.to_string(), self.clients.offset_store(cluster)?);
+        Ok(Box::new(ViewedOffsets { view: self.clone(), cluster: name, inner }))
     }
 
     fn secrets(&self, _: &ClusterConfig) -> Option<u64> {

@@ -1,8 +1,8 @@
-//! One process's access to a group's offsets. Reports each read and commit to the checks.
+//! One process's access to the offsets of groups. Reports each read and commit to the checks.
 
-use common::ids::TopicPartition;
+use common::ids::{TopicName, TopicPartition};
 use kafka::client::offsets::{GroupOffset, OffsetStore};
-use kafka::error::Error;
+use kafka::error::{Error, ErrorKind};
 use kafka::fake::CommitFault;
 
 use super::View;
@@ -13,7 +13,6 @@ use crate::world::lock;
 pub struct ViewedOffsets {
     pub(super) view: View,
     pub(super) cluster: String,
-    pub(super) group: String,
     pub(super) inner: Box<dyn OffsetStore>,
 }
 
@@ -38,51 +37,62 @@ impl ViewedOffsets {
 }
 
 impl OffsetStore for ViewedOffsets {
-    fn read(&mut self, partitions: &[TopicPartition]) -> Result<Vec<Option<GroupOffset>>, Error> {
-        self.view.reach(&self.cluster)?;
-        let offsets = self.inner.read(partitions)?;
-        let mut copies = lock(&self.view.brokers.copies);
-        for (partition, offset) in partitions.iter().zip(&offsets) {
-            copies.read(&self.view.process, partition, offset.as_ref());
+    fn read(&mut self, places: &[(&str, &TopicPartition)]) -> Vec<Result<Option<GroupOffset>, Error>> {
+        if let Err(error) = self.view.reach(&self.cluster) {
+            return vec![Err(error); places.len()];
         }
-        Ok(offsets)
+        let offsets = self.inner.read(places);
+        let mut copies = lock(&self.view.brokers.copies);
+        for ((_, partition), offset) in places.iter().zip(&offsets) {
+            if let Ok(offset) = offset {
+                copies.read(&self.view.process, partition, offset.as_ref());
+            }
+        }
+        offsets
     }
 
-    fn read_all(&mut self) -> Result<Vec<(TopicPartition, GroupOffset)>, Error> {
-        self.view.reach(&self.cluster)?;
-        self.inner.read_all()
-    }
-
-    fn commit(&mut self, offsets: &[(TopicPartition, GroupOffset)]) -> Result<Vec<Result<(), Error>>, Error> {
-        self.view.reach(&self.cluster)?;
+    fn commit(&mut self, offsets: &[(&str, &TopicPartition, GroupOffset)]) -> Vec<Result<(), Error>> {
+        if offsets.is_empty() {
+            return Vec::new();
+        }
+        if let Err(error) = self.view.reach(&self.cluster) {
+            return vec![Err(error); offsets.len()];
+        }
         let fault = self.fault();
         let source = &self.view.brokers.source;
         fault.into_iter().for_each(|fault| source.fail_commit(fault));
-        let stored = |(place, _): &(TopicPartition, GroupOffset)| {
-            source.group_offset(&self.group, place.topic.as_str(), place.partition.0)
+        let stored = |(group, place, _): &(&str, &TopicPartition, GroupOffset)| {
+            source.group_offset(group, place.topic.as_str(), place.partition.0)
         };
         let before: Vec<Option<GroupOffset>> = offsets.iter().map(stored).collect();
         let outcomes = self.inner.commit(offsets);
-        let is_known = outcomes.is_ok();
         let mut copies = lock(&self.view.brokers.copies);
-        for (index, (partition, offset)) in offsets.iter().enumerate() {
-            let is_stored = match (&outcomes, fault) {
-                (Ok(outcomes), _) => outcomes[index].is_ok(),
-                (Err(_), fault) => fault == Some(CommitFault::Unknown),
+        for (((group, partition, offset), before), outcome) in offsets.iter().zip(&before).zip(&outcomes) {
+            let is_stored = match outcome {
+                Ok(()) => true,
+                Err(error) => error.kind == ErrorKind::Unreachable && fault == Some(CommitFault::Unknown),
             };
-            if let Some(earlier) = before[index]
-                .as_ref()
-                .filter(|before| is_stored && rank(before).is_some() && rank(before) < rank(offset))
+            if let Some(earlier) =
+                before.as_ref().filter(|before| is_stored && rank(before).is_some() && rank(before) < rank(offset))
             {
-                self.view.brokers.stored_over(&self.group, partition, earlier);
+                self.view.brokers.stored_over(group, partition, earlier);
             }
-            if fault == Some(CommitFault::Late) && before[index].is_none() {
+            if fault == Some(CommitFault::Late) && before.is_none() {
                 copies.claims_late(partition);
             }
             if is_stored {
-                copies.stored(&self.view.process, partition, offset, before[index].as_ref(), is_known);
+                copies.stored(&self.view.process, partition, offset, before.as_ref(), outcome.is_ok());
             }
         }
         outcomes
+    }
+
+    fn read_all(&mut self, group: &str) -> Result<Vec<(TopicPartition, GroupOffset)>, Error> {
+        self.view.reach(&self.cluster)?;
+        self.inner.read_all(group)
+    }
+
+    fn renew(&mut self, group: &str, topic: &TopicName) -> Result<(), Error> {
+        self.inner.renew(group, topic)
     }
 }

@@ -6,6 +6,7 @@ use common::ids::{ClusterName, Epoch, FleetId, Partition, Revision, RouteName, R
 use common::offsets::StartPosition;
 use kafka::client::Clients;
 use kafka::client::admin::GroupMember;
+use kafka::client::offsets::OffsetStore;
 use kafka::client::record::Slot;
 use kafka::fake::{CommitFault, FakeClients, FakeCluster};
 
@@ -97,7 +98,7 @@ struct Interrupted<F> {
 }
 
 impl<F: FnOnce() + Send> OffsetStore for Interrupted<F> {
-    fn read(&mut self, partitions: &[TopicPartition]) -> Result<Vec<Option<GroupOffset>>, Error> {
+    fn read(&mut self, partitions: &[(&str, &TopicPartition)]) -> Vec<Result<Option<GroupOffset>, Error>> {
         let stored = self.offsets.read(partitions);
         if let Some(then) = self.then.take() {
             then();
@@ -105,12 +106,16 @@ impl<F: FnOnce() + Send> OffsetStore for Interrupted<F> {
         stored
     }
 
-    fn read_all(&mut self) -> Result<Vec<(TopicPartition, GroupOffset)>, Error> {
-        self.offsets.read_all()
+    fn commit(&mut self, offsets: &[(&str, &TopicPartition, GroupOffset)]) -> Vec<Result<(), Error>> {
+        self.offsets.commit(offsets)
     }
 
-    fn commit(&mut self, offsets: &[(TopicPartition, GroupOffset)]) -> Result<Vec<Result<(), Error>>, Error> {
-        self.offsets.commit(offsets)
+    fn read_all(&mut self, group: &str) -> Result<Vec<(TopicPartition, GroupOffset)>, Error> {
+        self.offsets.read_all(group)
+    }
+
+    fn renew(&mut self, group: &str, topic: &TopicName) -> Result<(), Error> {
+        self.offsets.renew(group, topic)
     }
 }
 
@@ -196,8 +201,8 @@ fn a_worker_that_was_suspended_before_a_commit_reads_the_stored_offset_again() {
                 source.set_group_offset("g", "t", 0, theirs);
             }
         };
-        let offsets = rig.clients.offsets(&older.route.source, "g").expect("known");
-        older.offsets = Box::new(Interrupted { offsets, then: Some(stand_still) });
+        let offsets = rig.clients.offset_store(&older.route.source).expect("known");
+        older.offsets = GroupStore::new(Box::new(Interrupted { offsets, then: Some(stand_still) }), "g");
         let verdict = rig.keep(&mut older, 1, 5);
         if somebody_claims {
             assert!(matches!(verdict, AskResult::Unanswered(_)), "{verdict:?}");
@@ -297,29 +302,14 @@ fn a_worker_that_reaches_neither_a_leader_nor_the_stored_offsets_stops_after_a_l
     assert_eq!(look(&mut keeper, 7), AskResult::Stored(NextOffset(0)));
 }
 
-/// An unreachable offset store.
-struct OutOfReach;
-
-impl OffsetStore for OutOfReach {
-    fn read(&mut self, _: &[TopicPartition]) -> Result<Vec<Option<GroupOffset>>, Error> {
-        Err(Error::new(ErrorKind::Unreachable, "cut off"))
-    }
-
-    fn read_all(&mut self) -> Result<Vec<(TopicPartition, GroupOffset)>, Error> {
-        Err(Error::new(ErrorKind::Unreachable, "cut off"))
-    }
-
-    fn commit(&mut self, _: &[(TopicPartition, GroupOffset)]) -> Result<Vec<Result<(), Error>>, Error> {
-        Err(Error::new(ErrorKind::Unreachable, "cut off"))
-    }
-}
-
 #[test]
 fn a_partition_with_an_unreadable_offset_stops_although_others_are_answered() {
     let rig = Rig::new();
     let mut keeper = rig.keeper(1);
     assert_eq!(rig.ask(&mut keeper, rig.question(1, StartPosition::Earliest, Ask::Claim)), claimed(0));
-    keeper.offsets = Box::new(OutOfReach);
+    let cut_off = Rig::new();
+    cut_off.source.set_unreachable(true);
+    keeper.offsets = cut_off.clients.offsets(&keeper.route.source, "g").expect("known");
     let ask = Ask::Keep { floor: Position::at(NextOffset(0)), store: true };
     let (keep, mut other) =
         (rig.question(1, StartPosition::Earliest, ask), rig.question(1, StartPosition::Earliest, ask));

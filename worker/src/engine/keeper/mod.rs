@@ -34,7 +34,7 @@ use common::offsets::{NextOffset, Position};
 use common::reason::{Reason, Side};
 use common::trail::Trail;
 use kafka::client::admin::ClusterAdmin;
-use kafka::client::offsets::{GroupOffset, OffsetStore};
+use kafka::client::offsets::{GroupOffset, GroupStore};
 use kafka::error::{Error, ErrorKind};
 use tokio::time::Instant;
 
@@ -63,7 +63,7 @@ pub struct Keeper {
     tether: Arc<Tether>,
     source: Arc<dyn ClusterAdmin>,
     target: Arc<dyn ClusterAdmin>,
-    offsets: Box<dyn OffsetStore>,
+    offsets: GroupStore,
     /// Since when the stored offset of a partition cannot be read.
     unreadable_since: BTreeMap<TopicPartition, Instant>,
     limits: BTreeMap<TopicName, (Instant, Limits)>,
@@ -104,7 +104,7 @@ impl Keeper {
         tether: Arc<Tether>,
         source: Arc<dyn ClusterAdmin>,
         target: Arc<dyn ClusterAdmin>,
-        offsets: Box<dyn OffsetStore>,
+        offsets: GroupStore,
     ) -> Self {
         let (unreadable_since, limits, source_batches, stored_at, plain_until) = Default::default();
         Self {
