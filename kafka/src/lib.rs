@@ -17,6 +17,10 @@ mod auth;
 pub mod batch;
 pub mod checkpoints;
 pub mod client;
+#[cfg(feature = "librdkafka")]
+pub mod clients;
+#[cfg(feature = "librdkafka")]
+mod code;
 pub mod engines;
 pub mod error;
 #[cfg(any(test, feature = "fake"))]
@@ -30,6 +34,8 @@ pub mod properties;
 #[cfg(feature = "librdkafka")]
 mod reach;
 pub mod same_cluster;
+#[cfg(feature = "librdkafka")]
+mod settings;
 #[cfg(feature = "librdkafka")]
 mod throttle;
 #[cfg(feature = "librdkafka")]

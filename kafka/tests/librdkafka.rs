@@ -16,8 +16,9 @@ use replisome_kafka::client::offsets::{GroupOffset, GroupStore};
 use replisome_kafka::client::record::{Record, Slot};
 use replisome_kafka::client::sink::{Delivery, Sink, SinkBounds};
 use replisome_kafka::client::source::{Polled, Source, SourceBounds};
+use replisome_kafka::clients::KafkaClients;
 use replisome_kafka::error::ErrorKind;
-use replisome_kafka::librdkafka::{LibrdkafkaClients, LibrdkafkaSink, LibrdkafkaSource};
+use replisome_kafka::librdkafka::{LibrdkafkaSink, LibrdkafkaSource};
 
 const DEADLINE: Duration = Duration::from_secs(30);
 
@@ -33,16 +34,16 @@ fn cluster(bootstrap: &str) -> ClusterConfig {
 }
 
 fn source(bootstrap: &str) -> LibrdkafkaSource {
-    LibrdkafkaClients.source(&cluster(bootstrap), SourceBounds { queued_bytes: 1 << 20 }).expect("make a source")
+    KafkaClients.source(&cluster(bootstrap), SourceBounds { queued_bytes: 1 << 20 }).expect("make a source")
 }
 
 fn sink(bootstrap: &str) -> LibrdkafkaSink {
     let bounds = SinkBounds { queued_bytes: 1 << 20, batch_bytes: 1 << 20 };
-    LibrdkafkaClients.sink(&cluster(bootstrap), bounds).expect("make a sink")
+    KafkaClients.sink(&cluster(bootstrap), bounds).expect("make a sink")
 }
 
 fn offsets(bootstrap: &str) -> GroupStore {
-    LibrdkafkaClients.offsets(&cluster(bootstrap), "group").expect("make an offset store")
+    KafkaClients.offsets(&cluster(bootstrap), "group").expect("make an offset store")
 }
 
 /// A cluster over TLS, with further properties.
@@ -202,10 +203,10 @@ fn a_property_that_no_client_can_be_made_with_is_an_error_of_each_kind_of_client
     for (properties, expected) in cases {
         let cluster = over_tls(properties);
         let errors = [
-            LibrdkafkaClients.source(&cluster, SourceBounds { queued_bytes: 1 << 20 }).err(),
-            LibrdkafkaClients.sink(&cluster, SinkBounds { queued_bytes: 1 << 20, batch_bytes: 1 << 20 }).err(),
-            LibrdkafkaClients.admin(&cluster).err(),
-            LibrdkafkaClients.offsets(&cluster, "group").err(),
+            KafkaClients.source(&cluster, SourceBounds { queued_bytes: 1 << 20 }).err(),
+            KafkaClients.sink(&cluster, SinkBounds { queued_bytes: 1 << 20, batch_bytes: 1 << 20 }).err(),
+            KafkaClients.admin(&cluster).err(),
+            KafkaClients.offsets(&cluster, "group").err(),
         ];
         for error in errors {
             let error = error.unwrap_or_else(|| panic!("{properties:?}: a client was made"));

@@ -12,8 +12,8 @@ use kafka::client::Clients;
 use kafka::client::batches::Fetched;
 use kafka::client::reader::Reader;
 use kafka::client::source::SourceBounds;
+use kafka::clients::KafkaClients;
 use kafka::error::{Error, ErrorKind};
-use kafka::librdkafka::LibrdkafkaClients;
 
 /// The size of an answer with batches.
 const READ_BYTES: usize = 4 << 20;
@@ -33,7 +33,7 @@ pub struct Throttled {
 impl Throttled {
     pub fn new(source: &ClusterConfig, target: &ClusterConfig, rate: Option<usize>) -> Result<Self, Error> {
         let reader = |cluster| {
-            let relay = LibrdkafkaClients.batch_client(cluster, cluster, SourceBounds { queued_bytes: READ_BYTES })?;
+            let relay = KafkaClients.batch_client(cluster, cluster, SourceBounds { queued_bytes: READ_BYTES })?;
             Ok::<_, Error>(Reader::new(Box::new(relay), READ_MAX))
         };
         Ok(Self { source: reader(source)?, target: reader(target)?, started: Instant::now(), rate })

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use ::controller::leader::LeaderConfig;
 use ::controller::node::{self, ControllerConfig};
-use kafka::librdkafka::LibrdkafkaClients;
+use kafka::clients::KafkaClients;
 use tls::Doors;
 use tokio_util::sync::CancellationToken;
 
@@ -53,5 +53,5 @@ async fn serve(file: ControllerFile, stop: CancellationToken) -> Result<(), Fail
     let (readiness, _until_the_end) = http::open(file.http_listen).await?;
     // The readiness first changes when the port and the data directory are open.
     systemd::started_on_change(&readiness);
-    node::run(config, Arc::new(LibrdkafkaClients), &readiness, stop).await.map_err(Failure::failed)
+    node::run(config, Arc::new(KafkaClients), &readiness, stop).await.map_err(Failure::failed)
 }

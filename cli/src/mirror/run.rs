@@ -10,7 +10,7 @@ use common::pace::report_interval;
 use common::plural::counted;
 use common::telemetry;
 use kafka::client::Clients;
-use kafka::librdkafka::LibrdkafkaClients;
+use kafka::clients::KafkaClients;
 use kafka::properties::bootstrap;
 use tokio::time::{Instant, MissedTickBehavior, interval};
 
@@ -67,7 +67,7 @@ async fn mirror(config: &MirrorConfig, args: &MirrorArgs) -> Result<(), Failure>
         http::serve("--http-listen", address, &readiness, served.clone()).await?;
     }
     systemd::started(&readiness);
-    let clients = Arc::new(LibrdkafkaClients);
+    let clients = Arc::new(KafkaClients);
     let found = tokio::select! {
         found = preflight::check(config, args, &clients) => found?,
         name = signals.next() => {
@@ -224,7 +224,7 @@ impl Mirror<'_> {
 /// Restarts the retention time of the offsets, which may count from the last use of the group by MirrorMaker 1.
 async fn renew_offsets(config: &MirrorConfig, topic: TopicName) {
     let (source, group) = (config.source.clone(), config.settings.group.clone());
-    let renew = move || LibrdkafkaClients.offsets(&source, &group)?.renew(&topic);
+    let renew = move || KafkaClients.offsets(&source, &group)?.renew(&topic);
     if let Ok(Err(error)) = tokio::task::spawn_blocking(renew).await {
         tracing::warn!(%error, "the group's offsets may expire early");
     }

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use ::worker::dial::Controllers;
 use ::worker::host::ThisHost;
 use ::worker::{RunError, WorkerConfig};
-use kafka::librdkafka::LibrdkafkaClients;
+use kafka::clients::KafkaClients;
 use tls::Secure;
 use tokio_util::sync::CancellationToken;
 
@@ -60,7 +60,7 @@ async fn serve(file: WorkerFile, stop: CancellationToken) -> Result<(), Failure>
         }
         None => Controllers::new(file.controllers),
     };
-    let (clients, host) = (Arc::new(LibrdkafkaClients), Arc::new(ThisHost));
+    let (clients, host) = (Arc::new(KafkaClients), Arc::new(ThisHost));
     ::worker::run(config, clients, host, dial, &readiness, stop).await.map_err(|error| match error {
         RunError::InUse(text) => Failure::conflict(text),
         error => Failure::failed(error),

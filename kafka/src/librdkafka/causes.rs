@@ -42,7 +42,7 @@ fn is_silence(code: Code) -> bool {
 
 /// Whether a report names a cause that connecting again does not remove.
 fn is_lasting(report: &Failure) -> bool {
-    report.code == Code::SSL || errors::kind(report.code) == ErrorKind::Authentication
+    report.code == Code::SSL || report.code.kind() == ErrorKind::Authentication
 }
 
 impl Causes {
@@ -99,7 +99,7 @@ impl Causes {
         let report = self.listen(client);
         match (seen, report) {
             (Some(seen), Some(report)) if seen.kind == ErrorKind::Protocol || !is_lasting(&report) => Some(seen),
-            (_, Some(report)) => Some(Error::new(errors::kind(report.code), errors::text(&report))),
+            (_, Some(report)) => Some(Error::new(report.code.kind(), errors::text(&report))),
             (seen, None) => seen,
         }
     }
@@ -117,8 +117,7 @@ impl Causes {
         while let Some(event) = client.poll(Duration::ZERO) {
             let Happened::Trouble(trouble) = event.happened() else { continue };
             let failure = trouble.failure;
-            let is_connection =
-                errors::kind(failure.code) == ErrorKind::Unreachable && failure.code != Code::ALL_BROKERS_DOWN;
+            let is_connection = failure.code.kind() == ErrorKind::Unreachable && failure.code != Code::ALL_BROKERS_DOWN;
             let is_better = report.as_ref().is_none_or(|(_, last)| !is_lasting(last));
             if is_lasting(&failure) || is_connection && is_better {
                 *report = Some((Instant::now(), failure));

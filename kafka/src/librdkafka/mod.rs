@@ -27,8 +27,7 @@ mod topic_defaults;
 mod topics;
 
 pub use admin::LibrdkafkaAdmin;
-pub use clients::LibrdkafkaClients;
-pub(crate) use errors::kind as error_kind;
+pub(crate) use clients::{admin, offset_store, sink, source};
 pub use sink::LibrdkafkaSink;
 pub use source::LibrdkafkaSource;
 

@@ -238,7 +238,7 @@ impl LibrdkafkaOffsets {
 
 /// Whether a commit's failure may be that of one partition.
 fn is_of_one_partition(failure: &Failure) -> bool {
-    match errors::kind(failure.code) {
+    match failure.code.kind() {
         ErrorKind::UnknownTopic | ErrorKind::TopicDenied => true,
         _ => failure.code == Code::OFFSET_METADATA_TOO_LARGE || failure.code == Code::INVALID_COMMIT_OFFSET_SIZE,
     }

@@ -41,7 +41,7 @@ impl Outage {
             return self.begin(error);
         }
         let is_known = self.logged.is_some_and(|(code, at)| code == failure.code && at.elapsed() < LOG_AGAIN_AFTER);
-        if errors::kind(failure.code) != ErrorKind::Unreachable && !is_known {
+        if failure.code.kind() != ErrorKind::Unreachable && !is_known {
             warn!(%cluster, error, "the cluster reports an error");
             self.logged = Some((failure.code, Instant::now()));
         } else {

@@ -108,7 +108,7 @@ impl LibrdkafkaSink {
         let fatal = if trouble.is_fatal { self.producer.client().fatal_error() } else { None };
         let failure = fatal.as_ref().unwrap_or(&trouble.failure);
         // The one request of a producer that needs a right on the cluster is InitProducerId.
-        let error = Error::new(errors::kind(failure.code), errors::text(failure)).needing("IdempotentWrite");
+        let error = Error::new(failure.code.kind(), errors::text(failure)).needing("IdempotentWrite");
         if trouble.is_fatal || error.kind == ErrorKind::ProducerFatal {
             warn!(%error, "a producer cannot go on");
             self.end(failure);
@@ -195,7 +195,7 @@ impl Sink for LibrdkafkaSink {
                             Ok(())
                         } else {
                             failed = failed.or(Some(report.code));
-                            Err(errors::kind(report.code))
+                            Err(report.code.kind())
                         };
                         self.outstanding -= 1;
                         self.queued_bytes -= record_bytes(report.payload_bytes);
@@ -297,14 +297,13 @@ mod tests {
     use rdkafka_sys::{RDKafkaApiKey, RDKafkaRespErr};
 
     use super::*;
-    use crate::client::Clients;
 
     #[test]
     fn a_large_record_fits_beside_small_ones_and_nothing_fits_beside_it() {
         let properties = [("bootstrap.servers", "127.0.0.1:1")].into_iter().collect();
         let cluster = ClusterConfig { name: ClusterName::new("nowhere").unwrap(), properties };
         let bounds = SinkBounds { queued_bytes: 1000, batch_bytes: 1000 };
-        let mut sink = clients::LibrdkafkaClients.sink(&cluster, bounds).unwrap();
+        let mut sink = clients::sink(&cluster, bounds).unwrap();
         sink.open(Slot(0), &TopicPartition::new(TopicName::new("t").unwrap(), Partition(0))).unwrap();
         let mut produce = |offset, bytes| {
             let value = Some(&[0; 5000][..bytes]);
@@ -323,7 +322,7 @@ mod tests {
         let properties = [("bootstrap.servers", brokers.bootstrap_servers())].into_iter().collect();
         let cluster = ClusterConfig { name: ClusterName::new("old").unwrap(), properties };
         let bounds = SinkBounds { queued_bytes: 1000, batch_bytes: 1000 };
-        let mut sink = clients::LibrdkafkaClients.sink(&cluster, bounds).unwrap();
+        let mut sink = clients::sink(&cluster, bounds).unwrap();
         let deadline = Instant::now() + Duration::from_secs(30);
         while sink.trouble().is_none_or(|trouble| !trouble.contains("grant IdempotentWrite on the cluster")) {
             assert!(Instant::now() < deadline, "{:?}", sink.trouble());

@@ -222,7 +222,7 @@ impl LibrdkafkaSource {
                 return None;
             }
             self.outage.report(failure);
-            return Some(Polled::Failed { slot: None, error: Error::new(errors::kind(failure.code), &failure.text) });
+            return Some(Polled::Failed { slot: None, error: Error::new(failure.code.kind(), &failure.text) });
         };
         let slot = self.slot_of_name(&place.topic, place.partition)?;
         let reading = self.slots[usize::from(slot.0)].as_mut().expect("a slot that is found by name is assigned");
@@ -281,7 +281,7 @@ impl LibrdkafkaSource {
         // A truncated log is reported as an unusable position too; only the text tells (`rd_kafka_offset_reset`).
         let is_truncated =
             failure.code == Code::LOG_TRUNCATION || failure.text.contains(&Code::LOG_TRUNCATION.to_string());
-        let kind = if is_truncated { ErrorKind::Truncated } else { errors::kind(failure.code) };
+        let kind = if is_truncated { ErrorKind::Truncated } else { failure.code.kind() };
         Some(Polled::Failed { slot: Some(slot), error: Error::new(kind, &failure.text) })
     }
 
@@ -440,14 +440,13 @@ mod tests {
     use common::ids::ClusterName;
 
     use super::*;
-    use crate::client::Clients;
     use crate::client::source::SourceBounds;
 
     /// Of a cluster that is not there, since this is about the client alone.
     fn source() -> LibrdkafkaSource {
         let properties = [("bootstrap.servers", "127.0.0.1:1")].into_iter().collect();
         let cluster = ClusterConfig { name: ClusterName::new("nowhere").unwrap(), properties };
-        clients::LibrdkafkaClients.source(&cluster, SourceBounds { queued_bytes: 1 << 20 }).unwrap()
+        clients::source(&cluster, SourceBounds { queued_bytes: 1 << 20 }).unwrap()
     }
 
     fn at(slot: u16, partition: u32, offset: i64) -> (Slot, TopicPartition, Position) {

@@ -544,7 +544,7 @@ fn whatever_is_accepted_makes_every_client() {
     for pairs in each.chain([all(|values| values.first()), all(|values| values.last())]).chain(fetched) {
         let pairs: Vec<_> = pairs.into_iter().filter(|(name, _)| *name != "debug").collect();
         let cluster = cluster(&[&[("bootstrap.servers", "127.0.0.1:1")], &pairs[..]].concat());
-        let clients = crate::librdkafka::LibrdkafkaClients;
+        let clients = crate::clients::KafkaClients;
         let outcomes = [
             clients.source(&cluster, SourceBounds { queued_bytes: 1 << 20 }).err(),
             clients.sink(&cluster, SinkBounds { queued_bytes: 1 << 20, batch_bytes: 1 << 20 }).err(),

@@ -24,8 +24,8 @@ use super::settings::{Address, FetchSettings};
 use super::{Opener, messages};
 use crate::batch::Stamped;
 use crate::client::batches::{Event, RequestId};
+use crate::code::Code;
 use crate::error::Error;
-use crate::ffi::code::Code;
 
 /// A request for writes gets no further batch once it has this size.
 const REQUEST_BYTES: usize = 4 << 20;

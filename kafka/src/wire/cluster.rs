@@ -35,9 +35,8 @@ use super::settings::Address;
 use super::{Opener, flow, messages};
 use crate::batch::Stamped;
 use crate::client::batches::{Event, FetchPosition, Fetched, RequestId, Written};
+use crate::code::Code;
 use crate::error::{Error, ErrorKind};
-use crate::ffi::code::Code;
-use crate::librdkafka::error_kind;
 
 /// A topic that is missing for so long does not exist. A new one needs time to become known to every broker.
 const MISSING_AFTER: Duration = Duration::from_secs(2);
@@ -384,7 +383,7 @@ impl Cluster {
             || self.unrouted_writes.iter().any(|write| has_failed(&write.partition));
         for (ticket, mut read) in std::mem::take(&mut self.unrouted_reads) {
             let code = missing.get(&read.partition).copied();
-            match code.map(error_kind) {
+            match code.map(Code::kind) {
                 Some(ErrorKind::UnknownTopic) => {
                     let since = *read.missing_since.get_or_insert(now);
                     if now.duration_since(since) >= MISSING_AFTER {

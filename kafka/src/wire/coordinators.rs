@@ -15,7 +15,6 @@ use super::messages::Versioned;
 use super::settings::{Address, Settings};
 use crate::error::{Error, ErrorKind};
 use crate::ffi::code::{Code, Failure};
-use crate::librdkafka::error_kind;
 
 /// The pause before a coordinator that starts is asked again.
 const PAUSE: Duration = Duration::from_millis(100);
@@ -257,7 +256,7 @@ fn is_moving(code: Code) -> bool {
 }
 
 pub(super) fn error(failure: Failure) -> Error {
-    Error::new(if is_moving(failure.code) { ErrorKind::Unreachable } else { error_kind(failure.code) }, failure.text)
+    Error::new(if is_moving(failure.code) { ErrorKind::Unreachable } else { failure.code.kind() }, failure.text)
 }
 
 fn late() -> Error {

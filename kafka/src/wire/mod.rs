@@ -33,7 +33,6 @@ mod quota;
 mod reads;
 mod reconnect;
 mod settings;
-pub(crate) mod tls;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;

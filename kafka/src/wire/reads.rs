@@ -19,9 +19,8 @@ use kafka_protocol::ResponseError;
 use super::fetch_answer::Part;
 use crate::batch::HEADER_BYTES;
 use crate::client::batches::{FetchPosition, Fetched, RequestId, only_empty_answers};
+use crate::code::Code;
 use crate::error::{Error, ErrorKind};
-use crate::ffi::code::{Code, Failure};
-use crate::librdkafka::error_kind;
 
 /// The least pause after an answer without a result. Under a quota, such answers come at once.
 const PAUSE_MIN: Duration = Duration::from_millis(100);
@@ -232,12 +231,12 @@ fn first_batch_bytes(batches: &Bytes) -> usize {
 /// Whether an error passes by itself, or with another leader.
 pub(super) fn passes(error_code: i16) -> bool {
     let is_retriable = ResponseError::try_from_code(error_code).is_some_and(|error| error.is_retriable());
-    let kind = error_kind(Code(error_code.into()));
+    let kind = Code(error_code.into()).kind();
     kind == ErrorKind::Unreachable || kind != ErrorKind::Corrupt && is_retriable
 }
 
 pub(super) fn refused(code: Code, partition: &TopicPartition) -> Error {
-    Error::new(error_kind(code), format_args!("{partition}: {}", Failure::of(code).text))
+    Error::new(code.kind(), format_args!("{partition}: {code}"))
 }
 
 #[cfg(test)]

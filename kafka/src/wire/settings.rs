@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::connection::SILENCE_MAX;
 use super::login::Login;
-use super::tls::Tls;
+use crate::auth::tls::Connector;
 use crate::error::Error;
 
 /// How long a broker may take to accept a connection, TLS and login included.
@@ -17,7 +17,7 @@ const DEFAULT_PORT: u16 = 9092;
 pub(super) struct Settings {
     pub bootstrap: Vec<Address>,
     pub client_id: String,
-    pub tls: Option<Tls>,
+    pub tls: Option<Connector>,
     pub login: Option<Login>,
     pub connect_timeout: Duration,
     /// The part of it for TLS and the first answer. The system accepts connections for a frozen broker, too.
@@ -65,7 +65,7 @@ impl Settings {
         Ok(Self {
             bootstrap: text("bootstrap.servers").unwrap_or_default().split(',').filter_map(Address::parse).collect(),
             client_id: text("client.id").unwrap_or("replisome").to_owned(),
-            tls: if protocol.ends_with("ssl") { Some(Tls::new(values)?) } else { None },
+            tls: if protocol.ends_with("ssl") { Some(Connector::new(values)?) } else { None },
             login: if protocol.starts_with("sasl") { Login::read(values) } else { None },
             connect_timeout: ms(CONNECT_TIMEOUT, CONNECT_MS),
             greeting_timeout: number(CONNECT_TIMEOUT).map_or(SILENCE_MAX, Duration::from_millis),

@@ -10,8 +10,8 @@ use common::offsets::NextOffset;
 use kafka::client::Clients;
 use kafka::client::admin::{ClusterAdmin, NewTopic, OffsetQuery, TopicDescription};
 use kafka::client::offsets::GroupOffset;
+use kafka::clients::KafkaClients;
 use kafka::error::ErrorKind;
-use kafka::librdkafka::LibrdkafkaClients;
 use rdkafka::consumer::{BaseConsumer, Consumer};
 use replisome_tests::admin::{Admin, client_config};
 use replisome_tests::child::Signal;
@@ -31,7 +31,7 @@ fn cluster() -> &'static KafkaCluster {
 fn connect(properties: &[(&str, &str)]) -> Arc<dyn ClusterAdmin> {
     let name = ClusterName::new("tested").expect("a name");
     let cluster = ClusterConfig { name, properties: properties.iter().copied().collect() };
-    LibrdkafkaClients.admin(&cluster).expect("make an administrator")
+    KafkaClients.admin(&cluster).expect("make an administrator")
 }
 
 fn admin() -> Arc<dyn ClusterAdmin> {
@@ -229,7 +229,7 @@ fn a_group_is_deleted_with_its_offsets() {
     let name = ClusterName::new("tested").expect("a name");
     let properties = [("bootstrap.servers", cluster().bootstrap())];
     let config = ClusterConfig { name, properties: properties.into_iter().collect() };
-    let mut offsets = LibrdkafkaClients.offsets(&config, "retired").expect("an offset store");
+    let mut offsets = KafkaClients.offsets(&config, "retired").expect("an offset store");
     let offset = GroupOffset { next_offset: NextOffset(7), leader_epoch: None, metadata: "m".to_owned() };
     wait::until_true("the offset is stored", MINUTE, || {
         let stored = offsets.commit(&[(place.clone(), offset.clone())]);

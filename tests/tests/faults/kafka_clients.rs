@@ -18,8 +18,9 @@ use kafka::client::offsets::GroupStore;
 use kafka::client::record::{Header, Record, Slot};
 use kafka::client::sink::{Delivery, Sink, SinkBounds};
 use kafka::client::source::{Polled, Source, SourceBounds};
+use kafka::clients::KafkaClients;
 use kafka::error::ErrorKind;
-use kafka::librdkafka::{LibrdkafkaClients, LibrdkafkaSink, LibrdkafkaSource};
+use kafka::librdkafka::{LibrdkafkaSink, LibrdkafkaSource};
 
 const MINUTE: Duration = Duration::from_secs(60);
 const MIB: usize = 1 << 20;
@@ -35,7 +36,7 @@ fn source(bootstrap: &str) -> LibrdkafkaSource {
 
 fn source_with(bootstrap: &str, properties: &[(&str, &str)], queued_bytes: usize) -> LibrdkafkaSource {
     let bounds = SourceBounds { queued_bytes };
-    LibrdkafkaClients.source(&cluster(bootstrap, properties), bounds).expect("make a source")
+    KafkaClients.source(&cluster(bootstrap, properties), bounds).expect("make a source")
 }
 
 fn sink(bootstrap: &str) -> LibrdkafkaSink {
@@ -43,11 +44,11 @@ fn sink(bootstrap: &str) -> LibrdkafkaSink {
 }
 
 fn sink_with(bootstrap: &str, properties: &[(&str, &str)], bounds: SinkBounds) -> LibrdkafkaSink {
-    LibrdkafkaClients.sink(&cluster(bootstrap, properties), bounds).expect("make a sink")
+    KafkaClients.sink(&cluster(bootstrap, properties), bounds).expect("make a sink")
 }
 
 fn offsets(bootstrap: &str, group: &str) -> GroupStore {
-    LibrdkafkaClients.offsets(&cluster(bootstrap, &[]), group).expect("make an offset store")
+    KafkaClients.offsets(&cluster(bootstrap, &[]), group).expect("make an offset store")
 }
 
 fn place(topic: &str, partition: u32) -> TopicPartition {

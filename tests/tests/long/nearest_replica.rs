@@ -8,7 +8,7 @@ use common::reason::Side;
 use kafka::client::Clients;
 use kafka::client::batches::{BatchClient, Event, FetchPosition, RequestId};
 use kafka::client::source::SourceBounds;
-use kafka::librdkafka::LibrdkafkaClients;
+use kafka::clients::KafkaClients;
 use replisome_tests::admin::Admin;
 use replisome_tests::child::Signal;
 use replisome_tests::kafka_cluster::{KafkaCluster, OF_TWO, Options};
@@ -32,7 +32,7 @@ fn the_replica_in_the_rack_is_read_and_the_leader_when_that_has_failed() {
     let properties = [("bootstrap.servers", first.bootstrap()), ("client.rack", "b")].into_iter().collect();
     let cluster = ClusterConfig { name: ClusterName::new("racks").expect("a name"), properties };
     let mut relay =
-        LibrdkafkaClients.batch_client(&cluster, &cluster, SourceBounds { queued_bytes: 1 << 20 }).expect("a relay");
+        KafkaClients.batch_client(&cluster, &cluster, SourceBounds { queued_bytes: 1 << 20 }).expect("a relay");
     let partition = TopicPartition::new(TopicName::new(&topic).expect("a topic"), Partition(0));
     let mut is_read = |ticket, seconds| {
         relay.fetch(

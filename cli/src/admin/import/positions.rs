@@ -12,8 +12,8 @@ use common::offsets::NextOffset;
 use common::reason::Side;
 use kafka::client::Clients;
 use kafka::client::admin::{ClusterAdmin, OffsetQuery};
+use kafka::clients::KafkaClients;
 use kafka::error::{Error, ErrorKind};
-use kafka::librdkafka::LibrdkafkaClients;
 use serde::Deserialize;
 use serde_json::Value;
 
@@ -50,7 +50,7 @@ pub fn take(
         ErrorKind::Config => Failure::usage(error),
         _ => Failure::failed(format!("{error}; to write only the file, add --no-offsets")),
     };
-    let at_target = LibrdkafkaClients.admin(target).map_err(failed)?;
+    let at_target = KafkaClients.admin(target).map_err(failed)?;
     if !at_target.group_members(&store.workers).map_err(failed)?.is_empty() {
         return Err(Failure::conflict(
             "MirrorMaker 2 still runs: stop it first, so that it stores its last positions, or add --no-offsets to write only \
@@ -63,7 +63,7 @@ pub fn take(
         let mut note = |key: &[u8], value: &[u8]| positions.note(key, value, &store.policy.source_alias);
         read(source, target, &*at_target, &topic, &mut note).map_err(failed)?;
     }
-    let at_source = LibrdkafkaClients.admin(source).map_err(failed)?;
+    let at_source = KafkaClients.admin(source).map_err(failed)?;
     let topics = at_source.topics().map_err(failed)?;
     let is_missing = |place: &TopicPartition| topics.get(&place.topic).is_none_or(|count| place.partition.0 >= *count);
     positions.not_at_source =

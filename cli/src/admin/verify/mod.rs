@@ -23,8 +23,8 @@ use jiff::Timestamp;
 use kafka::batch::{Batch, Marker, Provenance};
 use kafka::client::Clients;
 use kafka::client::admin::{ClusterAdmin, OffsetQuery};
+use kafka::clients::KafkaClients;
 use kafka::error::{Error, ErrorKind};
-use kafka::librdkafka::LibrdkafkaClients;
 use proto::v1::{Assignment, ListAssignmentsRequest, ListClustersRequest, ListRoutesRequest, ListTopicsRequest};
 use serde::Serialize;
 
@@ -222,7 +222,7 @@ impl VerifyCommand {
 
     fn compare(&self, plan: &Plan) -> Result<Report, Failure> {
         let on = |cluster: &ClusterConfig, error: Error| Failure::failed(format!("cluster {}: {error}", cluster.name));
-        let admin = |cluster: &ClusterConfig| LibrdkafkaClients.admin(cluster).map_err(|error| on(cluster, error));
+        let admin = |cluster: &ClusterConfig| KafkaClients.admin(cluster).map_err(|error| on(cluster, error));
         let admins = (admin(&plan.source)?, admin(&plan.target)?);
         let throttled = Throttled::new(&plan.source, &plan.target, self.rate);
         let mut throttled = throttled.map_err(|error| on(&plan.source, error))?;

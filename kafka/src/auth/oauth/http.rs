@@ -10,8 +10,8 @@ use hyper::{Request, Response, Uri};
 use hyper_util::rt::TokioIo;
 use tokio::net::TcpStream;
 
+use crate::auth::tls::Connector;
 use crate::error::{Error, ErrorKind};
-use crate::wire::tls::Tls;
 
 /// The maximum size of an answer.
 const ANSWER_BYTES_MAX: usize = 256 << 10;
@@ -33,7 +33,7 @@ pub async fn send(mut request: Request<Bytes>, trust: &BTreeMap<String, String>)
 
     let socket = TcpStream::connect((host, port)).await.map_err(failed)?;
     if is_tls {
-        exchange(Tls::new(trust)?.connect(host, socket).await?, request).await
+        exchange(Connector::new(trust)?.connect(host, socket).await?, request).await
     } else {
         exchange(socket, request).await
     }

@@ -8,6 +8,7 @@
 //! Owns: the supported formats, the choice of a key, the error texts.
 //! Never does: write files, show passwords or keys, check certificates of brokers (OpenSSL does).
 
+mod connector;
 mod jks;
 mod refusal;
 mod stores;
@@ -23,6 +24,7 @@ use common::file::{self, VALUE_MIB_MAX};
 use crate::properties::{Identity, Place, Source, Tls, Trust};
 use stores::Password;
 
+pub use connector::Connector;
 pub use refusal::{Parties, Refused, of_broker_certificate, of_own_certificate};
 
 /// Variables that replace OpenSSL's default trust store.

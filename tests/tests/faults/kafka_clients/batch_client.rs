@@ -31,7 +31,7 @@ impl Line {
     fn between(source: &str, target: &str) -> Self {
         let (source, target) = (cluster(source, &[]), cluster(target, &[]));
         let bounds = SourceBounds { queued_bytes: 16 * MIB };
-        Self { relay: LibrdkafkaClients.batch_client(&source, &target, bounds).expect("make a relay"), ticket: 0 }
+        Self { relay: KafkaClients.batch_client(&source, &target, bounds).expect("make a relay"), ticket: 0 }
     }
 
     fn answer(&mut self) -> Event {

@@ -80,7 +80,7 @@ fn more_offsets_than_fit_into_a_batch_of_the_coordinator_are_stored() {
     let outcomes = offsets(broker.bootstrap(), "clients-many-offsets").commit(&large(1)).unwrap();
     assert_eq!((outcomes, count(1)), (vec![Ok(()); 300], 300));
 
-    let admin = LibrdkafkaClients.admin(&cluster(broker.bootstrap(), &[])).unwrap();
+    let admin = KafkaClients.admin(&cluster(broker.bootstrap(), &[])).unwrap();
     let outcomes = admin.set_offsets_of_groups(&[("clients-many-offsets".to_owned(), large(2))]).unwrap();
     assert_eq!((outcomes, count(2)), (vec![Ok(())], 300));
 }

@@ -15,19 +15,19 @@ use tokio_openssl::SslStream;
 use crate::error::{Error, ErrorKind};
 
 /// Makes TLS connections.
-pub(crate) struct Tls {
+pub struct Connector {
     connector: SslConnector,
     checks_host: bool,
 }
 
-impl fmt::Debug for Tls {
+impl fmt::Debug for Connector {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Tls").field("checks_host", &self.checks_host).finish_non_exhaustive()
+        f.debug_struct("Connector").field("checks_host", &self.checks_host).finish_non_exhaustive()
     }
 }
 
-impl Tls {
-    pub(crate) fn new(values: &BTreeMap<String, String>) -> Result<Self, Error> {
+impl Connector {
+    pub fn new(values: &BTreeMap<String, String>) -> Result<Self, Error> {
         let checks_host = values.get("ssl.endpoint.identification.algorithm").is_none_or(|value| value != "none");
         match connector(values) {
             Ok(connector) => Ok(Self { connector, checks_host }),
@@ -36,7 +36,7 @@ impl Tls {
     }
 
     /// Encrypts a connection.
-    pub(crate) async fn connect(&self, host: &str, socket: TcpStream) -> Result<SslStream<TcpStream>, Error> {
+    pub async fn connect(&self, host: &str, socket: TcpStream) -> Result<SslStream<TcpStream>, Error> {
         let failed = |why: String| Error::new(ErrorKind::Protocol, format_args!("the TLS handshake failed: {why}"));
         let mut configuration = self.connector.configure().map_err(|error| failed(error.to_string()))?;
         configuration.set_verify_hostname(self.checks_host);

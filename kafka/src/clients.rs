@@ -1,0 +1,71 @@
+//! Creates the clients for real clusters.
+
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::sync::Arc;
+
+use common::blocking::Blocking;
+use common::config::ClusterConfig;
+use common::file::{self, VALUE_MIB_MAX};
+
+use crate::client::Clients;
+use crate::client::admin::ClusterAdmin;
+use crate::client::offsets::OffsetStore;
+use crate::client::sink::SinkBounds;
+use crate::client::source::SourceBounds;
+use crate::error::Error;
+use crate::librdkafka::{self, LibrdkafkaSink, LibrdkafkaSource};
+use crate::properties::{Role, client_config, has_references, named_files};
+use crate::settings::Settings;
+use crate::wire::WireBatchClient;
+
+/// The clients for real clusters.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct KafkaClients;
+
+impl Blocking for KafkaClients {}
+
+impl Clients for KafkaClients {
+    type Source = LibrdkafkaSource;
+    type Sink = LibrdkafkaSink;
+    type BatchClient = WireBatchClient;
+
+    fn source(&self, cluster: &ClusterConfig, bounds: SourceBounds) -> Result<LibrdkafkaSource, Error> {
+        librdkafka::source(cluster, bounds)
+    }
+
+    fn sink(&self, cluster: &ClusterConfig, bounds: SinkBounds) -> Result<LibrdkafkaSink, Error> {
+        librdkafka::sink(cluster, bounds)
+    }
+
+    fn batch_client(
+        &self,
+        source: &ClusterConfig,
+        target: &ClusterConfig,
+        bounds: SourceBounds,
+    ) -> Result<WireBatchClient, Error> {
+        let mut source = Settings::of(source, Role::Consumer)?;
+        let target = Settings::of(target, Role::Producer)?;
+        WireBatchClient::new(&source.fetching(bounds).values, &target.values)
+    }
+
+    fn admin(&self, cluster: &ClusterConfig) -> Result<Arc<dyn ClusterAdmin>, Error> {
+        librdkafka::admin(cluster)
+    }
+
+    fn offset_store(&self, cluster: &ClusterConfig) -> Result<Box<dyn OffsetStore>, Error> {
+        librdkafka::offset_store(cluster)
+    }
+
+    fn secrets(&self, cluster: &ClusterConfig) -> Option<u64> {
+        let files = named_files(&cluster.properties).ok()?;
+        if files.is_empty() && !has_references(&cluster.properties) {
+            return None;
+        }
+        let mut hasher = DefaultHasher::new();
+        client_config(cluster, Role::Consumer).ok()?.hash(&mut hasher);
+        for path in files {
+            file::read(path, VALUE_MIB_MAX).ok()?.hash(&mut hasher);
+        }
+        Some(hasher.finish())
+    }
+}

@@ -1,0 +1,95 @@
+//! The settings that all clients of a cluster share: the user's properties, certificates and defaults.
+
+use std::collections::BTreeMap;
+use std::io;
+
+use common::config::ClusterConfig;
+use common::file::{self, VALUE_MIB_MAX};
+
+use crate::auth::tls::{self, Parties};
+use crate::client::source::SourceBounds;
+use crate::error::{Error, ErrorKind};
+use crate::properties::{Role, client_config, client_tls};
+
+/// What is read at most by one Fetch request: half of what may be read ahead, within these bounds. A larger record comes alone.
+const FETCH_BYTES: (usize, usize) = (1 << 20, 48 << 20);
+
+/// The one file that librdkafka itself reads when it makes a client.
+pub const REVOKED: &str = "ssl.crl.location";
+
+/// What a Fetch request reads of one partition. Six partitions fill the request of a lane with the default memory, whether
+/// they have one lane or more. More of it would make quiet partitions wait longer for busy ones.
+const PARTITION_FETCH_BYTES: usize = 4 << 20;
+
+/// Settings by librdkafka's names, and the certificates with TLS.
+#[derive(Clone)]
+pub struct Settings {
+    /// What the user gave, defaults for the rest, and what correctness depends on.
+    pub values: BTreeMap<String, String>,
+    pub parties: Option<Parties>,
+}
+
+impl Settings {
+    pub fn of(cluster: &ClusterConfig, role: Role) -> Result<Self, Error> {
+        let mut settings = Self { values: client_config(cluster, role)?, parties: None };
+        // These files are read later, and the first by OpenSSL, which has no limit.
+        for (key, path) in
+            [REVOKED, "https.ca.location"].into_iter().filter_map(|key| settings.values.get_key_value(key))
+        {
+            if let Err(error) = file::read(path, VALUE_MIB_MAX)
+                && error.kind() == io::ErrorKind::FileTooLarge
+            {
+                return Err(Error::new(
+                    ErrorKind::Config,
+                    format!("cluster {}: property {key}={path}: {error}", cluster.name),
+                ));
+            }
+        }
+        if settings.values.get("security.protocol").is_some_and(|protocol| protocol.ends_with("ssl")) {
+            let wrong = |text| Error::new(ErrorKind::Config, format_args!("cluster {}: {text}", cluster.name));
+            let (config, parties) = tls::load(&client_tls(cluster)?).map_err(wrong)?;
+            settings.values.extend(config);
+            settings.parties = Some(parties);
+        }
+        settings.default("client.id", "replisome");
+        settings.reconnect_soon();
+        settings.default("socket.nagle.disable", true).default("log.connection.close", false);
+        // Hosted services end idle connections after four minutes or later. See also `ffi/sockets.rs`.
+        settings.default("socket.keepalive.enable", true).default("connections.max.idle.ms", 180_000);
+        settings.set("allow.auto.create.topics", false);
+        Ok(settings)
+    }
+
+    /// Sets what correctness depends on. `properties/table.rs` lets no user set it.
+    pub fn set(&mut self, name: &str, value: impl ToString) -> &mut Self {
+        self.values.insert(name.to_owned(), value.to_string());
+        self
+    }
+
+    /// Sets what the user did not.
+    pub fn default(&mut self, name: &str, value: impl ToString) -> &mut Self {
+        self.values.entry(name.to_owned()).or_insert_with(|| value.to_string());
+        self
+    }
+
+    pub fn number(&self, name: &str) -> Option<u64> {
+        self.values.get(name)?.parse().ok()
+    }
+
+    /// Finds a broker that comes back soon. The first pause must not be longer than the last one.
+    fn reconnect_soon(&mut self) {
+        let (first, last) = (self.number("reconnect.backoff.ms"), self.number("reconnect.backoff.max.ms"));
+        self.default("reconnect.backoff.ms", last.unwrap_or(u64::MAX).min(20));
+        self.default("reconnect.backoff.max.ms", first.unwrap_or(0).max(1_000));
+    }
+
+    /// Sizes Fetch requests for this memory.
+    pub fn fetching(&mut self, bounds: SourceBounds) -> &mut Self {
+        let fetch_bytes = (bounds.queued_bytes / 2).clamp(FETCH_BYTES.0, FETCH_BYTES.1);
+        // A client has one Fetch request under way for each broker. On a link with a long delay its size decides how much
+        // is read a second.
+        self.default("fetch.max.bytes", fetch_bytes);
+        self.default("max.partition.fetch.bytes", PARTITION_FETCH_BYTES.min(fetch_bytes));
+        self.default("fetch.wait.max.ms", 100)
+    }
+}
