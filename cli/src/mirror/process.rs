@@ -74,7 +74,7 @@ impl Process {
     /// The current state of the mirror.
     pub fn view(&self) -> View {
         let mut view = View { looked: self.handle.topics_ready(), now_ms: now_ms(), ..View::default() };
-        view.trouble = self.handle.troubles().into_values().next().map(|error| error.to_string());
+        view.trouble = self.handle.topic_errors().into_values().next().map(|error| error.to_string());
         let state = self.handle.state();
         for (partition, slot) in state.slots() {
             let reported = slot.life.owner().map(|owner| self.handle.reported(owner, partition));

@@ -16,10 +16,11 @@ use proto::v1;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
-use super::{Api, admin};
+use super::admin;
+use super::base::Api;
 use crate::leader::LeaderHandle;
-use crate::leader::off_runtime::OffRuntime;
-use crate::leader::topics::ClusterAccess;
+use crate::leader::clusters::ClusterAccess;
+use crate::leader::clusters::off_runtime::OffRuntime;
 
 /// The pause between two rounds of requests.
 const INTERVAL: Duration = Duration::from_secs(5);

@@ -11,10 +11,10 @@ use proto::v1;
 use super::admin::status::{self, Kind, Survey};
 use super::admin::{clusters, groups, tokens};
 use super::answers::Answers;
-use super::view::{Condition, Sum};
-use super::{Api, Leading};
-use crate::leader::groups::Looked;
-use crate::leader::incidents;
+use super::base::view::{Condition, Sum};
+use super::base::{Api, Leadership};
+use crate::leader::groups::SyncResult;
+use crate::leader::observed::incidents;
 use crate::metrics::*;
 
 /// The values of the label `state`.
@@ -34,7 +34,7 @@ pub struct Figures {
     lags: BTreeMap<(RouteName, TopicName), Lag>,
     waiting: BTreeSet<(RouteName, TopicName, &'static str)>,
     incidents: BTreeMap<incidents::Subject, u64>,
-    groups: Vec<(RouteName, Looked)>,
+    groups: Vec<(RouteName, SyncResult)>,
     reachable: BTreeMap<ClusterName, bool>,
     /// The clusters that routes use.
     throttled: BTreeMap<ClusterName, bool>,
@@ -43,7 +43,7 @@ pub struct Figures {
 
 impl Figures {
     /// Visits each partition of the table.
-    pub fn of(api: &Api, leading: &Leading, Answers { controllers, clusters: answered }: Answers) -> Self {
+    pub fn of(api: &Api, leading: &Leadership, Answers { controllers, clusters: answered }: Answers) -> Self {
         let Survey { page, problems, topics, throttled, unused } = status::survey(leading);
         let answer = |cluster: &ClusterName| answered.get(cluster).cloned();
         let errors: Option<Vec<_>> = unused.iter().map(|cluster| answer(&cluster.name)).collect();
@@ -124,7 +124,7 @@ impl Figures {
 
     fn write_groups(&self, scrape: &mut Scrape) {
         let mut all = Vec::new();
-        for (route, Looked { groups, begun, failure, .. }) in &self.groups {
+        for (route, SyncResult { groups, begun, failure, .. }) in &self.groups {
             let age = begun.map_or(f64::NAN, |begun| begun.elapsed().as_secs_f64());
             scrape.add(ROUTE_GROUPS_AGE, &[("route", route)], age);
             let states = groups.iter().map(|group| (route, &group.name, groups::state(group, failure.as_ref())));
@@ -185,12 +185,12 @@ mod tests {
             positions: Vec::new(),
             left_out: BTreeSet::new(),
         };
-        let read = Looked {
+        let read = SyncResult {
             groups: (0..=2 * GROUPS_MAX).map(group).collect(),
             begun: Some(Instant::now()),
-            ..Looked::default()
+            ..SyncResult::default()
         };
-        let groups = [("read", read), ("unread", Looked::default())];
+        let groups = [("read", read), ("unread", SyncResult::default())];
         let groups = groups.map(|(route, looked)| (RouteName::new(route).unwrap(), looked)).into();
         let mut scrape = Scrape::default();
         Figures { groups, ..Figures::default() }.write(&mut scrape);

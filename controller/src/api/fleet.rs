@@ -12,8 +12,8 @@ use tokio::sync::mpsc;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::{Request, Response, Status, Streaming};
 
-use super::errors::ApiError;
-use super::{Api, Leading};
+use super::base::errors::ApiError;
+use super::base::{Api, Leadership};
 
 /// The queue between the link and the connection. A longer one would only contain outdated messages.
 const DOWN_QUEUE_MAX: usize = 1;
@@ -60,7 +60,7 @@ impl Checked {
 }
 
 /// Serves one connection until the worker, the leader or the end of the leadership closes it.
-async fn serve(api: Api, leading: Leading, up: Checked, down: ToWorker) {
+async fn serve(api: Api, leading: Leadership, up: Checked, down: ToWorker) {
     let _noted = api.certificates.note(up.peer.as_ref());
     let over = leading.over.clone();
     let error = tokio::select! {
@@ -75,7 +75,7 @@ async fn serve(api: Api, leading: Leading, up: Checked, down: ToWorker) {
 }
 
 /// Passes messages in both directions. A pending message to the worker never delays a heartbeat from it.
-async fn pump(leading: &Leading, mut worker: Checked, down: &ToWorker) -> Result<(), ApiError> {
+async fn pump(leading: &Leadership, mut worker: Checked, down: &ToWorker) -> Result<(), ApiError> {
     let closed = |_| ApiError::NotLeading("the leader closed the connection".into());
     let mut link: LeaderLink = leading.dialer.dial().await.map_err(closed)?;
     let (mut inventory, mut parts) = (Parts::<v1::Inventory>::default(), Vec::new().into_iter());

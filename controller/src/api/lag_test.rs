@@ -5,7 +5,7 @@ use common::lag::{Basis, Lag};
 use common::offsets::StartPosition;
 use tokio::time::{sleep, timeout};
 
-use crate::api::view::Observed;
+use super::base::view::Observed;
 use crate::leader::fleet_test::{Fleet, GROUP, clusters, id, lead, route, settings, stored, topic};
 use crate::state::Command;
 

@@ -22,8 +22,8 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 
-use super::command_log::{CommandLog, LocalLog, ProposeError};
-use super::net::{Dialer, in_process};
+use super::base::command_log::{CommandLog, LocalLog, ProposeError};
+use super::base::net::{Dialer, in_process};
 use super::{Leader, LeaderConfig, LeaderHandle};
 use crate::state::{Command, Envelope, EventKind, Life, Outcome, State, TopicState};
 

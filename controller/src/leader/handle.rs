@@ -10,14 +10,15 @@ use common::lag::{Basis, Lag};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
-use super::command_log::ProposeError;
-use super::context::{Context, LeaderConfig, envelope};
-use super::groups::Looked;
-use super::incidents::Subject;
+use super::base::command_log::ProposeError;
+use super::base::config::LeaderConfig;
+use super::base::context::{Context, envelope};
+use super::base::table_work::TableWork;
+use super::groups::SyncResult;
 use super::lag;
-use super::sessions::board::Liveness;
-use super::table_work::TableWork;
-use super::throughput::Copied;
+use super::observed::incidents::Subject;
+use super::observed::registry::Liveness;
+use super::observed::throughput::Copied;
 use super::topics::notes::Notes;
 use crate::state::{Command, Envelope, Outcome, RequestId, State, Topic};
 
@@ -56,12 +57,12 @@ impl LeaderHandle {
 
     /// How alive each session looks.
     pub fn liveness(&self) -> BTreeMap<SessionId, Liveness> {
-        self.context.board.liveness(Instant::now())
+        self.context.registry.liveness(Instant::now())
     }
 
     /// The workers that lack an ability.
     pub fn workers_without(&self, ability: fn(Abilities) -> bool) -> Vec<WorkerId> {
-        let older = self.context.board.without(ability);
+        let older = self.context.registry.without(ability);
         let state = self.state();
         older.iter().filter_map(|session| Some(state.sessions().get(session)?.worker.clone())).collect()
     }
@@ -83,7 +84,7 @@ impl LeaderHandle {
 
     /// In which phase a partition is and how far, as its owner last reported of what it was granted.
     pub fn reported(&self, owner: (SessionId, Epoch), partition: &RoutePartition) -> (Option<Phase>, Option<Progress>) {
-        self.context.board.reported(owner, partition)
+        self.context.registry.reported(owner, partition)
     }
 
     /// How far behind a partition is of which its owner, if it has one, last reported `progress`; `is_heard` says whether that
@@ -91,8 +92,9 @@ impl LeaderHandle {
     pub fn lag(&self, partition: &RoutePartition, progress: Option<&Progress>, is_heard: bool) -> Lag {
         match progress.filter(|progress| progress.next_offset.is_some()) {
             Some(progress) if is_heard => progress.lag(),
-            told => {
-                let last_known = || told.map_or(Lag::UNKNOWN, |told| told.lag() + Lag::new(0, Basis::LastKnown));
+            reported => {
+                let last_known =
+                    || reported.map_or(Lag::UNKNOWN, |reported| reported.lag() + Lag::new(0, Basis::LastKnown));
                 self.context.lags.of(partition).unwrap_or_else(last_known)
             }
         }
@@ -107,7 +109,7 @@ impl LeaderHandle {
     /// the topics that succeeds puts all of them into the table.
     pub fn new_topics(&self, state: &State, route: &RouteName) -> (BTreeMap<TopicName, Lag>, Basis) {
         let is_surveyed = state.routes().get(route).is_none_or(|route| route.surveyed || route.leaving);
-        if is_surveyed && !self.context.troubles.all().contains_key(route) {
+        if is_surveyed && !self.context.topic_errors.all().contains_key(route) {
             return (BTreeMap::new(), Basis::Current);
         }
         let (mut topics, basis) = self.context.lags.all_beyond(route);
@@ -158,19 +160,19 @@ impl LeaderHandle {
     }
 
     /// The workers that ask to join and copy for another fleet, and for which.
-    pub fn strangers(&self) -> BTreeMap<WorkerId, FleetId> {
-        self.context.strangers.all(Instant::now())
+    pub fn foreign_workers(&self) -> BTreeMap<WorkerId, FleetId> {
+        self.context.foreign_workers.all(Instant::now())
     }
 
     /// The consumer groups whose offsets are kept at the target, by route.
-    pub fn groups(&self) -> BTreeMap<RouteName, Looked> {
+    pub fn groups(&self) -> BTreeMap<RouteName, SyncResult> {
         self.context.groups.all()
     }
 
     /// What fails at a route's clusters, for the routes where something does: the look at its topics, or, of a removed
     /// route, the deletion of its offsets. What was known goes on.
-    pub fn troubles(&self) -> BTreeMap<RouteName, kafka::error::Error> {
-        self.context.troubles.all()
+    pub fn topic_errors(&self) -> BTreeMap<RouteName, kafka::error::Error> {
+        self.context.topic_errors.all()
     }
 
     /// What the last look at each route's topics found for people to know.
@@ -184,13 +186,13 @@ impl LeaderHandle {
     }
 
     /// Why partitions of a route that lost their owner can't be claimed, for the routes where they can't.
-    pub fn claim_troubles(&self) -> BTreeMap<RouteName, kafka::error::Error> {
-        self.context.claim_troubles.all()
+    pub fn claim_errors(&self) -> BTreeMap<RouteName, kafka::error::Error> {
+        self.context.claim_errors.all()
     }
 
     /// Why the offsets of consumer groups cannot be kept at the target, for the routes where they cannot.
-    pub fn group_troubles(&self) -> BTreeMap<RouteName, kafka::error::Error> {
-        self.context.group_troubles.all()
+    pub fn group_errors(&self) -> BTreeMap<RouteName, kafka::error::Error> {
+        self.context.group_errors.all()
     }
 
     /// Takes everything back from a session and waits until nothing more can be written by it, or it is gone. Bound
@@ -222,11 +224,11 @@ impl LeaderHandle {
 
     /// Changes when a session comes, goes, or reports another inventory.
     pub fn inventories(&self) -> watch::Receiver<u64> {
-        self.context.board.changes()
+        self.context.registry.changes()
     }
 
     /// Changes when progress is reported.
     pub fn reports(&self) -> watch::Receiver<u64> {
-        self.context.board.reports()
+        self.context.registry.reports()
     }
 }

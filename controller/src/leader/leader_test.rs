@@ -167,8 +167,8 @@ async fn a_worker_that_starts_anew_again_and_again_is_a_death_and_a_join_and_sai
     fleet.until(|state| !state.sessions().contains_key(&SessionId::from_number(502))).await;
     assert_eq!(fleet.owned_by(&staying), 4);
     assert_eq!(fleet.handle.flapping(), [WorkerId::new("w1").unwrap()]);
-    let told = fleet.event_texts(EventKind::Session);
-    assert_eq!(told.iter().filter(|text| text.contains("more than 3 times")).count(), 1, "{told:?}");
+    let texts = fleet.event_texts(EventKind::Session);
+    assert_eq!(texts.iter().filter(|text| text.contains("more than 3 times")).count(), 1, "{texts:?}");
     let link = fleet.dialer.dial().await.unwrap();
     link.send(Up::Hello(hello(600))).await.unwrap();
     fleet.until(|state| state.sessions().contains_key(&SessionId::from_number(600))).await;
@@ -402,9 +402,9 @@ async fn a_worker_of_another_fleet_is_refused_and_reported() {
     let text = next_refusal(&mut link).await;
     assert!(text.contains("belong to fleet f, but worker w belongs to fleet theirs"), "{text}");
     assert_eq!(fleet.handle.state().sessions().len(), 0);
-    assert_eq!(fleet.handle.strangers(), BTreeMap::from([(WorkerId::new("w").unwrap(), theirs)]));
+    assert_eq!(fleet.handle.foreign_workers(), BTreeMap::from([(WorkerId::new("w").unwrap(), theirs)]));
     sleep(Duration::from_secs(31)).await;
-    assert!(fleet.handle.strangers().is_empty(), "it asks no more");
+    assert!(fleet.handle.foreign_workers().is_empty(), "it asks no more");
 }
 
 #[tokio::test(start_paused = true)]

@@ -26,45 +26,23 @@
 //! - Calls to Kafka and rounds over the whole table are made on blocking threads; a cluster that fails leaves the facts as
 //!   they are.
 
-mod changes;
+mod assignment;
+mod base;
 mod claims;
-pub mod command_log;
-mod context;
-mod each_route;
-mod entries;
+pub mod clusters;
 #[cfg(test)]
 pub(crate) mod fleet_test;
 pub mod groups;
 mod handle;
-pub mod incidents;
 mod lag;
 #[cfg(test)]
 mod leader_test;
-pub mod net;
-pub(crate) mod off_runtime;
-mod offsets;
-#[cfg(test)]
-mod offsets_test;
+pub mod observed;
 #[cfg(test)]
 mod operators_test;
-#[cfg(test)]
-mod pools_test;
-mod push;
-#[cfg(test)]
-mod rebalance_test;
-mod reconcile;
-mod releases;
-#[cfg(test)]
-mod releases_test;
-mod repeats;
 mod retire;
 mod sessions;
-mod table_work;
-mod tasks;
-pub mod throughput;
 pub mod topics;
-mod traffic;
-mod troubles;
 
 use std::sync::Arc;
 
@@ -73,17 +51,19 @@ use tokio::time::Instant;
 use tracing::info;
 
 use crate::state::Command;
+use assignment::{offsets, push, reconcile, traffic};
+use base::context::Context;
+use base::tasks::Tasks;
+use clusters::ClusterAccess;
 use command_log::{CommandLog, ProposeError};
-use context::Context;
 use net::Net;
-use tasks::Tasks;
-use topics::ClusterAccess;
 
-pub use context::LeaderConfig;
-pub use context::now_ms;
+pub use base::config::LeaderConfig;
+pub use base::context::now_ms;
+pub use base::tasks::End;
+pub use base::{command_log, net};
 pub use handle::{Asked, LeaderHandle};
-pub use sessions::board::Liveness;
-pub use tasks::End;
+pub use observed::registry::Liveness;
 
 /// A leadership.
 pub struct Leader {
@@ -104,7 +84,7 @@ impl Leader {
             let outcome = context.propose(Command::BeginLeadership).await?;
             info!(revision = %outcome.revision, "leadership begins");
         }
-        context.board.align(context.log.read().sessions().keys(), Instant::now() + config.lease);
+        context.registry.align(context.log.read().sessions().keys(), Instant::now() + config.lease);
         let mut tasks = Tasks::default();
         tasks.spawn(sessions::serve::accept(context.clone(), net));
         tasks.spawn(sessions::leases::watch(context.clone()));
@@ -117,7 +97,7 @@ impl Leader {
         tasks.spawn(push::run(context.clone()));
         tasks.spawn(traffic::run(context.clone()));
         tasks.spawn(offsets::run(context.clone()));
-        tasks.spawn(repeats::run(context.clone()));
+        tasks.spawn(sessions::worker_events::run(context.clone()));
         Ok(Self { tasks, context })
     }
 

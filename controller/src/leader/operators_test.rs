@@ -13,10 +13,10 @@ use kafka::error::{Error, ErrorKind};
 use kafka::fake::{FakeClients, FakeCluster};
 use tokio::time::{Instant, sleep, timeout};
 
-use super::command_log::LocalLog;
+use super::base::command_log::LocalLog;
+use super::base::net::in_process;
+use super::clusters::ClusterAccess;
 use super::fleet_test::{Fleet, GROUP, clusters, id, lead, route, settings, stored, topic};
-use super::net::in_process;
-use super::topics::ClusterAccess;
 use super::{Leader, LeaderConfig};
 use crate::state::{Cause, Command, EventKind, Life, TopicState};
 
@@ -156,7 +156,7 @@ async fn the_offsets_of_a_removed_route_are_deleted_as_soon_as_that_is_possible(
     propose(&fleet, Command::RemoveRoute { route: route(), keep_offsets: false }).await;
     fleet.until(|state| state.routes().is_empty()).await;
     sleep(Duration::from_secs(30)).await;
-    assert_eq!(fleet.handle.troubles()[&route()].kind, ErrorKind::GroupHasMembers);
+    assert_eq!(fleet.handle.topic_errors()[&route()].kind, ErrorKind::GroupHasMembers);
     assert!(fleet.handle.state().retired().contains_key(&route()));
     fleet.source.set_members(GROUP, vec![]);
     fleet.until(|state| state.retired().is_empty()).await;
@@ -169,7 +169,7 @@ async fn the_offsets_of_a_removed_route_are_deleted_as_soon_as_that_is_possible(
         }
     };
     timeout(Duration::from_secs(60), deleted).await.unwrap();
-    assert_eq!(fleet.handle.troubles().len(), 0);
+    assert_eq!(fleet.handle.topic_errors().len(), 0);
 }
 
 #[tokio::test(start_paused = true)]

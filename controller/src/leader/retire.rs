@@ -18,16 +18,16 @@ use kafka::error::Error;
 use tokio::time::sleep;
 use tracing::warn;
 
-use super::context::Context;
-use super::each_route::{Incarnation, each_route};
-use super::tasks::End;
-use super::topics::ClusterAccess;
+use super::base::context::Context;
+use super::base::each_route::{Incarnation, each_route};
+use super::base::tasks::End;
+use super::clusters::ClusterAccess;
 use crate::state::{Command, State};
 
 /// The pause after a failure. Only a new route with the same name waits for the deletion.
 const AFTER_FAILURE: Duration = Duration::from_secs(10);
 /// When a deleted group is checked again. A worker checks and stores offsets once a second.
-const LOOK_AGAIN: Duration = Duration::from_secs(3);
+const RECHECK_INTERVAL: Duration = Duration::from_secs(3);
 
 /// Handles each removed route.
 pub(crate) async fn run(context: Context, access: Arc<dyn ClusterAccess>) -> Option<End> {
@@ -41,7 +41,7 @@ async fn delete(context: Context, access: Arc<dyn ClusterAccess>, (route, incarn
     loop {
         let found = find(&context.log.read(), &route, incarnation);
         let Some((source, group)) = found else {
-            context.troubles.clear(&route);
+            context.topic_errors.clear(&route);
             return None;
         };
         match delete_group(&access, source.clone(), group.clone()).await {
@@ -50,11 +50,11 @@ async fn delete(context: Context, access: Arc<dyn ClusterAccess>, (route, incarn
                 if let Err(end) = context.propose_or_log(command).await {
                     return Some(end);
                 }
-                context.troubles.clear(&route);
+                context.topic_errors.clear(&route);
                 delete_late_offsets(&context, &access, &route, (source, group)).await;
             }
             Err(error) => {
-                context.troubles.note(&route, "deleting the offsets of a removed route", error);
+                context.topic_errors.note(&route, "deleting the offsets of a removed route", error);
                 sleep(AFTER_FAILURE).await;
             }
         }
@@ -69,7 +69,7 @@ async fn delete_late_offsets(
     (source, group): (ClusterConfig, String),
 ) {
     loop {
-        sleep(LOOK_AGAIN).await;
+        sleep(RECHECK_INTERVAL).await;
         let look = {
             let (clusters, source, group) = (access.clone(), source.clone(), group.clone());
             move || clusters.offsets(&source, &group)?.read_all()

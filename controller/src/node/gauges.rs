@@ -12,9 +12,9 @@ use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
 use crate::api::answers::{self, Answers};
+use crate::api::base::view::{Condition, NEVER_SEEN};
 use crate::api::figures::Figures;
-use crate::api::view::{Condition, NEVER_SEEN};
-use crate::api::{Api, Leading, Seat};
+use crate::api::{Api, CurrentLeader, Leadership};
 use crate::leader::{LeaderHandle, now_ms};
 use crate::metrics::{APPLIED, EPOCH, HAS_QUORUM, IS_LEADER, MOVES_HELD, PARTITIONS, REVISION, SESSIONS, TERM};
 use crate::raft::RaftNode;
@@ -31,38 +31,38 @@ const REST_MAX: Duration = Duration::from_secs(30);
 const SESSION_STATES: [&str; 3] = ["connected", "disconnected", "draining"];
 
 /// Publishes the gauges until it is cancelled.
-pub(super) async fn publish(raft: RaftNode, seat: Seat, api: Api) {
+pub(super) async fn publish(raft: RaftNode, current_leader: CurrentLeader, api: Api) {
     tokio::select! {
-        never = of_controller(&raft, &seat) => match never {},
-        never = of_leaderships(&seat, &api) => match never {},
+        never = of_controller(&raft, &current_leader) => match never {},
+        never = of_leaderships(&current_leader, &api) => match never {},
     }
 }
 
-async fn of_controller(raft: &RaftNode, seat: &Seat) -> Infallible {
-    let (log, standing) = (raft.log(), raft.standing());
+async fn of_controller(raft: &RaftNode, current_leader: &CurrentLeader) -> Infallible {
+    let (log, status) = (raft.log(), raft.status());
     loop {
         let (revision, epoch) = {
             let state = log.read();
             (state.revision().0, state.controller_epoch().0)
         };
-        let ((term, applied), handle) = (raft.position(), seat.leading().map(|leading| leading.handle));
+        let ((term, applied), handle) = (raft.position(), current_leader.leading().map(|leading| leading.handle));
         gauge!(TERM).set(term as f64);
         gauge!(APPLIED).set(applied as f64);
         gauge!(REVISION).set(revision as f64);
         gauge!(EPOCH).set(epoch as f64);
         gauge!(IS_LEADER).set(f64::from(handle.is_some()));
-        gauge!(HAS_QUORUM).set(f64::from(standing.borrow().has_quorum));
+        gauge!(HAS_QUORUM).set(f64::from(status.borrow().has_quorum));
         handle.as_ref().map(Sessions::of).unwrap_or_default().publish();
         drop(handle);
         sleep(INTERVAL).await;
     }
 }
 
-async fn of_leaderships(seat: &Seat, api: &Api) -> Infallible {
-    let mut seats = seat.changes();
+async fn of_leaderships(current_leader: &CurrentLeader, api: &Api) -> Infallible {
+    let mut leaders = current_leader.changes();
     loop {
         publish_partitions(|_| 0);
-        let leading = seats.borrow_and_update().clone();
+        let leading = leaders.borrow_and_update().clone();
         let lead = async {
             let Some(leading) = leading else { return pending().await };
             let answers = watch::Sender::default();
@@ -72,15 +72,15 @@ async fn of_leaderships(seat: &Seat, api: &Api) -> Infallible {
             }
         };
         tokio::select! {
-            // `seat` keeps the sender.
-            _ = seats.changed() => {}
+            // `current_leader` keeps the sender.
+            _ = leaders.changed() => {}
             never = lead => match never {},
         }
     }
 }
 
 /// Its series disappear when it is dropped.
-async fn of_fleet(api: &Api, leading: &Leading, answers: &watch::Sender<Answers>) -> Infallible {
+async fn of_fleet(api: &Api, leading: &Leadership, answers: &watch::Sender<Answers>) -> Infallible {
     let collector = Collector::default();
     loop {
         let (begun, api, of, answers) = (Instant::now(), api.clone(), leading.clone(), answers.borrow().clone());

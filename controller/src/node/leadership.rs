@@ -10,11 +10,11 @@ use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use crate::api::Seat;
+use crate::api::CurrentLeader;
+use crate::leader::clusters::ClusterAccess;
 use crate::leader::net::in_process;
-use crate::leader::topics::ClusterAccess;
 use crate::leader::{Leader, LeaderConfig};
-use crate::raft::{RaftNode, Standing};
+use crate::raft::{RaftNode, RaftStatus};
 
 /// The pause before a leadership that ended by itself is started again.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
@@ -22,39 +22,39 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 /// Runs the leader whenever possible, until `shutdown`. The seat is empty when this returns.
 pub async fn run(
     raft: &RaftNode,
-    seat: &Seat,
+    current_leader: &CurrentLeader,
     clusters: Arc<dyn ClusterAccess>,
     config: LeaderConfig,
     shutdown: CancellationToken,
 ) {
-    let mut standing = raft.standing();
-    while let Some(Some(term)) = shutdown.run_until_cancelled(next_term(&mut standing)).await {
+    let mut status = raft.status();
+    while let Some(Some(term)) = shutdown.run_until_cancelled(next_term(&mut status)).await {
         let over = async {
             tokio::select! {
                 () = shutdown.cancelled() => {}
-                () = end_of(term, &mut standing) => {}
+                () = end_of(term, &mut status) => {}
             }
         };
-        lead(term, raft, seat, clusters.clone(), config, over).await;
+        lead(term, raft, current_leader, clusters.clone(), config, over).await;
     }
 }
 
 /// Waits until this node leads and returns its term; `None` if the log is closed.
-async fn next_term(standing: &mut watch::Receiver<Standing>) -> Option<u64> {
-    standing.wait_for(|standing| standing.leads.is_some()).await.ok()?.leads
+async fn next_term(status: &mut watch::Receiver<RaftStatus>) -> Option<u64> {
+    status.wait_for(|status| status.leads.is_some()).await.ok()?.leads
 }
 
 /// Waits until this node no longer leads in `term`.
-async fn end_of(term: u64, standing: &mut watch::Receiver<Standing>) {
+async fn end_of(term: u64, status: &mut watch::Receiver<RaftStatus>) {
     // An error means that the log is closed, which also ends the term.
-    let _ = standing.wait_for(|standing| standing.leads != Some(term)).await;
+    let _ = status.wait_for(|status| status.leads != Some(term)).await;
 }
 
 /// Leads in one term, until it ends.
 async fn lead(
     term: u64,
     raft: &RaftNode,
-    seat: &Seat,
+    current_leader: &CurrentLeader,
     clusters: Arc<dyn ClusterAccess>,
     config: LeaderConfig,
     over: impl Future<Output = ()>,
@@ -72,13 +72,13 @@ async fn lead(
             return pause(over).await;
         }
     };
-    seat.take(term, leader.handle(), dialer);
+    current_leader.set(term, leader.handle(), dialer);
     info!(term, "the leadership started");
     let ended = tokio::select! {
         end = leader.ended() => Some(end),
         () = &mut over => None,
     };
-    seat.leave();
+    current_leader.clear();
     leader.stop().await;
     match ended {
         Some(end) => {

@@ -30,9 +30,9 @@ use tokio_stream::wrappers::ReceiverStream;
 use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
-use crate::api::{Api, Seat};
+use crate::api::{Api, CurrentLeader};
 use crate::leader::LeaderConfig;
-use crate::leader::topics::ClusterAccess;
+use crate::leader::clusters::ClusterAccess;
 use crate::raft::{OpenError, RaftNode, RaftSettings};
 
 pub use server::Incoming;
@@ -90,7 +90,7 @@ pub async fn run(
 pub struct Node<I> {
     incoming: I,
     raft: RaftNode,
-    seat: Seat,
+    current_leader: CurrentLeader,
     clusters: Arc<dyn ClusterAccess>,
     leader: LeaderConfig,
 }
@@ -116,12 +116,12 @@ impl Node<ReceiverStream<std::io::Result<Connection>>> {
 impl<I: Incoming> Node<I> {
     /// A controller that serves these connections.
     pub fn new(incoming: I, raft: RaftNode, clusters: Arc<dyn ClusterAccess>, leader: LeaderConfig) -> Self {
-        Self { incoming, raft, seat: Seat::default(), clusters, leader }
+        Self { incoming, raft, current_leader: CurrentLeader::default(), clusters, leader }
     }
 
     /// The seat of the leader on this node.
-    pub fn seat(&self) -> Seat {
-        self.seat.clone()
+    pub fn current_leader(&self) -> CurrentLeader {
+        self.current_leader.clone()
     }
 
     /// Runs the controller until `shutdown`.
@@ -130,9 +130,9 @@ impl<I: Incoming> Node<I> {
         readiness: &watch::Sender<Option<String>>,
         shutdown: CancellationToken,
     ) -> Result<(), RunError> {
-        let Self { incoming, raft, seat, clusters, leader } = self;
+        let Self { incoming, raft, current_leader, clusters, leader } = self;
         let (id, stop) = (raft.id(), CancellationToken::new());
-        let api = Api::new(id, raft.clone(), seat.clone(), clusters.clone());
+        let api = Api::new(id, raft.clone(), current_leader.clone(), clusters.clone());
         let (health, health_service) = tonic_health::server::health_reporter();
         let services = (raft.clone(), api.clone());
         let mut serving = tokio::spawn(server::serve(services, health_service, leader.lease, incoming, stop.clone()));
@@ -141,12 +141,12 @@ impl<I: Incoming> Node<I> {
             let (raft, stop) = (raft.clone(), stop.clone());
             async move { raft.run(stop).await }
         });
-        background.spawn(gauges::publish(raft.clone(), seat.clone(), api));
+        background.spawn(gauges::publish(raft.clone(), current_leader.clone(), api));
 
         let broken = |what: String| Err(RunError::Broken(what));
         let result = tokio::select! {
-            () = leadership::run(&raft, &seat, clusters, leader, shutdown) => Ok(()),
-            never = readiness::tell(&raft, &seat, readiness, &health) => match never {},
+            () = leadership::run(&raft, &current_leader, clusters, leader, shutdown) => Ok(()),
+            never = readiness::report(&raft, &current_leader, readiness, &health) => match never {},
             ended = &mut serving => match ended {
                 Ok(Err(error)) => broken(format!("its server stopped: {error}")),
                 Err(error) => broken(format!("its server stopped: {error}")),
@@ -161,7 +161,7 @@ impl<I: Incoming> Node<I> {
             },
         };
         readiness.send_replace(Some("it is stopping".to_owned()));
-        seat.leave();
+        current_leader.clear();
         stop.cancel();
         finish(serving).await;
         background.shutdown().await;

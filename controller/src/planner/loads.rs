@@ -21,7 +21,7 @@ use super::level::Level;
 use crate::state::Wish;
 
 /// The index of a session among those that accept partitions, ordered by age.
-type Seat = usize;
+type SessionIndex = usize;
 
 /// The index of a topic in the input.
 pub(super) type TopicNumber = usize;
@@ -32,7 +32,7 @@ pub(super) struct Loads<'a> {
     sessions: Vec<SessionId>,
     loads: Vec<Load<'a>>,
     /// For each topic, the session of each of its partitions.
-    of_topic: Vec<Vec<Seat>>,
+    of_topic: Vec<Vec<SessionIndex>>,
 }
 
 struct Load<'a> {
@@ -68,12 +68,12 @@ impl<'a> Loads<'a> {
         Self { sessions, loads, of_topic: vec![Vec::new(); topics] }
     }
 
-    fn seat(&self, session: SessionId) -> Option<Seat> {
+    fn index(&self, session: SessionId) -> Option<SessionIndex> {
         self.sessions.binary_search(&session).ok()
     }
 
     pub(super) fn takes_work(&self, session: SessionId) -> bool {
-        self.seat(session).is_some()
+        self.index(session).is_some()
     }
 
     /// The session to which a partition is pinned, if it accepts partitions.
@@ -84,30 +84,30 @@ impl<'a> Loads<'a> {
     /// Counts a partition that stays on its session. Returns false if the session accepts no partitions. Partitions
     /// that are pinned or could not be granted again are never released for balancing.
     pub(super) fn keep(&mut self, session: SessionId, topic: TopicNumber, candidate: &'a Candidate) -> bool {
-        let Some(seat) = self.seat(session) else { return false };
-        self.count(seat, topic, candidate);
+        let Some(index) = self.index(session) else { return false };
+        self.count(index, topic, candidate);
         if candidate.wish == Wish::Run && self.pinned(candidate).is_none() {
-            self.loads[seat].running.push((topic, candidate));
+            self.loads[index].running.push((topic, candidate));
         }
         true
     }
 
     /// Counts a partition that goes to a session regardless of its load.
     pub(super) fn give(&mut self, session: SessionId, topic: TopicNumber, candidate: &Candidate) {
-        let seat = self.seat(session).expect("takes work");
-        self.count(seat, topic, candidate);
+        let index = self.index(session).expect("takes work");
+        self.count(index, topic, candidate);
     }
 
-    fn count(&mut self, seat: Seat, topic: TopicNumber, candidate: &Candidate) {
-        let load = &mut self.loads[seat];
+    fn count(&mut self, index: SessionIndex, topic: TopicNumber, candidate: &Candidate) {
+        let load = &mut self.loads[index];
         load.count += 1;
-        load.pinned += usize::from(candidate.pin == Some(self.sessions[seat]));
-        self.of_topic[topic].push(seat);
+        load.pinned += usize::from(candidate.pin == Some(self.sessions[index]));
+        self.of_topic[topic].push(index);
     }
 
     /// Starts placing the remaining partitions, after all others are counted.
     pub(super) fn place(self) -> Placing<'a> {
-        let key = |(seat, load): (Seat, &Load<'_>)| (load.with_one_more(), Level::zero(), seat);
+        let key = |(index, load): (SessionIndex, &Load<'_>)| (load.with_one_more(), Level::zero(), index);
         let by_least = self.loads.iter().enumerate().map(key).collect();
         Placing { loads: self, by_least, topic: None }
     }
@@ -118,10 +118,10 @@ pub(super) struct Placing<'a> {
     loads: Loads<'a>,
     /// Ordered by the level with one more partition, then by the level within the current topic, then by age: the field
     /// order is the policy.
-    by_least: BTreeSet<(Level, Level, Seat)>,
+    by_least: BTreeSet<(Level, Level, SessionIndex)>,
     /// The current topic, and how many of its partitions each session has. All other sessions count as zero in the
     /// order.
-    topic: Option<(TopicNumber, BTreeMap<Seat, usize>)>,
+    topic: Option<(TopicNumber, BTreeMap<SessionIndex, usize>)>,
 }
 
 impl<'a> Placing<'a> {
@@ -130,46 +130,46 @@ impl<'a> Placing<'a> {
         if self.topic.as_ref().is_none_or(|(placed, _)| *placed != topic) {
             self.begin(topic);
         }
-        let (_, of_topic, seat) = self.by_least.pop_first()?;
-        let load = &mut self.loads.loads[seat];
+        let (_, of_topic, index) = self.by_least.pop_first()?;
+        let load = &mut self.loads.loads[index];
         load.count += 1;
-        self.by_least.insert((load.with_one_more(), load.level(of_topic.count + 1), seat));
-        self.topic.as_mut()?.1.insert(seat, of_topic.count + 1);
-        Some(self.loads.sessions[seat])
+        self.by_least.insert((load.with_one_more(), load.level(of_topic.count + 1), index));
+        self.topic.as_mut()?.1.insert(index, of_topic.count + 1);
+        Some(self.loads.sessions[index])
     }
 
     /// Adds the counts of a topic to the order, and removes those of the previous topic.
     fn begin(&mut self, topic: TopicNumber) {
         self.end_topic();
         let mut counts = BTreeMap::new();
-        for seat in &self.loads.of_topic[topic] {
-            *counts.entry(*seat).or_default() += 1;
+        for index in &self.loads.of_topic[topic] {
+            *counts.entry(*index).or_default() += 1;
         }
-        for (seat, count) in &counts {
-            self.reorder(*seat, 0, *count);
+        for (index, count) in &counts {
+            self.reorder(*index, 0, *count);
         }
         self.topic = Some((topic, counts));
     }
 
     fn end_topic(&mut self) {
         let Some((_, counts)) = self.topic.take() else { return };
-        for (seat, count) in counts {
-            self.reorder(seat, count, 0);
+        for (index, count) in counts {
+            self.reorder(index, count, 0);
         }
     }
 
-    fn reorder(&mut self, seat: Seat, before: usize, after: usize) {
-        let load = &self.loads.loads[seat];
-        self.by_least.remove(&(load.with_one_more(), load.level(before), seat));
-        self.by_least.insert((load.with_one_more(), load.level(after), seat));
+    fn reorder(&mut self, index: SessionIndex, before: usize, after: usize) {
+        let load = &self.loads.loads[index];
+        self.by_least.remove(&(load.with_one_more(), load.level(before), index));
+        self.by_least.insert((load.with_one_more(), load.level(after), index));
     }
 
     /// Starts moving partitions for balancing, after all others are placed.
     pub(super) fn shift(mut self) -> Shifting<'a> {
         self.end_topic();
         let Self { loads: Loads { sessions, loads, .. }, by_least, .. } = self;
-        let by_least = by_least.into_iter().map(|(level, _, seat)| (level, seat)).collect();
-        let by_most = loads.iter().enumerate().map(|(seat, load)| (load.now(), seat)).collect();
+        let by_least = by_least.into_iter().map(|(level, _, index)| (level, index)).collect();
+        let by_most = loads.iter().enumerate().map(|(index, load)| (load.now(), index)).collect();
         Shifting { sessions, loads, by_least, by_most, giving: BTreeMap::new() }
     }
 }
@@ -179,10 +179,10 @@ pub(super) struct Shifting<'a> {
     sessions: Vec<SessionId>,
     loads: Vec<Load<'a>>,
     /// Ordered by the level with one more partition, then by age.
-    by_least: BTreeSet<(Level, Seat)>,
+    by_least: BTreeSet<(Level, SessionIndex)>,
     /// Ordered by level. Excludes sessions that cannot release any partition.
-    by_most: BTreeSet<(Level, Seat)>,
-    giving: BTreeMap<Seat, Giving<'a>>,
+    by_most: BTreeSet<(Level, SessionIndex)>,
+    giving: BTreeMap<SessionIndex, Giving<'a>>,
 }
 
 /// The partitions that a session can release. Built when it first releases one.
@@ -250,14 +250,14 @@ impl<'a> Shifting<'a> {
         most > least
     }
 
-    fn set_count(&mut self, seat: Seat, change: isize) {
-        let load = &mut self.loads[seat];
-        self.by_least.remove(&(load.with_one_more(), seat));
-        let gives = self.by_most.remove(&(load.now(), seat));
+    fn set_count(&mut self, index: SessionIndex, change: isize) {
+        let load = &mut self.loads[index];
+        self.by_least.remove(&(load.with_one_more(), index));
+        let gives = self.by_most.remove(&(load.now(), index));
         load.count = load.count.checked_add_signed(change).expect("a load is never negative");
-        self.by_least.insert((load.with_one_more(), seat));
+        self.by_least.insert((load.with_one_more(), index));
         if gives {
-            self.by_most.insert((load.now(), seat));
+            self.by_most.insert((load.now(), index));
         }
     }
 }

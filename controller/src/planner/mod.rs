@@ -53,7 +53,7 @@ use crate::state::{Cause, Move, Step, Wish};
 pub use input::{Attendance, Candidate, Place, PlanInput, WAVE_MAX};
 use loads::{Loads, Placing, TopicNumber};
 pub use preview::{Shift, preview};
-pub use traffic::{Evening, Flow, Traffic, even_out};
+pub use traffic::{Flow, LoadPlan, Traffic, even_out};
 
 /// The next steps, and the partitions that must wait.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]

@@ -60,14 +60,14 @@ pub struct Flow {
 
 /// The result.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
-pub struct Evening {
+pub struct LoadPlan {
     pub exchanges: Vec<Exchange>,
     /// Whether a session will still exceed `ENDS_BELOW`.
     pub is_under_way: bool,
 }
 
 /// A session during the calculation.
-struct Hand {
+struct SessionLoad {
     id: SessionId,
     weight: Weight,
     /// The measured rate, and the rate after the exchanges so far.
@@ -82,12 +82,12 @@ struct Hand {
 type Free = (u64, usize);
 
 /// Decides which partitions to exchange.
-pub fn even_out(traffic: &Traffic) -> Evening {
+pub fn even_out(traffic: &Traffic) -> LoadPlan {
     let mut hands = hands(traffic);
     let share = Share::of(&hands);
     let begins = if traffic.is_under_way { ENDS_BELOW } else { BEGINS_ABOVE };
     if !hands.iter().any(|hand| share.is_exceeded(hand, begins)) {
-        return Evening::default();
+        return LoadPlan::default();
     }
     let (mut exchanges, mut budget) = (Vec::new(), traffic.budget);
     while let Some((from, to, gives, gets)) = next(&mut hands, share, budget) {
@@ -95,12 +95,12 @@ pub fn even_out(traffic: &Traffic) -> Evening {
         budget -= 1 + usize::from(gets.is_some());
     }
     let is_under_way = hands.iter().any(|hand| share.is_exceeded(hand, ENDS_BELOW));
-    Evening { exchanges, is_under_way }
+    LoadPlan { exchanges, is_under_way }
 }
 
-fn hands(traffic: &Traffic) -> Vec<Hand> {
-    let hand = |(&id, &weight)| (id, Hand { id, weight, seen: 0, rate: 0, count: 0, free: BTreeSet::new() });
-    let mut hands: BTreeMap<SessionId, Hand> = traffic.sessions.iter().map(hand).collect();
+fn hands(traffic: &Traffic) -> Vec<SessionLoad> {
+    let hand = |(&id, &weight)| (id, SessionLoad { id, weight, seen: 0, rate: 0, count: 0, free: BTreeSet::new() });
+    let mut hands: BTreeMap<SessionId, SessionLoad> = traffic.sessions.iter().map(hand).collect();
     for (place, flow) in traffic.flows.iter().enumerate() {
         let Some(hand) = hands.get_mut(&flow.session) else { continue };
         hand.rate += flow.rate;
@@ -121,25 +121,25 @@ struct Share {
 }
 
 impl Share {
-    fn of(hands: &[Hand]) -> Self {
+    fn of(hands: &[SessionLoad]) -> Self {
         let rate = hands.iter().map(|hand| u128::from(hand.rate)).sum();
         let weight = hands.iter().map(|hand| u128::from(hand.weight.number())).sum();
         Self { rate, weight }
     }
 
     /// Whether a session exceeds this percentage of its share, and also `EXCESS_MIN`.
-    fn is_exceeded(self, hand: &Hand, percent: u128) -> bool {
+    fn is_exceeded(self, hand: &SessionLoad, percent: u128) -> bool {
         let (own, weight) = (u128::from(hand.rate), u128::from(hand.weight.number()));
         let is_ahead = own * self.weight * 100 > self.rate * weight * percent;
         is_ahead && own * self.weight > (self.rate + u128::from(EXCESS_MIN) * self.weight) * weight
     }
 
-    fn is_reached(self, hand: &Hand) -> bool {
+    fn is_reached(self, hand: &SessionLoad) -> bool {
         u128::from(hand.rate) * self.weight >= self.rate * u128::from(hand.weight.number())
     }
 }
 
-impl Hand {
+impl SessionLoad {
     /// Orders by load, then by age.
     fn by_load(&self, other: &Self) -> Ordering {
         let load = |hand: &Self, weight: Weight| u128::from(hand.rate) * u128::from(weight.number());
@@ -148,11 +148,11 @@ impl Hand {
 }
 
 /// The indexes of both sessions, the partition to give, and the one to get in exchange.
-type Deal = (usize, usize, Free, Option<Free>);
+type Swap = (usize, usize, Free, Option<Free>);
 
 /// The first useful exchange. Starts with the busiest session as the giver and the least busy one as the receiver.
-fn next(hands: &mut [Hand], share: Share, budget: usize) -> Option<Deal> {
-    hands.sort_by(Hand::by_load);
+fn next(hands: &mut [SessionLoad], share: Share, budget: usize) -> Option<Swap> {
+    hands.sort_by(SessionLoad::by_load);
     let mut busy = (0..hands.len()).rev().take_while(|from| share.is_exceeded(&hands[*from], ENDS_BELOW));
     busy.find_map(|from| {
         let mut idle = (0..from).take_while(|to| !share.is_reached(&hands[*to]));
@@ -164,7 +164,7 @@ fn next(hands: &mut [Hand], share: Share, budget: usize) -> Option<Deal> {
 }
 
 /// The exchange that brings the loads of two sessions closest together.
-fn deal(from: &Hand, to: &Hand, budget: usize) -> Option<(Free, Option<Free>)> {
+fn deal(from: &SessionLoad, to: &SessionLoad, budget: usize) -> Option<(Free, Option<Free>)> {
     let (give, take) = (u128::from(from.weight.number()), u128::from(to.weight.number()));
     let ahead = (u128::from(from.rate) * take).checked_sub(u128::from(to.rate) * give)?;
     let wanted = u64::try_from(ahead / (give + take)).unwrap_or(u64::MAX);
@@ -192,20 +192,20 @@ fn deal(from: &Hand, to: &Hand, budget: usize) -> Option<(Free, Option<Free>)> {
 }
 
 /// At least half of the session's average partition. Smaller differences are noise and would cause endless moves.
-fn is_worth_it(from: &Hand, carried: u64) -> bool {
+fn is_worth_it(from: &SessionLoad, carried: u64) -> bool {
     carried > 0 && u128::from(carried) * 2 * from.count as u128 >= u128::from(from.rate)
 }
 
 /// Whether the greater of both loads falls by at least a quarter of the transferred rate. Otherwise the receiver would
 /// become about as busy as the giver is now.
-fn lowers(from: &Hand, to: &Hand, carried: u64) -> bool {
+fn lowers(from: &SessionLoad, to: &SessionLoad, carried: u64) -> bool {
     let (before, carried) = (u128::from(from.rate), u128::from(carried));
     let after = u128::from(to.rate) + carried;
     4 * after * u128::from(from.weight.number()) <= (4 * before - carried) * u128::from(to.weight.number())
 }
 
 /// Applies an exchange to the calculation. The exchanged partitions do not move again.
-fn exchange(flows: &[Flow], hands: &mut [Hand], (from, to, gives, gets): Deal) -> Exchange {
+fn exchange(flows: &[Flow], hands: &mut [SessionLoad], (from, to, gives, gets): Swap) -> Exchange {
     let given = |(_, place): Free| {
         let Flow { partition, epoch, .. } = &flows[place];
         Given { partition: partition.clone(), planned_on: *epoch }

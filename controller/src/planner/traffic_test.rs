@@ -55,7 +55,7 @@ fn given(exchange: &Exchange) -> impl Iterator<Item = (&Given, SessionId, Sessio
 }
 
 /// The input after the exchanges, with the budget used up.
-fn after(traffic: &Traffic, evening: &Evening) -> Traffic {
+fn after(traffic: &Traffic, evening: &LoadPlan) -> Traffic {
     let mut after = traffic.clone();
     after.is_under_way = evening.is_under_way;
     for exchange in &evening.exchanges {
@@ -148,7 +148,7 @@ proptest! {
         });
         let evening = even_out(&traffic);
         if !exceeds(BEGINS_ABOVE) {
-            prop_assert_eq!(evening, Evening::default());
+            prop_assert_eq!(evening, LoadPlan::default());
         } else if evening.is_under_way {
             prop_assert!(exceeds(ENDS_BELOW));
         }
@@ -206,10 +206,10 @@ fn many_small_partitions_are_balanced_in_several_rounds() {
 #[test]
 fn running_balancing_continues_below_the_start_threshold() {
     let hands: [(u32, &[u64]); 2] = [(1, &[7 * MIB, 7 * MIB]), (1, &[3 * MIB, 3 * MIB])];
-    assert_eq!(even_out(&traffic(&hands)), Evening::default());
+    assert_eq!(even_out(&traffic(&hands)), LoadPlan::default());
     let under_way = Traffic { is_under_way: true, ..traffic(&hands) };
     let evening = even_out(&under_way);
     assert_eq!((evening.exchanges.len(), evening.is_under_way), (1, false));
     let little: [(u32, &[u64]); 2] = [(1, &[MIB / 2, MIB / 2]), (1, &[0, 0])];
-    assert_eq!(even_out(&traffic(&little)), Evening::default(), "small differences start no balancing");
+    assert_eq!(even_out(&traffic(&little)), LoadPlan::default(), "small differences start no balancing");
 }

@@ -5,7 +5,7 @@ use proto::v1::RaftRequest;
 use super::Backup;
 use super::peers::append;
 use super::storage::checksum;
-use super::types::{Held, decode, decode_entry, encode_entry};
+use super::types::{StoredSnapshot, decode, decode_entry, encode_entry};
 use crate::state::State;
 use crate::state::stored::{NEWEST, OLDEST};
 
@@ -23,7 +23,7 @@ pub fn stored(bytes: &[u8]) {
             "the table changes when it is stored again"
         );
     }
-    let _ = (decode::<Held>(bytes), decode_entry(bytes).map(|entry| encode_entry(&entry)));
+    let _ = (decode::<StoredSnapshot>(bytes), decode_entry(bytes).map(|entry| encode_entry(&entry)));
     for format in [OLDEST, NEWEST] {
         let _ =
             append::decode(&RaftRequest { format: format.into(), payload: bytes.to_vec(), ..RaftRequest::default() });

@@ -11,7 +11,7 @@
 //!                                      state_machine ─> table (State, in memory) ─> storage/
 //! ```
 //!
-//! - `membership/` creates the fleet, adds and removes controllers, and determines the standing of this one.
+//! - `membership/` creates the fleet, adds and removes controllers, and determines the status of this one.
 //! - `backup/` writes the table to one file, and creates a data directory from it.
 //!
 //! # Invariants
@@ -29,25 +29,21 @@
 mod backup;
 #[cfg(feature = "fuzz")]
 pub mod fuzz;
-mod log_store;
+mod log;
 mod membership;
 mod node;
 #[cfg(test)]
 mod node_test;
 mod peers;
-mod proposer;
-mod settings;
-mod state_machine;
 mod storage;
-mod table;
 mod types;
 
 pub use backup::restore::restore;
 pub use backup::{Backup, BackupError, BackupOf};
-pub use membership::standing::{ControllerView, Standing};
+pub use membership::status::{ControllerView, RaftStatus};
 pub use membership::steps::{MemberStep, Refused};
 pub use node::RaftNode;
 pub use peers::service::PeerService;
-pub use settings::{OpenError, RaftSettings, RaftTuning};
 pub use storage::medium::{Medium, Pair, Pairs, Tree};
 pub use storage::repair::{Aside, Repaired, repair};
+pub use types::settings::{OpenError, RaftSettings, RaftTuning};

@@ -22,7 +22,7 @@ use tonic::transport::Server;
 use tonic::transport::server::TcpIncoming;
 
 use super::node::RaftNode;
-use super::settings::{RaftSettings, RaftTuning};
+use super::types::settings::{RaftSettings, RaftTuning};
 use super::types::{FORMAT, Vote};
 use crate::leader::command_log::ProposeError;
 use crate::state::{Command, Envelope, Outcome, Rejection, State};
@@ -106,11 +106,11 @@ impl Running {
     }
 
     pub fn leads(&self) -> bool {
-        self.node.standing().borrow().leads.is_some()
+        self.node.status().borrow().leads.is_some()
     }
 
     pub fn trouble(&self) -> String {
-        self.node.standing().borrow().trouble.clone().unwrap_or_default()
+        self.node.status().borrow().trouble.clone().unwrap_or_default()
     }
 
     pub fn table(&self) -> State {
@@ -185,8 +185,8 @@ async fn three_nodes_replicate_one_table_and_survive_their_leader() {
     let store = fs::read_to_string(fleet.dir(1).join("store")).unwrap().to_lowercase();
     assert!(store.contains(&format!("{name}\nsum ")), "{name} is not the end of the id in {store}");
     until("the follower knows the leader", || {
-        let standing = nodes[&follower].node.standing().borrow().clone();
-        standing.has_quorum && standing.leader == Some((first, fleet.members[&first].clone()))
+        let status = nodes[&follower].node.status().borrow().clone();
+        status.has_quorum && status.leader == Some((first, fleet.members[&first].clone()))
     })
     .await;
     let roles: Vec<_> =
@@ -252,7 +252,7 @@ async fn a_node_without_its_data_neither_votes_nor_creates_a_fleet() {
     let second = leader(&nodes).await;
     nodes[&second].propose(add_cluster(1)).await.unwrap();
     until("the wiped node knows", || nodes[&1].trouble().contains("Put the old directory back")).await;
-    assert!(!nodes[&1].node.standing().borrow().initialized);
+    assert!(!nodes[&1].node.status().borrow().initialized);
 
     // It gets and gives no votes, neither with its new store id nor with its old one.
     let new_store = nodes[&1].node.store().to_owned();
@@ -298,7 +298,7 @@ async fn a_fleet_waits_for_all_its_initial_members() {
     let fleet = Fleet::of(3);
     let mut nodes = BTreeMap::from([(1, fleet.start(1).await), (2, fleet.start(2).await)]);
     until("it names the missing member", || nodes[&1].trouble().contains(&format!("3 ({})", fleet.members[&3]))).await;
-    assert!(nodes.values().all(|node| !node.node.standing().borrow().initialized));
+    assert!(nodes.values().all(|node| !node.node.status().borrow().initialized));
     nodes.insert(3, fleet.start(3).await);
     leader(&nodes).await;
     until("it reports no trouble", || nodes[&1].trouble().is_empty()).await;
@@ -406,9 +406,9 @@ async fn a_stopped_node_leads_nothing_and_proposes_nothing() {
     let fleet = Fleet::of(1);
     let node = fleet.start(1).await;
     until("it leads", || node.leads()).await;
-    let (log, standing) = (node.node.log(), node.node.standing());
+    let (log, status) = (node.node.log(), node.node.status());
     node.kill().await;
-    assert_eq!(standing.borrow().leads, None);
+    assert_eq!(status.borrow().leads, None);
     let after = Arc::clone(&log).propose(envelope(add_cluster(0))).await;
     assert_eq!(after, Err(ProposeError::NotLeader));
 }

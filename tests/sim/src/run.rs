@@ -113,7 +113,7 @@ impl Run {
         self.workload.rate = 80;
         self.checks.moves.is_frozen = true;
         self.site.set_phase(Phase::Election);
-        let leads = |(name, it): (String, crate::site::Controller)| it.seat.leading().map(|_| name);
+        let leads = |(name, it): (String, crate::site::Controller)| it.current_leader.leading().map(|_| name);
         if let Some(leader) = self.site.running().into_iter().find_map(leads) {
             self.faults.kill(&mut self.sim, &leader);
         }

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
-use controller::api::Seat;
+use controller::api::CurrentLeader;
 use controller::raft::RaftNode;
 use tokio_util::sync::CancellationToken;
 
@@ -68,7 +68,7 @@ struct Seen {
 #[derive(Clone)]
 pub struct Controller {
     pub raft: RaftNode,
-    pub seat: Seat,
+    pub current_leader: CurrentLeader,
 }
 
 impl Site {

@@ -3,12 +3,12 @@
 use common::ids::{RouteName, RoutePartition, TopicName, WorkerId};
 use proto::{Malformed, v1};
 
-use super::super::errors::ApiError;
-use super::super::page::Page;
-use super::super::view::{Observed, Row};
-use super::super::{Api, parse};
 use super::pauses::Pauses;
 use super::routes;
+use crate::api::base::errors::ApiError;
+use crate::api::base::page::Page;
+use crate::api::base::view::{Observed, Row};
+use crate::api::base::{Api, parse};
 use crate::state::{Command, Slot, State};
 
 /// Gives one partition to another worker.

@@ -5,8 +5,8 @@ use tokio::task::spawn_blocking;
 use tokio_stream::Iter;
 use tonic::Status;
 
-use super::super::Api;
-use super::super::errors::ApiError;
+use crate::api::base::Api;
+use crate::api::base::errors::ApiError;
 
 /// The maximum size of one message.
 const PIECE_BYTES: usize = 1024 * 1024;

@@ -11,9 +11,9 @@ use kafka::error::{Error, ErrorKind};
 use kafka::properties;
 use proto::{Malformed, v1};
 
-use super::super::errors::ApiError;
-use super::super::probes::{BRIEFLY, PATIENCE};
-use super::super::{Api, parse};
+use crate::api::base::errors::ApiError;
+use crate::api::base::probes::{BRIEFLY, PATIENCE};
+use crate::api::base::{Api, parse};
 use crate::state::{Command, State};
 
 /// Names a cluster. One that does not answer is named all the same: brokers may come later.

@@ -6,8 +6,8 @@
 
 use proto::v1;
 
-use super::super::errors::ApiError;
-use super::super::{Api, Leading, parse};
+use crate::api::base::errors::ApiError;
+use crate::api::base::{Api, Leadership, parse};
 use crate::leader::Asked;
 use crate::raft::{ControllerView, MemberStep, Refused};
 use crate::state::{Command, EventKind, NewEvent};
@@ -15,7 +15,7 @@ use crate::state::{Command, EventKind, NewEvent};
 /// Lists the controllers. A removed controller knows only the members at the time of its removal, so it refers to a
 /// current member.
 pub async fn list(api: &Api, _: v1::ListControllersRequest) -> Result<v1::ListControllersReply, ApiError> {
-    if api.standing().referral.is_some() {
+    if api.raft_status().referral.is_some() {
         return Err(ApiError::NotLeading(api.why_not_leading()));
     }
     Ok(v1::ListControllersReply { controllers: all(api).await })
@@ -66,7 +66,7 @@ pub async fn remove(api: &Api, asked: v1::RemoveControllerRequest) -> Result<v1:
 
 async fn advance(
     api: &Api,
-    leading: &Leading,
+    leading: &Leadership,
     asked: Asked,
     wish: &str,
     step: MemberStep,

@@ -13,10 +13,10 @@ use kafka::engines::{Wanted, choose, obstacle};
 use kafka::error::{Error, ErrorKind};
 use proto::v1;
 
-use super::super::errors::ApiError;
-use super::super::probes::{BRIEFLY, PATIENCE};
-use super::super::{Api, parse};
 use super::{clusters, route_settings, routes};
+use crate::api::base::errors::ApiError;
+use crate::api::base::probes::{BRIEFLY, PATIENCE};
+use crate::api::base::{Api, parse};
 use crate::leader::topics::NameMatcher;
 use crate::state::stored::MESSAGES;
 

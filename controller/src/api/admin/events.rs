@@ -9,8 +9,8 @@ use tokio::time::sleep;
 use tokio_stream::wrappers::ReceiverStream;
 use tonic::Status;
 
-use super::super::errors::ApiError;
-use super::super::{Api, Leading, NO_TOKEN};
+use crate::api::base::errors::ApiError;
+use crate::api::base::{Api, Leadership, NO_TOKEN};
 use crate::state::{Change, Event, EventKind};
 
 /// The stream of events to one client.
@@ -33,7 +33,7 @@ pub async fn list(api: &Api, asked: v1::ListEventsRequest) -> Result<Stream, Api
 }
 
 /// Sends events to one client until all are sent, the client disconnects, or the leadership ends.
-async fn tell(api: Api, leading: Leading, asked: v1::ListEventsRequest, listener: Listener) {
+async fn tell(api: Api, leading: Leadership, asked: v1::ListEventsRequest, listener: Listener) {
     let mut revisions = leading.handle.revisions();
     let mut told = Revision(asked.after_revision);
     loop {
@@ -61,7 +61,11 @@ async fn tell(api: Api, leading: Leading, asked: v1::ListEventsRequest, listener
 }
 
 /// Sends all events after revision `told`. `told` advances only after all events were sent.
-async fn send(leading: &Leading, told: &mut Revision, listener: &Listener) -> Result<(), mpsc::error::SendError<()>> {
+async fn send(
+    leading: &Leadership,
+    told: &mut Revision,
+    listener: &Listener,
+) -> Result<(), mpsc::error::SendError<()>> {
     let (news, revision): (Vec<v1::Event>, Revision) = {
         let state = leading.handle.state();
         let news = state.events().into_iter().filter(|event| event.revision > *told).map(describe);

@@ -5,11 +5,11 @@ use common::plural::counted_with;
 use kafka::error::Error;
 use proto::v1;
 
-use super::super::errors::ApiError;
-use super::super::page::Page;
-use super::super::{Api, parse};
 use super::routes;
-use crate::leader::groups::{GroupState, GroupStatus, Looked, Position};
+use crate::api::base::errors::ApiError;
+use crate::api::base::page::Page;
+use crate::api::base::{Api, parse};
+use crate::leader::groups::{GroupState, GroupStatus, Position, SyncResult};
 use crate::state::State;
 
 pub async fn list(api: &Api, asked: v1::ListGroupsRequest) -> Result<v1::ListGroupsReply, ApiError> {
@@ -25,7 +25,7 @@ pub async fn list(api: &Api, asked: v1::ListGroupsRequest) -> Result<v1::ListGro
     let (mut all, mut reply) = (leading.handle.groups(), v1::ListGroupsReply::default());
     let mut page = Page::new(asked.skip, asked.limit);
     for route in keeping {
-        let Looked { groups, begun, unlisted, failure } = all.remove(&route).unwrap_or_default();
+        let SyncResult { groups, begun, unlisted, failure } = all.remove(&route).unwrap_or_default();
         let groups = groups.iter().filter(|group| asked.group.is_empty() || group.name == asked.group);
         let groups = groups.filter(|_| page.takes_next());
         reply.groups.extend(groups.map(|group| row(&route, group, failure.as_ref(), asked.without_offsets)));

@@ -29,7 +29,7 @@ use proto::v1;
 use tls::Peer;
 use tonic::{Request, Response, Status};
 
-use super::Api;
+use crate::api::base::Api;
 
 pub use route_settings::check_new_route;
 

@@ -14,12 +14,12 @@ use kafka::error::ErrorKind;
 use proto::v1;
 use proto::v1::Problem;
 
-use super::super::releases;
 use super::routes::Troubles;
-use crate::leader::incidents::{Kind, Subject};
+use crate::api::base::releases;
+use crate::leader::observed::incidents::{Kind, Subject};
 use crate::leader::topics::decide::choices;
 use crate::leader::topics::notes::Notes;
-use crate::raft::Standing;
+use crate::raft::RaftStatus;
 use crate::state::{Balance, Hold, Retired, State};
 
 /// A topic or partition that is not copied.
@@ -44,7 +44,7 @@ fn problem(what: impl Into<String>, remedy: impl Into<String>) -> Problem {
 }
 
 /// The problems of the controllers, as controller `node` sees them.
-pub fn of_controllers(controllers: &[v1::Controller], standing: &Standing, node: u64, is_led: bool) -> Vec<Problem> {
+pub fn of_controllers(controllers: &[v1::Controller], standing: &RaftStatus, node: u64, is_led: bool) -> Vec<Problem> {
     let mut problems = Vec::new();
     let all = controllers.iter().filter(|controller| controller.votes).count();
     let majority = all / 2 + 1;

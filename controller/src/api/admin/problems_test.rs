@@ -7,7 +7,7 @@ use common::reason::{Reason, Side};
 use proto::v1;
 
 use super::problems::{Standstill, of_controllers, of_holds, of_pools, of_releases, of_standstills, of_workers};
-use crate::raft::Standing;
+use crate::raft::RaftStatus;
 use crate::state::state_test::{done, fleet, id, session, step};
 use crate::state::{Command, Envelope, State, Step};
 
@@ -34,10 +34,10 @@ fn standstill(partition: Option<u32>, reason: Reason) -> Standstill {
 fn a_follower_names_the_leader_and_a_minority_says_how_many_are_needed() {
     let all = [controller(1, "follower"), controller(2, "unreachable"), controller(3, "unreachable")];
     let follows =
-        Standing { leader: Some((3, "host:3".into())), initialized: true, has_quorum: true, ..Standing::default() };
+        RaftStatus { leader: Some((3, "host:3".into())), initialized: true, has_quorum: true, ..RaftStatus::default() };
     let problems = of_controllers(&all, &follows, 1, false);
     assert!(problems[0].remedy.contains("--controllers host:3"), "{problems:?}");
-    let cut_off = Standing { has_quorum: false, ..follows.clone() };
+    let cut_off = RaftStatus { has_quorum: false, ..follows.clone() };
     let problems = of_controllers(&all, &cut_off, 1, false);
     assert!(problems[0].what.contains("no controller leads"), "{problems:?}");
     assert!(problems[0].remedy.contains("2 of the 3"), "{problems:?}");
@@ -50,7 +50,7 @@ fn a_follower_names_the_leader_and_a_minority_says_how_many_are_needed() {
 fn a_controller_that_warns_of_its_disk_is_named() {
     let warning = "its data directory has 3 MiB of room left".to_owned();
     let all = [v1::Controller { warning, ..controller(1, "leader") }];
-    let problems = of_controllers(&all, &Standing::default(), 1, true);
+    let problems = of_controllers(&all, &RaftStatus::default(), 1, true);
     assert_eq!(problems.len(), 1, "{problems:?}");
     assert_eq!(problems[0].what, "controller 1 at host:1: its data directory has 3 MiB of room left");
     assert!(problems[0].remedy.contains("a larger or faster disk"), "{problems:?}");
@@ -59,7 +59,7 @@ fn a_controller_that_warns_of_its_disk_is_named() {
 #[test]
 fn a_learner_counts_for_no_majority_and_an_even_number_is_told() {
     let all = [controller(1, "leader"), controller(2, "follower"), controller(3, "learner")];
-    let problems = of_controllers(&all, &Standing::default(), 1, true);
+    let problems = of_controllers(&all, &RaftStatus::default(), 1, true);
     assert_eq!(problems.len(), 2, "{problems:?}");
     assert!(problems[0].what.contains("controller 3 at host:3 is a learner"), "{problems:?}");
     assert!(problems[0].remedy.contains("controller add 3 --address host:3"), "{problems:?}");

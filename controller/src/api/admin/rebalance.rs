@@ -3,8 +3,8 @@
 use common::ids::SessionId;
 use proto::v1;
 
-use super::super::errors::ApiError;
-use super::super::{Api, Leading, parse};
+use crate::api::base::errors::ApiError;
+use crate::api::base::{Api, Leadership, parse};
 use crate::planner::{PlanInput, Shift, WAVE_MAX, preview};
 use crate::state::{Balance, Cause, Command, Run, State};
 
@@ -24,7 +24,7 @@ pub async fn plan(api: &Api, asked: v1::PlanRebalanceRequest) -> Result<v1::Plan
 pub async fn run(api: &Api, asked: v1::RunRebalanceRequest) -> Result<v1::ChangeReply, ApiError> {
     let (context, moves_max) = (parse::asked(asked.context)?, moves_max(asked.moves_max)?);
     let request = context.request;
-    let look = move |leading: &Leading| {
+    let look = move |leading: &Leadership| {
         let state = leading.handle.state();
         if state.change_of(request).is_some() {
             return None;

@@ -13,12 +13,12 @@ use kafka::client::admin::ClusterAdmin;
 use kafka::error::Error;
 use proto::v1::{self, CheckOutcome, RouteCheck};
 
-use super::super::errors::ApiError;
-use super::super::probes::PATIENCE;
-use super::super::{Api, parse};
 use super::{clusters, routes};
+use crate::api::base::errors::ApiError;
+use crate::api::base::probes::PATIENCE;
+use crate::api::base::{Api, parse};
 use crate::leader::topics::permissions::{Names, is_for_fleet};
-use crate::leader::topics::selection::{Found, describe};
+use crate::leader::topics::selection::{Described, describe};
 use crate::leader::topics::way_back::originals;
 use crate::state::State;
 
@@ -114,7 +114,7 @@ async fn identity(
 }
 
 /// The known topics that are missing or have another id.
-fn replaced(known: &BTreeMap<TopicName, TopicId>, found: BTreeMap<TopicName, Found>) -> Result<Vec<String>, Error> {
+fn replaced(known: &BTreeMap<TopicName, TopicId>, found: BTreeMap<TopicName, Described>) -> Result<Vec<String>, Error> {
     let mut findings = Vec::new();
     for (topic, found) in found {
         match found? {

@@ -3,11 +3,11 @@
 use common::ids::RouteName;
 use proto::v1::{self, CheckOutcome, RouteCheck};
 
-use super::super::errors::ApiError;
-use super::super::probes::PATIENCE;
-use super::super::{Api, parse};
 use super::route_check::{Access, compare};
 use super::routes;
+use crate::api::base::errors::ApiError;
+use crate::api::base::probes::PATIENCE;
+use crate::api::base::{Api, parse};
 use crate::leader::now_ms;
 use crate::leader::topics::preview::{Change, Preview};
 use crate::state::{Command, Envelope, State};

@@ -5,8 +5,8 @@ use std::time::Duration;
 use common::ids::RouteName;
 use proto::v1;
 
-use super::super::errors::ApiError;
-use super::super::{Api, parse};
+use crate::api::base::errors::ApiError;
+use crate::api::base::{Api, parse};
 use crate::leader::topics::positions::{Position, Question};
 
 /// Longer than for other questions, because a route can have many partitions. Shorter than the default timeout of commands.

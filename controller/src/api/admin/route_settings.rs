@@ -9,9 +9,9 @@ use common::{command, shell};
 use kafka::engines::Wanted;
 use proto::{Malformed, v1};
 
-use super::super::errors::ApiError;
-use super::super::parse;
 use super::engines;
+use crate::api::base::errors::ApiError;
+use crate::api::base::parse;
 use crate::leader::topics::NameMatcher;
 
 /// How often offsets are stored.

@@ -11,10 +11,10 @@ use kafka::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka::error::Error;
 use tokio::time::{Instant, sleep};
 
-use super::super::Api;
-use super::super::errors::ApiError;
-use super::super::probes::PATIENCE;
 use super::{clusters, routes};
+use crate::api::base::Api;
+use crate::api::base::errors::ApiError;
+use crate::api::base::probes::PATIENCE;
 use crate::leader::topics::selection::describe;
 use crate::leader::topics::way_back::originals;
 

@@ -8,14 +8,14 @@ use common::plural::counted_with;
 use kafka::error::Error;
 use proto::v1;
 
-use super::super::errors::ApiError;
-use super::super::view::{Observed, Sum};
-use super::super::{Api, parse};
 use super::engines::{self, Written};
 use super::pauses::Pauses;
 use super::route_settings::{self, matcher};
 use super::same_cluster::{self, Comparison};
 use super::{clusters, route_start};
+use crate::api::base::errors::ApiError;
+use crate::api::base::view::{Observed, Sum};
+use crate::api::base::{Api, parse};
 use crate::leader::topics::loops::{ASKED_FOR, Flow, Flows, Place};
 use crate::state::{Command, Route, State, Topic};
 
@@ -342,7 +342,7 @@ pub fn check_resumed<'a>(
 pub async fn list(api: &Api, asked: v1::ListRoutesRequest) -> Result<v1::ListRoutesReply, ApiError> {
     let only: Option<RouteName> = parse::filter(&asked.name)?;
     let listed = api.look(move |leading| {
-        let (observed, troubles) = (Observed::of(&leading.handle), leading.handle.troubles());
+        let (observed, troubles) = (Observed::of(&leading.handle), leading.handle.topic_errors());
         let state = leading.handle.state();
         if let Some(only) = &only {
             find(&state, only)?;

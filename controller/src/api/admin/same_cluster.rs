@@ -6,7 +6,7 @@ use kafka::error::Error;
 use kafka::properties::bootstrap;
 use kafka::same_cluster::Picture;
 
-use super::super::probes::{PATIENCE, Probes};
+use crate::api::base::probes::{PATIENCE, Probes};
 
 /// What the clusters say of themselves, compared.
 pub enum Comparison {

@@ -9,11 +9,11 @@ use kafka::error::Error;
 use proto::v1;
 use tls::Role;
 
-use super::super::view::{Condition, NEVER_SEEN, Observed, Sum};
-use super::super::{Api, Caller, Leading};
 use super::problems::{self, Standstill};
 use super::quotas::Quotas;
 use super::{clusters, controllers, rebalance, routes, workers};
+use crate::api::base::view::{Condition, NEVER_SEEN, Observed, Sum};
+use crate::api::base::{Api, Caller, Leadership};
 use crate::state::Wish;
 
 /// What the leader knows without a request. The page, the metrics and the history are made from it.
@@ -78,7 +78,8 @@ pub fn all_problems(
     controllers: &[v1::Controller],
     misconfigured: Vec<Error>,
 ) -> Problems {
-    problems.insert(0, (Kind::Controllers, problems::of_controllers(controllers, &api.standing(), api.node, page.led)));
+    problems
+        .insert(0, (Kind::Controllers, problems::of_controllers(controllers, &api.raft_status(), api.node, page.led)));
     problems.extend([
         (Kind::Clusters, problems::of_clusters(misconfigured).collect()),
         (Kind::Versions, problems::of_old_versions(controllers, &page.workers)),
@@ -88,8 +89,8 @@ pub fn all_problems(
 }
 
 /// Visits each partition of the table.
-pub fn survey(leading: &Leading) -> Survey {
-    let (observed, troubles) = (Observed::of(&leading.handle), leading.handle.troubles());
+pub fn survey(leading: &Leadership) -> Survey {
+    let (observed, troubles) = (Observed::of(&leading.handle), leading.handle.topic_errors());
     let state = leading.handle.state();
     let mut unassigned = BTreeMap::<PoolName, u32>::new();
     let notes = leading.handle.topic_notes();
@@ -115,7 +116,7 @@ pub fn survey(leading: &Leading) -> Survey {
         (Kind::Workers, problems::of_workers(&workers, state.holds())),
         (Kind::Workers, problems::of_releases(&state, is_there, leading.handle.overdue_releases())),
         (Kind::Workers, problems::of_flapping(leading.handle.flapping()).collect()),
-        (Kind::Workers, Vec::from_iter(problems::of_strangers(&state, &leading.handle.strangers()))),
+        (Kind::Workers, Vec::from_iter(problems::of_strangers(&state, &leading.handle.foreign_workers()))),
         (Kind::Routes, problems::of_routes(&state, &troubles)),
         (Kind::Partitions, problems::of_standstills(standstills)),
         (Kind::Topics, problems::of_incidents(&state, &leading.handle.incidents(&state))),
@@ -124,8 +125,8 @@ pub fn survey(leading: &Leading) -> Survey {
         (Kind::Topics, problems::of_acls(&notes).collect()),
         (Kind::Routes, problems::of_retired(&state, &troubles)),
         (Kind::Balancing, Vec::from_iter(problems::of_balance(state.balance()))),
-        (Kind::Routes, problems::of_claims(&state, &leading.handle.claim_troubles())),
-        (Kind::Groups, problems::of_groups(&leading.handle.group_troubles()).collect()),
+        (Kind::Routes, problems::of_claims(&state, &leading.handle.claim_errors())),
+        (Kind::Groups, problems::of_groups(&leading.handle.group_errors()).collect()),
     ];
     let count =
         |condition: Condition| (condition.name().to_owned(), sums.values().map(|sum| sum.count(condition)).sum());
@@ -147,7 +148,7 @@ pub fn survey(leading: &Leading) -> Survey {
 fn unled(api: &Api) -> v1::GetStatusReply {
     let log = api.raft.log();
     let state = log.read();
-    let fleet = if api.standing().initialized { state.fleet().to_string() } else { String::new() };
+    let fleet = if api.raft_status().initialized { state.fleet().to_string() } else { String::new() };
     v1::GetStatusReply {
         fleet,
         revision: state.revision().0,

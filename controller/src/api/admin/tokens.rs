@@ -6,8 +6,8 @@ use common::ids::MemberName;
 use common::member::Role;
 use proto::v1;
 
-use super::super::errors::ApiError;
-use super::super::{Api, parse};
+use crate::api::base::errors::ApiError;
+use crate::api::base::{Api, parse};
 use crate::leader::now_ms;
 use crate::state::{Command, State, Token};
 

@@ -6,14 +6,14 @@ use kafka::client::admin::ClusterAdmin;
 use kafka::error::ErrorKind;
 use proto::v1;
 
-use super::super::errors::ApiError;
-use super::super::page::Page;
-use super::super::probes::BRIEFLY;
-use super::super::view::{Observed, Sum};
-use super::super::{Api, Leading, parse};
 use super::pauses::Pauses;
 use super::{clusters, route_settings, route_start, routes};
-use crate::leader::incidents::Kind;
+use crate::api::base::errors::ApiError;
+use crate::api::base::page::Page;
+use crate::api::base::probes::BRIEFLY;
+use crate::api::base::view::{Observed, Sum};
+use crate::api::base::{Api, Leadership, parse};
+use crate::leader::observed::incidents::Kind;
 use crate::leader::topics::notes;
 use crate::state::{Command, State, Topic, TopicState};
 
@@ -62,7 +62,7 @@ fn copyable(name: &str) -> Result<TopicName, ApiError> {
 /// whether it answers is another question.
 async fn look_for(api: &Api, route: RouteName, topic: TopicName) -> Option<String> {
     let source = {
-        let leading = api.seat.leading()?;
+        let leading = api.current_leader.leading()?;
         let state = leading.handle.state();
         let settings = &state.routes().get(&route)?.settings;
         clusters::find(&state, &settings.source).ok()?
@@ -111,7 +111,7 @@ pub async fn pause(api: &Api, asked: v1::PauseTopicRequest) -> Result<v1::Change
 pub async fn resume(api: &Api, asked: v1::ResumeTopicRequest) -> Result<v1::ChangeReply, ApiError> {
     let (route, topic): (RouteName, TopicName) = (parse::name(&asked.route)?, parse::name(&asked.topic)?);
     let resumed = (route.clone(), topic.clone());
-    let check = move |leading: &Leading| {
+    let check = move |leading: &Leadership| {
         routes::check_resumed(&leading.handle.state(), &resumed.0, std::iter::once(&resumed.1))
     };
     api.look(check).await??;
@@ -142,7 +142,7 @@ pub async fn list(api: &Api, asked: v1::ListTopicsRequest) -> Result<v1::ListTop
 }
 
 fn found(
-    leading: &Leading,
+    leading: &Leadership,
     route: Option<&RouteName>,
     topic: Option<&TopicName>,
     mut page: Page,

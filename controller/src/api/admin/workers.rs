@@ -5,9 +5,9 @@ use std::collections::BTreeMap;
 use common::ids::{SessionId, WorkerId};
 use proto::v1;
 
-use super::super::errors::ApiError;
-use super::super::view::Observed;
-use super::super::{Api, parse};
+use crate::api::base::errors::ApiError;
+use crate::api::base::view::Observed;
+use crate::api::base::{Api, parse};
 use crate::state::{Command, Presence, State, Worker};
 
 /// Takes all partitions from a worker and assigns no new ones.

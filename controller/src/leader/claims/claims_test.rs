@@ -6,10 +6,10 @@ use common::offsets::NextOffset;
 use kafka::client::offsets::GroupOffset;
 use kafka::error::ErrorKind;
 
-use super::super::LeaderConfig;
-use super::super::command_log::LocalLog;
-use super::super::fleet_test::{Fleet, GROUP, Worker, clusters, id, lead, lead_over, route, settings, stored, topic};
 use super::*;
+use crate::leader::LeaderConfig;
+use crate::leader::base::command_log::LocalLog;
+use crate::leader::fleet_test::{Fleet, GROUP, Worker, clusters, id, lead, lead_over, route, settings, stored, topic};
 use crate::state::{EventKind, LeaderClaim, Life};
 
 /// One partition and one worker, which has claimed the partition at offset 7.
@@ -82,15 +82,15 @@ async fn a_paused_partition_of_a_lost_owner_is_claimed_at_its_offset() {
     scene.until_stored(2, 7).await;
     assert!(begin.elapsed() < Duration::from_secs(4), "{:?}", begin.elapsed());
     scene.until_ended().await;
-    let told = scene.fleet.event_texts(EventKind::Fence);
-    assert!(told.len() == 1 && told[0].contains("claimed under epoch 2 at offset 7"), "{told:?}");
+    let texts = scene.fleet.event_texts(EventKind::Fence);
+    assert!(texts.len() == 1 && texts[0].contains("claimed under epoch 2 at offset 7"), "{texts:?}");
 
     let (route, name) = (route(), topic("a"));
     let _again = scene.fleet.worker(1).await;
     scene.propose(Command::ResumeTopic { route, topic: name, partition: None, accept_foreign_offsets: false }).await;
     scene.fleet.until(|state| state.slots()[&id("a", 0)].life.owner().is_some_and(|owner| owner.1 == Epoch(3))).await;
     scene.store(2, 9);
-    sleep(LOOK_AGAIN * 2).await;
+    sleep(RECHECK_INTERVAL * 2).await;
     assert_eq!(scene.stored(), Some((2, 9)), "what somebody has is not claimed");
 }
 
@@ -108,7 +108,7 @@ async fn what_the_lost_owner_stores_late_is_claimed_again_where_it_stands_then_a
     scene.store(1, 9);
     scene.until_stored(2, 13).await;
     scene.store(5, 17);
-    sleep(LOOK_AGAIN * 3).await;
+    sleep(RECHECK_INTERVAL * 3).await;
     assert_eq!(scene.stored(), Some((5, 17)));
 }
 
@@ -158,13 +158,13 @@ async fn a_source_that_does_not_answer_is_a_trouble_and_keeps_no_removed_topic_f
     scene.remove().await;
     scene.fleet.until(|state| state.sessions().is_empty()).await;
     sleep(GIVE_UP_AFTER / 2).await;
-    assert_eq!(scene.fleet.handle.claim_troubles()[&route()].kind, ErrorKind::Unreachable);
+    assert_eq!(scene.fleet.handle.claim_errors()[&route()].kind, ErrorKind::Unreachable);
     assert_eq!(scene.fleet.handle.state().topics().len(), 1);
     scene.fleet.until(|state| state.topics().is_empty()).await;
-    let told = scene.fleet.event_texts(EventKind::Fence);
-    assert!(told.last().is_some_and(|text| text.contains("could not be claimed")), "{told:?}");
+    let texts = scene.fleet.event_texts(EventKind::Fence);
+    assert!(texts.last().is_some_and(|text| text.contains("could not be claimed")), "{texts:?}");
     sleep(Duration::from_secs(1)).await;
-    assert_eq!(scene.fleet.handle.claim_troubles().len(), 0);
+    assert_eq!(scene.fleet.handle.claim_errors().len(), 0);
 }
 
 #[tokio::test(start_paused = true)]

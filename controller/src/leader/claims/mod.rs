@@ -37,29 +37,29 @@ use kafka::error::Error;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::info;
 
-use super::context::Context;
-use super::each_route::{self, Incarnation, each_route};
-use super::entries::entries;
-use super::off_runtime::OffRuntime;
-use super::tasks::End;
-use super::topics::ClusterAccess;
+use crate::leader::base::context::Context;
+use crate::leader::base::each_route::{self, Incarnation, each_route};
+use crate::leader::base::entries::entries;
+use crate::leader::base::tasks::End;
+use crate::leader::clusters::ClusterAccess;
+use crate::leader::clusters::off_runtime::OffRuntime;
 use crate::state::{ClaimBegin, ClaimEnd, ClaimOutcome, Command, Effect, Outcome};
-use round::{Claim, Found, Round};
+use round::{Claim, ClaimStatus, Round};
 use view::{Open, View};
 
 /// How long a lost partition stays unclaimed. A worker that restarts within this time gets its partitions back.
 const CLAIM_AFTER: Duration = Duration::from_secs(1);
 /// How often pending claims are checked. A worker checks and stores offsets once a second.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// How often ended claims are checked. A worker that was paused during a commit may store the offset an hour later.
-const LOOK_AGAIN: Duration = Duration::from_secs(10);
+const RECHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// How long a claim is attempted for a partition that is being removed. An unreachable cluster must not block the
 /// removal of its routes.
 const GIVE_UP_AFTER: Duration = Duration::from_secs(60);
 
 /// Handles the claims of each route.
 pub(crate) async fn run(context: Context, access: Arc<dyn ClusterAccess>) -> Option<End> {
-    each_route(&context, each_route::all, |route| RouteClaims::new(&context, &access, route).attend()).await
+    each_route(&context, each_route::all, |route| RouteClaims::new(&context, &access, route).run_until_removed()).await
 }
 
 /// The claims of one route, and what this leader observed of them.
@@ -69,7 +69,7 @@ struct RouteClaims {
     route: Incarnation,
     store: OffRuntime<GroupStore>,
     seen: BTreeMap<(RoutePartition, Epoch), Seen>,
-    look_due: Instant,
+    check_due: Instant,
 }
 
 /// The observed state of a partition.
@@ -85,30 +85,30 @@ struct Seen {
 
 impl RouteClaims {
     fn new(context: &Context, access: &Arc<dyn ClusterAccess>, route: Incarnation) -> Self {
-        let (store, seen, look_due) = (OffRuntime::new(access.clone()), BTreeMap::new(), Instant::now());
-        Self { context: context.clone(), access: access.clone(), route, store, seen, look_due }
+        let (store, seen, check_due) = (OffRuntime::new(access.clone()), BTreeMap::new(), Instant::now());
+        Self { context: context.clone(), access: access.clone(), route, store, seen, check_due }
     }
 
     /// Handles the claims until the route is deleted.
-    async fn attend(mut self) -> Option<End> {
+    async fn run_until_removed(mut self) -> Option<End> {
         let mut revisions = self.context.log.revisions();
         loop {
             revisions.mark_unchanged();
             let view = View::of(&self.context.log.read(), &self.route);
             let Some(view) = view else {
-                self.context.claim_troubles.clear(&self.route.0);
+                self.context.claim_errors.clear(&self.route.0);
                 return None;
             };
             self.remember(&view);
             // How long to wait for a change of the table before the next check.
             let patience = match (view.is_empty(), view.is_at_rest()) {
                 (true, _) => Duration::MAX,
-                (false, true) => LOOK_AGAIN,
+                (false, true) => RECHECK_INTERVAL,
                 (false, false) => Duration::ZERO,
             };
             match self.work(view).await {
                 Ok(true) => continue,
-                Ok(false) => sleep(LOOK_EVERY).await,
+                Ok(false) => sleep(CHECK_INTERVAL).await,
                 Err(end) => return Some(end),
             }
             if let Ok(Err(_)) = timeout(patience, revisions.changed()).await {
@@ -132,12 +132,12 @@ impl RouteClaims {
         if view.is_empty() {
             // The client is no longer needed.
             self.store.clear();
-            self.context.claim_troubles.clear(&self.route.0);
+            self.context.claim_errors.clear(&self.route.0);
         }
         let now = Instant::now();
-        if !view.open.is_empty() && (!view.is_at_rest() || now >= self.look_due) {
-            self.look_due = now + LOOK_AGAIN;
-            let found = self.look((view.source, view.group), &view.open).await;
+        if !view.open.is_empty() && (!view.is_at_rest() || now >= self.check_due) {
+            self.check_due = now + RECHECK_INTERVAL;
+            let found = self.check((view.source, view.group), &view.open).await;
             for ends in entries(self.ends(&view.open, found), |_| 1) {
                 self.context.propose_or_log(Command::EndClaims(ends)).await?;
             }
@@ -156,7 +156,11 @@ impl RouteClaims {
     }
 
     /// Reads the stored offsets outside of the runtime's threads, and stores claims that are missing.
-    async fn look(&mut self, (source, group): (ClusterConfig, String), open: &[Open]) -> Result<Vec<Found>, Error> {
+    async fn check(
+        &mut self,
+        (source, group): (ClusterConfig, String),
+        open: &[Open],
+    ) -> Result<Vec<ClaimStatus>, Error> {
         let claim = |open: &Open| {
             let furthest = self.seen[&open.key()].furthest;
             Claim { partition: open.partition.clone(), epoch: open.epoch, furthest }
@@ -177,25 +181,25 @@ impl RouteClaims {
     }
 
     /// The claims that have ended.
-    fn ends(&mut self, open: &[Open], found: Result<Vec<Found>, Error>) -> Vec<ClaimEnd> {
+    fn ends(&mut self, open: &[Open], found: Result<Vec<ClaimStatus>, Error>) -> Vec<ClaimEnd> {
         let now = Instant::now();
-        let found = found.unwrap_or_else(|error| vec![Found::Failed(error); open.len()]);
+        let found = found.unwrap_or_else(|error| vec![ClaimStatus::Failed(error); open.len()]);
         let (mut ends, mut trouble) = (Vec::new(), None);
         for (open, found) in open.iter().zip(found) {
             let seen = self.seen.get_mut(&open.key()).expect("all that is open is kept in mind");
             let stands = match found {
-                Found::Stands(position) => {
+                ClaimStatus::Stands(position) => {
                     seen.reached(position);
                     Some(ClaimOutcome::Stands(position.next_offset))
                 }
-                Found::Nothing => Some(ClaimOutcome::NothingStored),
-                Found::Stored(position) => {
+                ClaimStatus::Nothing => Some(ClaimOutcome::NothingStored),
+                ClaimStatus::Stored(position) => {
                     seen.reached(position);
                     let RoutePartition { route, topic, partition } = &open.partition;
                     info!(%route, %topic, %partition, epoch = %open.epoch, "claimed an unreleased partition");
                     None
                 }
-                Found::Failed(error) => {
+                ClaimStatus::Failed(error) => {
                     trouble = Some(error);
                     None
                 }
@@ -212,8 +216,8 @@ impl RouteClaims {
             }
         }
         match trouble {
-            Some(error) => self.context.claim_troubles.note(&self.route.0, "claiming partitions", error),
-            None => self.context.claim_troubles.clear(&self.route.0),
+            Some(error) => self.context.claim_errors.note(&self.route.0, "claiming partitions", error),
+            None => self.context.claim_errors.clear(&self.route.0),
         }
         ends
     }

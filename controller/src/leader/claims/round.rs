@@ -9,16 +9,16 @@ use common::offsets::Position;
 use kafka::client::offsets::{GroupOffset, GroupStore};
 use kafka::error::{Error, ErrorKind};
 
-use super::super::command_log::CommandLog;
-use super::super::context::Context;
-use super::super::each_route::Incarnation;
+use crate::leader::base::command_log::CommandLog;
+use crate::leader::base::context::Context;
+use crate::leader::base::each_route::Incarnation;
 
 /// How many partitions one request contains. With about 300 bytes each, this is far below the request limit of brokers.
 const PARTITIONS_MAX: usize = 1_000;
 
 /// The result for one partition.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) enum Found {
+pub(super) enum ClaimStatus {
     /// This position is stored under the claim's epoch or a greater one.
     Stands(Position),
     /// The claim was stored now, or was not necessary because the partition has been granted meanwhile.
@@ -68,7 +68,7 @@ impl Round {
     }
 
     /// Checks the stored offsets, and stores claims that are missing. Returns one result per claim, in the same order.
-    pub fn run(&self, store: &mut GroupStore) -> Result<Vec<Found>, Error> {
+    pub fn run(&self, store: &mut GroupStore) -> Result<Vec<ClaimStatus>, Error> {
         let mut found = Vec::with_capacity(self.claims.len());
         for claims in self.claims.chunks(PARTITIONS_MAX) {
             self.claim(claims, store, &mut found)?;
@@ -76,27 +76,27 @@ impl Round {
         Ok(found)
     }
 
-    fn claim(&self, claims: &[Claim], store: &mut GroupStore, found: &mut Vec<Found>) -> Result<(), Error> {
+    fn claim(&self, claims: &[Claim], store: &mut GroupStore, found: &mut Vec<ClaimStatus>) -> Result<(), Error> {
         let places: Vec<TopicPartition> = claims.iter().map(|claim| claim.partition.source()).collect();
         let stored = store.read(&places)?;
-        let judged: Vec<Judged> =
-            claims.iter().zip(stored).map(|(claim, stored)| judge(stored, &self.claimant, claim)).collect();
-        let stores = |((claim, place), judged): ((&Claim, TopicPartition), &Judged)| match judged {
+        let decisions: Vec<Decision> =
+            claims.iter().zip(stored).map(|(claim, stored)| decide(stored, &self.claimant, claim)).collect();
+        let stores = |((claim, place), decisions): ((&Claim, TopicPartition), &Decision)| match decisions {
             // The partition may have been granted again meanwhile.
-            Judged::Store(offset, _) if self.is_open(claim) => Some((place, offset.clone())),
+            Decision::Store(offset, _) if self.is_open(claim) => Some((place, offset.clone())),
             _ => None,
         };
-        let commits: Vec<_> = claims.iter().zip(places).zip(&judged).map(stores).collect();
+        let commits: Vec<_> = claims.iter().zip(places).zip(&decisions).map(stores).collect();
         let to_store: Vec<_> = commits.iter().flatten().cloned().collect();
         let mut outcomes = if to_store.is_empty() { Vec::new() } else { store.commit(&to_store)? }.into_iter();
-        found.extend(judged.into_iter().zip(commits).map(|(judged, commit)| match (judged, commit) {
-            (Judged::Stands(position), _) => Found::Stands(position),
-            (Judged::Nothing, _) => Found::Nothing,
-            (Judged::Store(_, position), None) => Found::Stored(position),
-            (Judged::Store(_, position), Some(_)) => match outcomes.next().expect("one outcome for each commit") {
-                Ok(()) => Found::Stored(position),
-                Err(error) if error.kind == ErrorKind::UnknownTopic => Found::Nothing,
-                Err(error) => Found::Failed(error),
+        found.extend(decisions.into_iter().zip(commits).map(|(decisions, commit)| match (decisions, commit) {
+            (Decision::Stands(position), _) => ClaimStatus::Stands(position),
+            (Decision::Nothing, _) => ClaimStatus::Nothing,
+            (Decision::Store(_, position), None) => ClaimStatus::Stored(position),
+            (Decision::Store(_, position), Some(_)) => match outcomes.next().expect("one outcome for each commit") {
+                Ok(()) => ClaimStatus::Stored(position),
+                Err(error) if error.kind == ErrorKind::UnknownTopic => ClaimStatus::Nothing,
+                Err(error) => ClaimStatus::Failed(error),
             },
         }));
         Ok(())
@@ -119,29 +119,29 @@ impl Claimant {
 
 /// The required action for a stored offset.
 #[derive(Clone, PartialEq, Eq, Debug)]
-enum Judged {
+enum Decision {
     Stands(Position),
     Store(GroupOffset, Position),
     Nothing,
 }
 
 /// Decides what a claim must do about a stored offset. Pure.
-fn judge(stored: Option<GroupOffset>, claimant: &Claimant, claim: &Claim) -> Judged {
-    let Some(stored) = stored else { return Judged::Nothing };
+fn decide(stored: Option<GroupOffset>, claimant: &Claimant, claim: &Claim) -> Decision {
+    let Some(stored) = stored else { return Decision::Nothing };
     let StoredOffset { position, trail, stored_by } =
         StoredOffset::parse(stored.next_offset, stored.leader_epoch, &stored.metadata);
     match stored_by {
         StoredBy::Us(found) if claimant.is_of_route(&found) => {
             let Claimant { incarnation, session, .. } = *claimant;
             if (found.route_incarnation, found.owner.epoch) >= (incarnation, claim.epoch) {
-                return Judged::Stands(position);
+                return Decision::Stands(position);
             }
             let position = claim.furthest.filter(|known| known.next_offset > position.next_offset).unwrap_or(position);
             let owner = Owner { epoch: claim.epoch, session };
             let claimed = Identity { owner, route_incarnation: incarnation, ..found };
             // The trail may be older than the position. A worker that continues it looks at the target first.
-            Judged::Store(StoredOffset { position, trail, stored_by: StoredBy::Us(claimed) }.into(), position)
+            Decision::Store(StoredOffset { position, trail, stored_by: StoredBy::Us(claimed) }.into(), position)
         }
-        StoredBy::Us(_) | StoredBy::OtherTool | StoredBy::Unreadable(_) => Judged::Nothing,
+        StoredBy::Us(_) | StoredBy::OtherTool | StoredBy::Unreadable(_) => Decision::Nothing,
     }
 }

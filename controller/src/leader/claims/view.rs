@@ -3,7 +3,7 @@
 use common::config::ClusterConfig;
 use common::ids::{Epoch, RoutePartition};
 
-use super::super::each_route::Incarnation;
+use crate::leader::base::each_route::Incarnation;
 use crate::state::{Cause, ClaimBegin, LeaderClaim, State, Wish};
 
 pub(super) struct View {

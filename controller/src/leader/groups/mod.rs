@@ -12,7 +12,7 @@
 //! - Nothing is stored in the table: a new leader finds out everything again.
 
 mod commits;
-mod places;
+mod offset_map;
 mod scan;
 mod sync;
 mod translate;
@@ -27,11 +27,11 @@ use common::ids::{RouteName, TopicName, TopicPartition};
 use kafka::error::Error;
 use tokio::time::{Instant, sleep};
 
-use super::context::Context;
-use super::each_route::{Incarnation, each_route};
-use super::off_runtime::OffRuntime;
-use super::tasks::End;
-use super::topics::ClusterAccess;
+use crate::leader::base::context::Context;
+use crate::leader::base::each_route::{Incarnation, each_route};
+use crate::leader::base::tasks::End;
+use crate::leader::clusters::ClusterAccess;
+use crate::leader::clusters::off_runtime::OffRuntime;
 use crate::state::State;
 use sync::Syncer;
 
@@ -41,11 +41,11 @@ const PAUSE_MAX: Duration = Duration::from_secs(3);
 
 /// The results, by route.
 #[derive(Debug, Default)]
-pub(crate) struct Groups(Mutex<BTreeMap<RouteName, Looked>>);
+pub(crate) struct Groups(Mutex<BTreeMap<RouteName, SyncResult>>);
 
 /// The groups of a route.
 #[derive(Clone, Debug, Default)]
-pub struct Looked {
+pub struct SyncResult {
     /// The result of the last successful look, and when that began.
     pub groups: Arc<[GroupStatus]>,
     pub begun: Option<Instant>,
@@ -133,20 +133,20 @@ impl GroupStatus {
 }
 
 impl Groups {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<RouteName, Looked>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<RouteName, SyncResult>> {
         self.0.lock().expect("nothing panics while it is locked")
     }
 
     /// The groups of each route.
-    pub fn all(&self) -> BTreeMap<RouteName, Looked> {
+    pub fn all(&self) -> BTreeMap<RouteName, SyncResult> {
         self.lock().clone()
     }
 
-    fn set(&self, route: &RouteName, begun: Instant, found: Result<Looked, Error>) {
+    fn set(&self, route: &RouteName, begun: Instant, found: Result<SyncResult, Error>) {
         let mut all = self.lock();
         let known = all.entry(route.clone()).or_default();
         match found {
-            Ok(looked) => *known = Looked { begun: Some(begun), ..looked },
+            Ok(result) => *known = SyncResult { begun: Some(begun), ..result },
             Err(error) => known.failure = Some(error),
         }
     }
@@ -214,27 +214,27 @@ async fn watch(context: Context, access: Arc<dyn ClusterAccess>, incarnation: In
         let view = View::of(&context.log.read(), &incarnation);
         let Some(view) = view else {
             context.groups.lock().remove(&incarnation.0);
-            context.group_troubles.clear(&incarnation.0);
+            context.group_errors.clear(&incarnation.0);
             return None;
         };
         let (known, clusters, begun) = (syncer.take(), access.clone(), Instant::now());
-        let looked = call(&*access, move || {
+        let result = call(&*access, move || {
             let known = known.filter(|known| known.is_for(&view));
             let mut syncer = known.map_or_else(|| Syncer::new(&*clusters, &view), Ok)?;
-            let found = syncer.look(&*clusters, &view);
+            let found = syncer.sync(&*clusters, &view);
             Ok((syncer, found))
         });
-        let found = looked.await.expect("a look does not panic").and_then(|(looked, found)| {
-            syncer.put_after(looked, &found);
+        let found = result.await.expect("a look does not panic").and_then(|(result, found)| {
+            syncer.put_after(result, &found);
             found
         });
         let failure = match &found {
-            Ok(looked) => looked.unlisted.as_ref().or_else(|| looked.groups.iter().find_map(GroupStatus::failure)),
+            Ok(result) => result.unlisted.as_ref().or_else(|| result.groups.iter().find_map(GroupStatus::failure)),
             Err(error) => Some(error),
         };
         match failure.cloned() {
-            Some(error) => context.group_troubles.note(&incarnation.0, "keeping consumer groups at the target", error),
-            None => context.group_troubles.clear(&incarnation.0),
+            Some(error) => context.group_errors.note(&incarnation.0, "keeping consumer groups at the target", error),
+            None => context.group_errors.clear(&incarnation.0),
         }
         context.groups.set(&incarnation.0, begun, found);
         sleep((begun.elapsed() * 2).clamp(PAUSE_MIN, PAUSE_MAX)).await;

@@ -168,13 +168,13 @@ impl Scanner {
         Ok(false)
     }
 
-    /// Calls `look` with each record that consumers see, until it returns `false`. Returns `false` if there is too much to read.
+    /// Calls `visit` with each record that consumers see, until it returns `false`. Returns `false` if there is too much to read.
     fn each_record(
         &mut self,
         side: Side,
         partition: &TopicPartition,
         mut offsets: Range<i64>,
-        mut look: impl FnMut(&RawRecord<'_>) -> bool,
+        mut visit: impl FnMut(&RawRecord<'_>) -> bool,
     ) -> Result<bool, Error> {
         while !offsets.is_empty() {
             if self.reader.bytes >= BYTES_MAX {
@@ -190,7 +190,7 @@ impl Scanner {
                 if transactions.shows(&batch) && batch.header.next_offset() > offsets.start {
                     for record in batch.records().map_err(damaged)?.iter() {
                         let record = record.map_err(damaged)?;
-                        if offsets.contains(&record.offset) && !look(&record) {
+                        if offsets.contains(&record.offset) && !visit(&record) {
                             return Ok(true);
                         }
                     }

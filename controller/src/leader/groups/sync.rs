@@ -14,12 +14,13 @@ use kafka::client::admin::{ClusterAdmin, GroupOffsets, OffsetQuery};
 use kafka::client::offsets::GroupOffset;
 use kafka::error::{Error, ErrorKind};
 
-use super::super::now_ms;
-use super::super::topics::{ClusterAccess, NameMatcher};
 use super::commits::{self, AtTarget, Offsets};
 use super::scan::Scanner;
 use super::translate::{Question, Translator};
-use super::{GroupState, GroupStatus, Looked, Position, View};
+use super::{GroupState, GroupStatus, Position, SyncResult, View};
+use crate::leader::clusters::ClusterAccess;
+use crate::leader::now_ms;
+use crate::leader::topics::NameMatcher;
 
 /// How often unchanged offsets are stored again. Kafka deletes the offsets of a group without members after a week
 /// (`offsets.retention.minutes`).
@@ -71,7 +72,7 @@ impl Syncer {
     }
 
     /// Brings the offsets of all groups to the target.
-    pub fn look(&mut self, access: &dyn ClusterAccess, view: &View) -> Result<Looked, Error> {
+    pub fn sync(&mut self, access: &dyn ClusterAccess, view: &View) -> Result<SyncResult, Error> {
         // The known groups do not wait for a broker that fails to list its own.
         let (listed, unlisted) = match self.source.groups() {
             Ok(listed) => (listed, None),
@@ -86,7 +87,7 @@ impl Syncer {
         if view.writes_checkpoints {
             self.write_checkpoints(access, view, &groups)?;
         }
-        Ok(Looked { groups: groups.into(), unlisted, ..Looked::default() })
+        Ok(SyncResult { groups: groups.into(), unlisted, ..SyncResult::default() })
     }
 
     /// The selected groups that read topics of the route, with their offsets at the source.

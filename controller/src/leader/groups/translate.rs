@@ -12,9 +12,9 @@ use kafka::batch::Number;
 use kafka::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka::error::Error;
 
-use super::super::topics::configs::is_compacted;
-use super::places::{Place, Places};
+use super::offset_map::{Mapping, OffsetMap};
 use super::scan::{Match, Scanner};
+use crate::leader::topics::configs::is_compacted;
 
 /// For how long searches begin in one look: first ones, and repeated ones.
 const SEARCHING_MAX: Duration = Duration::from_secs(3);
@@ -39,7 +39,7 @@ pub(super) struct Question {
 
 /// The translation of an offset.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Found {
+pub(super) struct Translation {
     /// The place of the next record. The target may have deleted it.
     pub offset: i64,
     /// False if there was too much to compare. The offset is then an earlier one.
@@ -50,7 +50,7 @@ pub(super) struct Found {
 
 pub(super) struct Translator {
     scanner: Scanner,
-    places: BTreeMap<TopicPartition, Places>,
+    places: BTreeMap<TopicPartition, OffsetMap>,
     searched: BTreeMap<Key, Searched>,
     /// The partitions whose last search has failed, and when.
     failed: BTreeMap<TopicPartition, (Error, Instant)>,
@@ -59,7 +59,7 @@ pub(super) struct Translator {
 }
 
 struct Searched {
-    found: Found,
+    found: Translation,
     /// When to search again. A count never changes.
     due: Option<Instant>,
 }
@@ -70,14 +70,14 @@ impl Question {
     }
 }
 
-impl Found {
+impl Translation {
     fn at(offset: i64) -> Self {
         Self { offset, is_exact: true, missing: 0 }
     }
 }
 
 impl Searched {
-    fn compared(found: Found) -> Self {
+    fn compared(found: Translation) -> Self {
         Self { found, due: Some(Instant::now() + COMPARE_EVERY) }
     }
 }
@@ -105,9 +105,9 @@ impl Translator {
     }
 
     /// The translation of an offset. `None` if it is not known yet.
-    pub fn get(&self, question: &Question) -> Result<Option<Found>, Error> {
+    pub fn get(&self, question: &Question) -> Result<Option<Translation>, Error> {
         match (self.place(question), self.searched.get(&question.key())) {
-            (Place::At(offset), _) => Ok(Some(Found::at(offset))),
+            (Mapping::At(offset), _) => Ok(Some(Translation::at(offset))),
             (_, Some(searched)) => Ok(Some(searched.found)),
             (_, None) => self.failed.get(&question.source).map_or(Ok(None), |(error, _)| Err(error.clone())),
         }
@@ -117,7 +117,7 @@ impl Translator {
     pub fn search(&mut self, questions: &BTreeSet<Question>, target: &dyn ClusterAdmin) {
         let open: BTreeMap<Key, &Question> = questions
             .iter()
-            .filter(|question| matches!(self.place(question), Place::Between(..) | Place::Before(_)))
+            .filter(|question| matches!(self.place(question), Mapping::Between(..) | Mapping::Before(_)))
             .map(|question| (question.key(), question))
             .collect();
         self.searched.retain(|key, _| open.contains_key(key));
@@ -151,9 +151,11 @@ impl Translator {
                 continue;
             }
             let found = match self.place(question) {
-                Place::Between(before, after) => self.count(question, (before, after), deadline, target),
-                Place::Before(first) => self.compare_before(question, first, target).map(Searched::compared).map(Some),
-                Place::At(_) | Place::Unknown => Ok(None),
+                Mapping::Between(before, after) => self.count(question, (before, after), deadline, target),
+                Mapping::Before(first) => {
+                    self.compare_before(question, first, target).map(Searched::compared).map(Some)
+                }
+                Mapping::At(_) | Mapping::Unknown => Ok(None),
             };
             match found {
                 Ok(searched) => {
@@ -169,8 +171,8 @@ impl Translator {
         None
     }
 
-    fn place(&self, question: &Question) -> Place {
-        self.places.get(&question.source).map_or(Place::Unknown, |places| places.of(question.next))
+    fn place(&self, question: &Question) -> Mapping {
+        self.places.get(&question.source).map_or(Mapping::Unknown, |places| places.of(question.next))
     }
 
     /// Counts the records from a mark on. `None` if there is too much to count at once; the next count continues.
@@ -193,7 +195,7 @@ impl Translator {
         let offset =
             self.scanner.find_number(target, Number { producer: places.producer, sequence }, (before, after))?;
         places.add(Mark { source: counted.until, sequence, target: offset });
-        Ok((counted.until == *next).then_some(Searched { found: Found::at(offset), due: None }))
+        Ok((counted.until == *next).then_some(Searched { found: Translation::at(offset), due: None }))
     }
 
     /// Searches for a record that this route has copied, from a target offset up to a mark.
@@ -203,20 +205,25 @@ impl Translator {
         from: i64,
         after: Mark,
         admin: &dyn ClusterAdmin,
-    ) -> Result<Found, Error> {
+    ) -> Result<Translation, Error> {
         let from = from.max(question.target_start);
         let (matched, offset) = match self.find(question, from, after, admin)? {
             Match::At { source, target } => (source, target),
             Match::None => (after.source, after.target),
-            Match::Unknown => return Ok(Found { is_exact: false, ..Found::at(from) }),
+            Match::Unknown => return Ok(Translation { is_exact: false, ..Translation::at(from) }),
         };
         let unread = first_needed(question, (matched, offset), admin)?;
         let missing = self.scanner.count(&question.source, unread..matched, None)?.records;
-        Ok(Found { missing, ..Found::at(offset) })
+        Ok(Translation { missing, ..Translation::at(offset) })
     }
 
     /// Searches for a record before the first known mark. Another engine or tool may have copied it, or nobody.
-    fn compare_before(&mut self, question: &Question, first: Mark, admin: &dyn ClusterAdmin) -> Result<Found, Error> {
+    fn compare_before(
+        &mut self,
+        question: &Question,
+        first: Mark,
+        admin: &dyn ClusterAdmin,
+    ) -> Result<Translation, Error> {
         let found = self.find(question, question.target_start, first, admin)?;
         let (unread, offset) = match found {
             Match::At { source, target } => (first_needed(question, (source, target), admin)?, target),
@@ -227,7 +234,7 @@ impl Translator {
         // If there is too much to count and no sign of a copy, each further offset counts as a record.
         let rest = if matches!(found, Match::At { .. }) { 0 } else { first.source.abs_diff(counted.until) };
         let missing = (counted.records + rest).saturating_sub(first.target.abs_diff(offset));
-        Ok(Found { offset, is_exact: found != Match::Unknown, missing })
+        Ok(Translation { offset, is_exact: found != Match::Unknown, missing })
     }
 
     /// Finds the first unread record at the target, from an offset up to a mark. Its timestamp tells where to begin.

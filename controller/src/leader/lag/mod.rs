@@ -9,8 +9,8 @@
 //! - If workers report all partitions, the leader sends no requests and has no connections for this.
 //! - The results are only kept in memory. After each look the task rests several times as long as the look took.
 
-mod look;
-mod wanted;
+mod read;
+mod unreported;
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -22,22 +22,22 @@ use common::lag::{Basis, Lag};
 use tokio::time::{Instant, sleep};
 use tracing::debug;
 
-use super::context::Context;
-use super::each_route::{self, Incarnation, each_route};
-use super::off_runtime::OffRuntime;
-use super::tasks::End;
-use super::topics::ClusterAccess;
-use look::Clients;
-use wanted::Wanted;
+use crate::leader::base::context::Context;
+use crate::leader::base::each_route::{self, Incarnation, each_route};
+use crate::leader::base::tasks::End;
+use crate::leader::clusters::ClusterAccess;
+use crate::leader::clusters::off_runtime::OffRuntime;
+use read::Clients;
+use unreported::LagQuery;
 
-pub(super) use wanted::has_more;
+pub(super) use unreported::has_more;
 
 /// The pause between two looks.
-const LOOK_EVERY: Duration = Duration::from_secs(2);
+const CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// How long partitions must be unreported before the source is asked. A move takes less.
 const ASK_AFTER: Duration = Duration::from_secs(1);
 /// The rest after a look, as a multiple of its time.
-const LOOK_REST: u32 = 4;
+const READ_REST: u32 = 4;
 /// The rest after a scan of the table, as a multiple of its time: a tenth of a second for a hundred thousand partitions.
 const SCAN_REST: u32 = 60;
 
@@ -127,13 +127,13 @@ async fn watch(context: Context, access: Arc<dyn ClusterAccess>, incarnation: In
     loop {
         let (of, begun) = (context.clone(), Instant::now());
         let id = incarnation.clone();
-        let wanted = work.run(move || Wanted::of(&of, &id)).await;
+        let query = work.run(move || LagQuery::of(&of, &id)).await;
         let mut rest = begun.elapsed() * SCAN_REST;
-        let Some(wanted) = wanted else {
+        let Some(query) = query else {
             context.lags.clear(&route);
             return None;
         };
-        if wanted.is_empty() {
+        if query.is_empty() {
             context.lags.clear(&route);
             clients.clear();
             wanted_since = None;
@@ -145,9 +145,9 @@ async fn watch(context: Context, access: Arc<dyn ClusterAccess>, incarnation: In
             let looked = call(&*access, move || {
                 let mut connected = match connected {
                     Some(connected) => connected,
-                    None => Clients::new(&*cluster_access, &wanted)?,
+                    None => Clients::new(&*cluster_access, &query)?,
                 };
-                let found = look::look(&wanted, &mut connected);
+                let found = read::read(&query, &mut connected);
                 Ok((connected, found))
             });
             let found = looked.await.expect("a look does not panic").and_then(|(connected, found)| {
@@ -161,8 +161,8 @@ async fn watch(context: Context, access: Arc<dyn ClusterAccess>, incarnation: In
                     context.lags.set_silent(&route);
                 }
             }
-            rest = rest.max(begun.elapsed() * LOOK_REST);
+            rest = rest.max(begun.elapsed() * READ_REST);
         }
-        sleep(rest.max(LOOK_EVERY)).await;
+        sleep(rest.max(CHECK_INTERVAL)).await;
     }
 }

@@ -1,7 +1,7 @@
 //! Detects lost sessions. The log entry that ends a session also assigns its partitions to other sessions.
 //!
 //! ```text
-//!  leadership starts: each session in the table has a full lease, or less if it does not reconnect (`found`)
+//!  leadership starts: each session in the table has a full lease, or less if it does not reconnect (`inherited`)
 //!     v
 //!  message: renew the lease    stream ended: at most the grace period    deadline passed -> brake -> end with moves
 //! ```
@@ -14,13 +14,13 @@ use common::ids::{PoolName, RoutePartition, SessionId};
 use tokio::time::{Instant, sleep};
 use tracing::{info, warn};
 
-use super::super::context::Context;
-use super::super::entries::entries;
-use super::super::reconcile::{count_moves, timed_plan};
-use super::super::table_work::TableWork;
-use super::super::tasks::End;
-use super::brake::{Brake, LossDecision, Sight};
-use super::found::Found;
+use super::inherited::InheritedSessions;
+use super::mass_loss::{LossDecision, MassLossGuard, PoolSessions};
+use crate::leader::assignment::reconcile::{count_moves, timed_plan};
+use crate::leader::base::context::Context;
+use crate::leader::base::entries::entries;
+use crate::leader::base::table_work::TableWork;
+use crate::leader::base::tasks::End;
 use crate::planner::PlanInput;
 use crate::state::{Command, Move, Slot, State};
 
@@ -32,9 +32,9 @@ const LATE: Duration = TICK.saturating_mul(2);
 /// Monitors the deadlines.
 pub(crate) async fn watch(context: Context) -> Option<End> {
     let mut ticked = Instant::now();
-    let mut brakes = BTreeMap::<PoolName, Brake>::new();
+    let mut guards = BTreeMap::<PoolName, MassLossGuard>::new();
     let mut work = context.table_work();
-    let mut found = Some(Found::at(&context, ticked));
+    let mut inherited = Some(InheritedSessions::at(&context, ticked));
     loop {
         sleep(TICK).await;
         let now = Instant::now();
@@ -42,30 +42,30 @@ pub(crate) async fn watch(context: Context) -> Option<End> {
         ticked = now;
         if late >= LATE {
             warn!(late_ms = late.as_millis(), "this controller was paused; all leases are extended by the same time");
-            context.board.extend(late);
-            brakes.values_mut().for_each(|brake| brake.extend(late));
-            found.iter_mut().for_each(|found| found.extend(late));
+            context.registry.extend(late);
+            guards.values_mut().for_each(|guard| guard.extend(late));
+            inherited.iter_mut().for_each(|inherited| inherited.extend(late));
         }
-        let ended = context.board.align(context.log.read().sessions().keys(), now + context.config.lease);
+        let ended = context.registry.align(context.log.read().sessions().keys(), now + context.config.lease);
         for session in ended {
-            context.board.remove(session, "its session is not in the table");
+            context.registry.remove(session, "its session is not in the table");
         }
-        found.iter_mut().for_each(|found| found.look(&context, now));
-        if let Some(due) = found.take_if(|found| found.is_due(now)) {
-            context.board.hasten(&due.lost(&context), now);
+        inherited.iter_mut().for_each(|inherited| inherited.observe(&context, now));
+        if let Some(due) = inherited.take_if(|inherited| inherited.is_due(now)) {
+            context.registry.shorten_deadlines(&due.lost(&context), now);
         }
-        let sights = look(&context, now);
-        brakes.retain(|pool, _| sights.contains_key(pool));
+        let pools = observe(&context, now);
+        guards.retain(|pool, _| pools.contains_key(pool));
         let mut lost = BTreeMap::new();
-        for (pool, sight) in sights {
-            let brake = brakes.entry(pool.clone()).or_insert_with(|| Brake::new(context.config));
-            let done = match brake.judge(&sight, now) {
+        for (pool, observed) in pools {
+            let guard = guards.entry(pool.clone()).or_insert_with(|| MassLossGuard::new(context.config));
+            let done = match guard.decide(&observed, now) {
                 LossDecision::Wait => Ok(()),
                 LossDecision::Act => {
-                    lost.extend(sight.overdue.into_keys().map(|session| (session, pool.clone())));
+                    lost.extend(observed.overdue.into_keys().map(|session| (session, pool.clone())));
                     Ok(())
                 }
-                LossDecision::Hold { lost, registered } => hold(&context, brake, pool, (lost, registered)).await,
+                LossDecision::Hold { lost, registered } => hold(&context, guard, pool, (lost, registered)).await,
                 LossDecision::Release(reason) => {
                     let command = Command::EndHold { pool: Some(pool), reason: reason.to_owned() };
                     context.propose_or_log(command).await.map(drop)
@@ -75,43 +75,43 @@ pub(crate) async fn watch(context: Context) -> Option<End> {
                 return Some(end);
             }
         }
-        if let Err(end) = expire(&context, &mut work, &mut brakes, lost).await {
+        if let Err(end) = expire(&context, &mut work, &mut guards, lost).await {
             return Some(end);
         }
     }
 }
 
 /// Observes each pool that has sessions or a hold.
-fn look(context: &Context, now: Instant) -> BTreeMap<PoolName, Sight> {
-    let Context { board, config, .. } = context;
-    let (overdue, missing) = (board.overdue(now), board.missing(now, config.missing_after()));
+fn observe(context: &Context, now: Instant) -> BTreeMap<PoolName, PoolSessions> {
+    let Context { registry, config, .. } = context;
+    let (overdue, missing) = (registry.overdue(now), registry.missing(now, config.missing_after()));
     let state = context.log.read();
-    let held = |pool: &PoolName| (pool.clone(), Sight { held: true, ..Sight::default() });
-    let mut sights: BTreeMap<PoolName, Sight> = state.holds().keys().map(held).collect();
+    let held = |pool: &PoolName| (pool.clone(), PoolSessions { held: true, ..PoolSessions::default() });
+    let mut pools: BTreeMap<PoolName, PoolSessions> = state.holds().keys().map(held).collect();
     for (id, session) in state.sessions() {
-        let sight = sights.entry(session.pool.clone()).or_default();
-        sight.registered += 1;
+        let observed = pools.entry(session.pool.clone()).or_default();
+        observed.registered += 1;
         if let Some(since) = overdue.get(id) {
-            sight.overdue.insert(*id, *since);
+            observed.overdue.insert(*id, *since);
         }
         if missing.contains(id) {
-            sight.missing.insert(*id);
+            observed.missing.insert(*id);
         }
     }
-    sights
+    pools
 }
 
 /// Starts a hold for a pool.
 async fn hold(
     context: &Context,
-    brake: &mut Brake,
+    guard: &mut MassLossGuard,
     pool: PoolName,
     (lost, registered): (usize, usize),
 ) -> Result<(), End> {
     let lasts = context.config.mass_loss_hold;
     warn!(%pool, lost, registered, ?lasts, "many workers were lost at once; moves are held");
     if context.propose_or_log(Command::HoldMoves { pool, lost, registered, lasts }).await?.is_some() {
-        brake.hold(Instant::now());
+        guard.hold(Instant::now());
     }
     Ok(())
 }
@@ -121,7 +121,7 @@ async fn hold(
 async fn expire(
     context: &Context,
     work: &mut TableWork,
-    brakes: &mut BTreeMap<PoolName, Brake>,
+    guards: &mut BTreeMap<PoolName, MassLossGuard>,
     lost: BTreeMap<SessionId, PoolName>,
 ) -> Result<(), End> {
     let begun = Instant::now();
@@ -133,10 +133,10 @@ async fn expire(
         let (of, all) = (context.clone(), all.clone());
         let moves = work.run(move || moves_of(&of, session, &all)).await;
         // The session may have reconnected meanwhile.
-        if !context.board.is_overdue(session, Instant::now()) {
+        if !context.registry.is_overdue(session, Instant::now()) {
             continue;
         }
-        let reason = context.board.why_lost(session);
+        let reason = context.registry.why_lost(session);
         if let Some(moves) = moves {
             info!(%session, reason, moves = moves.len(), "ended a lost session");
             let command = Command::ExpireSession { session, reason: reason.to_owned(), moves: moves.clone() };
@@ -145,9 +145,9 @@ async fn expire(
                 continue;
             }
             count_moves(&moves, outcome.as_ref());
-            brakes.get_mut(&pool).expect("just judged").ended(session, Instant::now());
+            guards.get_mut(&pool).expect("just judged").ended(session, Instant::now());
         }
-        context.board.remove(session, reason);
+        context.registry.remove(session, reason);
     }
     Ok(())
 }

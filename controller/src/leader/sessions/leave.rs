@@ -4,11 +4,11 @@ use std::collections::BTreeSet;
 
 use common::ids::SessionId;
 
-use super::super::context::Context;
-use super::super::entries::entries;
-use super::super::reconcile::{count_moves, give_back, given_back_by};
-use super::super::tasks::End;
 use super::leases::moves_of;
+use crate::leader::assignment::reconcile::{count_moves, propose_releases, released_by};
+use crate::leader::base::context::Context;
+use crate::leader::base::entries::entries;
+use crate::leader::base::tasks::End;
 use crate::state::command::Release;
 use crate::state::{Cause, Command, Move};
 
@@ -28,33 +28,33 @@ pub(super) async fn leave(context: &Context, session: SessionId) -> Result<(), E
     let mut released = entries(released, |_| 1);
     let last = released.pop().unwrap_or_default();
     for entry in released {
-        give_back(context, entry).await?;
+        propose_releases(context, entry).await?;
     }
     let reason = "it released all partitions and shut down".to_owned();
     let end = Command::ExpireSession { session, reason: reason.clone(), moves: moves.clone() };
     // Both are queued one after the other, so usually one log entry contains first the releases and then the end of the
     // session.
-    let (given_back, ended) = tokio::join!(biased; give_back(context, last), context.propose_or_log(end));
+    let (given_back, ended) = tokio::join!(biased; propose_releases(context, last), context.propose_or_log(end));
     given_back?;
     // If the outcome is unknown, the session becomes overdue after its grace period.
     if let Some(outcome) = ended? {
         count_moves(&moves, Some(&outcome));
-        context.board.remove(session, &reason);
+        context.registry.remove(session, &reason);
     }
     Ok(())
 }
 
 fn has_left(context: &Context, session: SessionId) -> bool {
-    context.board.runs_nothing(session) && !context.board.is_attached(session)
+    context.registry.runs_nothing(session) && !context.registry.is_attached(session)
 }
 
 /// The releases that the table does not contain yet, and the moves of all partitions of the session.
 async fn handover(context: &Context, session: SessionId) -> (Vec<Release>, Vec<Move>) {
     let (of, mut work) = (context.clone(), context.table_work());
-    let look = move || {
+    let observe = move || {
         let mut moves = moves_of(&of, session, &BTreeSet::from([session])).unwrap_or_default();
         moves.iter_mut().filter(|step| step.cause == Cause::SessionLost).for_each(|step| step.cause = Cause::Released);
-        (given_back_by(&of, session), moves)
+        (released_by(&of, session), moves)
     };
-    work.run(look).await
+    work.run(observe).await
 }

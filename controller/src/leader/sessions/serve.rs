@@ -10,12 +10,12 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, timeout};
 use tracing::{info, warn};
 
-use super::super::command_log::ProposeError;
-use super::super::context::Context;
-use super::super::net::Net;
-use super::super::tasks::{End, Tasks};
 use super::leave::leave;
-use super::quick_returns::{RETURNS_MAX, Return};
+use crate::leader::base::command_log::ProposeError;
+use crate::leader::base::context::Context;
+use crate::leader::base::net::Net;
+use crate::leader::base::tasks::{End, Tasks};
+use crate::leader::observed::quick_returns::{RETURNS_MAX, Return};
 use crate::metrics::{MOVES_TOTAL, QUICK_RETURNS_TOTAL};
 use crate::state::{Cause, Command, Effect, EventKind, NewEvent, Outcome, Rejection, Route, State};
 
@@ -45,7 +45,7 @@ async fn serve(context: Context, link: WorkerLink) -> Option<End> {
     };
     let (session, worker, abilities) = (hello.session, hello.worker.clone(), hello.abilities);
     // The worker is connected, so its session must not expire during the registration.
-    context.board.hold(session, Instant::now() + context.config.lease);
+    context.registry.hold(session, Instant::now() + context.config.lease);
     match register(&context, hello).await {
         Ok(()) => {}
         Err(Unregistered::NotLeader) => return Some(End::NotLeader),
@@ -65,10 +65,10 @@ async fn serve(context: Context, link: WorkerLink) -> Option<End> {
     info!(%worker, %session, "a worker connected");
     let config = &context.config;
     down.send(Down::Renewed(context.renewal(0)));
-    let number = context.board.attach(session, down, Instant::now() + config.lease);
-    context.board.set_abilities(session, abilities);
+    let number = context.registry.attach(session, down, Instant::now() + config.lease);
+    context.registry.set_abilities(session, abilities);
     let (end, leaves) = listen(&context, session, number, &mut up).await;
-    context.board.detach(session, number, Instant::now() + config.reconnect_grace);
+    context.registry.detach(session, number, Instant::now() + config.reconnect_grace);
     info!(%worker, %session, "a worker disconnected");
     if end.is_none() && leaves { leave(&context, session).await.err() } else { end }
 }
@@ -85,7 +85,7 @@ async fn listen(
     number: u64,
     up: &mut mpsc::Receiver<Up>,
 ) -> (Option<End>, bool) {
-    let Context { board, config, .. } = context;
+    let Context { registry, config, .. } = context;
     let mut leaves = false;
     // Runs concurrently with the messages, because a proposal may take as long as a lease.
     let mut draining = pin!(OptionFuture::default());
@@ -101,22 +101,26 @@ async fn listen(
             },
         };
         let Some(message) = message else { return (None, leaves) };
-        if !board.renew(session, number, Instant::now() + config.lease) {
+        if !registry.renew(session, number, Instant::now() + config.lease) {
             return (None, false);
         }
         match message {
             Up::Hello(_) => {}
-            Up::Heartbeat(heartbeat) => board.answer(session, heartbeat, context.renewal(heartbeat.number)),
+            Up::Heartbeat(heartbeat) => registry.answer(session, heartbeat, context.renewal(heartbeat.number)),
             Up::Inventory(mut inventory) => {
-                if board.is_news(session, &inventory) {
+                if registry.is_news(session, &inventory) {
                     share_names(&context.log.read(), &mut inventory.running);
-                    board.set_inventory(session, inventory);
+                    registry.set_inventory(session, inventory);
                 }
             }
             Up::Progress(progress) => {
-                context.repeats.note(&progress);
-                context.repeats.add(context.incidents.note(&progress, || context.log.read(), crate::leader::now_ms()));
-                context.throughput.add(board.add_progress(session, progress), Instant::now());
+                context.worker_events.note(&progress);
+                context.worker_events.add(context.incidents.note(
+                    &progress,
+                    || context.log.read(),
+                    crate::leader::now_ms(),
+                ));
+                context.throughput.add(registry.add_progress(session, progress), Instant::now());
             }
             Up::Draining => {
                 leaves = true;
@@ -137,7 +141,7 @@ fn share_names(state: &State, running: &mut [Running]) {
 
 /// Makes a session release all its partitions.
 async fn drain(context: &Context, session: SessionId) -> Result<(), End> {
-    context.homes.note(&context.log.read(), session, Instant::now());
+    context.previous_assignments.note(&context.log.read(), session, Instant::now());
     let outcome = context.propose_or_log(Command::DrainSession { session }).await?;
     if let Some(Outcome { effect: Effect::Batch { applied, .. }, .. }) = outcome {
         metrics::counter!(MOVES_TOTAL, "reason" => Cause::Drain.name()).increment(applied as u64);
@@ -205,7 +209,7 @@ async fn register(context: &Context, hello: Hello) -> Result<(), Unregistered> {
     let here = context.log.read().fleet().clone();
     if let Some(its) = fleet.filter(|its| *its != here) {
         let text = format!("these controllers belong to fleet {here}, but worker {worker} belongs to fleet {its}");
-        if context.strangers.note(&worker, &its, Instant::now()) {
+        if context.foreign_workers.note(&worker, &its, Instant::now()) {
             warn!(%worker, "{text}");
         }
         return Err(Unregistered::Refused(RefusalKind::OtherFleet, text));
@@ -229,7 +233,7 @@ async fn register(context: &Context, hello: Hello) -> Result<(), Unregistered> {
             Unregistered::Refused(RefusalKind::InUse, text)
         };
         // A connection without a message for a lease is dead: its host failed without closing it.
-        if context.board.is_attached(current) && !context.board.was_overdue(current, Instant::now()) {
+        if context.registry.is_attached(current) && !context.registry.was_overdue(current, Instant::now()) {
             return Err(in_use("; stop that worker, or give this one another id"));
         }
         // During a hold, no other worker gets its partitions.
@@ -244,7 +248,7 @@ async fn register(context: &Context, hello: Hello) -> Result<(), Unregistered> {
     let command = Command::RegisterSession { session, worker, address, software, weight, pool, replaces };
     context.propose(command).await?;
     if let Some(replaced) = replaces {
-        context.board.remove(replaced, "its worker restarted");
+        context.registry.remove(replaced, "its worker restarted");
     }
     Ok(())
 }

@@ -20,19 +20,19 @@ use kafka::client::admin::ClusterAdmin;
 use kafka::error::{Error, ErrorKind};
 use tokio::time::Instant;
 
-use super::look::Look;
+use super::inspect::Inspection;
 use super::permissions::{Index, Names, is_for_fleet};
 use super::view::RouteView;
 use crate::state::{EventKind, NewEvent};
 
-const LOOK_EVERY: Duration = Duration::from_secs(10);
+const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// How many ACLs one look adds, and how many it removes. Kafka's controller accepts 10,000 changes at a time.
 const CHANGES_MAX: usize = 1_000;
 
 /// The ACLs of one route.
 #[derive(Debug, Default)]
 pub(super) struct Acls {
-    looked: Option<Instant>,
+    inspected: Option<Instant>,
     history: History,
     /// The ids of the source topics at the last look.
     source_ids: BTreeMap<TopicName, TopicId>,
@@ -106,17 +106,17 @@ impl Acls {
     }
 
     /// Adds and removes ACLs if that is due. `topics` must be the same topics as ever: a rebuilt source has withdrawn nothing.
-    pub fn look<'a>(
+    pub fn inspect<'a>(
         &mut self,
         view: &RouteView,
         clusters: (&dyn ClusterAdmin, &dyn ClusterAdmin),
         topics: impl Iterator<Item = (&'a TopicName, &'a TopicName)>,
-        look: &mut Look,
+        inspection: &mut Inspection,
     ) {
         let mut topics = topics.peekable();
-        let is_due = self.looked.is_none_or(|looked| looked.elapsed() >= LOOK_EVERY);
+        let is_due = self.inspected.is_none_or(|inspected| inspected.elapsed() >= CHECK_INTERVAL);
         if view.settings.copies_acls && is_due && topics.peek().is_some() {
-            let problems = self.follow(view, clusters, topics, look).unwrap_or_else(|error| {
+            let problems = self.follow(view, clusters, topics, inspection).unwrap_or_else(|error| {
                 let remedy = "both clusters need an authorizer, and the fleet needs Describe on both clusters and Alter on the \
                               target cluster";
                 vec![(format!("ACLs are not copied: {error}"), remedy.to_owned())]
@@ -124,10 +124,10 @@ impl Acls {
             let news = problems.iter().filter(|problem| !self.problems.contains(problem));
             let event =
                 |(what, remedy): &(String, String)| NewEvent::new(EventKind::Topic, format!("{what}; {remedy}"));
-            look.warnings.extend(news.map(|problem| event(problem).on_route(&view.route)));
-            (self.looked, self.problems) = (Some(Instant::now()), problems);
+            inspection.warnings.extend(news.map(|problem| event(problem).on_route(&view.route)));
+            (self.inspected, self.problems) = (Some(Instant::now()), problems);
         }
-        look.notes.acls.clone_from(&self.problems);
+        inspection.notes.acls.clone_from(&self.problems);
     }
 
     /// Makes the changes, and returns the problems that remain.
@@ -136,7 +136,7 @@ impl Acls {
         view: &RouteView,
         (source, target): (&dyn ClusterAdmin, &dyn ClusterAdmin),
         topics: impl Iterator<Item = (&'a TopicName, &'a TopicName)>,
-        look: &mut Look,
+        inspection: &mut Inspection,
     ) -> Result<Vec<(String, String)>, Error> {
         let read = |cluster: &dyn ClusterAdmin, side: &str| {
             cluster
@@ -164,7 +164,7 @@ impl Acls {
         let mut steps = self.history.compare(&here, &there, names.translate(&here), &scope);
         let mut tell = |acls: &[Acl], what: &str| {
             let text = format!("{} at the target: {}", counted(acls, what), examples(acls));
-            look.events.push(NewEvent::new(EventKind::Topic, text).on_route(&view.route));
+            inspection.events.push(NewEvent::new(EventKind::Topic, text).on_route(&view.route));
         };
         if !steps.add.is_empty() {
             target.add_acls(&steps.add)?;
@@ -282,8 +282,8 @@ fn examples(acls: &[Acl]) -> String {
 
 #[cfg(test)]
 mod tests {
-    use super::super::permissions::tests::{acls, names};
     use super::*;
+    use crate::leader::topics::permissions::tests::{acls, names};
 
     const APP: &str = "app topic orders";
     const OLD: &str = "old topic orders";

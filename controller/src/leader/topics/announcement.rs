@@ -13,8 +13,8 @@ use kafka::client::admin::OffsetQuery;
 use kafka::client::offsets::GroupOffset;
 use kafka::error::Error;
 
-use super::clusters::RouteClients;
-use super::look::{Findings, parse};
+use super::clients::RouteClients;
+use super::inspect::{Findings, parse};
 use super::view::RouteView;
 use super::way_back::offsets;
 use crate::state::TopicFacts;

@@ -10,10 +10,10 @@ use kafka::client::admin::{ClusterAdmin, NewTopic, TopicConfigs};
 use kafka::error::{Error, ErrorKind};
 use tokio::time::Instant;
 
-use super::clusters::RouteClients;
+use super::clients::RouteClients;
 use super::configs::{Defaults, Selection, Setting, select};
 use super::decide::not_created;
-use super::look::{Findings, Look};
+use super::inspect::{Findings, Inspection};
 use crate::state::command::Finding;
 use crate::state::{EventKind, NewEvent};
 
@@ -37,7 +37,7 @@ pub(super) struct Missing {
 
 /// Creates the target topics of one route.
 #[derive(Debug, Default)]
-pub(super) struct Creator {
+pub(super) struct TopicCreator {
     created: BTreeSet<TopicName>,
     /// The created topics that the target does not show yet, and since when.
     unseen: BTreeMap<TopicName, Instant>,
@@ -45,7 +45,7 @@ pub(super) struct Creator {
     rejected: BTreeMap<TopicName, (Instant, Reason)>,
 }
 
-impl Creator {
+impl TopicCreator {
     pub fn has_created(&self, name: &TopicName) -> bool {
         self.created.contains(name)
     }
@@ -58,7 +58,7 @@ impl Creator {
         clients: &RouteClients,
         mut missing: Vec<Missing>,
         findings: &mut Findings,
-        look: &mut Look,
+        inspection: &mut Inspection,
     ) {
         self.rejected.retain(|_, (since, _)| since.elapsed() < REJECTED_PAUSE);
         for Missing { topic, name, .. } in missing.extract_if(.., |one| self.rejected.contains_key(&one.name)) {
@@ -68,7 +68,7 @@ impl Creator {
         unseen.retain(|_, since| since.elapsed() < SHOWN_WITHIN);
         for Missing { name, .. } in missing.extract_if(.., |one| unseen.contains_key(&one.name)) {
             self.unseen.insert(name.clone(), unseen[&name]);
-            look.awaits_topics = true;
+            inspection.awaits_topics = true;
         }
         if missing.is_empty() {
             return;
@@ -78,7 +78,7 @@ impl Creator {
             defaults => defaults.ok(),
         };
         let (mut rest, mut is_first) = (&missing[..], true);
-        while !rest.is_empty() && look.may_change() {
+        while !rest.is_empty() && inspection.may_change() {
             let batch;
             (batch, rest) = rest.split_at(batch_length(rest));
             let selected = selections(&*clients.source, batch, &defaults);
@@ -88,7 +88,7 @@ impl Creator {
                 let outcome = match outcome {
                     Err(error) if error.kind == ErrorKind::InvalidConfig => {
                         // The request alone may have taken all the time of the look.
-                        if !std::mem::take(&mut is_first) && !look.may_change() {
+                        if !std::mem::take(&mut is_first) && !inspection.may_change() {
                             continue;
                         }
                         create_alone(&*clients.target, one, &selection)
@@ -98,12 +98,12 @@ impl Creator {
                 match outcome {
                     Ok(left_out) => {
                         let event = |text| NewEvent::new(EventKind::Topic, text).on_topic(route, &one.topic);
-                        look.events.extend(one.news(&selection, &left_out, &defaults).map(event));
+                        inspection.events.extend(one.news(&selection, &left_out, &defaults).map(event));
                         self.created.insert(one.name.clone());
                         self.unseen.insert(one.name.clone(), Instant::now());
-                        look.again = true;
+                        inspection.again = true;
                     }
-                    Err(error) if error.kind == ErrorKind::TopicExists => look.again = true,
+                    Err(error) if error.kind == ErrorKind::TopicExists => inspection.again = true,
                     Err(error) if error.kind == ErrorKind::Unreachable => {}
                     Err(error) => {
                         let why = format_args!("cannot be created: {error}");

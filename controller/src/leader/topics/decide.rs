@@ -22,7 +22,7 @@ use crate::state::TopicFacts;
 
 /// All facts about one topic.
 #[derive(Clone, Copy, Debug)]
-pub struct Sight<'a> {
+pub struct Observation<'a> {
     /// The route and the name of the source topic.
     pub place: (&'a RouteName, &'a TopicName),
     /// The target topic's name.
@@ -94,15 +94,15 @@ pub fn is_first_start<'a>(stored: impl IntoIterator<Item = &'a StoredOffset>) ->
 }
 
 /// Decides.
-pub fn decide(sight: &Sight<'_>) -> Decision {
-    let Sight { source, target, known, stored, manage, accept_recreated, .. } = *sight;
+pub fn decide(observation: &Observation<'_>) -> Decision {
+    let Observation { source, target, known, stored, manage, accept_recreated, .. } = *observation;
     if !source.may_read {
         return Decision::Wait(Reason::Denied { side: Side::Source });
     }
     if target.is_some_and(|target| !target.may_write) {
         return Decision::Wait(Reason::Denied { side: Side::Target });
     }
-    let accept_foreign = sight.accept_foreign || accept_recreated;
+    let accept_foreign = observation.accept_foreign || accept_recreated;
     let accepted = |ids: &BTreeSet<TopicId>| if accept_foreign { BTreeSet::new() } else { ids.clone() };
     // A source topic that is recreated while it is copied always waits, because the offset belongs to the old topic.
     let known_source = known.map(|facts| facts.source_topic_id).filter(|_| !accept_recreated);
@@ -113,9 +113,9 @@ pub fn decide(sight: &Sight<'_>) -> Decision {
     target_ids.extend(known.map(|facts| facts.target_topic_id));
     let Some(target) = target else {
         return match target_ids.last() {
-            Some(id) if !accept_foreign => Decision::Wait(deleted(sight, *id)),
+            Some(id) if !accept_foreign => Decision::Wait(deleted(observation, *id)),
             _ if manage => Decision::Create,
-            _ => Decision::Wait(unmanaged(sight)),
+            _ => Decision::Wait(unmanaged(observation)),
         };
     };
     if let Some(reason) = recreated(Side::Target, accepted(&target_ids).into_iter(), target.id) {
@@ -129,30 +129,31 @@ pub fn decide(sight: &Sight<'_>) -> Decision {
     if target.partitions >= source.partitions {
         return Decision::Copy { partitions: source.partitions, beyond: None };
     }
-    match (is_ours(sight), manage) {
+    match (is_ours(observation), manage) {
         (true, true) => Decision::Grow,
-        (true, false) => copy_what_fits(sight, too_few(sight)),
-        (false, _) => Decision::Wait(too_few(sight)),
+        (true, false) => copy_what_fits(observation, too_few(observation)),
+        (false, _) => Decision::Wait(too_few(observation)),
     }
 }
 
 /// Whether the target topic was created for the copy, or copied to before.
-pub fn is_ours(sight: &Sight<'_>) -> bool {
-    let is_stored = |target: &TopicDescription| target.id != TopicId::NONE && sight.stored.target.contains(&target.id);
-    sight.is_created_by_us || sight.known.is_some() || sight.target.is_some_and(is_stored)
+pub fn is_ours(observation: &Observation<'_>) -> bool {
+    let is_stored =
+        |target: &TopicDescription| target.id != TopicId::NONE && observation.stored.target.contains(&target.id);
+    observation.is_created_by_us || observation.known.is_some() || observation.target.is_some_and(is_stored)
 }
 
 /// Copies the partitions that both sides have. `beyond` is the reason for the others.
-pub fn copy_what_fits(sight: &Sight<'_>, beyond: Reason) -> Decision {
-    let target = sight.target.map_or(0, |target| target.partitions);
-    Decision::Copy { partitions: sight.source.partitions.min(target), beyond: Some(beyond) }
+pub fn copy_what_fits(observation: &Observation<'_>, beyond: Reason) -> Decision {
+    let target = observation.target.map_or(0, |target| target.partitions);
+    Decision::Copy { partitions: observation.source.partitions.min(target), beyond: Some(beyond) }
 }
 
 /// The target has too few partitions.
-pub fn too_few(sight: &Sight<'_>) -> Reason {
-    let target = sight.target.map_or(0, |target| target.partitions);
-    let topic = sight.target_name.clone();
-    Reason::TooFewPartitions { topic, source: sight.source.partitions, target }
+pub fn too_few(observation: &Observation<'_>) -> Reason {
+    let target = observation.target.map_or(0, |target| target.partitions);
+    let topic = observation.target_name.clone();
+    Reason::TooFewPartitions { topic, source: observation.source.partitions, target }
 }
 
 /// The target topic cannot be created. The reason contains the command to create it, with the settings that prevent lost records.
@@ -164,16 +165,16 @@ pub fn not_created(topic: &TopicName, partitions: u32, selection: &Selection, wh
     Reason::Waiting { text: format!("the target topic does not exist and {why}; create it: {create}") }
 }
 
-fn unmanaged(sight: &Sight<'_>) -> Reason {
-    not_created(sight.target_name, sight.source.partitions, &Selection::default(), "topics are not managed")
+fn unmanaged(observation: &Observation<'_>) -> Reason {
+    not_created(observation.target_name, observation.source.partitions, &Selection::default(), "topics are not managed")
 }
 
-fn deleted(sight: &Sight<'_>, id: TopicId) -> Reason {
+fn deleted(observation: &Observation<'_>, id: TopicId) -> Reason {
     let text = format!(
         "topic {} (id {id}) was deleted at the target, with the copied records; --continue creates it again and continues from the \
          stored offsets; in a fleet, {}",
-        sight.target_name,
-        choices(sight.place.0, sight.place.1)
+        observation.target_name,
+        choices(observation.place.0, observation.place.1)
     );
     Reason::Waiting { text }
 }

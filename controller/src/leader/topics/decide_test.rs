@@ -2,7 +2,7 @@ use common::ids::{TopicId, TopicName};
 use common::reason::Reason;
 use kafka::client::admin::TopicDescription;
 
-use super::decide::{Decision, Sight, StoredIds, decide};
+use super::decide::{Decision, Observation, StoredIds, decide};
 use crate::state::TopicFacts;
 
 fn id(number: u128) -> TopicId {
@@ -122,7 +122,7 @@ fn each_inspection_result_has_its_decision() {
     ];
     let target_name = TopicName::new("t").unwrap();
     for (name, case, expected) in cases {
-        let sight = Sight {
+        let observation = Observation {
             place: (&crate::leader::fleet_test::route(), &target_name),
             target_name: &target_name,
             source: &case.source,
@@ -134,6 +134,6 @@ fn each_inspection_result_has_its_decision() {
             accept_foreign: case.accept,
             accept_recreated: case.once,
         };
-        assert_eq!(word(&decide(&sight)), expected, "{name}");
+        assert_eq!(word(&decide(&observation)), expected, "{name}");
     }
 }

@@ -15,13 +15,13 @@ use common::ids::{Partition, TopicId, TopicName, TopicPartition};
 use kafka::client::admin::{ClusterAdmin, OffsetQuery, TopicDescription};
 use tokio::time::Instant;
 
-use super::look::Look;
-use super::selection::Found;
+use super::inspect::Inspection;
+use super::selection::Described;
 use super::view::RouteView;
 use crate::state::{EventKind, NewEvent, Topic};
 
 /// What the source and the target say about their topics.
-pub(super) type Sides<'a> = (&'a BTreeMap<TopicName, Found>, &'a BTreeMap<TopicName, Found>);
+pub(super) type Sides<'a> = (&'a BTreeMap<TopicName, Described>, &'a BTreeMap<TopicName, Described>);
 
 /// The topics in their grace period.
 #[derive(Debug, Default)]
@@ -33,11 +33,11 @@ struct Missing {
     /// The end offsets of the target topic then.
     target_ends: Vec<i64>,
     /// The last warning.
-    told: String,
+    warning: String,
 }
 
 /// What becomes of a topic that the source has deleted.
-pub(super) enum Fate<'a> {
+pub(super) enum Action<'a> {
     Forget,
     /// Delete this target topic, then forget the topic.
     Delete(&'a TopicDescription),
@@ -47,7 +47,7 @@ pub(super) enum Fate<'a> {
 
 /// The fates of the topics that were copied and are missing at the source. Paused topics have none: after a switch, the old cluster is
 /// cleared while applications use the target.
-pub(super) fn fates<'a>(view: &'a RouteView, (source, target): Sides<'a>) -> BTreeMap<&'a TopicName, Fate<'a>> {
+pub(super) fn actions<'a>(view: &'a RouteView, (source, target): Sides<'a>) -> BTreeMap<&'a TopicName, Action<'a>> {
     if view.settings.on_delete == OnDelete::Stop || view.paused {
         return BTreeMap::new();
     }
@@ -59,38 +59,44 @@ pub(super) fn fates<'a>(view: &'a RouteView, (source, target): Sides<'a>) -> BTr
     };
     let is_wiped = copied.clone().count() > 1 && !copied.clone().any(is_left);
     let missing = copied.filter(|(name, _)| matches!(source.get(*name), Some(Ok(None))));
-    let fate = |topic: &Topic| {
+    let action = |topic: &Topic| {
         Some(match target.get(&topic.target)?.as_ref().ok()? {
-            None => Fate::Forget,
-            Some(_) if view.settings.on_delete == OnDelete::Keep => Fate::Forget,
-            Some(_) if is_wiped => Fate::Wait("no topic of the route is left, so the source may have lost its data"),
-            Some(_) if view.written_by_others.contains(&topic.target) => Fate::Wait("another route writes to it"),
+            None => Action::Forget,
+            Some(_) if view.settings.on_delete == OnDelete::Keep => Action::Forget,
+            Some(_) if is_wiped => Action::Wait("no topic of the route is left, so the source may have lost its data"),
+            Some(_) if view.written_by_others.contains(&topic.target) => Action::Wait("another route writes to it"),
             Some(found) if found.id == TopicId::NONE || found.id != topic.facts?.target_topic_id => {
-                Fate::Wait("its id does not show that it is the copy")
+                Action::Wait("its id does not show that it is the copy")
             }
-            Some(found) => Fate::Delete(found),
+            Some(found) => Action::Delete(found),
         })
     };
-    missing.filter(|(_, topic)| !topic.paused).filter_map(|(name, topic)| Some((name, fate(topic)?))).collect()
+    missing.filter(|(_, topic)| !topic.paused).filter_map(|(name, topic)| Some((name, action(topic)?))).collect()
 }
 
 impl Deletions {
-    pub fn look(&mut self, view: &RouteView, admin: &dyn ClusterAdmin, sides: Sides<'_>, look: &mut Look) {
-        let (fates, route) = (fates(view, sides), &view.route);
-        self.0.retain(|topic, _| fates.contains_key(topic));
+    pub fn inspect(
+        &mut self,
+        view: &RouteView,
+        admin: &dyn ClusterAdmin,
+        sides: Sides<'_>,
+        inspection: &mut Inspection,
+    ) {
+        let (actions, route) = (actions(view, sides), &view.route);
+        self.0.retain(|topic, _| actions.contains_key(topic));
         let grace = view.settings.on_delete_after.unwrap_or(ON_DELETE_AFTER);
-        for (topic, fate) in fates {
+        for (topic, action) in actions {
             let target = &view.topics[topic].target;
-            let new = || Missing { since: Instant::now(), target_ends: Vec::new(), told: String::new() };
+            let new = || Missing { since: Instant::now(), target_ends: Vec::new(), warning: String::new() };
             let missing = self.0.entry(topic.clone()).or_insert_with(new);
-            let outcome = match fate {
-                Fate::Wait(why) => {
+            let outcome = match action {
+                Action::Wait(why) => {
                     missing.since = Instant::now();
                     Err(format!("target topic {target} is not deleted: {why}"))
                 }
-                Fate::Forget if missing.since.elapsed() < grace => continue,
-                Fate::Forget => Ok(format!("route {route} copies it no longer")),
-                Fate::Delete(found) => {
+                Action::Forget if missing.since.elapsed() < grace => continue,
+                Action::Forget => Ok(format!("route {route} copies it no longer")),
+                Action::Delete(found) => {
                     let Some(ends) = ends(admin, target, found.partitions) else { continue };
                     if ends != missing.target_ends {
                         (missing.since, missing.target_ends) = (Instant::now(), ends);
@@ -100,7 +106,7 @@ impl Deletions {
                             "target topic {target} will be deleted after {grace:?} without new records; to keep it: `replisome \
                              topic remove --route {route} {topic}`"
                         ))
-                    } else if look.may_change() {
+                    } else if inspection.may_change() {
                         let deleted = admin.delete_topic(target).map_err(|error| error.text);
                         deleted.map(|()| format!("target topic {target} was deleted"))
                     } else {
@@ -114,17 +120,18 @@ impl Deletions {
             };
             match outcome {
                 Ok(text) => {
-                    look.events.push(event(&text));
+                    inspection.events.push(event(&text));
                     if view.topics[topic].by_name {
-                        look.warnings
+                        inspection
+                            .warnings
                             .push(event("it was added by name, so a new topic with this name must be added again"));
                     }
-                    look.forget.push(topic.clone());
+                    inspection.forget.push(topic.clone());
                 }
-                Err(text) if text == missing.told => {}
+                Err(text) if text == missing.warning => {}
                 Err(text) => {
-                    look.warnings.push(event(&text));
-                    missing.told = text;
+                    inspection.warnings.push(event(&text));
+                    missing.warning = text;
                 }
             }
         }

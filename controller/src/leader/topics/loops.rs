@@ -13,7 +13,7 @@ use common::ids::{ClusterName, Revision, RouteName, TopicId, TopicName};
 use common::reason::Reason;
 
 use super::filter::NameMatcher;
-use super::look::{Look, is_known};
+use super::inspect::{Inspection, is_known};
 use super::origins::Origins;
 use crate::state::command::{Finding, TopicReport};
 use crate::state::{Route, State, Topic, ways};
@@ -173,21 +173,21 @@ impl<'a> Flows<'a> {
 
 /// Makes topics wait that conflict with another route. `is_thorough` includes topics without news: two routes that were added at
 /// the same time did not know of each other.
-pub(super) fn hold_back(state: &State, route: &RouteName, look: &mut Look, is_thorough: bool) {
+pub(super) fn hold_back(state: &State, route: &RouteName, inspection: &mut Inspection, is_thorough: bool) {
     let Some(row) = state.routes().get(route) else { return };
     let flows = Flows::of(state);
     let known = |topic: &TopicName| state.topics().get(&(route.clone(), topic.clone()));
-    for report in &mut look.reports {
+    for report in &mut inspection.reports {
         let Finding::Ready { facts, .. } = &report.finding else { continue };
         let mut flow = flow(route, row, &report.topic, &report.target, known(&report.topic));
         (flow.source.id, flow.target.id) = facts.ids();
         if let Some(finding) = waits(&flows, &flow) {
             report.finding = finding;
-            look.stop.insert(report.topic.clone());
+            inspection.stop.insert(report.topic.clone());
         }
     }
     if is_thorough {
-        let reported: BTreeSet<&TopicName> = look.reports.iter().map(|report| &report.topic).collect();
+        let reported: BTreeSet<&TopicName> = inspection.reports.iter().map(|report| &report.topic).collect();
         let is_copied =
             |topic: &Topic| topic.facts.is_some() && topic.waiting.is_none() && !topic.leaving && !topic.paused;
         let running = state.topics_of(route).filter(|(name, topic)| is_copied(topic) && !reported.contains(name));
@@ -204,10 +204,10 @@ pub(super) fn hold_back(state: &State, route: &RouteName, look: &mut Look, is_th
                 })
             })
             .collect();
-        look.stop.extend(conflicts.iter().map(|report| report.topic.clone()));
-        look.reports.extend(conflicts);
+        inspection.stop.extend(conflicts.iter().map(|report| report.topic.clone()));
+        inspection.reports.extend(conflicts);
     }
-    look.reports.retain(|report| !is_known(known(&report.topic), &report.finding));
+    inspection.reports.retain(|report| !is_known(known(&report.topic), &report.finding));
 }
 
 fn waits(flows: &Flows<'_>, flow: &Flow) -> Option<Finding> {

@@ -53,76 +53,77 @@ fn found(state: &State, route: &str, source: &str, target: &str, ids: (u128, u12
 }
 
 /// Lets a look of a route find a topic. Returns why it has to wait, if it has.
-fn look(state: &mut State, route: &str, source: &str, target: &str, ids: (u128, u128)) -> Option<String> {
-    let mut look = Look::default();
-    look.reports.push(found(state, route, source, target, ids));
-    hold_back(state, &name(route), &mut look, false);
-    let reason = look.reports.iter().find_map(|report| match &report.finding {
+fn inspect(state: &mut State, route: &str, source: &str, target: &str, ids: (u128, u128)) -> Option<String> {
+    let mut inspection = Inspection::default();
+    inspection.reports.push(found(state, route, source, target, ids));
+    hold_back(state, &name(route), &mut inspection, false);
+    let reason = inspection.reports.iter().find_map(|report| match &report.finding {
         Finding::Waiting(reason) => Some(reason.to_string()),
         Finding::Ready { .. } => None,
     });
-    assert_eq!(reason.is_some(), look.stop.contains(&topic(source)));
-    apply(state, Command::ReportTopics(look.reports));
+    assert_eq!(reason.is_some(), inspection.stop.contains(&topic(source)));
+    apply(state, Command::ReportTopics(inspection.reports));
     reason
 }
 
 #[test]
 fn of_two_routes_in_opposite_directions_the_newer_one_waits() {
     let mut state = table(&[("ab", "a", "b", ".*"), ("ba", "b", "a", ".*")]);
-    let reason = look(&mut state, "ba", "t", "t", (2, 1)).expect("it waits though the other route has not looked yet");
+    let reason =
+        inspect(&mut state, "ba", "t", "t", (2, 1)).expect("it waits though the other route has not looked yet");
     assert!(reason.contains("route ab") && reason.contains("cluster a"), "{reason}");
-    assert_eq!(look(&mut state, "ab", "t", "t", (1, 2)), None);
+    assert_eq!(inspect(&mut state, "ab", "t", "t", (1, 2)), None);
 }
 
 #[test]
 fn a_topic_that_is_copied_already_comes_before_a_new_one_of_an_older_route() {
     let mut state = table(&[("ab", "a", "b", "none"), ("ba", "b", "a", "t")]);
-    assert_eq!(look(&mut state, "ba", "t", "t", (2, 1)), None);
-    assert!(look(&mut state, "ab", "t", "t", (1, 2)).is_some_and(|reason| reason.contains("route ba")));
+    assert_eq!(inspect(&mut state, "ba", "t", "t", (2, 1)), None);
+    assert!(inspect(&mut state, "ab", "t", "t", (1, 2)).is_some_and(|reason| reason.contains("route ba")));
 }
 
 #[test]
 fn longer_ways_and_other_names_lead_back_too() {
     let mut state = table(&[("ab", "a", "b", "none"), ("bc", "b", "c", "u"), ("ca", "c", "a", "none")]);
-    assert_eq!(look(&mut state, "ab", "t", "u", (1, 2)), None);
-    assert_eq!(look(&mut state, "bc", "u", "u", (2, 3)), None);
-    assert_eq!(look(&mut state, "ca", "u", "copy-of-t", (3, 4)), None, "it ends there");
-    let reason = look(&mut state, "ca", "v", "t", (5, 1));
+    assert_eq!(inspect(&mut state, "ab", "t", "u", (1, 2)), None);
+    assert_eq!(inspect(&mut state, "bc", "u", "u", (2, 3)), None);
+    assert_eq!(inspect(&mut state, "ca", "u", "copy-of-t", (3, 4)), None, "it ends there");
+    let reason = inspect(&mut state, "ca", "v", "t", (5, 1));
     assert_eq!(reason, None, "it begins there");
     let mut state = table(&[("ab", "a", "b", "none"), ("bc", "b", "c", "u"), ("ca", "c", "a", "none")]);
-    look(&mut state, "ab", "t", "u", (1, 2));
-    let reason = look(&mut state, "ca", "u", "t", (3, 1)).expect("a loop");
+    inspect(&mut state, "ab", "t", "u", (1, 2));
+    let reason = inspect(&mut state, "ca", "u", "t", (3, 1)).expect("a loop");
     assert!(reason.contains("route ab, then bc"), "{reason}");
 }
 
 #[test]
 fn one_cluster_under_two_names_is_recognised_by_its_topics() {
     let mut state = table(&[("ab", "a", "b", "t"), ("ba", "other-b", "other-a", "t")]);
-    assert_eq!(look(&mut state, "ab", "t", "t", (1, 2)), None);
-    assert!(look(&mut state, "ba", "t", "t", (2, 1)).is_some());
+    assert_eq!(inspect(&mut state, "ab", "t", "t", (1, 2)), None);
+    assert!(inspect(&mut state, "ba", "t", "t", (2, 1)).is_some());
 }
 
 #[test]
 fn what_is_paused_removed_or_left_out_leads_nowhere() {
     let mut state = table(&[("ab", "a", "b", "t"), ("ba", "b", "a", "t")]);
-    look(&mut state, "ab", "t", "t", (1, 2));
-    assert!(look(&mut state, "ba", "t", "t", (2, 1)).is_some());
+    inspect(&mut state, "ab", "t", "t", (1, 2));
+    assert!(inspect(&mut state, "ba", "t", "t", (2, 1)).is_some());
     apply(&mut state, Command::PauseRoute { route: name("ab"), reason: String::new() });
-    assert_eq!(look(&mut state, "ba", "t", "t", (2, 1)), None);
+    assert_eq!(inspect(&mut state, "ba", "t", "t", (2, 1)), None);
     let mut state = table(&[("ab", "a", "b", "t"), ("ba", "b", "a", "t")]);
-    look(&mut state, "ab", "t", "t", (1, 2));
+    inspect(&mut state, "ab", "t", "t", (1, 2));
     apply(&mut state, Command::RemoveTopic { route: name("ab"), topic: topic("t") });
-    assert_eq!(look(&mut state, "ba", "t", "t", (2, 1)), None);
+    assert_eq!(inspect(&mut state, "ba", "t", "t", (2, 1)), None);
     let mut state = table(&[("ab", "a", "b", "x"), ("ba", "b", "a", ".*")]);
-    assert_eq!(look(&mut state, "ba", "t", "t", (2, 1)), None);
+    assert_eq!(inspect(&mut state, "ba", "t", "t", (2, 1)), None);
 }
 
 #[test]
 fn a_topic_is_copied_to_one_target_topic_by_one_route() {
     let mut state = table(&[("one", "a", "b", "t"), ("two", "a", "b", ".*"), ("three", "c", "b", ".*")]);
-    assert_eq!(look(&mut state, "one", "t", "t", (1, 2)), None);
-    assert!(look(&mut state, "two", "t", "t", (1, 2)).is_some_and(|reason| reason.contains("route one")));
-    assert_eq!(look(&mut state, "three", "t", "t", (3, 2)), None, "another source's topic may be added to it");
+    assert_eq!(inspect(&mut state, "one", "t", "t", (1, 2)), None);
+    assert!(inspect(&mut state, "two", "t", "t", (1, 2)).is_some_and(|reason| reason.contains("route one")));
+    assert_eq!(inspect(&mut state, "three", "t", "t", (3, 2)), None, "another source's topic may be added to it");
 }
 
 #[test]
@@ -132,8 +133,12 @@ fn two_that_run_already_are_found_by_a_thorough_look() {
         apply(&mut state, Command::ReportTopics(vec![report]));
     }
     for (route, stops) in [("ab", false), ("ba", true)] {
-        let mut look = Look::default();
-        hold_back(&state, &name(route), &mut look, true);
-        assert_eq!((look.stop.len(), look.reports.len()), (usize::from(stops), usize::from(stops)), "{route}");
+        let mut inspection = Inspection::default();
+        hold_back(&state, &name(route), &mut inspection, true);
+        assert_eq!(
+            (inspection.stop.len(), inspection.reports.len()),
+            (usize::from(stops), usize::from(stops)),
+            "{route}"
+        );
     }
 }

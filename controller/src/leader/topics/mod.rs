@@ -21,9 +21,9 @@
 //! - If a cluster does not support an admin call, the leader works without it and adds a note.
 
 mod acls;
-mod alterations;
 mod announcement;
-mod clusters;
+mod clients;
+mod config_sync;
 pub mod configs;
 mod create;
 pub mod decide;
@@ -31,7 +31,7 @@ pub mod decide;
 mod decide_test;
 mod deletions;
 mod filter;
-mod look;
+mod inspect;
 pub(crate) mod loops;
 pub mod notes;
 mod opposite;
@@ -56,17 +56,17 @@ use common::ids::{Revision, RouteName, RoutePartition, TopicName};
 use tokio::time::{Instant, sleep, timeout};
 use tracing::{info, warn};
 
-use super::context::Context;
-use super::each_route::{self, Incarnation, each_route};
-use super::entries::entries;
-use super::tasks::End;
+use crate::leader::base::context::Context;
+use crate::leader::base::each_route::{self, Incarnation, each_route};
+use crate::leader::base::entries::entries;
+use crate::leader::base::tasks::End;
+use crate::leader::clusters::ClusterAccess;
 use crate::state::command::{Finding, TopicReport};
 use crate::state::{Cause, Command, Effect, Life, Move, Outcome, Slot, State, Step};
-use look::{Look, Looker, Memory};
-use view::{RouteView, Wishes};
+use inspect::{Inspection, Inspector, Memory};
+use view::{PendingTopics, RouteView};
 
 pub use announcement::is_provisional;
-pub use clusters::ClusterAccess;
 pub use filter::{NameMatcher, Undecided};
 
 /// The pause after a look that changed something, which a cluster shows a moment later.
@@ -91,8 +91,8 @@ pub(crate) async fn run(context: Context, access: Arc<dyn ClusterAccess>) -> Opt
         let added = |name: &RouteName| context.log.read().routes().get(name).map(|known| known.offsets_since);
         memories.retain(|(name, revision), _| added(name) == *revision);
         let known = memories.entry((route.0.clone(), added(&route.0))).or_default().clone();
-        let looker = Looker::new(access.clone(), context.config.may_have_rival, known);
-        watch(context.clone(), access.clone(), looker, route)
+        let inspector = Inspector::new(access.clone(), context.config.may_have_rival, known);
+        watch(context.clone(), access.clone(), inspector, route)
     })
     .await
 }
@@ -101,116 +101,121 @@ pub(crate) async fn run(context: Context, access: Arc<dyn ClusterAccess>) -> Opt
 async fn watch(
     context: Context,
     access: Arc<dyn ClusterAccess>,
-    mut looker: Looker,
+    mut inspector: Inspector,
     (route, incarnation): Incarnation,
 ) -> Option<End> {
     let mut revisions = context.log.revisions();
     let mut work = context.table_work();
-    let (mut failures, mut looks) = (0, 0);
+    let (mut failures, mut inspections) = (0, 0);
     loop {
         revisions.mark_unchanged();
         let (of, name) = (context.clone(), route.clone());
         let seen = work.run(move || {
             let state = of.log.read();
-            (RouteView::of(&state, &name, incarnation), RouteView::wishes(&state, &name))
+            (RouteView::of(&state, &name, incarnation), RouteView::pending_topics(&state, &name))
         });
-        let (view, wishes) = seen.await;
+        let (view, pending_topics) = seen.await;
         let Some(view) = view else {
-            context.troubles.clear(&route);
+            context.topic_errors.clear(&route);
             context.topic_notes.clear(&route);
             return None;
         };
         let began = Instant::now();
-        let looked = call(&*access, move || {
-            let look = looker.look(&view);
-            (looker, look)
+        let inspected = call(&*access, move || {
+            let inspection = inspector.inspect(&view);
+            (inspector, inspection)
         });
-        let look;
-        (looker, look) = looked.await.expect("a look does not panic");
-        let pause = match look {
-            Ok(mut look) => {
+        let inspection;
+        (inspector, inspection) = inspected.await.expect("a look does not panic");
+        let pause = match inspection {
+            Ok(mut inspection) => {
                 failures = 0;
-                context.troubles.clear(&route);
-                context.topic_notes.set(&route, std::mem::take(&mut look.notes));
-                let is_thorough = looks % COMPARISONS.1 < COMPARISONS.0;
-                looks = looks.wrapping_add(1);
+                context.topic_errors.clear(&route);
+                context.topic_notes.set(&route, std::mem::take(&mut inspection.notes));
+                let is_thorough = inspections % COMPARISONS.1 < COMPARISONS.0;
+                inspections = inspections.wrapping_add(1);
                 let (of, name) = (context.clone(), route.clone());
                 let compared = work.run(move || {
-                    loops::hold_back(&of.log.read(), &name, &mut look, is_thorough);
-                    look
+                    loops::hold_back(&of.log.read(), &name, &mut inspection, is_thorough);
+                    inspection
                 });
-                let look = compared.await;
+                let inspection = compared.await;
                 let interval = context.config.topics_interval;
-                let pause = if look.only_waits() {
+                let pause = if inspection.only_waits() {
                     (began.elapsed() * PAUSE_PER_LOOK).max(AFTER_CHANGE).min(interval)
-                } else if look.again {
+                } else if inspection.again {
                     AFTER_CHANGE
                 } else {
                     interval
                 };
-                if let Err(end) = report(&context, &route, incarnation, look).await {
+                if let Err(end) = report(&context, &route, incarnation, inspection).await {
                     return Some(end);
                 }
                 pause
             }
             Err(error) => {
-                context.troubles.note(&route, "looking at the topics", error);
+                context.topic_errors.note(&route, "looking at the topics", error);
                 let pause = context.config.topics_interval * 2u32.pow(failures);
                 failures = (failures + 1).min(8);
                 pause.min(AFTER_FAILURE_MAX)
             }
         };
         // New wishes need a look soon, but never immediately after the last one.
-        let open = &wishes & &RouteView::wishes(&context.log.read(), &route);
+        let open = &pending_topics & &RouteView::pending_topics(&context.log.read(), &route);
         sleep(pause.min(AFTER_CHANGE)).await;
-        let wish = async {
+        let is_needed = async {
             while !is_awaited(&context.log.read(), &route, incarnation, &open) {
                 if revisions.changed().await.is_err() {
                     return;
                 }
             }
         };
-        looker = rest(&*access, looker, pause.saturating_sub(AFTER_CHANGE), wish).await;
+        inspector = rest(&*access, inspector, pause.saturating_sub(AFTER_CHANGE), is_needed).await;
     }
 }
 
 /// Waits until the next look: for `pause`, until a new wish, or until the offsets of a watched copier move.
 async fn rest(
     access: &dyn ClusterAccess,
-    mut looker: Looker,
+    mut inspector: Inspector,
     pause: Duration,
-    wish: impl Future<Output = ()>,
-) -> Looker {
-    let mut wish = std::pin::pin!(wish);
+    is_needed: impl Future<Output = ()>,
+) -> Inspector {
+    let mut is_needed = std::pin::pin!(is_needed);
     let next_look = Instant::now() + pause;
     let left = || next_look.saturating_duration_since(Instant::now());
-    while looker.is_watching() && left() > WATCH_EVERY {
-        if timeout(WATCH_EVERY, &mut wish).await.is_ok() {
-            return looker;
+    while inspector.is_watching() && left() > WATCH_EVERY {
+        if timeout(WATCH_EVERY, &mut is_needed).await.is_ok() {
+            return inspector;
         }
         let watched = call(access, move || {
-            let has_moved = looker.watch();
-            (looker, has_moved)
+            let has_moved = inspector.watch();
+            (inspector, has_moved)
         });
         let has_moved;
-        (looker, has_moved) = watched.await.expect("a look does not panic");
+        (inspector, has_moved) = watched.await.expect("a look does not panic");
         if has_moved {
-            return looker;
+            return inspector;
         }
     }
-    let _elapsed = timeout(left(), wish).await;
-    looker
+    let _elapsed = timeout(left(), is_needed).await;
+    inspector
 }
 
 /// Whether there is a new wish since the last look, or the route is being removed.
-fn is_awaited(state: &State, route: &RouteName, incarnation: Revision, open: &Wishes) -> bool {
+fn is_awaited(state: &State, route: &RouteName, incarnation: Revision, open: &PendingTopics) -> bool {
     let is_there = state.routes().get(route).is_some_and(|found| found.incarnation == incarnation && !found.leaving);
-    !is_there || !RouteView::wishes(state, route).is_subset(open)
+    !is_there || !RouteView::pending_topics(state, route).is_subset(open)
 }
 
 /// Reports the results of a look to the table.
-async fn report(context: &Context, route: &RouteName, incarnation: Revision, look: Look) -> Result<(), End> {
-    let Look { reports, mut events, warnings, stop, forget, is_complete, .. } = look;
+async fn report(
+    context: &Context,
+    route: &RouteName,
+    incarnation: Revision,
+    inspection: Inspection,
+) -> Result<(), End> {
+    let Inspection { reports, mut events, warnings, stop, forget, is_complete, .. } = inspection;
     for event in &events {
         info!(%route, topic = event.topic.as_ref().map(tracing::field::display), "{}", event.text);
     }

@@ -19,12 +19,12 @@ pub struct Notes {
 
 /// The notes on all routes.
 #[derive(Debug, Default)]
-pub(crate) struct Board(Mutex<BTreeMap<RouteName, Notes>>);
+pub(crate) struct TopicNotes(Mutex<BTreeMap<RouteName, Notes>>);
 
 /// How many similar names are shown.
 const SIMILAR_MAX: usize = 3;
 
-impl Board {
+impl TopicNotes {
     fn lock(&self) -> MutexGuard<'_, BTreeMap<RouteName, Notes>> {
         self.0.lock().expect("nothing panics while it is locked")
     }

@@ -8,8 +8,8 @@ use kafka::client::Clients;
 use kafka::fake::{FakeClients, FakeCluster};
 use tokio::time::advance;
 
-use super::super::announcement;
 use super::*;
+use crate::leader::topics::announcement;
 
 const GROUP: &str = "theirs";
 

@@ -108,8 +108,8 @@ impl Writer {
 mod tests {
     use common::config::NameFilter;
 
-    use super::super::super::fleet_test::settings;
     use super::*;
+    use crate::leader::fleet_test::settings;
 
     fn topic(name: &str) -> TopicName {
         TopicName::new(name).unwrap()

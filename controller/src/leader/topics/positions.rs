@@ -8,9 +8,9 @@ use kafka::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka::client::offsets::GroupStore;
 use kafka::error::Error;
 
-use super::ClusterAccess;
 use super::selection::Selected;
 use super::view::RouteView;
+use crate::leader::clusters::ClusterAccess;
 use crate::state::State;
 
 /// The number of partitions in one request.

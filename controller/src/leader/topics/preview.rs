@@ -8,10 +8,10 @@ use common::reason::{Reason, Side};
 use kafka::client::admin::{ClusterAdmin, TopicConfigs};
 use kafka::error::Error;
 
-use super::alterations::settings;
+use super::config_sync::settings;
 use super::configs::{comparable, listed, select};
-use super::decide::{Decision, Sight, StoredIds, decide};
-use super::deletions::{Fate, fates};
+use super::decide::{Decision, Observation, StoredIds, decide};
+use super::deletions::{Action, actions};
 use super::selection::{Selected, describe};
 use super::view::RouteView;
 use crate::state::State;
@@ -49,17 +49,17 @@ impl Preview {
         let (at_source, at_target) = (describe(source, topics.keys())?.0, describe(target, topics.values())?.0);
         let (source_settings, target_settings) = (settings(source, topics.keys()), settings(target, topics.values()));
         let defaults = target.topic_defaults().ok();
-        let fates = fates(view, (&at_source, &at_target));
+        let actions = actions(view, (&at_source, &at_target));
         let wait = |reason: &Reason| Some(("wait", reason.to_string()));
         let action = |topic: &TopicName, name: &TopicName| {
             let (source, target) = match (&at_source[topic], &at_target[name]) {
                 _ if misnamed.contains_key(topic) => return wait(&misnamed[topic]),
                 (Err(error), _) | (_, Err(error)) => return Some(("wait", error.to_string())),
-                (Ok(None), _) => return Some(of_missing(fates.get(topic))),
+                (Ok(None), _) => return Some(of_missing(actions.get(topic))),
                 (Ok(Some(source)), Ok(target)) => (source, target.as_ref()),
             };
             let (known, configs) = (view.facts(topic), &source_settings[topic]);
-            let sight = Sight {
+            let observation = Observation {
                 place: (&view.route, topic),
                 target_name: name,
                 source,
@@ -72,7 +72,7 @@ impl Preview {
                 accept_recreated: false,
             };
             let partitions = counted(source.partitions, "partition");
-            match decide(&sight) {
+            match decide(&observation) {
                 Decision::Create => Some(match configs {
                     Ok(configs) => {
                         ("create", format!("{partitions}, {}", listed(&select(configs, &defaults).configs())))
@@ -101,13 +101,13 @@ impl Preview {
     }
 }
 
-fn of_missing(fate: Option<&Fate<'_>>) -> (&'static str, String) {
+fn of_missing(action: Option<&Action<'_>>) -> (&'static str, String) {
     let later = "after the grace period, because the source topic was deleted".to_owned();
-    match fate {
+    match action {
         None => ("wait", Reason::TopicMissing { side: Side::Source }.to_string()),
-        Some(Fate::Wait(why)) => ("wait", format!("the target topic is not deleted: {why}")),
-        Some(Fate::Forget) => ("remove", later),
-        Some(Fate::Delete(_)) => ("delete", later),
+        Some(Action::Wait(why)) => ("wait", format!("the target topic is not deleted: {why}")),
+        Some(Action::Forget) => ("remove", later),
+        Some(Action::Delete(_)) => ("delete", later),
     }
 }
 

@@ -13,7 +13,7 @@ use super::origins::is_named_after_target;
 use super::view::RouteView;
 
 /// A topic of a cluster: `Ok(None)` if it does not exist.
-pub(crate) type Found = Result<Option<TopicDescription>, Error>;
+pub(crate) type Described = Result<Option<TopicDescription>, Error>;
 
 /// The topics that match the filter and the topics of the table, except those that an operator removed.
 pub(super) struct Selected {
@@ -85,7 +85,7 @@ impl Selected {
 pub(crate) fn describe<'a>(
     admin: &dyn ClusterAdmin,
     names: impl Iterator<Item = &'a TopicName>,
-) -> Result<(BTreeMap<TopicName, Found>, bool), Error> {
+) -> Result<(BTreeMap<TopicName, Described>, bool), Error> {
     let names: Vec<TopicName> = names.cloned().collect();
     if names.is_empty() {
         return Ok((BTreeMap::new(), false));

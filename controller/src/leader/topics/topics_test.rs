@@ -26,7 +26,7 @@ async fn a_topic_is_found_created_with_its_settings_assigned_and_pushed() {
     let worker = fleet.worker(0).await;
     fleet.until_all_assigned(3).await;
 
-    assert!(fleet.handle.topics_ready() && fleet.handle.troubles().is_empty());
+    assert!(fleet.handle.topics_ready() && fleet.handle.topic_errors().is_empty());
     let admin = kafka::client::Clients::admin(
         &FakeClients::new([(ClusterName::new("target").unwrap(), fleet.target.clone())]),
         &ClusterConfig { name: ClusterName::new("target").unwrap(), properties: ClientProperties::default() },
@@ -197,10 +197,10 @@ async fn a_failing_cluster_pauses_nothing_and_is_named() {
     fleet.source.set_unreachable(true);
     sleep(Duration::from_secs(10)).await;
     assert_eq!((worker.grants().len(), fleet.handle.state().revision()), (2, revision));
-    assert_eq!(fleet.handle.troubles()[&route()].kind, kafka::error::ErrorKind::Unreachable);
+    assert_eq!(fleet.handle.topic_errors()[&route()].kind, kafka::error::ErrorKind::Unreachable);
     fleet.source.set_unreachable(false);
     sleep(Duration::from_secs(5)).await;
-    assert!(fleet.handle.troubles().is_empty());
+    assert!(fleet.handle.topic_errors().is_empty());
 }
 
 #[tokio::test(start_paused = true)]

@@ -10,7 +10,7 @@ use super::way_back;
 use crate::state::{State, Topic, TopicFacts};
 
 /// Topics that wait for a look.
-pub(crate) type Wishes = BTreeSet<(TopicName, Option<Revision>)>;
+pub(crate) type PendingTopics = BTreeSet<(TopicName, Option<Revision>)>;
 
 /// One route of the table.
 #[derive(Clone, Debug)]
@@ -102,12 +102,12 @@ impl RouteView {
 
     /// The topics that wait for a look: new topics, and topics that an operator has resumed with `--continue`, with the revision of
     /// that command.
-    pub fn wishes(state: &State, route: &RouteName) -> Wishes {
-        let wish = |(name, topic): (&TopicName, &Topic)| {
+    pub fn pending_topics(state: &State, route: &RouteName) -> PendingTopics {
+        let is_needed = |(name, topic): (&TopicName, &Topic)| {
             let is_unseen = topic.facts.is_none() && topic.waiting.is_none();
             let accepting = topic.accepting.as_ref().map(|accepting| accepting.asked);
             (!topic.leaving && (is_unseen || accepting.is_some())).then(|| (name.clone(), accepting))
         };
-        state.topics_of(route).filter_map(wish).collect()
+        state.topics_of(route).filter_map(is_needed).collect()
     }
 }

@@ -20,9 +20,9 @@ use kafka::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka::client::offsets::GroupOffset;
 use kafka::error::Error;
 
-use super::clusters::RouteClients;
+use super::clients::RouteClients;
 use super::decide::choices;
-use super::look::{Findings, Look, partitions_of};
+use super::inspect::{Findings, Inspection, partitions_of};
 use super::view::RouteView;
 use crate::state::command::Finding;
 use crate::state::{EventKind, NewEvent, State, TopicFacts};
@@ -45,7 +45,7 @@ pub(super) fn check(
     targets: &BTreeMap<TopicName, TopicName>,
     stored: &BTreeMap<TopicPartition, StoredOffset>,
     findings: &mut Findings,
-    look: &mut Look,
+    inspection: &mut Inspection,
 ) -> Result<(), Error> {
     if view.settings.way_back_of.is_none() {
         return Ok(());
@@ -90,7 +90,7 @@ pub(super) fn check(
                     "target topic {name} does not have the records from before the switch, so topic {topic} is copied from its \
                      first record"
                 );
-                look.warnings.push(NewEvent::new(EventKind::Topic, text).on_topic(&view.route, &topic));
+                inspection.warnings.push(NewEvent::new(EventKind::Topic, text).on_topic(&view.route, &topic));
                 continue;
             }
             _ if is_original => continue,

@@ -6,7 +6,7 @@ use std::fs;
 use super::restore::restore;
 use crate::raft::backup::{Backup, BackupError};
 use crate::raft::node_test::{Fleet, Running, add_cluster, clusters, leader, until};
-use crate::raft::settings::{OpenError, RaftSettings};
+use crate::raft::types::settings::{OpenError, RaftSettings};
 
 fn settings(fleet: &Fleet, node: u64) -> RaftSettings {
     let (dir, advertise) = (fleet.dir(node), fleet.address(node));

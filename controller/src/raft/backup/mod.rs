@@ -8,14 +8,12 @@
 
 #[cfg(test)]
 mod backup_test;
-pub(super) mod before_upgrade;
 pub mod restore;
 
 use common::ids::FleetId;
 use serde::{Deserialize, Serialize};
 
 use crate::leader::now_ms;
-use crate::raft::node::RaftNode;
 use crate::raft::storage::checksum;
 use crate::raft::types::{decode, encode};
 use crate::state::State;
@@ -58,20 +56,9 @@ pub enum BackupError {
     Unreadable(std::io::Error),
 }
 
-impl RaftNode {
-    /// The current local table; `None` while this node does not belong to a fleet.
-    pub fn backup(&self) -> Option<Backup> {
-        if !self.standing().borrow().initialized {
-            return None;
-        }
-        let (term, applied) = self.position();
-        Some(Backup::of(self.log().read().clone(), self.0.own.node, term, applied))
-    }
-}
-
 impl Backup {
     /// A backup of the table of controller `node` at a position in its log.
-    fn of(table: State, node: u64, term: u64, applied: u64) -> Self {
+    pub(crate) fn of(table: State, node: u64, term: u64, applied: u64) -> Self {
         let of = BackupOf {
             fleet: table.fleet().clone(),
             revision: table.revision().0,

@@ -13,12 +13,12 @@ use openraft::{CommittedLeaderId, Membership};
 
 use crate::leader::now_ms;
 use crate::raft::backup::{Backup, BackupOf};
-use crate::raft::settings::{OpenError, RaftSettings};
 use crate::raft::storage::disk::Disk;
 use crate::raft::storage::medium::Medium;
 use crate::raft::storage::sled_dir::SledDir;
 use crate::raft::storage::snapshot_file::SnapshotFile;
 use crate::raft::storage::store_id::StoreId;
+use crate::raft::types::settings::{OpenError, RaftSettings};
 use crate::raft::types::{LogId, Member, SnapshotMeta, StoredMembership, Vote};
 use crate::state::beyond;
 

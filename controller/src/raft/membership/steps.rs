@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use proto::v1::ProbeReply;
 
-use crate::raft::settings::MEMBERS_MAX;
+use crate::raft::types::settings::MEMBERS_MAX;
 use crate::raft::types::{EffectiveMembership, Member};
 
 /// One membership change.

@@ -1,4 +1,4 @@
-//! Recent messages from peers that concern this node's standing.
+//! Recent messages from peers that concern this node's status.
 
 use std::sync::Mutex;
 use std::time::Duration;

@@ -14,8 +14,8 @@ use tonic::{Request, Response, Status};
 
 use super::append;
 use super::heard::Heard;
-use crate::raft::membership::belonging;
-use crate::raft::membership::standing::role;
+use crate::raft::membership::removal;
+use crate::raft::membership::status::role;
 use crate::raft::storage::store_id::StoreId;
 use crate::raft::storage::watched::Health;
 use crate::raft::types::{FORMAT, Raft};
@@ -64,7 +64,7 @@ impl PeerService {
             format: FORMAT.into(),
             newest_format: self.newest_format.into(),
             address: self.advertise.clone(),
-            removed: belonging::is_removed(asker, &committed),
+            removed: removal::is_removed(asker, &committed),
             warning: self.health.warning().or_else(|| self.wire.warning()).unwrap_or_default(),
         })
     }

@@ -16,8 +16,8 @@ use super::data_dir::DataDir;
 use super::repair::repair;
 use super::repair_test::contents;
 use super::store_test::{at, entry, indexes, parts};
-use crate::raft::settings::OpenError;
 use crate::raft::types::Vote;
+use crate::raft::types::settings::OpenError;
 
 /// The last entry in the snapshot, and the last entry in the log.
 const HELD: u64 = 99;

@@ -21,8 +21,8 @@ use super::sled_dir::SledDir;
 use super::snapshot_file::SnapshotFile;
 use super::store_id::StoreId;
 use super::watched::{Health, Watched};
-use crate::raft::settings::OpenError;
-use crate::raft::types::Held;
+use crate::raft::types::StoredSnapshot;
+use crate::raft::types::settings::OpenError;
 
 /// What to do when a node's directory is lost. The fleet must remove the old store first, because a node that returns
 /// with an empty directory could vote twice in a term.
@@ -54,7 +54,7 @@ pub(crate) struct DataDir {
     pub disk: Disk,
     pub file: SnapshotFile,
     /// The content of the snapshot file.
-    pub held: Option<Held>,
+    pub held: Option<StoredSnapshot>,
     pub health: Arc<Health>,
 }
 

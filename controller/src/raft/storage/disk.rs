@@ -18,6 +18,12 @@ use serde::de::DeserializeOwned;
 use super::medium::{Medium, Tree};
 use crate::raft::types::{Entry, FORMAT, LogId, Vote, decode, decode_entry, encode, encode_entry};
 
+/// Above this size, a snapshot is made and the log is purged up to it, whatever the number of entries. The limit is
+/// larger than what a node misses during a short absence, and small compared to any disk.
+pub(crate) const LOG_BYTES_MAX: u64 = 8 * 1024 * 1024;
+/// The maximum size of a data directory without the table: sled needs three times the size of the entries, and a busy
+/// leader commits as much again until a snapshot is made.
+pub(crate) const DIRECTORY_BYTES_MAX: u64 = 8 * LOG_BYTES_MAX;
 /// Larger values could make a leaf of sled (sixteen values) so large that sled stores it in a separate file, which it
 /// never syncs.
 const PIECE_BYTES: usize = 4096;

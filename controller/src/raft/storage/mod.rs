@@ -4,15 +4,11 @@
 //! data_dir (opens and checks it) ─> store_id        whose directory it is
 //!                                   disk            the log and the vote
 //!                                   snapshot_file   the table at one log index
-//!                                     └─ medium (trait) <─ sled_dir (sled, files, `witness`) | the simulation's disk
+//!                                     └─ medium (trait) <─ sled_dir (sled, files, `sync_counter`) | the simulation's disk
 //! watched   measures each access of the medium: `sync_times`, free space, the first error
-//! bound     keeps the log small
 //! repair    opens a log that sled refuses, if no data is lost
 //! ```
 
-pub mod bound;
-#[cfg(test)]
-mod bound_test;
 pub mod checksum;
 #[cfg(test)]
 mod damage_test;
@@ -28,6 +24,6 @@ pub mod snapshot_file;
 pub mod store_id;
 #[cfg(test)]
 mod store_test;
+mod sync_counter;
 mod sync_times;
 pub mod watched;
-mod witness;

@@ -2,7 +2,7 @@
 //!
 //! sled writes `snap.*` files in place, only to open faster, and checks their checksum. If a power failure or the disk
 //! damaged such a file, sled cannot open the log at all. These files contain nothing that `db` does not contain.
-//! Without them sled reads all of `db` that is readable, and `witness` detects whether something is missing. So the
+//! Without them sled reads all of `db` that is readable, and `sync_counter` detects whether something is missing. So the
 //! repair moves them to a directory beside the log. It deletes nothing.
 //!
 //! When sled opens a log, it immediately overwrites unreadable parts with zeros. Therefore the repair tries everything
@@ -18,7 +18,7 @@ use super::disk::Disk;
 use super::durable_file::sync_dir;
 use super::sled_dir::{self, SledDir};
 use super::store_id::StoreId;
-use crate::raft::settings::OpenError;
+use crate::raft::types::settings::OpenError;
 
 /// The prefix of sled's files that are not needed.
 const SNAPSHOTS: &str = "snap.";

@@ -9,7 +9,7 @@ use tempfile::TempDir;
 use super::data_dir::DataDir;
 use super::repair::repair;
 use super::store_test::{at, entry, indexes, used};
-use crate::raft::settings::OpenError;
+use crate::raft::types::settings::OpenError;
 
 /// The files of a directory tree with their content.
 pub(crate) fn contents(dir: &Path) -> BTreeMap<PathBuf, Vec<u8>> {

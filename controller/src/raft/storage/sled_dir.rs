@@ -9,7 +9,7 @@
 //! Therefore values must be so small that a leaf of sixteen values stays far below that size (`disk` cuts entries into
 //! pieces).
 //!
-//! If sled cannot read the end of its file, it continues without it. `witness` detects this.
+//! If sled cannot read the end of its file, it continues without it. `sync_counter` detects this.
 
 use std::fs::{self, File};
 use std::io;
@@ -24,8 +24,8 @@ use sled::{Batch, Db, IVec};
 
 use super::durable_file::{self, sync_dir};
 use super::medium::{Medium, Pairs, Tree};
-use super::witness::Witness;
-use crate::raft::settings::OpenError;
+use super::sync_counter::SyncCounter;
+use crate::raft::types::settings::OpenError;
 
 /// sled's directory within the data directory.
 pub(crate) const DIR: &str = "log";
@@ -46,7 +46,7 @@ pub(crate) struct SledDir {
     /// sled's file, for the `fsync` that sled omits.
     file: File,
     /// The sync counter. Locked during a sync.
-    witness: Mutex<Witness>,
+    sync_counter: Mutex<SyncCounter>,
 }
 
 impl SledDir {
@@ -65,15 +65,17 @@ impl SledDir {
         let log = db.open_tree("log").map_err(sled_failed)?;
         let meta = db.open_tree("meta").map_err(sled_failed)?;
         let file = File::open(path.join("db")).map_err(io("opening sled's file"))?;
-        let witness = Witness::open(dir).map_err(io("opening the file `syncs`"))?;
+        let sync_counter = SyncCounter::open(dir).map_err(io("opening the file `syncs`"))?;
         let found = db.get(SYNCS).map_err(sled_failed)?.and_then(|count| count.as_ref().try_into().ok());
         let found = found.map_or(0, u64::from_be_bytes);
-        if found < witness.count() {
-            let what =
-                format!("its end is lost: it was synced {} times, but contains only {found} syncs", witness.count());
+        if found < sync_counter.count() {
+            let what = format!(
+                "its end is lost: it was synced {} times, but contains only {found} syncs",
+                sync_counter.count()
+            );
             return Err(OpenError::Damaged { dir: dir.to_owned(), what });
         }
-        let opened = Self { dir: dir.to_owned(), db, log, meta, file, witness: Mutex::new(witness) };
+        let opened = Self { dir: dir.to_owned(), db, log, meta, file, sync_counter: Mutex::new(sync_counter) };
         opened.sync().map_err(io("the first sync"))?;
         // Sync the names of the directory itself, of sled's directory, and of the files in it.
         let above = dir.canonicalize().ok().and_then(|dir| dir.parent().map(PathBuf::from));
@@ -115,12 +117,12 @@ impl Medium for SledDir {
     }
 
     fn sync(&self) -> io::Result<()> {
-        let mut witness = self.witness.lock().expect("nothing panics while it is locked");
-        let count = witness.count() + 1;
+        let mut sync_counter = self.sync_counter.lock().expect("nothing panics while it is locked");
+        let count = sync_counter.count() + 1;
         self.db.insert(SYNCS, &count.to_be_bytes())?;
         self.db.flush()?;
         self.file.sync_data()?;
-        witness.note(count)
+        sync_counter.note(count)
     }
 
     fn read_file(&self, name: &str) -> io::Result<Option<Vec<u8>>> {

@@ -22,7 +22,7 @@ use tokio::time::timeout;
 
 use super::checksum;
 use super::medium::Medium;
-use crate::raft::types::{Held, LogId, SnapshotMeta, decode, encode};
+use crate::raft::types::{LogId, SnapshotMeta, StoredSnapshot, decode, encode};
 
 const FILE: &str = "table.snapshot";
 
@@ -59,7 +59,7 @@ const PATIENCE: Duration = Duration::from_secs(60);
 
 impl SnapshotFile {
     /// Opens the file and returns its content. Blocks.
-    pub fn open(medium: Arc<dyn Medium>) -> io::Result<(Self, Option<Held>)> {
+    pub fn open(medium: Arc<dyn Medium>) -> io::Result<(Self, Option<StoredSnapshot>)> {
         let file = Self { medium, kept: Mutex::default(), changed: Notify::new() };
         let held = file.load()?;
         if let Some((meta, table)) = &held {
@@ -74,7 +74,7 @@ impl SnapshotFile {
     }
 
     /// The content of the file. Blocks.
-    pub fn load(&self) -> io::Result<Option<Held>> {
+    pub fn load(&self) -> io::Result<Option<StoredSnapshot>> {
         let _alone = self.kept();
         let Some(bytes) = self.medium.read_file(FILE)? else { return Ok(None) };
         let damaged = || io::Error::new(io::ErrorKind::InvalidData, format!("{FILE} is damaged"));
@@ -154,8 +154,8 @@ mod tests {
     use openraft::testing::blank_ent;
     use tempfile::TempDir;
 
-    use super::super::sled_dir::SledDir;
     use super::*;
+    use crate::raft::storage::sled_dir::SledDir;
     use crate::raft::types::Types;
 
     fn at(index: u64) -> LogId {

@@ -7,7 +7,7 @@ use ulid::Ulid;
 use super::checksum;
 use super::data_dir::lost;
 use super::medium::Medium;
-use crate::raft::settings::OpenError;
+use crate::raft::types::settings::OpenError;
 
 const FILE: &str = "store";
 const FIRST_LINE: &str = "replisome-store 2";

@@ -11,11 +11,11 @@ use tempfile::TempDir;
 use super::data_dir::DataDir;
 use super::disk::Disk;
 use super::sled_dir::SledDir;
-use crate::raft::backup::before_upgrade::BeforeUpgrade;
-use crate::raft::log_store::LogStore;
-use crate::raft::settings::OpenError;
-use crate::raft::state_machine::StateMachine;
-use crate::raft::table::Table;
+use crate::raft::log::before_upgrade::BeforeUpgrade;
+use crate::raft::log::log_store::LogStore;
+use crate::raft::log::state_machine::StateMachine;
+use crate::raft::log::table::Table;
+use crate::raft::types::settings::OpenError;
 use crate::raft::types::{Batch, Entry, LogId, Types, Vote};
 use crate::state::{Command, Envelope};
 

@@ -70,7 +70,7 @@ impl SyncTimes {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::raft::settings::RaftTuning;
+    use crate::raft::types::settings::RaftTuning;
 
     const FAST: Duration = Duration::from_millis(1);
     const SLOW: Duration = Duration::from_millis(80);

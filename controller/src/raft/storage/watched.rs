@@ -10,10 +10,11 @@ use metrics::{gauge, histogram};
 use tokio::time::Instant;
 use tracing::{info, warn};
 
-use super::bound::DIRECTORY_BYTES_MAX;
+use super::disk::DIRECTORY_BYTES_MAX;
 use super::medium::{Medium, Pairs, Tree};
 use super::sync_times::{DiskSpeed, P99_MAX, SyncTimes};
 use crate::metrics::{DISK_FREE, FSYNC_SECONDS};
+use crate::raft::types::settings::remedy;
 
 /// The state of a medium.
 #[derive(Debug)]
@@ -116,24 +117,6 @@ fn said(error: &io::Error) -> String {
 
 fn little_room(bytes: u64) -> String {
     format!("its data directory has {} MiB of free space, but may need {}", bytes >> 20, DIRECTORY_BYTES_MAX >> 20)
-}
-
-/// The fix for an error of the disk.
-pub(crate) fn remedy(kind: ErrorKind) -> &'static str {
-    match kind {
-        ErrorKind::StorageFull | ErrorKind::QuotaExceeded => {
-            ": the disk is full. Free up space, then start the controller again; no acknowledged change is lost"
-        }
-        ErrorKind::FileTooLarge => {
-            ": the file size limit is reached (ulimit -f). Raise the limit, then start the controller again; no \
-             acknowledged change is lost"
-        }
-        // The error text already contains the fix, and the disk is not the cause.
-        ErrorKind::Unsupported => "",
-        ErrorKind::PermissionDenied => ": grant the controller's user read and write access",
-        ErrorKind::ReadOnlyFilesystem => ": find out why the file system is read-only, then start the controller again",
-        _ => ": check the disk, then start the controller again",
-    }
 }
 
 impl Blocking for Watched {

@@ -47,7 +47,8 @@ impl Controllers {
     }
 
     fn look_at_seats(&mut self, site: &Site, running: &BTreeMap<String, Controller>) {
-        let seats: Vec<_> = running.iter().filter_map(|(name, it)| Some((name, it.seat.leading()?))).collect();
+        let seats: Vec<_> =
+            running.iter().filter_map(|(name, it)| Some((name, it.current_leader.leading()?))).collect();
         if seats.len() > 1 {
             let who: Vec<String> = seats.iter().map(|(name, seat)| format!("{name} in term {}", seat.term)).collect();
             site.world.violated("R4", "only one controller acts as the leader at a time", who.join(", "));
@@ -71,7 +72,7 @@ impl Controllers {
             site.world.violated("R1", "a term never decreases, not even after a crash", found);
         }
         *known = term;
-        if let Some(term) = controller.raft.standing().borrow().leads {
+        if let Some(term) = controller.raft.status().borrow().leads {
             let leader = self.leaders.entry(term).or_insert_with(|| {
                 site.world.note(name, format_args!("leads in term {term}"));
                 name.to_owned()

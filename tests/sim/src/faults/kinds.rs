@@ -126,7 +126,8 @@ impl Faults {
         site.world.note("fault", format_args!("{kind:?}"));
         match kind {
             Kind::ControllerDies | Kind::LeaderDies => {
-                let leads = |name: &String| site.running().get(name).is_some_and(|it| it.seat.leading().is_some());
+                let leads =
+                    |name: &String| site.running().get(name).is_some_and(|it| it.current_leader.leading().is_some());
                 let leader = controllers.iter().find(|name| kind == Kind::LeaderDies && leads(name)).cloned();
                 let victim = leader.or_else(|| self.dice.pick(&controllers))?;
                 self.kill(sim, &victim);
@@ -289,7 +290,7 @@ impl Faults {
 /// were neither in the table nor in a group, the fleet could not know that it copied the topic before, and would not
 /// add partitions to its target.
 fn forget_offsets(site: &Site) -> Option<()> {
-    let leading = site.running().into_values().find_map(|it| it.seat.leading())?;
+    let leading = site.running().into_values().find_map(|it| it.current_leader.leading())?;
     let (state, source) = (leading.handle.state(), &site.brokers.source);
     let mut is_any = false;
     for (id, slot) in state.slots().iter().filter(|(_, slot)| slot.life == Life::Unassigned(Vacancy::Released)) {

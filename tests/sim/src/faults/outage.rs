@@ -25,7 +25,7 @@ impl Outage {
     pub fn begin(site: &Site) -> Self {
         let began = site.world.now();
         let running = site.running();
-        let Some(leading) = running.values().find_map(|it| it.seat.leading()) else {
+        let Some(leading) = running.values().find_map(|it| it.current_leader.leading()) else {
             return Self { began, copied: BTreeMap::new() };
         };
         let copies = lock(&site.brokers.copies);

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use controller::leader::LeaderConfig;
-use controller::leader::topics::ClusterAccess;
+use controller::leader::clusters::ClusterAccess;
 use controller::node::Node;
 use controller::raft::{OpenError, RaftNode, RaftSettings, RaftTuning};
 use controller::state::stored::{NEWEST, OLDEST};
@@ -44,7 +44,7 @@ pub async fn run(site: Arc<Site>, number: usize, clusters: Arc<dyn ClusterAccess
     let node = Node::new(wire.listen(PORT).await?, raft.clone(), clusters, leader);
     let clock = Clock::draw(&mut dice);
     site.world.note(name, format_args!("started, data format {}, {clock:?}", tuning.newest_format));
-    site.controller_started(name, Controller { raft, seat: node.seat() });
+    site.controller_started(name, Controller { raft, current_leader: node.current_leader() });
     let readiness = watch::Sender::new(None);
     let ended = clock.time(&site.world, node.run(&readiness, CancellationToken::new())).await;
     site.world.violated("PROCESS", "a controller runs until it dies", format!("{name}: {ended:?}"));

@@ -1,0 +1,235 @@
+//! What the services share: the current leader, the caller, errors, and the views of the table.
+
+mod certificates;
+pub mod current_leader;
+pub mod errors;
+mod history;
+pub mod page;
+pub mod parse;
+pub mod probes;
+pub mod releases;
+pub mod view;
+
+use std::future::Future;
+use std::sync::Arc;
+use std::time::Duration;
+
+use proto::v1;
+use tls::{Member, Peer, Who, token};
+use tokio::time::timeout;
+use tonic::{Response, Status};
+
+use crate::leader::clusters::ClusterAccess;
+use crate::leader::{Asked, now_ms};
+use crate::raft::RaftNode;
+use crate::state::stored::{OLDEST, format_of};
+use crate::state::{Command, Effect, State};
+use certificates::Certificates;
+use errors::ApiError;
+use probes::Probes;
+
+pub use current_leader::{CurrentLeader, Leadership};
+
+/// How long a request waits for a leadership that is starting on this node.
+const LEADER_PATIENCE: Duration = Duration::from_secs(1);
+
+pub(super) const NO_TOKEN: &str = "the token is not valid: it was revoked, has expired, or is incomplete";
+
+/// The shared state of the services. Cheap to clone.
+#[derive(Clone)]
+pub struct Api {
+    pub(super) node: u64,
+    pub(super) raft: RaftNode,
+    pub(super) current_leader: CurrentLeader,
+    pub(super) probes: Probes,
+    pub(super) certificates: Certificates,
+    /// Who sends the requests, if the connection proves it.
+    pub(super) caller: Option<Caller>,
+}
+
+/// The owner of a certificate or a token.
+#[derive(Clone)]
+pub(super) struct Caller {
+    pub(super) member: Member,
+    pub(super) address: String,
+    /// The hash of the token, if it uses one.
+    pub(super) token: Option<Vec<u8>>,
+}
+
+impl Api {
+    /// The services of a node.
+    pub fn new(node: u64, raft: RaftNode, current_leader: CurrentLeader, clusters: Arc<dyn ClusterAccess>) -> Self {
+        Self {
+            node,
+            raft,
+            current_leader,
+            probes: Probes::new(clusters),
+            certificates: Certificates::default(),
+            caller: None,
+        }
+    }
+
+    /// The same for the requests of one connection.
+    pub(super) fn of(&self, peer: Option<&Peer>) -> Self {
+        let caller = peer.and_then(|Peer { address, who, .. }| {
+            let (member, token) = match who {
+                Who::Member { member, .. } => (member.clone(), None),
+                Who::Token { member, hash } => (member.clone(), Some(hash.clone())),
+                _ => return None,
+            };
+            Some(Caller { member, address: address.map(|address| address.to_string()).unwrap_or_default(), token })
+        });
+        Self { caller, ..self.clone() }
+    }
+
+    /// Replaces what the client says about itself by what the connection proves.
+    pub(super) fn signed(&self, asked: Asked) -> Asked {
+        match self.caller.clone() {
+            Some(Caller { member, address, token }) => {
+                // A token can have the name of a certificate.
+                let actor = if token.is_some() { format!("{member} (token)") } else { member.to_string() };
+                Asked { actor, address: Some(address), ..asked }
+            }
+            None => asked,
+        }
+    }
+
+    /// How long the caller's token remains valid: no time if it was revoked since the request began. `None` without a token.
+    pub(super) fn token_left(&self, state: &State) -> Option<Duration> {
+        let hash = self.caller.as_ref()?.token.as_ref()?;
+        let token = state.tokens().values().find(|token| token.hash == *hash);
+        let left_ms = token.map_or(0, |token| token.expires_ms - now_ms());
+        Some(Duration::from_millis(u64::try_from(left_ms).unwrap_or(0)))
+    }
+
+    /// The owner of a token.
+    ///
+    /// # Errors
+    /// If it is not valid, or not known here although it may be known to the leader.
+    pub fn owner_of_token(&self, token: &str) -> Result<Who, Status> {
+        let hash = token::hash(token);
+        let owner = self.raft.log().read().owner_of_token(&hash, now_ms());
+        let unknown = "this controller does not lead, and does not know the token";
+        match (owner, self.raft_status().leads) {
+            (Some(member), _) => Ok(Who::Token { member, hash }),
+            (None, Some(_)) => Err(Status::unauthenticated(NO_TOKEN)),
+            (None, None) => Err(self.status(ApiError::NotLeading(unknown.into()))),
+        }
+    }
+
+    /// The current leadership on this node. Waits briefly for one that is starting.
+    pub(super) async fn leading(&self) -> Result<Leadership, ApiError> {
+        let mut current_leader = self.current_leader.changes();
+        let patience = if self.raft_status().leads.is_some() { LEADER_PATIENCE } else { Duration::ZERO };
+        let started = timeout(patience, current_leader.wait_for(Option::is_some)).await;
+        let leading = started.ok().and_then(|started| started.ok().and_then(|leading| leading.clone()));
+        leading.ok_or_else(|| ApiError::NotLeading(self.why_not_leading()))
+    }
+
+    /// The current leadership, confirmed by a quorum for a linearizable read.
+    pub(super) async fn confirmed(&self) -> Result<Leadership, ApiError> {
+        let leading = self.leading().await?;
+        match self.raft.linearize().await {
+            Ok(()) if !leading.over.is_cancelled() => Ok(leading),
+            _ => Err(ApiError::NotLeading(self.why_not_leading())),
+        }
+    }
+
+    /// Reads the whole table outside of the runtime's threads.
+    pub(super) async fn look<T: Send + 'static>(
+        &self,
+        look: impl FnOnce(&Leadership) -> T + Send + 'static,
+    ) -> Result<T, ApiError> {
+        let leading = self.confirmed().await?;
+        Ok(leading.handle.table_work().run(move || look(&leading)).await)
+    }
+
+    pub(super) async fn change(
+        &self,
+        asked: Asked,
+        command: Command,
+        mut notes: Vec<String>,
+    ) -> Result<v1::ChangeReply, ApiError> {
+        let Leadership { handle, .. } = self.leading().await?;
+        let asked = self.signed(asked);
+        self.check_support(&command, asked.address.is_some()).await?;
+        // In the first leadership of a fleet, no earlier release has run it.
+        if handle.state().controller_epoch().0 > 1 {
+            notes.extend(releases::note_on_format(self.raft.format(), format_of(&command, asked.address.is_some())));
+        }
+        let outcome = handle.propose_request(asked, command).await?;
+        Ok(v1::ChangeReply { revision: outcome.revision.0, existed: outcome.effect == Effect::Exists, notes })
+    }
+
+    /// The reply to a repeated request that was applied before.
+    pub(super) async fn repeated(&self, asked: &Asked) -> Result<Option<v1::ChangeReply>, ApiError> {
+        let change = self.leading().await?.handle.state().change_of(asked.request);
+        Ok(change.map(|revision| v1::ChangeReply { revision: revision.0, existed: false, notes: Vec::new() }))
+    }
+
+    pub(super) fn raft_status(&self) -> crate::raft::RaftStatus {
+        self.raft.status().borrow().clone()
+    }
+
+    /// The address of the leader, if it is another node. On a removed node, the address of a member.
+    pub(super) fn other_leader(&self) -> Option<String> {
+        let status = self.raft_status();
+        let leader = status.leader.filter(|(node, _)| *node != self.node).map(|(_, address)| address);
+        leader.or(status.referral)
+    }
+
+    pub(super) fn why_not_leading(&self) -> String {
+        let status = self.raft_status();
+        match (status.leader, status.trouble) {
+            (Some((node, address)), _) if node != self.node => {
+                format!("this controller does not lead; controller {node} at {address} leads")
+            }
+            (_, Some(trouble)) => format!("this controller does not lead: {trouble}"),
+            (Some(_), None) => "no quorum confirms that this controller leads".to_owned(),
+            (None, None) => "no controller leads now; an election is running".to_owned(),
+        }
+    }
+
+    pub(super) fn status(&self, error: ApiError) -> Status {
+        error.into_status(self.other_leader().as_deref())
+    }
+
+    /// An answer that every node can give, with the address of the leader, if another node leads.
+    pub(super) fn with_hint<T>(&self, reply: T) -> Response<T> {
+        let mut response = Response::new(reply);
+        if let Some(leader) = self.other_leader().as_deref() {
+            errors::put_leader(response.metadata_mut(), leader);
+        }
+        response
+    }
+
+    pub(super) async fn answer<T>(
+        &self,
+        work: impl Future<Output = Result<T, ApiError>>,
+    ) -> Result<Response<T>, Status> {
+        work.await.map(Response::new).map_err(|error| self.status(error))
+    }
+
+    /// The answering controllers that do not support a data format.
+    pub(super) async fn controllers_before(&self, format: u8) -> Vec<String> {
+        if format == OLDEST {
+            return Vec::new();
+        }
+        let controllers = self.raft.controllers().await;
+        let behind = controllers.iter().filter(|one| one.role != "unreachable" && one.format < u32::from(format));
+        behind.map(|one| format!("{} (version {})", one.id, one.software)).collect()
+    }
+
+    /// Refuses a command that one of the answering controllers does not know. It could not apply any later change.
+    pub(super) async fn check_support(&self, command: &Command, is_audited: bool) -> Result<(), ApiError> {
+        let format = format_of(command, is_audited);
+        let behind = self.controllers_before(format).await;
+        match behind.is_empty() {
+            true => Ok(()),
+            false => Err(ApiError::Conflict(format!(
+                "this command needs data format {format}, which these controllers do not support: {}; upgrade them first",
+                behind.join(", ")
+            ))),
+        }
+    }
+}

@@ -1,0 +1,138 @@
+//! Sends requests to Kafka clusters while an operator waits, with short timeouts. The results become notes or columns,
+//! never facts in the table.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use common::blocking::call;
+use common::config::ClusterConfig;
+use kafka::client::admin::ClusterAdmin;
+use kafka::error::{Error, ErrorKind};
+use tokio::sync::Semaphore;
+use tokio::time::timeout;
+
+use crate::leader::clusters::ClusterAccess;
+
+/// How long an operator waits for a cluster. If a cluster does not answer, the search for the cause ends after 3 s.
+pub const PATIENCE: Duration = Duration::from_secs(4);
+
+/// The timeout for optional information.
+pub const BRIEFLY: Duration = Duration::from_secs(1);
+
+/// The maximum number of concurrent requests. After a timeout, the thread continues until its client times out.
+const QUESTIONS_MAX: usize = 16;
+
+#[derive(Clone)]
+pub struct Probes {
+    clusters: Arc<dyn ClusterAccess>,
+    threads: Arc<Semaphore>,
+}
+
+impl Probes {
+    pub fn new(clusters: Arc<dyn ClusterAccess>) -> Self {
+        Self { clusters, threads: Arc::new(Semaphore::new(QUESTIONS_MAX)) }
+    }
+
+    /// For questions that need further clients.
+    pub fn access(&self) -> Arc<dyn ClusterAccess> {
+        self.clusters.clone()
+    }
+
+    /// Sends requests to both clusters of a route.
+    pub async fn ask_both<T: Send + 'static>(
+        &self,
+        (source, target): (ClusterConfig, ClusterConfig),
+        patience: Duration,
+        question: impl FnOnce(&dyn ClusterAdmin, &dyn ClusterAdmin) -> Result<T, Error> + Send + 'static,
+    ) -> Result<T, Error> {
+        let clusters = self.clusters.clone();
+        self.ask(source, patience, move |source| question(source, &*clusters.admin(&target)?)).await
+    }
+
+    /// Sends a request to one cluster.
+    pub async fn ask<T: Send + 'static>(
+        &self,
+        cluster: ClusterConfig,
+        patience: Duration,
+        question: impl FnOnce(&dyn ClusterAdmin) -> Result<T, Error> + Send + 'static,
+    ) -> Result<T, Error> {
+        let Self { clusters, threads } = self.clone();
+        let answer = async move {
+            let permit = threads.acquire_owned().await.expect("it is never closed");
+            let access = clusters.clone();
+            let asking = call(&*clusters, move || {
+                let admin = access.admin(&cluster)?;
+                Ok((question(admin.as_ref()), admin, permit))
+            });
+            let failed = |error| Err(Error::new(ErrorKind::Other, format_args!("asking: {error}")));
+            let (answer, admin, permit) = asking.await.unwrap_or_else(failed)?;
+            // The end of a client can take seconds, for example while a name server does not answer.
+            drop(clusters.run(Box::new(move || drop((admin, permit)))));
+            answer
+        };
+        let no_answer = || Error::new(ErrorKind::Unreachable, format_args!("no answer within {patience:?}"));
+        timeout(patience, answer).await.unwrap_or_else(|_| Err(no_answer()))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::future;
+    use std::sync::Mutex;
+
+    use common::blocking::{Blocking, Call, Made};
+    use common::config::ClientProperties;
+    use common::ids::ClusterName;
+    use kafka::client::Clients;
+    use kafka::client::offsets::GroupStore;
+    use kafka::fake::{FakeClients, FakeCluster};
+
+    use super::*;
+
+    /// Runs the first call, and keeps the others.
+    struct Clusters {
+        admin: Arc<dyn ClusterAdmin>,
+        calls: Mutex<(bool, Vec<Call>)>,
+    }
+
+    impl Blocking for Clusters {
+        fn run(&self, call: Call) -> Made {
+            let mut calls = self.calls.lock().unwrap();
+            if std::mem::replace(&mut calls.0, true) {
+                calls.1.push(call);
+                return Box::pin(future::pending());
+            }
+            call();
+            Box::pin(future::ready(()))
+        }
+    }
+
+    impl ClusterAccess for Clusters {
+        fn admin(&self, _: &ClusterConfig) -> Result<Arc<dyn ClusterAdmin>, Error> {
+            Ok(self.admin.clone())
+        }
+
+        fn offsets(&self, _: &ClusterConfig, _: &str) -> Result<GroupStore, Error> {
+            unreachable!("a probe reads no offsets")
+        }
+
+        fn batch_client(
+            &self,
+            _: &ClusterConfig,
+            _: &ClusterConfig,
+        ) -> Result<Box<dyn kafka::client::batches::BatchClient>, Error> {
+            unreachable!("a probe reads no batches")
+        }
+    }
+
+    #[tokio::test]
+    async fn an_answer_does_not_wait_for_the_end_of_the_client() {
+        let cluster = ClusterConfig { name: ClusterName::new("c").unwrap(), properties: ClientProperties::default() };
+        let clients = FakeClients::new([(cluster.name.clone(), FakeCluster::new("c"))]);
+        let admin = Clients::admin(&clients, &cluster).unwrap();
+        let probes = Probes::new(Arc::new(Clusters { admin: admin.clone(), calls: Mutex::default() }));
+        let answer = probes.ask(cluster, PATIENCE, |admin| admin.cluster_id()).await;
+        assert_eq!(answer, Ok(Some("c".to_owned())));
+        assert_eq!(Arc::strong_count(&admin), 3, "the test, the clusters and a client that has not ended");
+    }
+}

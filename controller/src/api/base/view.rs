@@ -1,0 +1,339 @@
+//! What a leader knows, as rows for people and for metrics: the table beside what workers report.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::OnceLock;
+use std::time::Duration;
+
+use common::assignment::{Phase, Progress};
+use common::ids::{PoolName, RouteName, RoutePartition, SessionId, TopicName};
+use common::lag::Lag;
+use common::reason::Reason;
+
+use crate::leader::observed::throughput::Copied;
+use crate::leader::{LeaderHandle, Liveness, now_ms};
+use crate::state::{Cause, Life, Slot, State, Topic, Wish};
+
+/// How a partition does.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Condition {
+    /// Nobody has it yet, or nobody any more.
+    Unassigned,
+    /// Its owner copies it, or is about to.
+    Assigned,
+    /// Its owner finishes it.
+    Releasing,
+    /// It stands still and goes on by itself once the cause is gone.
+    Waiting,
+    /// An operator paused it.
+    Paused,
+    /// It stands still until a person decides.
+    Failed,
+}
+
+impl Condition {
+    /// All there are, in the order above.
+    pub const ALL: [Self; 6] =
+        [Self::Unassigned, Self::Assigned, Self::Releasing, Self::Waiting, Self::Paused, Self::Failed];
+
+    /// Its name, for people and scripts.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::Unassigned => "unassigned",
+            Self::Assigned => "assigned",
+            Self::Releasing => "releasing",
+            Self::Waiting => "waiting",
+            Self::Paused => "paused",
+            Self::Failed => "failed",
+        }
+    }
+
+    fn standing_still(reason: &Reason) -> Self {
+        if reason.heals() { Self::Waiting } else { Self::Failed }
+    }
+}
+
+/// A state that release 7017ef2 listed. No partition was ever seen in it, but scripts may read its count.
+pub const NEVER_SEEN: &str = "fencing";
+
+/// What workers report.
+pub struct Observed {
+    handle: LeaderHandle,
+    /// The pools of which somebody takes work, once a row asks, and of which somebody who does is heard.
+    served: OnceLock<[BTreeSet<PoolName>; 2]>,
+    /// Who is connected.
+    pub liveness: BTreeMap<SessionId, Liveness>,
+    /// How long a live worker is silent at most.
+    missing_after: Duration,
+}
+
+/// One row of the assignment table, with what its owner reports.
+pub struct Row<'a> {
+    /// Which.
+    pub id: &'a RoutePartition,
+    /// What the table has of it.
+    pub slot: &'a Slot,
+    /// Its topic.
+    pub topic: &'a Topic,
+    /// How it does.
+    pub condition: Condition,
+    /// Why it is not being copied, if it is not, or may not be.
+    pub reason: Option<Reason>,
+    /// How far its owner is.
+    pub progress: Option<Progress>,
+    /// Source records not yet at the target.
+    pub lag: Lag,
+}
+
+/// Lag and size of a topic or of a route.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Sum {
+    /// How many partitions of it are in the table.
+    pub partitions: u32,
+    /// Source records not yet at the target, those of partitions that the table does not have included.
+    pub lag: Lag,
+    /// How many partitions are in each of `Condition::ALL`.
+    conditions: [u32; Condition::ALL.len()],
+    /// The greatest lag in time that a worker reports.
+    lag_time: Duration,
+    /// Whether a worker has one of its partitions, and whether such a worker is heard.
+    is_owned: bool,
+    is_heard: bool,
+}
+
+impl Default for Sum {
+    fn default() -> Self {
+        Self {
+            partitions: 0,
+            lag: Lag::ZERO,
+            conditions: Default::default(),
+            lag_time: Duration::ZERO,
+            is_owned: false,
+            is_heard: false,
+        }
+    }
+}
+
+impl Observed {
+    /// What the leader hears.
+    pub fn of(handle: &LeaderHandle) -> Self {
+        let (liveness, missing_after) = (handle.liveness(), handle.config().missing_after());
+        Self { handle: handle.clone(), served: OnceLock::new(), liveness, missing_after }
+    }
+
+    /// Whether a session is connected and was heard just now.
+    pub fn is_heard(&self, session: SessionId) -> bool {
+        let heard = self.liveness.get(&session);
+        heard.is_some_and(|heard| heard.connected && heard.silent_for <= self.missing_after)
+    }
+
+    /// What a row's partition brings, in bytes a second; known a while after its owner first reported it.
+    pub fn rate(&self, row: &Row<'_>) -> Option<u64> {
+        row.progress.as_ref().and_then(|_| self.handle.rate(row.id))
+    }
+
+    /// What each session with partitions copies, in bytes a second; `None` while none of them is measured.
+    pub fn rates_of_sessions(&self, state: &State) -> BTreeMap<SessionId, Option<u64>> {
+        let (all, mut rates) = (self.handle.rates(), BTreeMap::new());
+        for (id, slot) in state.slots() {
+            let Some((session, _)) = slot.life.owner() else { continue };
+            let sum: &mut Option<u64> = rates.entry(session).or_default();
+            if let Some(rate) = all.get(id) {
+                *sum.get_or_insert(0) += rate;
+            }
+        }
+        rates
+    }
+
+    /// The sums of all topics; `see` is shown each row on the way.
+    pub fn sums(&self, state: &State, mut see: impl FnMut(Row<'_>)) -> BTreeMap<(RouteName, TopicName), Sum> {
+        let sum = |(key, topic): (&(RouteName, TopicName), &Topic)| {
+            (key.clone(), self.sum_of(state, (&key.0, &key.1), topic, &mut see))
+        };
+        state.topics().iter().map(sum).collect()
+    }
+
+    /// The sum of one topic.
+    pub fn sum_of(
+        &self,
+        state: &State,
+        (route, name): (&RouteName, &TopicName),
+        topic: &Topic,
+        mut see: impl FnMut(Row<'_>),
+    ) -> Sum {
+        let beyond = unless_switched(state, route, self.handle.lag_beyond(route, name, topic));
+        let mut sum = Sum { lag: beyond, ..Sum::default() };
+        for (id, slot) in state.slots_of(route, name) {
+            let (row, owner) = (self.row(state, topic, id, slot), slot.life.owner());
+            sum.add(Sum {
+                partitions: 1,
+                lag: row.lag,
+                conditions: Condition::ALL.map(|condition| u32::from(condition == row.condition)),
+                lag_time: row.progress.as_ref().map(|progress| progress.lag_time).unwrap_or_default(),
+                is_owned: owner.is_some(),
+                is_heard: owner.is_some_and(|(owner, _)| self.is_heard(owner)),
+            });
+            see(row);
+        }
+        sum
+    }
+
+    /// How far behind are the topics of a route that the table does not have yet.
+    pub fn lag_of_new_topics(&self, state: &State, route: &RouteName) -> Lag {
+        let (topics, basis) = self.handle.new_topics(state, route);
+        unless_switched(state, route, topics.into_values().sum::<Lag>() + Lag::new(0, basis))
+    }
+
+    /// What a route with this sum copies per second. Unknown if none of its workers is heard: they may still copy.
+    pub fn throughput(&self, route: &RouteName, sum: Sum) -> Option<Copied> {
+        match (sum.is_owned, sum.is_heard) {
+            (true, false) => None,
+            (true, true) => self.handle.throughput(route),
+            (false, _) => Some(self.handle.throughput(route).unwrap_or_default()),
+        }
+    }
+
+    /// How far a route with this sum is behind in time. Zero only if the target certainly has all records.
+    pub fn lag_time(&self, route: &RouteName, sum: Sum) -> Option<Duration> {
+        match sum.lag.certain()? {
+            0 => Some(Duration::ZERO),
+            _ => Some(sum.lag_time.max(self.handle.unreported_lag_time(route))).filter(|time| !time.is_zero()),
+        }
+    }
+
+    /// Why nobody of a partition's pool can take it, if so.
+    fn unserved(&self, state: &State, id: &RoutePartition) -> Option<String> {
+        let pool = &state.routes()[&id.route].settings.pool;
+        let [served, heard] =
+            self.served.get_or_init(|| [state.served_pools(), state.pools_served_by(|id| self.is_heard(id))]);
+        match (served.contains(pool), heard.contains(pool)) {
+            (true, true) => None,
+            (true, false) => Some(format!("no worker of pool {pool} can be heard")),
+            (false, _) => Some(format!("no worker of pool {pool} takes work")),
+        }
+    }
+
+    /// Why a partition may stand still that its owner says nothing of.
+    fn unheard(&self, state: &State, owner: SessionId) -> Option<Reason> {
+        if self.is_heard(owner) {
+            return None;
+        }
+        let session = &state.sessions()[&owner];
+        let (worker, pool) = (&session.worker, &session.pool);
+        let text = match state.holds().contains_key(pool) {
+            true => format!(
+                "worker {worker} can't be heard, and many of pool {pool} were lost at once: its partitions stay with it"
+            ),
+            false => {
+                format!("worker {worker} can't be heard: its partitions go to others unless it is back in a moment")
+            }
+        };
+        Some(Reason::Waiting { text })
+    }
+
+    /// The row of one partition.
+    pub fn row<'a>(&'a self, state: &State, topic: &'a Topic, id: &'a RoutePartition, slot: &'a Slot) -> Row<'a> {
+        let (phase, progress) = slot.life.owner().map(|owner| self.handle.reported(owner, id)).unwrap_or_default();
+        let (condition, reason) = condition(slot.life, state.wish_in(topic, id), phase.as_ref());
+        let reason = reason.or_else(|| match slot.life {
+            Life::Assigned { session, .. } => {
+                self.unheard(state, session).or_else(|| progress.as_ref()?.long_transaction(now_ms()))
+            }
+            _ => passing(slot, || self.unserved(state, id)),
+        });
+        let is_heard = slot.life.owner().is_some_and(|(owner, _)| self.is_heard(owner));
+        let lag = unless_switched(state, &id.route, self.handle.lag(id, progress.as_ref(), is_heard));
+        Row { id, slot, topic, condition, reason, progress, lag }
+    }
+}
+
+impl Row<'_> {
+    /// Why its worker does not copy it, or not all of it. What nobody has stands still for its topic's reason, and what is
+    /// released is copied elsewhere.
+    pub fn standstill(&self) -> Option<&Reason> {
+        let reason = self.reason.as_ref().filter(|_| self.slot.life.owner().is_some())?;
+        let stands_still = matches!(self.condition, Condition::Waiting | Condition::Failed)
+            || matches!(reason, Reason::OpenTransaction { .. });
+        stands_still.then_some(reason)
+    }
+}
+
+impl Sum {
+    /// How many of its partitions are in this condition.
+    pub fn count(&self, condition: Condition) -> u32 {
+        self.conditions[condition as usize]
+    }
+
+    /// Adds partitions.
+    pub fn add(&mut self, other: Self) {
+        self.partitions += other.partitions;
+        self.lag = self.lag + other.lag;
+        self.conditions.iter_mut().zip(other.conditions).for_each(|(count, more)| *count += more);
+        self.lag_time = self.lag_time.max(other.lag_time);
+        self.is_owned |= other.is_owned;
+        self.is_heard |= other.is_heard;
+    }
+}
+
+/// The source of a switched route grows by the copies that come back, so its offsets no longer tell what the target lacks.
+fn unless_switched(state: &State, route: &RouteName, lag: Lag) -> Lag {
+    if state.routes().get(route).is_some_and(|route| route.switched) { Lag::UNKNOWN } else { lag }
+}
+
+/// How a partition does, and why it stands still if it does.
+fn condition(life: Life, wish: Wish, phase: Option<&Phase>) -> (Condition, Option<Reason>) {
+    match (life, wish) {
+        (Life::Releasing { .. }, _) => (Condition::Releasing, None),
+        (Life::Assigned { .. }, _) => match phase {
+            Some(Phase::Held(reason)) => (Condition::standing_still(reason), Some((**reason).clone())),
+            _ => (Condition::Assigned, None),
+        },
+        (Life::Unassigned(_), Wish::Stop(Cause::Paused, reason)) => (Condition::Paused, Some(*reason)),
+        (Life::Unassigned(_), Wish::Stop(_, reason)) => (Condition::Unassigned, Some(*reason)),
+        (Life::Unassigned(_), Wish::Stay(reason)) => (Condition::standing_still(&reason), Some(*reason)),
+        (Life::Unassigned(_), Wish::Run) => (Condition::Unassigned, None),
+    }
+}
+
+/// Why a partition that is to run is not copied for a moment, or while there is nobody to do it.
+fn passing(slot: &Slot, unserved: impl Fn() -> Option<String>) -> Option<Reason> {
+    let text = match (slot.life, &slot.destination) {
+        (Life::Assigned { .. }, _) => return None,
+        (Life::Releasing { .. }, Some(sent)) => format!("it goes to another worker; {}", sent.why),
+        (Life::Unassigned(_), _) => unserved().unwrap_or_else(|| "it goes to a worker now".to_owned()),
+        (Life::Releasing { .. }, None) => "its worker finishes what is in flight and gives it back".to_owned(),
+    };
+    Some(Reason::Waiting { text })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::state::Vacancy;
+    use common::ids::{Epoch, Revision};
+
+    #[test]
+    fn what_stands_still_waits_if_it_heals_and_has_failed_if_not() {
+        let (session, epoch) = (SessionId::from_number(1), Epoch(1));
+        let assigned = Life::Assigned { session, epoch };
+        let releasing = Life::Releasing { session, epoch, since: Revision(1) };
+        let vacant = Life::Unassigned(Vacancy::New);
+        let heals = || Reason::GroupHasMembers;
+        let fails = || Reason::ForeignOffset { text: String::new() };
+        let paused = || Wish::stop(Cause::Paused, Reason::Paused);
+        for (life, wish, phase, expected) in [
+            (assigned, Wish::Run, None, (Condition::Assigned, None)),
+            (assigned, Wish::Run, Some(Phase::Claiming), (Condition::Assigned, None)),
+            (assigned, Wish::Run, Some(Phase::held(heals())), (Condition::Waiting, Some(heals()))),
+            (assigned, Wish::Run, Some(Phase::held(fails())), (Condition::Failed, Some(fails()))),
+            (assigned, Wish::stay(heals()), Some(Phase::Copying), (Condition::Assigned, None)),
+            (assigned, paused(), Some(Phase::Copying), (Condition::Assigned, None)),
+            (releasing, paused(), Some(Phase::Draining), (Condition::Releasing, None)),
+            (vacant, paused(), None, (Condition::Paused, Some(Reason::Paused))),
+            (vacant, Wish::stay(heals()), None, (Condition::Waiting, Some(heals()))),
+            (vacant, Wish::stay(fails()), None, (Condition::Failed, Some(fails()))),
+            (vacant, Wish::Run, None, (Condition::Unassigned, None)),
+        ] {
+            assert_eq!(condition(life, wish.clone(), phase.as_ref()), expected, "{life:?} {wish:?} {phase:?}");
+        }
+    }
+}

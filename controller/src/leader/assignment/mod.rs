@@ -1,0 +1,23 @@
+//! The tasks that keep partitions assigned.
+//!
+//! ```text
+//! reconcile   plans, and proposes the moves
+//! traffic     exchanges busy partitions for quiet ones
+//! push        sends each worker its part of the table
+//! offsets     copies the stored offsets to the table
+//! ```
+
+pub mod offsets;
+#[cfg(test)]
+mod offsets_test;
+#[cfg(test)]
+mod pools_test;
+pub mod push;
+#[cfg(test)]
+mod rebalance_test;
+pub mod reconcile;
+#[cfg(test)]
+mod releases_test;
+pub mod traffic;
+#[cfg(test)]
+mod traffic_test;

@@ -1,0 +1,36 @@
+//! Detects when a loop of the leader must run again. Several changes can be handled in one round.
+
+use common::ids::Revision;
+use tokio::sync::watch;
+
+use super::context::Context;
+use super::tasks::End;
+
+/// Changes of the table and of the board, which stores the state of the workers.
+pub(crate) struct Changes {
+    table: watch::Receiver<Revision>,
+    registry: watch::Receiver<u64>,
+}
+
+impl Changes {
+    pub fn of(context: &Context) -> Self {
+        Self { table: context.log.revisions(), registry: context.registry.changes() }
+    }
+
+    /// A round starts, and will include all previous changes.
+    pub fn mark_seen(&mut self) {
+        self.table.mark_unchanged();
+        self.registry.mark_unchanged();
+    }
+
+    /// Waits for a change after the last `mark_seen`.
+    pub async fn next(&mut self) -> Result<(), End> {
+        tokio::select! {
+            changed = self.table.changed() => changed.map_err(|_| End::NotLeader),
+            changed = self.registry.changed() => {
+                changed.expect("the context holds the board");
+                Ok(())
+            }
+        }
+    }
+}

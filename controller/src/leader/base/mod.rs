@@ -1,0 +1,12 @@
+//! What the tasks of a leader are built on: the log, the connections of workers, and the rules for spawning and blocking.
+
+pub mod changes;
+pub mod command_log;
+pub mod config;
+pub mod context;
+pub mod each_route;
+pub mod entries;
+pub mod net;
+pub mod route_errors;
+pub mod table_work;
+pub mod tasks;

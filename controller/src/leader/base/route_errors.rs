@@ -1,0 +1,39 @@
+//! Stores the current failure of each route's clusters for display, and logs each change once.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard};
+
+use common::ids::RouteName;
+use kafka::error::Error;
+use tracing::{info, warn};
+
+/// The last failure of each route whose last attempt failed.
+#[derive(Debug, Default)]
+pub(crate) struct RouteErrors(Mutex<BTreeMap<RouteName, Error>>);
+
+impl RouteErrors {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<RouteName, Error>> {
+        self.0.lock().expect("nothing panics while it is locked")
+    }
+
+    /// Records a failure. Only a different kind of error is logged, because the texts can differ each time.
+    pub fn note(&self, route: &RouteName, doing: &str, error: Error) {
+        let kind = error.kind;
+        let text = error.to_string();
+        let before = self.lock().insert(route.clone(), error);
+        if before.is_none_or(|before| before.kind != kind) {
+            warn!(%route, error = text, "{doing} failed; will retry");
+        }
+    }
+
+    /// The last attempt succeeded, or there will be no further attempt.
+    pub fn clear(&self, route: &RouteName) {
+        if self.lock().remove(route).is_some() {
+            info!(%route, "recovered");
+        }
+    }
+
+    pub fn all(&self) -> BTreeMap<RouteName, Error> {
+        self.lock().clone()
+    }
+}

@@ -1,0 +1,40 @@
+//! The leader's clients for the clusters of a route.
+
+use std::sync::Arc;
+
+use common::blocking::Blocking;
+use common::config::ClusterConfig;
+use kafka::client::Clients;
+use kafka::client::admin::ClusterAdmin;
+use kafka::client::batches::BatchClient;
+use kafka::client::offsets::GroupStore;
+use kafka::client::source::SourceBounds;
+use kafka::error::Error;
+
+/// Creates Kafka clients for the leader. Implemented for all `Clients`. Calls to these clients block.
+pub trait ClusterAccess: Blocking + 'static {
+    fn admin(&self, cluster: &ClusterConfig) -> Result<Arc<dyn ClusterAdmin>, Error>;
+
+    /// The stored offsets of a group on a cluster.
+    fn offsets(&self, cluster: &ClusterConfig, group: &str) -> Result<GroupStore, Error>;
+
+    /// Reads batches of both clusters.
+    fn batch_client(&self, source: &ClusterConfig, target: &ClusterConfig) -> Result<Box<dyn BatchClient>, Error>;
+}
+
+/// The size of an answer with batches.
+const READ_BYTES: usize = 4 << 20;
+
+impl<C: Clients> ClusterAccess for C {
+    fn admin(&self, cluster: &ClusterConfig) -> Result<Arc<dyn ClusterAdmin>, Error> {
+        Clients::admin(self, cluster)
+    }
+
+    fn offsets(&self, cluster: &ClusterConfig, group: &str) -> Result<GroupStore, Error> {
+        Clients::offsets(self, cluster, group)
+    }
+
+    fn batch_client(&self, source: &ClusterConfig, target: &ClusterConfig) -> Result<Box<dyn BatchClient>, Error> {
+        Ok(Box::new(Clients::batch_client(self, source, target, SourceBounds { queued_bytes: READ_BYTES })?))
+    }
+}

@@ -1,0 +1,184 @@
+//! Where the records of a partition are at the target. Pure.
+//!
+//! The stored offset of a route contains marks: source offsets with their target offsets, and how many records were copied up to
+//! there. Between two marks, each offset had a record if their distances are equal at the source, at the target and in the count.
+//! Then all positions between them are known.
+
+use common::trail::{Mark, Trail};
+
+/// How many marks are kept for a partition.
+const MARKS_MAX: usize = 256;
+
+/// The known marks of a partition, the oldest one first.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct OffsetMap {
+    /// The producer id under which the records were copied.
+    pub producer: i64,
+    /// The source offset up to which everything is copied.
+    copied: i64,
+    marks: Vec<Mark>,
+}
+
+/// The target offset of a source offset.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Mapping {
+    At(i64),
+    /// It is between these marks. Records must be counted.
+    Between(Mark, Mark),
+    /// It is before the first known mark.
+    Before(Mark),
+    /// Nothing was copied in whole batches yet.
+    Unknown,
+}
+
+impl OffsetMap {
+    /// Learns from the stored offset of a route. Returns whether the places that were known before are still true.
+    pub fn learn(&mut self, next_offset: i64, trail: &Trail) -> bool {
+        let is_same_count = self.producer == trail.producer;
+        if !is_same_count {
+            *self = Self { producer: trail.producer, ..Self::default() };
+        }
+        self.copied = next_offset;
+        // If the target has lost records, they were copied again to other places.
+        let newest = trail.newest();
+        let is_true = |known: &Mark| {
+            known.sequence <= newest.sequence && trail.marks().iter().all(|mark| can_both_be_true(*known, *mark))
+        };
+        let are_true = self.marks.iter().all(is_true);
+        self.marks.retain(|known| known.sequence < newest.sequence && is_true(known));
+        trail.marks().iter().for_each(|mark| self.add(*mark));
+        is_same_count && are_true
+    }
+
+    /// Adds a mark. Keeps none between two others that already tell everything between them.
+    pub fn add(&mut self, mark: Mark) {
+        let at = self.marks.partition_point(|known| (known.source, known.sequence) < (mark.source, mark.sequence));
+        if self.marks.get(at) == Some(&mark) {
+            return;
+        }
+        self.marks.insert(at, mark);
+        let mut kept: Vec<Mark> = Vec::with_capacity(self.marks.len());
+        for mark in self.marks.drain(..) {
+            if let [.., before, between] = kept[..]
+                && before.is_gapless_to(between)
+                && between.is_gapless_to(mark)
+            {
+                kept.pop();
+            }
+            kept.push(mark);
+        }
+        if kept.len() > MARKS_MAX {
+            let last = kept.len() - 1;
+            let mut number = 0..;
+            kept.retain(|_| number.next().is_some_and(|number| number % 2 == 0 || number == last));
+        }
+        self.marks = kept;
+    }
+
+    /// Where the first record from this source offset on is.
+    pub fn of(&self, source: i64) -> Mapping {
+        let after = self.marks.partition_point(|mark| mark.source <= source);
+        let Some(before) = after.checked_sub(1).map(|at| self.marks[at]) else {
+            return self.marks.first().map_or(Mapping::Unknown, |first| Mapping::Before(*first));
+        };
+        match self.marks.get(after) {
+            _ if before.source == source => Mapping::At(before.target),
+            Some(after) if before.is_gapless_to(*after) => Mapping::At(before.target + (source - before.source)),
+            Some(after) => Mapping::Between(before, *after),
+            // The records in between are not copied yet.
+            None => Mapping::At(before.target),
+        }
+    }
+
+    /// Whether everything before this source offset is copied.
+    pub fn has_copied(&self, source: i64) -> bool {
+        source <= self.copied
+    }
+}
+
+/// Whether there are at least as many offsets between two marks as records.
+fn can_both_be_true(one: Mark, other: Mark) -> bool {
+    let (from, to) = if one.sequence <= other.sequence { (one, other) } else { (other, one) };
+    let records = (to.sequence - from.sequence).cast_signed();
+    records == 0 || to.source - from.source >= records && to.target - from.target >= records
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn mark(source: i64, sequence: u64, target: i64) -> Mark {
+        Mark { source, sequence, target }
+    }
+
+    fn places(marks: &[Mark]) -> OffsetMap {
+        let mut places = OffsetMap::default();
+        marks.iter().for_each(|mark| places.add(*mark));
+        places
+    }
+
+    #[test]
+    fn between_marks_without_gaps_every_place_is_known() {
+        let places = places(&[mark(10, 0, 100), mark(500, 490, 590), mark(1_000, 990, 1_090)]);
+        assert_eq!(places.marks.len(), 2, "the one in the middle tells nothing new");
+        for (source, expected) in [(10, 100), (11, 101), (500, 590), (999, 1_089), (1_000, 1_090), (2_000, 1_090)] {
+            assert_eq!(places.of(source), Mapping::At(expected), "{source}");
+        }
+        assert_eq!(places.of(9), Mapping::Before(mark(10, 0, 100)));
+        assert_eq!(OffsetMap::default().of(0), Mapping::Unknown);
+    }
+
+    #[test]
+    fn between_marks_with_gaps_records_must_be_counted() {
+        // Each of them hides something: control records at the source, other records at the target, both.
+        for (source, target) in [(120, 100), (100, 120), (120, 120)] {
+            let (from, to) = (mark(0, 0, 0), mark(source, 100, target));
+            let places = places(&[from, to]);
+            assert_eq!(places.of(50), Mapping::Between(from, to));
+            assert_eq!((places.of(0), places.of(source)), (Mapping::At(0), Mapping::At(target)));
+        }
+    }
+
+    #[test]
+    fn a_trail_that_starts_again_or_goes_back_replaces_what_was_known() {
+        let mut trail = Trail::begin("a", 0, 0);
+        let mut places = OffsetMap::default();
+        for second in 1..=100 {
+            trail.reach(mark(second * 11, second.cast_unsigned() * 10, second * 10));
+            trail.keep();
+            places.learn(second * 11 + 1, &trail);
+        }
+        assert!(places.marks.len() > 90, "{places:?}");
+        assert!(places.has_copied(1_101) && !places.has_copied(1_102));
+        assert!(places.learn(1_101, &trail));
+        trail.go_back_to(trail.marks()[2]);
+        assert!(!places.learn(0, &trail));
+        assert_eq!(places.marks.last(), Some(&trail.newest()));
+        let other = Trail::begin("b", 7, 9);
+        assert!(!places.learn(0, &other));
+        assert_eq!(places.marks, [mark(7, 0, 9)]);
+    }
+
+    #[test]
+    fn places_from_before_a_loss_are_forgotten_when_the_copy_has_passed_them() {
+        let mut trail = Trail::begin("a", 0, 0);
+        let mut places = OffsetMap::default();
+        // Fifty records of another producer precede this mark.
+        trail.reach(mark(1_000, 1_000, 1_050));
+        places.learn(1_000, &trail);
+        // The target has lost all of them, and has other records there now.
+        trail.reach(mark(1_200, 1_200, 1_200));
+        assert!(!places.learn(1_200, &trail));
+        assert_eq!(places.of(1_000), Mapping::At(1_000));
+    }
+
+    #[test]
+    fn memory_is_bounded() {
+        let mut places = OffsetMap::default();
+        for second in 0..10_000 {
+            places.add(mark(second * 11, second.cast_unsigned() * 10, second * 10));
+            assert!(places.marks.len() <= MARKS_MAX + 1);
+        }
+        assert_eq!((places.marks[0].source, places.marks.last().map(|mark| mark.source)), (0, Some(9_999 * 11)));
+    }
+}

@@ -1,0 +1,127 @@
+//! Finds the partitions of a route that no worker reports, from the table and the reports.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use common::config::{ClusterConfig, NameFilter};
+use common::identity::{Identity, Owner};
+use common::ids::{Epoch, Revision, TopicId, TopicName, TopicPartition};
+use common::offsets::{NextOffset, StartPosition};
+use common::reason::{Reason, Side};
+
+use crate::leader::base::context::Context;
+use crate::leader::base::each_route::Incarnation;
+use crate::state::{Slot, Topic};
+
+/// The questions about one route.
+pub(super) struct LagQuery {
+    /// The source cluster.
+    pub source: ClusterConfig,
+    /// The group that holds the route's offsets.
+    pub group: String,
+    /// The first incarnation of the route whose offsets are its own.
+    pub offsets_since: Revision,
+    /// Whether stored offsets of another identity are accepted.
+    pub accept_foreign: bool,
+    /// The partitions of the table.
+    pub partitions: Vec<Unreported>,
+    /// Set if the source may have partitions that the table does not contain.
+    pub listing: Option<Listing>,
+}
+
+/// A partition that no worker reports.
+pub(super) struct Unreported {
+    /// The source partition.
+    pub partition: TopicPartition,
+    /// The identity under which it would be copied.
+    pub identity: Arc<Identity>,
+    /// The stored offset that the leader last recorded.
+    pub noted: Option<NextOffset>,
+    /// Where copying starts without a stored offset; `None` if unknown.
+    pub start: Option<StartPosition>,
+}
+
+/// How to find partitions that the table does not contain.
+pub(super) struct Listing {
+    /// The topics that the route copies by pattern.
+    pub filter: NameFilter,
+    /// Topics that an operator removed from the route.
+    pub removed: BTreeSet<TopicName>,
+    /// The topics of the table, with their number of partitions and the start that an operator chose.
+    pub known: BTreeMap<TopicName, (u32, Option<StartPosition>)>,
+    /// The identity under which they would be copied.
+    pub identity: Arc<Identity>,
+    /// Where copying starts; `None` if unknown.
+    pub start: Option<StartPosition>,
+}
+
+impl LagQuery {
+    /// The questions about a route; `None` if it is gone.
+    pub fn of(context: &Context, (name, incarnation): &Incarnation) -> Option<Self> {
+        let missing = context.missing();
+        let has_trouble = context.topic_errors.all().contains_key(name);
+        let state = context.log.read();
+        let route = state.routes().get(name).filter(|route| route.incarnation == *incarnation && !route.leaving)?;
+        let identity = |source_topic_id, target_topic_id| {
+            Arc::new(Identity {
+                fleet: state.fleet().clone(),
+                route_incarnation: *incarnation,
+                source_topic_id,
+                target_topic_id,
+                // Not compared.
+                owner: Owner { epoch: Epoch(0), session: context.session },
+            })
+        };
+        let is_reported = |id: &_, slot: &Slot| {
+            let owner = slot.life.owner().filter(|(session, _)| !missing.contains(session));
+            owner.is_some_and(|owner| context.registry.has_begun(owner, id))
+        };
+        let mut partitions = Vec::new();
+        for (topic_name, topic) in state.topics_of(name).filter(|(_, topic)| !topic.leaving) {
+            let ids = topic.facts.map(|facts| facts.ids()).unwrap_or_default();
+            let identity = identity(ids.0, ids.1);
+            let unreported = state.slots_of(name, topic_name).filter(|(id, slot)| !is_reported(id, slot));
+            partitions.extend(unreported.map(|(id, slot)| Unreported {
+                partition: id.source(),
+                identity: identity.clone(),
+                noted: slot.noted_offset.get(),
+                start: Some(slot.start),
+            }));
+        }
+        let lists = has_trouble || !route.surveyed || state.topics_of(name).any(|(_, topic)| has_more(topic));
+        let known = |(topic_name, topic): (&TopicName, &Topic)| {
+            (topic_name.clone(), (topic.facts.map_or(0, |facts| facts.partitions), topic.start))
+        };
+        let listing = lists.then(|| Listing {
+            filter: route.settings.filter.clone(),
+            removed: route.removed_topics.clone(),
+            known: state.topics_of(name).map(known).collect(),
+            identity: identity(TopicId::NONE, TopicId::NONE),
+            // Topics that appear after the first look start at their first record.
+            start: match route.settings.start {
+                _ if route.surveyed => Some(StartPosition::Earliest),
+                StartPosition::Earliest => Some(StartPosition::Earliest),
+                _ => None,
+            },
+        });
+        Some(Self {
+            source: state.clusters().get(&route.settings.source)?.clone(),
+            group: route.settings.group.clone(),
+            offsets_since: route.offsets_since,
+            accept_foreign: route.settings.accept_foreign_offsets,
+            partitions,
+            listing,
+        })
+    }
+
+    /// Whether workers report all partitions.
+    pub fn is_empty(&self) -> bool {
+        self.partitions.is_empty() && self.listing.is_none()
+    }
+}
+
+/// Whether the source may have partitions of a topic that the table does not contain.
+pub fn has_more(topic: &Topic) -> bool {
+    let is_missing = matches!(topic.waiting, Some(Reason::TopicMissing { side: Side::Source }));
+    !topic.leaving && !is_missing && (topic.facts.is_none() || topic.waiting.is_some() || topic.beyond.is_some())
+}

@@ -1,0 +1,171 @@
+//! Watches the settings of copied topics. Later changes at the source are made at the target, too. Target topics whose settings change
+//! the copy are reported: topics that replace timestamps, and topics that drop records which the source topic keeps.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use common::ids::TopicName;
+use kafka::client::admin::{ClusterAdmin, TopicConfigs};
+use kafka::error::{Error, ErrorKind};
+use tokio::time::Instant;
+
+use super::configs::{comparable, is_compacted, listed, replaces_timestamps};
+use super::create::each;
+
+/// How many topics one look reads the settings of.
+const TOPICS_MAX: usize = 200;
+
+/// How long the settings of a topic are not read again.
+const GOOD_FOR: Duration = Duration::from_secs(10);
+
+/// What is known of the target topics, by source topic.
+#[derive(Debug, Default)]
+pub struct ConfigSync(BTreeMap<TopicName, Known>);
+
+/// What is known of one target topic.
+#[derive(Clone, Debug)]
+struct Known {
+    /// When its settings were last read, or could not be read.
+    read: Instant,
+    /// Whether it replaces timestamps.
+    restamps: bool,
+    /// Whether it drops older records of a key, and the source topic does not.
+    compacts: bool,
+    /// The settings of the source topic when the target topic last followed them.
+    source: BTreeMap<String, String>,
+    /// Whether the last attempt to follow failed.
+    is_refused: bool,
+    /// Whether a cluster refused to tell the settings when they were last read.
+    is_hidden: bool,
+}
+
+/// The news of one look, by source topic.
+#[derive(Debug, Default)]
+pub struct News {
+    /// Settings that the target topic has got.
+    pub followed: Vec<(TopicName, String)>,
+    pub warnings: Vec<(TopicName, String)>,
+}
+
+impl ConfigSync {
+    /// Reads settings of these topics and their target topics, those first that were not read for the longest time. `follows` tells
+    /// whether to change the target of a topic now.
+    pub fn inspect<'a>(
+        &mut self,
+        source: &dyn ClusterAdmin,
+        target: &dyn ClusterAdmin,
+        topics: impl Iterator<Item = (&'a TopicName, &'a TopicName)>,
+        follows: impl Fn(&TopicName) -> bool,
+    ) -> News {
+        let (topics, now): (BTreeMap<_, _>, _) = (topics.collect(), Instant::now());
+        self.0.retain(|topic, _| topics.contains_key(topic));
+        let last_read = |topic: &TopicName| self.0.get(topic).map(|known| known.read);
+        let mut due: Vec<_> = topics.into_iter().map(|(topic, target)| (last_read(topic), topic, target)).collect();
+        due.retain(|(read, ..)| read.is_none_or(|read| now - read >= GOOD_FOR));
+        due.sort_unstable();
+        due.truncate(TOPICS_MAX);
+        let at_target = settings(target, due.iter().map(|(.., target)| *target));
+        let at_source = settings(source, due.iter().map(|(_, topic, _)| *topic));
+        let mut news = News::default();
+        for (_, topic, name) in due {
+            let new = || Known {
+                read: now,
+                restamps: false,
+                compacts: false,
+                source: BTreeMap::new(),
+                is_refused: false,
+                is_hidden: false,
+            };
+            let known = self.0.entry(topic.clone()).or_insert_with(new);
+            known.read = now;
+            let (of_source, of_target) = (&at_source[topic], &at_target[name]);
+            let mut errors = [of_source, of_target].into_iter().filter_map(|answer| answer.as_ref().err());
+            match errors.find(|error| error.kind == ErrorKind::TopicDenied) {
+                Some(error) if !known.is_hidden && follows(topic) => {
+                    known.is_hidden = true;
+                    let text = format!("target topic {name} does not follow the settings of its source: {error}");
+                    news.warnings.push((topic.clone(), text));
+                }
+                Some(_) => {}
+                None => known.is_hidden = false,
+            }
+            // Without an answer, the last one stays valid.
+            let Ok(configs) = of_target else { continue };
+            if let Ok(of_source) = of_source {
+                let changed = known.changed(of_source, configs);
+                if changed.is_empty() {
+                    known.source = comparable(of_source);
+                } else if follows(topic) {
+                    let (outcome, list) = (target.set_topic_configs(name, &changed), listed(&changed));
+                    let was_refused = std::mem::replace(&mut known.is_refused, outcome.is_err());
+                    match outcome {
+                        Ok(()) => {
+                            known.source = comparable(of_source);
+                            news.followed
+                                .push((topic.clone(), format!("target topic {name} follows its source: {list}")));
+                        }
+                        Err(_) if was_refused => {}
+                        Err(error) => {
+                            let text = format!("target topic {name} cannot follow its source ({list}): {error}");
+                            news.warnings.push((topic.clone(), text));
+                        }
+                    }
+                }
+            }
+            let before = known.clone();
+            known.restamps = replaces_timestamps(configs);
+            known.compacts =
+                is_compacted(configs) && of_source.as_ref().map_or(before.compacts, |source| !is_compacted(source));
+            if known.restamps && !before.restamps {
+                let text = format!(
+                    "target topic {name} replaces the timestamps of the records by the time of the copy; set \
+                     message.timestamp.type=CreateTime on it"
+                );
+                news.warnings.push((topic.clone(), text));
+            }
+            if known.compacts && !before.compacts {
+                let text = format!(
+                    "target topic {name} is compacted, the source topic is not: the target drops older records of a key; set \
+                     cleanup.policy=delete on it if it is to keep them"
+                );
+                news.warnings.push((topic.clone(), text));
+            }
+        }
+        news
+    }
+
+    /// The topics whose target topic replaces timestamps.
+    pub fn restamped(&self) -> BTreeSet<TopicName> {
+        self.0.iter().filter(|(_, known)| known.restamps).map(|(topic, _)| topic.clone()).collect()
+    }
+}
+
+impl Known {
+    /// The settings that have changed at the source and differ at the target, without those that somebody has set there.
+    fn changed(&self, source: &TopicConfigs, target: &TopicConfigs) -> BTreeMap<String, String> {
+        let mut changed = comparable(source);
+        changed.retain(|key, value| {
+            let (Some(before), Some(there)) = (self.source.get(key), target.0.get(key)) else { return false };
+            let is_ours = there.value.as_ref() == Some(before) || !there.is_override && source.0[key].is_override;
+            before != value && there.value.as_ref() != Some(value) && is_ours
+        });
+        changed
+    }
+}
+
+/// The settings of topics, or why the cluster does not tell them.
+pub(super) fn settings<'a>(
+    cluster: &dyn ClusterAdmin,
+    topics: impl Iterator<Item = &'a TopicName>,
+) -> BTreeMap<TopicName, Result<TopicConfigs, Error>> {
+    let topics: Vec<TopicName> = topics.cloned().collect();
+    if topics.is_empty() {
+        return BTreeMap::new();
+    }
+    let found = each(cluster.topic_configs(&topics), topics.len());
+    topics.into_iter().zip(found).collect()
+}
+
+#[cfg(test)]
+#[path = "config_sync_test.rs"]
+mod tests;

@@ -1,0 +1,159 @@
+//! Implements openraft's state machine on the table: applies committed entries, creates and installs snapshots.
+
+use std::io::{self, Cursor};
+use std::sync::Arc;
+
+use common::ids::FleetId;
+use openraft::storage::RaftStateMachine;
+use openraft::{AnyError, EntryPayload, OptionalSend, RaftSnapshotBuilder, Snapshot, StorageIOError};
+
+use super::before_upgrade::BeforeUpgrade;
+use super::table::Table;
+use crate::raft::storage::medium::access;
+use crate::raft::storage::snapshot_file::SnapshotFile;
+use crate::raft::types::{Entry, FORMAT, LogId, SnapshotMeta, StorageError, StoredMembership, StoredSnapshot, Types};
+use crate::state::{Outcome, Rejection, State};
+
+/// How many characters of the lowest initial member's store id become the fleet id. The end of a store id is random.
+const FLEET_ID_CHARS: usize = 8;
+
+/// The table and its position in the log.
+#[derive(Debug)]
+pub(crate) struct StateMachine {
+    pub table: Arc<Table>,
+    file: Arc<SnapshotFile>,
+    upgrade: Arc<BeforeUpgrade>,
+    applied: Option<LogId>,
+    membership: StoredMembership,
+}
+
+impl StateMachine {
+    /// The table from the stored snapshot, or an empty one.
+    pub fn new(
+        table: Arc<Table>,
+        file: Arc<SnapshotFile>,
+        upgrade: Arc<BeforeUpgrade>,
+        held: Option<StoredSnapshot>,
+    ) -> io::Result<Self> {
+        let mut machine = Self { table, file, upgrade, applied: None, membership: StoredMembership::default() };
+        if let Some((meta, bytes)) = held {
+            machine.adopt(&meta, State::from_bytes(&bytes)?);
+        }
+        Ok(machine)
+    }
+
+    fn adopt(&mut self, meta: &SnapshotMeta, table: State) {
+        self.table.replace(table);
+        self.applied = meta.last_log_id;
+        self.membership = meta.last_membership.clone();
+    }
+
+    fn apply_entry(&mut self, entry: Entry) -> Vec<Result<Outcome, Rejection>> {
+        self.applied = Some(entry.log_id);
+        match entry.payload {
+            EntryPayload::Blank => Vec::new(),
+            EntryPayload::Normal(batch) => self.table.apply(batch.envelopes),
+            EntryPayload::Membership(membership) => {
+                let founds = self.membership.log_id().is_none();
+                self.membership = StoredMembership::new(Some(entry.log_id), membership);
+                if founds && let Some(fleet) = fleet_id(&self.membership) {
+                    self.table.found(fleet);
+                }
+                Vec::new()
+            }
+        }
+    }
+}
+
+/// The id of a fleet with these initial members.
+fn fleet_id(membership: &StoredMembership) -> Option<FleetId> {
+    let (_, lowest) = membership.nodes().min_by_key(|(id, _)| **id)?;
+    let start = lowest.store.len().checked_sub(FLEET_ID_CHARS)?;
+    FleetId::new(lowest.store.get(start..)?.to_lowercase()).ok()
+}
+
+impl RaftStateMachine<Types> for StateMachine {
+    type SnapshotBuilder = Builder;
+
+    async fn applied_state(&mut self) -> Result<(Option<LogId>, StoredMembership), StorageError> {
+        Ok((self.applied, self.membership.clone()))
+    }
+
+    async fn apply<I>(&mut self, entries: I) -> Result<Vec<Vec<Result<Outcome, Rejection>>>, StorageError>
+    where
+        I: IntoIterator<Item = Entry> + OptionalSend,
+        I::IntoIter: OptionalSend,
+    {
+        Ok(entries.into_iter().map(|entry| self.apply_entry(entry)).collect())
+    }
+
+    async fn get_snapshot_builder(&mut self) -> Builder {
+        let snapshot_id = self.applied.map_or_else(|| "nothing".to_owned(), |last| last.to_string());
+        let meta = SnapshotMeta { last_log_id: self.applied, last_membership: self.membership.clone(), snapshot_id };
+        // No entry is applied before this function returns, so this is the table at that log index. Encoding needs less
+        // memory than a copy.
+        let table = self.table.clone();
+        let table = access(&*self.file.medium, move || Ok(table.read().to_bytes())).await;
+        Builder { meta, table: Some(table), file: self.file.clone() }
+    }
+
+    async fn begin_receiving_snapshot(&mut self) -> Result<Box<Cursor<Vec<u8>>>, StorageError> {
+        self.file.announce();
+        Ok(Box::default())
+    }
+
+    async fn install_snapshot(
+        &mut self,
+        meta: &SnapshotMeta,
+        snapshot: Box<Cursor<Vec<u8>>>,
+    ) -> Result<(), StorageError> {
+        let failed = |error: io::Error| StorageIOError::write_snapshot(Some(meta.signature()), AnyError::new(&error));
+        let (file, upgrade, kept) = (self.file.clone(), self.upgrade.clone(), meta.clone());
+        let install = move || {
+            let bytes = snapshot.into_inner();
+            let table = State::from_bytes(&bytes)?;
+            if let (Some(format), Some(last)) = (bytes.first(), kept.last_log_id)
+                && *format > FORMAT
+            {
+                upgrade.keep(last)?;
+            }
+            file.save(&kept, &bytes)?;
+            Ok(table)
+        };
+        let table = access(&*self.file.medium, install).await;
+        let table = table.inspect_err(|error| self.file.fail(error)).map_err(failed)?;
+        self.adopt(meta, table);
+        Ok(())
+    }
+
+    async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot<Types>>, StorageError> {
+        let file = self.file.clone();
+        let held = access(&*self.file.medium, move || file.load()).await;
+        let failed = |error: io::Error| StorageIOError::read_snapshot(None, AnyError::new(&error));
+        Ok(held.map_err(failed)?.map(|(meta, bytes)| Snapshot { meta, snapshot: Box::new(Cursor::new(bytes)) }))
+    }
+}
+
+/// An encoded table that is stored in the background.
+#[derive(Debug)]
+pub(crate) struct Builder {
+    meta: SnapshotMeta,
+    /// The encoded table, until it is stored.
+    table: Option<io::Result<Vec<u8>>>,
+    file: Arc<SnapshotFile>,
+}
+
+impl RaftSnapshotBuilder<Types> for Builder {
+    async fn build_snapshot(&mut self) -> Result<Snapshot<Types>, StorageError> {
+        let failed =
+            |error: io::Error| StorageIOError::write_snapshot(Some(self.meta.signature()), AnyError::new(&error));
+        let table = self.table.take().expect("openraft builds one snapshot with a builder").map_err(failed)?;
+        let (meta, file) = (self.meta.clone(), self.file.clone());
+        let keep = move || {
+            file.save(&meta, &table)?;
+            Ok(table)
+        };
+        let kept = access(&*self.file.medium, keep).await.map_err(failed)?;
+        Ok(Snapshot { meta: self.meta.clone(), snapshot: Box::new(Cursor::new(kept)) })
+    }
+}

@@ -1,0 +1,163 @@
+//! The status of a node: whether it leads, which node leads, and what prevents it from taking part.
+
+use std::time::Duration;
+
+use common::bug::{self, Bug};
+use openraft::ServerState;
+
+use crate::raft::types::Metrics;
+
+#[derive(Clone, Default, PartialEq, Eq, Debug)]
+pub struct RaftStatus {
+    /// The term in which this node leads. Set only while a quorum has acknowledged it within the last second.
+    pub leads: Option<u64>,
+    /// The leader and its address: this node if it leads, or the node whose heartbeat arrived within the last second.
+    pub leader: Option<(u64, String)>,
+    /// Whether this node has applied the first entry of a fleet.
+    pub initialized: bool,
+    /// Whether this node knows a leader with a quorum.
+    pub has_quorum: bool,
+    /// What prevents this node from taking part, with the fix.
+    pub trouble: Option<String>,
+    /// The address of a member, if this node was removed. Clients should connect there instead.
+    pub referral: Option<String>,
+    /// Whether its only trouble is that other initial members of a new fleet are late.
+    pub awaits_others: bool,
+}
+
+/// Why a node does not belong to a fleet.
+#[derive(Clone, Default, PartialEq, Eq, Debug)]
+pub(crate) struct Absence {
+    /// The reason with the fix, for display.
+    pub why: String,
+    /// The address of the member that reported the removal.
+    pub referral: Option<String>,
+    /// Whether the reason is that other initial members are late.
+    pub awaits_others: bool,
+}
+
+impl Absence {
+    pub fn because(why: String) -> Self {
+        Self { why, ..Self::default() }
+    }
+}
+
+/// The status of a member.
+#[derive(Clone, Default, PartialEq, Eq, Debug)]
+pub struct ControllerView {
+    pub id: u64,
+    /// The address for peers.
+    pub address: String,
+    /// `leader`, `follower`, `candidate`, `learner` or `unreachable`.
+    pub role: String,
+    /// 0 if unreachable.
+    pub term: u64,
+    /// The last applied log index; 0 if unreachable.
+    pub applied: u64,
+    /// The software version; empty if unreachable.
+    pub software: String,
+    /// Whether it has a vote. Learners have none.
+    pub votes: bool,
+    /// A condition that will stop this controller or slow down the fleet; empty if there is none.
+    pub warning: String,
+    /// Why it does not take part, with the fix; empty if it does.
+    pub trouble: String,
+    /// The newest data format that it supports; 0 if unreachable.
+    pub format: u32,
+}
+
+/// The role of this node according to openraft.
+pub(crate) fn role(metrics: &Metrics) -> &'static str {
+    match metrics.state {
+        ServerState::Leader => "leader",
+        ServerState::Follower => "follower",
+        ServerState::Candidate => "candidate",
+        ServerState::Learner => "learner",
+        ServerState::Shutdown => "unreachable",
+    }
+}
+
+/// Determines the status from openraft's metrics, their age, the time that a leader may act without an
+/// acknowledgement, and the leader that was recently heard. The age counts because `millis_since_quorum_ack` does not
+/// grow while openraft is blocked, for example in a slow write.
+pub(crate) fn decide(
+    metrics: &Metrics,
+    (age, acts_for): (Duration, Duration),
+    heard: Option<u64>,
+    absence: Option<Absence>,
+) -> RaftStatus {
+    let stopped = metrics.running_state.as_ref().err();
+    let confirmed =
+        lapses_after(metrics, acts_for).is_some_and(|lapses| age < lapses) || bug::is(Bug::LeaseWithoutQuorum);
+    let leads =
+        (stopped.is_none() && metrics.state == ServerState::Leader && confirmed).then_some(metrics.current_term);
+    let leader =
+        if leads.is_some() { Some(metrics.id) } else { heard.filter(|id| metrics.current_leader == Some(*id)) };
+    let address = |id| metrics.membership_config.membership().get_node(&id).map(|member| member.address.clone());
+    let leader = leader.and_then(|id| Some((id, address(id)?)));
+    let awaits_others = stopped.is_none() && absence.as_ref().is_some_and(|absence| absence.awaits_others);
+    let (trouble, referral) = absence.map(|Absence { why, referral, .. }| (why, referral)).unzip();
+    RaftStatus {
+        leads,
+        has_quorum: leader.is_some(),
+        leader,
+        initialized: metrics.last_applied.is_some(),
+        trouble: stopped.map(|fatal| format!("the log has stopped: {fatal}; restart the controller")).or(trouble),
+        referral: referral.flatten(),
+        awaits_others,
+    }
+}
+
+/// How long after these metrics a leader must stop acting if no further acknowledgement arrives; `None` if no quorum
+/// ever acknowledged it.
+pub(crate) fn lapses_after(metrics: &Metrics, acts_for: Duration) -> Option<Duration> {
+    metrics.millis_since_quorum_ack.map(|millis| acts_for.saturating_sub(Duration::from_millis(millis)))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use super::*;
+    use crate::raft::types::{Member, StoredMembership};
+
+    fn leader() -> Metrics {
+        let member = |n: u64| (n, Member { address: format!("host{n}:1"), store: format!("s{n}") });
+        let members = openraft::Membership::new(vec![[1, 2, 3].into()], BTreeMap::from([1, 2, 3].map(member)));
+        let mut metrics = Metrics::new_initial(1);
+        metrics.state = ServerState::Leader;
+        metrics.current_term = 4;
+        metrics.current_leader = Some(1);
+        metrics.millis_since_quorum_ack = Some(300);
+        metrics.membership_config = StoredMembership::new(None, members).into();
+        metrics
+    }
+
+    #[test]
+    fn a_leader_without_a_quorum_stops_leading_even_if_metrics_do_not_change() {
+        let metrics = leader();
+        let acts_for = Duration::from_millis(950);
+        let at = |age| decide(&metrics, (Duration::from_millis(age), acts_for), None, None);
+        assert_eq!(at(600).leads, Some(4));
+        assert_eq!(at(600).leader, Some((1, "host1:1".to_owned())));
+        let lapses = lapses_after(&metrics, acts_for).unwrap().as_millis() as u64;
+        assert_eq!((at(lapses - 1).leads, at(lapses)), (Some(4), RaftStatus::default()));
+    }
+
+    #[test]
+    fn a_silent_leader_does_not_count() {
+        let metrics = Metrics { id: 2, state: ServerState::Follower, millis_since_quorum_ack: None, ..leader() };
+        assert_eq!(decide(&metrics, Default::default(), None, None).leader, None);
+        assert_eq!(decide(&metrics, Default::default(), Some(3), None).leader, None);
+        let heard = decide(&metrics, Default::default(), Some(1), None);
+        assert_eq!((heard.leads, heard.has_quorum, heard.leader), (None, true, Some((1, "host1:1".to_owned()))));
+    }
+
+    #[test]
+    fn a_node_with_a_stopped_log_does_not_lead_and_reports_it() {
+        let metrics = Metrics { running_state: Err(openraft::error::Fatal::Panicked), ..leader() };
+        let status = decide(&metrics, Default::default(), None, None);
+        assert_eq!(status.leads, None);
+        assert!(status.trouble.expect("trouble").contains("restart"));
+    }
+}

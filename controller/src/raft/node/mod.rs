@@ -1,0 +1,306 @@
+//! One node of the replicated log.
+
+mod founding;
+mod inner;
+mod log_limit;
+#[cfg(test)]
+mod log_limit_test;
+mod members;
+#[cfg(test)]
+mod members_test;
+mod removal;
+mod status_watch;
+
+use std::fmt;
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use openraft::{Config, SnapshotPolicy};
+use proto::MESSAGE_BYTES_MAX;
+use proto::v1::raft_server::RaftServer;
+use proto::wire::Wire;
+use tokio::sync::{Mutex, watch};
+use tokio::task::spawn_blocking;
+use tokio::time::{sleep, timeout};
+use tokio_util::sync::CancellationToken;
+use tracing::{error, info};
+
+use crate::leader::command_log::{CommandLog, ProposeError};
+use crate::raft::backup::Backup;
+use crate::raft::log::before_upgrade::BeforeUpgrade;
+use crate::raft::log::log_store::LogStore;
+use crate::raft::log::proposer::RaftLog;
+use crate::raft::log::state_machine::StateMachine;
+use crate::raft::log::table::Table;
+use crate::raft::membership::status::RaftStatus;
+use crate::raft::peers::heard::Heard;
+use crate::raft::peers::network::Network;
+use crate::raft::peers::service::PeerService;
+use crate::raft::storage::data_dir::DataDir;
+use crate::raft::storage::medium::Medium;
+use crate::raft::types::settings::{OpenError, RaftSettings, RaftTuning};
+use crate::raft::types::{Member, Raft};
+use crate::state::stored::Unreadable;
+use inner::Inner;
+
+/// How long a linearizable read waits for a quorum.
+const LINEARIZE_PATIENCE: Duration = Duration::from_secs(1);
+/// The pause between two attempts, which fail immediately while peers refuse them.
+const LINEARIZE_PAUSE: Duration = Duration::from_millis(20);
+/// How long a stop waits for pending writes.
+const CLOSE_PATIENCE: Duration = Duration::from_secs(5);
+
+#[derive(Clone)]
+pub struct RaftNode(Arc<Inner>);
+
+impl fmt::Debug for RaftNode {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("RaftNode").field("own", &self.0.own).finish_non_exhaustive()
+    }
+}
+
+impl RaftNode {
+    /// Opens or creates the data directory and starts the node. Needs no peer.
+    ///
+    /// # Errors
+    /// With the directory and the fix.
+    pub async fn open(settings: RaftSettings, wire: Arc<dyn Wire>) -> Result<Self, OpenError> {
+        Self::open_with(settings, wire, RaftTuning::default()).await
+    }
+
+    pub(super) async fn open_with(
+        settings: RaftSettings,
+        wire: Arc<dyn Wire>,
+        tuning: RaftTuning,
+    ) -> Result<Self, OpenError> {
+        settings.validate()?;
+        let (dir, node) = (settings.dir.clone(), settings.node);
+        // sled may also panic on data that it cannot read.
+        let open = move || DataDir::open(&dir, node).and_then(|opened| opened.measure(&dir).map(|()| opened));
+        let opened = spawn_blocking(open).await;
+        let damaged = |what: String| OpenError::Damaged { dir: settings.dir.clone(), what };
+        let opened = opened.unwrap_or_else(|panic| Err(damaged(panic.to_string())))?;
+        Self::start(settings, opened, wire, tuning).await
+    }
+
+    /// Like `open`, with another medium and another network than a real directory and TCP.
+    ///
+    /// # Errors
+    /// If the content of the medium belongs to another node, or is damaged.
+    pub async fn open_on(
+        settings: RaftSettings,
+        medium: Arc<dyn Medium>,
+        wire: Arc<dyn Wire>,
+        tuning: RaftTuning,
+    ) -> Result<Self, OpenError> {
+        settings.validate()?;
+        let opened = DataDir::on(medium, &settings.dir, settings.node)?;
+        Self::start(settings, opened, wire, tuning).await
+    }
+
+    async fn start(
+        settings: RaftSettings,
+        DataDir { id, disk, file, held, health }: DataDir,
+        wire: Arc<dyn Wire>,
+        tuning: RaftTuning,
+    ) -> Result<Self, OpenError> {
+        let node = settings.node;
+        let (dir, fsync_p99_ms) = (settings.dir.display(), health.sync_p99_ms());
+        info!(controller = node, store = id.store, %dir, fsync_p99_ms, "opened the data directory");
+
+        let failed = |text: String| OpenError::Log { dir: settings.dir.clone(), text };
+        let (own, disk, file, table) =
+            (Arc::new(id), Arc::new(disk), Arc::new(file), Arc::new(Table::empty(tuning.checks_entries)));
+        let format = disk.format().max(file.format());
+        if format > tuning.newest_format {
+            let problem = Unreadable::Format(format).to_string();
+            return Err(OpenError::Refused { dir: settings.dir.clone(), problem });
+        }
+        let (medium, log, snapshot) = (Arc::downgrade(&disk.medium), Arc::downgrade(&disk), Arc::downgrade(&file));
+        let upgrade = Arc::new(BeforeUpgrade::new(table.clone(), disk.medium.clone(), node));
+        let machine = StateMachine::new(table.clone(), file.clone(), upgrade.clone(), held)
+            .map_err(|error| failed(error.to_string()))?;
+        let network = Network::new(own.clone(), wire.clone());
+        let (acts_for, newest_format) = (tuning.acts_for, tuning.newest_format);
+        let config = Arc::new(config(tuning).validate().map_err(|error| failed(error.to_string()))?);
+        let raft = Raft::new(node, config, network.clone(), LogStore::new(disk, file, upgrade), machine)
+            .await
+            .map_err(|error| failed(error.to_string()))?;
+        // When openraft answers, its metrics contain the stored members. Before that, the store of any sender would be
+        // accepted.
+        raft.with_raft_state(|_| ()).await.map_err(|error| failed(error.to_string()))?;
+
+        let heard = Arc::<Heard>::default();
+        Ok(Self(Arc::new(Inner {
+            service: PeerService::new(
+                own.clone(),
+                settings.advertise.clone(),
+                raft.clone(),
+                heard.clone(),
+                health.clone(),
+                wire,
+                newest_format,
+            ),
+            log: Arc::new(RaftLog::start(raft.clone(), table)),
+            absence: watch::Sender::default(),
+            changing: Mutex::default(),
+            status: watch::Sender::default(),
+            acts_for,
+            medium,
+            disk: log,
+            file: snapshot,
+            health,
+            settings,
+            own,
+            raft,
+            heard,
+            network,
+        })))
+    }
+
+    /// The gRPC service for peers.
+    pub fn service(&self) -> RaftServer<PeerService> {
+        RaftServer::new(self.0.service.clone())
+            .max_decoding_message_size(MESSAGE_BYTES_MAX)
+            .max_encoding_message_size(MESSAGE_BYTES_MAX)
+    }
+
+    /// Creates the fleet if this is the node's task, completes interrupted membership changes, and keeps `status` up
+    /// to date. Runs until cancelled, or until the log stops.
+    pub async fn run(&self, shutdown: CancellationToken) {
+        let belong = async {
+            founding::found(&self.0).await;
+            removal::watch(&self.0).await
+        };
+        let run = async {
+            tokio::select! {
+                () = self.0.watch_status() => {}
+                never = belong => match never {},
+                never = founding::warn_if_outgrown(&self.0) => match never {},
+                never = self.0.settle_members() => match never {},
+                never = self.0.limit_log() => match never {},
+            }
+        };
+        shutdown.run_until_cancelled(run).await;
+        self.0.status.send_replace(RaftStatus::default());
+    }
+
+    /// The log for commands, and the table.
+    pub fn log(&self) -> Arc<dyn CommandLog> {
+        self.0.log.clone()
+    }
+
+    /// The current status of this node. `run` keeps it up to date.
+    pub fn status(&self) -> watch::Receiver<RaftStatus> {
+        self.0.status.subscribe()
+    }
+
+    /// Returns when the local table contains every change that was acknowledged before the call.
+    ///
+    /// # Errors
+    /// `NotLeader` if this node does not lead, cannot reach a quorum within a second, or has not committed anything in
+    /// its term since it started. A leader that restarted within its term does not know which entries were committed.
+    pub async fn linearize(&self) -> Result<(), ProposeError> {
+        let Inner { raft, log, .. } = &*self.0;
+        let confirmed = async {
+            loop {
+                match raft.ensure_linearizable().await {
+                    Ok(read) => return read,
+                    // openraft waits for only one heartbeat, which a busy machine may miss.
+                    Err(error) if error.forward_to_leader::<Member>().is_none() && error.fatal().is_none() => {
+                        sleep(LINEARIZE_PAUSE).await;
+                    }
+                    Err(_) => return None,
+                }
+            }
+        };
+        match timeout(LINEARIZE_PATIENCE, confirmed).await {
+            // The read index is at least the first entry of the leader's own term.
+            Ok(Some(read)) if read.leader_id.term == log.written_term() => Ok(()),
+            _ => Err(ProposeError::NotLeader),
+        }
+    }
+
+    /// The current local table; `None` while this node does not belong to a fleet.
+    pub fn backup(&self) -> Option<Backup> {
+        if !self.status().borrow().initialized {
+            return None;
+        }
+        let (term, applied) = self.position();
+        Some(Backup::of(self.log().read().clone(), self.0.own.node, term, applied))
+    }
+
+    pub fn id(&self) -> u64 {
+        self.0.own.node
+    }
+
+    /// Why the log has stopped, with the fix; `None` while it runs.
+    pub fn failure(&self) -> Option<String> {
+        let stopped = self.0.metrics().running_state.err()?;
+        Some(self.0.health.failure().unwrap_or_else(|| format!("the log has stopped: {stopped}")))
+    }
+
+    pub fn dir(&self) -> &Path {
+        &self.0.settings.dir
+    }
+
+    /// The current term, and the last applied log index.
+    pub fn position(&self) -> (u64, u64) {
+        let metrics = self.0.metrics();
+        (metrics.current_term, metrics.last_applied.map_or(0, |last| last.index))
+    }
+
+    /// The newest format in the data directory.
+    pub fn format(&self) -> u8 {
+        self.0.format()
+    }
+
+    #[cfg(test)]
+    pub(super) fn store(&self) -> &str {
+        &self.0.own.store
+    }
+
+    /// The index of the last log entry.
+    #[cfg(test)]
+    pub(super) fn last_index(&self) -> u64 {
+        self.0.metrics().last_log_index.unwrap_or(0)
+    }
+
+    /// The index of the last purged entry.
+    #[cfg(test)]
+    pub(super) fn purged(&self) -> u64 {
+        self.0.metrics().purged.map_or(0, |purged| purged.index)
+    }
+
+    /// Stops the node and closes its data directory.
+    pub async fn stop(self) {
+        if let Err(error) = self.0.raft.shutdown().await {
+            error!(%error, "could not shut down the log");
+        }
+        // A running replication ends with its current request.
+        let closed = async {
+            while self.0.medium.strong_count() > 0 {
+                sleep(Duration::from_millis(5)).await;
+            }
+        };
+        if timeout(CLOSE_PATIENCE, closed).await.is_err() {
+            error!("the data directory is still open after the shutdown");
+        }
+    }
+}
+
+fn config(RaftTuning { snapshot_entries, keep_entries, election_ms, .. }: RaftTuning) -> Config {
+    Config {
+        cluster_name: "replisome".to_owned(),
+        heartbeat_interval: 100,
+        election_timeout_min: election_ms.start,
+        election_timeout_max: election_ms.end,
+        // A follower answers a chunk only after it has written and synced the file.
+        install_snapshot_timeout: 10_000,
+        snapshot_max_chunk_size: 1024 * 1024,
+        snapshot_policy: SnapshotPolicy::LogsSinceLast(snapshot_entries),
+        max_in_snapshot_log_to_keep: keep_entries,
+        ..Config::default()
+    }
+}
