@@ -6,7 +6,7 @@ use common::bug::{self, Bug};
 use common::ids::{Epoch, PoolName, RoutePartition, SessionId};
 use common::weight::Weight;
 
-use crate::state::{Cause, Life, Session, Slot, State, Topic, Vacancy, Wish};
+use crate::state::{Cause, DesiredState, Life, Session, Slot, State, Topic, Vacancy};
 
 /// The complete input of the plan of one pool.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -44,7 +44,7 @@ pub struct Candidate {
     /// The slot's epoch, which each move contains.
     pub epoch: Epoch,
     pub place: Place,
-    pub wish: Wish,
+    pub wish: DesiredState,
     /// The session to which the partition was sent, and the cause.
     pub destination: Option<(SessionId, Cause)>,
     /// The session of the worker to which an operator pinned the partition, if it is registered.
@@ -92,7 +92,7 @@ impl PlanInput {
         };
         let sessions = live.map(|(id, session)| (*id, attendance(*id, session))).collect();
         let candidate = |(id, slot, topic): (&RoutePartition, &Slot, &Topic)| {
-            let (partition, wish) = (id.clone(), state.wish_in(topic, id));
+            let (partition, wish) = (id.clone(), state.desired_state_in(topic, id));
             let (epoch, place) = (slot.epoch, place(slot.life, lost));
             let destination = slot.destination.as_ref().map(|sent| (sent.session, sent.cause));
             let pin = state.pinned_session(id, slot);
@@ -140,7 +140,7 @@ impl Candidate {
 
     /// Whether the partition was released by a worker and must be assigned again.
     pub(super) fn is_in_motion(&self) -> bool {
-        self.wish == Wish::Run
+        self.wish == DesiredState::Run
             && matches!(self.place, Place::Leaving(_) | Place::Vacant(Vacancy::Released | Vacancy::Unclean))
     }
 }

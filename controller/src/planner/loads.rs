@@ -18,7 +18,7 @@ use common::weight::Weight;
 
 use super::input::{Candidate, PlanInput};
 use super::level::Level;
-use crate::state::Wish;
+use crate::state::DesiredState;
 
 /// The index of a session among those that accept partitions, ordered by age.
 type SessionIndex = usize;
@@ -86,7 +86,7 @@ impl<'a> Loads<'a> {
     pub(super) fn keep(&mut self, session: SessionId, topic: TopicNumber, candidate: &'a Candidate) -> bool {
         let Some(index) = self.index(session) else { return false };
         self.count(index, topic, candidate);
-        if candidate.wish == Wish::Run && self.pinned(candidate).is_none() {
+        if candidate.wish == DesiredState::Run && self.pinned(candidate).is_none() {
             self.loads[index].running.push((topic, candidate));
         }
         true

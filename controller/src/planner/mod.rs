@@ -48,7 +48,7 @@ use std::fmt;
 use common::ids::{PoolName, RoutePartition, SessionId};
 use common::reason::Reason;
 
-use crate::state::{Cause, Move, Step, Wish};
+use crate::state::{Cause, DesiredState, Move, Step};
 
 pub use input::{Attendance, Candidate, Place, PlanInput, WAVE_MAX};
 use loads::{Loads, Placing, TopicNumber};
@@ -119,8 +119,8 @@ impl<'a> Sorting<'a> {
                     self.set_aside(topic, candidate);
                 }
             }
-            (Place::Vacant(_), Wish::Run) => self.to_place.push((topic, candidate)),
-            (Place::Vacant(_), Wish::Stay(reason) | Wish::Stop(_, reason)) => {
+            (Place::Vacant(_), DesiredState::Run) => self.to_place.push((topic, candidate)),
+            (Place::Vacant(_), DesiredState::Stay(reason) | DesiredState::Stop(_, reason)) => {
                 self.plan.wait(candidate, (**reason).clone());
             }
             (Place::Leaving(session), _) => {
@@ -139,10 +139,10 @@ impl<'a> Sorting<'a> {
         session: SessionId,
         input: &PlanInput,
     ) -> Option<Cause> {
-        if let Wish::Stop(cause, _) = candidate.wish {
+        if let DesiredState::Stop(cause, _) = candidate.wish {
             return Some(cause);
         }
-        if candidate.wish == Wish::Run && self.wave > 0 && self.belongs_elsewhere(candidate, session) {
+        if candidate.wish == DesiredState::Run && self.wave > 0 && self.belongs_elsewhere(candidate, session) {
             self.wave -= 1;
             return Some(Cause::Pinned);
         }
@@ -153,7 +153,7 @@ impl<'a> Sorting<'a> {
 
     /// A partition that is being released counts towards its next session, so no other partition moves to fill the gap.
     fn set_aside(&mut self, topic: TopicNumber, candidate: &'a Candidate) {
-        if candidate.wish == Wish::Run {
+        if candidate.wish == DesiredState::Run {
             self.to_place.push((topic, candidate));
         }
     }

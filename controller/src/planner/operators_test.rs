@@ -18,7 +18,7 @@ proptest! {
         let plan = plan(&input);
         let moves: BTreeMap<_, _> = plan.moves.iter().map(|step| (&step.partition, step)).collect();
         for candidate in &input.partitions {
-            let (Wish::Run, Place::Vacant(_)) = (&candidate.wish, candidate.place) else { continue };
+            let (DesiredState::Run, Place::Vacant(_)) = (&candidate.wish, candidate.place) else { continue };
             let takes_work = |session: &SessionId| input.working().any(|(working, _)| working == *session);
             let step = moves.get(&candidate.partition);
             let pinned = candidate.pin.filter(takes_work).map(|to| (to, Cause::Pinned));
@@ -91,7 +91,7 @@ proptest! {
         let plan = plan(&input);
         let moves: BTreeMap<_, _> = plan.moves.iter().map(|step| (&step.partition, (step.step, step.cause))).collect();
         let takes_work = |session: &SessionId| input.working().any(|(working, _)| working == *session);
-        for candidate in input.partitions.iter().filter(|candidate| candidate.wish == Wish::Run) {
+        for candidate in input.partitions.iter().filter(|candidate| candidate.wish == DesiredState::Run) {
             let Some(pin) = candidate.pin.filter(takes_work) else { continue };
             let expected = match candidate.place {
                 Place::Vacant(_) => Some((Step::Assign { to: pin }, Cause::Pinned)),
@@ -104,7 +104,7 @@ proptest! {
             prop_assert_eq!(moves.get(&candidate.partition).copied(), expected, "{:?}", candidate);
         }
         for candidate in settle(PlanInput { budget: 1_000, ..input.clone() }).partitions {
-            if let Some(pin) = candidate.pin.filter(takes_work).filter(|_| candidate.wish == Wish::Run) {
+            if let Some(pin) = candidate.pin.filter(takes_work).filter(|_| candidate.wish == DesiredState::Run) {
                 let is_missed =
                     matches!(candidate.place, Place::On(at) if input.sessions.get(&at) == Some(&Attendance::Missing));
                 prop_assert!(is_missed || candidate.place == Place::On(pin), "not on its worker: {candidate:?}");

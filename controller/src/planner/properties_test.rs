@@ -23,11 +23,11 @@ pub(super) fn partition(topic: usize, partition: usize) -> RoutePartition {
     }
 }
 
-fn wish() -> impl Strategy<Value = Wish> {
+fn wish() -> impl Strategy<Value = DesiredState> {
     prop_oneof![
-        6 => Just(Wish::Run),
-        1 => Just(Wish::stay(Reason::Waiting { text: "a fact".into() })),
-        1 => Just(Wish::stop(Cause::Paused, Reason::Paused)),
+        6 => Just(DesiredState::Run),
+        1 => Just(DesiredState::stay(Reason::Waiting { text: "a fact".into() })),
+        1 => Just(DesiredState::stop(Cause::Paused, Reason::Paused)),
     ]
 }
 
@@ -75,7 +75,7 @@ pub(super) fn any_input() -> impl Strategy<Value = PlanInput> {
 
 /// A new partition without any operator command.
 pub(super) fn fresh(partition: RoutePartition) -> Candidate {
-    let (place, wish) = (Place::Vacant(Vacancy::New), Wish::Run);
+    let (place, wish) = (Place::Vacant(Vacancy::New), DesiredState::Run);
     Candidate { partition, epoch: Epoch(0), place, wish, destination: None, pin: None, home: None }
 }
 
@@ -251,7 +251,7 @@ proptest! {
     #[test]
     fn p6_counts_by_weight_come_within_one_of_even_as_far_as_the_budget_allows(mut input in any_input()) {
         for candidate in &mut input.partitions {
-            candidate.wish = Wish::Run;
+            candidate.wish = DesiredState::Run;
             candidate.destination = None;
             candidate.pin = None;
         }
@@ -320,7 +320,7 @@ fn a_plan_is_printed_with_one_line_per_move() {
         partition: partition(0, index),
         epoch: Epoch(4),
         place,
-        wish: Wish::Run,
+        wish: DesiredState::Run,
         destination: None,
         pin: None,
         home: None,

@@ -6,8 +6,8 @@ use common::offsets::NextOffset;
 use common::reason::Reason;
 use proptest::prelude::*;
 
-use super::command::{Finding, Release, TopicReport};
 use super::state_test::{cluster, done, ready, register_in, route, session, settings, topic, try_do};
+use super::types::command::{Finding, Release, TopicReport};
 use super::*;
 
 /// The numbers for commands.

@@ -9,7 +9,7 @@ use common::offsets::StartPosition;
 use common::reason::Reason;
 use common::weight::Weight;
 
-use super::command::{Finding, Release, TopicReport};
+use super::types::command::{Finding, Release, TopicReport};
 use super::*;
 use crate::planner::{PlanInput, plan};
 
@@ -283,10 +283,10 @@ fn a_pause_survives_the_partitions_owner_and_prevents_grants() {
     let assign = step(&state, 0, Step::Assign { to: session(0) });
     assert!(matches!(refused(&mut state, assign.clone()), Rejection::NotWanted { .. }));
     done(&mut state, Command::ExpireSession { session: session(0), reason: "test".into(), moves: vec![] });
-    assert_eq!(state.wish(&id(0)), Wish::stop(Cause::Paused, Reason::Paused));
-    assert_eq!(state.wish(&id(1)), Wish::Run);
+    assert_eq!(state.desired_state(&id(0)), DesiredState::stop(Cause::Paused, Reason::Paused));
+    assert_eq!(state.desired_state(&id(1)), DesiredState::Run);
     done(&mut state, resume(None, false));
-    assert_eq!(state.wish(&id(0)), Wish::Run);
+    assert_eq!(state.desired_state(&id(0)), DesiredState::Run);
 }
 
 #[test]
@@ -327,7 +327,7 @@ fn a_waiting_topic_keeps_running_partitions_and_gets_no_grants() {
     done(&mut state, assign);
     let wait = waiting(&state, Reason::TopicMissing { side: common::reason::Side::Target });
     done(&mut state, wait);
-    assert!(matches!(state.wish(&id(0)), Wish::Stay(_)));
+    assert!(matches!(state.desired_state(&id(0)), DesiredState::Stay(_)));
     let assign = step(&state, 1, Step::Assign { to: session(0) });
     assert!(matches!(refused(&mut state, assign), Rejection::NotWanted { .. }));
     assert_eq!(life(&state, 0), "assigned");
@@ -460,13 +460,13 @@ fn adding_the_same_item_twice_succeeds_and_a_different_one_is_refused() {
 fn many_move_events_never_displace_a_gap_event() {
     let mut state = fleet();
     done(&mut state, Command::RecordEvents(vec![NewEvent::new(EventKind::Topic, "the gap")]));
-    let moves = vec![NewEvent::new(EventKind::Move, "a move"); 3 * events::EVENTS_PER_KIND_MAX];
+    let moves = vec![NewEvent::new(EventKind::Move, "a move"); 3 * rows::EVENTS_PER_KIND_MAX];
     done(&mut state, Command::RecordEvents(moves));
     let kept: BTreeMap<EventKind, usize> = state.events().iter().fold(BTreeMap::new(), |mut counts, event| {
         *counts.entry(event.event.kind).or_default() += 1;
         counts
     });
-    assert_eq!((kept[&EventKind::Topic], kept[&EventKind::Move]), (1, events::EVENTS_PER_KIND_MAX));
+    assert_eq!((kept[&EventKind::Topic], kept[&EventKind::Move]), (1, rows::EVENTS_PER_KIND_MAX));
 }
 
 #[test]

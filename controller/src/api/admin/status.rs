@@ -14,7 +14,7 @@ use super::quotas::Quotas;
 use super::{clusters, controllers, rebalance, routes, workers};
 use crate::api::base::view::{Condition, NEVER_SEEN, Observed, Sum};
 use crate::api::base::{Api, Caller, Leadership};
-use crate::state::Wish;
+use crate::state::DesiredState;
 
 /// What the leader knows without a request. The page, the metrics and the history are made from it.
 #[derive(Default)]
@@ -98,7 +98,7 @@ pub fn survey(leading: &Leadership) -> Survey {
     let mut quotas = Quotas::default();
     let sums = observed.sums(&state, |row| {
         row.progress.iter().for_each(|progress| quotas.note(progress));
-        if row.condition == Condition::Unassigned && state.wish_in(row.topic, row.id) == Wish::Run {
+        if row.condition == Condition::Unassigned && state.desired_state_in(row.topic, row.id) == DesiredState::Run {
             *unassigned.entry(state.routes()[&row.id.route].settings.pool.clone()).or_default() += 1;
         }
         if let Some(reason) = row.standstill().cloned() {

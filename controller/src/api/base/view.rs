@@ -11,7 +11,7 @@ use common::reason::Reason;
 
 use crate::leader::observed::throughput::Copied;
 use crate::leader::{LeaderHandle, Liveness, now_ms};
-use crate::state::{Cause, Life, Slot, State, Topic, Wish};
+use crate::state::{Cause, DesiredState, Life, Slot, State, Topic};
 
 /// How a partition does.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -233,7 +233,7 @@ impl Observed {
     /// The row of one partition.
     pub fn row<'a>(&'a self, state: &State, topic: &'a Topic, id: &'a RoutePartition, slot: &'a Slot) -> Row<'a> {
         let (phase, progress) = slot.life.owner().map(|owner| self.handle.reported(owner, id)).unwrap_or_default();
-        let (condition, reason) = condition(slot.life, state.wish_in(topic, id), phase.as_ref());
+        let (condition, reason) = condition(slot.life, state.desired_state_in(topic, id), phase.as_ref());
         let reason = reason.or_else(|| match slot.life {
             Life::Assigned { session, .. } => {
                 self.unheard(state, session).or_else(|| progress.as_ref()?.long_transaction(now_ms()))
@@ -280,17 +280,17 @@ fn unless_switched(state: &State, route: &RouteName, lag: Lag) -> Lag {
 }
 
 /// How a partition does, and why it stands still if it does.
-fn condition(life: Life, wish: Wish, phase: Option<&Phase>) -> (Condition, Option<Reason>) {
+fn condition(life: Life, wish: DesiredState, phase: Option<&Phase>) -> (Condition, Option<Reason>) {
     match (life, wish) {
         (Life::Releasing { .. }, _) => (Condition::Releasing, None),
         (Life::Assigned { .. }, _) => match phase {
             Some(Phase::Held(reason)) => (Condition::standing_still(reason), Some((**reason).clone())),
             _ => (Condition::Assigned, None),
         },
-        (Life::Unassigned(_), Wish::Stop(Cause::Paused, reason)) => (Condition::Paused, Some(*reason)),
-        (Life::Unassigned(_), Wish::Stop(_, reason)) => (Condition::Unassigned, Some(*reason)),
-        (Life::Unassigned(_), Wish::Stay(reason)) => (Condition::standing_still(&reason), Some(*reason)),
-        (Life::Unassigned(_), Wish::Run) => (Condition::Unassigned, None),
+        (Life::Unassigned(_), DesiredState::Stop(Cause::Paused, reason)) => (Condition::Paused, Some(*reason)),
+        (Life::Unassigned(_), DesiredState::Stop(_, reason)) => (Condition::Unassigned, Some(*reason)),
+        (Life::Unassigned(_), DesiredState::Stay(reason)) => (Condition::standing_still(&reason), Some(*reason)),
+        (Life::Unassigned(_), DesiredState::Run) => (Condition::Unassigned, None),
     }
 }
 
@@ -319,19 +319,19 @@ mod tests {
         let vacant = Life::Unassigned(Vacancy::New);
         let heals = || Reason::GroupHasMembers;
         let fails = || Reason::ForeignOffset { text: String::new() };
-        let paused = || Wish::stop(Cause::Paused, Reason::Paused);
+        let paused = || DesiredState::stop(Cause::Paused, Reason::Paused);
         for (life, wish, phase, expected) in [
-            (assigned, Wish::Run, None, (Condition::Assigned, None)),
-            (assigned, Wish::Run, Some(Phase::Claiming), (Condition::Assigned, None)),
-            (assigned, Wish::Run, Some(Phase::held(heals())), (Condition::Waiting, Some(heals()))),
-            (assigned, Wish::Run, Some(Phase::held(fails())), (Condition::Failed, Some(fails()))),
-            (assigned, Wish::stay(heals()), Some(Phase::Copying), (Condition::Assigned, None)),
+            (assigned, DesiredState::Run, None, (Condition::Assigned, None)),
+            (assigned, DesiredState::Run, Some(Phase::Claiming), (Condition::Assigned, None)),
+            (assigned, DesiredState::Run, Some(Phase::held(heals())), (Condition::Waiting, Some(heals()))),
+            (assigned, DesiredState::Run, Some(Phase::held(fails())), (Condition::Failed, Some(fails()))),
+            (assigned, DesiredState::stay(heals()), Some(Phase::Copying), (Condition::Assigned, None)),
             (assigned, paused(), Some(Phase::Copying), (Condition::Assigned, None)),
             (releasing, paused(), Some(Phase::Draining), (Condition::Releasing, None)),
             (vacant, paused(), None, (Condition::Paused, Some(Reason::Paused))),
-            (vacant, Wish::stay(heals()), None, (Condition::Waiting, Some(heals()))),
-            (vacant, Wish::stay(fails()), None, (Condition::Failed, Some(fails()))),
-            (vacant, Wish::Run, None, (Condition::Unassigned, None)),
+            (vacant, DesiredState::stay(heals()), None, (Condition::Waiting, Some(heals()))),
+            (vacant, DesiredState::stay(fails()), None, (Condition::Failed, Some(fails()))),
+            (vacant, DesiredState::Run, None, (Condition::Unassigned, None)),
         ] {
             assert_eq!(condition(life, wish.clone(), phase.as_ref()), expected, "{life:?} {wish:?} {phase:?}");
         }

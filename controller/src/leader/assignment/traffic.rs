@@ -27,7 +27,7 @@ use crate::leader::base::context::Context;
 use crate::leader::base::tasks::End;
 use crate::leader::observed::meters::Meter;
 use crate::planner::{Candidate, Flow, LoadPlan, Place, PlanInput, Traffic, even_out};
-use crate::state::{Cause, Command, Exchange, Wish};
+use crate::state::{Cause, Command, DesiredState, Exchange};
 
 /// The interval of measurements.
 pub(crate) const CHECK_INTERVAL: Duration = Duration::from_secs(10);
@@ -102,7 +102,7 @@ fn traffic(context: &Context, under_way: &BTreeSet<PoolName>, now: Instant) -> V
         let partition = candidate.partition.clone();
         let meter = context.meters.of(&partition);
         let has_cooled = |meter: &Meter| meter.epoch == candidate.epoch && meter.has_cooled(now, cool_down);
-        let may_move = candidate.wish == Wish::Run && candidate.pin.is_none();
+        let may_move = candidate.wish == DesiredState::Run && candidate.pin.is_none();
         // Moving a stalled partition would help neither of the two workers.
         let is_copied = copying.get(&session).is_some_and(|all| all.binary_search(&partition).is_ok());
         let is_free = meter.as_ref().is_some_and(has_cooled) && may_move && is_copied;

@@ -4,7 +4,7 @@ use common::config::ClusterConfig;
 use common::ids::{Epoch, RoutePartition};
 
 use crate::leader::base::each_route::Incarnation;
-use crate::state::{Cause, ClaimBegin, LeaderClaim, State, Wish};
+use crate::state::{Cause, ClaimBegin, DesiredState, LeaderClaim, State};
 
 pub(super) struct View {
     /// The source cluster, which stores the offsets.
@@ -35,7 +35,7 @@ impl View {
         for (id, slot) in state.slots_of_route(route) {
             let (partition, epoch) = (id.clone(), slot.epoch);
             if let Some(claim) = slot.leader_claim {
-                let is_leaving = matches!(state.wish(id), Wish::Stop(Cause::Removed, _));
+                let is_leaving = matches!(state.desired_state(id), DesiredState::Stop(Cause::Removed, _));
                 open.push(Open { partition, epoch, has_ended: claim == LeaderClaim::Ended, is_leaving });
             } else if state.is_to_be_claimed(id, slot) {
                 owed.push(ClaimBegin { partition, planned_on: epoch });

@@ -16,7 +16,7 @@ use super::filter::NameMatcher;
 use super::inspect::{Inspection, is_known};
 use super::origins::Origins;
 use crate::state::command::{Finding, TopicReport};
-use crate::state::{Route, State, Topic, ways};
+use crate::state::{Route, State, Topic, provenance_paths};
 
 /// A topic that a route copies or will copy.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -102,7 +102,7 @@ impl<'a> Flows<'a> {
     }
 
     /// Describes what would go wrong because the records of a topic take other ways than the patterns of the routes suggest: see
-    /// `state/ways.rs`.
+    /// `state/queries/provenance_paths.rs`.
     fn wrong_way(&self, flow: &Flow) -> Option<String> {
         let Flow { route, source, target, .. } = flow;
         let left_out = self.state.left_out(route)?;
@@ -110,8 +110,9 @@ impl<'a> Flows<'a> {
             other.settings.marks_origin && self.flow_of(name, &source.topic).is_some()
         };
         let own = (&source.cluster, &target.cluster);
-        let others = self.state.routes().iter().filter(copies_topic).map(|(_, other)| ways::hop(&other.settings));
-        let needed = ways::left_out(&others.chain([own]).collect(), own);
+        let others =
+            self.state.routes().iter().filter(copies_topic).map(|(_, other)| provenance_paths::hop(&other.settings));
+        let needed = provenance_paths::left_out(&others.chain([own]).collect(), own);
         let origin = needed.symmetric_difference(&left_out).next()?;
         Some(format!(
             "records of cluster {origin} could {} cluster {}; give the same patterns and topics to all routes with --provenance \

@@ -1,4 +1,4 @@
-//! The rows of the table. Each type has its own file, the only code that writes its fields.
+//! The rows of the table. Routes, topics, slots, sessions and workers are written only by the file of their type.
 //!
 //! ```text
 //! command --> State checks it against all rows --> a method here per change --> State records the events
@@ -7,20 +7,35 @@
 //! All code can read the rows. A method here changes only rows of its own type. It relies on the checks of `State`, and
 //! panics if the caller has not looked up the key.
 
+mod balance;
+mod events;
+mod holds;
+pub mod requests;
+mod retired;
 mod routes;
 mod sessions;
 mod slots;
+mod table;
+mod tokens;
 mod topics;
+mod unknown;
 mod workers;
 
 use std::collections::{BTreeMap, btree_map};
 use std::ops::Deref;
 
+pub use balance::{Balance, Run};
+pub use events::{EVENTS_PER_KIND_MAX, Events};
+pub use holds::Hold;
+pub use retired::Retired;
 pub use routes::Route;
-pub use sessions::Session;
-pub use slots::{Accept, Destination, Life, Slot, Vacancy, wrong_life};
-pub use topics::{Accepting, PartitionFacts, Topic, TopicFacts};
-pub use workers::{Presence, Worker};
+pub use sessions::{ENDED_SESSIONS_MAX, Session};
+pub use slots::{Accept, Destination, LeaderClaim, Life, Slot, Vacancy, wrong_life};
+pub use table::State;
+pub use tokens::Token;
+pub use topics::{Accepting, Topic};
+pub use unknown::{Later, UnknownRows};
+pub use workers::{ABSENT_WORKERS_MAX, Presence, Worker};
 
 /// All rows of one type, by key.
 #[derive(Clone, PartialEq, Eq, Debug)]

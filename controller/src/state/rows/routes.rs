@@ -5,9 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use common::config::RouteSettings;
 use common::ids::{ClusterName, Epoch, Revision, RouteName, TopicName};
 
-use super::Rows;
-use crate::state::retired::Retired;
-use crate::state::stored::Later;
+use super::{Later, Retired, Rows};
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Route {

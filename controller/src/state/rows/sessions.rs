@@ -3,8 +3,11 @@
 use common::ids::{PoolName, Revision, SessionId, WorkerId};
 use common::weight::Weight;
 
-use super::Rows;
-use crate::state::stored::Later;
+use super::{Later, Rows};
+
+/// How many ended sessions are remembered, in addition to the last one of each known worker. An older session could
+/// register again. Epochs still distinguish its old partitions from current grants.
+pub const ENDED_SESSIONS_MAX: usize = 1_000;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Session {

@@ -15,11 +15,9 @@
 use common::ids::{Epoch, Revision, RoutePartition, SessionId, WorkerId};
 use common::offsets::{NextOffset, OptionalOffset, StartPosition};
 
-use super::{PartitionFacts, Rows};
-use crate::state::claims::LeaderClaim;
-use crate::state::command::{Cause, Release};
-use crate::state::outcome::Rejection;
-use crate::state::stored::Later;
+use super::{Later, Rows};
+use crate::state::types::command::{Cause, PartitionFacts, Release};
+use crate::state::types::outcome::Rejection;
 
 /// One row of the table: a partition of a route.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -59,6 +57,15 @@ pub enum Accept {
     Under(Epoch),
 }
 
+/// The progress of the leader's claim of a slot.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum LeaderClaim {
+    /// The leader uses the slot's epoch for the claim.
+    Begun,
+    /// The claim is stored, or there was nothing to claim.
+    Ended,
+}
+
 /// The life cycle of a slot.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Life {
@@ -90,6 +97,11 @@ pub enum Vacancy {
 }
 
 impl Slot {
+    /// Whether its last owner may still copy it, and no claim has ended that.
+    pub fn owes_claim(&self) -> bool {
+        self.life.was_left_open() && self.leader_claim != Some(LeaderClaim::Ended)
+    }
+
     /// A slot that never had an owner.
     fn new(epoch: Epoch, start: StartPosition) -> Self {
         Self {

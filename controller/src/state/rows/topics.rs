@@ -12,12 +12,12 @@
 
 use std::collections::BTreeSet;
 
-use common::ids::{Epoch, Partition, Revision, RouteName, TopicId, TopicName};
+use common::ids::{Partition, Revision, RouteName, TopicName};
 use common::offsets::StartPosition;
 use common::reason::Reason;
 
-use super::Rows;
-use crate::state::stored::Later;
+use super::{Later, Rows};
+use crate::state::types::command::TopicFacts;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Topic {
@@ -51,24 +51,6 @@ pub struct Accepting {
     pub partitions: Option<BTreeSet<Partition>>,
 }
 
-/// Facts about the source and the target topic.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct TopicFacts {
-    pub source_topic_id: TopicId,
-    pub target_topic_id: TopicId,
-    /// The number of partitions that can be copied: those that both topics have.
-    pub partitions: u32,
-}
-
-/// Facts about a partition that is new to the table.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct PartitionFacts {
-    /// The epoch of its stored offset, or zero. The first grant uses a greater one.
-    pub stored_epoch: Epoch,
-    /// Where copying starts if no offset was ever stored.
-    pub start: StartPosition,
-}
-
 /// What the facts of a new inspection replaced.
 pub struct Replaced {
     /// Whether the topic was waiting.
@@ -94,13 +76,6 @@ impl Topic {
             accepting: None,
             later: Later::default(),
         }
-    }
-}
-
-impl TopicFacts {
-    /// The ids of the source and the target topic.
-    pub fn ids(&self) -> (TopicId, TopicId) {
-        (self.source_topic_id, self.target_topic_id)
     }
 }
 

@@ -9,8 +9,11 @@
 
 use common::ids::{PoolName, Revision, SessionId, WorkerId};
 
-use super::{Rows, Session};
-use crate::state::stored::Later;
+use super::{Later, Rows, Session};
+
+/// How many workers without a session are remembered, not counting drained workers and workers that pins name. The
+/// oldest are deleted first.
+pub const ABSENT_WORKERS_MAX: usize = 1_000;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Worker {

@@ -13,12 +13,12 @@ use common::offsets::{NextOffset, OptionalOffset};
 use common::weight::Weight;
 use serde::{Deserialize, Serialize};
 
-use super::Unreadable;
 use super::frozen::{Frozen, Item, Newer, Rows, Thawed, frozen, size};
-use crate::state::State;
-use crate::state::command::{Command as LiveCommand, Envelope as LiveEnvelope, RequestId};
-use crate::state::events::Events;
-use crate::state::requests::{Answer, Requests};
+use crate::state::rows::requests::{Answer, Requests};
+use crate::state::rows::{Events, State};
+use crate::state::types::command::{Command as LiveCommand, Envelope as LiveEnvelope};
+use crate::state::types::format::Unreadable;
+use crate::state::types::request_id::RequestId;
 
 /// The types that the table uses.
 mod live {
@@ -26,17 +26,15 @@ mod live {
     pub use common::offsets::StartPosition;
     pub use common::reason::{Reason, Side};
 
-    pub use crate::state::balance::{Balance, Run};
-    pub use crate::state::claims::{ClaimBegin, ClaimEnd, ClaimOutcome, LeaderClaim};
-    pub use crate::state::command::{Cause, Command, Exchange, Finding, Given, Move, Release, Step, TopicReport};
-    pub use crate::state::events::{Event, EventKind, NewEvent};
-    pub use crate::state::hold::Hold;
-    pub use crate::state::offsets::NotedOffset;
-    pub use crate::state::retired::Retired;
     pub use crate::state::rows::{
-        Accept, Accepting, Destination, Life, PartitionFacts, Presence, Route, Session, Slot, Topic, TopicFacts,
-        Vacancy, Worker,
+        Accept, Accepting, Balance, Destination, Hold, LeaderClaim, Life, Presence, Retired, Route, Run, Session, Slot,
+        Topic, Vacancy, Worker,
     };
+    pub use crate::state::types::command::{
+        Cause, ClaimBegin, ClaimEnd, ClaimOutcome, Command, Exchange, Finding, Given, Move, NotedOffset,
+        PartitionFacts, Release, Step, TopicFacts, TopicReport,
+    };
+    pub use crate::state::types::event::{Event, EventKind, NewEvent};
 }
 
 // Settings and reasons.

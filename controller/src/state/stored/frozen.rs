@@ -16,7 +16,7 @@ use common::weight::Weight;
 use serde::de::{MapAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
-use crate::state::command::RequestId;
+use crate::state::types::request_id::RequestId;
 
 /// The old format cannot express a value.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, thiserror::Error)]

@@ -15,85 +15,20 @@
 mod format_7;
 mod format_8;
 mod frozen;
-mod message;
 #[cfg(test)]
 mod stored_test;
 
-use std::io;
-
 use common::config::{OnDelete, RouteSettings};
 
-use super::State;
-use super::command::{Command, Envelope};
-use super::events::EventKind;
+use super::rows::State;
+use super::rows::requests::Fingerprint;
+use super::types::command::{Command, Envelope};
+use super::types::event::EventKind;
 
-/// The format of release 7017ef2.
-pub const OLDEST: u8 = 7;
-/// The first format with messages.
-pub const MESSAGES: u8 = 8;
-/// The messages have tokens and audited changes.
-pub const TOKENS: u8 = 9;
-/// Routes have settings for consumer groups, names, provenance, deleted topics or ACLs.
-pub const GROUPS: u8 = 10;
-/// The newest format that this release reads and writes.
-pub const NEWEST: u8 = GROUPS;
+pub use super::types::format::{GROUPS, MESSAGES, NEWEST, OLDEST, TOKENS, Unreadable};
 
 /// The size of a stored item, for the size limit of log entries.
 pub use frozen::Item;
-
-/// Why stored bytes cannot be read.
-#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-pub enum Unreadable {
-    #[error(
-        "it was written in format {0}, but this release of replisome reads only formats {OLDEST} to {NEWEST}; nothing \
-         was changed: use the release that wrote it"
-    )]
-    Format(u8),
-    /// Ignoring the content would change what the data means.
-    #[error(
-        "it contains {0} of a later release of replisome; nothing was changed: use the release that wrote it, or a later \
-         one"
-    )]
-    Later(&'static str),
-    #[error("{0}")]
-    Damaged(String),
-}
-
-impl From<Unreadable> for io::Error {
-    fn from(error: Unreadable) -> Self {
-        let kind = match error {
-            Unreadable::Format(_) | Unreadable::Later(_) => io::ErrorKind::Unsupported,
-            Unreadable::Damaged(_) => io::ErrorKind::InvalidData,
-        };
-        Self::new(kind, error.to_string())
-    }
-}
-
-/// Fields that a later release has stored and that this release does not know. It keeps them as they are.
-#[derive(Clone, Default, PartialEq, Eq, Debug)]
-pub struct Later(
-    #[expect(clippy::box_collection, reason = "each partition has this field, and it is nearly always empty")]
-    Option<Box<Vec<u8>>>,
-);
-
-impl Later {
-    fn new(bytes: &[u8]) -> Self {
-        Self((!bytes.is_empty()).then(|| Box::new(bytes.to_vec())))
-    }
-
-    fn bytes(&self) -> &[u8] {
-        self.0.as_ref().map_or(&[], |bytes| bytes)
-    }
-}
-
-/// What a later release has stored besides known rows.
-#[derive(Clone, Default, PartialEq, Eq, Debug)]
-pub struct UnknownRows {
-    /// Fields of the fleet.
-    fleet: Later,
-    /// Whole rows.
-    rows: Later,
-}
 
 impl State {
     /// The table with its format as the first byte.
@@ -156,9 +91,10 @@ pub fn format_of_all(envelopes: &[Envelope]) -> u8 {
     formats.max().unwrap_or(OLDEST)
 }
 
-/// The stored form of a command without its format, which is the same on every controller.
-pub(super) fn fingerprinted(command: &Command) -> Vec<u8> {
-    format_7::encode_command(command).unwrap_or_else(|_| format_8::encode_command(command))
+/// The fingerprint of a command: FNV-1a over its stored form, which is the same on every controller.
+pub(super) fn fingerprint(command: &Command) -> Fingerprint {
+    let bytes = format_7::encode_command(command).unwrap_or_else(|_| format_8::encode_command(command));
+    bytes.iter().fold(0xcbf2_9ce4_8422_2325, |hash, byte| (hash ^ u64::from(*byte)).wrapping_mul(0x0100_0000_01b3))
 }
 
 /// Commands as messages.

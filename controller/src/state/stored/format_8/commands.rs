@@ -6,14 +6,14 @@ use common::ids::Partition;
 use prost::Message;
 use proto::store as m;
 
-use super::super::Unreadable;
-use super::super::message::{Stored, choices, messages, required};
+use super::message::{Stored, choices, messages, required};
 use super::read_known;
-use crate::state::claims::{ClaimBegin, ClaimEnd, ClaimOutcome};
-use crate::state::command::{Command, Envelope, Exchange, Finding, Given, Move, Release, Step, TopicReport};
-use crate::state::events::NewEvent;
-use crate::state::offsets::NotedOffset;
-use crate::state::rows::PartitionFacts;
+use crate::state::types::command::{
+    ClaimBegin, ClaimEnd, ClaimOutcome, Command, Envelope, Exchange, Finding, Given, Move, NotedOffset, PartitionFacts,
+    Release, Step, TopicReport,
+};
+use crate::state::types::event::NewEvent;
+use crate::state::types::format::Unreadable;
 
 messages! {
     Envelope as Envelope { request, actor, time_ms, command, address };

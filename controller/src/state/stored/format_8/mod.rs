@@ -10,6 +10,7 @@
 //! begins with the encoded known fields. `read` uses this to find fields of a later release.
 
 mod commands;
+mod message;
 mod table;
 mod values;
 
@@ -18,8 +19,9 @@ use prost::Message;
 pub use commands::{decode_commands, encode_command, encode_commands};
 pub use table::{decode_table, encode_table};
 
-use super::message::damaged;
-use super::{Later, Unreadable};
+use crate::state::rows::Later;
+use crate::state::types::format::Unreadable;
+use message::damaged;
 
 /// Decodes a message and returns its unknown fields.
 fn read<M: Message + Default>(bytes: &[u8]) -> Result<(M, Later), Unreadable> {

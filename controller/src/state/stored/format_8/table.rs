@@ -9,20 +9,15 @@ use prost::Message;
 use prost::encoding::{WireType, decode_key, decode_varint, encode_key, encode_varint};
 use proto::store as m;
 
-use super::super::message::{Stored, choices, damaged, enumerations, messages, required};
-use super::super::{Later, UnknownRows, Unreadable};
+use super::message::{Stored, choices, damaged, enumerations, messages, required};
 use super::{read, read_known};
-use crate::state::State;
-use crate::state::balance::{Balance, Run};
-use crate::state::claims::LeaderClaim;
-use crate::state::events::Event;
-use crate::state::hold::Hold;
-use crate::state::requests::Answer;
-use crate::state::retired::Retired;
+use crate::state::rows::requests::Answer;
 use crate::state::rows::{
-    Accept, Accepting, Destination, Life, Presence, Route, Session, Slot, Topic, Vacancy, Worker,
+    Accept, Accepting, Balance, Destination, Hold, Later, LeaderClaim, Life, Presence, Retired, Route, Run, Session,
+    Slot, State, Token, Topic, UnknownRows, Vacancy, Worker,
 };
-use crate::state::tokens::Token;
+use crate::state::types::event::Event;
+use crate::state::types::format::Unreadable;
 
 messages! {
     Route as Route {

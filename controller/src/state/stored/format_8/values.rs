@@ -6,12 +6,10 @@ use common::member::Role;
 use common::offsets::StartPosition;
 use proto::store as m;
 
-use super::super::Unreadable;
-use super::super::message::{Stored, choices, enumerations, messages, required};
-use crate::state::audit::Change;
-use crate::state::command::Cause;
-use crate::state::events::{EventKind, NewEvent};
-use crate::state::rows::TopicFacts;
+use super::message::{Stored, choices, enumerations, messages, required};
+use crate::state::types::command::{Cause, TopicFacts};
+use crate::state::types::event::{Change, EventKind, NewEvent};
+use crate::state::types::format::Unreadable;
 
 messages! {
     RoutePartition as Partition { route, topic, partition };

@@ -1,0 +1,161 @@
+//! The audit log: which change an operator requested, and the value before and after it.
+
+use common::config::{ClusterConfig, OnDelete, RouteSettings};
+use common::ids::RoutePartition;
+use common::offsets::StartPosition;
+use serde_json::{Value, json};
+
+use crate::state::rows::State;
+use crate::state::types::command::Command;
+use crate::state::types::event::{Change, EventKind, NewEvent};
+use crate::state::types::request_id::RequestId;
+
+impl State {
+    /// The event for a request that is about to be applied.
+    pub(super) fn audit(&self, command: &Command, address: String, request: RequestId) -> NewEvent {
+        let (mut event, old, new) = self.describe(command);
+        let text = |value: Value| if value.is_null() { String::new() } else { value.to_string() };
+        event.change = Some(Box::new(Change { address, request, old: text(old), new: text(new) }));
+        event
+    }
+
+    /// The requested change in the words of the command line, and the old and the new value.
+    fn describe(&self, command: &Command) -> (NewEvent, Value, Value) {
+        let event = |text: String| NewEvent::new(EventKind::Audit, text);
+        let none = Value::Null;
+        match command {
+            Command::AddCluster(new) => (event(format!("cluster add {}", new.name)), none, cluster(new)),
+            Command::UpdateCluster { from, to } => {
+                (event(format!("cluster update {}", to.name)), cluster(from), cluster(to))
+            }
+            Command::RemoveCluster { cluster: name } => {
+                (event(format!("cluster remove {name}")), self.clusters.get(name).map_or(none.clone(), cluster), none)
+            }
+            Command::AddRoute { route, settings: new } => {
+                (event(format!("route add {route}")).on_route(route), none, settings(new))
+            }
+            Command::UpdateRoute { route, from, to, .. } => {
+                (event(format!("route update {route}")).on_route(route), settings(from), settings(to))
+            }
+            Command::RemoveRoute { route, .. } => {
+                let old = self.routes.get(route).map_or(none.clone(), |route| settings(&route.settings));
+                (event(format!("route remove {route}")).on_route(route), old, none)
+            }
+            Command::PauseRoute { route, .. } | Command::ResumeRoute { route } => {
+                let pauses = matches!(command, Command::PauseRoute { .. });
+                let verb = if pauses { "pause" } else { "resume" };
+                let old = self.routes.get(route).map(|route| json!({ "paused": route.paused }));
+                let event = event(format!("route {verb} {route}")).on_route(route);
+                (event, old.unwrap_or_default(), json!({ "paused": pauses }))
+            }
+            Command::AddTopic { route, topic, target, .. } => {
+                (event(format!("topic add {topic}")).on_topic(route, topic), none, json!({ "target": target.as_str() }))
+            }
+            Command::RemoveTopic { route, topic } => {
+                let old = self.topics.get(&(route.clone(), topic.clone()));
+                let old = old.map(|topic| json!({ "target": topic.target.as_str() })).unwrap_or_default();
+                (event(format!("topic remove {topic}")).on_topic(route, topic), old, none)
+            }
+            Command::PauseTopic { route, topic, partition, .. }
+            | Command::ResumeTopic { route, topic, partition, .. } => {
+                let pauses = matches!(command, Command::PauseTopic { .. });
+                let verb = if pauses { "pause" } else { "resume" };
+                let mut event = event(format!("topic {verb} {topic}")).on_topic(route, topic);
+                event.partition = *partition;
+                (event, none, json!({ "paused": pauses }))
+            }
+            Command::MovePartition { partition, to } => self.describe_move("move", partition, Some(to.as_str())),
+            Command::PinPartition { partition, to } => self.describe_move("pin", partition, Some(to.as_str())),
+            Command::UnpinPartition { partition } => self.describe_move("unpin", partition, None),
+            Command::DrainWorker { worker } => (event(format!("worker drain {worker}")), none.clone(), none),
+            Command::UndrainWorker { worker } => (event(format!("worker undrain {worker}")), none.clone(), none),
+            Command::RemoveWorker { worker } => (event(format!("worker remove {worker}")), none.clone(), none),
+            Command::EndHold { .. } => (event("worker release-hold".to_owned()), none.clone(), none),
+            Command::Rebalance { .. } => (event("rebalance run".to_owned()), none.clone(), none),
+            Command::Freeze => (event("rebalance freeze".to_owned()), none.clone(), none),
+            Command::Unfreeze => (event("rebalance unfreeze".to_owned()), none.clone(), none),
+            Command::AddToken { name, role, expires_ms, .. } => {
+                let new = json!({ "role": role.name(), "expires_ms": expires_ms });
+                (event(format!("token create {name}")), none, new)
+            }
+            Command::RemoveToken { name } => {
+                let old = self.tokens.get(name).map(|token| json!({ "role": token.role.name() })).unwrap_or_default();
+                (event(format!("token revoke {name}")), old, none)
+            }
+            // A change of the controllers: its event says which.
+            Command::RecordEvents(events) => {
+                let texts: Vec<&str> = events.iter().map(|event| event.text.as_str()).collect();
+                (event(texts.join("; ")), none.clone(), none)
+            }
+            // Operators do not request the others.
+            _ => (event("an internal command".to_owned()), none.clone(), none),
+        }
+    }
+
+    fn describe_move(&self, verb: &str, partition: &RoutePartition, to: Option<&str>) -> (NewEvent, Value, Value) {
+        let slot = self.slots.get(partition);
+        let owner = slot.and_then(|slot| slot.life.owner()).and_then(|(session, _)| self.sessions.get(&session));
+        let old = match verb {
+            "move" => owner.map(|session| session.worker.as_str()),
+            _ => slot.and_then(|slot| slot.pin.as_ref()).map(|worker| worker.as_str()),
+        };
+        let worker = |worker: Option<&str>| worker.map(|worker| json!({ "worker": worker })).unwrap_or_default();
+        let event = NewEvent::new(EventKind::Audit, format!("assignment {verb} {partition}")).on_partition(partition);
+        (event, worker(old), worker(to))
+    }
+}
+
+/// The properties contain references to secrets, never the secrets.
+fn cluster(cluster: &ClusterConfig) -> Value {
+    json!({ "properties": cluster.properties.0 })
+}
+
+fn settings(settings: &RouteSettings) -> Value {
+    let mut value = json!({
+        "source": settings.source.as_str(),
+        "target": settings.target.as_str(),
+        "pool": settings.pool.as_str(),
+        "group": settings.group,
+        "engine": settings.engine.name(),
+        "include": settings.filter.include,
+        "exclude": settings.filter.exclude,
+        "start": start(&settings.start),
+        "manage_topics": settings.manage_topics,
+        "continue": settings.accept_foreign_offsets,
+    });
+    // Only if they are set: earlier releases apply the same commands, with the same result.
+    if let Some(groups) = &settings.groups {
+        value["groups"] = json!(groups.include);
+        value["exclude_groups"] = json!(groups.exclude);
+    }
+    if let Some(rename) = &settings.rename {
+        value["rename"] = json!(rename);
+    }
+    if settings.marks_origin {
+        value["provenance"] = json!("header");
+    }
+    if settings.on_delete != OnDelete::Stop {
+        value["on_delete"] = json!(settings.on_delete);
+    }
+    if let Some(after) = settings.on_delete_after {
+        value["on_delete_after_seconds"] = json!(after.as_secs());
+    }
+    let switches = [
+        ("acls", settings.copies_acls),
+        ("rewind_groups", settings.rewinds_groups),
+        ("mm2_checkpoints", settings.writes_checkpoints),
+    ];
+    for (key, _) in switches.into_iter().filter(|(_, is_on)| *is_on) {
+        value[key] = json!(true);
+    }
+    value
+}
+
+fn start(start: &StartPosition) -> String {
+    match start {
+        StartPosition::Earliest => "earliest".to_owned(),
+        StartPosition::Latest => "latest".to_owned(),
+        StartPosition::Offset(offset) => format!("offset {offset}"),
+        StartPosition::Time(time_ms) => format!("{time_ms} ms"),
+    }
+}

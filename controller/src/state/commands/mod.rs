@@ -1,0 +1,54 @@
+//! What each command does to the table. `apply` is the entry point; the other files handle the commands of one subject.
+//!
+//! Each command validates first and then changes the table. Batches (`Moves`, `NoteOffsets` and others) do so item by
+//! item and return the refused items.
+
+#[cfg(test)]
+mod admin_test;
+mod apply;
+mod audit;
+mod balance;
+#[cfg(test)]
+mod balance_test;
+mod claims;
+#[cfg(test)]
+mod claims_test;
+mod clusters;
+mod exchanges;
+#[cfg(test)]
+mod exchanges_test;
+mod holds;
+#[cfg(test)]
+mod holds_test;
+mod moves;
+mod offsets;
+#[cfg(test)]
+mod offsets_test;
+mod pins;
+mod restore;
+#[cfg(test)]
+mod restore_test;
+mod retired;
+mod routes;
+mod sessions;
+mod tokens;
+#[cfg(test)]
+mod tokens_test;
+mod topics;
+mod workers;
+
+pub(crate) use restore::beyond;
+
+use super::types::outcome::{Effect, Refused, Rejection};
+
+/// Applies the items one by one, each completely or not at all, and returns the refused ones.
+fn batch<T>(items: Vec<T>, mut apply: impl FnMut(T) -> Result<(), Rejection>) -> Effect {
+    let (mut applied, mut refused) = (0, Vec::new());
+    for (index, item) in items.into_iter().enumerate() {
+        match apply(item) {
+            Ok(()) => applied += 1,
+            Err(rejection) => refused.push(Refused { index, rejection }),
+        }
+    }
+    Effect::Batch { applied, refused }
+}

@@ -1,0 +1,57 @@
+//! A copy of the stored offsets, which the leader updates about once a minute.
+//!
+//! Kafka owns the offsets. Brokers expire an offset that is not committed again for `offsets.retention.minutes`, and a
+//! partition can be paused for longer. The copy is used only in that case. It never overrides a stored offset.
+//!
+//! ```text
+//! Progress --(a minute or more)--> NoteOffsets --> Slot::noted_offset --Grant--> a claim that finds no stored offset
+//! ```
+
+use std::collections::BTreeMap;
+
+use common::ids::{Partition, RouteName, RoutePartition, TopicId, TopicName};
+use common::offsets::StartPosition;
+
+use crate::state::rows::{Life, State, wrong_life};
+use crate::state::types::command::{NotedOffset, PartitionFacts};
+use crate::state::types::outcome::Rejection;
+
+impl State {
+    pub(super) fn note_offset(&mut self, noted: &NotedOffset) -> Result<(), Rejection> {
+        self.check_noted(noted)?;
+        self.slots.note_offset(&noted.partition, noted.stored);
+        Ok(())
+    }
+
+    /// Whether an offset may be noted. Offsets of a released partition are refused, because its topic may have been
+    /// re-created. Offsets of a topic without an id are refused, because they could be mistaken for those of a later
+    /// topic with the same name.
+    pub fn check_noted(&self, noted: &NotedOffset) -> Result<(), Rejection> {
+        let NotedOffset { partition: id, epoch, .. } = noted;
+        let slot = self.slots.get(id).ok_or_else(|| Rejection::UnknownPartition(id.clone()))?;
+        match slot.life {
+            Life::Assigned { epoch: granted, .. } if granted == *epoch => {}
+            life => return Err(wrong_life(id, life)),
+        }
+        let facts = self.topic(&id.route, &id.topic)?.facts;
+        match facts.is_some_and(|facts| facts.source_topic_id != TopicId::NONE) {
+            true => Ok(()),
+            false => Err(Rejection::NoTopicId(id.clone())),
+        }
+    }
+
+    /// Deletes the noted offsets of a source topic that was created again or added again, because they belong to the
+    /// previous topic. Partitions in `new_partitions` start where that map says, all others at the earliest record.
+    pub(super) fn forget_offsets(
+        &mut self,
+        route: &RouteName,
+        topic: &TopicName,
+        new_partitions: &BTreeMap<Partition, PartitionFacts>,
+    ) {
+        let ids: Vec<RoutePartition> = self.slots_of(route, topic).map(|(id, _)| id.clone()).collect();
+        for id in ids {
+            let start = new_partitions.get(&id.partition).map_or(StartPosition::Earliest, |facts| facts.start);
+            self.slots.start_again(&id, start);
+        }
+    }
+}

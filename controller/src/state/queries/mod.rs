@@ -1,0 +1,12 @@
+//! What follows from the table. Nothing here changes it.
+
+pub mod desired_state;
+pub mod invariants;
+mod members;
+mod pools;
+#[cfg(test)]
+mod pools_test;
+pub mod provenance_paths;
+mod ranges;
+mod route_config;
+pub mod topic_state;

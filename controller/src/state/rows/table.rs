@@ -1,0 +1,153 @@
+//! The whole table, and read access to its rows.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use common::config::ClusterConfig;
+use common::ids::{
+    ClusterName, ControllerEpoch, FleetId, FleetIncarnation, MemberName, PoolName, Revision, RouteName, RoutePartition,
+    SessionId, TopicName, WorkerId,
+};
+
+use super::requests::Requests;
+use super::{Balance, Events, Hold, Retired, Route, Rows, Session, Slot, Token, Topic, UnknownRows, Worker};
+use crate::state::types::event::Event;
+use crate::state::types::request_id::RequestId;
+
+/// The fleet id of a table before the fleet is created.
+const UNFOUNDED: &str = "unfounded";
+
+/// The whole table.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct State {
+    pub(in crate::state) fleet: FleetId,
+    pub(in crate::state) incarnation: FleetIncarnation,
+    pub(in crate::state) controller_epoch: ControllerEpoch,
+    pub(in crate::state) revision: Revision,
+    pub(in crate::state) clusters: BTreeMap<ClusterName, ClusterConfig>,
+    pub(in crate::state) routes: Rows<RouteName, Route>,
+    pub(in crate::state) topics: Rows<(RouteName, TopicName), Topic>,
+    pub(in crate::state) slots: Rows<RoutePartition, Slot>,
+    pub(in crate::state) retired: BTreeMap<RouteName, Retired>,
+    pub(in crate::state) sessions: Rows<SessionId, Session>,
+    /// The most recently ended sessions, oldest first, bounded. None of them can register again.
+    pub(in crate::state) ended_sessions: VecDeque<SessionId>,
+    pub(in crate::state) workers: Rows<WorkerId, Worker>,
+    pub(in crate::state) holds: BTreeMap<PoolName, Hold>,
+    pub(in crate::state) balance: Balance,
+    pub(in crate::state) tokens: BTreeMap<MemberName, Token>,
+    pub(in crate::state) requests: Requests,
+    pub(in crate::state) events: Events,
+    pub(in crate::state) later: UnknownRows,
+}
+
+impl State {
+    pub fn new(fleet: FleetId, incarnation: FleetIncarnation) -> Self {
+        Self {
+            fleet,
+            incarnation,
+            controller_epoch: ControllerEpoch::default(),
+            revision: Revision::default(),
+            clusters: BTreeMap::new(),
+            routes: Rows::default(),
+            topics: Rows::default(),
+            slots: Rows::default(),
+            retired: BTreeMap::new(),
+            sessions: Rows::default(),
+            ended_sessions: VecDeque::new(),
+            workers: Rows::default(),
+            holds: BTreeMap::new(),
+            balance: Balance::default(),
+            tokens: BTreeMap::new(),
+            requests: Requests::default(),
+            events: Events::default(),
+            later: UnknownRows::default(),
+        }
+    }
+
+    /// The empty table of a fleet without an id.
+    pub fn unfounded() -> Self {
+        Self::new(FleetId::new(UNFOUNDED).expect("legal"), FleetIncarnation::default())
+    }
+
+    /// Sets the id of a new fleet.
+    ///
+    /// # Panics
+    /// If a command was applied already: workers may know the old id.
+    pub fn found(&mut self, fleet: FleetId) {
+        assert_eq!(self.revision, Revision::default(), "fleet {} can't become {fleet}", self.fleet);
+        self.fleet = fleet;
+    }
+
+    pub fn fleet(&self) -> &FleetId {
+        &self.fleet
+    }
+
+    /// Grows each time the fleet is restored from a backup. Not a count: see `beyond`.
+    pub fn incarnation(&self) -> FleetIncarnation {
+        self.incarnation
+    }
+
+    /// The number of leaderships so far.
+    pub fn controller_epoch(&self) -> ControllerEpoch {
+        self.controller_epoch
+    }
+
+    /// The revision of the last change.
+    pub fn revision(&self) -> Revision {
+        self.revision
+    }
+
+    pub fn clusters(&self) -> &BTreeMap<ClusterName, ClusterConfig> {
+        &self.clusters
+    }
+
+    pub fn routes(&self) -> &BTreeMap<RouteName, Route> {
+        &self.routes
+    }
+
+    /// The topics by route and source topic name.
+    pub fn topics(&self) -> &BTreeMap<(RouteName, TopicName), Topic> {
+        &self.topics
+    }
+
+    pub fn slots(&self) -> &BTreeMap<RoutePartition, Slot> {
+        &self.slots
+    }
+
+    pub fn sessions(&self) -> &BTreeMap<SessionId, Session> {
+        &self.sessions
+    }
+
+    /// All known workers: those with a session, and those without one that are still remembered.
+    pub fn workers(&self) -> &BTreeMap<WorkerId, Worker> {
+        &self.workers
+    }
+
+    /// The pools whose missing workers keep their partitions.
+    pub fn holds(&self) -> &BTreeMap<PoolName, Hold> {
+        &self.holds
+    }
+
+    pub fn balance(&self) -> Balance {
+        self.balance
+    }
+
+    pub fn tokens(&self) -> &BTreeMap<MemberName, Token> {
+        &self.tokens
+    }
+
+    /// Removed routes whose offsets are not deleted yet.
+    pub fn retired(&self) -> &BTreeMap<RouteName, Retired> {
+        &self.retired
+    }
+
+    /// The stored events, oldest first.
+    pub fn events(&self) -> Vec<&Event> {
+        self.events.list()
+    }
+
+    /// The revision in which a request was applied; `None` if the request is unknown or forgotten.
+    pub fn change_of(&self, request: RequestId) -> Option<Revision> {
+        self.requests.change_of(request)
+    }
+}

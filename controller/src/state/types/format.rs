@@ -1,0 +1,42 @@
+//! The numbers of the data formats, and why stored data cannot be read.
+
+use std::io;
+
+/// The format of release 7017ef2.
+pub const OLDEST: u8 = 7;
+/// The first format with messages.
+pub const MESSAGES: u8 = 8;
+/// The messages have tokens and audited changes.
+pub const TOKENS: u8 = 9;
+/// Routes have settings for consumer groups, names, provenance, deleted topics or ACLs.
+pub const GROUPS: u8 = 10;
+/// The newest format that this release reads and writes.
+pub const NEWEST: u8 = GROUPS;
+
+/// Why stored bytes cannot be read.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum Unreadable {
+    #[error(
+        "it was written in format {0}, but this release of replisome reads only formats {OLDEST} to {NEWEST}; nothing \
+         was changed: use the release that wrote it"
+    )]
+    Format(u8),
+    /// Ignoring the content would change what the data means.
+    #[error(
+        "it contains {0} of a later release of replisome; nothing was changed: use the release that wrote it, or a later \
+         one"
+    )]
+    Later(&'static str),
+    #[error("{0}")]
+    Damaged(String),
+}
+
+impl From<Unreadable> for io::Error {
+    fn from(error: Unreadable) -> Self {
+        let kind = match error {
+            Unreadable::Format(_) | Unreadable::Later(_) => io::ErrorKind::Unsupported,
+            Unreadable::Damaged(_) => io::ErrorKind::InvalidData,
+        };
+        Self::new(kind, error.to_string())
+    }
+}

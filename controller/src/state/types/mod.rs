@@ -1,0 +1,7 @@
+//! The input and the output of the table, as plain data.
+
+pub mod command;
+pub mod event;
+pub mod format;
+pub mod outcome;
+pub mod request_id;
