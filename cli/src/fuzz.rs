@@ -5,9 +5,11 @@ use std::path::Path;
 
 use kafka::properties::{PropertiesFile, check_for_table, shown_bootstrap};
 
-use crate::admin::{FleetFile, import, start};
+use crate::commands::apply::FleetFile;
+use crate::commands::import;
+use crate::config_file;
+use crate::input::{other_tools, start, values};
 use crate::mirror::whitelist;
-use crate::{config_file, other_tools, values};
 
 /// Reads a file in each format, and its first line as each kind of value.
 ///

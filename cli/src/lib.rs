@@ -1,37 +1,30 @@
 //! The command `replisome`: parses the command line, runs one verb, and returns its exit code.
 //!
 //! ```text
-//! main ─┬─ mirror/       MirrorMaker 1's command: controller and worker in one process
-//!       ├─ demo/         the product in one minute, on embedded brokers
-//!       ├─ controller/ ┬ the processes of a fleet; config_file/ and daemon/ contain
-//!       ├─ worker/     ┘ their shared code
-//!       ├─ tls           creates the certificates of a fleet
-//!       └─ admin/        the fleet's commands, over gRPC
+//! main ─┬─ commands/   the nouns and verbs ─┬─ client/   finds the leader, over gRPC
+//!       │                                   └─ run/      runs a controller or a worker, with config_file/ and daemon/
+//!       ├─ mirror/     MirrorMaker 1's command: controller and worker in one process
+//!       └─ demo/       the product in one minute, on embedded brokers
+//!
+//! below all of them:   input/ (values and files), output/ (tables, JSON, progress, failures)
 //! ```
 //!
 //! This crate owns the flags, the configuration files, the messages and the exit codes. `controller` makes the
 //! decisions of a fleet, `worker` copies records, and `kafka` contains the Kafka clients.
 
-mod admin;
+mod client;
+mod commands;
 mod config_file;
-mod controller;
 mod daemon;
 mod demo;
-mod failure;
 #[cfg(feature = "fuzz")]
 pub mod fuzz;
-mod java_regex;
-mod man_pages;
+mod input;
 mod mirror;
-mod other_tools;
 mod output;
-mod properties_file;
-mod prose;
 #[cfg(test)]
 mod released_test;
-mod tls;
-mod values;
-mod worker;
+mod run;
 
 use std::path::PathBuf;
 use std::process::ExitCode;
@@ -40,7 +33,7 @@ use clap::error::{ContextKind, ContextValue};
 use clap::{Args, Command, CommandFactory, FromArgMatches, Parser, Subcommand};
 use common::printable;
 
-use crate::failure::Failure;
+use crate::output::failure::Failure;
 
 /// Copies topics between Kafka clusters, without consumer group rebalances.
 #[derive(Parser)]
@@ -71,22 +64,22 @@ enum Verb {
     /// Run a one-minute demo on embedded brokers: kill a worker and the leader, and check every record
     Demo(demo::DemoArgs),
     /// Show the fleet on one page: controllers, workers, routes, lag, and problems with their fixes
-    Status(admin::StatusCommand),
-    Console(admin::ConsoleCommand),
-    Apply(admin::ApplyCommand),
-    Import(admin::ImportCommand),
-    Cluster(admin::ClusterCommand),
-    Route(Box<admin::RouteCommand>),
-    Topic(admin::TopicCommand),
-    Group(admin::GroupCommand),
-    Verify(admin::VerifyCommand),
-    Assignment(admin::AssignmentCommand),
-    Rebalance(admin::RebalanceCommand),
-    Worker(admin::WorkerCommand),
-    Controller(admin::ControllerCommand),
-    Event(admin::EventCommand),
-    Token(admin::TokenCommand),
-    Tls(tls::TlsCommand),
+    Status(commands::status::StatusCommand),
+    Console(commands::console::ConsoleCommand),
+    Apply(commands::apply::ApplyCommand),
+    Import(commands::import::ImportCommand),
+    Cluster(commands::cluster::ClusterCommand),
+    Route(Box<commands::route::RouteCommand>),
+    Topic(commands::topic::TopicCommand),
+    Group(commands::group::GroupCommand),
+    Verify(commands::verify::VerifyCommand),
+    Assignment(commands::assignment::AssignmentCommand),
+    Rebalance(commands::rebalance::RebalanceCommand),
+    Worker(commands::worker::WorkerCommand),
+    Controller(commands::controller::ControllerCommand),
+    Event(commands::event::EventCommand),
+    Token(commands::token::TokenCommand),
+    Tls(commands::tls::TlsCommand),
     /// Print a completion script for a shell
     Completions {
         /// The shell
@@ -102,7 +95,7 @@ enum Verb {
 /// Runs the command line of this process.
 pub fn main() -> ExitCode {
     kafka::librdkafka::start_openssl();
-    let words = admin::behind_the_noun(std::env::args_os());
+    let words = client::behind_the_noun(std::env::args_os());
     let matches = command().try_get_matches_from(words);
     let outcome = match matches.and_then(|matches| CommandLine::from_arg_matches(&matches)) {
         Ok(line) => run(line.verb).map(|()| ExitCode::SUCCESS),
@@ -140,7 +133,7 @@ fn run(verb: Verb) -> Result<(), Failure> {
         Verb::Token(token) => token.run(),
         Verb::Tls(tls) => tls.run(),
         Verb::Completions { shell } => completions(shell),
-        Verb::ManPages { directory } => man_pages::write(command(), &directory),
+        Verb::ManPages { directory } => commands::man_pages::write(command(), &directory),
     }
 }
 
@@ -183,7 +176,7 @@ fn show_control_characters(error: &mut clap::Error) {
 
 /// Builds the command line. Hides the fleet options in the help of verbs that contact no fleet.
 fn command() -> Command {
-    let flags = admin::FleetArgs::augment_args(Command::new("flags"));
+    let flags = client::FleetArgs::augment_args(Command::new("flags"));
     let hidden: Vec<_> = flags.get_arguments().map(|flag| flag.clone().hide(true)).collect();
     let mut command = CommandLine::command();
     for (noun, verb) in [("worker", "run"), ("controller", "run"), ("controller", "restore"), ("controller", "repair")]

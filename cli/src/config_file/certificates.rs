@@ -6,7 +6,7 @@ use common::ids::WorkerId;
 use tls::{Credentials, Role};
 
 use super::layers::{Key, Layers, key};
-use crate::failure::Failure;
+use crate::output::failure::Failure;
 
 pub const TLS: Key = key("tls");
 

@@ -11,8 +11,8 @@ use tls::Doors;
 use super::certificates::{self, Owner, TLS};
 use super::layers::{Key, Layers, key, map};
 use super::listen::{self, CONTROLS, HTTP_INSECURE, HTTP_LISTEN};
-use crate::failure::Failure;
-use crate::values::{duration, host_and_port};
+use crate::input::values::{duration, host_and_port};
+use crate::output::failure::Failure;
 
 const NODE_ID: Key = key("node-id");
 const DATA_DIR: Key = key("data-dir");

@@ -10,7 +10,7 @@ use common::text::{self, Place, UNDECODED};
 use toml::Spanned;
 use toml::de::{DeTable, DeValue};
 
-use crate::failure::Failure;
+use crate::output::failure::Failure;
 
 /// The prefix of environment variables.
 const PREFIX: &str = "REPLISOME_";
@@ -451,7 +451,7 @@ mod tests {
             wrong.whole(&ID, 1, 9).unwrap_err().text,
             "c.toml:1: key node-id: give a whole number from 1 to 9, not \"1\""
         );
-        let lease = wrong.parsed(&LEASE, crate::values::duration).unwrap_err();
+        let lease = wrong.parsed(&LEASE, crate::input::values::duration).unwrap_err();
         assert!(lease.text.starts_with("c.toml:3: key timing.lease: \"5\": give a number with a unit"), "{lease}");
     }
 

@@ -3,8 +3,8 @@
 use std::net::{IpAddr, SocketAddr, ToSocketAddrs};
 
 use super::layers::{Key, Layers, key};
-use crate::failure::Failure;
-use crate::values::host_and_port;
+use crate::input::values::host_and_port;
+use crate::output::failure::Failure;
 
 /// What anyone can do who can connect without TLS.
 pub const CONTROLS: &str = "anyone who can connect controls the fleet. Listen on 127.0.0.1, set tls, or";

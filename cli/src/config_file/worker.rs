@@ -10,9 +10,9 @@ use tls::{Credentials, Member, Name};
 use super::certificates::{self, Owner, TLS};
 use super::layers::{Key, Layers, key};
 use super::listen::{self, HTTP_INSECURE, HTTP_LISTEN};
-use crate::admin::host;
-use crate::failure::Failure;
-use crate::values::{host_and_port, memory_bytes};
+use crate::client::host;
+use crate::input::values::{host_and_port, memory_bytes};
+use crate::output::failure::Failure;
 
 const ID: Key = key("id");
 const CONTROLLERS: Key = key("controllers");

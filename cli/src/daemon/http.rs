@@ -17,7 +17,7 @@ use tokio::sync::watch;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::{connections, process_metrics};
-use crate::failure::Failure;
+use crate::output::failure::Failure;
 
 /// The reason why the process is not ready; `None` when it is ready.
 pub type Readiness = watch::Sender<Option<String>>;

@@ -12,9 +12,9 @@ use common::telemetry;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 use tokio_util::sync::CancellationToken;
 
-use crate::failure::Failure;
+use crate::input::values::LogFormatArg;
 use crate::output;
-use crate::values::LogFormatArg;
+use crate::output::failure::Failure;
 use signals::Signals;
 
 /// The default log filter of controllers and workers. Libraries log only warnings. openraft is silent, because it logs

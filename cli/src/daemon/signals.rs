@@ -4,7 +4,7 @@ use std::future::Future;
 
 use tokio::signal::unix::{Signal, SignalKind, signal};
 
-use crate::failure::Failure;
+use crate::output::failure::Failure;
 
 /// Receives SIGINT and SIGTERM.
 pub struct Signals {

@@ -14,7 +14,7 @@ use kafka::librdkafka::mock::PlainReader;
 use tokio::time::Instant;
 
 use super::producer;
-use crate::failure::Failure;
+use crate::output::failure::Failure;
 
 /// How often the reader checks whether it must stop.
 const POLL_TIMEOUT: Duration = Duration::from_millis(50);

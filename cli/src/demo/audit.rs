@@ -8,7 +8,7 @@ use common::ids::TopicPartition;
 use kafka::error::Error;
 use kafka::librdkafka::mock::{PlainRead, PlainReader};
 
-use crate::failure::Failure;
+use crate::output::failure::Failure;
 
 /// The content of all partitions on both clusters.
 pub type Audit = BTreeMap<TopicPartition, Compared>;

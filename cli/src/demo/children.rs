@@ -10,7 +10,7 @@ use std::process::{Child, ExitStatus};
 use serde::Serialize;
 
 use super::guard::Guard;
-use crate::failure::Failure;
+use crate::output::failure::Failure;
 
 /// How many log lines of a child an error contains: of the failed one, and of each child if the cause is unknown.
 const LINES_OF_ONE: usize = 15;

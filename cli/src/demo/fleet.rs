@@ -10,7 +10,7 @@ use serde::de::DeserializeOwned;
 
 use super::children::Children;
 use super::verdict::Owners;
-use crate::failure::Failure;
+use crate::output::failure::Failure;
 
 pub const CONTROLLERS: u64 = 3;
 pub const WORKERS: u64 = 3;

@@ -19,7 +19,7 @@ use std::{env, fs, thread};
 use rustix::process::{Signal, kill_current_process_group, setpgid};
 
 use crate::daemon::signals::Signals;
-use crate::failure::Failure;
+use crate::output::failure::Failure;
 
 /// How often the removal is tried, and the pause in between: a running process may create a file while its directory is
 /// removed.
@@ -85,7 +85,7 @@ impl Drop for Guard {
 }
 
 /// Runs the guard process.
-pub fn stand() -> Result<(), Failure> {
+pub fn run() -> Result<(), Failure> {
     let failed = |error: io::Error| Failure::failed(format!("the guard of the demo's processes: {error}"));
     setpgid(None, None).map_err(|error| failed(error.into()))?;
     // Ignore signals to all processes with this name, because the guard must still clean up.

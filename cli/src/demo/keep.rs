@@ -7,34 +7,35 @@ use std::time::Duration;
 use common::shell::word;
 use tokio::time::sleep;
 
+use super::clusters::ROUTE;
 use super::fleet::{CONTROLLERS, WORKERS, worker_name};
 use super::producer::{GENTLE, Producer};
-use super::scene::ROUTE;
-use super::screen::{Line, Style};
-use super::stage::Stage;
-use crate::failure::Failure;
+use super::runner::Runner;
+use super::screen::{Style, StyledLine};
+use crate::output::failure::Failure;
 
 /// How often the processes are checked.
 const CHECK_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Starts the killed processes and the producer again.
-pub async fn prepare(stage: &Stage) -> Result<(), Failure> {
+pub async fn prepare(runner: &Runner) -> Result<(), Failure> {
     // It would collect arrival times without end.
-    stage.arrivals.borrow_mut().stop()?;
-    stage.producer.replace(Producer::start(&stage.scene, GENTLE)?);
-    stage.fleet.children.restart_killed()?;
+    runner.arrivals.borrow_mut().stop()?;
+    runner.producer.replace(Producer::start(&runner.clusters, GENTLE)?);
+    runner.fleet.children.restart_killed()?;
     let is_whole = async || {
-        let controllers = stage.fleet.controllers().await.ok()?;
+        let controllers = runner.fleet.controllers().await.ok()?;
         let voters = controllers.iter().filter(|controller| ["leader", "follower"].contains(&controller.role.as_str()));
-        let workers = stage.fleet.live_workers().await.ok()?;
+        let workers = runner.fleet.live_workers().await.ok()?;
         ((voters.count() as u64, workers as u64) == (CONTROLLERS, WORKERS)).then_some(())
     };
-    stage.until("starting the killed processes again", is_whole).await
+    runner.until("starting the killed processes again", is_whole).await
 }
 
 /// What to try.
-pub fn hints(stage: &Stage, console: &str) -> Vec<Line> {
-    let (heading, plain) = (|text| Line::new(Style::Bold, text), |text: String| Line::new(Style::Plain, text));
+pub fn hints(runner: &Runner, console: &str) -> Vec<StyledLine> {
+    let (heading, plain) =
+        (|text| StyledLine::new(Style::Bold, text), |text: String| StyledLine::new(Style::Plain, text));
     let tip = |command: String, what: &str| plain(format!("  {command:<38}# {what}"));
     let worker = worker_name(1);
     let mut lines = vec![
@@ -45,9 +46,9 @@ pub fn hints(stage: &Stage, console: &str) -> Vec<Line> {
     ];
     lines.extend(folder().map(|folder| plain(format!("  export PATH={folder}:\"$PATH\""))));
     lines.extend([
-        plain(format!("  export REPLISOME_CONTROLLERS={}", stage.fleet.addresses)),
+        plain(format!("  export REPLISOME_CONTROLLERS={}", runner.fleet.addresses)),
         tip("replisome status --watch".to_owned(), "the fleet on one page"),
-        tip(format!("kill -9 {}", stage.fleet.children.id(&worker)), &format!("the partitions of {worker} move")),
+        tip(format!("kill -9 {}", runner.fleet.children.id(&worker)), &format!("the partitions of {worker} move")),
         tip(format!("replisome route pause {ROUTE}"), "the lag grows"),
         tip(format!("replisome route resume {ROUTE}"), "and shrinks again"),
         tip(format!("replisome worker drain {}", worker_name(WORKERS)), "the others take its partitions"),
@@ -57,13 +58,13 @@ pub fn hints(stage: &Stage, console: &str) -> Vec<Line> {
 }
 
 /// Tells of each process that ends, which the user may want. Returns only if the producer fails.
-pub async fn watch(stage: &Stage) -> Result<Infallible, Failure> {
+pub async fn watch(runner: &Runner) -> Result<Infallible, Failure> {
     loop {
-        stage.producer.borrow_mut().check()?;
-        for process in stage.fleet.children.newly_ended() {
+        runner.producer.borrow_mut().check()?;
+        for process in runner.fleet.children.newly_ended() {
             let args: Vec<String> = process.args.iter().map(word).collect();
-            stage.print(&Line::new(Style::Bold, format!("{} has ended. To start it again:", process.name)))?;
-            stage.print(&Line::new(Style::Plain, format!("  replisome {}", args.join(" "))))?;
+            runner.print(&StyledLine::new(Style::Bold, format!("{} has ended. To start it again:", process.name)))?;
+            runner.print(&StyledLine::new(Style::Plain, format!("  replisome {}", args.join(" "))))?;
         }
         sleep(CHECK_INTERVAL).await;
     }

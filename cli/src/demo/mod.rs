@@ -1,10 +1,10 @@
 //! `replisome demo`: shows the product in under a minute, without further software.
 //!
 //! ```text
-//! scene: two embedded clusters ─ producer ─> west ── fleet: 3 controllers, 3 workers ──> east ─> arrivals: measures
+//! clusters: two, embedded ────── producer ─> west ── fleet: 3 controllers, 3 workers ──> east ─> arrivals: measures
 //!                                                    (processes of this binary)
 //! script: add a route, add a topic, kill -9 a worker, kill -9 the leader, drain ─> audit ─> verdict: checks each claim
-//! stage: queries the fleet and draws the page                  guard: ends all processes, removes all files
+//! runner: queries the fleet and draws the page                 guard: ends all processes, removes all files
 //! keep: with --keep, leaves the fleet to the user until Ctrl-C
 //! ```
 //!
@@ -15,16 +15,16 @@
 mod arrivals;
 mod audit;
 mod children;
+mod clusters;
 mod fleet;
 mod guard;
 mod keep;
 mod page;
 mod producer;
 mod rates;
-mod scene;
+mod runner;
 mod screen;
 mod script;
-mod stage;
 mod verdict;
 
 use std::collections::BTreeMap;
@@ -32,13 +32,13 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use crate::admin::Format;
 use crate::daemon::signals::{Signals, unless_signal};
-use crate::failure::Failure;
 use crate::output;
+use crate::output::failure::Failure;
+use crate::output::print::Format;
 use children::Process;
-use screen::{Line, Screen, Style};
-use stage::Stage;
+use runner::Runner;
+use screen::{Screen, Style, StyledLine};
 use verdict::Claim;
 
 /// The flags of `replisome demo`.
@@ -72,7 +72,7 @@ pub fn run(args: &DemoArgs) -> Result<(), Failure> {
         .enable_all()
         .build()
         .map_err(|error| Failure::failed(format!("can't start: {error}")))?;
-    let outcome = runtime.block_on(async { if args.guard { guard::stand() } else { demo(args).await } });
+    let outcome = runtime.block_on(async { if args.guard { guard::run() } else { demo(args).await } });
     // A command that is still running was killed with the other processes.
     runtime.shutdown_background();
     outcome
@@ -81,46 +81,46 @@ pub fn run(args: &DemoArgs) -> Result<(), Failure> {
 async fn demo(args: &DemoArgs) -> Result<(), Failure> {
     let mut signals = Signals::listen()?;
     // Its drop stops everything that the demo has started.
-    let stage = Stage::set(Screen::new(args.output))?;
+    let runner = Runner::start(Screen::new(args.output))?;
     let interrupted = |_| Err(Failure::failed("interrupted; nothing is left behind"));
-    let claims = unless_signal(show(&stage, args), &mut signals).await.unwrap_or_else(interrupted)?;
+    let claims = unless_signal(show(&runner, args), &mut signals).await.unwrap_or_else(interrupted)?;
     if args.keep
-        && let Ok(Err(failure)) = unless_signal(keep::watch(&stage), &mut signals).await
+        && let Ok(Err(failure)) = unless_signal(keep::watch(&runner), &mut signals).await
     {
         return Err(failure);
     }
-    let elapsed = round(stage.elapsed());
-    drop(stage);
+    let elapsed = round(runner.elapsed());
+    drop(runner);
     let untrue = claims.iter().filter(|claim| !claim.holds).count();
     if untrue > 0 {
         return Err(Failure::failed(format!("{untrue} of these claims are wrong{}", busy())));
     }
     let end = if args.keep { "stopped".to_owned() } else { format!("all claims are true after {elapsed} s") };
-    Screen::new(args.output).print(&Line::new(Style::Plain, format!("\n{end}; no process and no file is left")))
+    Screen::new(args.output).print(&StyledLine::new(Style::Plain, format!("\n{end}; no process and no file is left")))
 }
 
 /// Runs the script and prints its results.
-async fn show(stage: &Stage, args: &DemoArgs) -> Result<Vec<Claim>, Failure> {
-    let played = tokio::select! {
-        played = script::play(stage) => played,
-        failure = stage.watch() => Err(failure),
+async fn show(runner: &Runner, args: &DemoArgs) -> Result<Vec<Claim>, Failure> {
+    let outcome = tokio::select! {
+        outcome = script::run(runner) => outcome,
+        failure = runner.watch() => Err(failure),
     };
-    stage.leave();
-    let (found, console) = played?;
-    let (claims, blank) = (verdict::claims(&found), || Line::new(Style::Plain, ""));
-    let table = [vec![blank()], verdict::table(&found.audit), vec![blank()]].concat();
-    table.into_iter().chain(claims.iter().map(Claim::line)).try_for_each(|line| stage.print(&line))?;
+    runner.leave();
+    let (measured, console) = outcome?;
+    let (claims, blank) = (verdict::claims(&measured), || StyledLine::new(Style::Plain, ""));
+    let table = [vec![blank()], verdict::table(&measured.audit), vec![blank()]].concat();
+    table.into_iter().chain(claims.iter().map(Claim::line)).try_for_each(|line| runner.print(&line))?;
     if args.keep {
-        keep::prepare(stage).await?;
-        keep::hints(stage, &console).iter().try_for_each(|line| stage.print(line))?;
+        keep::prepare(runner).await?;
+        keep::hints(runner, &console).iter().try_for_each(|line| runner.print(line))?;
     }
     if args.output == Format::Json {
         let report = Report {
             console: &console,
-            controllers: &stage.fleet.addresses,
-            route: scene::ROUTE,
-            clusters: stage.scene.addresses().into(),
-            processes: stage.fleet.children.running(),
+            controllers: &runner.fleet.addresses,
+            route: clusters::ROUTE,
+            clusters: runner.clusters.addresses().into(),
+            processes: runner.fleet.children.running(),
             claims: &claims,
         };
         output::result(serde_json::to_string(&report).expect("the report is plain data"))?;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use super::scene::{ROUTE, SOURCE, TARGET};
-use super::screen::{Line, Style};
+use super::clusters::{ROUTE, SOURCE, TARGET};
+use super::screen::{Style, StyledLine};
 use crate::output::grouped;
 
 /// The content of the page.
@@ -15,7 +15,7 @@ pub struct Page {
     pub workers: Vec<WorkerRow>,
     pub topics: Vec<TopicRow>,
     /// The completed steps and the current one.
-    pub steps: Vec<Step>,
+    pub steps: Vec<ScriptStep>,
 }
 
 #[derive(Clone, Debug)]
@@ -63,14 +63,14 @@ impl Copied {
 
 /// A step of the demo.
 #[derive(Clone, Debug)]
-pub struct Step {
+pub struct ScriptStep {
     pub text: String,
     pub is_done: bool,
 }
 
 impl Page {
     /// The lines of the page.
-    pub fn lines(&self) -> Vec<Line> {
+    pub fn lines(&self) -> Vec<StyledLine> {
         let all = self.topics.iter().fold(Copied::default(), |sum, topic| sum.and(topic.copied));
         let title = format!("replisome demo {:>64}", format!("{:.0} s", self.elapsed.as_secs_f64()));
         let route = format!(
@@ -79,12 +79,12 @@ impl Page {
             grouped(all.rate),
             grouped(all.lag)
         );
-        let mut lines = vec![Line::new(Style::Bold, title), Line::new(Style::Plain, route), blank()];
+        let mut lines = vec![StyledLine::new(Style::Bold, title), StyledLine::new(Style::Plain, route), blank()];
         lines.extend(self.processes());
         lines.push(blank());
         lines.extend(self.topics());
         lines.push(blank());
-        lines.extend(self.steps.iter().map(Step::line));
+        lines.extend(self.steps.iter().map(ScriptStep::line));
         lines
     }
 
@@ -99,7 +99,7 @@ impl Page {
         self.workers.iter().map(of).collect::<Vec<_>>().join(", ")
     }
 
-    fn processes(&self) -> Vec<Line> {
+    fn processes(&self) -> Vec<StyledLine> {
         let heading = "CONTROLLER  PROCESS  ROLE         WORKER  PROCESS  PARTITIONS  RECORDS/S     LAG";
         let row = |index: usize| {
             let controller = self.controllers.get(index).map_or(String::new(), |controller| {
@@ -115,13 +115,13 @@ impl Page {
                     grouped(lag)
                 ),
             });
-            Line::new(Style::Plain, format!("{controller:<31}  {worker}").trim_end())
+            StyledLine::new(Style::Plain, format!("{controller:<31}  {worker}").trim_end())
         };
         let rows = (0..self.controllers.len().max(self.workers.len())).map(row);
-        std::iter::once(Line::new(Style::Faint, heading)).chain(rows).collect()
+        std::iter::once(StyledLine::new(Style::Faint, heading)).chain(rows).collect()
     }
 
-    fn topics(&self) -> Vec<Line> {
+    fn topics(&self) -> Vec<StyledLine> {
         let heading = format!(
             "{:<10}  {:>20}  {:>11}  {:>10}  {:>9}  {:>7}",
             "TOPIC",
@@ -134,7 +134,7 @@ impl Page {
         let row = |topic: &TopicRow| {
             let Copied { partitions, rate, lag } = topic.copied;
             let produced = grouped(topic.produced);
-            Line::new(
+            StyledLine::new(
                 Style::Plain,
                 if partitions == 0 {
                     format!("{:<10}  {produced:>20}  {:>11}", topic.name, "not copied")
@@ -149,19 +149,19 @@ impl Page {
                 },
             )
         };
-        std::iter::once(Line::new(Style::Faint, heading)).chain(self.topics.iter().map(row)).collect()
+        std::iter::once(StyledLine::new(Style::Faint, heading)).chain(self.topics.iter().map(row)).collect()
     }
 }
 
-impl Step {
-    fn line(&self) -> Line {
+impl ScriptStep {
+    fn line(&self) -> StyledLine {
         let (mark, style) = if self.is_done { ('✓', Style::Plain) } else { ('…', Style::Bold) };
-        Line::new(style, format!("{mark} {}", self.text))
+        StyledLine::new(style, format!("{mark} {}", self.text))
     }
 }
 
-fn blank() -> Line {
-    Line::new(Style::Plain, "")
+fn blank() -> StyledLine {
+    StyledLine::new(Style::Plain, "")
 }
 
 #[cfg(test)]
@@ -174,7 +174,7 @@ mod tests {
         let worker = |id: &str| WorkerRow { id: id.into(), process: 4_194_304, killed: id == "w2", copied };
         let controller = |id| ControllerRow { id, process: 4_194_304, role: "unreachable".into() };
         let topic = |name| TopicRow { name, produced: 12_345_678, copied };
-        let step = Step { text: "x".repeat(78), is_done: true };
+        let step = ScriptStep { text: "x".repeat(78), is_done: true };
         let page = Page {
             elapsed: Duration::from_secs(40),
             controllers: [1, 2, 3].map(controller).into(),

@@ -10,8 +10,8 @@ use kafka::error::Error;
 use kafka::librdkafka::mock::{PlainRecord, PlainWriter};
 use tokio::time::Instant;
 
-use super::scene::{self, Scene};
-use crate::failure::Failure;
+use super::clusters::{self, Clusters};
+use crate::output::failure::Failure;
 
 /// The pace of the script. An embedded broker stores 5 MiB per partition, which is enough for three minutes.
 pub const BRISK: Pace = Pace { records_per_second: 200, interval: Duration::from_millis(100) };
@@ -46,12 +46,12 @@ struct Shared {
 
 impl Producer {
     /// Starts to write to all partitions of the source.
-    pub fn start(scene: &Scene, pace: Pace) -> Result<Self, Failure> {
-        let writer = scene.writer(LINGER)?;
+    pub fn start(clusters: &Clusters, pace: Pace) -> Result<Self, Failure> {
+        let writer = clusters.writer(LINGER)?;
         let shared = Arc::new(Shared::default());
         let thread = thread::spawn({
             let shared = Arc::clone(&shared);
-            move || produce(writer, &scene::partitions(), pace, &shared)
+            move || produce(writer, &clusters::partitions(), pace, &shared)
         });
         Ok(Self { shared, thread: Some(thread) })
     }

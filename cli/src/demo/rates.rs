@@ -48,12 +48,12 @@ mod tests {
     use std::time::Duration;
 
     use super::super::arrivals::Arrived;
-    use super::super::scene;
+    use super::super::clusters;
     use super::*;
 
     #[test]
     fn the_rate_covers_the_last_samples() {
-        let (partition, start) = (scene::partitions().remove(0), Instant::now());
+        let (partition, start) = (clusters::partitions().remove(0), Instant::now());
         let mut rates = Rates::default();
         for step in 0..20 {
             let (mut arrived, now) = (Arrived::default(), start + Duration::from_millis(200 * step));

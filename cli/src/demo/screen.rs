@@ -5,8 +5,8 @@
 use std::fmt::Write as _;
 use std::io::{self, Write};
 
-use crate::admin::Format;
-use crate::failure::Failure;
+use crate::output::failure::Failure;
+use crate::output::print::Format;
 use crate::output::{self, live};
 
 /// The style of a line.
@@ -20,13 +20,13 @@ pub enum Style {
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Line {
+pub struct StyledLine {
     /// The text. Each character has a width of one column.
     pub text: String,
     pub style: Style,
 }
 
-impl Line {
+impl StyledLine {
     pub fn new(style: Style, text: impl Into<String>) -> Self {
         Self { text: text.into(), style }
     }
@@ -67,18 +67,18 @@ impl Screen {
     }
 
     /// Replaces the page. Cuts off what does not fit, on the right and at the top.
-    pub fn show(&mut self, page: &[Line]) {
+    pub fn show(&mut self, page: &[StyledLine]) {
         let room = live::size(io::stdout()).0.saturating_sub(1);
         self.rewrite(&page[page.len().saturating_sub(room)..]);
     }
 
     /// Prints the complete page for the last time. Further output appears below it.
-    pub fn leave(&mut self, page: &[Line]) {
+    pub fn leave(&mut self, page: &[StyledLine]) {
         self.rewrite(page);
         self.shown = 0;
     }
 
-    fn rewrite(&mut self, page: &[Line]) {
+    fn rewrite(&mut self, page: &[StyledLine]) {
         let (rows, columns) = live::size(io::stdout());
         let mut frame = String::new();
         if self.shown > 0 {
@@ -96,7 +96,7 @@ impl Screen {
     }
 
     /// Prints a permanent line. It replaces the page, which continues below it.
-    pub fn print(&mut self, line: &Line) -> Result<(), Failure> {
+    pub fn print(&mut self, line: &StyledLine) -> Result<(), Failure> {
         if self.shown > 0 {
             self.rewrite(&[]);
         }
@@ -116,7 +116,7 @@ mod tests {
 
     #[test]
     fn a_line_is_cut_by_its_visible_characters() {
-        let line = Line::new(Style::Bold, "✓ west ─> east");
+        let line = StyledLine::new(Style::Bold, "✓ west ─> east");
         assert_eq!(line.written(6, true), "\x1b[1m✓ west\x1b[0m");
         assert_eq!(line.written(6, false), "✓ west");
         assert_eq!(line.written(80, false), "✓ west ─> east");

@@ -6,13 +6,13 @@ use common::ids::TopicPartition;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::audit::{Audit, audit};
+use super::clusters::{self, ADDED, FILTERED, ROUTE, SOURCE, TARGET};
 use super::fleet::{CONTROLLERS, WORKERS, controller_name, worker_name};
 use super::producer::BRISK;
-use super::scene::{self, ADDED, FILTERED, ROUTE, SOURCE, TARGET};
-use super::screen::{Line, Style};
-use super::stage::Stage;
-use super::verdict::{Found, LeaderKilled, Owners, Silences, WorkerKilled};
-use crate::failure::Failure;
+use super::runner::Runner;
+use super::screen::{Style, StyledLine};
+use super::verdict::{LeaderKilled, Measurements, Owners, Silences, WorkerKilled};
+use crate::output::failure::Failure;
 use crate::output::grouped;
 
 /// How long the fleet runs undisturbed, as a baseline for pauses.
@@ -26,137 +26,137 @@ const WATCHED: Duration = Duration::from_secs(10);
 const LAG_MAX: u64 = BRISK.records_per_second as u64;
 
 /// Runs all steps and returns the measurements, and the address of the console.
-pub async fn play(stage: &Stage) -> Result<(Found, String), Failure> {
-    begin_fleet(stage).await?;
-    let console = open_console(stage).await?;
-    add_route(stage).await?;
-    let engine = stage.fleet.engine().await?;
-    add_topic(stage).await?;
-    let calm = be_calm(stage).await?;
-    let worker = kill_worker(stage).await?;
-    let leader = kill_leader(stage).await?;
-    let (audit, produced) = drain(stage).await?;
-    Ok((Found { engine, audit, produced, calm, worker, leader }, console))
+pub async fn run(runner: &Runner) -> Result<(Measurements, String), Failure> {
+    begin_fleet(runner).await?;
+    let console = open_console(runner).await?;
+    add_route(runner).await?;
+    let engine = runner.fleet.engine().await?;
+    add_topic(runner).await?;
+    let calm = be_calm(runner).await?;
+    let worker = kill_worker(runner).await?;
+    let leader = kill_leader(runner).await?;
+    let (audit, produced) = drain(runner).await?;
+    Ok((Measurements { engine, audit, produced, calm, worker, leader }, console))
 }
 
-async fn begin_fleet(stage: &Stage) -> Result<(), Failure> {
-    stage.begin(format!("{CONTROLLERS} controllers and {WORKERS} workers, as separate processes"));
-    let leader = stage.until("electing a leader", async || leader(stage).await).await?;
-    let live = async || (stage.fleet.live_workers().await.ok()? as u64 == WORKERS).then_some(());
-    stage.until("registering all workers", live).await?;
-    stage.done(format!("{CONTROLLERS} controllers, {leader} leads; {WORKERS} workers without partitions"));
+async fn begin_fleet(runner: &Runner) -> Result<(), Failure> {
+    runner.begin(format!("{CONTROLLERS} controllers and {WORKERS} workers, as separate processes"));
+    let leader = runner.until("electing a leader", async || leader(runner).await).await?;
+    let live = async || (runner.fleet.live_workers().await.ok()? as u64 == WORKERS).then_some(());
+    runner.until("registering all workers", live).await?;
+    runner.done(format!("{CONTROLLERS} controllers, {leader} leads; {WORKERS} workers without partitions"));
     Ok(())
 }
 
-async fn open_console(stage: &Stage) -> Result<String, Failure> {
-    stage.fleet.start_console()?;
-    let address = stage.until("starting the console", async || stage.fleet.console_address()).await?;
-    stage.print(&Line::new(Style::Bold, format!("console: {address}")))?;
+async fn open_console(runner: &Runner) -> Result<String, Failure> {
+    runner.fleet.start_console()?;
+    let address = runner.until("starting the console", async || runner.fleet.console_address()).await?;
+    runner.print(&StyledLine::new(Style::Bold, format!("console: {address}")))?;
     Ok(address)
 }
 
-async fn add_route(stage: &Stage) -> Result<(), Failure> {
-    for (name, address) in stage.scene.addresses() {
-        stage.fleet.command(&["cluster", "add", name, "--bootstrap", &address]).await?;
+async fn add_route(runner: &Runner) -> Result<(), Failure> {
+    for (name, address) in runner.clusters.addresses() {
+        runner.fleet.command(&["cluster", "add", name, "--bootstrap", &address]).await?;
     }
     let include = FILTERED.map(|(topic, _)| topic).join("|");
     let line = format!("replisome route add {ROUTE} --include …");
-    stage.begin(line.as_str());
+    runner.begin(line.as_str());
     let route = ["route", "add", ROUTE, "--source", SOURCE, "--target", TARGET, "--include", &include];
     // The embedded brokers cannot create topics.
     let added = Instant::now();
-    stage.fleet.command(&[&route[..], &["--manage-topics", "off"]].concat()).await?;
+    runner.fleet.command(&[&route[..], &["--manage-topics", "off"]].concat()).await?;
     let partitions: u32 = FILTERED.iter().map(|(_, partitions)| partitions).sum();
-    copied(stage, "copying the route's topics", |partition| partition.topic.as_str() != ADDED.0).await?;
+    copied(runner, "copying the route's topics", |partition| partition.topic.as_str() != ADDED.0).await?;
     let after = seconds(added.elapsed());
-    stage.done(format!("{line}: {partitions} partitions copied after {after}"));
+    runner.done(format!("{line}: {partitions} partitions copied after {after}"));
     sleep(SHOWN).await;
     Ok(())
 }
 
-async fn add_topic(stage: &Stage) -> Result<(), Failure> {
+async fn add_topic(runner: &Runner) -> Result<(), Failure> {
     let (topic, partitions) = ADDED;
     let line = format!("replisome topic add --route {ROUTE} {topic}");
-    stage.begin(line.as_str());
-    let (added, backlog) = (Instant::now(), stage.producer.borrow().records() * u64::from(partitions));
-    stage.fleet.command(&["topic", "add", "--route", ROUTE, topic]).await?;
-    copied(stage, "copying the added topic", |_| true).await?;
+    runner.begin(line.as_str());
+    let (added, backlog) = (Instant::now(), runner.producer.borrow().records() * u64::from(partitions));
+    runner.fleet.command(&["topic", "add", "--route", ROUTE, topic]).await?;
+    copied(runner, "copying the added topic", |_| true).await?;
     let (backlog, after) = (grouped(backlog), seconds(added.elapsed()));
-    stage.done(format!("{line}: {backlog} records copied, {after}"));
+    runner.done(format!("{line}: {backlog} records copied, {after}"));
     sleep(SHOWN).await;
     Ok(())
 }
 
-async fn be_calm(stage: &Stage) -> Result<Silences, Failure> {
-    stage.begin(format!("{} seconds without any event", CALM.as_secs()));
+async fn be_calm(runner: &Runner) -> Result<Silences, Failure> {
+    runner.begin(format!("{} seconds without any event", CALM.as_secs()));
     let from = Instant::now();
     sleep(CALM).await;
-    let silences = stage.silences(from);
+    let silences = runner.silences(from);
     let longest = seconds(silences.values().copied().max().unwrap_or_default());
-    stage.done(format!("{} seconds without any event: no partition paused for more than {longest}", CALM.as_secs()));
+    runner.done(format!("{} seconds without any event: no partition paused for more than {longest}", CALM.as_secs()));
     Ok(silences)
 }
 
-async fn kill_worker(stage: &Stage) -> Result<WorkerKilled, Failure> {
-    let (id, before) = (worker_name(2), stage.fleet.owners().await?);
+async fn kill_worker(runner: &Runner) -> Result<WorkerKilled, Failure> {
+    let (id, before) = (worker_name(2), runner.fleet.owners().await?);
     let had = before.values().filter(|owner| owner.worker == id).count();
-    stage.begin(format!("kill -9 of worker {id}, which copies {had} partitions"));
+    runner.begin(format!("kill -9 of worker {id}, which copies {had} partitions"));
     let killed = Instant::now();
-    stage.fleet.children.kill(&id)?;
+    runner.fleet.children.kill(&id)?;
     let taken_over = async || {
-        let owners = stage.fleet.owners().await.ok()?;
+        let owners = runner.fleet.owners().await.ok()?;
         is_complete(&owners, |_| true).then_some(())?;
         owners.values().all(|owner| owner.worker != id).then_some(killed.elapsed())
     };
-    let after = seconds(stage.until("moving the killed worker's partitions", taken_over).await?);
-    copied(stage, "copying the killed worker's partitions", |_| true).await?;
+    let after = seconds(runner.until("moving the killed worker's partitions", taken_over).await?);
+    copied(runner, "copying the killed worker's partitions", |_| true).await?;
     sleep_until(killed + WATCHED).await;
-    let silences = stage.silences(killed);
-    stage.done(format!("kill -9 of worker {id}: its {had} partitions moved after {after}"));
-    Ok(WorkerKilled { id, before, after: stage.fleet.owners().await?, silences })
+    let silences = runner.silences(killed);
+    runner.done(format!("kill -9 of worker {id}: its {had} partitions moved after {after}"));
+    Ok(WorkerKilled { id, before, after: runner.fleet.owners().await?, silences })
 }
 
-async fn kill_leader(stage: &Stage) -> Result<LeaderKilled, Failure> {
-    let old = stage.until("finding the leader", async || leader(stage).await).await?;
-    let before = stage.fleet.owners().await?;
-    stage.begin(format!("kill -9 of controller {old}, the leader"));
+async fn kill_leader(runner: &Runner) -> Result<LeaderKilled, Failure> {
+    let old = runner.until("finding the leader", async || leader(runner).await).await?;
+    let before = runner.fleet.owners().await?;
+    runner.begin(format!("kill -9 of controller {old}, the leader"));
     let killed = Instant::now();
-    stage.fleet.children.kill(&controller_name(old))?;
-    let elected = async || leader(stage).await.filter(|new| *new != old).map(|new| (new, killed.elapsed()));
-    let (new, after) = stage.until("electing another leader", elected).await?;
-    let answering = async || stage.fleet.owners().await.ok().map(drop);
-    stage.until("the new leader's first answer", answering).await?;
+    runner.fleet.children.kill(&controller_name(old))?;
+    let elected = async || leader(runner).await.filter(|new| *new != old).map(|new| (new, killed.elapsed()));
+    let (new, after) = runner.until("electing another leader", elected).await?;
+    let answering = async || runner.fleet.owners().await.ok().map(drop);
+    runner.until("the new leader's first answer", answering).await?;
     sleep_until(killed + WATCHED).await;
-    copied(stage, "copying under the new leader", |_| true).await?;
-    let silences = stage.silences(killed);
-    stage.done(format!("kill -9 of controller {old}, the leader: {new} leads after {}", seconds(after)));
-    Ok(LeaderKilled { old, new, before, after: stage.fleet.owners().await?, silences })
+    copied(runner, "copying under the new leader", |_| true).await?;
+    let silences = runner.silences(killed);
+    runner.done(format!("kill -9 of controller {old}, the leader: {new} leads after {}", seconds(after)));
+    Ok(LeaderKilled { old, new, before, after: runner.fleet.owners().await?, silences })
 }
 
-async fn drain(stage: &Stage) -> Result<(Audit, u64), Failure> {
-    stage.begin("stopping the producer, copying the rest, comparing both clusters");
-    stage.producer.borrow_mut().stop()?;
-    stage.until("copying the rest", async || (stage.lag_max(|_| true)? == 0).then_some(())).await?;
-    let (source, target) = (stage.scene.source_reader()?, stage.scene.target_reader()?);
+async fn drain(runner: &Runner) -> Result<(Audit, u64), Failure> {
+    runner.begin("stopping the producer, copying the rest, comparing both clusters");
+    runner.producer.borrow_mut().stop()?;
+    runner.until("copying the rest", async || (runner.lag_max(|_| true)? == 0).then_some(())).await?;
+    let (source, target) = (runner.clusters.source_reader()?, runner.clusters.target_reader()?);
     let compared =
         tokio::task::spawn_blocking(move || audit(&source, &target)).await.expect("auditing does not panic")?;
-    stage.done("stopped the producer, copied the rest, compared both clusters");
-    Ok((compared, stage.producer.borrow().records()))
+    runner.done("stopped the producer, copied the rest, compared both clusters");
+    Ok((compared, runner.producer.borrow().records()))
 }
 
 /// Waits until these partitions have owners and are copied as fast as they are written.
-async fn copied(stage: &Stage, what: &str, counts: impl Fn(&TopicPartition) -> bool) -> Result<(), Failure> {
-    let owned = async || is_complete(&stage.fleet.owners().await.ok()?, &counts).then_some(());
-    stage.until(what, owned).await?;
-    stage.until(what, async || (stage.lag_max(&counts)? < LAG_MAX).then_some(())).await
+async fn copied(runner: &Runner, what: &str, counts: impl Fn(&TopicPartition) -> bool) -> Result<(), Failure> {
+    let owned = async || is_complete(&runner.fleet.owners().await.ok()?, &counts).then_some(());
+    runner.until(what, owned).await?;
+    runner.until(what, async || (runner.lag_max(&counts)? < LAG_MAX).then_some(())).await
 }
 
 fn is_complete(owners: &Owners, counts: impl Fn(&TopicPartition) -> bool) -> bool {
-    scene::partitions().iter().filter(|partition| counts(partition)).all(|partition| owners.contains_key(partition))
+    clusters::partitions().iter().filter(|partition| counts(partition)).all(|partition| owners.contains_key(partition))
 }
 
-async fn leader(stage: &Stage) -> Option<u64> {
-    let controllers = stage.fleet.controllers().await.ok()?;
+async fn leader(runner: &Runner) -> Option<u64> {
+    let controllers = runner.fleet.controllers().await.ok()?;
     controllers.iter().find(|controller| controller.role == "leader").map(|leader| leader.id)
 }
 

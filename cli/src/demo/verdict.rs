@@ -8,9 +8,9 @@ use common::plural::counted;
 use serde::Serialize;
 
 use super::audit::{Audit, Compared, Contents};
+use super::clusters::{self, SOURCE, TARGET};
 use super::fleet::Owner;
-use super::scene::{self, SOURCE, TARGET};
-use super::screen::{Line, Style};
+use super::screen::{Style, StyledLine};
 use crate::output::grouped;
 
 /// How long the partitions of a killed worker may pause, in addition to twice the baseline of this machine. The leader
@@ -27,7 +27,7 @@ pub type Owners = BTreeMap<TopicPartition, Owner>;
 pub type Silences = BTreeMap<TopicPartition, Duration>;
 
 /// The measurements of the demo.
-pub struct Found {
+pub struct Measurements {
     /// The engine that the fleet has chosen for the route.
     pub engine: String,
     /// The comparison of both clusters after all records were copied.
@@ -74,14 +74,14 @@ pub struct Claim {
 }
 
 impl Claim {
-    pub fn line(&self) -> Line {
+    pub fn line(&self) -> StyledLine {
         let (word, style) = if self.holds { ("true", Style::Plain) } else { ("UNTRUE", Style::Alarm) };
-        Line::new(style, format!("{word:<6} {}", self.text))
+        StyledLine::new(style, format!("{word:<6} {}", self.text))
     }
 }
 
 /// A table with record counts and checksums of both clusters by topic.
-pub fn table(audit: &Audit) -> Vec<Line> {
+pub fn table(audit: &Audit) -> Vec<StyledLine> {
     let (source, target) = (SOURCE.to_uppercase(), TARGET.to_uppercase());
     let checksums = [&source, &target].map(|side| format!("CHECKSUM {side}"));
     let heading =
@@ -97,24 +97,24 @@ pub fn table(audit: &Audit) -> Vec<Line> {
             source.checksum,
             target.checksum
         );
-        Line::new(if sides().all(Compared::is_equal) { Style::Plain } else { Style::Alarm }, text)
+        StyledLine::new(if sides().all(Compared::is_equal) { Style::Plain } else { Style::Alarm }, text)
     };
-    let rows = scene::topics().map(|(topic, _)| row(topic));
-    std::iter::once(Line::new(Style::Faint, heading)).chain(rows).collect()
+    let rows = clusters::topics().map(|(topic, _)| row(topic));
+    std::iter::once(StyledLine::new(Style::Faint, heading)).chain(rows).collect()
 }
 
 /// Checks all claims.
-pub fn claims(found: &Found) -> Vec<Claim> {
-    let lost = |partition: &TopicPartition| found.worker.had(partition);
-    let calm = longest(&found.calm, |_| true);
+pub fn claims(measured: &Measurements) -> Vec<Claim> {
+    let lost = |partition: &TopicPartition| measured.worker.had(partition);
+    let calm = longest(&measured.calm, |_| true);
     vec![
-        every_record_arrived(found),
-        no_record_repeats(found),
-        only_its_partitions_move(&found.worker),
-        silence(longest(&found.worker.silences, lost), MOVED_SILENCE_MAX, "its partitions paused for", calm),
-        silence(longest(&found.worker.silences, |p| !lost(p)), PAUSE, "the others never paused:", calm),
-        an_election_moves_nothing(&found.leader),
-        silence(longest(&found.leader.silences, |_| true), PAUSE, "copying never paused:", calm),
+        every_record_arrived(measured),
+        no_record_repeats(measured),
+        only_its_partitions_move(&measured.worker),
+        silence(longest(&measured.worker.silences, lost), MOVED_SILENCE_MAX, "its partitions paused for", calm),
+        silence(longest(&measured.worker.silences, |p| !lost(p)), PAUSE, "the others never paused:", calm),
+        an_election_moves_nothing(&measured.leader),
+        silence(longest(&measured.leader.silences, |_| true), PAUSE, "copying never paused:", calm),
     ]
 }
 
@@ -124,11 +124,11 @@ impl WorkerKilled {
     }
 }
 
-fn every_record_arrived(found: &Found) -> Claim {
-    let unequal: Vec<_> = found.audit.iter().filter(|(_, sides)| !sides.is_equal()).map(|(name, _)| name).collect();
-    let short = found.audit.values().filter(|sides| sides.source.records != found.produced).count();
-    let source = Contents::sum(found.audit.values().map(|sides| sides.source));
-    let target = Contents::sum(found.audit.values().map(|sides| sides.target));
+fn every_record_arrived(measured: &Measurements) -> Claim {
+    let unequal: Vec<_> = measured.audit.iter().filter(|(_, sides)| !sides.is_equal()).map(|(name, _)| name).collect();
+    let short = measured.audit.values().filter(|sides| sides.source.records != measured.produced).count();
+    let source = Contents::sum(measured.audit.values().map(|sides| sides.source));
+    let target = Contents::sum(measured.audit.values().map(|sides| sides.target));
     let all = grouped(source.records);
     let mut text = format!("all {all} records arrived unchanged and in order: checksums are equal");
     if !unequal.is_empty() {
@@ -140,11 +140,12 @@ fn every_record_arrived(found: &Found) -> Claim {
     Claim { holds: unequal.is_empty() && short == 0 && source.records > 0, text }
 }
 
-fn no_record_repeats(found: &Found) -> Claim {
+fn no_record_repeats(measured: &Measurements) -> Claim {
     let repeating: Vec<_> =
-        found.audit.iter().filter(|(_, sides)| sides.target.repeated > 0).map(|(name, _)| name).collect();
-    let repeated = Contents::sum(found.audit.values().map(|sides| sides.target)).repeated;
-    let mut text = format!("{} arrived twice, with the engine {}", counted(grouped(repeated), "record"), found.engine);
+        measured.audit.iter().filter(|(_, sides)| sides.target.repeated > 0).map(|(name, _)| name).collect();
+    let repeated = Contents::sum(measured.audit.values().map(|sides| sides.target)).repeated;
+    let mut text =
+        format!("{} arrived twice, with the engine {}", counted(grouped(repeated), "record"), measured.engine);
     if repeated > 0 {
         text += &format!(": {}", names(&repeating));
     }
@@ -190,8 +191,8 @@ fn silence(longest: Option<Duration>, max: Duration, what: &str, calm: Option<Du
     let seconds = |duration: Option<Duration>| duration.map_or("?".to_owned(), |d| format!("{:.2} s", d.as_secs_f64()));
     // A busy machine delays everything, which is not the fleet's fault.
     let limit = max + 2 * calm.unwrap_or_default();
-    let (found, limit_text, calm) = (seconds(longest), seconds(Some(limit)), seconds(calm));
-    let text = format!("{what} {found} at most (limit {limit_text}, baseline {calm})");
+    let (measured, limit_text, calm) = (seconds(longest), seconds(Some(limit)), seconds(calm));
+    let text = format!("{what} {measured} at most (limit {limit_text}, baseline {calm})");
     Claim { holds: longest.is_some_and(|longest| longest <= limit), text }
 }
 

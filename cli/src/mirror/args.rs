@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use clap::ArgAction;
 
-use crate::failure::Failure;
-use crate::values::{EngineArg, LogFormatArg, Switch, host_and_port, memory_bytes};
+use crate::input::values::{EngineArg, LogFormatArg, Switch, host_and_port, memory_bytes};
+use crate::output::failure::Failure;
 
 /// Copies topics from one cluster to another, with the flags, files and consumer group of MirrorMaker 1.
 #[derive(clap::Args, Clone, Debug)]
@@ -184,7 +184,7 @@ mod tests {
         ] {
             let failure = parse(&["--whitelist", "a", flag, "x.Y"]).expect("parsed").check().expect_err("refused");
             assert!(failure.text.contains(flag) && failure.text.contains("Java"), "{failure}");
-            assert_eq!(failure.exit, crate::failure::Exit::Usage);
+            assert_eq!(failure.exit, crate::output::failure::Exit::Usage);
         }
     }
 

@@ -11,9 +11,9 @@ use kafka::properties::{self, Refusal, Refusals, Role};
 
 use super::args::MirrorArgs;
 use super::whitelist;
-use crate::failure::Failure;
-use crate::properties_file::PropertiesFile;
-use crate::values::Switch;
+use crate::input::properties_file::PropertiesFile;
+use crate::input::values::Switch;
+use crate::output::failure::Failure;
 
 /// The configuration of a mirror.
 #[derive(Clone, Debug)]
@@ -134,7 +134,7 @@ mod tests {
     use kafka::properties::bootstrap;
 
     use super::*;
-    use crate::failure::Exit;
+    use crate::output::failure::Exit;
 
     #[derive(Parser)]
     struct Line {

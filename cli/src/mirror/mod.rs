@@ -15,16 +15,16 @@
 
 mod args;
 mod backlog;
+mod cluster;
 mod config;
-mod metric_names;
-mod peer;
 mod preflight;
 mod process;
 mod progress;
 mod run;
 mod same_cluster;
 mod summary;
-mod tally;
+mod topic_metrics;
+mod totals;
 mod watch;
 pub mod whitelist;
 

@@ -23,12 +23,12 @@ use tokio::time::{Instant, sleep};
 
 use super::args::MirrorArgs;
 use super::backlog::Backlog;
+use super::cluster::{Cluster, RETRY_INTERVAL};
 use super::config::MirrorConfig;
-use super::peer::{Peer, RETRY_INTERVAL};
 use super::same_cluster;
 use super::watch::{MEMBERS_PATIENCE, NO_END};
-use crate::failure::Failure;
 use crate::output;
+use crate::output::failure::Failure;
 
 /// The interval between checks for group members.
 const MEMBERS_INTERVAL: Duration = Duration::from_secs(1);
@@ -37,7 +37,7 @@ const MEMBERS_INTERVAL: Duration = Duration::from_secs(1);
 const ENDS_PATIENCE: Duration = Duration::from_secs(10);
 
 /// The result of the checks.
-pub struct Found {
+pub struct Preflight {
     /// The matching source topics with their partition counts.
     pub topics: BTreeMap<TopicName, u32>,
     /// The end offset of each partition, for `--until-end`.
@@ -50,9 +50,13 @@ pub struct Found {
 }
 
 /// Runs all checks. Blocks no thread of the runtime.
-pub async fn check<C: Clients>(config: &MirrorConfig, args: &MirrorArgs, clients: &Arc<C>) -> Result<Found, Failure> {
-    let source = Peer::new(Side::Source, &config.source, &args.consumer_config, clients.as_ref())?;
-    let target = Peer::new(Side::Target, &config.target, &args.producer_config, clients.as_ref())?;
+pub async fn check<C: Clients>(
+    config: &MirrorConfig,
+    args: &MirrorArgs,
+    clients: &Arc<C>,
+) -> Result<Preflight, Failure> {
+    let source = Cluster::new(Side::Source, &config.source, &args.consumer_config, clients.as_ref())?;
+    let target = Cluster::new(Side::Target, &config.target, &args.producer_config, clients.as_ref())?;
     check_brokers(&source).await?;
     check_brokers(&target).await?;
     same_cluster::check(&source, &target).await?;
@@ -103,25 +107,25 @@ pub async fn check<C: Clients>(config: &MirrorConfig, args: &MirrorArgs, clients
         (partition, range.map_or(NO_END, |range| range.end))
     };
     let ends = args.until_end.then(|| ranges.into_iter().map(end).collect());
-    Ok(Found { topics, ends, backlog, engine, engine_reason })
+    Ok(Preflight { topics, ends, backlog, engine, engine_reason })
 }
 
 /// Chooses how records are copied.
 async fn choose_engine(
     config: &MirrorConfig,
     args: &MirrorArgs,
-    peers: [&Peer; 2],
+    peers: [&Cluster; 2],
 ) -> Result<(Engine, String), Failure> {
     let wanted = Wanted::from(args.engine);
     let mut obstacles: Vec<String> = engines::obstacle(&config.target.properties).into_iter().collect();
     if wanted != Wanted::Only(Engine::Records) && obstacles.is_empty() {
-        for peer in peers {
-            match peer.check_batches().await {
+        for cluster in peers {
+            match cluster.check_batches().await {
                 Ok(()) => {}
                 Err(error) if error.kind == ErrorKind::Unsupported => {
-                    obstacles.push(format!("{} cluster: {error}", peer.side));
+                    obstacles.push(format!("{} cluster: {error}", cluster.side));
                 }
-                Err(error) => return Err(peer.failure("checking for whole batches", &error)),
+                Err(error) => return Err(cluster.failure("checking for whole batches", &error)),
             }
         }
     }
@@ -131,7 +135,7 @@ async fn choose_engine(
 
 /// One of the topics that already have records at the target. With `must_know`, a partition without an answer is an error.
 async fn filled(
-    target: &Peer,
+    target: &Cluster,
     topics: &BTreeMap<TopicName, u32>,
     must_know: bool,
 ) -> Result<Option<TopicName>, Failure> {
@@ -162,11 +166,11 @@ fn end_unknown(partition: &TopicPartition, side: Side) -> Failure {
 /// enough if records would be copied again. If records would be skipped, the user must decide.
 fn check_for_expired_offsets(
     config: &MirrorConfig,
-    source: &Peer,
+    source: &Cluster,
     backlog: &Backlog,
     topic: &TopicName,
 ) -> Result<(), Failure> {
-    let (group, Peer { file, bootstrap, .. }) = (&config.settings.group, source);
+    let (group, Cluster { file, bootstrap, .. }) = (&config.settings.group, source);
     let skipped = backlog.skipped_records();
     if skipped == 0 && backlog.to_copy > 0 {
         output::note(format!(
@@ -194,15 +198,15 @@ fn check_for_expired_offsets(
 }
 
 /// Fails if no broker can be reached at its advertised address. If some can, their partitions are copied.
-async fn check_brokers(peer: &Peer) -> Result<(), Failure> {
-    if let Some(error) = peer.ask("connecting to the brokers", |admin| admin.check_brokers()).await?.flatten() {
-        tracing::warn!(cluster = %peer.side, %error, "some brokers cannot be reached: their partitions are not copied");
+async fn check_brokers(cluster: &Cluster) -> Result<(), Failure> {
+    if let Some(error) = cluster.ask("connecting to the brokers", |admin| admin.check_brokers()).await?.flatten() {
+        tracing::warn!(cluster = %cluster.side, %error, "some brokers cannot be reached: their partitions are not copied");
     }
     Ok(())
 }
 
 /// Waits until the group has no members. A killed consumer remains a member until its session times out.
-async fn wait_for_members(source: &Peer, group: &str) -> Result<(), Failure> {
+async fn wait_for_members(source: &Cluster, group: &str) -> Result<(), Failure> {
     let start = Instant::now();
     let mut named = BTreeSet::new();
     loop {
@@ -261,7 +265,7 @@ fn no_topic(args: &MirrorArgs, all: &BTreeMap<TopicName, u32>) -> String {
 /// All offsets of the group. If the cluster cannot list them, those of these topics.
 async fn stored_offsets<C: Clients>(
     config: &MirrorConfig,
-    source: &Peer,
+    source: &Cluster,
     clients: &Arc<C>,
     topics: &BTreeMap<TopicName, u32>,
 ) -> Result<BTreeMap<TopicPartition, GroupOffset>, Failure> {
@@ -286,7 +290,7 @@ async fn stored_offsets<C: Clients>(
 /// are copied. Fails if there are no others.
 async fn check_room(
     config: &MirrorConfig,
-    target: &Peer,
+    target: &Cluster,
     topics: &BTreeMap<TopicName, u32>,
     stored: &BTreeMap<TopicPartition, GroupOffset>,
 ) -> Result<(), Failure> {
@@ -322,7 +326,7 @@ async fn check_room(
 
 /// Whether a mirror stored offsets for exactly this target topic.
 async fn was_mirrored(
-    target: &Peer,
+    target: &Cluster,
     topic: &TopicName,
     stored: &BTreeMap<TopicPartition, GroupOffset>,
 ) -> Result<bool, Failure> {
@@ -346,7 +350,7 @@ async fn was_mirrored(
 /// The offset range of each partition; `None` for a partition if the lookup fails for longer than `patience`. Records of open
 /// transactions count, because they may be committed. Returns `None` if the cluster does not support the lookup.
 async fn ranges(
-    source: &Peer,
+    source: &Cluster,
     topics: &BTreeMap<TopicName, u32>,
     patience: Duration,
 ) -> Result<Option<BTreeMap<TopicPartition, Option<Range<NextOffset>>>>, Failure> {

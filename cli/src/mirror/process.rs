@@ -22,7 +22,7 @@ use worker::{Dial, RunError, WorkerConfig};
 use super::args::MirrorArgs;
 use super::config::MirrorConfig;
 use super::watch::{PartitionView, View};
-use crate::failure::Failure;
+use crate::output::failure::Failure;
 
 /// The name in the table for changes by the mirror itself.
 const ACTOR: &str = "mirror";

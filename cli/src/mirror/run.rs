@@ -17,18 +17,16 @@ use tokio::time::{Instant, MissedTickBehavior, interval};
 use super::args::MirrorArgs;
 use super::backlog::Backlog;
 use super::config::MirrorConfig;
-use super::metric_names;
-use super::preflight;
 use super::process::Process;
-use super::progress::Teller;
-use super::summary;
-use super::tally::Tally;
+use super::progress::MirrorProgress;
+use super::totals::Totals;
 use super::watch::{NextStep, View, Watch};
+use super::{preflight, summary, topic_metrics};
 use crate::daemon::http::{self, Readiness};
 use crate::daemon::signals::{Signals, ignore_hangup};
 use crate::daemon::systemd;
-use crate::failure::{Exit, Failure};
 use crate::output;
+use crate::output::failure::{Exit, Failure};
 
 /// The shortest interval between checks of the running mirror.
 const LOOK_INTERVAL: Duration = Duration::from_millis(200);
@@ -104,9 +102,9 @@ async fn mirror(config: &MirrorConfig, args: &MirrorArgs) -> Result<(), Failure>
     let mut mirror = Mirror {
         config,
         process,
-        tally: Tally::default(),
-        teller: Teller::new(args.until_end, *to_copy, Instant::now()),
-        topics: args.http_listen.is_some().then(metric_names::Topics::default),
+        totals: Totals::default(),
+        progress: MirrorProgress::new(args.until_end, *to_copy, Instant::now()),
+        topics: args.http_listen.is_some().then(topic_metrics::Topics::default),
         readiness,
         started: Instant::now(),
         skips: skipped > 0,
@@ -134,10 +132,10 @@ enum End {
 struct Mirror<'a> {
     config: &'a MirrorConfig,
     process: Process,
-    tally: Tally,
-    teller: Teller,
+    totals: Totals,
+    progress: MirrorProgress,
     /// The metrics of the topics, if a port serves them.
-    topics: Option<metric_names::Topics>,
+    topics: Option<topic_metrics::Topics>,
     readiness: Readiness,
     started: Instant,
     /// Whether it skips records that existed at the start.
@@ -156,7 +154,7 @@ impl Mirror<'_> {
                 _ = ticks.tick() => {
                     let view = self.look();
                     ticks.reset_after(report_interval(view.partitions.len()));
-                    self.teller.tell(&self.tally.standing(&view), watch.left(&view), Instant::now());
+                    self.progress.show(&self.totals.status(&view), watch.left(&view), Instant::now());
                     match watch.judge(&view, Instant::now()) {
                         NextStep::GoOn => {}
                         NextStep::Done => return End::Decided(Ok(())),
@@ -172,7 +170,7 @@ impl Mirror<'_> {
     /// Reads the leader's view, and publishes metrics and readiness.
     fn look(&mut self) -> View {
         let view = self.process.view();
-        self.tally.take(&view);
+        self.totals.take(&view);
         if let Some(topics) = &mut self.topics {
             topics.show(&self.config.route, &view);
         }
@@ -208,7 +206,7 @@ impl Mirror<'_> {
                 _ = ticks.tick() => drop(self.look()),
             }
         };
-        let summed_up = summary::print(&self.tally, self.started.elapsed());
+        let summed_up = summary::print(&self.totals, self.started.elapsed());
         self.process.end().await;
         let is_others = matches!(&outcome, Err(failure) if failure.exit == Exit::Conflict);
         if let Some(topic) = self.topic.filter(|_| !is_others) {

@@ -2,11 +2,11 @@
 
 use kafka::same_cluster::{Picture, topic_ids};
 
-use super::peer::Peer;
-use crate::failure::Failure;
+use super::cluster::Cluster;
+use crate::output::failure::Failure;
 
 /// Fails if both files name the same cluster.
-pub async fn check(source: &Peer, target: &Peer) -> Result<(), Failure> {
+pub async fn check(source: &Cluster, target: &Cluster) -> Result<(), Failure> {
     let (ours, theirs) = (picture(source).await?, picture(target).await?);
     if !ours.is_same(&theirs) {
         return Ok(());
@@ -19,8 +19,8 @@ pub async fn check(source: &Peer, target: &Peer) -> Result<(), Failure> {
     )))
 }
 
-async fn picture(peer: &Peer) -> Result<Picture, Failure> {
-    let cluster_id = peer.ask("asking for the cluster id", |admin| admin.cluster_id()).await?.flatten();
-    let topics = peer.ask("describing topics", |admin| topic_ids(admin)).await?.unwrap_or_default();
-    Ok(Picture { cluster_id, bootstrap: peer.bootstrap.clone(), topics })
+async fn picture(cluster: &Cluster) -> Result<Picture, Failure> {
+    let cluster_id = cluster.ask("asking for the cluster id", |admin| admin.cluster_id()).await?.flatten();
+    let topics = cluster.ask("describing topics", |admin| topic_ids(admin)).await?.unwrap_or_default();
+    Ok(Picture { cluster_id, bootstrap: cluster.bootstrap.clone(), topics })
 }

@@ -2,16 +2,16 @@
 
 use std::time::Duration;
 
-use super::tally::{Amount, Tally};
-use crate::failure::Failure;
+use super::totals::{Amount, Totals};
+use crate::output::failure::Failure;
 use crate::output::{self, grouped};
 
-pub fn print(tally: &Tally, elapsed: Duration) -> Result<(), Failure> {
-    lines(tally, elapsed).into_iter().try_for_each(output::result)
+pub fn print(totals: &Totals, elapsed: Duration) -> Result<(), Failure> {
+    lines(totals, elapsed).into_iter().try_for_each(output::result)
 }
 
-fn lines(tally: &Tally, elapsed: Duration) -> Vec<String> {
-    let topics = tally.topics();
+fn lines(totals: &Totals, elapsed: Duration) -> Vec<String> {
+    let topics = totals.topics();
     let width = topics.keys().map(|topic| topic.as_str().len()).max().unwrap_or(0).max("TOPIC".len());
     let row = |topic: &str, cells: [&str; 5]| {
         let [partitions, records, bytes, seconds, rate] = cells;

@@ -11,7 +11,7 @@ use common::offsets::NextOffset;
 use common::reason::Reason;
 use tokio::time::Instant;
 
-use crate::failure::Failure;
+use crate::output::failure::Failure;
 
 /// How long `--until-end` waits for stalled partitions after all others are done.
 pub const HELD_PATIENCE: Duration = Duration::from_secs(30);

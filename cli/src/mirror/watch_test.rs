@@ -4,7 +4,7 @@ use common::offsets::NextOffset;
 use common::reason::{Reason, Side};
 
 use super::*;
-use crate::failure::Exit;
+use crate::output::failure::Exit;
 
 fn partition(number: u32) -> TopicPartition {
     TopicPartition::new(TopicName::new("t").expect("legal"), Partition(number))

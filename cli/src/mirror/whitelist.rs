@@ -4,8 +4,8 @@
 use common::config::NameFilter;
 use controller::leader::topics::NameMatcher;
 
-use crate::failure::Failure;
-use crate::java_regex;
+use crate::input::java_regex;
+use crate::output::failure::Failure;
 
 /// Parses a list of topics like MirrorMaker: commas separate alternatives, and spaces and outer quotes are removed. Returns
 /// the regular expression, which must match whole names. `flag` is the flag for errors.
@@ -103,7 +103,7 @@ mod tests {
         {
             let failure = pattern("--whitelist", bad).expect_err(bad);
             assert!(failure.text.contains(word) && failure.text.contains(bad), "{failure}");
-            assert_eq!(failure.exit, crate::failure::Exit::Usage);
+            assert_eq!(failure.exit, crate::output::failure::Exit::Usage);
         }
     }
 

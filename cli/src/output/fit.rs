@@ -2,7 +2,7 @@
 
 use common::plural::counted;
 
-use crate::prose::width;
+use super::prose::width;
 
 /// How much a part of a line matters, in ascending order.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]

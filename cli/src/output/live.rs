@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use common::printable;
 use rustix::termios::tcgetwinsize;
 
+use super::failure::Failure;
 use super::fit::{self, Part, Rank};
-use crate::failure::Failure;
 
 /// The interval between updates of a line on a terminal, and between notes elsewhere.
 const LIVE_INTERVAL: Duration = Duration::from_millis(200);
@@ -33,7 +33,7 @@ impl Progress {
     }
 
     /// Shows these parts if it is time for that.
-    pub fn tell(&mut self, parts: impl FnOnce() -> Vec<Part>) {
+    pub fn show(&mut self, parts: impl FnOnce() -> Vec<Part>) {
         if self.told.elapsed() < if self.line.is_some() { LIVE_INTERVAL } else { NOTE_INTERVAL } {
             return;
         }

@@ -5,16 +5,21 @@
 //! Names, reasons and properties come from outside, so control characters are shown as text.
 
 pub mod estimate;
+pub mod failure;
 pub mod fit;
+pub mod lag;
 pub mod live;
+pub mod print;
+pub mod prose;
+pub mod reason;
+pub mod units;
 
 use std::fmt;
 use std::io::{self, IsTerminal, Write};
 
 use common::printable;
 
-use crate::failure::Failure;
-use crate::prose;
+use failure::Failure;
 
 /// Writes a result to stdout: a line, or a table or page that is laid out.
 pub fn result(text: impl fmt::Display) -> Result<(), Failure> {

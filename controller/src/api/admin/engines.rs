@@ -42,13 +42,13 @@ pub fn is_exact(delivery: i32) -> bool {
 }
 
 /// The target topics of a route.
-pub struct Written {
+pub struct TargetTopics {
     settings: RouteSettings,
     matcher: NameMatcher,
     known: BTreeSet<TopicName>,
 }
 
-impl Written {
+impl TargetTopics {
     pub fn new(settings: &RouteSettings, known: BTreeSet<TopicName>) -> Result<Self, ApiError> {
         let matcher = route_settings::matcher(&settings.filter)?;
         Ok(Self { settings: settings.clone(), matcher, known })
@@ -75,7 +75,7 @@ pub async fn find(
     wanted: Wanted,
     settings: &RouteSettings,
     (source, target): (&ClusterConfig, &ClusterConfig),
-    exact: Option<Written>,
+    exact: Option<TargetTopics>,
 ) -> Result<(Engine, Vec<String>), ApiError> {
     if wanted == Wanted::Only(Engine::Records) {
         return Ok((Engine::Records, Vec::new()));
@@ -109,7 +109,8 @@ pub async fn explain(api: &Api, route: &mut v1::Route) -> Result<(), ApiError> {
         let leading = api.leading().await?;
         let state = leading.handle.state();
         let settings = &routes::find(&state, &name)?.settings;
-        let written = Written::new(settings, state.topics_of(&name).map(|(_, topic)| topic.target.clone()).collect())?;
+        let written =
+            TargetTopics::new(settings, state.topics_of(&name).map(|(_, topic)| topic.target.clone()).collect())?;
         (clusters::find(&state, &settings.source)?, clusters::find(&state, &settings.target)?, written)
     };
     if route.engine() != v1::Engine::Batches {
@@ -204,7 +205,7 @@ pub async fn older_workers(api: &Api, ability: fn(Abilities) -> bool) -> Result<
 }
 
 /// One of the existing topics that must not be read.
-async fn unreadable(api: &Api, cluster: &ClusterConfig, written: Written) -> Result<Option<TopicName>, Error> {
+async fn unreadable(api: &Api, cluster: &ClusterConfig, written: TargetTopics) -> Result<Option<TopicName>, Error> {
     let question = move |admin: &dyn ClusterAdmin| {
         let topics: Vec<TopicName> = admin.topics()?.into_keys().filter(|topic| written.has(topic)).collect();
         for (topic, found) in topics.iter().zip(admin.describe_topics(&topics)?) {

@@ -8,12 +8,12 @@ use common::ids::{Partition, RouteName, TopicName};
 use crate::state::{EventKind, State};
 
 /// A route, one of its topics, or a partition of that.
-type Place<'a> = (&'a RouteName, Option<&'a TopicName>, Option<Partition>);
+type Scope<'a> = (&'a RouteName, Option<&'a TopicName>, Option<Partition>);
 
 pub struct Pauses<'a> {
     state: &'a State,
     /// The latest reason for each place. Collected only if something is paused.
-    reasons: OnceCell<BTreeMap<Place<'a>, &'a str>>,
+    reasons: OnceCell<BTreeMap<Scope<'a>, &'a str>>,
 }
 
 impl<'a> Pauses<'a> {
@@ -39,7 +39,7 @@ impl<'a> Pauses<'a> {
     }
 }
 
-fn reasons(state: &State) -> BTreeMap<Place<'_>, &str> {
+fn reasons(state: &State) -> BTreeMap<Scope<'_>, &str> {
     let pauses = state.events().into_iter().map(|stored| &stored.event).filter(|event| event.kind == EventKind::Pause);
     let reasons = pauses.filter_map(|event| {
         Some(((event.route.as_ref()?, event.topic.as_ref(), event.partition), event.text.split_once(" paused: ")?.1))

@@ -23,7 +23,7 @@ use crate::raft::RaftStatus;
 use crate::state::{Balance, Hold, Retired, State};
 
 /// A topic or partition that is not copied.
-pub struct Standstill {
+pub struct Stall {
     /// The route.
     pub route: RouteName,
     /// The topic.
@@ -36,8 +36,8 @@ pub struct Standstill {
     pub similar: Vec<TopicName>,
 }
 
-/// Standstills with the same key are one problem. Those that end by themselves come last.
-type Alike = (bool, &'static str, bool);
+/// Stalls with the same key are one problem. Those that end by themselves come last.
+type StallKey = (bool, &'static str, bool);
 
 fn problem(what: impl Into<String>, remedy: impl Into<String>) -> Problem {
     Problem { what: what.into(), remedy: remedy.into() }
@@ -234,7 +234,7 @@ pub fn of_flapping(flapping: Vec<WorkerId>) -> impl Iterator<Item = Problem> {
 }
 
 /// Workers of another fleet that try to register here.
-pub fn of_strangers(state: &State, strangers: &BTreeMap<WorkerId, FleetId>) -> Option<Problem> {
+pub fn of_foreign_workers(state: &State, strangers: &BTreeMap<WorkerId, FleetId>) -> Option<Problem> {
     let (worker, fleet) = strangers.first_key_value()?;
     let (others, verb) = match strangers.len() {
         1 => (String::new(), "belongs"),
@@ -292,13 +292,13 @@ pub fn of_routes(state: &State, troubles: &Troubles) -> Vec<Problem> {
 }
 
 /// Topics and partitions that are not copied.
-pub fn of_standstills(standstills: Vec<Standstill>) -> Vec<Problem> {
-    let mut alike = BTreeMap::<Alike, (usize, Standstill)>::new();
-    for standstill in standstills {
-        let key = (standstill.reason.heals(), standstill.reason.kind(), standstill.partition.is_none());
-        alike.entry(key).or_insert((0, standstill)).0 += 1;
+pub fn of_stalls(stalls: Vec<Stall>) -> Vec<Problem> {
+    let mut alike = BTreeMap::<StallKey, (usize, Stall)>::new();
+    for stall in stalls {
+        let key = (stall.reason.heals(), stall.reason.kind(), stall.partition.is_none());
+        alike.entry(key).or_insert((0, stall)).0 += 1;
     }
-    let describe = |((heals, kind, is_topic), (count, example)): (Alike, (usize, Standstill))| {
+    let describe = |((heals, kind, is_topic), (count, example)): (StallKey, (usize, Stall))| {
         let thing = match (is_topic, count) {
             (true, 1) => "topic",
             (true, _) => "topics",
@@ -319,8 +319,8 @@ pub fn of_standstills(standstills: Vec<Standstill>) -> Vec<Problem> {
 }
 
 /// Topics that are not copied, or only in part, although nobody paused or removed them.
-pub fn standing_topics(state: &State, notes: &BTreeMap<RouteName, Notes>) -> impl Iterator<Item = Standstill> {
-    state.waiting_topics().map(|(route, topic, reason)| Standstill {
+pub fn standing_topics(state: &State, notes: &BTreeMap<RouteName, Notes>) -> impl Iterator<Item = Stall> {
+    state.waiting_topics().map(|(route, topic, reason)| Stall {
         route: route.clone(),
         topic: topic.clone(),
         partition: None,
@@ -446,16 +446,16 @@ pub fn of_balance(balance: Balance) -> Option<Problem> {
     Some(problem(what, "to end it: `replisome rebalance unfreeze`"))
 }
 
-impl Standstill {
+impl Stall {
     fn name(&self) -> String {
         let Self { route, topic, partition, .. } = self;
         partition.map_or_else(|| format!("{route}:{topic}"), |partition| format!("{route}:{topic}/{partition}"))
     }
 }
 
-/// The remedy for a standstill.
-fn remedy(standstill: &Standstill) -> String {
-    let Standstill { route, topic, partition, reason, similar } = standstill;
+/// The remedy for a stall.
+fn remedy(stall: &Stall) -> String {
+    let Stall { route, topic, partition, reason, similar } = stall;
     let partition = partition.map(|partition| format!(" --partition {partition}")).unwrap_or_default();
     let resume = format!("replisome topic resume --route {route} {topic}{partition}");
     match reason {

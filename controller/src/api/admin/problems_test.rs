@@ -6,7 +6,7 @@ use common::offsets::NextOffset;
 use common::reason::{Reason, Side};
 use proto::v1;
 
-use super::problems::{Standstill, of_controllers, of_holds, of_pools, of_releases, of_standstills, of_workers};
+use super::problems::{Stall, of_controllers, of_holds, of_pools, of_releases, of_stalls, of_workers};
 use crate::raft::RaftStatus;
 use crate::state::state_test::{done, fleet, id, session, step};
 use crate::state::{Command, Envelope, State, Step};
@@ -25,9 +25,9 @@ fn worker(id: &str, state: &str) -> v1::Worker {
     v1::Worker { id: id.into(), state: state.into(), ..Default::default() }
 }
 
-fn standstill(partition: Option<u32>, reason: Reason) -> Standstill {
+fn stall(partition: Option<u32>, reason: Reason) -> Stall {
     let (route, topic) = (RouteName::new("r").unwrap(), TopicName::new("t").unwrap());
-    Standstill { route, topic, partition: partition.map(Partition), reason, similar: Vec::new() }
+    Stall { route, topic, partition: partition.map(Partition), reason, similar: Vec::new() }
 }
 
 #[test]
@@ -133,11 +133,11 @@ fn a_release_that_lasts_is_a_problem_of_its_worker_while_that_is_there() {
 fn what_is_alike_is_one_problem_and_what_needs_a_decision_comes_first() {
     let gone = || Reason::OutOfRange { next: NextOffset(3), log_start: NextOffset(5), log_end: NextOffset(9) };
     let denied = || Reason::Denied { side: Side::Target };
-    let problems = of_standstills(vec![
-        standstill(Some(0), denied()),
-        standstill(Some(1), gone()),
-        standstill(Some(2), gone()),
-        standstill(None, denied()),
+    let problems = of_stalls(vec![
+        stall(Some(0), denied()),
+        stall(Some(1), gone()),
+        stall(Some(2), gone()),
+        stall(None, denied()),
     ]);
     let whats: Vec<&str> = problems.iter().map(|problem| problem.what.as_str()).collect();
     assert!(
@@ -151,9 +151,9 @@ fn what_is_alike_is_one_problem_and_what_needs_a_decision_comes_first() {
 
 #[test]
 fn a_missing_topic_can_be_created_or_removed_and_similar_names_are_shown() {
-    let mut missing = standstill(None, Reason::TopicMissing { side: Side::Source });
+    let mut missing = stall(None, Reason::TopicMissing { side: Side::Source });
     missing.similar = vec![TopicName::new("tt").unwrap()];
-    let remedy = &of_standstills(vec![missing])[0].remedy;
+    let remedy = &of_stalls(vec![missing])[0].remedy;
     assert!(remedy.contains("create it") && remedy.contains("replisome topic remove --route r t"), "{remedy}");
     assert!(remedy.ends_with("source: tt"), "{remedy}");
 }

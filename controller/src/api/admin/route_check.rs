@@ -26,7 +26,7 @@ use crate::state::State;
 const FINDINGS_MAX: usize = 1_000;
 
 /// What the table knows of a route.
-struct Known {
+struct RouteView {
     settings: RouteSettings,
     clusters: (ClusterConfig, ClusterConfig),
     /// The topics with their target names.
@@ -48,8 +48,8 @@ pub struct Access {
 pub async fn check(api: &Api, asked: v1::CheckRouteRequest) -> Result<v1::CheckRouteReply, ApiError> {
     let route: RouteName = parse::name(&asked.name)?;
     let name = route.clone();
-    let Known { settings, clusters, topics, source_ids, target_ids } =
-        api.look(move |leading| Known::of(&leading.handle.state(), &name)).await??;
+    let RouteView { settings, clusters, topics, source_ids, target_ids } =
+        api.look(move |leading| RouteView::of(&leading.handle.state(), &name)).await??;
     let (source, target, access) = tokio::join!(
         identity(api, &route, "source", clusters.0.clone(), source_ids),
         identity(api, &route, "target", clusters.1.clone(), target_ids),
@@ -59,7 +59,7 @@ pub async fn check(api: &Api, asked: v1::CheckRouteRequest) -> Result<v1::CheckR
     Ok(v1::CheckRouteReply { checks: checks.collect() })
 }
 
-impl Known {
+impl RouteView {
     fn of(state: &State, route: &RouteName) -> Result<Self, ApiError> {
         let settings = routes::find(state, route)?.settings.clone();
         let clusters = (clusters::find(state, &settings.source)?, clusters::find(state, &settings.target)?);

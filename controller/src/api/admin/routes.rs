@@ -8,7 +8,7 @@ use common::plural::counted_with;
 use kafka::error::Error;
 use proto::v1;
 
-use super::engines::{self, Written};
+use super::engines::{self, TargetTopics};
 use super::pauses::Pauses;
 use super::route_settings::{self, matcher};
 use super::same_cluster::{self, Comparison};
@@ -80,7 +80,7 @@ pub async fn check_new(
         let is_served = settings.pool == PoolName::default() || state.served_pools().contains(&settings.pool);
         (settings, clusters.0, clusters.1, is_served)
     };
-    let exact = is_exact.then(|| Written::new(&settings, BTreeSet::new())).transpose()?;
+    let exact = is_exact.then(|| TargetTopics::new(&settings, BTreeSet::new())).transpose()?;
     // At the same time, because each waits for a cluster that does not answer.
     let (compared, engine) = tokio::join!(
         compare(api, route, &settings, source.clone(), target.clone()),
@@ -157,7 +157,7 @@ pub async fn check_update(api: &Api, asked: v1::UpdateRouteRequest) -> Result<(C
         (from, to, unmatched, unseen, targets, clusters, notes)
     };
     if let Some(wanted) = wanted {
-        let exact = is_exact.then(|| Written::new(&to, targets)).transpose()?;
+        let exact = is_exact.then(|| TargetTopics::new(&to, targets)).transpose()?;
         let (engine, more) = engines::find(api, wanted, &to, (&clusters.0, &clusters.1), exact).await?;
         to.engine = engine;
         notes.extend(more);

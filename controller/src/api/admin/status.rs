@@ -9,7 +9,7 @@ use kafka::error::Error;
 use proto::v1;
 use tls::Role;
 
-use super::problems::{self, Standstill};
+use super::problems::{self, Stall};
 use super::quotas::Quotas;
 use super::{clusters, controllers, rebalance, routes, workers};
 use crate::api::base::view::{Condition, NEVER_SEEN, Observed, Sum};
@@ -94,7 +94,7 @@ pub fn survey(leading: &Leadership) -> Survey {
     let state = leading.handle.state();
     let mut unassigned = BTreeMap::<PoolName, u32>::new();
     let notes = leading.handle.topic_notes();
-    let mut standstills: Vec<Standstill> = problems::standing_topics(&state, &notes).collect();
+    let mut stalls: Vec<Stall> = problems::standing_topics(&state, &notes).collect();
     let mut quotas = Quotas::default();
     let sums = observed.sums(&state, |row| {
         row.progress.iter().for_each(|progress| quotas.note(progress));
@@ -103,7 +103,7 @@ pub fn survey(leading: &Leadership) -> Survey {
         }
         if let Some(reason) = row.standstill().cloned() {
             let RoutePartition { route, topic, partition } = row.id.clone();
-            standstills.push(Standstill { route, topic, partition: Some(partition), reason, similar: Vec::new() });
+            stalls.push(Stall { route, topic, partition: Some(partition), reason, similar: Vec::new() });
         }
     });
     let workers = workers::all(&state, &observed);
@@ -116,9 +116,9 @@ pub fn survey(leading: &Leadership) -> Survey {
         (Kind::Workers, problems::of_workers(&workers, state.holds())),
         (Kind::Workers, problems::of_releases(&state, is_there, leading.handle.overdue_releases())),
         (Kind::Workers, problems::of_flapping(leading.handle.flapping()).collect()),
-        (Kind::Workers, Vec::from_iter(problems::of_strangers(&state, &leading.handle.foreign_workers()))),
+        (Kind::Workers, Vec::from_iter(problems::of_foreign_workers(&state, &leading.handle.foreign_workers()))),
         (Kind::Routes, problems::of_routes(&state, &troubles)),
-        (Kind::Partitions, problems::of_standstills(standstills)),
+        (Kind::Partitions, problems::of_stalls(stalls)),
         (Kind::Topics, problems::of_incidents(&state, &leading.handle.incidents(&state))),
         (Kind::Quotas, quotas.problems(&state)),
         (Kind::Topics, Vec::from_iter(problems::of_timestamps(&state, &notes))),

@@ -1,0 +1,40 @@
+//! What a command works with, and the requests that several commands send.
+
+use proto::v1::{ChangeReply, ListGroupsRequest, ListRoutesRequest, RequestContext, Route};
+use tonic::{Response, Status};
+
+use super::attempt::Admin;
+use super::retry::Client;
+use crate::output::failure::Failure;
+use crate::output::print::{self, Format};
+
+/// The connection to a fleet, and the output format.
+pub struct Fleet {
+    pub client: Client,
+    pub format: Format,
+}
+
+impl Fleet {
+    /// Sends a change and prints `done`, or `exists` if there was nothing to change. `find_out` is the command that
+    /// shows whether the change was applied.
+    pub async fn change(
+        &self,
+        find_out: &str,
+        done: &str,
+        exists: &str,
+        call: impl AsyncFn(Admin, RequestContext) -> Result<Response<ChangeReply>, Status>,
+    ) -> Result<(), Failure> {
+        let reply = self.client.change(find_out, call).await?;
+        print::change(self.format, &reply, done, exists)
+    }
+}
+
+/// Checks that the leader knows consumer groups, new names and the options of routes. An earlier release would ignore them.
+pub async fn check_leader(fleet: &Fleet) -> Result<(), Failure> {
+    let nothing = ListGroupsRequest { group: "-".to_owned(), ..Default::default() };
+    fleet.client.read(async |mut admin| admin.list_groups(nothing.clone()).await).await.map(drop)
+}
+
+pub async fn routes(fleet: &Fleet) -> Result<Vec<Route>, Failure> {
+    Ok(fleet.client.read(async |mut admin| admin.list_routes(ListRoutesRequest::default()).await).await?.routes)
+}

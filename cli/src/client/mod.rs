@@ -1,0 +1,22 @@
+//! The gRPC client of the fleet commands.
+//!
+//! ```text
+//! args ──> fleet ──> retry: until the leader answers ──> search: whom to ask next
+//!                                                   └──> attempt: one request ── gRPC ──> a controller
+//! ```
+
+mod actor;
+mod args;
+pub mod attempt;
+mod fleet;
+mod leading_flags;
+mod retry;
+#[cfg(test)]
+mod retry_test;
+mod search;
+
+pub use actor::host;
+pub use args::FleetArgs;
+pub use attempt::Admin;
+pub use fleet::{Fleet, check_leader, routes};
+pub use leading_flags::behind_the_noun;

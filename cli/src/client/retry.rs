@@ -1,0 +1,213 @@
+//! Finds the leader and sends requests to it, with retries until the timeout. A change keeps its request id in all
+//! attempts, so it is applied only once. If a change was sent but never answered, its outcome is unknown: neither
+//! success nor failure.
+
+use std::cell::Cell;
+use std::time::Duration;
+
+use proto::v1::{ChangeReply, Controller, ControllerChangeReply, RequestContext};
+use tokio::time::{Instant, sleep_until};
+use tonic::{Response, Status};
+
+use super::actor::actor;
+use super::attempt::Admin;
+use super::attempt::{self, Access, AttemptError};
+use super::search::Search;
+use crate::output;
+use crate::output::failure::{Exit, Failure};
+
+/// The pause between two rounds over all controllers. An election takes a few rounds.
+const ROUND_PAUSE: Duration = Duration::from_millis(200);
+
+/// After this time, a note says what the command is waiting for.
+const SILENCE_MAX: Duration = Duration::from_secs(1);
+
+pub struct Client {
+    access: Access,
+    controllers: Vec<String>,
+    timeout: Duration,
+    /// Whether the note about waiting for a leader was already printed.
+    is_wait_told: Cell<bool>,
+}
+
+/// Why a request has no answer.
+enum NoAnswer {
+    /// The leader gave a final answer.
+    Rejected(Failure),
+    /// The timeout expired, or no controller can be reached.
+    Nobody(Search),
+}
+
+impl Client {
+    /// Creates a client for these controllers. `timeout` limits each request, including all attempts.
+    pub fn new(access: Access, controllers: Vec<String>, timeout: Duration) -> Self {
+        Self { access, controllers, timeout, is_wait_told: Cell::new(false) }
+    }
+
+    /// Also asks these controllers from now on, so that a long command outlasts those that the user has named.
+    pub fn learn(&mut self, controllers: &[Controller]) {
+        for Controller { address, .. } in controllers {
+            if !self.controllers.contains(address) {
+                self.controllers.push(address.clone());
+            }
+        }
+    }
+
+    /// Sends a read-only request to the leader.
+    pub async fn read<R>(&self, call: impl AsyncFn(Admin) -> Result<Response<R>, Status>) -> Result<R, Failure> {
+        self.ask(call).await.map_err(|lost| match lost {
+            NoAnswer::Rejected(failure) => failure,
+            NoAnswer::Nobody(search) => self.nobody(&search),
+        })
+    }
+
+    /// Sends a change to the leader. `find_out` is the command that shows whether it was applied.
+    pub async fn change(
+        &self,
+        find_out: &str,
+        call: impl AsyncFn(Admin, RequestContext) -> Result<Response<ChangeReply>, Status>,
+    ) -> Result<ChangeReply, Failure> {
+        let context = context();
+        let asked = self.ask(async |admin| call(admin, context.clone()).await).await;
+        asked.map_err(|lost| self.unchanged(lost, find_out))
+    }
+
+    /// Sends a change that needs several steps, each time to the current leader, until it is complete. Reports the
+    /// progress after each step. The timeout applies to the time without progress.
+    pub async fn change_by_steps(
+        &self,
+        find_out: &str,
+        call: impl AsyncFn(Admin, RequestContext) -> Result<Response<ControllerChangeReply>, Status>,
+        tell: impl Fn(&str),
+    ) -> Result<ChangeReply, Failure> {
+        let (context, mut told, mut since) = (context(), String::new(), Instant::now());
+        loop {
+            let asked = self.ask(async |admin| call(admin, context.clone()).await).await;
+            let reply = asked.map_err(|lost| self.unchanged(lost, find_out))?;
+            if let Some(done) = reply.done {
+                return Ok(done);
+            }
+            if told != reply.progress {
+                (told, since) = (reply.progress, Instant::now());
+                tell(&told);
+            } else if since.elapsed() >= self.timeout {
+                return Err(Failure::failed(format!(
+                    "not complete, without progress for {:?}: {told}; run the same command again to continue, or use \
+                     --timeout to wait longer",
+                    self.timeout
+                )));
+            }
+        }
+    }
+
+    /// The failure of a change without an answer.
+    fn unchanged(&self, lost: NoAnswer, find_out: &str) -> Failure {
+        match lost {
+            NoAnswer::Rejected(failure) => failure,
+            NoAnswer::Nobody(search) => match &search.unanswered {
+                Some(address) => {
+                    let text = format!(
+                        "outcome unknown: {address} received the change but did not answer within {:?}, so it may or \
+                         may not be applied",
+                        self.timeout
+                    );
+                    Failure::new(Exit::Unknown, text)
+                        .with_lines(search.report().chain([format!("find out with: `{find_out}`")]))
+                }
+                None => self.nobody(&search),
+            },
+        }
+    }
+
+    /// Sends a request that every controller can answer to each of them, until an answer `is_best`. Otherwise returns
+    /// the first answer with the greatest `worth`. `leader` returns the address of a leader that an answer contains.
+    pub async fn survey<R>(
+        &self,
+        call: impl AsyncFn(Admin) -> Result<Response<R>, Status>,
+        is_best: impl Fn(&R) -> bool,
+        worth: impl Fn(&R) -> u64,
+        leader: impl Fn(&R) -> Option<String>,
+    ) -> Result<R, Failure> {
+        let deadline = Instant::now() + self.timeout;
+        let mut search = Search::new(&self.controllers);
+        let mut found: Option<R> = None;
+        while let Some(address) = search.next() {
+            match self.once(&address, deadline, &call).await {
+                Ok(reply) if is_best(&reply) => return Ok(reply),
+                Ok(reply) => {
+                    search.ask_next(leader(&reply));
+                    if found.as_ref().is_none_or(|found| worth(&reply) > worth(found)) {
+                        found = Some(reply);
+                    }
+                }
+                Err(AttemptError::Final(failure)) => return Err(failure),
+                Err(trouble) => search.saw(&address, trouble),
+            }
+        }
+        found.ok_or_else(|| self.nobody(&search))
+    }
+
+    async fn ask<R>(&self, call: impl AsyncFn(Admin) -> Result<Response<R>, Status>) -> Result<R, NoAnswer> {
+        let started = Instant::now();
+        let deadline = started + self.timeout;
+        let mut search = Search::new(&self.controllers);
+        loop {
+            while let Some(address) = search.next() {
+                match self.once(&address, deadline, &call).await {
+                    Ok(reply) => return Ok(reply),
+                    Err(AttemptError::Final(failure)) => return Err(NoAnswer::Rejected(failure)),
+                    Err(trouble) => search.saw(&address, trouble),
+                }
+                if Instant::now() >= deadline {
+                    return Err(NoAnswer::Nobody(search));
+                }
+            }
+            let next = Instant::now() + ROUND_PAUSE;
+            if next >= deadline || !search.is_worth_another_round() {
+                return Err(NoAnswer::Nobody(search));
+            }
+            if started.elapsed() >= SILENCE_MAX {
+                self.report_wait();
+            }
+            sleep_until(next).await;
+            search.another_round();
+        }
+    }
+
+    /// Sends a request to one controller.
+    async fn once<R>(
+        &self,
+        address: &str,
+        deadline: Instant,
+        call: &impl AsyncFn(Admin) -> Result<Response<R>, Status>,
+    ) -> Result<R, AttemptError> {
+        let admin = attempt::connect(&self.access, address, deadline).await?;
+        attempt::answer(address, deadline, call(admin)).await
+    }
+
+    /// Prints once that the command waits for a leader.
+    fn report_wait(&self) {
+        if !self.is_wait_told.replace(true) {
+            output::note(format!("waiting for a controller that leads (at most {:?})", self.timeout));
+        }
+    }
+
+    fn nobody(&self, search: &Search) -> Failure {
+        let (what, remedy) = if search.somebody_answered() {
+            (format!("no controller leads, after {:?}", self.timeout), "start enough controllers for a majority")
+        } else if search.somebody_refused() {
+            (
+                "no controller can be used".to_owned(),
+                "check the certificates in the folder that --tls or REPLISOME_TLS names",
+            )
+        } else {
+            ("no controller can be reached".to_owned(), "start one, or give other addresses with --controllers")
+        };
+        Failure::new(Exit::NoController, format!("{what}:")).with_lines(search.report().chain([remedy.to_owned()]))
+    }
+}
+
+/// Creates the context of a new request.
+fn context() -> RequestContext {
+    RequestContext { request_id: ulid::Ulid::generate().to_string(), actor: actor() }
+}

@@ -1,0 +1,307 @@
+//! `replisome apply`: changes a fleet to what a file says. `replisome route export` writes such a file.
+//!
+//! ```text
+//! file ──parse, check──> FleetFile ─┐
+//!                                   ├─ plan ──> steps ──> one request each
+//! fleet ──read─────────> FleetFile ─┘
+//! ```
+
+mod file;
+mod plan;
+
+use std::collections::BTreeSet;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use common::file::{SETTINGS_MIB_MAX, read_from};
+use common::plural::counted_with;
+use kafka::properties::is_needless_secret;
+use proto::v1::{
+    AddClusterRequest, AddRouteRequest, AddTopicRequest, ChangeReply, Cluster, Delivery, Engine, ListClustersRequest,
+    ListTopicsRequest, PauseRouteRequest, RemoveRouteRequest, RemoveTopicRequest, RequestContext, ResumeRouteRequest,
+    Route, Topic, TopicPatterns, UpdateClusterRequest, UpdateRouteRequest,
+};
+use serde::Serialize;
+use tonic::{Response, Status};
+
+use super::cluster;
+use crate::client::{Admin, Fleet, FleetArgs, check_leader, routes};
+use crate::input::route_options::Options;
+use crate::input::start;
+use crate::output;
+use crate::output::failure::{Exit, Failure};
+use crate::output::print::{self, Format};
+use plan::plan;
+
+pub use file::{FleetFile, Properties, RouteFile, TopicFile};
+pub use plan::Change;
+
+/// How long to wait until removed routes no longer use their clusters.
+const ROUTES_GONE_MAX: Duration = Duration::from_secs(60);
+
+/// Change clusters, routes and topics to what a file says
+#[derive(clap::Args)]
+#[command(
+    after_help = "`replisome route export` writes such a file. What the file does not name stays, unless you add --prune.\n\n\
+    Example:\n  replisome route export > fleet.toml\n  replisome apply -f fleet.toml --dry-run"
+)]
+pub struct ApplyCommand {
+    /// File in TOML format; - reads standard input
+    #[arg(long, short, value_name = "FILE")]
+    file: PathBuf,
+    /// Show the changes without making them
+    #[arg(long)]
+    dry_run: bool,
+    /// Remove clusters, routes and topics that the file does not name, and the stored offsets of these routes
+    #[arg(long)]
+    prune: bool,
+    /// Let --prune remove everything if the file names nothing
+    #[arg(long, requires = "prune")]
+    allow_empty: bool,
+    #[command(flatten)]
+    fleet: FleetArgs,
+}
+
+/// The result in JSON output.
+#[derive(Serialize)]
+struct Applied {
+    changes: Vec<String>,
+    /// For each change: old and new values, and what is deleted.
+    details: Vec<Vec<String>>,
+    dry_run: bool,
+    /// What only the fleet has.
+    left: Vec<String>,
+}
+
+impl ApplyCommand {
+    pub fn run(self) -> Result<(), Failure> {
+        let text = read(&self.file)?;
+        // An empty file is more often the output of a failed command than a wish.
+        if self.prune && !self.allow_empty && FleetFile::names_nothing(&text) {
+            return Err(Failure::usage(format!(
+                "--file {}: it names no cluster and no route, so --prune would remove everything, with the stored offsets; \
+                 nothing was changed; if you want that, add --allow-empty",
+                self.file.display()
+            )));
+        }
+        self.fleet.run(async |fleet| apply(fleet, &text, &self.file, self.dry_run, self.prune).await)
+    }
+}
+
+fn read(path: &Path) -> Result<String, Failure> {
+    let read = match path.to_str() {
+        Some("-") => read_from(std::io::stdin(), SETTINGS_MIB_MAX),
+        _ => common::file::read(path, SETTINGS_MIB_MAX),
+    };
+    let text = read.map_err(|error| error.to_string()).and_then(|bytes| common::text::decode(&bytes));
+    text.map_err(|why| Failure::usage(format!("--file {}: {why}", path.display())))
+}
+
+async fn apply(fleet: Fleet, text: &str, path: &Path, dry_run: bool, prune: bool) -> Result<(), Failure> {
+    check_leader(&fleet).await?;
+    let current = current(&fleet).await?;
+    let clusters: BTreeSet<&str> = current.clusters.keys().map(String::as_str).collect();
+    let in_file =
+        |wrong: Vec<String>| Failure::all(wrong.into_iter().map(|text| format!("{}: {text}", path.display())));
+    let mut wanted = FleetFile::parse(text, &clusters).map_err(in_file)?;
+    for Properties(properties) in wanted.clusters.values_mut() {
+        properties.retain(|key, _| !is_needless_secret(key));
+    }
+    let (steps, left) =
+        plan(&current, &wanted, prune).map_err(|wrong| Failure { exit: Exit::Conflict, ..in_file(wrong) })?;
+    let changes: Vec<String> = steps.iter().map(Change::to_string).collect();
+    let details: Vec<Vec<String>> = steps.iter().map(|step| step.details(&current)).collect();
+    for (number, step) in steps.into_iter().enumerate() {
+        if !dry_run {
+            let reply = make(&fleet, step).await.map_err(|Failure { exit, text }| {
+                let made = counted_with(number, "change", ["was", "were"]);
+                let rest = format!(
+                    "{made} made, and {}: correct the cause and repeat the command",
+                    counted_with(changes.len() - number, "change", ["remains", "remain"])
+                );
+                Failure { exit, text: format!("{}: {text}", changes[number]) }.with_lines([rest])
+            })?;
+            print::notes(&reply);
+        }
+        if fleet.format == Format::Table {
+            print::message(&changes[number], "")?;
+            details[number].iter().try_for_each(|detail| print::message(detail, "  "))?;
+        }
+    }
+    if fleet.format == Format::Json {
+        return print::json(&Applied { changes, details, dry_run, left });
+    }
+    if changes.is_empty() && wanted == FleetFile::default() {
+        output::note("the file names no cluster and no route; nothing was changed");
+    } else if changes.is_empty() {
+        output::note("the fleet is already as the file says; nothing was changed");
+    } else if dry_run {
+        output::note("nothing was changed, because of --dry-run");
+    }
+    if !left.is_empty() {
+        output::note(format!("note: the file does not name these, and --prune would remove them: {}", left.join(", ")));
+    }
+    Ok(())
+}
+
+/// Prints the whole fleet as a file for `replisome apply`.
+pub async fn export(fleet: Fleet) -> Result<(), Failure> {
+    check_leader(&fleet).await?;
+    output::verbatim(current(&fleet).await?.to_text().trim_end())
+}
+
+/// Reads the fleet.
+async fn current(fleet: &Fleet) -> Result<FleetFile, Failure> {
+    let clusters = ListClustersRequest::default();
+    let clusters = fleet.client.read(async |mut admin| admin.list_clusters(clusters.clone()).await).await?.clusters;
+    let routes = routes(fleet).await?;
+    let topics = ListTopicsRequest::default();
+    let topics = fleet.client.read(async |mut admin| admin.list_topics(topics.clone()).await).await?.topics;
+    let clusters = clusters.into_iter().filter_map(|status| status.cluster);
+    let clusters = clusters.map(|Cluster { name, properties }| (name, Properties(properties.into_iter().collect())));
+    let mut file = FleetFile { clusters: clusters.collect(), ..FleetFile::default() };
+    for route in routes.into_iter().filter(|route| route.state != "leaving") {
+        file.routes.insert(route.name.clone(), of_route(route)?);
+    }
+    let is_named = |topic: &Topic| topic.by_name && topic.state != "leaving";
+    for Topic { route, topic, target_topic, start, .. } in topics.into_iter().filter(is_named) {
+        let Some(route) = file.routes.get_mut(&route) else { continue };
+        let target = Some(target_topic).filter(|target| *target != topic || !route.rename.is_empty());
+        let start = start.as_ref().map(|start| start::shown(Some(start)));
+        let start = start.filter(|text| start::parse(text).is_ok());
+        route.topics.insert(topic, TopicFile { target, start });
+    }
+    Ok(file)
+}
+
+/// The settings of a route.
+pub fn of_route(route: Route) -> Result<RouteFile, Failure> {
+    let pool = route.pool.parse().map_err(|error| Failure::failed(format!("route {}: {error}", route.name)))?;
+    let engine = if route.engine() == Engine::Batches { "batches" } else { "records" };
+    let start = Some(start::shown(route.start.as_ref())).filter(|start| start != "earliest");
+    // Topics that an operator removed are excluded by name.
+    let removed = route.removed_topics.iter().map(|topic| regex::escape(topic));
+    let removed: Vec<String> = removed.filter(|pattern| !route.exclude.contains(pattern)).collect();
+    let Options { provenance, on_delete, on_delete_after, acls, rewind_groups, mm2_checkpoints } = Options::of(&route);
+    Ok(RouteFile {
+        is_exact: route.delivery() == Delivery::ExactlyOnce,
+        exclude: [route.exclude, removed.clone()].concat(),
+        removed,
+        include: route.include,
+        engine: Some(engine.to_owned()),
+        start,
+        manage_topics: !route.leave_topics,
+        pool,
+        accept_foreign_offsets: route.accept_foreign_offsets,
+        groups: route.groups,
+        exclude_groups: route.exclude_groups,
+        rename: route.rename,
+        provenance,
+        on_delete,
+        on_delete_after,
+        acls,
+        rewind_groups,
+        mm2_checkpoints,
+        paused: route.state == "paused",
+        switched: route.switched,
+        ..RouteFile::between(route.source, route.target)
+    })
+}
+
+/// Makes one change.
+pub async fn make(fleet: &Fleet, step: Change) -> Result<ChangeReply, Failure> {
+    let find_out = "replisome route export";
+    match step {
+        Change::AddCluster(name, Properties(properties)) => {
+            let cluster = Cluster { name, properties: properties.into_iter().collect() };
+            let call = async |mut admin: Admin, context| {
+                admin.add_cluster(AddClusterRequest { context: Some(context), cluster: Some(cluster.clone()) }).await
+            };
+            fleet.client.change(find_out, call).await
+        }
+        Change::UpdateCluster(name, set, unset) => {
+            let request = UpdateClusterRequest { context: None, name, set: set.into_iter().collect(), unset };
+            let call = async |mut admin: Admin, context| {
+                admin.update_cluster(UpdateClusterRequest { context: Some(context), ..request.clone() }).await
+            };
+            fleet.client.change(find_out, call).await
+        }
+        Change::AddRoute(name, route) => add_route(fleet, route.request(name)).await,
+        Change::UpdateRoute(name, route, keys) => {
+            let patterns = |key: &str, patterns: Vec<String>| keys.contains(&key).then_some(TopicPatterns { patterns });
+            // The promise is checked again, because other patterns mean other topics.
+            let delivery = route.wants_exact().then_some(Delivery::ExactlyOnce.into());
+            let route = route.request(name);
+            let request = UpdateRouteRequest {
+                name: route.name,
+                options: route.options,
+                engine: keys.contains(&"engine").then_some(route.engine),
+                delivery,
+                include: patterns("include", route.include),
+                exclude: patterns("exclude", route.exclude),
+                groups: patterns("groups", route.groups),
+                exclude_groups: patterns("exclude-groups", route.exclude_groups),
+                leave_topics: Some(route.leave_topics),
+                accept_foreign_offsets: Some(route.accept_foreign_offsets),
+                pool: route.pool,
+                rename: keys.contains(&"rename").then_some(route.rename),
+                ..UpdateRouteRequest::default()
+            };
+            let call = async |mut admin: Admin, context| {
+                admin.update_route(UpdateRouteRequest { context: Some(context), ..request.clone() }).await
+            };
+            fleet.client.change(find_out, call).await
+        }
+        Change::AddTopic(route, topic, TopicFile { target, start }) => {
+            let start = start.and_then(|text| start::parse(&text).ok());
+            let target = target.unwrap_or_default();
+            let request = AddTopicRequest { context: None, route, topic, target, start };
+            let call = async |mut admin: Admin, context| {
+                admin.add_topic(AddTopicRequest { context: Some(context), ..request.clone() }).await
+            };
+            fleet.client.change(find_out, call).await
+        }
+        Change::RemoveCluster(name) => cluster::remove_when_unused(fleet, &name, ROUTES_GONE_MAX).await,
+        Change::RemoveRoute(name) => {
+            named(fleet, name, async |mut admin: Admin, context, name| {
+                admin.remove_route(RemoveRouteRequest { context, name, keep_offsets: false }).await
+            })
+            .await
+        }
+        Change::PauseRoute(name) => {
+            named(fleet, name, async |mut admin: Admin, context, name| {
+                admin.pause_route(PauseRouteRequest { context, name, reason: "replisome apply".to_owned() }).await
+            })
+            .await
+        }
+        Change::ResumeRoute(name) => {
+            named(fleet, name, async |mut admin: Admin, context, name| {
+                admin.resume_route(ResumeRouteRequest { context, name }).await
+            })
+            .await
+        }
+        Change::RemoveTopic(route, topic) => {
+            named(fleet, route, async |mut admin: Admin, context, route| {
+                admin.remove_topic(RemoveTopicRequest { context, route, topic: topic.clone() }).await
+            })
+            .await
+        }
+    }
+}
+
+pub async fn add_route(fleet: &Fleet, request: AddRouteRequest) -> Result<ChangeReply, Failure> {
+    let call = async |mut admin: Admin, context| {
+        admin.add_route(AddRouteRequest { context: Some(context), ..request.clone() }).await
+    };
+    fleet.client.change("replisome route export", call).await
+}
+
+/// Sends a change that consists of a name.
+async fn named(
+    fleet: &Fleet,
+    name: String,
+    call: impl AsyncFn(Admin, Option<RequestContext>, String) -> Result<Response<ChangeReply>, Status>,
+) -> Result<ChangeReply, Failure> {
+    let call = async |admin: Admin, context| call(admin, Some(context), name.clone()).await;
+    fleet.client.change("replisome route export", call).await
+}

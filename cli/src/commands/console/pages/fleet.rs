@@ -1,0 +1,121 @@
+//! The fleet at a glance, as `replisome status` shows it.
+
+use maud::{Markup, html};
+use proto::v1::{Controller, Route, RouteHistory, Worker};
+
+use super::parts::{self, message, state, table};
+use super::{Page, View, route};
+use crate::commands::console::request::query::{Query, Window, link};
+use crate::output::{grouped, units};
+
+pub fn page(view: View<'_>, routes: Window, workers: Window, history: &[RouteHistory]) -> Page {
+    let status = view.status;
+    let share = |some: u64, all: u64| format!("{} / {}", grouped(some), grouped(all));
+    let partitions = |state| status.partitions.get(state).map_or(0, |count| u64::from(*count));
+    let live = status.workers.iter().filter(|worker| worker.state == "live").count();
+    let reached = status.controllers.iter().filter(|controller| controller.role != "unreachable").count();
+    let running = status.routes.iter().filter(|route| route.state == "running").count();
+    let summary = [
+        ("Routes running", share(running as u64, status.routes.len() as u64)),
+        (
+            "Partitions assigned",
+            share(partitions("assigned"), status.partitions.values().copied().map(u64::from).sum()),
+        ),
+        ("Workers live", share(live as u64, status.workers.len() as u64)),
+        ("Controllers reachable", share(reached as u64, status.controllers.len() as u64)),
+    ];
+    let content = html! {
+        (heading(view))
+        (parts::problems(&status.problems))
+        (parts::summary(&summary))
+        (self::routes(view, routes, history))
+        (self::workers(view, workers))
+        (controllers(view))
+    };
+    Page::live("Fleet", content)
+}
+
+/// What a controller knows while none leads. It stands in for each page.
+pub fn without_leader(view: View<'_>) -> Page {
+    let content = html! {
+        (heading(view))
+        p #unled .notice { "Routes, workers and lag are unknown until a controller leads." }
+        (parts::problems(&view.status.problems))
+        (controllers(view))
+    };
+    Page::live("No leader", content)
+}
+
+fn heading(View { status, .. }: View<'_>) -> Markup {
+    let rebalance = status.rebalance.as_ref().filter(|rebalance| rebalance.state != "idle");
+    html! {
+        div #heading {
+            div {
+                h1 { "Fleet" }
+                @if let Some(rebalance) = rebalance { span .tag { "rebalance " (rebalance.state) } }
+                span .aside { (status.fleet) " · revision " (status.revision) }
+            }
+        }
+    }
+}
+
+fn routes(view: View<'_>, window: Window, history: &[RouteHistory]) -> Markup {
+    let columns = ["Route", "State", "Topics>", "Partitions>", "Lag>", "History", "Throughput>", "History"];
+    let row = |route: &&Route| {
+        let [lag, bytes] = route::series(history, &route.name);
+        html! {
+            td {
+                a .name href=(link("route", &[("route", &route.name)])) { (route.name) }
+                small { (route.source) " → " (route.target) }
+            }
+            td { (state(&route.state)) }
+            td .number { (grouped(route.topics.into())) }
+            td .number { (grouped(route.partitions.into())) }
+            td .number { (parts::lag(route.lag, route.lag_records, &route.lag_state)) }
+            td .lag { (lag.spark()) }
+            td .number { (units::rate(route.bytes_per_second)) }
+            td { (bytes.spark()) }
+        }
+    };
+    let empty = html! { "No routes. Add one with " code { "replisome route add" } };
+    let routes = window.of(Vec::from_iter(&view.status.routes));
+    html! { section #routes { h2 { "Routes" } (table(view, &columns, &routes, empty, row)) } }
+}
+
+fn workers(view: View<'_>, window: Window) -> Markup {
+    let columns = ["Worker", "State", "Pool", "Partitions>", "Load>", "Memory>", "Version"];
+    let row = |worker: &&Worker| {
+        html! {
+            td { (parts::worker(view, &worker.id)) }
+            td { (state(&worker.state)) }
+            td { (worker.pool) }
+            td .number { (grouped(worker.partitions.into())) }
+            td .number { (units::rate(worker.bytes_per_second)) }
+            td .number { (units::bytes(Some(worker.rss_bytes).filter(|bytes| *bytes > 0))) }
+            td { (worker.version) }
+        }
+    };
+    // In a long list, those that need attention are on the first page.
+    let mut workers = Vec::from_iter(&view.status.workers);
+    workers.sort_by_key(|worker| worker.state == "live");
+    let empty = html! { "No workers. Start one with " code { "replisome worker run" } };
+    html! { section #workers { h2 { "Workers" } (table(view, &columns, &window.of(workers), empty, row)) } }
+}
+
+fn controllers(view: View<'_>) -> Markup {
+    let columns = ["Controller", "Role", "Address", "Term>", "Applied>", "Version", "Note"];
+    let row = |controller: &&Controller| {
+        let if_reached = |number| units::count(Some(number).filter(|_| controller.role != "unreachable"));
+        html! {
+            td { (controller.id) }
+            td { (state(if controller.role == "leader" && !view.status.led { "no quorum" } else { &controller.role })) }
+            td { (controller.address) }
+            td .number { (if_reached(controller.term)) }
+            td .number { (if_reached(controller.applied)) }
+            td { (units::text(&controller.version)) }
+            td .prose { (message(&controller.trouble)) (message(&controller.warning)) }
+        }
+    };
+    let all = Query::default().window("", u32::MAX).of(Vec::from_iter(&view.status.controllers));
+    html! { section #controllers { h2 { "Controllers" } (table(view, &columns, &all, html! { "None is known." }, row)) } }
+}

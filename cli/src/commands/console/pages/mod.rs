@@ -1,0 +1,105 @@
+//! The HTML of the console: replies of the fleet in, markup out. Pure. The templates escape each value.
+//!
+//! Each child of `main` has an id. `live.js` loads the page again and replaces the children that have changed.
+
+pub mod change;
+mod chart;
+pub mod events;
+pub mod fleet;
+pub mod map;
+#[cfg(test)]
+mod pages_test;
+mod parts;
+pub mod route;
+pub mod switch;
+pub mod topic;
+pub mod worker;
+
+use std::time::Duration;
+
+use common::plural::counted;
+use maud::{DOCTYPE, Markup, html};
+use proto::v1::GetStatusReply;
+
+use super::request::query::Query;
+use crate::output::failure::{Exit, Failure};
+
+/// The least pause before a browser loads a page again.
+pub const REFRESH: Duration = Duration::from_secs(1);
+
+/// What each page knows.
+#[derive(Clone, Copy)]
+pub struct View<'a> {
+    pub status: &'a GetStatusReply,
+    pub query: &'a Query,
+    pub may_change: bool,
+}
+
+pub struct Page {
+    pub title: String,
+    /// Whether the browser keeps it up to date.
+    pub is_live: bool,
+    pub content: Markup,
+}
+
+impl Page {
+    fn live(title: impl Into<String>, content: Markup) -> Self {
+        Self { title: title.into(), is_live: true, content }
+    }
+}
+
+/// The whole document.
+pub fn frame(View { status, may_change, .. }: View<'_>, page: Page) -> Markup {
+    let (tone, health) = match (status.led, status.problems.len()) {
+        (false, 0) => ("bad", "State unknown".to_owned()),
+        (false, _) => ("bad", "No leader".to_owned()),
+        (true, 0) => ("good", "No problems".to_owned()),
+        (true, problems) => ("bad", counted(problems, "problem")),
+    };
+    html! {
+        (DOCTYPE)
+        html lang="en" {
+            head {
+                meta charset="utf-8";
+                meta name="viewport" content="width=device-width, initial-scale=1";
+                title { (page.title) " · Replisome" }
+                link rel="icon" href="icon.svg";
+                link rel="stylesheet" href="style.css";
+                script defer src="live.js" {}
+            }
+            body data-refresh-ms=[page.is_live.then_some(REFRESH.as_millis())] {
+                a .skip href="#main" { "Skip to the content" }
+                header {
+                    a .brand href="./" { img src="icon.svg" alt=""; "Replisome" }
+                    nav aria-label="Pages" { a href="./" { "Fleet" } a href="events" { "Events" } }
+                    div #session data-part {
+                        a .state.(tone) href="./" { (health) }
+                        @if !status.caller.is_empty() { span { (status.caller) } }
+                        @if !may_change { span .tag { "read-only" } }
+                    }
+                    button #live hidden aria-pressed="true" title="Update this page by itself" { "Live" }
+                }
+                p #offline .notice.bad role="alert" hidden { "The console does not answer. This page is out of date." }
+                main #main { (page.content) }
+            }
+        }
+    }
+}
+
+/// The page in place of one that cannot be shown, or of a change that has failed.
+pub fn failure(failure: &Failure) -> Page {
+    let title = match failure.exit {
+        Exit::NotFound => "Not found",
+        Exit::NoController => "No controller answers",
+        Exit::Unknown | Exit::TimedOut => "The outcome is unknown",
+        Exit::Failed | Exit::Usage | Exit::Conflict => "That did not work",
+    };
+    let content = html! {
+        section #failure .dialog {
+            h1 { (title) }
+            @for line in failure.text.lines() { p { (parts::message(line)) } }
+            a .button href="./" { "Show the fleet" }
+        }
+    };
+    Page::live(title, content)
+}

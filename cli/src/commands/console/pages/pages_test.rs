@@ -1,0 +1,90 @@
+use proto::v1::{Assignment, Event, Group, Problem, Reason, Route, RoutePartition, Topic, Worker};
+
+use super::*;
+use crate::commands::console::request::action::Action;
+
+const HOSTILE: &str = "\"><script>x</script>\u{202e}";
+
+fn status(name: &str) -> GetStatusReply {
+    GetStatusReply {
+        led: true,
+        routes: vec![Route { name: name.to_owned(), pause_reason: HOSTILE.to_owned(), ..Route::default() }],
+        workers: vec![Worker { id: "w".to_owned(), address: HOSTILE.to_owned(), ..Worker::default() }],
+        problems: vec![Problem { what: format!("route {name}: {HOSTILE}"), remedy: HOSTILE.to_owned() }],
+        ..GetStatusReply::default()
+    }
+}
+
+fn route_page(view: View<'_>, cells: Vec<Assignment>, groups: Vec<Group>) -> Page {
+    let window = view.query.window("rows", 2_000);
+    let topics = window.of(vec![Topic { pause_reason: HOSTILE.to_owned(), ..Topic::default() }]);
+    route::page(
+        view,
+        &view.status.routes[0],
+        &[],
+        &window.of(cells),
+        &topics,
+        &(window.of(groups), Some(HOSTILE.to_owned())),
+    )
+}
+
+#[test]
+fn names_and_reasons_stay_text() {
+    let (status, query) = (status("r"), Query::parse(b"text=%22%3E%3Cscript%3E&route=%3Cscript%3E"));
+    let view = View { status: &status, query: &query, may_change: true };
+    let window = query.window("rows", 10);
+    let cell =
+        Assignment { reason: Some(Reason { text: HOSTILE.to_owned(), ..Reason::default() }), ..Assignment::default() };
+    let group = Group { name: HOSTILE.to_owned(), trouble: HOSTILE.to_owned(), ..Group::default() };
+    let event = Event { actor: HOSTILE.to_owned(), text: HOSTILE.to_owned(), ..Event::default() };
+    for page in [
+        fleet::page(view, window, window, &[]),
+        route_page(view, vec![cell.clone()], vec![group]),
+        worker::page(view, &status.workers[0], &window.of(vec![cell])),
+        events::page(view, &window.of(vec![event])),
+        change::confirm(view, &Action::Pause("<script>".to_owned())),
+        failure(&Failure::failed(HOSTILE)),
+    ] {
+        let html = frame(view, page).into_string();
+        assert!(html.contains("&lt;script&gt;") && !html.contains("<script>") && !html.contains('\u{202e}'), "{html}");
+    }
+}
+
+#[test]
+fn a_route_shows_its_own_problems_and_a_button_only_to_operators() {
+    let (mut status, query) = (status("a"), Query::default());
+    let others = ["route a-back fails", "1 partition has failed: a:orders/0: why", "1 partition waits: a-back:t/0"];
+    status.problems.extend(others.map(|what| Problem { what: what.to_owned(), remedy: String::new() }));
+    for may_change in [true, false] {
+        let html = route_page(View { status: &status, query: &query, may_change }, Vec::new(), Vec::new())
+            .content
+            .into_string();
+        assert!(html.contains("route a: ") && html.contains("a:orders/0") && !html.contains("a-back"), "{html}");
+        assert_eq!(html.contains("confirm?action=pause&amp;route=a"), may_change);
+    }
+}
+
+#[test]
+fn a_map_with_the_longest_names_stays_below_a_megabyte() {
+    let (status, query) = (status(&"r".repeat(64)), Query::default());
+    let cell = |number: u32| Assignment {
+        partition: Some(RoutePartition { topic: format!("{number:0249}"), ..RoutePartition::default() }),
+        worker: "w".repeat(64),
+        ..Assignment::default()
+    };
+    let cells = map::fitted(query.window("cells", 2_000).of((0..2_000).map(cell).collect()));
+    let view = View { status: &status, query: &query, may_change: true };
+    let html = map::section(view, &status.routes[0].name, &cells).into_string();
+    assert!(html.len() < 500_000 && html.contains("?cells=400"), "{} bytes", html.len());
+}
+
+#[test]
+fn each_action_is_read_back_from_its_parameters() {
+    let partition = RoutePartition { route: "r".to_owned(), topic: "t".to_owned(), partition: 7 };
+    let named = [Action::Pause, Action::Resume, Action::Drain, Action::Undrain].map(|action| action("a&b".to_owned()));
+    for action in named.into_iter().chain([Action::Move(partition)]) {
+        let form = serde_urlencoded::to_string(action.parameters()).unwrap();
+        assert_eq!(Action::parse(&Query::parse(form.as_bytes())), Ok(action));
+    }
+    assert_eq!(Action::parse(&Query::parse(b"action=move&partition=x")).unwrap_err().exit, Exit::Usage);
+}

@@ -1,0 +1,108 @@
+//! One route: its history, partitions, topics and groups.
+
+use maud::{Markup, html};
+use proto::v1::{Assignment, Group, Route, RouteHistory, Topic};
+
+use super::chart::Series;
+use super::parts::{self, message, state, table};
+use super::{Page, View, map};
+use crate::commands::console::request::action::Action;
+use crate::commands::console::request::query::{Part, link};
+use crate::output::{grouped, units};
+
+pub fn page(
+    view: View<'_>,
+    route: &Route,
+    history: &[RouteHistory],
+    cells: &Part<Assignment>,
+    topics: &Part<Topic>,
+    groups: &(Part<Group>, Option<String>),
+) -> Page {
+    let name = &route.name;
+    let action = if route.state == "paused" { Action::Resume(name.clone()) } else { Action::Pause(name.clone()) };
+    let beside = html! {
+        (state(&route.state))
+        @if route.switched { span .tag { "switched" } }
+        span .aside { (route.source) " → " (route.target) " · pool " (route.pool) }
+        nav .jumps aria-label="Sections" {
+            a href="#topics" { "Topics" }
+            a href="#groups" { "Groups" }
+            a href="#switch" { "Switch" }
+            a href=(link("events", &[("route", name)])) { "Events" }
+        }
+        @if !route.switched && route.state != "leaving" { (parts::button(view, &action)) }
+    };
+    let summary = [
+        ("Lag in records", parts::lag(route.lag, route.lag_records, &route.lag_state)),
+        ("Behind", units::behind(route.lag_seconds)),
+        ("Throughput", units::rate(route.bytes_per_second)),
+        ("Records per second", units::count(route.records_per_second)),
+    ];
+    let [lag, bytes] = series(history, name);
+    let checks = link("switch", &[("route", name)]);
+    let content = html! {
+        (parts::heading(&[], name, beside))
+        @if !route.pause_reason.is_empty() { p #pause .notice { "Paused: " (message(&route.pause_reason)) } }
+        (parts::problems(parts::problems_of(view, "route", name)))
+        (parts::summary(&summary))
+        div #history { div .lag { (lag.chart("Lag")) } div { (bytes.chart("Throughput")) } }
+        (map::section(view, name, cells))
+        (self::topics(view, topics))
+        (self::groups(view, route, groups))
+        // The checks ask both clusters, so they are loaded separately and less often.
+        section #switch data-include=(checks) { h2 { "Switch" } p .empty { a href=(checks) { "Check whether a switch would be safe" } } }
+    };
+    Page::live(name, content)
+}
+
+/// The lag and the throughput of a route.
+pub fn series<'a>(history: &'a [RouteHistory], route: &str) -> [Series<'a>; 2] {
+    let samples = history.iter().find(|history| history.route == route).map_or(&[][..], |history| &history.samples);
+    [
+        Series { samples, value: |sample| sample.lag, format: units::count },
+        Series { samples, value: |sample| sample.bytes_per_second, format: units::rate },
+    ]
+}
+
+fn topics(view: View<'_>, topics: &Part<Topic>) -> Markup {
+    let row = |topic: &Topic| {
+        html! {
+            td {
+                a .name href=(link("topic", &[("route", &topic.route), ("topic", &topic.topic)])) { (topic.topic) }
+                @if topic.target_topic != topic.topic { small { "→ " (topic.target_topic) } }
+            }
+            td { (state(&topic.state)) }
+            td .number { (grouped(topic.partitions.into())) }
+            td .number { (parts::lag(topic.lag, topic.lag_records, &topic.lag_state)) }
+            (parts::reason(topic.reason.as_ref(), &topic.pause_reason))
+        }
+    };
+    let (columns, empty) =
+        (["Topic", "State", "Partitions>", "Lag>", "Reason"], html! { "No topic was found so far." });
+    html! { section #topics { h2 { "Topics" } (table(view, &columns, topics, empty, row)) } }
+}
+
+fn groups(view: View<'_>, route: &Route, (groups, unread): &(Part<Group>, Option<String>)) -> Markup {
+    let row = |group: &Group| {
+        html! {
+            td .prose { (parts::text(&group.name)) }
+            td { (state(&group.state)) }
+            td .number { (grouped(u64::from(group.partitions).max(group.offsets.len() as u64))) }
+            td .prose { (message(&group.trouble)) }
+        }
+    };
+    let empty = match (unread, route.groups.is_empty()) {
+        (Some(_), _) => html! { "No groups are known." },
+        (None, true) => {
+            html! { "The route keeps no groups. Select some with " code { "replisome route update " (route.name) " --groups REGEX" } }
+        }
+        (None, false) => html! { "No selected group reads a topic of the route." },
+    };
+    html! {
+        section #groups {
+            h2 { "Consumer groups" }
+            @if let Some(why) = unread { p .notice { "This list can be incomplete or out of date: " (message(why)) } }
+            (table(view, &["Group", "State", "Partitions>", "Trouble"], groups, empty, row))
+        }
+    }
+}

@@ -1,0 +1,45 @@
+//! Whether a switch would be safe, as `replisome route switch --dry-run` prints it.
+
+use maud::html;
+use proto::v1::Route;
+
+use super::{Page, parts};
+use crate::commands::console::request::query::link;
+use crate::commands::switch::checks::{Check, Verdict};
+use crate::output::print::Row;
+
+/// The checks on the page. Groups with different findings have a line each.
+const CHECKS_MAX: usize = 100;
+
+pub fn page(route: &Route, checks: &[Check]) -> Page {
+    let (tone, verdict) = match checks.iter().map(|check| check.result).min() {
+        None => ("plain", "This route was switched already."),
+        Some(Verdict::Stop) => ("bad", "A switch would be refused: it could lose or skip records."),
+        Some(Verdict::Wait) => ("warn", "A switch would wait until everything is at the target."),
+        Some(Verdict::Accepted | Verdict::Warning) => ("warn", "Nothing below stops a switch, but read the warnings."),
+        Some(Verdict::Ok) => ("good", "A switch would be safe once the producers have stopped."),
+    };
+    let mut checks = Vec::from_iter(checks);
+    checks.sort_by_key(|check| check.result);
+    let content = html! {
+        (parts::heading(&[(&route.name, link("route", &[("route", &route.name)]))], "Switch", html! {}))
+        section #switch {
+            h2 { "Switch to " (route.target) }
+            p .notice.(tone) { (verdict) }
+            @if !checks.is_empty() {
+                div .table tabindex="0" {
+                    table {
+                        thead { tr { th { "Check" } th { "Result" } th { "Detail" } } }
+                        tbody {
+                            @for check in checks.iter().take(CHECKS_MAX) {
+                                tr { td { (check.check) } td { (parts::state(&check.cells()[1])) } td .prose { (parts::message(&check.text())) } }
+                            }
+                        }
+                    }
+                }
+                p .hint { "All checks: " code { "replisome route switch " (route.name) " --dry-run" } }
+            }
+        }
+    };
+    Page { title: format!("Switch {}", route.name), is_live: false, content }
+}

@@ -1,0 +1,103 @@
+//! The requests behind the pages. Each asks only for the rows that a page shows.
+
+use std::rc::Rc;
+
+use proto::v1::{
+    Assignment, Event, GetHistoryReply, GetHistoryRequest, GetStatusReply, Group, ListAssignmentsRequest,
+    ListEventsRequest, ListGroupsRequest, ListTopicsRequest, RouteHistory, Topic,
+};
+use tokio::sync::Mutex;
+use tokio::time::Instant;
+use tonic::{Code, Response};
+
+use super::request::query::{Part, Window};
+use crate::client::{Admin, Fleet};
+use crate::commands::status;
+use crate::output::failure::Failure;
+
+/// The status serves all browsers for so many times as long as it took, so that a team does not keep the leader of a large fleet busy.
+const STATUS_REUSE: u32 = 4;
+
+pub struct Reads {
+    pub fleet: Fleet,
+    /// The last status, and until when it is used.
+    status: Mutex<Option<(Rc<GetStatusReply>, Instant)>>,
+}
+
+impl Reads {
+    pub fn new(fleet: Fleet) -> Self {
+        Self { fleet, status: Mutex::default() }
+    }
+
+    /// The status of the leader, or without one, what a controller knows.
+    pub async fn status(&self) -> Result<Rc<GetStatusReply>, Failure> {
+        let mut last = self.status.lock().await;
+        let began = Instant::now();
+        if let Some((status, _)) = last.as_ref().filter(|(_, until)| began < *until) {
+            return Ok(status.clone());
+        }
+        let status = Rc::new(status::ask(&self.fleet).await?);
+        *last = Some((status.clone(), Instant::now() + (began.elapsed() * STATUS_REUSE).min(super::pages::REFRESH)));
+        Ok(status)
+    }
+
+    /// Makes the next page show the effect of a change.
+    pub async fn forget_status(&self) {
+        *self.status.lock().await = None;
+    }
+
+    /// The history of one route, or of all if the name is empty. A leader of an earlier release has none.
+    pub async fn history(&self, route: &str) -> Result<Vec<RouteHistory>, Failure> {
+        let call = async |mut admin: Admin| match admin.get_history(GetHistoryRequest { route: route.to_owned() }).await
+        {
+            Err(status) if status.code() == Code::Unimplemented => Ok(Response::new(GetHistoryReply::default())),
+            reply => reply,
+        };
+        Ok(self.fleet.client.read(call).await?.routes)
+    }
+
+    pub async fn topics(&self, route: &str, topic: &str, window: Window) -> Result<Part<Topic>, Failure> {
+        let request = ListTopicsRequest {
+            route: route.to_owned(),
+            topic: topic.to_owned(),
+            skip: window.skip,
+            limit: window.limit,
+        };
+        let reply = self.fleet.client.read(async |mut admin| admin.list_topics(request.clone()).await).await?;
+        Ok(window.returned(reply.topics, reply.total))
+    }
+
+    /// The partitions that match the names in `filter`.
+    pub async fn partitions(
+        &self,
+        filter: ListAssignmentsRequest,
+        window: Window,
+    ) -> Result<Part<Assignment>, Failure> {
+        let request = ListAssignmentsRequest { skip: window.skip, limit: window.limit, ..filter };
+        let reply = self.fleet.client.read(async |mut admin| admin.list_assignments(request.clone()).await).await?;
+        Ok(window.returned(reply.assignments, reply.total))
+    }
+
+    /// The groups of a route, and why they are not known, if so.
+    pub async fn groups(&self, route: &str, window: Window) -> Result<(Part<Group>, Option<String>), Failure> {
+        let (skip, limit) = (window.skip, window.limit);
+        let request =
+            ListGroupsRequest { route: route.to_owned(), group: String::new(), skip, limit, without_offsets: true };
+        let mut reply = self.fleet.client.read(async |mut admin| admin.list_groups(request.clone()).await).await?;
+        Ok((window.returned(reply.groups, reply.total), reply.unread.remove(route)))
+    }
+
+    /// The events that `is_wanted`, the newest first. The leader keeps a limited number.
+    pub async fn events(&self, is_wanted: impl Fn(&Event) -> bool) -> Result<Vec<Event>, Failure> {
+        let call = async |mut admin: Admin| {
+            let (mut stream, mut events) =
+                (admin.list_events(ListEventsRequest::default()).await?.into_inner(), Vec::new());
+            while let Some(event) = stream.message().await? {
+                events.extend(Some(event).filter(&is_wanted));
+            }
+            events.reverse();
+            Ok(Response::new(events))
+        };
+        self.fleet.client.read(call).await
+    }
+}

@@ -1,0 +1,169 @@
+//! `replisome group …`: consumer groups whose offsets routes keep at their targets.
+
+use clap::Subcommand;
+use common::ids::RouteName;
+use proto::v1::{Group, GroupOffset, ListGroupsRequest};
+use serde::Serialize;
+
+use crate::client::{Fleet, FleetArgs};
+use crate::output;
+use crate::output::failure::Failure;
+use crate::output::print::{self, Row};
+use crate::output::units;
+
+/// Show consumer groups whose offsets are kept at the target of a route
+///
+/// `replisome route add --groups` and `route update --groups` select them.
+#[derive(clap::Args)]
+pub struct GroupCommand {
+    #[command(flatten)]
+    fleet: FleetArgs,
+    #[command(subcommand)]
+    verb: Verb,
+}
+
+#[derive(Subcommand)]
+enum Verb {
+    /// List groups
+    #[command(visible_alias = "ls")]
+    List {
+        /// Only this route
+        #[arg(long, short, value_name = "ROUTE")]
+        route: Option<RouteName>,
+    },
+    /// Show a group and its offsets on both sides
+    Describe {
+        /// The route
+        #[arg(long, short, value_name = "ROUTE")]
+        route: RouteName,
+        /// The group
+        group: String,
+    },
+}
+
+impl GroupCommand {
+    /// Runs the verb.
+    pub fn run(self) -> Result<(), Failure> {
+        match self.verb {
+            Verb::List { route } => self.fleet.run(async |fleet| list(fleet, route).await),
+            Verb::Describe { route, group } => self.fleet.run(async |fleet| describe(fleet, route, group).await),
+        }
+    }
+}
+
+/// A group in JSON output.
+#[derive(Serialize)]
+struct GroupRow {
+    route: String,
+    group: String,
+    state: String,
+    trouble: Option<String>,
+    /// Unread records that the target lacks and will not get.
+    missing_records: u64,
+    /// Topics in which it has offsets, and which the route does not copy.
+    left_out: Vec<String>,
+    offsets: Vec<OffsetRow>,
+}
+
+/// An offset of a group in JSON output.
+#[derive(Serialize)]
+struct OffsetRow {
+    topic: String,
+    partition: u32,
+    target_topic: String,
+    source_offset: i64,
+    target_offset: Option<i64>,
+    stored_offset: Option<i64>,
+    missing_records: u64,
+}
+
+impl From<Group> for GroupRow {
+    fn from(Group { route, name, state, trouble, offsets, left_out, .. }: Group) -> Self {
+        let missing_records = offsets.iter().map(|offset| offset.missing_records).sum();
+        let offsets = offsets.into_iter().map(OffsetRow::from).collect();
+        Self { route, group: name, state, trouble: units::given(trouble), missing_records, left_out, offsets }
+    }
+}
+
+impl From<GroupOffset> for OffsetRow {
+    fn from(offset: GroupOffset) -> Self {
+        let GroupOffset {
+            topic,
+            partition,
+            target_topic,
+            source_offset,
+            target_offset,
+            stored_offset,
+            missing_records,
+        } = offset;
+        Self { topic, partition, target_topic, source_offset, target_offset, stored_offset, missing_records }
+    }
+}
+
+impl Row for GroupRow {
+    const COLUMNS: &'static [&'static str] = &["ROUTE", "GROUP", "STATE", "PARTITIONS>", "TROUBLE~"];
+
+    fn cells(&self) -> Vec<String> {
+        vec![
+            self.route.clone(),
+            self.group.clone(),
+            self.state.clone(),
+            self.offsets.len().to_string(),
+            self.trouble.clone().unwrap_or_default(),
+        ]
+    }
+}
+
+impl Row for OffsetRow {
+    const COLUMNS: &'static [&'static str] =
+        &["TOPIC", "PARTITION>", "SOURCE OFFSET>", "TARGET OFFSET>", "STORED>?", "MISSING>", "TARGET TOPIC?"];
+
+    fn cells(&self) -> Vec<String> {
+        vec![
+            self.topic.clone(),
+            self.partition.to_string(),
+            self.source_offset.to_string(),
+            self.target_offset.map(|offset| offset.to_string()).unwrap_or_default(),
+            self.stored_offset.map(|offset| offset.to_string()).unwrap_or_default(),
+            self.missing_records.to_string(),
+            self.target_topic.clone(),
+        ]
+    }
+}
+
+/// The groups, and for each route why the list can lack some of its groups.
+async fn groups(fleet: &Fleet, route: String, group: String) -> Result<(Vec<GroupRow>, Vec<String>), Failure> {
+    let request = ListGroupsRequest { route, group, ..Default::default() };
+    let reply = fleet.client.read(async |mut admin| admin.list_groups(request.clone()).await).await?;
+    let unread = reply.unread.iter().map(|(route, why)| format!("the groups of route {route} are not known: {why}"));
+    Ok((reply.groups.into_iter().map(GroupRow::from).collect(), unread.collect()))
+}
+
+async fn list(fleet: Fleet, route: Option<RouteName>) -> Result<(), Failure> {
+    let (rows, unread) = groups(&fleet, route.map(String::from).unwrap_or_default(), String::new()).await?;
+    unread.iter().for_each(|text| output::note(format!("warning: {text}")));
+    let empty = match unread.is_empty() {
+        true => "no groups; select some with: `replisome route update ROUTE --groups REGEX`",
+        false => "no groups are known",
+    };
+    print::list(fleet.format, &rows, empty)
+}
+
+async fn describe(fleet: Fleet, route: RouteName, group: String) -> Result<(), Failure> {
+    let what = format!("group {group} on route {route}");
+    let (rows, mut unread) = groups(&fleet, route.to_string(), group).await?;
+    if let Some(why) = unread.pop().filter(|_| rows.is_empty()) {
+        return Err(Failure::failed(why));
+    }
+    let row = print::only(rows, &what)?;
+    print::object(fleet.format, &row, || {
+        let page = print::page(&[
+            ("Route", row.route.clone()),
+            ("Group", row.group.clone()),
+            ("State", row.state.clone()),
+            ("Trouble", row.trouble.clone().unwrap_or_default()),
+            ("Not copied", row.left_out.join(", ")),
+        ]);
+        print::page_above(page, &row.offsets)
+    })
+}

@@ -1,0 +1,256 @@
+//! `replisome import`: takes over what another tool copies. Each key of its file is taken over, named in a note, or refused.
+//!
+//! ```text
+//! mm2.properties ──> other_tools: clusters and routes ──> file for `replisome apply`
+//!                                                            │ take-over-group
+//! offsets of MirrorMaker 2 ──> positions ──> consumer group ─┘
+//! ```
+
+pub mod positions;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::path::{Path, PathBuf};
+
+use clap::Subcommand;
+use common::config::{ClientProperties, ClusterConfig, NameFilter};
+use common::ids::TopicName;
+use common::plural::{counted, counted_with};
+use controller::leader::topics::NameMatcher;
+
+use super::apply::{FleetFile, Properties, RouteFile, TopicFile};
+use crate::input::other_tools::{self, MirrorMaker2, PositionStore, Route, Setup};
+use crate::input::properties_file;
+use crate::output;
+use crate::output::failure::Failure;
+
+/// How many topics a note names.
+const NAMED_MAX: usize = 5;
+
+/// Take over what another tool copies
+#[derive(clap::Args)]
+pub struct ImportCommand {
+    #[command(subcommand)]
+    tool: Tool,
+}
+
+#[derive(Subcommand)]
+enum Tool {
+    /// Turn the configuration of MirrorMaker 2 into a file for `replisome apply`
+    ///
+    /// The routes of the file continue where MirrorMaker 2 has stopped. For this, its positions are stored as offsets of a
+    /// consumer group on each source cluster. Notes name the keys that are not taken over.
+    #[command(after_help = "\
+Example:\n  1. Stop MirrorMaker 2.\n  2. replisome import mm2 mm2.properties > fleet.toml\n  3. replisome apply -f fleet.toml")]
+    Mm2 {
+        /// The file that MirrorMaker 2 was started with
+        #[arg(value_name = "FILE")]
+        file: PathBuf,
+        /// Write only the file. Its routes do not continue at the positions of MirrorMaker 2
+        #[arg(long)]
+        no_offsets: bool,
+        /// Treat this key as absent, such as one that is refused because it names Java code. Repeatable
+        #[arg(long, value_name = "KEY")]
+        ignore: Vec<String>,
+    },
+}
+
+impl ImportCommand {
+    pub fn run(self) -> Result<(), Failure> {
+        let Tool::Mm2 { file, no_offsets, ignore } = self.tool;
+        let wrong =
+            |wrong: Vec<String>| Failure::all(wrong.into_iter().map(|text| format!("{}: {text}", file.display())));
+        let bytes = properties_file::read(&file).map_err(|why| wrong(vec![why]))?;
+        let path = file
+            .canonicalize()
+            .or_else(|_| std::path::absolute(&file))
+            .map_err(|error| wrong(vec![error.to_string()]))?;
+        let mut properties = other_tools::parse_properties(&bytes).map_err(wrong)?.properties.0;
+        let ignored: Vec<String> = ignore.into_iter().filter(|key| properties.remove(key).is_some()).collect();
+        let none = || vec!["is no configuration of MirrorMaker 2: it needs `clusters` and their addresses".to_owned()];
+        let MirrorMaker2 { setup, positions, mut notes } =
+            other_tools::mirror_maker_2::read(&properties).ok_or_else(|| wrong(none()))?;
+        let mut fleet = converted(&setup, &path).map_err(wrong)?;
+        if !ignored.is_empty() {
+            notes.insert(0, format!("not taken over: {}: because of --ignore", ignored.join(", ")));
+        }
+        notes.extend(notes_on(&fleet, &path));
+        notes.iter().for_each(|note| output::note(format!("note: {note}")));
+        for (flow, store) in setup.routes.iter().zip(&positions) {
+            let what = format!("{} to {}", flow.source, flow.target);
+            let route = fleet.routes.get_mut(&flow.name()).expect("each flow is a route");
+            if !no_offsets {
+                let taken = take_positions(route, &fleet.clusters, store, &what);
+                taken.map_err(|error| Failure::new(error.exit, format!("{what}: {error}")))?;
+            }
+            if flow.starts_at_end {
+                output::note(format!(
+                    "note: {what}: because of auto.offset.reset=latest, partitions without a position skip the records that they \
+                     have when the route is added; to copy them, remove start from the route"
+                ));
+            }
+        }
+        output::verbatim(fleet.to_text().trim_end())
+    }
+}
+
+/// Lets a route continue at the positions of MirrorMaker 2, and says what was found.
+fn take_positions(
+    route: &mut RouteFile,
+    clusters: &BTreeMap<String, Properties>,
+    store: &PositionStore,
+    what: &str,
+) -> Result<(), Failure> {
+    let cluster = |name: &str| {
+        let properties = ClientProperties(clusters[name].0.clone());
+        let name = name.parse().map_err(|error| Failure::usage(format!("clusters: {error}")))?;
+        Ok::<_, Failure>(ClusterConfig { name, properties })
+    };
+    let group = format!("mm2.{}-{}", route.source, route.target);
+    let found = positions::take(&cluster(&route.source)?, &cluster(&route.target)?, store, &group)?;
+    if let Some(example) = found.not_at_source.first() {
+        output::note(format!(
+            "note: {what}: left out: the positions of {}, such as {example}, that the source does not have or does not show to this \
+             user",
+            counted(found.not_at_source.len(), "partition")
+        ));
+    }
+    if !found.next.is_empty() {
+        let partitions = counted_with(found.next.len(), "partition", ["continues", "continue"]);
+        output::note(format!("{what}: {partitions} where MirrorMaker 2 has stopped"));
+        route.take_over_group = group;
+    } else if found.not_at_source.is_empty() {
+        let others = found.other_aliases.iter().map(|alias| format!(" (but for the alias {alias:?})"));
+        output::note(format!(
+            "note: {what}: MirrorMaker 2 has stored no positions for the alias {:?} in topic {}{}: {}",
+            store.policy.source_alias,
+            store.topics.join(" or "),
+            others.collect::<String>(),
+            if route.start.is_none() { "everything is copied again" } else { "the route starts at the end" }
+        ));
+    }
+    let filter = NameFilter { include: route.include.clone(), exclude: route.exclude.clone() };
+    let selected = NameMatcher::new(&filter).map_err(Failure::usage)?;
+    let selected = |topic: &&TopicName| selected.matches(topic);
+    let new: Vec<&TopicName> = found.topics_without.iter().filter(selected).collect();
+    if !new.is_empty() && !found.next.is_empty() {
+        let names: Vec<&str> = new.iter().take(NAMED_MAX).map(|topic| topic.as_str()).collect();
+        output::note(format!(
+            "note: {what}: the route also copies {} without a position, such as {}; exclude those that MirrorMaker 2 left out",
+            counted(new.len(), "topic"),
+            names.join(", ")
+        ));
+    }
+    let all: BTreeSet<&TopicName> = found.next.keys().map(|place| &place.topic).filter(selected).chain(new).collect();
+    for (topic, target) in all.into_iter().filter_map(|topic| Some((topic, store.policy.exception(topic.as_str())?))) {
+        output::note(format!("note: {what}: topic {topic} is copied to {target}, as the identity policy names it"));
+        route.exclude.push(regex::escape(topic.as_str()));
+        route.topics.insert(topic.to_string(), TopicFile { target: Some(target), start: None });
+    }
+    Ok(())
+}
+
+/// The file for `replisome apply`. Secrets remain in the file at `path`.
+///
+/// # Errors
+/// Why the routes would not copy what the tool copies.
+pub fn converted(setup: &Setup, path: &Path) -> Result<FleetFile, Vec<String>> {
+    let (mut fleet, mut wrong) = (FleetFile::default(), setup.refusals.clone());
+    for (name, connection) in &setup.clusters {
+        let properties = other_tools::without_secrets(connection, |entry| {
+            if entry.value.contains("${") {
+                wrong.push(format!(
+                    "{}: it has a secret beside a reference: give the secret as a reference, too",
+                    entry.key
+                ));
+            }
+            format!("${{file:{}:{}}}", path.display(), entry.key)
+        });
+        fleet.clusters.insert(name.clone(), Properties(properties));
+    }
+    for flow in &setup.routes {
+        let Route { source, target, include, exclude, groups, exclude_groups, rename, starts_at_end } = flow;
+        // The groups with the positions. At the target, a copy would be taken for those of another flow.
+        let own_groups = (!groups.is_empty()).then(|| format!(r"mm2\.{}-.*", regex::escape(source)));
+        let route = RouteFile {
+            include: include.clone(),
+            exclude: exclude.clone(),
+            groups: groups.clone(),
+            exclude_groups: exclude_groups.iter().cloned().chain(own_groups).collect(),
+            rename: rename.clone().unwrap_or_default(),
+            start: starts_at_end.then(|| "latest".to_owned()),
+            ..RouteFile::between(source.clone(), target.clone())
+        };
+        if fleet.routes.insert(flow.name(), route).is_some() {
+            wrong.push(format!("two flows would become route {}: import one at a time, with --ignore", flow.name()));
+        }
+    }
+    if wrong.is_empty() { Ok(fleet) } else { Err(wrong) }
+}
+
+/// What the user must know or do before the file is applied.
+fn notes_on(fleet: &FleetFile, path: &Path) -> Vec<String> {
+    let text = fleet.to_text();
+    let mistakes = FleetFile::parse(&text, &BTreeSet::new()).err().into_iter().flatten();
+    let mut notes: Vec<String> =
+        mistakes.map(|mistake| format!("correct this before you apply the file: {mistake}")).collect();
+    if fleet.routes.is_empty() {
+        notes.push("MirrorMaker 2 copies nothing with this file: no SOURCE->TARGET.enabled is true".to_owned());
+    }
+    if text.contains(&format!("${{file:{}:", path.display())) {
+        notes.push(format!(
+            "secrets stay in {}: each controller and worker needs this file, or other references",
+            path.display()
+        ));
+    }
+    notes
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn imported(more: &str) -> Result<FleetFile, Vec<String>> {
+        let given = format!(
+            "clusters = west, east\nwest.bootstrap.servers = w:1\neast.bootstrap.servers = e:1\nwest->east.enabled = true\n{more}"
+        );
+        let properties = other_tools::parse_properties(given.as_bytes()).expect("a file").properties.0;
+        let setup = other_tools::mirror_maker_2::read(&properties).expect("of MirrorMaker 2").setup;
+        let text = converted(&setup, Path::new("/etc/mm2.properties"))?.to_text();
+        assert!(!text.contains("c4nary"), "{text}");
+        FleetFile::parse(&text, &BTreeSet::new())
+    }
+
+    #[test]
+    fn a_configuration_becomes_a_file_that_can_be_applied_without_secrets() {
+        let more = "east.sasl.jaas.config = c4nary\nssl.truststore.password = c4nary\nwest->east.topics = orders.*\n\
+                    sync.group.offsets.enabled = true\ngroups.exclude = test\nwest.consumer.auto.offset.reset = latest";
+        let fleet = imported(more).unwrap();
+        let east = &fleet.clusters["east"].0;
+        assert_eq!(east["sasl.jaas.config"], "${file:/etc/mm2.properties:east.sasl.jaas.config}");
+        assert_eq!(east["ssl.truststore.password"], "${file:/etc/mm2.properties:ssl.truststore.password}");
+        let route = &fleet.routes["west-east"];
+        assert_eq!((route.rename.as_str(), route.start.as_deref()), ("west.{topic}", Some("latest")));
+        assert!(route.include == ["orders.*"] && route.groups == [".*"], "{route:?}");
+        assert_eq!(route.exclude_groups, ["test", r"mm2\.west-.*"]);
+    }
+
+    #[test]
+    fn references_in_a_login_stay_where_they_are_followed() {
+        let login = |password| {
+            format!(
+                r#"org.apache.kafka.common.security.plain.PlainLoginModule required username="${{os:U}}" password="{password}";"#
+            )
+        };
+        let class = "org.apache.kafka.common.config.provider.EnvVarConfigProvider";
+        let file = |password| {
+            format!(
+                "config.providers = os\nconfig.providers.os.class = {class}\neast.sasl.jaas.config = {}",
+                login(password)
+            )
+        };
+        let east = imported(&file("${os:P}")).unwrap().clusters.remove("east").unwrap().0;
+        assert!(east["sasl.jaas.config"] == login("${os:P}") && east["config.providers.os.class"] == class, "{east:?}");
+        let refused = imported(&file("c4nary")).unwrap_err().concat();
+        assert!(refused.contains("a secret beside a reference") && !refused.contains("c4nary"), "{refused}");
+    }
+}

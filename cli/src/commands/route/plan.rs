@@ -1,0 +1,33 @@
+//! `replisome route plan`: what a new or changed route would do at its target.
+
+use proto::v1::{PlanRouteRequest, TopicChange, UpdateRouteRequest};
+use serde::Serialize;
+
+use crate::client::Fleet;
+use crate::output::failure::Failure;
+use crate::output::print::{self, Row};
+
+/// A change in JSON output.
+#[derive(Serialize)]
+struct ChangeRow {
+    topic: String,
+    target_topic: String,
+    action: String,
+    detail: String,
+}
+
+impl Row for ChangeRow {
+    const COLUMNS: &'static [&'static str] = &["TOPIC", "TARGET TOPIC", "ACTION", "DETAIL~"];
+
+    fn cells(&self) -> Vec<String> {
+        vec![self.topic.clone(), self.target_topic.clone(), self.action.clone(), self.detail.clone()]
+    }
+}
+
+pub async fn plan(fleet: Fleet, route: UpdateRouteRequest) -> Result<(), Failure> {
+    let request = PlanRouteRequest { route: Some(route) };
+    let reply = fleet.client.read(async |mut admin| admin.plan_route(request.clone()).await).await?;
+    let row = |TopicChange { topic, target_topic, action, detail }| ChangeRow { topic, target_topic, action, detail };
+    let rows: Vec<ChangeRow> = reply.changes.into_iter().map(row).collect();
+    print::list(fleet.format, &rows, "no topic would change: the patterns match no further topic, and nothing differs")
+}

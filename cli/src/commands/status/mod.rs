@@ -1,0 +1,172 @@
+//! `replisome status`: one page about the whole fleet. Without a leader, the page says so and shows the controllers.
+
+mod watch;
+
+use std::collections::BTreeMap;
+
+use proto::v1::{GetStatusReply, GetStatusRequest, RebalanceState};
+use serde::Serialize;
+
+use super::controller::{ControllerRow, leader};
+use super::route::RouteRow;
+use super::worker::WorkerRow;
+use crate::client::{Admin, Fleet, FleetArgs};
+use crate::output::failure::Failure;
+use crate::output::print::{self, Row};
+use crate::output::{prose, units};
+
+/// Show the fleet on one page: controllers, workers, routes, lag, and problems with their fixes
+#[derive(clap::Args)]
+#[command(
+    after_help = "The exit code is 0 if a controller answered, even if there are problems. Scripts read `problems` in \
+        the JSON."
+)]
+pub struct StatusCommand {
+    /// Continue until Ctrl-C: redraw the page on a terminal, otherwise print it after each change; with -o json, one object per line
+    #[arg(long, short)]
+    watch: bool,
+    #[command(flatten)]
+    fleet: FleetArgs,
+}
+
+impl StatusCommand {
+    /// Runs the command.
+    pub fn run(self) -> Result<(), Failure> {
+        if self.watch { self.fleet.run(watch::watch) } else { self.fleet.run(status) }
+    }
+}
+
+/// The status in JSON output.
+#[derive(Serialize)]
+struct Status {
+    fleet: Option<String>,
+    led: bool,
+    revision: u64,
+    controller_epoch: u64,
+    controllers: Vec<ControllerRow>,
+    workers: Vec<WorkerRow>,
+    routes: Vec<RouteRow>,
+    partitions: BTreeMap<String, u32>,
+    rebalance: Option<Rebalance>,
+    problems: Vec<Problem>,
+}
+
+/// The state of the rebalance.
+#[derive(Serialize)]
+struct Rebalance {
+    state: String,
+    since: Option<u64>,
+    moves: u32,
+    moves_max: Option<u32>,
+}
+
+#[derive(Serialize)]
+struct Problem {
+    what: String,
+    remedy: String,
+}
+
+impl From<GetStatusReply> for Status {
+    fn from(reply: GetStatusReply) -> Self {
+        let problem = |problem: proto::v1::Problem| Problem { what: problem.what, remedy: problem.remedy };
+        Self {
+            fleet: units::given(reply.fleet),
+            led: reply.led,
+            revision: reply.revision,
+            controller_epoch: reply.controller_epoch,
+            controllers: reply.controllers.into_iter().map(ControllerRow::from).collect(),
+            workers: reply.workers.into_iter().map(WorkerRow::from).collect(),
+            routes: reply.routes.into_iter().map(RouteRow::from).collect(),
+            partitions: reply.partitions.into_iter().collect(),
+            rebalance: reply.rebalance.map(Rebalance::from),
+            problems: reply.problems.into_iter().map(problem).collect(),
+        }
+    }
+}
+
+impl From<RebalanceState> for Rebalance {
+    fn from(RebalanceState { state, since, moves, moves_max }: RebalanceState) -> Self {
+        Self { state, since: Some(since).filter(|since| *since > 0), moves, moves_max }
+    }
+}
+
+impl Rebalance {
+    /// The state for the page. Empty while no rebalance runs and moves are not frozen.
+    fn text(&self) -> String {
+        let Self { state, since, moves, moves_max } = self;
+        let since = since.map(|since| format!(" since revision {since}")).unwrap_or_default();
+        match state.as_str() {
+            "idle" => String::new(),
+            "running" => {
+                let most = moves_max.map(|max| format!(" of {max}")).unwrap_or_default();
+                format!("running{since}, moves so far: {moves}{most}")
+            }
+            state => format!("{state}{since}"),
+        }
+    }
+}
+
+async fn status(fleet: Fleet) -> Result<(), Failure> {
+    let status = Status::from(ask(&fleet).await?);
+    print::object(fleet.format, &status, || status.page(String::new()))
+}
+
+/// The answer of the leader, or else that of the controller with the newest table.
+pub async fn ask(fleet: &Fleet) -> Result<GetStatusReply, Failure> {
+    let call = async |mut admin: Admin| admin.get_status(GetStatusRequest {}).await;
+    fleet.client.survey(call, |reply| reply.led, |reply| reply.revision, |reply| leader(&reply.controllers)).await
+}
+
+impl Status {
+    /// The page. It shows the time unless that is empty.
+    fn page(&self, time: String) -> String {
+        let known = |text: &Option<String>| units::text(text.as_deref().unwrap_or_default());
+        let mut page = if self.led {
+            let partitions: Vec<_> = self
+                .partitions
+                .iter()
+                .filter(|(_, count)| **count > 0)
+                .map(|(state, count)| format!("{count} {state}"))
+                .collect();
+            print::page(&[
+                ("Time", time),
+                ("Fleet", known(&self.fleet)),
+                ("Revision", self.revision.to_string()),
+                ("Partitions", if partitions.is_empty() { "none".to_owned() } else { partitions.join(", ") }),
+                ("Rebalance", self.rebalance.as_ref().map(Rebalance::text).unwrap_or_default()),
+            ])
+        } else {
+            print::page(&[
+                ("Time", time),
+                ("Fleet", known(&self.fleet)),
+                ("Leader", "none: the table can't be read".to_owned()),
+            ])
+        };
+        section(&mut page, "Controllers", &self.controllers, "none known");
+        if self.led {
+            section(&mut page, "Workers", &self.workers, "none");
+            section(&mut page, "Routes", &self.routes, "none");
+        }
+        page.push_str("\nProblems\n");
+        if self.problems.is_empty() {
+            page.push_str("  none\n");
+        }
+        let width = prose::terminal_width();
+        for (index, Problem { what, remedy }) in self.problems.iter().enumerate() {
+            let (what, remedy) = (prose::wrap(what, "     ", width), prose::wrap(remedy, "     ", width));
+            page.push_str(&format!("{:>3}. {}\n{remedy}\n", index + 1, what.trim_start()));
+        }
+        page
+    }
+}
+
+/// The left margin of the tables.
+const INDENT: u16 = 2;
+
+fn section<R: Row>(page: &mut String, title: &str, rows: &[R], none: &str) {
+    page.push_str(&format!("\n{title}\n"));
+    let text = if rows.is_empty() { none.to_owned() } else { print::table(rows, INDENT) };
+    for line in text.lines() {
+        page.push_str(&format!("  {line}\n"));
+    }
+}

@@ -1,0 +1,136 @@
+//! `replisome status --watch`: redraws the page on a terminal, and prints each change elsewhere. Once a controller has answered, it
+//! continues through elections and outages until a signal arrives.
+
+use std::pin::pin;
+use std::time::Duration;
+
+use common::printable;
+use jiff::Timestamp;
+use proto::v1::{GetStatusReply, Problem};
+use serde::Serialize;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::time::sleep;
+
+use super::{Status, ask};
+use crate::client::Fleet;
+use crate::daemon::signals::{Signals, unless_signal};
+use crate::output;
+use crate::output::failure::{Exit, Failure};
+use crate::output::live::FullScreen;
+use crate::output::print::Format;
+
+/// The pause between two requests.
+const INTERVAL: Duration = Duration::from_secs(1);
+
+pub async fn watch(fleet: Fleet) -> Result<(), Failure> {
+    let mut signals = Signals::listen()?;
+    let watching = async {
+        // A wrong address fails at once, as it does without --watch.
+        let first = Sample::now(ask(&fleet).await?);
+        match fleet.format {
+            Format::Table if output::stdout_is_terminal() => redraw(fleet, first).await,
+            _ => print_changes(fleet, first).await,
+        }
+    };
+    unless_signal(watching, &mut signals).await.unwrap_or(Ok(()))
+}
+
+async fn redraw(mut fleet: Fleet, mut seen: Sample) -> Result<(), Failure> {
+    let resized = signal(SignalKind::window_change());
+    let mut resized = resized.map_err(|error| Failure::failed(format!("cannot listen for signals: {error}")))?;
+    let screen = FullScreen::enter()?;
+    loop {
+        let next = {
+            let mut next = pin!(seen.next(&mut fleet));
+            loop {
+                screen.show(&seen.page())?;
+                tokio::select! {
+                    next = &mut next => break next?,
+                    _ = resized.recv() => {}
+                }
+            }
+        };
+        seen = next;
+    }
+}
+
+async fn print_changes(mut fleet: Fleet, mut seen: Sample) -> Result<(), Failure> {
+    loop {
+        let text = if fleet.format == Format::Json { seen.json() } else { seen.page() };
+        if !output::streamed(text)? {
+            return Ok(());
+        }
+        let printed = essence(&seen.reply);
+        while essence(&seen.reply) == printed {
+            seen = seen.next(&mut fleet).await?;
+        }
+    }
+}
+
+/// The status at one time.
+struct Sample {
+    time: Timestamp,
+    reply: GetStatusReply,
+}
+
+/// A line of JSON output.
+#[derive(Serialize)]
+struct StatusRow {
+    time: String,
+    #[serde(flatten)]
+    status: Status,
+}
+
+impl Sample {
+    fn now(reply: GetStatusReply) -> Self {
+        Self { time: Timestamp::now(), reply }
+    }
+
+    /// Waits, and asks again.
+    async fn next(&self, fleet: &mut Fleet) -> Result<Self, Failure> {
+        fleet.client.learn(&self.reply.controllers);
+        sleep(INTERVAL).await;
+        match ask(fleet).await {
+            Err(failure) if failure.exit == Exit::NoController => Ok(Self::now(unanswered(&self.reply, &failure))),
+            answer => answer.map(Self::now),
+        }
+    }
+
+    fn page(&self) -> String {
+        Status::from(self.reply.clone()).page(format!("{:.0}", self.time))
+    }
+
+    fn json(&self) -> String {
+        let line = StatusRow { time: format!("{:.3}", self.time), status: self.reply.clone().into() };
+        printable::json(&serde_json::to_string(&line).expect("rows are plain data"))
+    }
+}
+
+/// The status while no controller answers. The failure is its only problem, and the last line of the failure is the remedy.
+fn unanswered(last: &GetStatusReply, failure: &Failure) -> GetStatusReply {
+    let mut lines = failure.text.lines().map(str::trim);
+    let (what, remedy) = (lines.next().unwrap_or_default(), lines.next_back().unwrap_or_default().to_owned());
+    let what = format!("{what} {}", lines.collect::<Vec<_>>().join("; "));
+    GetStatusReply {
+        fleet: last.fleet.clone(),
+        revision: last.revision,
+        controller_epoch: last.controller_epoch,
+        problems: vec![Problem { what, remedy }],
+        ..GetStatusReply::default()
+    }
+}
+
+/// A status without the figures that also vary while nothing happens.
+fn essence(reply: &GetStatusReply) -> GetStatusReply {
+    let mut reply = reply.clone();
+    for controller in &mut reply.controllers {
+        controller.applied = 0;
+    }
+    for worker in &mut reply.workers {
+        (worker.rss_bytes, worker.bytes_per_second) = (0, None);
+    }
+    for route in &mut reply.routes {
+        (route.bytes_per_second, route.records_per_second, route.lag_seconds) = (None, None, None);
+    }
+    reply
+}

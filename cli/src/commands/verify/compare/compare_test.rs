@@ -1,0 +1,143 @@
+use kafka::batch::{Builder, Codec, RawRecord};
+
+use super::*;
+
+const ALL: Bounds =
+    Bounds { copied_until: i64::MAX, starts: (0, 0), may_lack: MayLack { source: false, target: false } };
+
+/// Batches of both sides.
+#[derive(Default)]
+struct Logs {
+    source: VecDeque<Batch>,
+    target: VecDeque<Batch>,
+    has_gap: bool,
+}
+
+impl Feed for Logs {
+    fn next(&mut self, side: Side) -> Result<Option<Batch>, Error> {
+        Ok(if side == Side::Source { self.source.pop_front() } else { self.target.pop_front() })
+    }
+
+    fn take_gap(&mut self) -> bool {
+        std::mem::take(&mut self.has_gap)
+    }
+}
+
+/// Batches of `size` records with these numbers as values.
+fn log(first_offset: i64, size: usize, numbers: impl IntoIterator<Item = u32>) -> VecDeque<Batch> {
+    let numbers: Vec<u32> = numbers.into_iter().collect();
+    let mut offset = first_offset;
+    let batch = |numbers: &[u32]| {
+        let mut builder = Builder::new(Codec::None);
+        for number in numbers {
+            let [a, b, c, d] = number.to_be_bytes();
+            builder.push(&RawRecord { offset: 0, timestamp_ms: i64::from(*number), body: &[1, 8, a, b, c, d, 0] });
+        }
+        let batch = builder.finish(offset, 0).expect("there is no codec");
+        offset += numbers.len() as i64;
+        batch
+    };
+    numbers.chunks(size).map(batch).collect()
+}
+
+fn differences(source: VecDeque<Batch>, target: VecDeque<Batch>, terms: Bounds) -> (u64, Vec<Difference>) {
+    let compared = compare(&mut Logs { source, target, has_gap: false }, terms).expect("no damage");
+    assert!(!compared.is_cut);
+    (compared.equal, compared.differences)
+}
+
+fn difference(kind: Kind, source: impl Into<Option<i64>>, target: impl Into<Option<i64>>, records: u64) -> Difference {
+    Difference { kind, source_offset: source.into(), target_offset: target.into(), records }
+}
+
+#[test]
+fn equal_records_have_no_differences_however_they_are_batched() {
+    for size in [10, 7] {
+        assert_eq!(differences(log(0, 10, 0..1_000), log(50, size, 0..1_000), ALL), (1_000, vec![]));
+    }
+}
+
+#[test]
+fn each_kind_of_difference_is_found_at_its_offsets() {
+    for size in [10, 7] {
+        let mut copy: Vec<u32> = (0..10_000).collect();
+        copy[9_000] = 77_777;
+        copy.swap(7_000, 7_001);
+        copy.insert(5_001, 4_000);
+        copy.insert(3_000, 88_888);
+        copy.drain(1_000..1_003);
+        let (equal, found) = differences(log(0, 10, 0..10_000), log(0, size, copy), ALL);
+        assert_eq!(equal, 10_000 - 3 - 2 - 1, "{found:?}");
+        let expected = [
+            difference(Kind::Missing, 1_000, None, 3),
+            difference(Kind::Extra, None, 2_997, 1),
+            difference(Kind::Duplicate, None, 4_999, 1),
+            difference(Kind::Moved, 7_000, 7_000, 1),
+            difference(Kind::Changed, 9_000, 8_999, 1),
+        ];
+        assert_eq!(found.len(), expected.len(), "{found:?}");
+        for (found, expected) in found.iter().zip(expected) {
+            // Of two swapped records, either one has moved.
+            if expected.kind != Kind::Moved {
+                assert_eq!(*found, expected);
+            }
+            assert_eq!(found.kind, expected.kind);
+        }
+    }
+}
+
+#[test]
+fn a_long_block_that_arrived_twice_is_one_difference() {
+    let copy = (0..6_000).chain(1_000..8_000);
+    let (equal, found) = differences(log(0, 100, 0..8_000), log(0, 100, copy), ALL);
+    assert_eq!((equal, found), (8_000, vec![difference(Kind::Duplicate, None, 6_000, 5_000)]));
+}
+
+#[test]
+fn records_that_are_not_copied_yet_are_no_difference() {
+    let terms = Bounds { copied_until: 50, ..ALL };
+    assert_eq!(differences(log(0, 10, 0..5_000), log(0, 10, 0..60), terms), (60, vec![]));
+    let (_, found) = differences(log(0, 10, 0..5_000), log(0, 10, 0..40), terms);
+    assert_eq!(found, [difference(Kind::Missing, 40, None, 10)]);
+    let (_, found) = differences(log(0, 10, 0..5_000), log(0, 10, (0..40).chain(41..60)), terms);
+    assert_eq!(found, [difference(Kind::Missing, 40, None, 1)]);
+}
+
+#[test]
+fn records_that_one_side_has_removed_are_no_difference() {
+    let terms = Bounds { may_lack: MayLack { source: true, target: true }, ..ALL };
+    for (here, there) in [(300, 0), (0, 300)] {
+        assert_eq!(differences(log(9, 10, here..1_000), log(9, 10, there..1_000), terms), (700, vec![]));
+    }
+    let (_, found) = differences(log(0, 10, 300..1_000), log(0, 10, (0..500).chain(501..1_000)), terms);
+    assert_eq!(found, [difference(Kind::Missing, 200, None, 1)]);
+}
+
+#[test]
+fn records_that_the_source_has_removed_excuse_nothing_that_the_target_lacks() {
+    let terms = Bounds { may_lack: MayLack { source: true, target: false }, ..ALL };
+    assert_eq!(differences(log(300, 10, 300..1_000), log(0, 10, 0..1_000), terms), (700, vec![]));
+    let within_batch = Bounds { starts: (305, 0), ..terms };
+    assert_eq!(differences(log(300, 10, 300..1_000), log(0, 10, 305..1_000), within_batch), (695, vec![]));
+    for (there, missing) in [(500..1_000, 200), (0..0, 700)] {
+        let (_, found) = differences(log(300, 10, 300..1_000), log(0, 10, there), terms);
+        assert_eq!(found, [difference(Kind::Missing, 300, None, missing)]);
+    }
+}
+
+#[test]
+fn each_record_of_the_source_is_counted_once() {
+    let terms = Bounds { copied_until: 500, may_lack: MayLack { source: false, target: true }, ..ALL };
+    let mut logs = Logs { source: log(0, 10, 0..1_000), target: log(0, 10, 100..700), has_gap: false };
+    let compared = compare(&mut logs, terms).expect("no damage");
+    assert_eq!((compared.skipped, compared.equal, compared.uncopied_from), (100, 600, Some(700)));
+}
+
+#[test]
+fn sides_with_nothing_in_common_end_the_comparison() {
+    let mut logs =
+        Logs { source: log(0, 1_000, 0..1_100_000), target: log(0, 1_000, 2_000_000..3_100_000), has_gap: false };
+    let compared = compare(&mut logs, ALL).expect("no damage");
+    assert_eq!(compared.differences, [difference(Kind::Unrelated, 0, 0, 0)]);
+    assert!(compared.is_cut);
+}

@@ -1,0 +1,404 @@
+//! Compares the records of a partition with those of its copy. Pure: batches in, differences out.
+//!
+//! ```text
+//! both at the start of a batch ── same bytes ──> next batch
+//!        │ otherwise
+//!        v
+//! record by record ── equal ──> next record
+//!        │ otherwise
+//!        v
+//! read ahead until both sides continue alike; describe what is in between
+//! ```
+
+mod past;
+
+use std::collections::{HashMap, HashSet, VecDeque};
+
+use common::reason::Side;
+use kafka::batch::{Batch, Damaged, HEADER_BYTES};
+use kafka::error::{Error, ErrorKind};
+use serde::Serialize;
+use similar::{Algorithm, DiffOp};
+
+use past::Past;
+
+/// How many differences are described for each partition.
+pub const DIFFERENCES_MAX: usize = 1_000;
+/// How far to read ahead after a difference, in records: first, and at most.
+const AHEAD: usize = 1 << 10;
+const AHEAD_MAX: usize = 1 << 20;
+/// How many equal records in a row show that both sides continue alike.
+const ALIKE: usize = 4;
+
+/// Reads both sides.
+pub trait Feed {
+    /// The next batch that consumers see. `None` at the end.
+    fn next(&mut self, side: Side) -> Result<Option<Batch>, Error>;
+
+    /// Whether records were removed before they could be read, since the last call.
+    fn take_gap(&mut self) -> bool;
+}
+
+/// A record, as far as it is compared.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+struct Item {
+    offset: i64,
+    /// A hash of key, value and headers.
+    body: u64,
+    /// `None` if the broker has set it.
+    time: Option<i64>,
+}
+
+impl Item {
+    fn matches(&self, other: &Self) -> bool {
+        self.body == other.body && (self.time.is_none() || other.time.is_none() || self.time == other.time)
+    }
+}
+
+/// What is wrong with records.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
+#[serde(rename_all = "kebab-case")]
+pub enum Kind {
+    /// Only at the source.
+    Missing,
+    /// Only at the target.
+    Extra,
+    /// More often at the target than at the source.
+    Duplicate,
+    /// Different key, value, headers or timestamp.
+    Changed,
+    /// At another place among the other records.
+    Moved,
+    /// Nothing is alike from these offsets on.
+    Unrelated,
+}
+
+/// Successive records that differ in the same way.
+#[derive(Clone, PartialEq, Eq, Debug, Serialize)]
+pub struct Difference {
+    pub kind: Kind,
+    pub source_offset: Option<i64>,
+    pub target_offset: Option<i64>,
+    pub records: u64,
+}
+
+/// The result for a partition.
+#[derive(Default, Debug)]
+pub struct Compared {
+    /// How many records are equal.
+    pub equal: u64,
+    pub differences: Vec<Difference>,
+    /// Whether the comparison stopped early because there are too many differences.
+    pub is_cut: bool,
+    /// How many records of the source were left out, because the target may lack them.
+    pub skipped: u64,
+    /// The first source offset that is not copied yet, if there is one.
+    pub uncopied_from: Option<i64>,
+}
+
+/// What is known about a partition.
+#[derive(Clone, Copy, Debug)]
+pub struct Bounds {
+    /// Records of the source from this offset on may not be copied yet.
+    pub copied_until: i64,
+    /// The first offsets to compare at the source and at the target. A batch can begin with deleted records.
+    pub starts: (i64, i64),
+    pub may_lack: MayLack,
+}
+
+/// Whether a side may lack the first records of the other one.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct MayLack {
+    pub source: bool,
+    pub target: bool,
+}
+
+/// Compares a partition.
+pub fn compare(feed: &mut impl Feed, terms: Bounds) -> Result<Compared, Error> {
+    let (source, target, past, compared) = Default::default();
+    let mut comparer = Comparer {
+        feed,
+        source,
+        target,
+        past,
+        compared,
+        copied_until: terms.copied_until,
+        starts: terms.starts,
+        may_lack: terms.may_lack,
+    };
+    while comparer.step()? {}
+    Ok(comparer.compared)
+}
+
+/// Records that are read but not compared yet.
+#[derive(Default)]
+struct Queue {
+    items: VecDeque<Item>,
+    has_ended: bool,
+}
+
+struct Comparer<'a, F> {
+    feed: &'a mut F,
+    source: Queue,
+    target: Queue,
+    past: Past,
+    compared: Compared,
+    copied_until: i64,
+    starts: (i64, i64),
+    /// Applies to the next difference.
+    may_lack: MayLack,
+}
+
+impl<F: Feed> Comparer<'_, F> {
+    /// Compares the next records. Returns whether there are more.
+    fn step(&mut self) -> Result<bool, Error> {
+        if self.source.items.is_empty() && self.target.items.is_empty() && self.step_by_batch()? {
+            return Ok(true);
+        }
+        self.read_ahead(1)?;
+        match (self.source.items.front(), self.target.items.front()) {
+            (None, None) => Ok(false),
+            (Some(here), None) if here.offset >= self.copied_until => {
+                self.compared.uncopied_from = Some(here.offset);
+                Ok(false)
+            }
+            (Some(here), Some(there)) if here.matches(there) => {
+                self.past.push(*there);
+                self.source.items.pop_front();
+                self.target.items.pop_front();
+                self.compared.equal += 1;
+                self.may_lack = MayLack::default();
+                Ok(true)
+            }
+            _ => self.differ(),
+        }
+    }
+
+    /// Compares whole batches. Returns whether they are the same.
+    fn step_by_batch(&mut self) -> Result<bool, Error> {
+        let batches = (self.take(Side::Source)?, self.take(Side::Target)?);
+        // Checksums need no check here: two sides are not damaged in the same way.
+        if let (Some(here), Some(there)) = &batches
+            && here.header.base_offset >= self.starts.0
+            && there.header.base_offset >= self.starts.1
+            && are_same(here, there)
+        {
+            self.compared.equal += here.header.records.unsigned_abs() as u64;
+            self.may_lack = MayLack::default();
+            self.past.push_batch(there.clone());
+            return Ok(true);
+        }
+        self.queue(Side::Source, batches.0)?;
+        self.queue(Side::Target, batches.1)?;
+        Ok(false)
+    }
+
+    fn queue(&mut self, side: Side, batch: Option<Batch>) -> Result<(), Error> {
+        let (queue, start) = match side {
+            Side::Source => (&mut self.source, self.starts.0),
+            Side::Target => (&mut self.target, self.starts.1),
+        };
+        if let Some(batch) = batch {
+            queue.items.extend(items(&batch)?.into_iter().filter(|item| item.offset >= start));
+        }
+        Ok(())
+    }
+
+    fn take(&mut self, side: Side) -> Result<Option<Batch>, Error> {
+        let queue = if side == Side::Source { &mut self.source } else { &mut self.target };
+        if queue.has_ended {
+            return Ok(None);
+        }
+        let batch = self.feed.next(side)?;
+        queue.has_ended = batch.is_none();
+        if self.feed.take_gap() {
+            self.may_lack = MayLack { source: true, target: true };
+        }
+        Ok(batch)
+    }
+
+    /// Reads until there are `count` records of each side, if there are so many.
+    fn read_ahead(&mut self, count: usize) -> Result<(), Error> {
+        for side in [Side::Source, Side::Target] {
+            loop {
+                let queue = if side == Side::Source { &self.source } else { &self.target };
+                if queue.items.len() >= count || queue.has_ended {
+                    break;
+                }
+                let batch = self.take(side)?;
+                self.queue(side, batch)?;
+            }
+        }
+        Ok(())
+    }
+
+    /// Describes a difference, and continues after it. Returns whether that is possible.
+    fn differ(&mut self) -> Result<bool, Error> {
+        let mut ahead = AHEAD;
+        let (here, there) = loop {
+            self.read_ahead(ahead)?;
+            let (source, target) = (&self.source, &self.target);
+            if let Some(places) = continuation(&source.items, &target.items) {
+                break places;
+            }
+            let copied = source.items.partition_point(|item| item.offset < self.copied_until);
+            if target.has_ended && (source.has_ended || copied < source.items.len()) {
+                break (copied, target.items.len());
+            }
+            if ahead >= AHEAD_MAX {
+                let offset = |queue: &Queue| queue.items.front().map(|item| item.offset);
+                let (source_offset, target_offset) = (offset(source), offset(target));
+                let records = 0;
+                let kind = Kind::Unrelated;
+                self.compared.differences.push(Difference { kind, source_offset, target_offset, records });
+                self.compared.is_cut = true;
+                return Ok(false);
+            }
+            ahead *= 4;
+        };
+        let mut here: Vec<Item> = self.source.items.drain(..here).collect();
+        let mut there: Vec<Item> = self.target.items.drain(..there).collect();
+        let may_lack = std::mem::take(&mut self.may_lack);
+        if may_lack.target {
+            self.compared.skipped += std::mem::take(&mut here).len() as u64;
+        }
+        if may_lack.source {
+            there.clear();
+        }
+        describe(&here, &there, &mut self.past)?.into_iter().for_each(|found| self.compared.add(found));
+        self.compared.is_cut = self.compared.differences.len() >= DIFFERENCES_MAX;
+        Ok(!self.compared.is_cut)
+    }
+}
+
+impl Compared {
+    /// Adds a difference of one record, perhaps to the previous one.
+    fn add(&mut self, found: Difference) {
+        if let Some(last) = self.differences.last_mut() {
+            let count = last.records.cast_signed();
+            let next = |offset: Option<i64>| offset.map(|offset| offset + count);
+            let places = (next(last.source_offset), next(last.target_offset));
+            if last.kind == found.kind && places == (found.source_offset, found.target_offset) {
+                last.records += found.records;
+                return;
+            }
+        }
+        self.differences.push(found);
+    }
+}
+
+/// Whether consumers see the same in both batches, as far as this can be said without decompression.
+fn are_same(here: &Batch, there: &Batch) -> bool {
+    let seen = |batch: &Batch| {
+        let header = &batch.header;
+        (header.codec(), header.records, header.base_timestamp, header.has_append_time())
+    };
+    seen(here) == seen(there)
+        && !here.header.has_append_time()
+        && here.bytes()[HEADER_BYTES..] == there.bytes()[HEADER_BYTES..]
+}
+
+fn items(batch: &Batch) -> Result<Vec<Item>, Error> {
+    let damaged = |error: Damaged| Error::new(ErrorKind::Corrupt, error);
+    let has_time = !batch.header.has_append_time();
+    batch.check().map_err(damaged)?;
+    let records = batch.records().map_err(damaged)?;
+    let item = |record: kafka::batch::RawRecord<'_>| Item {
+        offset: record.offset,
+        body: record.fingerprint(true),
+        time: has_time.then_some(record.timestamp_ms),
+    };
+    records.iter().map(|record| record.map(item).map_err(damaged)).collect()
+}
+
+/// How many records to skip on each side until both continue alike, the fewest in all.
+fn continuation(source: &VecDeque<Item>, target: &VecDeque<Item>) -> Option<(usize, usize)> {
+    /// Of equal records only the first ones count, so that many of them do not take long.
+    const EQUAL_MAX: usize = 16;
+    let mut places: HashMap<u64, Vec<usize>> = HashMap::new();
+    for (place, item) in target.iter().enumerate() {
+        let places = places.entry(item.body).or_default();
+        if places.len() < EQUAL_MAX {
+            places.push(place);
+        }
+    }
+    let is_alike = |here: usize, there: usize| {
+        let pairs = source.range(here..).zip(target.range(there..));
+        pairs.take(ALIKE).all(|(here, there)| here.matches(there))
+    };
+    let mut best: Option<(usize, usize)> = None;
+    for (here, item) in source.iter().enumerate() {
+        let least = best.map_or(usize::MAX, |(here, there)| here + there);
+        if here >= least {
+            break;
+        }
+        let places = places.get(&item.body).into_iter().flatten();
+        if let Some(there) = places.copied().find(|there| is_alike(here, *there))
+            && here + there < least
+        {
+            best = Some((here, there));
+        }
+    }
+    best
+}
+
+/// Describes what differs between two places where both sides are alike.
+fn describe(source: &[Item], target: &[Item], past: &mut Past) -> Result<Vec<Difference>, Error> {
+    // Otherwise, all records of a side with the broker's time would differ.
+    let has_times = source.iter().chain(target).all(|item| item.time.is_some());
+    let key = |item: &Item| (item.body, item.time.filter(|_| has_times));
+    let keys = |items: &[Item]| items.iter().map(key).collect::<Vec<_>>();
+    let steps = similar::capture_diff_slices(Algorithm::Patience, &keys(source), &keys(target));
+    let only_here = steps.iter().flat_map(|step| &source[step.old_range()][..width(step, false)]);
+    let mut gone: HashMap<_, VecDeque<i64>> = HashMap::new();
+    only_here.for_each(|item| gone.entry(key(item)).or_default().push_back(item.offset));
+    let added = steps.iter().flat_map(|step| &target[step.new_range()][..width(step, true)]);
+    let repeated = past.find(&added.copied().collect::<Vec<_>>())?;
+    let known: HashSet<_> = source.iter().map(key).collect();
+
+    let (mut found, mut moved) = (Vec::new(), HashSet::new());
+    let mut differs = |kind, source_offset, target_offset| {
+        found.push(Difference { kind, source_offset, target_offset, records: 1 });
+    };
+    let mut new: Vec<Vec<i64>> = Vec::new();
+    for step in &steps {
+        let mut new_here = Vec::new();
+        for item in &target[step.new_range()][..width(step, true)] {
+            if let Some(offset) = gone.get_mut(&key(item)).and_then(VecDeque::pop_front) {
+                moved.insert(offset);
+                differs(Kind::Moved, Some(offset), Some(item.offset));
+            } else if repeated.contains(&item.offset) || known.contains(&key(item)) {
+                differs(Kind::Duplicate, None, Some(item.offset));
+            } else {
+                new_here.push(item.offset);
+            }
+        }
+        new.push(new_here);
+    }
+    for (step, new) in steps.iter().zip(new) {
+        let old = source[step.old_range()][..width(step, false)].iter().map(|item| item.offset);
+        let (mut old, mut new) = (old.filter(|offset| !moved.contains(offset)), new.into_iter());
+        loop {
+            match (old.next(), new.next()) {
+                (None, None) => break,
+                (Some(here), Some(there)) => differs(Kind::Changed, Some(here), Some(there)),
+                (Some(here), None) => differs(Kind::Missing, Some(here), None),
+                (None, Some(there)) => differs(Kind::Extra, None, Some(there)),
+            }
+        }
+    }
+    Ok(found)
+}
+
+/// How many records of one side a step concerns that the other side does not have there.
+fn width(step: &DiffOp, is_target: bool) -> usize {
+    match step {
+        DiffOp::Equal { .. } => 0,
+        _ if is_target => step.new_range().len(),
+        _ => step.old_range().len(),
+    }
+}
+
+#[cfg(test)]
+#[path = "compare_test.rs"]
+mod tests;

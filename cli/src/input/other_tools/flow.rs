@@ -1,0 +1,211 @@
+//! Turns the settings of MirrorMaker 2's connectors for one direction into a route that copies the same topics under the same
+//! names. The rules are those of Kafka 4: `MirrorSourceConnector.shouldReplicateTopic`, and the classes named below.
+
+use super::commands::Route;
+use super::keys::{Entry, Keys};
+use crate::input::java_regex;
+
+/// The default of `topics.exclude` (`DefaultTopicFilter`).
+const EXCLUDED: [&str; 3] = [r"mm2.*\.internal", r".*\.replica", "__.*"];
+/// The default of `groups.exclude` (`DefaultGroupFilter`).
+const EXCLUDED_GROUPS: [&str; 3] = ["console-consumer-.*", "connect-.*", "__.*"];
+
+const DEFAULT_POLICY: &str = "org.apache.kafka.connect.mirror.DefaultReplicationPolicy";
+/// Kafka's, and the one that Strimzi had before.
+const IDENTITY_POLICIES: [&str; 2] = [
+    "org.apache.kafka.connect.mirror.IdentityReplicationPolicy",
+    "io.strimzi.kafka.connect.mirror.IdentityReplicationPolicy",
+];
+
+const BYTES: &str = "ByteArrayConverter";
+/// Keys that name Java code which selects or changes records, each with a part of the names of classes that do neither.
+const CODE: [(&str, Option<&str>); 9] = [
+    ("transforms", None),
+    ("key.converter", Some(BYTES)),
+    ("value.converter", Some(BYTES)),
+    ("header.converter", Some(BYTES)),
+    ("topic.filter.class", Some("org.apache.kafka.connect.mirror.DefaultTopicFilter")),
+    ("group.filter.class", Some("org.apache.kafka.connect.mirror.DefaultGroupFilter")),
+    ("consumer.interceptor.classes", Some(MONITORING)),
+    ("producer.override.interceptor.classes", Some(MONITORING)),
+    ("producer.interceptor.classes", Some(MONITORING)),
+];
+const MONITORING: &str = "io.confluent.monitoring.clients.interceptor.";
+
+/// One direction of copying.
+pub struct Flow<'a> {
+    pub source: &'a str,
+    pub target: &'a str,
+    /// The keys of the file that can give a setting of the connectors. The first one counts.
+    pub keys_of: &'a dyn Fn(&str) -> Vec<String>,
+}
+
+/// How MirrorMaker 2 names topics.
+#[derive(Debug)]
+pub struct Policy {
+    /// The name of the source in topics and in positions.
+    pub source_alias: String,
+    target_alias: String,
+    separator: String,
+    /// Whether topics keep their names, with one [exception](Self::exception).
+    is_identity: bool,
+}
+
+impl Flow<'_> {
+    pub fn route(&self, keys: &mut Keys<'_>) -> (Route, Policy) {
+        self.refuse_code(keys);
+        let policy = self.policy(keys);
+        let include = self.patterns(keys, &["topics"], &[".*"]);
+        let mut exclude = self.patterns(keys, &["topics.exclude", "topics.blacklist"], &EXCLUDED);
+        for pattern in policy.never_copied() {
+            if !exclude.contains(&pattern) {
+                exclude.push(pattern);
+            }
+        }
+        let (groups, exclude_groups) = self.groups(keys);
+        let prefix = format!("{}{}", policy.source_alias, policy.separator);
+        let route = Route {
+            source: self.source.to_owned(),
+            target: self.target.to_owned(),
+            include,
+            exclude,
+            groups,
+            exclude_groups,
+            rename: (!policy.is_identity && !prefix.is_empty()).then(|| format!("{prefix}{{topic}}")),
+            starts_at_end: self.starts_at_end(keys),
+        };
+        (route, policy)
+    }
+
+    /// The value of a setting that is `true` or `false`.
+    pub fn is_on(&self, keys: &mut Keys<'_>, name: &str) -> bool {
+        let Some(entry) = keys.take(&(self.keys_of)(name)) else { return false };
+        let value = entry.value.trim().to_lowercase();
+        if value != "true" && value != "false" {
+            keys.refuse(&entry, "must be true or false");
+        }
+        value == "true"
+    }
+
+    fn refuse_code(&self, keys: &mut Keys<'_>) {
+        for (name, harmless) in CODE {
+            let Some(entry) = keys.peek(&(self.keys_of)(name)) else { continue };
+            if list(&entry.value).iter().all(|class| harmless.is_some_and(|part| class.contains(part))) {
+                keys.pass(&[entry.key], "the routes copy records as they are");
+                continue;
+            }
+            let why = format!(
+                "Replisome runs no Java code, so it would copy what this filters out or changes; leave these topics to MirrorMaker 2, \
+                 or accept that with --ignore {} of import mm2",
+                entry.key
+            );
+            keys.refuse(&entry, &why);
+        }
+    }
+
+    fn policy(&self, keys: &mut Keys<'_>) -> Policy {
+        let class = keys.take(&(self.keys_of)("replication.policy.class"));
+        let is_identity = class.as_ref().is_some_and(|class| IDENTITY_POLICIES.contains(&class.value.trim()));
+        if let Some(class) = class.filter(|class| !is_identity && class.value.trim() != DEFAULT_POLICY) {
+            let why = format!(
+                "the names that this class gives to topics are unknown; use --ignore {} of import mm2, and then set rename and \
+                 exclude of each route as the class has them",
+                class.key
+            );
+            keys.refuse(&class, &why);
+        }
+        let mut text = |name, default: &str| {
+            keys.take(&(self.keys_of)(name)).map_or_else(|| default.to_owned(), |entry| entry.value.trim().to_owned())
+        };
+        Policy {
+            source_alias: text("source.cluster.alias", self.source),
+            target_alias: text("target.cluster.alias", self.target),
+            separator: text("replication.policy.separator", "."),
+            is_identity,
+        }
+    }
+
+    /// The groups to keep at the target, and those to exclude.
+    fn groups(&self, keys: &mut Keys<'_>) -> (Vec<String>, Vec<String>) {
+        const EXCLUDE: [&str; 2] = ["groups.exclude", "groups.blacklist"];
+        let is_on = self.is_on(keys, "sync.group.offsets.enabled");
+        let groups = if is_on { self.patterns(keys, &["groups"], &[".*"]) } else { Vec::new() };
+        if groups.is_empty() {
+            for name in ["groups", EXCLUDE[0], EXCLUDE[1]] {
+                let why = "MirrorMaker 2 stores the offsets of no group at the target (sync.group.offsets.enabled); for that, set \
+                           groups of a route";
+                keys.pass(&(self.keys_of)(name), why);
+            }
+            return (groups, Vec::new());
+        }
+        let checkpoints = (self.keys_of)("emit.checkpoints.enabled");
+        if let Some(entry) = keys.peek(&checkpoints).filter(|entry| entry.value.trim().eq_ignore_ascii_case("false")) {
+            let why = "with it, MirrorMaker 2 stores no offsets of groups in spite of sync.group.offsets.enabled; the route does, unless \
+                       you remove its groups and exclude-groups";
+            keys.pass(&[entry.key], why);
+        }
+        (groups, self.patterns(keys, &EXCLUDE, &EXCLUDED_GROUPS))
+    }
+
+    fn starts_at_end(&self, keys: &mut Keys<'_>) -> bool {
+        let Some(entry) = keys.take(&(self.keys_of)("consumer.auto.offset.reset")) else { return false };
+        let value = entry.value.trim().to_lowercase();
+        if value != "earliest" && value != "latest" {
+            let why = format!(
+                "a route starts at earliest, latest or a time; use --ignore {} of import mm2, and set start",
+                entry.key
+            );
+            keys.refuse(&entry, &why);
+        }
+        value == "latest"
+    }
+
+    /// A list of Java's regular expressions, from the first of these settings.
+    fn patterns(&self, keys: &mut Keys<'_>, names: &[&str], default: &[&str]) -> Vec<String> {
+        let candidates: Vec<String> = names.iter().flat_map(|name| (self.keys_of)(name)).collect();
+        let Some(entry) = keys.take(&candidates) else { return default.iter().map(|&text| text.to_owned()).collect() };
+        let translate = |java: String| {
+            java_regex::translate(&java).unwrap_or_else(|error| {
+                keys.refuse(&Entry { key: entry.key.clone(), value: java.clone() }, &error.to_string());
+                java
+            })
+        };
+        list(&entry.value).into_iter().map(translate).collect()
+    }
+}
+
+impl Policy {
+    /// The name at the target of an application's topic, if it differs from the one that the route gives. `IdentityReplicationPolicy`
+    /// takes each topic whose name ends with `heartbeats` for one of its own, and gives it a prefix.
+    pub fn exception(&self, topic: &str) -> Option<String> {
+        let start = topic.strip_suffix("heartbeats").filter(|_| self.is_identity)?;
+        let is_own =
+            start.split(&self.separator).all(|part| ["", &self.source_alias, &self.target_alias].contains(&part));
+        (!is_own).then(|| format!("{}{}{topic}", self.source_alias, self.separator))
+    }
+
+    /// Patterns for the topics that are left out, whatever `topics.exclude` says.
+    fn never_copied(&self) -> Vec<String> {
+        let separator = regex::escape(&self.separator);
+        // `ReplicationPolicy.isInternalTopic`. The topics of Kafka Connect have dots with any separator.
+        let mut patterns = [EXCLUDED[0], "__.*", r"\..*", r".*\.checkpoints\.internal"].map(str::to_owned).to_vec();
+        if self.separator != "." {
+            patterns
+                .extend([format!("mm2.*{separator}internal"), format!(".*{separator}checkpoints{separator}internal")]);
+        }
+        if self.is_identity {
+            // MirrorMaker renames its heartbeats with every policy. Under their own names they would mix with those of the target.
+            let aliases = [&self.source_alias, &self.target_alias].map(|alias| regex::escape(alias)).join("|");
+            patterns.push(format!("(({aliases}){separator})*heartbeats"));
+        } else if !self.separator.is_empty() && !self.target_alias.is_empty() {
+            // `MirrorSourceConnector.isCycle`: copies that came from the target, directly or through other clusters.
+            patterns.push(format!("(.*{separator})?{}{separator}.+", regex::escape(&self.target_alias)));
+        }
+        patterns
+    }
+}
+
+/// The items of a comma-separated list.
+pub fn list(text: &str) -> Vec<String> {
+    text.split(',').map(str::trim).filter(|item| !item.is_empty()).map(str::to_owned).collect()
+}

@@ -1,0 +1,106 @@
+//! Names each key of `mm2.properties` that was not taken over, with the reason and what to do instead.
+
+use std::collections::BTreeMap;
+
+use kafka::properties::may_be_shown;
+
+use super::keys::Keys;
+
+/// The maximum edit distance of a suggestion.
+const DISTANCE_MAX: usize = 2;
+
+pub const ACLS: &str = "MirrorMaker 2 copies the ACLs of topics, except for Write; a route copies them, with Write, only if you set \
+                        acls = true";
+
+/// Settings whose value describes what a route does anyway.
+const AGREEING: [(&str, &str); 6] = [
+    ("refresh.topics.enabled", "true"),
+    ("refresh.groups.enabled", "true"),
+    ("sync.topic.configs.enabled", "true"),
+    ("sync.topic.acls.enabled", "false"),
+    ("emit.heartbeats.enabled", "false"),
+    ("emit.checkpoints.enabled", "false"),
+];
+
+/// Settings with the reason why they are not taken over. `*` stands for any beginning or end. The first match counts.
+#[rustfmt::skip]
+const REASONS: &[(&[&str], &str)] = &[
+    (&["sync.topic.acls.enabled"], ACLS),
+    (&["sync.topic.configs.enabled"],
+        "a route copies the settings of topics; with manage-topics = false it neither changes nor creates topics"),
+    (&["config.properties.exclude", "config.properties.blacklist", "config.property.filter.class", "use.defaults.from"],
+        "a route copies the settings of topics, except those for brokers, storage and timestamps, and those changed at the target"),
+    (&["replication.factor"], "new topics get the default.replication.factor of the target's brokers"),
+    (&["refresh.topics.enabled", "refresh.groups.enabled"], "a route always finds new topics and groups that match its patterns"),
+    (&["emit.heartbeats.enabled", "heartbeats.replication.enabled"], "no heartbeats are written; status and the metrics show the lag"),
+    (&["emit.checkpoints.enabled"], "a route writes checkpoints only if you set groups and mm2-checkpoints = true"),
+    (&["*auto.offset.reset"],
+        "MirrorMaker 2 reads it only for the consumer of a source, as ALIAS.consumer.auto.offset.reset; to skip the existing \
+         records, set start = \"latest\""),
+    (&["*isolation.level"], "only committed records are copied"),
+    (&["exactly.once.source.support"], "to demand that each record arrives once, set delivery = \"exactly-once\""),
+    (&["transforms.*", "predicates", "predicates.*", "key.converter.*", "value.converter.*", "header.converter.*"],
+        "the routes copy records as they are"),
+    (&["*.interval.seconds", "*.topic.replication.factor", "offset.storage.*", "config.storage.*", "status.storage.*", "offset.flush.*",
+       "offset-syncs.*", "offset.lag.max", "emit.offset-syncs.enabled", "tasks.max", "tasks.max.enforce", "task.*", "worker.*",
+       "errors.*", "name", "connector.class", "group.id", "listeners", "rest.*", "dedicated.mode.enable.internal.rest", "plugin.*",
+       "scheduled.rebalance.max.delay.ms", "connector.client.config.override.policy", "topic.creation.*", "admin.timeout.ms",
+       "consumer.poll.timeout.ms", "forwarding.admin.class", "add.source.alias.to.metrics", "use.incremental.alter.configs",
+       "replication.policy.internal.topic.separator.enabled"],
+        "only for the processes, intervals and internal topics of MirrorMaker 2"),
+    (&["topics.whitelist", "topics.include", "groups.whitelist", "groups.include"],
+        "MirrorMaker 2 does not read it either: did you mean topics or groups, without the last word?"),
+    (&["enabled", "topics", "topics.exclude", "topics.blacklist", "groups", "groups.exclude", "groups.blacklist", "transforms",
+       "sync.group.offsets.enabled", "replication.policy.class", "replication.policy.separator", "source.cluster.alias",
+       "target.cluster.alias", "key.converter", "value.converter", "header.converter", "topic.filter.class", "group.filter.class"],
+        "no enabled flow reads it at this place"),
+    (&["consumer.*", "producer.*", "admin.*", "source.*", "target.*"], CLIENT),
+];
+
+const CLIENT: &str = "Replisome has its own settings for clients; if you need one, add it to its cluster in the file";
+
+/// One note for each reason. `enabled` are the prefixes of the enabled flows.
+pub fn notes(keys: &Keys<'_>, clusters: &[String], enabled: &[String]) -> Vec<String> {
+    let mut by_reason = BTreeMap::<String, Vec<&str>>::new();
+    for (key, value, passed) in keys.left() {
+        let why = match (passed, setting(key, clusters, enabled)) {
+            (Some(why), _) | (None, Err(why)) => why.to_owned(),
+            (None, Ok(name)) => reason(name, value),
+        };
+        by_reason.entry(why).or_default().push(key);
+    }
+    by_reason.into_iter().map(|(why, keys)| format!("not taken over: {}: {why}", keys.join(", "))).collect()
+}
+
+/// A key without its flow or cluster, or why its flow does not count.
+fn setting<'a>(key: &'a str, clusters: &[String], enabled: &[String]) -> Result<&'a str, &'static str> {
+    let behind = |key: &'a str| clusters.iter().find_map(|cluster| key.strip_prefix(cluster)?.strip_prefix('.'));
+    let Some((source, rest)) = key.split_once("->") else { return Ok(behind(key).unwrap_or(key)) };
+    if !clusters.iter().any(|cluster| cluster == source) || behind(rest).is_none() {
+        return Err("its flow is not between two of the aliases in clusters");
+    }
+    enabled.iter().find_map(|flow| key.strip_prefix(flow)).ok_or("its flow is not enabled")
+}
+
+fn reason(name: &str, value: &str) -> String {
+    if AGREEING.iter().any(|(known, agreeing)| *known == name && value.eq_ignore_ascii_case(agreeing)) {
+        return "the routes do this anyway".to_owned();
+    }
+    let matches = |pattern: &&str| match (pattern.strip_prefix('*'), pattern.strip_suffix('*')) {
+        (Some(end), _) => name.ends_with(end),
+        (_, Some(start)) => name.starts_with(start),
+        _ => name == *pattern,
+    };
+    if let Some((_, why)) = REASONS.iter().find(|(patterns, _)| patterns.iter().any(matches)) {
+        return (*why).to_owned();
+    }
+    if may_be_shown(name) {
+        return CLIENT.to_owned();
+    }
+    let known = REASONS.iter().flat_map(|(patterns, _)| *patterns).filter(|pattern| !pattern.contains('*'));
+    let known = known.chain(&["clusters", "bootstrap.servers", "security.protocol"]);
+    match known.map(|known| (strsim::osa_distance(name, known), known)).min() {
+        Some((..=DISTANCE_MAX, meant)) => format!("unknown, and the default applies: did you mean {meant}?"),
+        _ => "unknown".to_owned(),
+    }
+}

@@ -1,0 +1,73 @@
+//! Reads the client properties of a cluster from flags and a file, and checks them before they are sent.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use kafka::properties::{check_for_table, is_needless_secret};
+
+use super::properties_file::PropertiesFile;
+use crate::output::failure::Failure;
+
+/// Properties that only `mirror` reads from its files. In a fleet, the routes define them.
+const OF_MIRROR: [(&str, &str); 2] =
+    [("group.id", "each route has its own consumer group"), ("auto.offset.reset", "use --start of route add")];
+
+/// The flags for client properties.
+#[derive(clap::Args, Clone, Debug)]
+pub struct PropertyArgs {
+    /// Addresses of brokers
+    #[arg(long, value_name = "HOST:PORT,...")]
+    bootstrap: Option<String>,
+
+    /// Client property with its Java or librdkafka name; pass secrets as ${file:PATH} or ${env:NAME}. Repeatable
+    #[arg(long = "property", value_name = "KEY=VALUE")]
+    property: Vec<String>,
+
+    /// Java properties file; the other flags override it
+    #[arg(long, value_name = "FILE")]
+    properties: Option<PathBuf>,
+}
+
+impl PropertyArgs {
+    /// Reads and checks the properties. Returns them with notes for the user. Errors contain only keys, because a value
+    /// may be a secret.
+    pub fn read(&self) -> Result<(BTreeMap<String, String>, Vec<String>), Failure> {
+        let (given, notes) = self.given()?;
+        match check_for_table(&given.properties) {
+            Ok(_) => Ok((given.properties.0, notes)),
+            Err(refusals) => Err(Failure::all(given.mistakes(refusals.0))),
+        }
+    }
+
+    /// Like `read`, for properties that are added to those of an existing cluster. The controller checks them together.
+    pub fn read_changes(&self) -> Result<(BTreeMap<String, String>, Vec<String>), Failure> {
+        self.given().map(|(given, notes)| (given.properties.0, notes))
+    }
+
+    fn given(&self) -> Result<(PropertiesFile, Vec<String>), Failure> {
+        let mut given = match &self.properties {
+            Some(path) => PropertiesFile::read("--properties", path).map_err(Failure::all)?,
+            None => PropertiesFile::default(),
+        };
+        for property in &self.property {
+            let (key, value) = property
+                .split_once('=')
+                .filter(|(key, _)| !key.trim().is_empty())
+                .ok_or_else(|| Failure::usage("--property: give KEY=VALUE, such as --property client.id=replisome"))?;
+            given.set(key.trim(), value);
+        }
+        if let Some(bootstrap) = &self.bootstrap {
+            given.set("bootstrap.servers", bootstrap);
+        }
+        let mut notes = Vec::new();
+        for (key, instead) in OF_MIRROR {
+            if given.properties.0.remove(key).is_some() {
+                notes.push(format!("property {key} is not stored: {instead}"));
+            }
+        }
+        for (key, _) in given.properties.0.extract_if(.., |key, _| is_needless_secret(key)) {
+            notes.push(format!("property {key} is not stored: it does not affect copying, and may contain a secret"));
+        }
+        Ok((given, notes))
+    }
+}

@@ -1,0 +1,43 @@
+//! `replisome controller run`, and the commands for the data directory of a stopped controller.
+//!
+//! ```text
+//! run      config_file -> port for metrics -> controller::node::run -- signal --> stop leading, complete requests, end
+//! restore  config_file, backup -> controller::raft::restore -> a data directory
+//! repair   config_file -> controller::raft::repair -> a report
+//! ```
+//!
+//! These commands only load the configuration and report results. The `controller` crate does the work.
+
+mod repair;
+mod restore;
+mod run;
+
+use ::controller::raft::{OpenError, RaftSettings};
+
+use crate::config_file::ControllerFile;
+use crate::output::failure::Failure;
+
+pub use repair::{RepairArgs, repair};
+pub use restore::{RestoreArgs, restore};
+pub use run::{RunArgs, run};
+
+/// The settings of the log from the configuration file.
+fn raft_settings(file: &ControllerFile) -> RaftSettings {
+    RaftSettings {
+        node: file.node_id,
+        dir: file.data_dir.clone(),
+        advertise: file.advertise.clone(),
+        initial_members: file.initial_members.clone(),
+    }
+}
+
+/// Converts an error of a command that left the data directory unchanged.
+fn untouched(error: &OpenError) -> Failure {
+    match error {
+        OpenError::Settings(_) => Failure::usage(error),
+        OpenError::InUse { .. } | OpenError::Refused { .. } => Failure::conflict(error),
+        OpenError::Damaged { .. } | OpenError::Io { .. } | OpenError::NotMade { .. } | OpenError::Log { .. } => {
+            Failure::failed(error)
+        }
+    }
+}

@@ -1,0 +1,57 @@
+//! `replisome controller run`.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use ::controller::leader::LeaderConfig;
+use ::controller::node::{self, ControllerConfig};
+use kafka::clients::KafkaClients;
+use tls::Doors;
+use tokio_util::sync::CancellationToken;
+
+use super::raft_settings;
+use crate::config_file::ControllerFile;
+use crate::daemon::{self, ProcessArgs, http, systemd};
+use crate::output::failure::Failure;
+
+/// The flags of `controller run`.
+#[derive(clap::Args, Clone, Debug)]
+#[command(after_help = "Environment variables override the keys of the file: REPLISOME_NODE_ID for node-id, \
+REPLISOME_TIMING_LEASE for timing.lease. On SIGTERM or Ctrl-C the controller gives up the leadership and stops; a \
+second signal stops it at once.\n\nExit codes:\n  0  stopped by a signal\n  \
+1  failed: a port, the disk or the data directory\n  \
+2  wrong command line or file")]
+pub struct RunArgs {
+    /// Configuration file, such as controller.toml; optional if environment variables set all required keys
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
+    #[command(flatten)]
+    process: ProcessArgs,
+}
+
+/// Runs a controller until a signal.
+pub fn run(args: &RunArgs) -> Result<(), Failure> {
+    let file = ControllerFile::load(args.config.as_deref(), args.process.insecure)?;
+    daemon::run(&args.process, &file.notes.clone(), async |stop| serve(file, stop).await)
+}
+
+async fn serve(file: ControllerFile, stop: CancellationToken) -> Result<(), Failure> {
+    let defaults = LeaderConfig::default();
+    let leader = LeaderConfig {
+        heartbeat: file.heartbeat.unwrap_or(defaults.heartbeat),
+        lease: file.lease.unwrap_or(defaults.lease),
+        reconnect_grace: file.reconnect_grace.unwrap_or(defaults.reconnect_grace),
+        mass_loss_hold: file.mass_loss_hold.unwrap_or(defaults.mass_loss_hold),
+        load_cool_down: file.load_cool_down.unwrap_or(defaults.load_cool_down),
+        ..defaults
+    };
+    if let Doors::Guarded { credentials, .. } = &file.doors {
+        tokio::spawn(credentials.clone().keep_current());
+    }
+    let (raft, listen) = (raft_settings(&file), file.listen.to_string());
+    let config = ControllerConfig { raft, listen, doors: file.doors, leader };
+    let (readiness, _until_the_end) = http::open(file.http_listen).await?;
+    // The readiness first changes when the port and the data directory are open.
+    systemd::started_on_change(&readiness);
+    node::run(config, Arc::new(KafkaClients), &readiness, stop).await.map_err(Failure::failed)
+}

@@ -1,0 +1,68 @@
+//! `replisome worker run`: runs one worker.
+//!
+//! ```text
+//! config_file -> port for metrics -> worker::run -- signal --> complete in-flight records, store offsets, end
+//! ```
+//!
+//! This command only loads the configuration. The `worker` crate does the work.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use ::worker::dial::Controllers;
+use ::worker::host::ThisHost;
+use ::worker::{RunError, WorkerConfig};
+use kafka::clients::KafkaClients;
+use tls::Secure;
+use tokio_util::sync::CancellationToken;
+
+use crate::client::host;
+use crate::config_file::WorkerFile;
+use crate::daemon::{self, ProcessArgs, http, systemd};
+use crate::output::failure::Failure;
+
+/// The flags of `worker run`.
+#[derive(clap::Args, Clone, Debug)]
+#[command(after_help = "\
+Environment variables override the keys of the file: REPLISOME_ID for id, REPLISOME_HTTP_LISTEN for http-listen. On \
+SIGTERM or Ctrl-C the worker finishes the in-flight records, stores the offsets and releases its partitions; a second \
+signal stops it at once.\n\nExit codes:\n  0  stopped by a signal\n  1  failed\n  2  wrong command line or file\n  \
+4  another process uses this worker's id")]
+pub struct RunArgs {
+    /// Configuration file, such as worker.toml; optional if environment variables set all required keys
+    #[arg(long, value_name = "FILE")]
+    config: Option<PathBuf>,
+    #[command(flatten)]
+    process: ProcessArgs,
+}
+
+/// Runs a worker until a signal.
+pub fn run(args: &RunArgs) -> Result<(), Failure> {
+    let file = WorkerFile::load(args.config.as_deref(), args.process.insecure)?;
+    daemon::run(&args.process, &file.notes.clone(), async |stop| serve(file, stop).await)
+}
+
+async fn serve(file: WorkerFile, stop: CancellationToken) -> Result<(), Failure> {
+    let (readiness, _until_the_end) = http::open(file.http_listen).await?;
+    systemd::started(&readiness);
+    let config = WorkerConfig {
+        id: file.id,
+        address: format!("{}, process {}", host(), std::process::id()),
+        lanes: file.lanes,
+        memory_bytes: file.memory_bytes,
+        weight: file.weight,
+        pool: file.pool,
+    };
+    let dial = match file.credentials {
+        Some(credentials) => {
+            tokio::spawn(credentials.clone().keep_current());
+            Controllers::over(Arc::new(Secure::new(credentials, false)), file.controllers)
+        }
+        None => Controllers::new(file.controllers),
+    };
+    let (clients, host) = (Arc::new(KafkaClients), Arc::new(ThisHost));
+    ::worker::run(config, clients, host, dial, &readiness, stop).await.map_err(|error| match error {
+        RunError::InUse(text) => Failure::conflict(text),
+        error => Failure::failed(error),
+    })
+}
