@@ -1,4 +1,4 @@
-# Two Kafka clusters and a whole fleet on one machine: three controllers, three workers. See docs/operations.md.
+# Two Kafka clusters and a whole fleet on one machine: three controllers, three workers. See docs/install.md.
 #
 #   docker compose up -d --build
 #   docker compose --profile monitoring up -d    # adds Prometheus and Grafana; see docs/monitoring.md

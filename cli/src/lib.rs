@@ -49,7 +49,7 @@ To start a fleet:\n  \
 3. Add both Kafka clusters with `replisome cluster add`.\n  \
 4. Add a route between them with `replisome route add`.\n  \
 5. Check the result with `replisome status`.\n\n\
-Documentation: docs/ in /usr/share/doc/replisome or the source tree (operations.md, failure-modes.md, reference/)"
+Documentation: docs/ in /usr/share/doc/replisome or the source tree (README.md, failure-modes.md, reference/)"
 )]
 struct CommandLine {
     #[command(subcommand)]
