@@ -241,13 +241,13 @@ pub struct Hello {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Abilities {
     pub copies_batches: bool,
-    /// See `RouteSettings::marks_origin`.
-    pub marks_origin: bool,
+    /// See `RouteOptions::provenance`.
+    pub provenance: bool,
 }
 
 impl Abilities {
     /// Those of this release.
-    pub const ALL: Self = Self { copies_batches: true, marks_origin: true };
+    pub const ALL: Self = Self { copies_batches: true, provenance: true };
 }
 
 /// All partitions that a session runs, and the snapshot that it has applied. It confirms releases: a partition is

@@ -9,6 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::ids::{ClusterName, FleetId, PoolName, Revision, RouteName, TopicName};
 use crate::offsets::StartPosition;
+use crate::route_options::{Provenance, RouteOptions};
 
 /// Kafka client properties by name. `Debug` prints only the names, because a value may be a secret.
 #[derive(Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
@@ -33,14 +34,6 @@ pub struct ClusterConfig {
     /// The name within the fleet.
     pub name: ClusterName,
     pub properties: ClientProperties,
-}
-
-/// The delivery guarantee of a route.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum Delivery {
-    /// No record is lost. After a crash, the records of the last second may be copied twice.
-    AtLeastOnce,
 }
 
 /// How a route copies records.
@@ -81,7 +74,6 @@ pub struct RouteSettings {
     pub pool: PoolName,
     /// The consumer group that stores offsets on the source cluster.
     pub group: String,
-    pub delivery: Delivery,
     pub engine: Engine,
     pub filter: NameFilter,
     /// Where partitions start that existed when the route was added.
@@ -97,42 +89,40 @@ pub struct RouteSettings {
     /// The names of topics at the target, with `{topic}` for their names at the source, and `{1}` to `{9}` for the captures of
     /// the pattern that includes them. `None`: they keep their names.
     pub rename: Option<String>,
-    /// Whether records name the clusters that they came through, so that routes in both directions can copy topics with equal
-    /// names.
-    pub marks_origin: bool,
-    pub on_delete: OnDelete,
-    /// How long a source topic must be missing before `on_delete` applies. `None`: `ON_DELETE_AFTER`.
-    pub on_delete_after: Option<Duration>,
-    /// Whether target topics get the ACLs of their source topics.
-    pub copies_acls: bool,
-    /// Whether the offsets of groups at the target may also go back.
-    pub rewinds_groups: bool,
-    /// Whether the offsets of groups are also written to the topics of MirrorMaker 2.
-    pub writes_checkpoints: bool,
+    pub options: RouteOptions,
     /// The route in the opposite direction whose work this one has taken over in a switch.
     pub way_back_of: Option<RouteName>,
 }
-
-/// What a route does when one of its source topics is deleted.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case")]
-pub enum OnDelete {
-    /// The topic waits for an operator.
-    #[default]
-    Stop,
-    /// The route forgets the topic. The target topic remains.
-    Keep,
-    /// The route deletes the target topic, and forgets the topic.
-    Delete,
-}
-
-/// The default of `RouteSettings::on_delete_after`: time enough to notice a mistake.
-pub const ON_DELETE_AFTER: Duration = Duration::from_secs(24 * 3_600);
 
 /// The place of the name in `RouteSettings::rename`.
 pub const TOPIC: &str = "{topic}";
 
 impl RouteSettings {
+    /// The default settings of a route that stores its offsets in `group`. They select no topic.
+    pub fn new(source: ClusterName, target: ClusterName, group: String) -> Self {
+        Self {
+            source,
+            target,
+            pool: PoolName::default(),
+            group,
+            engine: Engine::Records,
+            filter: NameFilter::default(),
+            start: StartPosition::Earliest,
+            manage_topics: true,
+            accept_foreign_offsets: false,
+            commit_interval: Duration::from_secs(1),
+            groups: None,
+            rename: None,
+            options: RouteOptions::default(),
+            way_back_of: None,
+        }
+    }
+
+    /// Whether records get a header with the clusters that they came through.
+    pub fn has_provenance(&self) -> bool {
+        self.options.provenance == Provenance::Header
+    }
+
     /// The name at the source of a topic that this route has renamed. `None` if it has not.
     pub fn source_of(&self, renamed: &TopicName) -> Option<TopicName> {
         let (start, end) = self.rename.as_ref()?.split_once(TOPIC)?;
@@ -154,12 +144,13 @@ pub struct RouteConfig {
     pub target: ClusterConfig,
     /// The consumer group that stores offsets on the source cluster.
     pub group: String,
-    pub delivery: Delivery,
     pub engine: Engine,
     /// Whether to accept stored offsets of another identity.
     pub accept_foreign_offsets: bool,
     /// The interval of offset commits.
     pub commit_interval: Duration,
-    /// If set, records name the clusters that they came through, and those that were produced in these clusters are left out.
+    /// Controllers of earlier releases send none, so workers take the provenance from `left_out`.
+    pub options: RouteOptions,
+    /// Set with `--provenance header`: the clusters whose records are left out, because other routes copy them.
     pub left_out: Option<BTreeSet<ClusterName>>,
 }

@@ -21,6 +21,7 @@ pub mod pace;
 pub mod plural;
 pub mod printable;
 pub mod reason;
+pub mod route_options;
 pub mod scrape;
 pub mod shell;
 pub mod telemetry;

@@ -3,8 +3,8 @@
 
 use std::path::Path;
 
-use common::config::{ClientProperties, ClusterConfig, Delivery, NameFilter, OnDelete, RouteSettings};
-use common::ids::{ClusterName, FleetId, InvalidName, PoolName, RouteName};
+use common::config::{ClientProperties, ClusterConfig, NameFilter, RouteSettings};
+use common::ids::{ClusterName, FleetId, InvalidName, RouteName};
 use common::offsets::StartPosition;
 use controller::leader::topics::NameMatcher;
 use kafka::properties::{self, Refusal, Refusals, Role};
@@ -66,26 +66,12 @@ impl MirrorConfig {
                 _ => (StartPosition::Latest, false),
             };
         let settings = RouteSettings {
-            source: source.name.clone(),
-            target: target.name.clone(),
-            pool: PoolName::default(),
-            group: property(&source.properties, "group.id"),
-            delivery: Delivery::AtLeastOnce,
-            engine: common::config::Engine::Records,
             filter,
             start,
             manage_topics: args.manage_topics == Switch::On,
             accept_foreign_offsets: args.accept_foreign_offsets,
             commit_interval: args.commit_interval(),
-            groups: None,
-            rename: None,
-            marks_origin: false,
-            on_delete: OnDelete::Stop,
-            on_delete_after: None,
-            copies_acls: false,
-            rewinds_groups: false,
-            writes_checkpoints: false,
-            way_back_of: None,
+            ..RouteSettings::new(source.name.clone(), target.name.clone(), property(&source.properties, "group.id"))
         };
         let (fleet, route) = (FleetId::new("mirror").map_err(name)?, RouteName::new("mirror").map_err(name)?);
         Ok(Self { fleet, route, source, target, settings, topics, needs_stored_offset, notes })

@@ -7,7 +7,7 @@ use std::time::Duration;
 use common::assignment::{
     Abilities, Down, Heartbeat, Hello, Inventory, PROTOCOL, Phase, Progress, Running, Snapshot, Up,
 };
-use common::config::{ClientProperties, ClusterConfig, Delivery, NameFilter, OnDelete, RouteSettings};
+use common::config::{ClientProperties, ClusterConfig, NameFilter, RouteSettings};
 use common::identity::{Identity, Owner, StoredBy, StoredOffset};
 use common::ids::{
     ClusterName, Epoch, FleetId, Partition, PoolName, Revision, RouteName, RoutePartition, SessionId, TopicId,
@@ -80,27 +80,11 @@ pub fn id(topic: &str, partition: u32) -> RoutePartition {
 }
 
 pub fn settings() -> RouteSettings {
+    let cluster = |name| ClusterName::new(name).unwrap();
     RouteSettings {
-        source: ClusterName::new("source").unwrap(),
-        target: ClusterName::new("target").unwrap(),
-        pool: PoolName::default(),
-        group: GROUP.into(),
-        delivery: Delivery::AtLeastOnce,
-        engine: common::config::Engine::Records,
         filter: NameFilter { include: vec![".*".into()], exclude: vec!["secret".into()] },
         start: StartPosition::Latest,
-        manage_topics: true,
-        accept_foreign_offsets: false,
-        commit_interval: Duration::from_secs(1),
-        groups: None,
-        rename: None,
-        marks_origin: false,
-        on_delete: OnDelete::Stop,
-        on_delete_after: None,
-        copies_acls: false,
-        rewinds_groups: false,
-        writes_checkpoints: false,
-        way_back_of: None,
+        ..RouteSettings::new(cluster("source"), cluster("target"), GROUP.into())
     }
 }
 

@@ -1,6 +1,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
-use common::config::{ClientProperties, ClusterConfig, Delivery, NameFilter, OnDelete, RouteSettings};
+use common::config::{ClientProperties, ClusterConfig, RouteSettings};
 use common::ids::{
     ClusterName, Epoch, FleetId, FleetIncarnation, Partition, PoolName, Revision, RouteName, RoutePartition, SessionId,
     TopicId, TopicName, WorkerId,
@@ -35,26 +35,8 @@ pub(super) fn cluster(name: &str) -> ClusterConfig {
 
 pub(super) fn settings() -> RouteSettings {
     RouteSettings {
-        source: ClusterName::new("a").unwrap(),
-        target: ClusterName::new("b").unwrap(),
-        pool: PoolName::default(),
-        group: "g".into(),
-        delivery: Delivery::AtLeastOnce,
-        engine: common::config::Engine::Records,
-        filter: NameFilter::default(),
         start: StartPosition::Latest,
-        manage_topics: true,
-        accept_foreign_offsets: false,
-        commit_interval: std::time::Duration::from_secs(1),
-        groups: None,
-        rename: None,
-        marks_origin: false,
-        on_delete: OnDelete::Stop,
-        on_delete_after: None,
-        copies_acls: false,
-        rewinds_groups: false,
-        writes_checkpoints: false,
-        way_back_of: None,
+        ..RouteSettings::new(cluster("a").name, cluster("b").name, "g".into())
     }
 }
 

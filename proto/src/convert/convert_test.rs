@@ -5,13 +5,14 @@ use common::assignment::{
     Abilities, Down, Grant, Heartbeat, Hello, Inventory, PROTOCOL, Phase, Progress, Refusal, RefusalKind, Renewal,
     Running, Snapshot, UncleanRelease, Up, Version,
 };
-use common::config::{ClusterConfig, Delivery, RouteConfig};
+use common::config::{ClusterConfig, RouteConfig};
 use common::ids::{
     ClusterName, ControllerEpoch, Epoch, FleetId, FleetIncarnation, Partition, PoolName, Revision, RouteName,
     RoutePartition, SessionId, TopicId, TopicName, WorkerId,
 };
 use common::offsets::{NextOffset, StartPosition};
 use common::reason::{Reason, Side};
+use common::route_options::{OnDelete, RouteOptions};
 use common::weight::Weight;
 
 use crate::v1;
@@ -63,7 +64,7 @@ fn messages_of_a_worker_survive_the_round_trip() {
         weight: Weight::try_from(3).unwrap(),
         pool: PoolName::new("near").unwrap(),
         fleet: Some(FleetId::new("f").unwrap()),
-        abilities: Abilities { copies_batches: true, marks_origin: false },
+        abilities: Abilities { copies_batches: true, provenance: false },
     };
     let unclean = vec![UncleanRelease { partition: partition(), epoch: Epoch(8) }];
     for up in [
@@ -99,7 +100,7 @@ fn messages_of_a_leader_survive_the_round_trip() {
         source: cluster("a"),
         target: cluster("b"),
         group: "replisome.f.r".into(),
-        delivery: Delivery::AtLeastOnce,
+        options: RouteOptions { on_delete: OnDelete::Keep, acls: true, ..RouteOptions::default() },
         engine: common::config::Engine::Records,
         accept_foreign_offsets: true,
         commit_interval: Duration::from_secs(1),

@@ -31,7 +31,7 @@ impl From<Up> for v1::WorkerMessage {
                 fleet: hello.fleet.map(String::from).unwrap_or_default(),
                 pool: hello.pool.into(),
                 copies_batches: hello.abilities.copies_batches,
-                marks_origin: hello.abilities.marks_origin,
+                marks_origin: hello.abilities.provenance,
             }),
             Up::Inventory(inventory) => FromWorker::Inventory(v1::Inventory {
                 applied: Some(inventory.applied.into()),
@@ -65,7 +65,7 @@ impl TryFrom<v1::WorkerMessage> for Up {
                 weight: weight(hello.weight)?,
                 pool: given("pool", &hello.pool)?.unwrap_or_default(),
                 fleet: given("fleet", &hello.fleet)?,
-                abilities: Abilities { copies_batches: hello.copies_batches, marks_origin: hello.marks_origin },
+                abilities: Abilities { copies_batches: hello.copies_batches, provenance: hello.marks_origin },
             }),
             FromWorker::Inventory(inventory) => Self::Inventory(Inventory {
                 applied: inventory.applied.ok_or_else(|| Malformed::missing("applied"))?.into(),

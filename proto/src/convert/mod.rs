@@ -2,6 +2,7 @@
 
 mod fleet;
 mod malformed;
+mod route_options;
 mod table;
 mod types;
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use common::assignment::{Grant, Snapshot};
-use common::config::{OnDelete, RouteConfig};
+use common::config::RouteConfig;
 use common::ids::{Epoch, Revision};
 use common::offsets::NextOffset;
 
@@ -53,10 +53,11 @@ impl From<RouteConfig> for v1::RouteConfig {
             source: Some(from.source.into()),
             target: Some(from.target.into()),
             group: from.group,
-            delivery: v1::Delivery::from(from.delivery).into(),
+            delivery: v1::Delivery::AtLeastOnce.into(),
             engine: v1::Engine::from(from.engine).into(),
             accept_foreign_offsets: from.accept_foreign_offsets,
             commit_interval_ms: u64::try_from(from.commit_interval.as_millis()).unwrap_or(u64::MAX),
+            options: Some(from.options.into()),
             origins: from
                 .left_out
                 .map(|left_out| v1::Origins { left_out: left_out.into_iter().map(Into::into).collect() }),
@@ -68,7 +69,7 @@ impl TryFrom<v1::RouteConfig> for RouteConfig {
     type Error = Malformed;
 
     fn try_from(from: v1::RouteConfig) -> Result<Self, Malformed> {
-        let (delivery, engine) = (from.delivery().try_into()?, from.engine().into());
+        let engine = from.engine().into();
         Ok(Self {
             name: name("name", &from.name)?,
             fleet: name("fleet", &from.fleet)?,
@@ -77,10 +78,10 @@ impl TryFrom<v1::RouteConfig> for RouteConfig {
             source: required("source", from.source)?,
             target: required("target", from.target)?,
             group: from.group,
-            delivery,
             engine,
             accept_foreign_offsets: from.accept_foreign_offsets,
             commit_interval: Duration::from_millis(from.commit_interval_ms),
+            options: from.options.unwrap_or_default().into(),
             left_out: from
                 .origins
                 .map(|origins| origins.left_out.iter().map(|cluster| name("left_out", cluster)).collect())
@@ -113,25 +114,5 @@ impl TryFrom<v1::Snapshot> for Snapshot {
             routes: from.routes.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
             grants: from.grants.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
         })
-    }
-}
-
-impl From<OnDelete> for v1::OnDelete {
-    fn from(from: OnDelete) -> Self {
-        match from {
-            OnDelete::Stop => Self::Stop,
-            OnDelete::Keep => Self::Keep,
-            OnDelete::Delete => Self::Delete,
-        }
-    }
-}
-
-impl From<v1::OnDelete> for OnDelete {
-    fn from(from: v1::OnDelete) -> Self {
-        match from {
-            v1::OnDelete::Stop => Self::Stop,
-            v1::OnDelete::Keep => Self::Keep,
-            v1::OnDelete::Delete => Self::Delete,
-        }
     }
 }

@@ -1,7 +1,7 @@
 //! Converts types that several services use.
 
 use common::assignment::Version;
-use common::config::{ClientProperties, ClusterConfig, Delivery, Engine};
+use common::config::{ClientProperties, ClusterConfig, Engine};
 use common::ids::{ControllerEpoch, FleetIncarnation, InvalidName, Partition, Revision, RoutePartition, TopicId};
 use common::offsets::{NextOffset, StartPosition};
 use common::reason::Reason;
@@ -54,26 +54,6 @@ impl TryFrom<v1::Cluster> for ClusterConfig {
     fn try_from(from: v1::Cluster) -> Result<Self, Malformed> {
         let properties = ClientProperties(from.properties.into_iter().collect());
         Ok(Self { name: name("cluster", &from.name)?, properties })
-    }
-}
-
-impl From<Delivery> for v1::Delivery {
-    fn from(from: Delivery) -> Self {
-        match from {
-            Delivery::AtLeastOnce => Self::AtLeastOnce,
-        }
-    }
-}
-
-impl TryFrom<v1::Delivery> for Delivery {
-    type Error = Malformed;
-
-    fn try_from(from: v1::Delivery) -> Result<Self, Malformed> {
-        match from {
-            // How often a record arrives depends on the engine alone.
-            v1::Delivery::AtLeastOnce | v1::Delivery::ExactlyOnce => Ok(Self::AtLeastOnce),
-            v1::Delivery::Unspecified => Err(Malformed::missing("delivery")),
-        }
     }
 }
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::hint::black_box;
 
 use anyhow::{Result, ensure};
-use common::config::{ClientProperties, ClusterConfig, Delivery, NameFilter, OnDelete, RouteSettings};
+use common::config::{ClientProperties, ClusterConfig, RouteSettings};
 use common::ids::{Epoch, FleetId, FleetIncarnation, Partition, PoolName, RoutePartition, SessionId, TopicId};
 use common::offsets::{NextOffset, StartPosition};
 use common::weight::Weight;
@@ -67,28 +67,7 @@ pub fn measure(shape: Shape, figures: &mut impl Figures) -> Result<()> {
 fn build(shape: Shape) -> Result<State> {
     let mut state = State::new(FleetId::new("scale")?, FleetIncarnation(0));
     let cluster = |name| Command::AddCluster(ClusterConfig { name, properties: ClientProperties::default() });
-    let settings = RouteSettings {
-        source: shape::source(),
-        target: shape::target(),
-        pool: PoolName::default(),
-        group: "replisome.scale.west-east".to_owned(),
-        delivery: Delivery::AtLeastOnce,
-        engine: common::config::Engine::Records,
-        filter: NameFilter::default(),
-        start: StartPosition::Earliest,
-        manage_topics: true,
-        accept_foreign_offsets: false,
-        commit_interval: Duration::from_secs(1),
-        groups: None,
-        rename: None,
-        marks_origin: false,
-        on_delete: OnDelete::Stop,
-        on_delete_after: None,
-        copies_acls: false,
-        rewinds_groups: false,
-        writes_checkpoints: false,
-        way_back_of: None,
-    };
+    let settings = RouteSettings::new(shape::source(), shape::target(), "replisome.scale.west-east".to_owned());
     let route = shape::route();
     done(&mut state, Command::BeginLeadership)?;
     done(&mut state, cluster(shape::source()))?;

@@ -94,7 +94,7 @@ impl<C: Clients> Work for Look<C> {
 
 #[cfg(test)]
 mod tests {
-    use common::config::{ClientProperties, ClusterConfig, Delivery};
+    use common::config::{ClientProperties, ClusterConfig};
     use common::ids::{ClusterName, FleetId, Revision, RouteName};
     use kafka::fake::{FakeClients, FakeCluster};
 
@@ -113,7 +113,7 @@ mod tests {
             source: config(&clusters[0].0),
             target: config(&clusters[1].0),
             group: "g".into(),
-            delivery: Delivery::AtLeastOnce,
+            options: Default::default(),
             engine: common::config::Engine::Records,
             accept_foreign_offsets: false,
             commit_interval: Duration::from_secs(1),

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex};
 use common::assignment::{
     Abilities, Grant, Inventory, PROTOCOL, Phase, Renewal, Running, Snapshot, UncleanRelease, Version,
 };
-use common::config::{ClientProperties, ClusterConfig, Delivery, RouteConfig};
+use common::config::{ClientProperties, ClusterConfig, RouteConfig};
 use common::ids::{
     ClusterName, ControllerEpoch, Epoch, FleetId, FleetIncarnation, Partition, PoolName, Revision, RouteName,
     RoutePartition, SessionId, TopicId, TopicName, WorkerId,
@@ -115,7 +115,7 @@ fn snapshot_of(fleet: &str, revision: u64, session: SessionId, grants: &[(u32, u
         source: cluster("s"),
         target: cluster("t"),
         group: "g".to_owned(),
-        delivery: Delivery::AtLeastOnce,
+        options: Default::default(),
         engine: common::config::Engine::Records,
         accept_foreign_offsets: false,
         commit_interval: Duration::from_secs(1),

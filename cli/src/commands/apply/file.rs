@@ -1,17 +1,19 @@
 //! The file of `replisome apply` and `replisome route export`: clusters and routes in TOML. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use common::config::ClientProperties;
 use common::ids::{ClusterName, PoolName, TopicName};
+use common::route_options::{GivenOptions, OPTIONS, RouteOption, RouteOptions};
 use common::text::{SAVE_AS_UTF_8, UNDECODED};
 use controller::api::check_new_route;
 use kafka::properties;
-use proto::v1::{AddRouteRequest, Delivery, Engine, RouteOptions};
+use proto::v1::{AddRouteRequest, Delivery, Engine};
 use serde::{Deserialize, Deserializer, Serialize};
-use toml::Value;
+use toml::{Spanned, Value};
 
-use crate::input::route_options::{Grace, OnDelete, Provenance};
+use crate::input::route_options::{from_toml, toml_keys};
 use crate::input::start;
 
 /// Clusters and routes, by name. Keys that are missing have their defaults.
@@ -27,9 +29,29 @@ pub struct FleetFile {
 #[serde(try_from = "toml::Table")]
 pub struct Properties(pub BTreeMap<String, String>);
 
+/// The keys of a route before its options, and after them. `read_options` refuses all others.
+const ROUTE_KEYS: [&[&str]; 2] = [
+    &[
+        "source",
+        "target",
+        "include",
+        "exclude",
+        "engine",
+        "delivery",
+        "start",
+        "manage-topics",
+        "pool",
+        "continue",
+        "groups",
+        "exclude-groups",
+        "rename",
+    ],
+    &["take-over-group", "paused", "topics"],
+];
+
 /// A route with the flags of `route add` as keys.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
-#[serde(rename_all = "kebab-case", deny_unknown_fields)]
+#[serde(rename_all = "kebab-case")]
 pub struct RouteFile {
     pub source: String,
     pub target: String,
@@ -55,18 +77,9 @@ pub struct RouteFile {
     pub exclude_groups: Vec<String>,
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub rename: String,
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub provenance: Provenance,
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub on_delete: OnDelete,
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub on_delete_after: Grace,
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub acls: bool,
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub rewind_groups: bool,
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub mm2_checkpoints: bool,
+    /// Read by `read_options`.
+    #[serde(flatten, skip_deserializing, serialize_with = "toml_keys")]
+    pub options: RouteOptions,
     /// Counts only when the route is added.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub take_over_group: String,
@@ -150,7 +163,7 @@ impl FleetFile {
     /// # Errors
     /// All mistakes.
     pub fn parse(text: &str, known: &BTreeSet<&str>) -> Result<Self, Vec<String>> {
-        let file: Self = toml::from_str(text).map_err(|error| vec![described(&error, text)])?;
+        let file = Self::read(text).map_err(|(span, why)| vec![with_line(text, span, &why)])?;
         let mut wrong = Vec::new();
         // Comments may contain any bytes.
         if file.to_text().contains(UNDECODED) {
@@ -167,6 +180,15 @@ impl FleetFile {
             wrong.extend(route.mistakes(name, is_known).into_iter().map(|text| format!("routes.{name}: {text}")));
         }
         if wrong.is_empty() { Ok(file) } else { Err(wrong) }
+    }
+
+    fn read(text: &str) -> Result<Self, SyntaxError> {
+        let options = read_options(text)?;
+        let mut file: Self = toml::from_str(text).map_err(syntax_error)?;
+        for (route, options) in file.routes.values_mut().zip(options) {
+            route.options = options;
+        }
+        Ok(file)
     }
 
     /// Whether a text is a valid file without clusters and routes.
@@ -215,14 +237,7 @@ impl RouteFile {
             exclude_groups: self.exclude_groups,
             rename: self.rename,
             take_over_group: self.take_over_group,
-            options: Some(RouteOptions {
-                provenance_header: Some(self.provenance == Provenance::Header),
-                on_delete: Some(self.on_delete.into()),
-                on_delete_after_ms: Some(self.on_delete_after.millis()),
-                acls: Some(self.acls),
-                rewind_groups: Some(self.rewind_groups),
-                mm2_checkpoints: Some(self.mm2_checkpoints),
-            }),
+            options: Some(self.options.into()),
             ..AddRouteRequest::default()
         }
     }
@@ -251,11 +266,48 @@ impl RouteFile {
     }
 }
 
-/// A syntax error with its line. The line itself is not shown, because it may contain a secret.
-fn described(error: &toml::de::Error, text: &str) -> String {
-    let before = error.span().and_then(|span| text.get(..span.start));
+/// The options of all routes, ordered by name. They have a pass of their own, because serde loses the lines of flattened keys.
+fn read_options(text: &str) -> Result<Vec<RouteOptions>, SyntaxError> {
+    #[derive(Deserialize)]
+    struct File {
+        #[serde(default)]
+        routes: BTreeMap<String, BTreeMap<Spanned<String>, Value>>,
+    }
+    let of_route = |keys: BTreeMap<Spanned<String>, Value>| {
+        let mut given = GivenOptions::default();
+        for (key, value) in keys {
+            let (span, key) = (Some(key.span()), key.into_inner());
+            match OPTIONS.iter().find(|option| option.key() == key) {
+                Some(option) => {
+                    (option.set)(&mut given, from_toml(option, value).map_err(|why| (span, why.message().to_owned()))?)
+                }
+                None if ROUTE_KEYS.concat().contains(&key.as_str()) => {}
+                None => return Err((span, unknown_key(&key))),
+            }
+        }
+        Ok(RouteOptions::default().with(given))
+    };
+    toml::from_str::<File>(text).map_err(syntax_error)?.routes.into_values().map(of_route).collect()
+}
+
+fn unknown_key(key: &str) -> String {
+    let [before, after] = ROUTE_KEYS.map(|keys| keys.join("`, `"));
+    let options = OPTIONS.iter().map(RouteOption::key).collect::<Vec<_>>().join("`, `");
+    format!("unknown field `{key}`, expected one of `{before}`, `{options}`, `{after}`")
+}
+
+/// The bytes of the file that are wrong, and why.
+type SyntaxError = (Option<Range<usize>>, String);
+
+fn syntax_error(error: toml::de::Error) -> SyntaxError {
+    (error.span(), error.message().to_owned())
+}
+
+/// Adds the number of the line to an error. The line itself is not shown, because it may contain a secret.
+fn with_line(text: &str, span: Option<Range<usize>>, why: &str) -> String {
+    let before = span.and_then(|span| text.get(..span.start));
     let place = before.map(|before| format!("line {}: ", before.matches('\n').count() + 1));
-    format!("{}{}", place.unwrap_or_default(), error.message())
+    format!("{}{why}", place.unwrap_or_default())
 }
 
 #[cfg(test)]
@@ -307,7 +359,10 @@ mod tests {
             ("[clusters.a]\nsasl.password = 'canary", "line 2: "),
             ("[clusters.a]\nsasl.password = ['canary']", "property sasl.password must be a text"),
             ("[cluster.a]", "unknown field `cluster`"),
-            (&route("includes = []"), "unknown field `includes`"),
+            (&route("includes = []"), "line 4: unknown field `includes`, expected one of `source`, "),
+            (&route("on_delete = 'keep'"), "`rename`, `provenance`, `on-delete`, "),
+            (&route("on-delete = 'drop'"), "line 4: unknown variant `drop`, expected one of `stop`, `keep`, `delete`"),
+            (&route("acls = 'on'"), "line 4: invalid type: string \"on\", expected a boolean"),
             (&route("include = ['(']"), "pattern \"(\" is not a valid regular expression"),
             (&route("groups = ['\u{fffd}']"), "save the file in UTF-8"),
             (&route("engine = 'fast'"), "engine: must be auto, records or batches"),

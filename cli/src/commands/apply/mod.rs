@@ -26,7 +26,6 @@ use tonic::{Response, Status};
 
 use super::cluster;
 use crate::client::{Admin, Fleet, FleetArgs, check_leader, routes};
-use crate::input::route_options::Options;
 use crate::input::start;
 use crate::output;
 use crate::output::failure::{Exit, Failure};
@@ -76,7 +75,7 @@ struct Applied {
 impl ApplyCommand {
     pub fn run(self) -> Result<(), Failure> {
         let text = read(&self.file)?;
-        // An empty file is more often the output of a failed command than a wish.
+        // An empty file is usually the output of a failed command.
         if self.prune && !self.allow_empty && FleetFile::names_nothing(&text) {
             return Err(Failure::usage(format!(
                 "--file {}: it names no cluster and no route, so --prune would remove everything, with the stored offsets; \
@@ -182,7 +181,6 @@ pub fn of_route(route: Route) -> Result<RouteFile, Failure> {
     // Topics that an operator removed are excluded by name.
     let removed = route.removed_topics.iter().map(|topic| regex::escape(topic));
     let removed: Vec<String> = removed.filter(|pattern| !route.exclude.contains(pattern)).collect();
-    let Options { provenance, on_delete, on_delete_after, acls, rewind_groups, mm2_checkpoints } = Options::of(&route);
     Ok(RouteFile {
         is_exact: route.delivery() == Delivery::ExactlyOnce,
         exclude: [route.exclude, removed.clone()].concat(),
@@ -196,12 +194,7 @@ pub fn of_route(route: Route) -> Result<RouteFile, Failure> {
         groups: route.groups,
         exclude_groups: route.exclude_groups,
         rename: route.rename,
-        provenance,
-        on_delete,
-        on_delete_after,
-        acls,
-        rewind_groups,
-        mm2_checkpoints,
+        options: route.options.unwrap_or_default().into(),
         paused: route.state == "paused",
         switched: route.switched,
         ..RouteFile::between(route.source, route.target)
@@ -228,14 +221,15 @@ pub async fn make(fleet: &Fleet, step: Change) -> Result<ChangeReply, Failure> {
         }
         Change::AddRoute(name, route) => add_route(fleet, route.request(name)).await,
         Change::UpdateRoute(name, route, keys) => {
-            let patterns = |key: &str, patterns: Vec<String>| keys.contains(&key).then_some(TopicPatterns { patterns });
+            let differs = |key: &str| keys.iter().any(|other| other == key);
+            let patterns = |key, patterns| differs(key).then_some(TopicPatterns { patterns });
             // The promise is checked again, because other patterns mean other topics.
             let delivery = route.wants_exact().then_some(Delivery::ExactlyOnce.into());
             let route = route.request(name);
             let request = UpdateRouteRequest {
                 name: route.name,
                 options: route.options,
-                engine: keys.contains(&"engine").then_some(route.engine),
+                engine: differs("engine").then_some(route.engine),
                 delivery,
                 include: patterns("include", route.include),
                 exclude: patterns("exclude", route.exclude),
@@ -244,7 +238,7 @@ pub async fn make(fleet: &Fleet, step: Change) -> Result<ChangeReply, Failure> {
                 leave_topics: Some(route.leave_topics),
                 accept_foreign_offsets: Some(route.accept_foreign_offsets),
                 pool: route.pool,
-                rename: keys.contains(&"rename").then_some(route.rename),
+                rename: differs("rename").then_some(route.rename),
                 ..UpdateRouteRequest::default()
             };
             let call = async |mut admin: Admin, context| {

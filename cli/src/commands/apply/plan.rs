@@ -8,6 +8,7 @@ use common::config::TOPIC;
 use toml::Value;
 
 use super::file::{FleetFile, Properties, RouteFile, TopicFile};
+use crate::input::route_options::to_toml;
 
 /// A change, in the order in which it is made.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -18,7 +19,7 @@ pub enum Change {
     UpdateCluster(String, BTreeMap<String, String>, Vec<String>),
     AddRoute(String, Box<RouteFile>),
     /// The new settings, and the keys that differ.
-    UpdateRoute(String, Box<RouteFile>, Vec<&'static str>),
+    UpdateRoute(String, Box<RouteFile>, Vec<String>),
     AddTopic(String, String, TopicFile),
     RemoveTopic(String, String),
     PauseRoute(String),
@@ -166,7 +167,7 @@ fn update_cluster(name: &str, known: &Properties, wanted: &Properties) -> Option
 
 /// The settings that differ, each with its key, its old value and its new one. The start of a route counts only when it is added,
 /// `auto` accepts every engine, and `at-least-once` every delivery.
-fn differences(known: &RouteFile, wanted: &RouteFile) -> impl Iterator<Item = (&'static str, Value, Value)> {
+fn differences(known: &RouteFile, wanted: &RouteFile) -> impl Iterator<Item = (String, Value, Value)> {
     let engine = wanted.engine.as_ref().filter(|engine| *engine != "auto").or(known.engine.as_ref());
     let new = settings(wanted, engine, known.is_exact || wanted.wants_exact(), &known.removed);
     let old = settings(known, known.engine.as_ref(), known.is_exact, &known.removed);
@@ -174,17 +175,12 @@ fn differences(known: &RouteFile, wanted: &RouteFile) -> impl Iterator<Item = (&
 }
 
 /// The settings that an update can change, in a form in which equal ones are equal.
-fn settings(
-    route: &RouteFile,
-    engine: Option<&String>,
-    is_exact: bool,
-    removed: &[String],
-) -> [(&'static str, Value); 16] {
+fn settings(route: &RouteFile, engine: Option<&String>, is_exact: bool, removed: &[String]) -> Vec<(String, Value)> {
     fn value(value: impl serde::Serialize) -> Value {
         Value::try_from(value).expect("texts, numbers and lists")
     }
     let exclude = route.exclude.iter().filter(|pattern| !removed.contains(pattern));
-    [
+    let settings = [
         ("include", value(BTreeSet::from_iter(&route.include))),
         ("exclude", value(BTreeSet::from_iter(exclude))),
         ("engine", value(engine.map_or("auto", String::as_str))),
@@ -195,13 +191,9 @@ fn settings(
         ("groups", value(BTreeSet::from_iter(&route.groups))),
         ("exclude-groups", value(BTreeSet::from_iter(&route.exclude_groups))),
         ("rename", value(if route.rename.is_empty() { TOPIC } else { &route.rename })),
-        ("provenance", value(route.provenance)),
-        ("on-delete", value(route.on_delete)),
-        ("on-delete-after", value(route.on_delete_after)),
-        ("acls", value(route.acls)),
-        ("rewind-groups", value(route.rewind_groups)),
-        ("mm2-checkpoints", value(route.mm2_checkpoints)),
-    ]
+    ];
+    let options = route.options.values().map(|(option, value)| (option.key(), to_toml(value)));
+    settings.into_iter().map(|(key, value)| (key.to_owned(), value)).chain(options).collect()
 }
 
 #[cfg(test)]

@@ -5,6 +5,7 @@ mod wait;
 
 use clap::{Subcommand, ValueEnum};
 use common::ids::{ClusterName, PoolName, RouteName};
+use common::route_options::RouteOptions;
 use proto::v1::{
     AddRouteRequest, ListRoutesRequest, ListTopicsRequest, PauseRouteRequest, RemoveRouteRequest, ResumeRouteRequest,
     Route, StartPosition, UpdateRouteRequest,
@@ -15,7 +16,7 @@ use super::apply;
 use super::switch::{SwitchArgs, switch};
 use super::topic::{TopicRow, topics};
 use crate::client::{Admin, Fleet, FleetArgs, check_leader, routes};
-use crate::input::route_options::{OptionArgs, Options};
+use crate::input::route_options::{self, OptionArgs};
 use crate::input::start;
 use crate::input::values::{EngineArg, Switch};
 use crate::output::failure::Failure;
@@ -330,8 +331,8 @@ pub struct RouteRow {
     groups: Vec<String>,
     exclude_groups: Vec<String>,
     rename: Option<String>,
-    #[serde(flatten)]
-    options: Options,
+    #[serde(flatten, serialize_with = "route_options::json_fields")]
+    options: RouteOptions,
 }
 
 impl From<Route> for RouteRow {
@@ -345,7 +346,7 @@ impl From<Route> for RouteRow {
             proto::v1::Engine::Batches => "batches",
         };
         Self {
-            options: Options::of(&route),
+            options: route.options.unwrap_or_default().into(),
             name: route.name,
             source: route.source,
             target: route.target,
@@ -541,7 +542,10 @@ async fn describe(fleet: Fleet, name: &RouteName) -> Result<(), Failure> {
             ("Topics", route.topics.to_string()),
             ("Partitions", route.partitions.to_string()),
         ];
-        print::page_above(print::page(&[&settings[..], &route.options.lines(), &progress].concat()), topic_list)
+        print::page_above(
+            print::page(&[&settings[..], &route_options::lines(route.options), &progress].concat()),
+            topic_list,
+        )
     })
 }
 

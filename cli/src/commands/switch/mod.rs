@@ -16,6 +16,7 @@ use std::time::{Duration, Instant};
 use common::command;
 use common::ids::RouteName;
 use common::lag::{Basis, Lag};
+use common::route_options::{Provenance, RouteOptions};
 use proto::v1::{
     AddRouteRequest, Assignment, ChangeReply, CheckRouteReply, CheckRouteRequest, ListAssignmentsRequest,
     ListGroupsRequest, ListTopicsRequest, PauseRouteRequest, Route, RouteCheck, Topic,
@@ -26,7 +27,6 @@ use tonic::{Code, Response};
 
 use super::apply::{self, Change, RouteFile, TopicFile};
 use crate::client::{Admin, Fleet, check_leader, routes};
-use crate::input::route_options::{Options, Provenance};
 use crate::output::estimate::Estimate;
 use crate::output::failure::{Exit, Failure};
 use crate::output::fit::{Part, Rank};
@@ -92,7 +92,7 @@ pub async fn switch(fleet: Fleet, args: SwitchArgs) -> Result<(), Failure> {
     let missing = || Failure { exit: Exit::NotFound, text: format!("route {name} does not exist") };
     let route = find(name).ok_or_else(missing)?;
     let known = find(&back);
-    if Options::of(&route).provenance == Provenance::Header {
+    if RouteOptions::from(route.options.unwrap_or_default()).provenance == Provenance::Header {
         return Err(Failure::conflict(format!(
             "route {name} has --provenance header and needs no switch: with a route in the opposite direction, applications can \
              use both clusters"
@@ -230,13 +230,13 @@ async fn add_named_topics(fleet: &Fleet, route: &str, back: &str) -> Result<(), 
 /// Adds the same route in the opposite direction, for the records that the route has not written. It replaces `known`, whose offsets
 /// are from before these records.
 async fn add_way_back(fleet: &Fleet, route: &Route, back: &str, known: Option<Route>) -> Result<(), Failure> {
-    let settings = match known.clone().filter(|known| !known.rename.is_empty()) {
+    let mut settings = match known.clone().filter(|known| !known.rename.is_empty()) {
         Some(known) => apply::of_route(known)?,
         None => reversed(apply::of_route(route.clone())?, &topics(fleet, &route.name).await?),
     };
     // The first source has the originals, perhaps with records that were never copied.
-    let on_delete = known.as_ref().map(|known| Options::of(known).on_delete).unwrap_or_default();
-    let settings = RouteFile { on_delete, ..settings };
+    settings.options.on_delete =
+        RouteOptions::from(known.as_ref().and_then(|known| known.options).unwrap_or_default()).on_delete;
     if settings.include.is_empty() {
         let update = command!("replisome route update {} --include REGEX --rename TEMPLATE", back);
         output::note(format!(

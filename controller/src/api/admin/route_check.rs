@@ -193,7 +193,7 @@ fn lacking(settings: &RouteSettings, names: &Names, source: &Access, target: &Ac
             format_args!("cluster {from} has no ACLs for the route; super users and defaults are not compared");
         return Ok(passed(subject, summary));
     }
-    let copied = if settings.copies_acls && settings.way_back_of.is_none() { translated } else { BTreeMap::new() };
+    let copied = if settings.options.acls && settings.way_back_of.is_none() { translated } else { BTreeMap::new() };
     let finding =
         |acl: Acl| if copied.contains_key(&acl) { format!("{acl} (the route adds it)") } else { acl.to_string() };
     let findings: Vec<String> = names.lacking(here, there).into_keys().map(finding).collect();

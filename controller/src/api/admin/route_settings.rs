@@ -2,9 +2,10 @@
 
 use std::time::Duration;
 
-use common::config::{Delivery, Engine, NameFilter, ON_DELETE_AFTER, OnDelete, RouteSettings, TOPIC};
+use common::config::{Engine, NameFilter, RouteSettings, TOPIC};
 use common::ids::{FleetId, RouteName};
 use common::offsets::StartPosition;
+use common::route_options::{GivenOptions, OnDelete, RouteOptions, Value};
 use common::{command, shell};
 use kafka::engines::Wanted;
 use proto::{Malformed, v1};
@@ -14,40 +15,27 @@ use crate::api::base::errors::ApiError;
 use crate::api::base::parse;
 use crate::leader::topics::NameMatcher;
 
-/// How often offsets are stored.
-const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
-
 /// The longest grace period for deleted topics. It starts again with each leader, so a longer one would never end.
 const ON_DELETE_AFTER_MAX: Duration = Duration::from_secs(365 * 86_400);
 
-/// What was asked for, as the table keeps it.
+/// The settings of a new route.
 pub fn added(route: &RouteName, fleet: &FleetId, asked: v1::AddRouteRequest) -> Result<RouteSettings, ApiError> {
     if asked.source == asked.target {
         return Err(ApiError::Invalid(format!("route {route}: source and target are both cluster {}", asked.source)));
     }
-    let delivery = delivery(asked.delivery)?;
-    let filter = NameFilter { include: asked.include, exclude: asked.exclude };
+    check_delivery(asked.delivery)?;
+    let group = format!("replisome.{fleet}.{route}");
+    let defaults = RouteSettings::new(parse::name(&asked.source)?, parse::name(&asked.target)?, group);
     let settings = RouteSettings {
-        source: parse::name(&asked.source)?,
-        target: parse::name(&asked.target)?,
         pool: parse::filter(&asked.pool)?.unwrap_or_default(),
-        group: format!("replisome.{fleet}.{route}"),
-        delivery,
-        engine: Engine::Records,
-        filter,
-        start: start(asked.start)?.unwrap_or(StartPosition::Earliest),
+        filter: NameFilter { include: asked.include, exclude: asked.exclude },
+        start: start(asked.start)?.unwrap_or(defaults.start),
         manage_topics: !asked.leave_topics,
         accept_foreign_offsets: asked.accept_foreign_offsets,
-        commit_interval: COMMIT_INTERVAL,
         groups: groups(asked.groups, asked.exclude_groups)?,
         rename: rename(asked.rename),
-        marks_origin: false,
-        on_delete: OnDelete::Stop,
-        on_delete_after: None,
-        copies_acls: false,
-        rewinds_groups: false,
-        writes_checkpoints: false,
         way_back_of: parse::filter(&asked.way_back_of)?,
+        ..defaults
     };
     checked(with_options(settings, asked.options.unwrap_or_default())?)
 }
@@ -93,8 +81,8 @@ pub fn check_repeated(route: &RouteName, known: &RouteSettings, asked: v1::AddRo
 }
 
 /// The settings that an operator can choose, as flags with their values.
-fn flags(settings: &RouteSettings) -> [(&'static str, String); 19] {
-    let switch = |is_on| if is_on { "on" } else { "off" }.to_owned();
+fn flags(settings: &RouteSettings) -> Vec<(String, String)> {
+    let switch = |is_on| Value::Switch(is_on).to_string();
     let list = |texts: &[String]| match texts {
         [] => "not set".to_owned(),
         texts => texts.iter().map(shell::word).collect::<Vec<_>>().join(" "),
@@ -106,7 +94,7 @@ fn flags(settings: &RouteSettings) -> [(&'static str, String); 19] {
         StartPosition::Offset(offset) => format!("offset {offset}"),
         StartPosition::Time(ms) => format!("{ms} ms after the Unix epoch"),
     };
-    [
+    let flags = [
         ("--source", settings.source.to_string()),
         ("--target", settings.target.to_string()),
         ("--include", list(&settings.filter.include)),
@@ -119,17 +107,14 @@ fn flags(settings: &RouteSettings) -> [(&'static str, String); 19] {
         ("--groups", list(&groups.include)),
         ("--exclude-groups", list(&groups.exclude)),
         ("--rename", list(settings.rename.as_slice())),
-        ("--provenance", if settings.marks_origin { "header" } else { "none" }.to_owned()),
-        ("--on-delete", format!("{:?}", settings.on_delete).to_lowercase()),
-        ("--on-delete-after", format!("{:?}", settings.on_delete_after.unwrap_or(ON_DELETE_AFTER))),
-        ("--acls", switch(settings.copies_acls)),
-        ("--rewind-groups", switch(settings.rewinds_groups)),
-        ("--mm2-checkpoints", switch(settings.writes_checkpoints)),
-        ("the switched route", list(settings.way_back_of.as_ref().map(RouteName::to_string).as_slice())),
-    ]
+    ];
+    let options = settings.options.values().map(|(option, value)| (format!("--{}", option.key()), value.to_string()));
+    let switched = list(settings.way_back_of.as_ref().map(RouteName::to_string).as_slice());
+    let flags = flags.into_iter().map(|(flag, value)| (flag.to_owned(), value));
+    flags.chain(options).chain([("the switched route".to_owned(), switched)]).collect()
 }
 
-/// Reads where partitions begin, if that is said.
+/// Parses a start position, if the request has one.
 pub fn start(asked: Option<v1::StartPosition>) -> Result<Option<StartPosition>, Malformed> {
     asked.map(TryInto::try_into).transpose()
 }
@@ -153,9 +138,7 @@ pub fn updated(
     let patterns = |asked: Option<v1::TopicPatterns>, known| asked.map_or(known, |asked| asked.patterns);
     to.filter.include = patterns(asked.include, to.filter.include);
     to.filter.exclude = patterns(asked.exclude, to.filter.exclude);
-    if let Some(asked) = asked.delivery {
-        to.delivery = delivery(asked)?;
-    }
+    check_delivery(asked.delivery.unwrap_or_default())?;
     to.start = start(asked.start)?.unwrap_or(to.start);
     to.manage_topics = asked.leave_topics.map_or(to.manage_topics, |leaves| !leaves);
     to.accept_foreign_offsets = asked.accept_foreign_offsets.unwrap_or(to.accept_foreign_offsets);
@@ -177,9 +160,10 @@ fn groups(include: Vec<String>, exclude: Vec<String>) -> Result<Option<NameFilte
     }
 }
 
-fn delivery(asked: i32) -> Result<Delivery, ApiError> {
+/// The guarantee is not stored: it selects the engine.
+fn check_delivery(asked: i32) -> Result<(), ApiError> {
     match v1::Delivery::try_from(asked) {
-        Ok(_) => Ok(Delivery::AtLeastOnce),
+        Ok(_) => Ok(()),
         Err(_) => Err(ApiError::Invalid("delivery: only at-least-once and exactly-once are there".into())),
     }
 }
@@ -195,30 +179,16 @@ pub fn matcher(filter: &NameFilter) -> Result<NameMatcher, ApiError> {
 
 /// Sets the options that a request contains.
 fn with_options(mut to: RouteSettings, asked: v1::RouteOptions) -> Result<RouteSettings, ApiError> {
-    to.marks_origin = asked.provenance_header.unwrap_or(to.marks_origin);
-    to.copies_acls = asked.acls.unwrap_or(to.copies_acls);
-    to.rewinds_groups = asked.rewind_groups.unwrap_or(to.rewinds_groups && to.groups.is_some());
-    to.writes_checkpoints = asked.mm2_checkpoints.unwrap_or(to.writes_checkpoints && to.groups.is_some());
-    if let Some(on_delete) = asked.on_delete {
-        let unknown = |_| ApiError::Invalid("--on-delete: must be stop, keep or delete".into());
-        to.on_delete = v1::OnDelete::try_from(on_delete).map_err(unknown)?.into();
+    let given = GivenOptions::from(asked);
+    if asked.on_delete.is_some() && given.on_delete.is_none() {
+        return Err(ApiError::Invalid("--on-delete: must be stop, keep or delete".into()));
     }
-    if let Some(after) = asked.on_delete_after_ms.map(Duration::from_millis) {
-        to.on_delete_after = Some(after).filter(|after| *after != ON_DELETE_AFTER);
+    // Removing the groups also ends the options for groups.
+    if to.groups.is_none() {
+        to.options = RouteOptions { rewind_groups: false, mm2_checkpoints: false, ..to.options };
     }
+    to.options = to.options.with(given);
     Ok(to)
-}
-
-/// The options of a route.
-pub fn options(settings: &RouteSettings) -> v1::RouteOptions {
-    v1::RouteOptions {
-        provenance_header: Some(settings.marks_origin),
-        on_delete: Some(v1::OnDelete::from(settings.on_delete).into()),
-        on_delete_after_ms: Some(settings.on_delete_after.unwrap_or(ON_DELETE_AFTER).as_millis() as u64),
-        acls: Some(settings.copies_acls),
-        rewind_groups: Some(settings.rewinds_groups),
-        mm2_checkpoints: Some(settings.writes_checkpoints),
-    }
 }
 
 /// Refuses settings that contradict each other.
@@ -230,29 +200,27 @@ fn checked(settings: RouteSettings) -> Result<RouteSettings, ApiError> {
     let has_groups = settings.groups.is_some();
     let mistakes = [
         (
-            settings.marks_origin && settings.on_delete == OnDelete::Delete,
+            settings.has_provenance() && settings.options.on_delete == OnDelete::Delete,
             "--on-delete delete does not work with --provenance header: the target has records of its own; use keep or stop",
         ),
-        (settings.rewinds_groups && !has_groups, "--rewind-groups has no effect without --groups"),
-        (settings.writes_checkpoints && !has_groups, "--mm2-checkpoints has no effect without --groups"),
+        (settings.options.rewind_groups && !has_groups, "--rewind-groups has no effect without --groups"),
+        (settings.options.mm2_checkpoints && !has_groups, "--mm2-checkpoints has no effect without --groups"),
         (
-            settings.marks_origin && has_groups,
+            settings.has_provenance() && has_groups,
             "--groups does not work with --provenance header: the clusters have the records in different orders, so a group \
              would skip some; leave out one of the two",
         ),
         (
-            settings.marks_origin && settings.rename.is_some(),
+            settings.has_provenance() && settings.rename.is_some(),
             "--provenance header is for topics with equal names, and renamed topics do not return anyway; leave out --rename \
              or --provenance",
         ),
         (
-            settings.on_delete == OnDelete::Delete && !settings.manage_topics,
+            settings.options.on_delete == OnDelete::Delete && !settings.manage_topics,
             "--on-delete delete needs --manage-topics on",
         ),
         (
-            settings
-                .on_delete_after
-                .is_some_and(|after| !(Duration::from_secs(1)..=ON_DELETE_AFTER_MAX).contains(&after)),
+            !(Duration::from_secs(1)..=ON_DELETE_AFTER_MAX).contains(&settings.options.on_delete_after),
             "--on-delete-after: give a time from 1s to 365d",
         ),
     ];
@@ -273,7 +241,7 @@ pub fn check_engine(route: &RouteName, settings: &RouteSettings) -> Result<(), A
 
 /// The flag of a setting that only whole batches support.
 pub fn needs_batches(settings: &RouteSettings) -> Option<&'static str> {
-    settings.groups.as_ref().map(|_| "--groups").or(settings.marks_origin.then_some("--provenance header"))
+    settings.groups.as_ref().map(|_| "--groups").or(settings.has_provenance().then_some("--provenance header"))
 }
 
 /// Checks a new route as far as that is possible without a fleet.

@@ -101,8 +101,8 @@ pub async fn check_new(
 /// Refuses settings that the route's engine or a worker does not support.
 async fn check_workers(api: &Api, route: &RouteName, settings: &RouteSettings) -> Result<(), ApiError> {
     route_settings::check_engine(route, settings)?;
-    if settings.marks_origin
-        && let Some(older) = engines::older_workers(api, |worker| worker.marks_origin).await?
+    if settings.has_provenance()
+        && let Some(older) = engines::older_workers(api, |worker| worker.provenance).await?
     {
         return Err(ApiError::Conflict(format!("--provenance header: {older}")));
     }
@@ -163,15 +163,15 @@ pub async fn check_update(api: &Api, asked: v1::UpdateRouteRequest) -> Result<(C
         notes.extend(more);
     }
     check_workers(api, &route, &to).await?;
-    if (&from.filter, &from.rename, from.marks_origin) != (&to.filter, &to.rename, to.marks_origin) {
+    if (&from.filter, &from.rename, from.has_provenance()) != (&to.filter, &to.rename, to.has_provenance()) {
         let (more, mut topics) = compare(api, &route, &to, clusters.0, clusters.1).await?;
         notes.extend(more);
         // Topics that are copied already were checked when they were added.
         let known = matcher(&from.filter)?;
-        topics.retain(|topic, _| !known.matches(topic) || from.marks_origin != to.marks_origin);
+        topics.retain(|topic, _| !known.matches(topic) || from.has_provenance() != to.has_provenance());
         check_topics(api, &route, &to, topics).await?;
     }
-    if to.marks_origin && !from.marks_origin {
+    if to.has_provenance() && !from.has_provenance() {
         notes.push(
             "earlier copies have no provenance header: add a route in the opposite direction with --start latest"
                 .into(),
@@ -245,7 +245,8 @@ fn check_for_conflicts(
             return Some((topic, format!("topics {other} and {topic} would both be copied to topic {target}")));
         }
         let (source, target) = (place(&settings.source, topic, ids.0), place(&settings.target, &target, ids.1));
-        let flow = Flow { route: route.clone(), rank: ASKED_FOR, source, target, marks_origin: settings.marks_origin };
+        let flow =
+            Flow { route: route.clone(), rank: ASKED_FOR, source, target, provenance: settings.has_provenance() };
         Some((topic, flows.conflict(&flow)?))
     });
     let conflicts: Vec<(&TopicName, String)> = conflicts.collect();
@@ -445,7 +446,7 @@ fn row(name: &RouteName, route: &Route, topics: u32, sum: Sum, trouble: Option<&
         rename: settings.rename.unwrap_or_default(),
         accept_foreign_offsets: settings.accept_foreign_offsets,
         removed_topics: route.removed_topics.iter().map(ToString::to_string).collect(),
-        options: Some(route_settings::options(&route.settings)),
+        options: Some(settings.options.into()),
         switched: route.switched,
         ..v1::Route::default()
     }

@@ -161,7 +161,7 @@ pub(super) struct View {
     pub filter: NameFilter,
     /// Whether offsets at the target may go back. Not while the route is paused: the groups may work there.
     pub rewinds: bool,
-    pub writes_checkpoints: bool,
+    pub mm2_checkpoints: bool,
     /// The copied topics, and their names at the target.
     pub topics: BTreeMap<TopicName, TopicName>,
     /// The topics that a route in the opposite direction writes.
@@ -185,8 +185,8 @@ impl View {
             target: cluster(&route.settings.target)?,
             own_group: route.settings.group.clone(),
             filter: route.settings.groups.clone()?,
-            rewinds: route.settings.rewinds_groups && !route.paused,
-            writes_checkpoints: route.settings.writes_checkpoints,
+            rewinds: route.settings.options.rewind_groups && !route.paused,
+            mm2_checkpoints: route.settings.options.mm2_checkpoints,
             topics: copied.map(|(name, topic)| (name.clone(), topic.target.clone())).collect(),
             copies_of_target: opposite.flat_map(|other| other.sources.keys().cloned()).collect(),
         })

@@ -84,7 +84,7 @@ impl Syncer {
         self.learn(view)?;
         self.translate(view, &mut groups)?;
         self.store(view, &mut groups)?;
-        if view.writes_checkpoints {
+        if view.mm2_checkpoints {
             self.write_checkpoints(access, view, &groups)?;
         }
         Ok(SyncResult { groups: groups.into(), unlisted, ..SyncResult::default() })

@@ -138,5 +138,5 @@ fn is_sole_writer(state: &State, route: &RouteName, topic: &TopicName) -> bool {
         state.routes()[other].settings.target == settings.target
             || id.is_some() && theirs.facts.map(|facts| facts.target_topic_id) == id
     });
-    !is_shared && !settings.marks_origin
+    !is_shared && !settings.has_provenance()
 }

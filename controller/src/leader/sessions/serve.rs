@@ -215,9 +215,9 @@ async fn register(context: &Context, hello: Hello) -> Result<(), Unregistered> {
         return Err(Unregistered::Refused(RefusalKind::OtherFleet, text));
     }
     // An earlier release would ignore the marks of records, and send them back.
-    let marking = |(_, route): &(&RouteName, &Route)| route.settings.marks_origin && route.settings.pool == pool;
+    let marking = |(_, route): &(&RouteName, &Route)| route.settings.has_provenance() && route.settings.pool == pool;
     let needs_marks = context.log.read().routes().iter().find(marking).map(|(name, _)| name.clone());
-    if let Some(route) = needs_marks.filter(|_| !abilities.marks_origin) {
+    if let Some(route) = needs_marks.filter(|_| !abilities.provenance) {
         let text = format!(
             "worker {worker} (version {software}) does not support --provenance header, which route {route} uses; upgrade the \
              worker"

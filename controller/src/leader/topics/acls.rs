@@ -87,7 +87,7 @@ impl Acls {
     /// Notes the ACLs that the source has at first, if the target may have withdrawn some. Needs no answer of the target, which may be
     /// lost.
     pub fn begin(&mut self, view: &RouteView, source: &dyn ClusterAdmin) {
-        if !view.settings.copies_acls {
+        if !view.settings.options.acls {
             // An operator who switches the copy on asks for all ACLs.
             *self = Self::default();
             self.history.withheld = Some(BTreeSet::new());
@@ -115,7 +115,7 @@ impl Acls {
     ) {
         let mut topics = topics.peekable();
         let is_due = self.inspected.is_none_or(|inspected| inspected.elapsed() >= CHECK_INTERVAL);
-        if view.settings.copies_acls && is_due && topics.peek().is_some() {
+        if view.settings.options.acls && is_due && topics.peek().is_some() {
             let problems = self.follow(view, clusters, topics, inspection).unwrap_or_else(|error| {
                 let remedy = "both clusters need an authorizer, and the fleet needs Describe on both clusters and Alter on the \
                               target cluster";

@@ -10,8 +10,8 @@
 
 use std::collections::BTreeMap;
 
-use common::config::{ON_DELETE_AFTER, OnDelete};
 use common::ids::{Partition, TopicId, TopicName, TopicPartition};
+use common::route_options::OnDelete;
 use kafka::client::admin::{ClusterAdmin, OffsetQuery, TopicDescription};
 use tokio::time::Instant;
 
@@ -48,7 +48,7 @@ pub(super) enum Action<'a> {
 /// The fates of the topics that were copied and are missing at the source. Paused topics have none: after a switch, the old cluster is
 /// cleared while applications use the target.
 pub(super) fn actions<'a>(view: &'a RouteView, (source, target): Sides<'a>) -> BTreeMap<&'a TopicName, Action<'a>> {
-    if view.settings.on_delete == OnDelete::Stop || view.paused {
+    if view.settings.options.on_delete == OnDelete::Stop || view.paused {
         return BTreeMap::new();
     }
     let copied = view.topics.iter().filter(|(_, topic)| topic.facts.is_some() && !topic.leaving);
@@ -62,7 +62,7 @@ pub(super) fn actions<'a>(view: &'a RouteView, (source, target): Sides<'a>) -> B
     let action = |topic: &Topic| {
         Some(match target.get(&topic.target)?.as_ref().ok()? {
             None => Action::Forget,
-            Some(_) if view.settings.on_delete == OnDelete::Keep => Action::Forget,
+            Some(_) if view.settings.options.on_delete == OnDelete::Keep => Action::Forget,
             Some(_) if is_wiped => Action::Wait("no topic of the route is left, so the source may have lost its data"),
             Some(_) if view.written_by_others.contains(&topic.target) => Action::Wait("another route writes to it"),
             Some(found) if found.id == TopicId::NONE || found.id != topic.facts?.target_topic_id => {
@@ -84,7 +84,7 @@ impl Deletions {
     ) {
         let (actions, route) = (actions(view, sides), &view.route);
         self.0.retain(|topic, _| actions.contains_key(topic));
-        let grace = view.settings.on_delete_after.unwrap_or(ON_DELETE_AFTER);
+        let grace = view.settings.options.on_delete_after;
         for (topic, action) in actions {
             let target = &view.topics[topic].target;
             let new = || Missing { since: Instant::now(), target_ends: Vec::new(), warning: String::new() };

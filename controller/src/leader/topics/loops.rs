@@ -30,7 +30,7 @@ pub struct Flow {
     /// The target topic.
     pub target: Place,
     /// Whether records get a provenance header.
-    pub marks_origin: bool,
+    pub provenance: bool,
 }
 
 /// Whether the topic is not copied yet, then the age of its route.
@@ -107,7 +107,7 @@ impl<'a> Flows<'a> {
         let Flow { route, source, target, .. } = flow;
         let left_out = self.state.left_out(route)?;
         let copies_topic = |(name, other): &(&RouteName, &Route)| {
-            other.settings.marks_origin && self.flow_of(name, &source.topic).is_some()
+            other.settings.has_provenance() && self.flow_of(name, &source.topic).is_some()
         };
         let own = (&source.cluster, &target.cluster);
         let others =
@@ -126,12 +126,12 @@ impl<'a> Flows<'a> {
     fn way_back(&self, flow: &Flow) -> Option<Vec<RouteName>> {
         let mut seen = BTreeSet::new();
         // The header stops a record only if each route adds to it, and each cluster has one name.
-        let mut open = vec![(flow.target.clone(), Vec::new(), flow.marks_origin)];
+        let mut open = vec![(flow.target.clone(), Vec::new(), flow.provenance)];
         while let Some((place, way, is_marked)) = open.pop() {
             for next in self.from(&place).filter(|next| comes_first(next, flow)) {
                 let mut way = way.clone();
                 way.push(next.route.clone());
-                let is_marked = is_marked && next.marks_origin && next.source.cluster == place.cluster;
+                let is_marked = is_marked && next.provenance && next.source.cluster == place.cluster;
                 if next.target.is(&flow.source) {
                     if !is_marked || next.target.cluster != flow.source.cluster {
                         return Some(way);
@@ -235,7 +235,7 @@ fn flow(name: &RouteName, route: &Route, topic: &TopicName, target: &TopicName, 
         rank: (!is_running, route.offsets_since),
         source: place(&route.settings.source, topic, ids.0),
         target: place(&route.settings.target, target, ids.1),
-        marks_origin: route.settings.marks_origin,
+        provenance: route.settings.has_provenance(),
     }
 }
 

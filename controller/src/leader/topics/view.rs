@@ -2,8 +2,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use common::config::{ClusterConfig, OnDelete, RouteSettings};
+use common::config::{ClusterConfig, RouteSettings};
 use common::ids::{FleetId, Revision, RouteName, SessionId, TopicId, TopicName};
+use common::route_options::OnDelete;
 
 use super::origins::Origins;
 use super::way_back;
@@ -75,15 +76,15 @@ impl RouteView {
             written_by_others: state
                 .routes()
                 .iter()
-                .filter(|_| route.settings.on_delete == OnDelete::Delete)
+                .filter(|_| route.settings.options.on_delete == OnDelete::Delete)
                 .filter(|(other, row)| *other != name && row.settings.target == route.settings.target)
                 .flat_map(|(_, other)| other.sources.keys().cloned())
                 .collect(),
             origins: Origins::of(state),
             originals: way_back::originals(state, &route.settings),
             gets_acls_back: state.routes().values().any(|other| {
-                let RouteSettings { source, target, copies_acls, .. } = &other.settings;
-                *copies_acls && !other.switched && (source, target) == (&route.settings.target, &route.settings.source)
+                let RouteSettings { source, target, options, .. } = &other.settings;
+                options.acls && !other.switched && (source, target) == (&route.settings.target, &route.settings.source)
             }),
             fleet: state.fleet().clone(),
             settings: route.settings.clone(),

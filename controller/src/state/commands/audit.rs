@@ -1,8 +1,9 @@
 //! The audit log: which change an operator requested, and the value before and after it.
 
-use common::config::{ClusterConfig, OnDelete, RouteSettings};
+use common::config::{ClusterConfig, RouteSettings};
 use common::ids::RoutePartition;
 use common::offsets::StartPosition;
+use common::route_options;
 use serde_json::{Value, json};
 
 use crate::state::rows::State;
@@ -110,48 +111,54 @@ fn cluster(cluster: &ClusterConfig) -> Value {
     json!({ "properties": cluster.properties.0 })
 }
 
+/// Names every field, so that a new one is not forgotten.
 fn settings(settings: &RouteSettings) -> Value {
-    let mut value = json!({
-        "source": settings.source.as_str(),
-        "target": settings.target.as_str(),
-        "pool": settings.pool.as_str(),
-        "group": settings.group,
-        "engine": settings.engine.name(),
-        "include": settings.filter.include,
-        "exclude": settings.filter.exclude,
-        "start": start(&settings.start),
-        "manage_topics": settings.manage_topics,
-        "continue": settings.accept_foreign_offsets,
+    let RouteSettings {
+        source,
+        target,
+        pool,
+        group,
+        engine,
+        filter,
+        start,
+        manage_topics,
+        accept_foreign_offsets,
+        groups,
+        rename,
+        options,
+        commit_interval: _,
+        way_back_of: _,
+    } = settings;
+    let mut audited = json!({
+        "source": source.as_str(),
+        "target": target.as_str(),
+        "pool": pool.as_str(),
+        "group": group,
+        "engine": engine.name(),
+        "include": filter.include,
+        "exclude": filter.exclude,
+        "start": start_text(start),
+        "manage_topics": manage_topics,
+        "continue": accept_foreign_offsets,
     });
     // Only if they are set: earlier releases apply the same commands, with the same result.
-    if let Some(groups) = &settings.groups {
-        value["groups"] = json!(groups.include);
-        value["exclude_groups"] = json!(groups.exclude);
+    if let Some(groups) = groups {
+        audited["groups"] = json!(groups.include);
+        audited["exclude_groups"] = json!(groups.exclude);
     }
-    if let Some(rename) = &settings.rename {
-        value["rename"] = json!(rename);
+    if let Some(rename) = rename {
+        audited["rename"] = json!(rename);
     }
-    if settings.marks_origin {
-        value["provenance"] = json!("header");
+    for (option, value) in options.changed() {
+        match value {
+            route_options::Value::Time(time) => audited[format!("{}_seconds", option.name)] = json!(time.as_secs()),
+            value => audited[option.name] = json!(value),
+        }
     }
-    if settings.on_delete != OnDelete::Stop {
-        value["on_delete"] = json!(settings.on_delete);
-    }
-    if let Some(after) = settings.on_delete_after {
-        value["on_delete_after_seconds"] = json!(after.as_secs());
-    }
-    let switches = [
-        ("acls", settings.copies_acls),
-        ("rewind_groups", settings.rewinds_groups),
-        ("mm2_checkpoints", settings.writes_checkpoints),
-    ];
-    for (key, _) in switches.into_iter().filter(|(_, is_on)| *is_on) {
-        value[key] = json!(true);
-    }
-    value
+    audited
 }
 
-fn start(start: &StartPosition) -> String {
+fn start_text(start: &StartPosition) -> String {
     match start {
         StartPosition::Earliest => "earliest".to_owned(),
         StartPosition::Latest => "latest".to_owned(),

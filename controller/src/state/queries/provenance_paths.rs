@@ -27,9 +27,9 @@ pub(in crate::state) type LeftOut = BTreeMap<RouteName, BTreeSet<ClusterName>>;
 impl State {
     /// The clusters whose records reach the target of a route over other routes. `None` if it adds no provenance header.
     pub fn left_out(&self, name: &RouteName) -> Option<BTreeSet<ClusterName>> {
-        let settings = &self.routes.get(name).filter(|route| route.settings.marks_origin)?.settings;
+        let settings = &self.routes.get(name).filter(|route| route.settings.has_provenance())?.settings;
         let is_alike = |route: &&Route| {
-            route.settings.marks_origin && !route.leaving && has_same_patterns(&route.settings, settings)
+            route.settings.has_provenance() && !route.leaving && has_same_patterns(&route.settings, settings)
         };
         let others = self.routes.values().filter(is_alike).map(|route| hop(&route.settings));
         Some(left_out(&others.chain([hop(settings)]).collect(), hop(settings)))

@@ -18,10 +18,10 @@ impl State {
             source: self.clusters.get(&settings.source)?.clone(),
             target: self.clusters.get(&settings.target)?.clone(),
             group: settings.group.clone(),
-            delivery: settings.delivery,
             engine: settings.engine,
             accept_foreign_offsets: settings.accept_foreign_offsets,
             commit_interval: settings.commit_interval,
+            options: settings.options,
             left_out: self.left_out(name),
         })
     }

@@ -22,7 +22,7 @@ use crate::state::types::request_id::RequestId;
 
 /// The types that the table uses.
 mod live {
-    pub use common::config::{ClusterConfig, Delivery, NameFilter, RouteSettings};
+    pub use common::config::{ClusterConfig, NameFilter, RouteSettings};
     pub use common::offsets::StartPosition;
     pub use common::reason::{Reason, Side};
 
@@ -37,11 +37,30 @@ mod live {
     pub use crate::state::types::event::{Event, EventKind, NewEvent};
 }
 
+/// Two adjacent fields of `RouteSettings`. The second has only one value, so the table no longer has it.
+#[derive(Serialize, Deserialize)]
+struct GroupAndDelivery(String, Delivery);
+
+#[derive(Serialize, Deserialize)]
+enum Delivery {
+    AtLeastOnce,
+}
+
+impl Frozen for GroupAndDelivery {
+    type Live = String;
+
+    fn freeze(group: &String) -> Result<Self, Newer> {
+        Ok(Self(group.clone(), Delivery::AtLeastOnce))
+    }
+
+    fn thaw(self) -> String {
+        self.0
+    }
+}
+
 // Settings and reasons.
 frozen! {
     struct ClusterConfig { name: ClusterName, properties: ClientProperties };
-
-    enum Delivery { AtLeastOnce };
 
     struct NameFilter { include: Vec<String>, exclude: Vec<String> };
 
@@ -51,17 +70,13 @@ frozen! {
         source: ClusterName,
         target: ClusterName,
         pool: PoolName,
-        group: String,
-        delivery: Delivery,
+        group: GroupAndDelivery,
         filter: NameFilter,
         start: StartPosition,
         manage_topics: bool,
         accept_foreign_offsets: bool,
         commit_interval: Duration,
-    } new {
-        engine, groups, rename, marks_origin, on_delete, on_delete_after, copies_acls, rewinds_groups, writes_checkpoints,
-        way_back_of
-    };
+    } new { engine, groups, rename, options, way_back_of };
 
     enum Side { Source, Target };
 

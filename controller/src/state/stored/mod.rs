@@ -18,7 +18,7 @@ mod frozen;
 #[cfg(test)]
 mod stored_test;
 
-use common::config::{OnDelete, RouteSettings};
+use common::config::RouteSettings;
 
 use super::rows::State;
 use super::rows::requests::Fingerprint;
@@ -72,17 +72,11 @@ pub fn format_of(command: &Command, is_audited: bool) -> u8 {
     of_command.max(least).max(if is_audited { TOKENS } else { OLDEST })
 }
 
+/// `format_7::is_expressible` tells whether the other settings need format 8.
 fn format_of_settings(settings: &RouteSettings) -> u8 {
-    let is_new = settings.groups.is_some()
-        || settings.rename.is_some()
-        || settings.marks_origin
-        || settings.on_delete != OnDelete::Stop
-        || settings.on_delete_after.is_some()
-        || settings.copies_acls
-        || settings.rewinds_groups
-        || settings.writes_checkpoints
-        || settings.way_back_of.is_some();
-    if is_new { GROUPS } else { OLDEST }
+    let RouteSettings { groups, rename, way_back_of, options, .. } = settings;
+    let least = if groups.is_some() || rename.is_some() || way_back_of.is_some() { GROUPS } else { OLDEST };
+    options.changed().map(|(option, _)| option.format).fold(least, u8::max)
 }
 
 /// The same for the commands of a log entry.

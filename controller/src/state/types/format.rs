@@ -2,6 +2,8 @@
 
 use std::io;
 
+use common::route_options::OPTIONS;
+
 /// The format of release 7017ef2.
 pub const OLDEST: u8 = 7;
 /// The first format with messages.
@@ -12,6 +14,14 @@ pub const TOKENS: u8 = 9;
 pub const GROUPS: u8 = 10;
 /// The newest format that this release reads and writes.
 pub const NEWEST: u8 = GROUPS;
+
+const _: () = {
+    let mut index = 0;
+    while index < OPTIONS.len() {
+        assert!(OPTIONS[index].format <= NEWEST, "a route option needs a newer format: raise NEWEST");
+        index += 1;
+    }
+};
 
 /// Why stored bytes cannot be read.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]

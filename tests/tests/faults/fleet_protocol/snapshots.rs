@@ -55,6 +55,7 @@ impl Wanted {
             target: cluster("east", target),
             group: "replisome.byhand.by-hand".to_owned(),
             delivery: v1::Delivery::AtLeastOnce.into(),
+            options: None,
             engine: v1::Engine::Records.into(),
             accept_foreign_offsets: false,
             commit_interval_ms: 1_000,

@@ -1,7 +1,7 @@
 //! Tests the order of a keeper's checks and commits, on in-memory clusters.
 
 use common::assignment::Renewal;
-use common::config::{ClientProperties, ClusterConfig, Delivery};
+use common::config::{ClientProperties, ClusterConfig};
 use common::ids::{ClusterName, Epoch, FleetId, Partition, Revision, RouteName, RoutePartition};
 use common::offsets::StartPosition;
 use kafka::client::Clients;
@@ -44,7 +44,7 @@ impl Rig {
             source: cluster("source"),
             target: cluster("target"),
             group: "g".to_owned(),
-            delivery: Delivery::AtLeastOnce,
+            options: Default::default(),
             engine: common::config::Engine::Records,
             accept_foreign_offsets: false,
             commit_interval: Duration::from_secs(1),

@@ -1,7 +1,7 @@
 //! The environment for the tests of a lane: two in-memory clusters, and at most one process that copies between them.
 
 use common::assignment::Renewal;
-use common::config::{ClientProperties, ClusterConfig, Delivery as Promise, Engine, RouteConfig};
+use common::config::{ClientProperties, ClusterConfig, Engine, RouteConfig};
 use common::ids::{ClusterName, Epoch, FleetId, Partition, Revision, RouteName, SessionId, TopicName};
 use common::offsets::StartPosition;
 use kafka::client::Clients;
@@ -109,7 +109,7 @@ pub(super) fn route() -> RouteConfig {
         source: cluster("source"),
         target: cluster("target"),
         group: GROUP.to_owned(),
-        delivery: Promise::AtLeastOnce,
+        options: Default::default(),
         engine: Engine::Records,
         accept_foreign_offsets: false,
         commit_interval: Duration::from_secs(1),

@@ -1,9 +1,10 @@
 //! Values that rows and commands share.
 
-use common::config::{ClusterConfig, Delivery, Engine, NameFilter, OnDelete, RouteSettings};
+use common::config::{ClusterConfig, Engine, NameFilter, RouteSettings};
 use common::ids::RoutePartition;
 use common::member::Role;
 use common::offsets::StartPosition;
+use common::route_options::{GivenOptions, OnDelete, Provenance, RouteOptions};
 use proto::store as m;
 
 use super::message::{Stored, choices, enumerations, messages, required};
@@ -15,18 +16,12 @@ messages! {
     RoutePartition as Partition { route, topic, partition };
     ClusterConfig as Cluster { name, properties };
     NameFilter as Filter { include, exclude };
-    RouteSettings as Settings {
-        source, target, pool, group, delivery, filter, start, manage_topics, accept_foreign_offsets, commit_interval,
-        engine, groups, rename, marks_origin, on_delete, on_delete_after, copies_acls, rewinds_groups, writes_checkpoints,
-        way_back_of,
-    };
     TopicFacts as TopicFacts { source_topic_id, target_topic_id, partitions };
     NewEvent as NewEvent { kind, route, topic, partition, text, detail, change };
     Change as Change { address, request, old, new };
 }
 
 enumerations! {
-    Delivery { AtLeastOnce }
     Engine { Records, Batches }
     OnDelete { Stop, Keep, Delete }
     Cause { New, Released, SessionLost, Returned, Drain, Balance, Load, Paused, Removed, Operator, Pinned }
@@ -39,4 +34,79 @@ choices! {
     flags { Earliest, Latest }
     values { Offset, Time }
     fields {}
+}
+
+impl Stored<Option<m::Settings>> for RouteSettings {
+    fn store(&self) -> Option<m::Settings> {
+        let Self {
+            source,
+            target,
+            pool,
+            group,
+            engine,
+            filter,
+            start,
+            manage_topics,
+            accept_foreign_offsets,
+            commit_interval,
+            groups,
+            rename,
+            options,
+            way_back_of,
+        } = self;
+        let RouteOptions { provenance, on_delete, on_delete_after, acls, rewind_groups, mm2_checkpoints } = *options;
+        Some(m::Settings {
+            source: source.store(),
+            target: target.store(),
+            pool: pool.store(),
+            group: group.store(),
+            delivery: m::Delivery::AtLeastOnce.into(),
+            engine: engine.store(),
+            filter: filter.store(),
+            start: start.store(),
+            manage_topics: *manage_topics,
+            accept_foreign_offsets: *accept_foreign_offsets,
+            commit_interval: commit_interval.store(),
+            groups: groups.store(),
+            rename: rename.store(),
+            way_back_of: way_back_of.store(),
+            provenance: provenance == Provenance::Header,
+            on_delete: on_delete.store(),
+            on_delete_after: (on_delete_after != RouteOptions::default().on_delete_after)
+                .then(|| on_delete_after.store()),
+            acls,
+            rewind_groups,
+            mm2_checkpoints,
+        })
+    }
+
+    fn load(message: Option<m::Settings>) -> Result<Self, Unreadable> {
+        let message = required(message)?;
+        if message.delivery() != m::Delivery::AtLeastOnce {
+            return Err(Unreadable::Later("a value of Delivery"));
+        }
+        Ok(Self {
+            source: Stored::load(message.source)?,
+            target: Stored::load(message.target)?,
+            pool: Stored::load(message.pool)?,
+            group: message.group,
+            engine: Stored::load(message.engine)?,
+            filter: Stored::load(message.filter)?,
+            start: Stored::load(message.start)?,
+            manage_topics: message.manage_topics,
+            accept_foreign_offsets: message.accept_foreign_offsets,
+            commit_interval: Stored::load(message.commit_interval)?,
+            groups: Stored::load(message.groups)?,
+            rename: message.rename,
+            way_back_of: Stored::load(message.way_back_of)?,
+            options: RouteOptions::default().with(GivenOptions {
+                provenance: message.provenance.then_some(Provenance::Header),
+                on_delete: Some(Stored::load(message.on_delete)?),
+                on_delete_after: Stored::load(message.on_delete_after)?,
+                acls: Some(message.acls),
+                rewind_groups: Some(message.rewind_groups),
+                mm2_checkpoints: Some(message.mm2_checkpoints),
+            }),
+        })
+    }
 }
