@@ -17,6 +17,7 @@ use crate::librdkafka::{self, LibrdkafkaSink, LibrdkafkaSource};
 use crate::properties::{Role, client_config, has_references, named_files};
 use crate::settings::Settings;
 use crate::wire::WireBatchClient;
+use crate::wire::admin::WireAdmin;
 
 /// The clients for real clusters.
 #[derive(Clone, Copy, Debug, Default)]
@@ -49,11 +50,11 @@ impl Clients for KafkaClients {
     }
 
     fn admin(&self, cluster: &ClusterConfig) -> Result<Arc<dyn ClusterAdmin>, Error> {
-        librdkafka::admin(cluster)
+        Ok(Arc::new(admin(cluster)?))
     }
 
     fn offset_store(&self, cluster: &ClusterConfig) -> Result<Box<dyn OffsetStore>, Error> {
-        librdkafka::offset_store(cluster)
+        Ok(Box::new(admin(cluster)?.into_offset_store()))
     }
 
     fn secrets(&self, cluster: &ClusterConfig) -> Option<u64> {
@@ -68,4 +69,9 @@ impl Clients for KafkaClients {
         }
         Some(hasher.finish())
     }
+}
+
+fn admin(cluster: &ClusterConfig) -> Result<WireAdmin, Error> {
+    let admin = WireAdmin::new(Settings::of(cluster, Role::Admin)?);
+    admin.map_err(|error| error.context(format_args!("cluster {}", cluster.name)))
 }

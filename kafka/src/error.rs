@@ -2,6 +2,10 @@
 
 use std::fmt;
 
+/// Follows the error of an address that a broker advertises.
+pub const ADVERTISED_REMEDY: &str =
+    "; check that the broker runs; if this host cannot reach that address, change advertised.listeners on the broker";
+
 /// A failed request, with the client's own words.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("{text}")]
@@ -65,6 +69,11 @@ impl Error {
     /// An error of `kind` with a text.
     pub fn new(kind: ErrorKind, text: impl fmt::Display) -> Self {
         Self { kind, text: text.to_string() }
+    }
+
+    /// Puts what was being done, or where, before the text.
+    pub fn context(self, context: impl fmt::Display) -> Self {
+        Self::new(self.kind, format_args!("{context}: {}", self.text))
     }
 
     /// Names the missing right, if the request was denied: it needs `operation`, as `kafka-acls` calls it.

@@ -31,8 +31,6 @@ pub mod form;
 #[cfg(feature = "librdkafka")]
 pub mod librdkafka;
 pub mod properties;
-#[cfg(feature = "librdkafka")]
-mod reach;
 pub mod same_cluster;
 #[cfg(feature = "librdkafka")]
 mod settings;

@@ -32,20 +32,21 @@ pub struct Settings {
 impl Settings {
     pub fn of(cluster: &ClusterConfig, role: Role) -> Result<Self, Error> {
         let mut settings = Self { values: client_config(cluster, role)?, parties: None };
-        // These files are read later, and the first by OpenSSL, which has no limit.
-        for (key, path) in
-            [REVOKED, "https.ca.location"].into_iter().filter_map(|key| settings.values.get_key_value(key))
-        {
-            if let Err(error) = file::read(path, VALUE_MIB_MAX)
-                && error.kind() == io::ErrorKind::FileTooLarge
-            {
-                return Err(Error::new(
-                    ErrorKind::Config,
-                    format!("cluster {}: property {key}={path}: {error}", cluster.name),
-                ));
-            }
+        let uses_tls = settings.values.get("security.protocol").is_some_and(|protocol| protocol.ends_with("ssl"));
+        // OpenSSL reads the first of these files without a limit, and does not say why it cannot.
+        for key in [REVOKED, "https.ca.location"] {
+            let Some(path) = settings.values.get(key).filter(|path| !path.is_empty()) else { continue };
+            let why = match file::read(path, VALUE_MIB_MAX) {
+                Err(error) if error.kind() == io::ErrorKind::FileTooLarge => error.to_string(),
+                Err(error) if key == REVOKED && uses_tls => format!("the file cannot be read: {error}"),
+                _ => continue,
+            };
+            return Err(Error::new(
+                ErrorKind::Config,
+                format!("cluster {}: property {key}={path}: {why}", cluster.name),
+            ));
         }
-        if settings.values.get("security.protocol").is_some_and(|protocol| protocol.ends_with("ssl")) {
+        if uses_tls {
             let wrong = |text| Error::new(ErrorKind::Config, format_args!("cluster {}: {text}", cluster.name));
             let (config, parties) = tls::load(&client_tls(cluster)?).map_err(wrong)?;
             settings.values.extend(config);

@@ -26,30 +26,7 @@ impl From<StoredOffset> for GroupOffset {
     }
 }
 
-/// The offsets in one commit. librdkafka's time for a list grows with the square of its length.
-const COMMIT_OFFSETS_MAX: usize = 500;
-/// The size of one commit. The coordinator writes it as one batch, and refuses more than 1 MiB by default.
-const COMMIT_BYTES_MAX: usize = 256 << 10;
-/// The size of a stored offset without its texts, rounded up.
-const STORED_OFFSET_BYTES: usize = 64;
-
-/// Splits offsets of a group into parts that a coordinator accepts in one request.
-pub(crate) fn commits<'a>(
-    group: &'a str,
-    mut offsets: &'a [(TopicPartition, GroupOffset)],
-) -> impl Iterator<Item = &'a [(TopicPartition, GroupOffset)]> {
-    std::iter::from_fn(move || {
-        let mut bytes = 0;
-        let fits = |(place, offset): &&(TopicPartition, GroupOffset)| {
-            bytes += STORED_OFFSET_BYTES + group.len() + place.topic.as_str().len() + offset.metadata.len();
-            bytes <= COMMIT_BYTES_MAX
-        };
-        let count = offsets.iter().take(COMMIT_OFFSETS_MAX).take_while(fits).count();
-        offsets.split_off(..count.max(1))
-    })
-}
-
-/// The offsets of any number of groups on one cluster. Calls block, for up to eight seconds.
+/// The offsets of any number of groups on one cluster. Calls block, for up to about eight seconds.
 ///
 /// Nothing is fenced: the last commit wins. The caller compares.
 pub trait OffsetStore: Send {
@@ -107,26 +84,5 @@ impl GroupStore {
 
     pub fn renew(&mut self, topic: &TopicName) -> Result<(), Error> {
         self.store.renew(&self.group, topic)
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use common::ids::Partition;
-
-    use super::*;
-
-    #[test]
-    fn a_commit_is_bounded_by_offsets_and_by_bytes() {
-        let lengths = |count, metadata_bytes| {
-            let metadata = "m".repeat(metadata_bytes);
-            let offset = GroupOffset { next_offset: NextOffset(0), leader_epoch: None, metadata };
-            let offsets = vec![(TopicPartition::new(TopicName::new("t").unwrap(), Partition(0)), offset); count];
-            commits("g", &offsets).map(<[_]>::len).collect::<Vec<_>>()
-        };
-        assert_eq!(lengths(0, 0), [0; 0]);
-        assert_eq!(lengths(1_001, 100), [500, 500, 1]);
-        assert_eq!(lengths(100, 4_096), [62, 38]);
-        assert_eq!(lengths(2, 1 << 20), [1, 1]);
     }
 }

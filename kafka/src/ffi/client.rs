@@ -17,7 +17,6 @@ use super::timestamp::ZeroTimestamps;
 use super::tokens;
 use crate::auth::oauth::Provider;
 use crate::auth::tls::Parties;
-use crate::reach::Address;
 
 /// What a client is for.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -135,11 +134,6 @@ impl Client {
             Some(handshakes) => handshakes.explain(failure),
             None => failure,
         }
-    }
-
-    /// The address of the broker that the client tried to connect to last.
-    pub fn tried(&self) -> Option<Address> {
-        self.callbacks.sockets.tried()
     }
 
     /// The next event, waiting for it up to `wait`.

@@ -25,19 +25,13 @@
 //!
 //! Invariants: nothing borrowed from an event outlives it; every handle is destroyed before its client; an error code
 //! that a newer broker invents is never read as one of the binding's `enum` values (that would be undefined).
-#![allow(unsafe_code)]
+#![allow(unsafe_code, dead_code)]
 
-pub mod admin;
-pub mod admin_configs;
-pub mod admin_groups;
-pub mod admin_reads;
-pub mod admin_topics;
 mod callbacks;
 pub mod client;
 pub mod code;
 pub mod event;
 pub mod fetched;
-pub mod group;
 mod handshake;
 mod log;
 pub mod partitions;

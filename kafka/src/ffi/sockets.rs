@@ -20,7 +20,6 @@ use std::time::{Duration, Instant};
 use rdkafka_sys as sys;
 
 use super::callbacks::Callbacks;
-use crate::reach::Address;
 use crate::throttle;
 
 /// How long a connection must last until it counts as working. A refused login or TLS handshake takes less.
@@ -153,12 +152,6 @@ impl Sockets {
 
     pub(super) fn throttled_until(&self) -> Option<Instant> {
         self.state().throttled_until
-    }
-
-    /// The address that the client tried last.
-    pub(super) fn tried(&self) -> Option<Address> {
-        let (host, port) = self.state().tried.clone()?;
-        Some(Address { host, port: port.parse().ok()? })
     }
 
     /// Ends all pauses: the client is about to be destroyed, which waits for its threads.

@@ -2,20 +2,15 @@
 
 use std::fs::File;
 use std::io::Read;
-use std::sync::Arc;
 use std::time::Duration;
 
 use common::config::ClusterConfig;
 use common::ids::TopicPartition;
 
-use super::admin::{FORGETS_AFTER, LibrdkafkaAdmin};
-use super::offsets::{LibrdkafkaOffsets, Stores};
 use super::outage::Outage;
 use super::sink::{Compression, LibrdkafkaSink};
 use super::source::LibrdkafkaSource;
 use crate::auth::oauth::{self, Provider};
-use crate::client::admin::ClusterAdmin;
-use crate::client::offsets::OffsetStore;
 use crate::client::sink::SinkBounds;
 use crate::client::source::SourceBounds;
 use crate::error::{Error, ErrorKind};
@@ -56,23 +51,6 @@ pub(crate) fn sink(cluster: &ClusterConfig, bounds: SinkBounds) -> Result<Librdk
     Ok(LibrdkafkaSink::new(client, bounds, compression, Outage::new(cluster.name.clone())))
 }
 
-pub(crate) fn admin(cluster: &ClusterConfig) -> Result<Arc<dyn ClusterAdmin>, Error> {
-    let settings = Settings::of(cluster, Role::Admin)?.admin();
-    let client = settings.client(cluster, Kind::Admin)?;
-    Ok(Arc::new(LibrdkafkaAdmin::new(client, settings.values)))
-}
-
-pub(crate) fn offset_store(cluster: &ClusterConfig) -> Result<Box<dyn OffsetStore>, Error> {
-    let settings = Settings::of(cluster, Role::Consumer)?;
-    settings.clone().offsets(READER_GROUP).client(cluster, Kind::Offsets)?;
-    let cluster = cluster.clone();
-    Ok(Box::new(Stores::new(move |group| {
-        let settings = settings.clone().offsets(group);
-        let (cluster, values) = (cluster.clone(), settings.values.clone());
-        LibrdkafkaOffsets::new(Box::new(move || settings.client(&cluster, Kind::Offsets)), values, group)
-    })))
-}
-
 impl Settings {
     fn consumer(&mut self, group: &str) -> &mut Self {
         self.set("group.id", group).set("enable.auto.commit", false).set("enable.auto.offset.store", false);
@@ -110,29 +88,6 @@ impl Settings {
         // What a topic takes is known to the caller; batches are bounded by `batch.size`.
         self.set("message.max.bytes", 1_000_000_000);
         self
-    }
-
-    fn admin(mut self) -> Self {
-        // Requests are small. One that gets no answer ends the connection, which may be dead.
-        self.default("socket.timeout.ms", 10_000);
-        self.forget_coordinators(FORGETS_AFTER);
-        self
-    }
-
-    fn offsets(mut self, group: &str) -> Self {
-        // A commit waits for the group's coordinator for a session, and for its answer for the socket's time: it has
-        // ended by the time its caller stops waiting, and a client that is dropped does not wait for long either.
-        self.consumer(group).set("session.timeout.ms", 6_000).set("heartbeat.interval.ms", 2_000);
-        let timeout = self.number("socket.timeout.ms").unwrap_or(u64::MAX).min(7_000);
-        self.set("socket.timeout.ms", timeout);
-        self.forget_coordinators(Duration::from_secs(10));
-        self
-    }
-
-    /// Has the client forget soon which broker coordinates a group (`rd_kafka_coord_cache_expire`). While it remembers one that
-    /// is gone, the thread of that broker wakes up every millisecond.
-    fn forget_coordinators(&mut self, after: Duration) {
-        self.set("metadata.max.age.ms", after.as_millis());
     }
 
     fn client(&self, cluster: &ClusterConfig, kind: Kind) -> Result<Client, Error> {

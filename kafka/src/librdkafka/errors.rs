@@ -2,9 +2,8 @@
 
 use std::fmt;
 
-use crate::error::Error;
+use crate::error::{ADVERTISED_REMEDY, Error};
 use crate::ffi::code::{Code, Failure};
-use crate::reach;
 
 /// An error of the kind of `failure`, with what was being done before the client's words.
 pub(super) fn error(doing: impl fmt::Display, failure: &Failure) -> Error {
@@ -29,7 +28,7 @@ fn connection(text: &str) -> String {
     let advertised = || {
         let (name, what) = text.split_once(": ")?;
         let (address, id) = name.rsplit_once('/')?;
-        Some(reach::advertised(id.parse().ok()?, address, what) + reach::ADVERTISED_REMEDY)
+        Some(format!("broker {} advertises {address}: {what}{ADVERTISED_REMEDY}", id.parse::<i32>().ok()?))
     };
     advertised().unwrap_or_else(|| text.to_owned())
 }

@@ -13,21 +13,15 @@
 //!
 //! Facts of the C library that this relies on, with their places in its source: `docs/design/librdkafka.md`.
 
-mod admin;
-mod admin_offsets;
-mod causes;
 mod clients;
 mod errors;
 pub mod mock;
-mod offsets;
 mod outage;
 mod sink;
 mod source;
-mod topic_defaults;
 mod topics;
 
-pub use admin::LibrdkafkaAdmin;
-pub(crate) use clients::{admin, offset_store, sink, source};
+pub(crate) use clients::{sink, source};
 pub use sink::LibrdkafkaSink;
 pub use source::LibrdkafkaSource;
 

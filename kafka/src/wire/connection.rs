@@ -20,8 +20,6 @@ use super::settings::{Address, Settings};
 use super::{News, Opener};
 use crate::error::Error;
 
-/// How long an address is tried alone before the next one is tried, too (RFC 8305).
-const HEAD_START: Duration = Duration::from_millis(250);
 /// How many requests may be open at a time.
 pub(super) const OPEN_MAX: usize = 100;
 /// How long a broker may leave a request without an answer, in addition to the time that the request allows it.
@@ -123,7 +121,7 @@ async fn run(
     open: &Mutex<Open>,
     sender: &EventSender,
 ) -> Result<(), Error> {
-    let mut link = Link::to_first(addresses, HEAD_START, settings).await?;
+    let mut link = Link::to_first(addresses, Instant::now() + settings.connect_timeout, settings).await?;
     let (address, versions, round_trip) = (link.address.clone(), link.versions.clone(), link.round_trip);
     sender.tell(ConnectionEvent::Opened { address: address.clone(), versions, round_trip }).await;
     let named = |Error { kind, text }| Error::new(kind, format_args!("{address}: {text}"));

@@ -11,8 +11,10 @@ use kafka_protocol::messages::metadata_response::{
     MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
 };
 use kafka_protocol::messages::{
-    ApiVersionsRequest, CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest, DescribeGroupsRequest,
-    DescribeUserScramCredentialsRequest, FetchRequest, FindCoordinatorRequest, ListGroupsRequest, ListOffsetsRequest,
+    ApiVersionsRequest, ConsumerGroupDescribeRequest, CreateAclsRequest, CreatePartitionsRequest, CreateTopicsRequest,
+    DeleteAclsRequest, DeleteGroupsRequest, DeleteTopicsRequest, DescribeAclsRequest, DescribeConfigsRequest,
+    DescribeGroupsRequest, DescribeUserScramCredentialsRequest, FetchRequest, FindCoordinatorRequest,
+    IncrementalAlterConfigsRequest, JoinGroupRequest, LeaveGroupRequest, ListGroupsRequest, ListOffsetsRequest,
     MetadataRequest, MetadataResponse, OffsetCommitRequest, OffsetFetchRequest, OffsetForLeaderEpochRequest,
     ProduceRequest, SaslAuthenticateRequest, SaslHandshakeRequest,
 };
@@ -41,12 +43,21 @@ pub const DECODERS: &[fn(&[u8])] = &[
     |bytes| route(LEADER, 3, bytes),
     fetch,
     decode::<ApiVersionsRequest>,
+    decode::<ConsumerGroupDescribeRequest>,
     decode::<CreateAclsRequest>,
+    decode::<CreatePartitionsRequest>,
+    decode::<CreateTopicsRequest>,
     decode::<DeleteAclsRequest>,
+    decode::<DeleteGroupsRequest>,
+    decode::<DeleteTopicsRequest>,
     decode::<DescribeAclsRequest>,
+    decode::<DescribeConfigsRequest>,
     decode::<DescribeGroupsRequest>,
     decode::<DescribeUserScramCredentialsRequest>,
     decode::<FindCoordinatorRequest>,
+    decode::<IncrementalAlterConfigsRequest>,
+    decode::<JoinGroupRequest>,
+    decode::<LeaveGroupRequest>,
     decode::<ListGroupsRequest>,
     decode::<ListOffsetsRequest>,
     decode::<MetadataRequest>,
@@ -58,7 +69,6 @@ pub const DECODERS: &[fn(&[u8])] = &[
     decode::<SaslHandshakeRequest>,
     frame,
     scram,
-    crate::reach::fuzz,
     crate::auth::oauth::fuzz,
 ];
 

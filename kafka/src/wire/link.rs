@@ -1,6 +1,7 @@
 //! An open stream to one broker: connects, finds out which versions of requests the broker has, and logs in.
 //!
-//! It demands no request by itself. It has no time limit for answers, and must be dropped after an error or a cancelled call.
+//! Its errors say which setting does not match the listener. It has no time limit for answers, and must be dropped after an error or
+//! a cancelled call.
 
 use std::io;
 use std::net::SocketAddr;
@@ -10,12 +11,14 @@ use std::time::Duration;
 use bytes::BytesMut;
 use futures_util::StreamExt;
 use futures_util::stream::FuturesUnordered;
-use kafka_protocol::messages::{ApiVersionsRequest, SaslAuthenticateRequest, SaslHandshakeRequest};
-use kafka_protocol::protocol::StrBytes;
-use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt};
+use kafka_protocol::ResponseError::IllegalSaslState;
+use kafka_protocol::messages::{ApiVersionsRequest, MetadataRequest, SaslAuthenticateRequest, SaslHandshakeRequest};
+use kafka_protocol::protocol::{Request, StrBytes};
+use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
-use tokio::time::{Instant, sleep, timeout};
+use tokio::time::{Instant, sleep, timeout, timeout_at};
 
+use super::causes;
 use super::connection::read;
 use super::messages::{self, Versioned, Versions};
 use super::settings::{Address, Settings};
@@ -23,7 +26,14 @@ use crate::error::{Error, ErrorKind};
 use crate::ffi::sockets::keep_alive;
 
 /// How long a host may take to accept a TCP connection. A vanished one never does, while others already lead its partitions.
-const TCP_MAX: Duration = Duration::from_secs(4);
+/// TCP sends its third attempt after three seconds.
+const TCP_MAX: Duration = Duration::from_millis(3_500);
+/// How long an address is tried alone before the next one is tried too (RFC 8305).
+const HEAD_START: Duration = Duration::from_millis(250);
+/// The first two bytes of a TLS alert (RFC 8446, 5.1), which is the answer to an unencrypted request.
+const TLS_ALERT: [u8; 2] = [21, 3];
+/// The answer to ApiVersions takes less than 1 KiB.
+const VERSIONS_BYTES_MAX: u32 = 64 << 10;
 /// The part of a login's lifetime after which it is renewed. The rest is for the requests that are under way.
 const RENEW_AFTER: f64 = 0.7;
 
@@ -38,60 +48,51 @@ pub(super) struct Link {
     pub round_trip: Duration,
     /// When to log in again. A broker ends a connection that sends a request with an expired login (KIP-368).
     pub renew_at: Option<Instant>,
-    used: Instant,
 }
 
 impl Link {
-    pub(super) async fn open(address: &Address, settings: &Settings) -> Result<Self, Error> {
+    pub(super) async fn open(address: &Address, deadline: Instant, settings: &Settings) -> Result<Self, Error> {
+        let deadline = deadline.min(Instant::now() + settings.connect_timeout);
+        let silent = |_| unreachable("the broker does not answer");
         let opening = async {
-            let (socket, round_trip) = connect_socket(address, settings).await.map_err(unreachable)?;
-            let greeting = timeout(settings.greeting_timeout, greet(socket, address, settings)).await;
-            let (stream, versions) = greeting.map_err(|_| unreachable("the broker does not answer"))??;
-            let (address, used) = (address.clone(), Instant::now());
-            let mut link = Self { stream, address, versions, round_trip, renew_at: None, used };
-            link.log_in(settings).await?;
+            let (socket, round_trip) = connect(address, TCP_MAX, deadline, settings).await?;
+            let greeting = greet(socket, address, deadline, settings);
+            let greeting = timeout_at(deadline.min(Instant::now() + settings.greeting_timeout), greeting);
+            let (stream, versions) = greeting.await.map_err(silent)??;
+            let mut link = Self { stream, address: address.clone(), versions, round_trip, renew_at: None };
+            timeout_at(deadline, link.log_in(settings)).await.map_err(silent)??;
             Ok(link)
         };
-        let opened = timeout(settings.connect_timeout, opening).await;
-        let opened = opened.unwrap_or_else(|_| Err(unreachable("no connection in time")));
-        opened.map_err(|Error { kind, text }| Error::new(kind, format_args!("{address}: {text}")))
-    }
-
-    /// Connects to all bootstrap addresses at once, and keeps the first that answers.
-    pub(super) async fn to_any(settings: &Settings) -> Result<Self, Error> {
-        Self::to_first(&settings.bootstrap, Duration::ZERO, settings).await
+        opening.await.map_err(|error: Error| error.context(address))
     }
 
     /// Keeps the first address that answers. Each one has a head start over the next.
-    pub(super) async fn to_first(
-        addresses: &[Address],
-        head_start: Duration,
-        settings: &Settings,
-    ) -> Result<Self, Error> {
-        let (mut untried, mut attempts) = (addresses.iter(), FuturesUnordered::new());
-        let mut failure = unreachable("no broker is named");
+    pub(super) async fn to_first(addresses: &[Address], deadline: Instant, settings: &Settings) -> Result<Self, Error> {
+        let (mut untried, mut attempts, mut errors) = (addresses.iter(), FuturesUnordered::new(), Vec::new());
         loop {
-            attempts.extend(untried.next().map(|address| Self::open(address, settings)));
+            attempts.extend(untried.next().map(|address| Self::open(address, deadline, settings)));
             tokio::select! {
                 attempt = attempts.next() => match attempt {
                     Some(Ok(link)) => return Ok(link),
-                    // A refusal says more than silence.
-                    Some(Err(error)) if failure.kind == ErrorKind::Unreachable => failure = error,
-                    Some(Err(_)) => {}
-                    None => return Err(failure),
+                    Some(Err(error)) => errors.push(error),
+                    None => return Err(causes::joined(errors).unwrap_or_else(|| unreachable("no broker is named"))),
                 },
-                () = sleep(head_start), if untried.len() > 0 => {}
+                () = sleep(HEAD_START), if untried.len() > 0 => {}
             }
         }
     }
 
-    /// The version in which requests of this kind are sent.
-    pub(super) fn version<R: Versioned>(&self) -> Result<i16, Error> {
-        self.versions.of::<R>()
-    }
-
-    pub(super) async fn ask<R: Versioned>(&mut self, request: &R, settings: &Settings) -> Result<R::Response, Error> {
-        Ok(self.ask_all(std::slice::from_ref(request), settings).await?.remove(0))
+    /// Fails if the listener requires a login and the settings have none. Such a listener closes the connection at the first
+    /// request after ApiVersions, without a reason.
+    pub(super) async fn check_login(address: &Address, deadline: Instant, settings: &Settings) -> Result<(), Error> {
+        if settings.login.is_some() {
+            return Ok(());
+        }
+        let Ok(mut link) = Self::open(address, deadline, settings).await else { return Ok(()) };
+        match timeout_at(deadline, link.handshake("", settings)).await {
+            Ok(Ok(Handshake::Refused(offered))) => Err(causes::needs_sasl(&offered, settings).context(address)),
+            _ => Ok(()),
+        }
     }
 
     /// Sends requests without waiting for each answer. Returns the answers in the same order.
@@ -100,15 +101,10 @@ impl Link {
         requests: &[R],
         settings: &Settings,
     ) -> Result<Vec<R::Response>, Error> {
-        let version = self.version::<R>()?;
-        if self.used.elapsed() >= settings.idle_max {
-            *self = Self::open(&self.address, settings).await?;
-        } else if self.renew_at.is_some_and(|at| at <= Instant::now()) {
+        if self.renew_at.is_some_and(|at| at <= Instant::now()) {
             self.log_in(settings).await?;
         }
-        let answers = ask_all(&mut *self.stream, requests, version, settings).await;
-        self.used = Instant::now();
-        answers
+        ask_all(&mut *self.stream, requests, self.versions.of::<R>()?, settings).await
     }
 
     /// Logs in, for the first time or again. No request may be open.
@@ -118,16 +114,17 @@ impl Link {
             let text = format_args!("the broker refuses the login ({}): {why}", login.mechanism);
             Error::new(ErrorKind::Authentication, text)
         };
-        let versions = (self.version::<SaslHandshakeRequest>()?, self.version::<SaslAuthenticateRequest>()?);
-        let handshake = SaslHandshakeRequest::default().with_mechanism(StrBytes::from_string(login.mechanism.clone()));
-        if ask(&mut *self.stream, handshake, versions.0, settings).await?.error_code != 0 {
-            return Err(refused("it does not offer this mechanism"));
+        match self.handshake(&login.mechanism, settings).await? {
+            Handshake::Accepted => {}
+            Handshake::Refused(offered) => return Err(causes::lacks_mechanism(&offered)),
+            Handshake::NoSasl => return Err(causes::has_no_sasl(settings)),
         }
+        let version = self.versions.of::<SaslAuthenticateRequest>()?;
         let (mut exchange, message) = login.begin().await?;
         let mut next = Some(message);
         while let Some(message) = next {
             let (request, sent) = (SaslAuthenticateRequest::default().with_auth_bytes(message.into()), Instant::now());
-            let answer = ask(&mut *self.stream, request, versions.1, settings).await?;
+            let answer = ask(&mut *self.stream, request, version, settings).await?;
             if answer.error_code != 0 {
                 return Err(refused(answer.error_message.as_deref().unwrap_or("it gives no reason")));
             }
@@ -137,31 +134,63 @@ impl Link {
         }
         Ok(())
     }
+
+    /// Proposes a SASL mechanism.
+    async fn handshake(&mut self, mechanism: &str, settings: &Settings) -> Result<Handshake, Error> {
+        if !self.versions.0.contains_key(&SaslHandshakeRequest::KEY) {
+            return Ok(Handshake::NoSasl);
+        }
+        let request = SaslHandshakeRequest::default().with_mechanism(StrBytes::from_string(mechanism.to_owned()));
+        let answer = ask(&mut *self.stream, request, self.versions.of::<SaslHandshakeRequest>()?, settings).await?;
+        Ok(match answer.error_code {
+            0 => Handshake::Accepted,
+            code if code == IllegalSaslState.code() => Handshake::NoSasl,
+            _ => Handshake::Refused(answer.mechanisms.iter().map(ToString::to_string).collect()),
+        })
+    }
+}
+
+enum Handshake {
+    Accepted,
+    /// The listener offers only these mechanisms.
+    Refused(Vec<String>),
+    NoSasl,
 }
 
 pub(super) fn unreachable(why: impl std::fmt::Display) -> Error {
     Error::new(ErrorKind::Unreachable, why)
 }
 
-/// Opens a TCP connection, and returns how long that took.
-async fn connect_socket(address: &Address, settings: &Settings) -> io::Result<(TcpStream, Duration)> {
-    let mut last = io::Error::new(io::ErrorKind::NotFound, "the host name has no address");
-    for found in tokio::net::lookup_host((address.host.as_str(), address.port)).await? {
-        let is_wanted = match settings.family.as_deref() {
-            Some("v4") => found.is_ipv4(),
-            Some("v6") => found.is_ipv6(),
-            _ => true,
-        };
-        if !is_wanted {
-            continue;
-        }
+/// Opens a TCP connection to the first IP address of the host that accepts it within `limit`. Returns how long that took.
+pub(super) async fn connect(
+    address: &Address,
+    limit: Duration,
+    deadline: Instant,
+    settings: &Settings,
+) -> Result<(TcpStream, Duration), Error> {
+    let unresolved = |why: &str| unreachable(format_args!("the host name does not resolve ({why})"));
+    let found = timeout_at(deadline, tokio::net::lookup_host((address.host.as_str(), address.port))).await;
+    let found = found.map_err(|_| unresolved("no answer in time"))?.map_err(|error| unresolved(&describe(&error)))?;
+    let is_wanted =
+        |found: &SocketAddr| settings.family.as_deref().is_none_or(|only| found.is_ipv4() == (only == "v4"));
+    let mut error = unresolved("it has no IP address");
+    for found in found.filter(is_wanted) {
         let started = Instant::now();
-        match connect_to(found, settings).await {
-            Ok(socket) => return Ok((socket, started.elapsed())),
-            Err(error) => last = error,
-        }
+        error = match timeout_at(deadline, timeout(limit, connect_to(found, settings))).await {
+            Ok(Ok(Ok(socket))) => return Ok((socket, started.elapsed())),
+            Ok(Ok(Err(error))) => unreachable(describe(&error)),
+            Ok(Err(_)) => unreachable(format_args!("no connection within {limit:?}; check firewalls on the way")),
+            Err(_) => return Err(unreachable("no connection in time; check firewalls on the way")),
+        };
     }
-    Err(last)
+    Err(error)
+}
+
+/// The system's text for an error, without the prefix and the number that the standard library adds.
+fn describe(error: &io::Error) -> String {
+    let text = error.to_string();
+    let text = text.rsplit(": ").next().unwrap_or_default();
+    text.split(" (os error").next().unwrap_or_default().to_owned()
 }
 
 async fn connect_to(address: SocketAddr, settings: &Settings) -> io::Result<TcpStream> {
@@ -175,25 +204,62 @@ async fn connect_to(address: SocketAddr, settings: &Settings) -> io::Result<TcpS
     keep_alive(socket.as_fd());
     socket.set_keepalive(settings.keeps_alive)?;
     socket.set_nodelay(settings.sends_at_once)?;
-    timeout(TCP_MAX, socket.connect(address)).await?
+    socket.connect(address).await
 }
 
 /// Starts TLS, and asks for the versions of requests.
 async fn greet(
     socket: TcpStream,
     address: &Address,
+    deadline: Instant,
     settings: &Settings,
 ) -> Result<(Box<dyn Stream>, Versions), Error> {
     let mut stream: Box<dyn Stream> = match &settings.tls {
-        Some(tls) => Box::new(tls.connect(&address.host, socket).await?),
         None => Box::new(socket),
+        Some(tls) => match tls.connect(&address.host, socket).await {
+            Ok(stream) => Box::new(stream),
+            // The listener may not use TLS. ApiVersions contains no secret.
+            Err(error) if error.kind == ErrorKind::Unreachable => {
+                let (mut plain, _) = connect(address, TCP_MAX, deadline, settings).await?;
+                return Err(match versions(&mut plain, settings).await {
+                    Ok(_) => causes::has_no_tls(settings),
+                    Err(other) if other == causes::not_a_broker() => other,
+                    Err(_) => error,
+                });
+            }
+            Err(error) => return Err(error),
+        },
     };
-    let answer = ask(&mut *stream, ApiVersionsRequest::default(), 0, settings).await?;
+    let versions = versions(&mut *stream, settings).await?;
+    Ok((stream, versions))
+}
+
+/// Sends the first request. The first bytes of the answer show whether this is a broker.
+async fn versions(stream: &mut dyn Stream, settings: &Settings) -> Result<Versions, Error> {
+    let request = messages::request(&ApiVersionsRequest::default(), 0, 0, &settings.client_id)?.parts.concat();
+    // A listener that refuses the client may have closed the connection. Its reason can still be read.
+    let _ = stream.write_all(&request).await;
+    let _ = stream.flush().await;
+    let mut length = [0; 4];
+    if let Err(error) = stream.read_exact(&mut length).await {
+        let refusal = settings.tls.as_ref().and_then(|tls| tls.refusal_of_client(&error.to_string()));
+        return Err(refusal.unwrap_or_else(|| causes::closed(settings)));
+    }
+    if length.starts_with(&TLS_ALERT) {
+        return Err(causes::needs_tls(settings));
+    }
+    if u32::from_be_bytes(length) > VERSIONS_BYTES_MAX {
+        return Err(causes::not_a_broker());
+    }
+    let (_, answer) = read(stream, &mut BytesMut::from(&length[..]), &mut || ()).await.map_err(unreachable)?;
+    let answer = messages::answer::<ApiVersionsRequest>(answer, 0).map_err(|_| causes::not_a_broker())?;
     if answer.error_code != 0 {
         return Err(unreachable(format_args!("the broker does not name its versions: error {}", answer.error_code)));
     }
-    let versions = answer.api_keys.iter().map(|api| (api.api_key, api.min_version..=api.max_version));
-    Ok((stream, Versions(versions.collect())))
+    let versions =
+        Versions(answer.api_keys.iter().map(|api| (api.api_key, api.min_version..=api.max_version)).collect());
+    // A KRaft controller lacks Metadata.
+    if versions.0.contains_key(&MetadataRequest::KEY) { Ok(versions) } else { Err(causes::not_a_broker()) }
 }
 
 async fn ask<R: Versioned>(
@@ -236,3 +302,7 @@ async fn ask_all<R: Versioned>(
     let decode = |answer| messages::answer::<R>(answer, version).map_err(|why| Error::new(ErrorKind::Protocol, why));
     answers.into_iter().map(decode).collect()
 }
+
+#[cfg(test)]
+#[path = "link_test.rs"]
+mod tests;

@@ -58,6 +58,15 @@ impl Login {
         Some(Self { mechanism, user: text("sasl.username")?, password: text("sasl.password")?, provider })
     }
 
+    /// Gets a token, if the login needs one. The provider has a time limit of its own, which a shorter one must not cut off: its
+    /// answer, or its failure, is kept for all clients.
+    pub(super) async fn prefetch(&self) -> Result<(), Error> {
+        match &self.provider {
+            Some(provider) => provider.token().await.map(drop),
+            None => Ok(()),
+        }
+    }
+
     /// Starts a login. Returns its first message. Asks for a token if it needs one.
     pub(super) async fn begin(&self) -> Result<(Exchange<'_>, Vec<u8>), Error> {
         let Some(provider) = &self.provider else {

@@ -44,7 +44,7 @@ impl Versioned for ListOffsetsRequest {
 }
 impl Versioned for MetadataRequest {
     /// Earlier ones create topics.
-    const USED: RangeInclusive<i16> = 4..=9;
+    const USED: RangeInclusive<i16> = 4..=12;
 }
 impl Versioned for OffsetForLeaderEpochRequest {
     /// Earlier ones are only for brokers.

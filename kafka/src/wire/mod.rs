@@ -7,23 +7,22 @@
 //!                                         Link: TCP, tls, login ── messages (kafka-protocol)
 //! ```
 //!
-//! `Groups` has connections of its own, to the coordinators of consumer groups.
+//! `admin/` has connections of its own, for topics, groups and offsets.
 //!
 //! Owns: connections, the leaders of partitions, which broker gets which request, what an error code means for a request.
 //! Never does: look into batches, repeat a write, or decide what is copied.
 //!
 //! It uses the properties of the cluster in librdkafka's words, so that both clients connect in the same way.
 
-pub(crate) mod acls;
+pub(crate) mod admin;
 mod broker;
+mod causes;
 mod cluster;
 mod connection;
-mod coordinators;
 mod fetch_answer;
 mod flow;
 #[cfg(feature = "fuzz")]
 pub mod fuzz;
-mod groups;
 mod lengths;
 mod link;
 mod login;
@@ -40,7 +39,6 @@ use std::time::{Duration, Instant};
 
 use common::ids::TopicPartition;
 use common::reason::Side;
-use kafka_protocol::messages::{FetchRequest, ListOffsetsRequest, MetadataRequest, ProduceRequest};
 use tokio::runtime::Runtime;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 
@@ -49,10 +47,7 @@ use crate::client::batches::{BatchClient, Event, FetchPosition, RequestId};
 use crate::error::{Error, ErrorKind};
 use cluster::Cluster;
 use connection::ConnectionEvent;
-use link::Link;
 use settings::Settings;
-
-pub use groups::Groups;
 
 /// What happened at a connection, by cluster and by the connection's number.
 type News = (Side, u64, ConnectionEvent);
@@ -181,27 +176,6 @@ impl Drop for WireBatchClient {
             runtime.shutdown_background();
         }
     }
-}
-
-/// Checks that a cluster with these properties, in librdkafka's words, has the requests that copy whole batches on this side of a
-/// route. Blocks.
-///
-/// # Errors
-/// `Unsupported` if a broker lacks one; other kinds if no broker answers.
-pub fn check(values: &BTreeMap<String, String>, side: Side, wait: Duration) -> Result<(), Error> {
-    let settings = Settings::read(values)?;
-    let versions = within(wait, async { Link::to_any(&settings).await.map(|link| link.versions) })?;
-    versions.of::<MetadataRequest>().and(versions.of::<ListOffsetsRequest>()).and(versions.of::<FetchRequest>())?;
-    if side == Side::Target { versions.of::<ProduceRequest>().map(drop) } else { Ok(()) }
-}
-
-/// Runs requests on a runtime of their own. Blocks.
-fn within<T>(wait: Duration, requests: impl Future<Output = Result<T, Error>>) -> Result<T, Error> {
-    let runtime = runtime()?;
-    let outcome = runtime.block_on(async { tokio::time::timeout(wait, requests).await });
-    // Do not wait for a name server.
-    runtime.shutdown_background();
-    outcome.unwrap_or_else(|_| Err(Error::new(ErrorKind::Unreachable, "no broker answers in time")))
 }
 
 fn runtime() -> Result<Runtime, Error> {

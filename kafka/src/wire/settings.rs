@@ -1,6 +1,7 @@
 //! The settings of connections, from properties in librdkafka's words.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::connection::SILENCE_MAX;
@@ -47,13 +48,22 @@ pub(super) struct FetchSettings {
 }
 
 /// The address of a broker.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub(super) struct Address {
     pub host: String,
     pub port: u16,
 }
 
 impl Settings {
+    /// The same as `read`, and errors of TLS name the certificates and their properties.
+    pub(super) fn of(settings: crate::settings::Settings) -> Result<Self, Error> {
+        let mut read = Self::read(&settings.values)?;
+        if let Some(tls) = &mut read.tls {
+            tls.parties = settings.parties.map(Arc::new);
+        }
+        Ok(read)
+    }
+
     pub(super) fn read(values: &BTreeMap<String, String>) -> Result<Self, Error> {
         let text = |name: &str| values.get(name).map(String::as_str).filter(|value| !value.is_empty());
         let number = |name: &str| text(name).and_then(|value| value.parse::<u64>().ok());
@@ -130,10 +140,11 @@ mod tests {
             ("SASL_SSL://broker-1.example.com:9094", "broker-1.example.com:9094"),
             ("[::1]:9093", "[::1]:9093"),
             ("[::1]", "[::1]:9092"),
+            ("::1", "[::1]:9092"),
         ] {
             assert_eq!(parsed(text).as_deref(), Some(expected));
         }
-        assert_eq!(parsed(""), None);
+        assert_eq!([parsed(""), parsed("west:x")], [None, None]);
     }
 
     #[test]

@@ -2,22 +2,45 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::pin::Pin;
+use std::sync::{Arc, OnceLock};
 
 use openssl::error::ErrorStack;
 use openssl::pkey::PKey;
-use openssl::ssl::{SslConnector, SslFiletype, SslMethod, SslVerifyMode};
-use openssl::x509::X509;
+use openssl::ssl::{Ssl, SslConnector, SslConnectorBuilder, SslFiletype, SslMethod, SslVerifyMode};
 use openssl::x509::store::{X509Lookup, X509StoreBuilder};
 use openssl::x509::verify::X509VerifyFlags;
+use openssl::x509::{X509, X509VerifyResult};
 use tokio::net::TcpStream;
 use tokio_openssl::SslStream;
 
+use super::refusal::{Parties, Refused, of_broker_certificate, of_own_certificate};
 use crate::error::{Error, ErrorKind};
+
+/// OpenSSL's reasons if the peer closes the connection or answers in another protocol.
+const NO_TLS: [&str; 3] = ["unexpected eof", "wrong version number", "packet length too long"];
+
+/// Applies the value of a property.
+type Apply = fn(&mut SslConnectorBuilder, &str) -> Result<(), ErrorStack>;
+
+/// The properties that only OpenSSL can check.
+const OPTIONS: [(&str, Apply); 4] = [
+    ("ssl.cipher.suites", |builder, ciphers| builder.set_cipher_list(ciphers)),
+    ("ssl.curves.list", |builder, curves| builder.set_groups_list(curves)),
+    ("ssl.sigalgs.list", |builder, algorithms| builder.set_sigalgs_list(algorithms)),
+    ("ssl.crl.location", |builder, path| {
+        let store = builder.cert_store_mut();
+        store.add_lookup(X509Lookup::file())?.load_crl_file(path, SslFiletype::PEM)?;
+        store.set_flags(X509VerifyFlags::CRL_CHECK)
+    }),
+];
 
 /// Makes TLS connections.
 pub struct Connector {
     connector: SslConnector,
     checks_host: bool,
+    /// With these, errors name the certificate, the property and the remedy.
+    pub parties: Option<Arc<Parties>>,
 }
 
 impl fmt::Debug for Connector {
@@ -28,33 +51,78 @@ impl fmt::Debug for Connector {
 
 impl Connector {
     pub fn new(values: &BTreeMap<String, String>) -> Result<Self, Error> {
-        let checks_host = values.get("ssl.endpoint.identification.algorithm").is_none_or(|value| value != "none");
-        match connector(values) {
-            Ok(connector) => Ok(Self { connector, checks_host }),
-            Err(error) => Err(Error::new(ErrorKind::Config, format_args!("cannot prepare TLS: {error}"))),
+        let wrong = |error: ErrorStack| Error::new(ErrorKind::Config, error);
+        let mut builder = builder(values).map_err(|error| wrong(error).context("cannot prepare TLS"))?;
+        for (name, apply) in OPTIONS {
+            let Some(value) = values.get(name).filter(|value| !value.is_empty()) else { continue };
+            // The bindings of OpenSSL panic on a null character.
+            let applied = match value.contains('\0') {
+                true => Err(Error::new(ErrorKind::Config, "remove the null character")),
+                false => apply(&mut builder, value).map_err(wrong),
+            };
+            applied.map_err(|error| error.context(format_args!("property {name}={value}")))?;
         }
+        let checks_host = values.get("ssl.endpoint.identification.algorithm").is_none_or(|value| value != "none");
+        Ok(Self { connector: builder.build(), checks_host, parties: None })
     }
 
     /// Encrypts a connection.
+    ///
+    /// # Errors
+    /// `Unreachable` if the peer does not answer with TLS, else `Protocol`.
     pub async fn connect(&self, host: &str, socket: TcpStream) -> Result<SslStream<TcpStream>, Error> {
-        let failed = |why: String| Error::new(ErrorKind::Protocol, format_args!("the TLS handshake failed: {why}"));
-        let mut configuration = self.connector.configure().map_err(|error| failed(error.to_string()))?;
-        configuration.set_verify_hostname(self.checks_host);
-        let ssl = configuration.into_ssl(host).map_err(|error| failed(error.to_string()))?;
-        let mut stream = SslStream::new(ssl, socket).map_err(|error| failed(error.to_string()))?;
-        std::pin::Pin::new(&mut stream).connect().await.map_err(|error| {
-            let verified = stream.ssl().verify_result();
-            let why = match verified == openssl::x509::X509VerifyResult::OK {
-                true => error.to_string(),
-                false => format!("the certificate of {host} is rejected: {verified}"),
+        let failed = |kind, why: &dyn fmt::Display| Error::new(kind, why).context("the TLS handshake failed");
+        let peer = format!("{host}:{}", socket.peer_addr().map_or(0, |address| address.port()));
+        let refusal = Arc::new(OnceLock::new());
+        let stream = self.session(host, peer, refusal.clone()).and_then(|ssl| SslStream::new(ssl, socket));
+        let mut stream = stream.map_err(|error| failed(ErrorKind::Protocol, &error))?;
+        let Err(error) = Pin::new(&mut stream).connect().await else { return Ok(stream) };
+        let (text, verified) = (error.to_string(), stream.ssl().verify_result());
+        Err(if let Some(refusal) = refusal.get() {
+            Error::new(ErrorKind::Protocol, refusal)
+        } else if let Some(refusal) = self.refusal_of_client(&text) {
+            refusal
+        } else if verified != X509VerifyResult::OK {
+            failed(ErrorKind::Protocol, &format_args!("the certificate of {host} is rejected: {verified}"))
+        } else if error.ssl_error().is_none() || NO_TLS.iter().any(|reason| text.contains(reason)) {
+            failed(ErrorKind::Unreachable, &text)
+        } else {
+            failed(ErrorKind::Protocol, &text)
+        })
+    }
+
+    /// Explains an error if it is the broker's refusal of this client's certificate. With TLS 1.3, that comes after the handshake.
+    pub fn refusal_of_client(&self, error: &str) -> Option<Error> {
+        Some(Error::new(ErrorKind::Protocol, of_own_certificate(self.parties.as_ref()?, error)?))
+    }
+
+    /// The state of one connection. It sets `refusal` if it rejects a certificate of the peer.
+    fn session(&self, host: &str, peer: String, refusal: Arc<OnceLock<String>>) -> Result<Ssl, ErrorStack> {
+        let mut ssl = self.connector.configure()?.verify_hostname(self.checks_host).into_ssl(host)?;
+        let Some(parties) = self.parties.clone().filter(|_| ssl.verify_mode() != SslVerifyMode::NONE) else {
+            return Ok(ssl);
+        };
+        ssl.set_verify_callback(SslVerifyMode::PEER, move |is_valid, chain| {
+            if is_valid {
+                return true;
+            }
+            let certificate = chain.current_cert().and_then(|found| found.to_der().ok()).unwrap_or_default();
+            let (error, depth) = (chain.error(), chain.error_depth().cast_signed());
+            let (error, text) = (error.as_raw(), error.error_string());
+            let refused = Refused { broker: &peer, error, text, depth, certificate: &certificate };
+            let Some(why) = of_broker_certificate(&parties, &refused) else {
+                chain.set_error(X509VerifyResult::OK);
+                return true;
             };
-            failed(why)
-        })?;
-        Ok(stream)
+            refusal.get_or_init(|| why);
+            false
+        });
+        Ok(ssl)
     }
 }
 
-fn connector(values: &BTreeMap<String, String>) -> Result<SslConnector, ErrorStack> {
+/// A connector with the trusted certificates and the client's own.
+fn builder(values: &BTreeMap<String, String>) -> Result<SslConnectorBuilder, ErrorStack> {
     let text = |name: &str| values.get(name).map(String::as_str).filter(|value| !value.is_empty());
     let mut builder = SslConnector::builder(SslMethod::tls_client())?;
     if text("enable.ssl.certificate.verification") == Some("false") {
@@ -71,8 +139,6 @@ fn connector(values: &BTreeMap<String, String>) -> Result<SslConnector, ErrorSta
         if let Some(directory) = location.filter(|location| *location != "probe") {
             store.add_lookup(X509Lookup::hash_dir())?.add_dir(directory, SslFiletype::PEM)?;
         }
-        // An authority that the user names need not be a root.
-        store.set_flags(X509VerifyFlags::PARTIAL_CHAIN)?;
         builder.set_cert_store(store.build());
     } else {
         let probed = openssl_probe::probe();
@@ -82,11 +148,8 @@ fn connector(values: &BTreeMap<String, String>) -> Result<SslConnector, ErrorSta
             builder.set_default_verify_paths()?;
         }
     }
-    if let Some(revoked) = text("ssl.crl.location") {
-        let store = builder.cert_store_mut();
-        store.add_lookup(X509Lookup::file())?.load_crl_file(revoked, SslFiletype::PEM)?;
-        store.set_flags(X509VerifyFlags::CRL_CHECK)?;
-    }
+    // As in Java, a trusted certificate need not be a root.
+    builder.verify_param_mut().set_flags(X509VerifyFlags::PARTIAL_CHAIN)?;
     if let Some(pem) = text("ssl.certificate.pem") {
         let mut chain = X509::stack_from_pem(pem.as_bytes())?.into_iter();
         if let Some(own) = chain.next() {
@@ -100,14 +163,5 @@ fn connector(values: &BTreeMap<String, String>) -> Result<SslConnector, ErrorSta
         let key = PKey::private_key_from_pem(pem.as_bytes())?;
         builder.set_private_key(&key)?;
     }
-    if let Some(ciphers) = text("ssl.cipher.suites") {
-        builder.set_cipher_list(ciphers)?;
-    }
-    if let Some(curves) = text("ssl.curves.list") {
-        builder.set_groups_list(curves)?;
-    }
-    if let Some(algorithms) = text("ssl.sigalgs.list") {
-        builder.set_sigalgs_list(algorithms)?;
-    }
-    Ok(builder.build())
+    Ok(builder)
 }

@@ -8,7 +8,7 @@ use kafka::error::ErrorKind;
 use rdkafka::consumer::{BaseConsumer, Consumer};
 use replisome_tests::admin::{self, Admin};
 use replisome_tests::kafka_cluster::shared;
-use replisome_tests::wait;
+use replisome_tests::{ports, wait};
 
 use super::*;
 
@@ -45,7 +45,6 @@ fn an_offset_is_read_back_with_its_epoch_and_metadata() {
     let asked = [&places[3], &places[1], &missing, &places[0], &places[2]].map(Clone::clone);
     let expected = [Some(commits[3].1.clone()), None, None, Some(commits[2].1.clone()), Some(commits[0].1.clone())];
     assert_eq!(other.read(&asked).unwrap(), expected);
-    // Long lists take another way.
     let many: Vec<_> = asked.into_iter().chain((4..500).map(|partition| place("clients-stored", partition))).collect();
     assert_eq!(other.read(&many).unwrap(), [&expected[..], &vec![None; 496]].concat());
     let mut all = other.read_all().unwrap();
@@ -86,6 +85,25 @@ fn more_offsets_than_fit_into_a_batch_of_the_coordinator_are_stored() {
 }
 
 #[test]
+fn one_store_serves_many_groups() {
+    let (broker, _) = shared();
+    let judge = Admin::new(broker.bootstrap());
+    judge.create_topic("clients-groups", 1, &[]);
+    judge.commit("clients-groups-0", "clients-groups", 0, 0, "");
+    let (there, missing) = (place("clients-groups", 0), place("clients-groups-nowhere", 0));
+    let groups: Vec<_> =
+        (0..250).map(|number| (format!("clients-groups-{number}"), stored(number, None, "m"))).collect();
+    let entries = groups.iter().flat_map(|(group, offset)| [&missing, &there].map(|at| (&**group, at, offset.clone())));
+    let entries: Vec<_> = entries.collect();
+    let mut store = KafkaClients.offset_store(&cluster(broker.bootstrap(), &[])).unwrap();
+    let kinds: Vec<_> = store.commit(&entries).into_iter().map(|result| result.map_err(|error| error.kind)).collect();
+    assert_eq!(kinds, [Err(ErrorKind::UnknownTopic), Ok(())].repeat(250));
+    let read = store.read(&Vec::from_iter(entries.iter().map(|(group, at, _)| (*group, *at))));
+    assert_eq!(read, Vec::from_iter(groups.iter().flat_map(|(_, offset)| [Ok(None), Ok(Some(offset.clone()))])));
+    assert_eq!(judge.committed("clients-groups-249", "clients-groups")[&0].offset, 249);
+}
+
+#[test]
 fn a_group_with_members_rejects_commits_from_outside() {
     let (cluster, _) = shared();
     Admin::new(cluster.bootstrap()).create_topic("clients-members", 1, &[]);
@@ -110,7 +128,7 @@ fn a_group_with_members_rejects_commits_from_outside() {
 
 #[test]
 fn an_unreachable_cluster_is_reported_within_the_timeout_timed() {
-    let mut store = offsets("127.0.0.1:1", "clients-nowhere");
+    let mut store = offsets(&format!("127.0.0.1:{}", ports::free()), "clients-nowhere");
     let started = Instant::now();
     let read = store.read(&[place("clients-nowhere", 0)]).unwrap_err();
     let committed = store.commit(&[(place("clients-nowhere", 0), stored(0, None, "x"))]).unwrap_err();

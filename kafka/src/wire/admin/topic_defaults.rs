@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::ffi::admin_configs::Setting;
+use crate::client::admin::TopicConfigs;
 
 /// A topic setting and the broker settings that its default comes from: the first one that is set counts, in units of so
 /// many (`org.apache.kafka.server.config.ServerTopicConfigSynonyms`).
@@ -33,10 +33,9 @@ const DEFAULTS: &[Default] = &[
 ];
 
 /// The defaults that a broker with these settings has for topics.
-pub(super) fn of_broker(settings: &[Setting]) -> BTreeMap<String, String> {
-    let value = |key: &str| settings.iter().find(|setting| setting.name == key)?.value.as_deref();
+pub(super) fn of_broker(settings: &TopicConfigs) -> BTreeMap<String, String> {
     let default = |(key, sources): &Default| {
-        let (value, unit) = sources.iter().find_map(|(source, unit)| Some((value(source)?, *unit)))?;
+        let (value, unit) = sources.iter().find_map(|(source, unit)| Some((settings.value(source)?, *unit)))?;
         let value = match value.parse::<i64>() {
             // A negative number means "no limit" in every unit.
             Ok(number) if unit != 1 => number.saturating_mul(unit).max(-1).to_string(),
@@ -50,16 +49,15 @@ pub(super) fn of_broker(settings: &[Setting]) -> BTreeMap<String, String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::client::admin::TopicConfig;
 
     #[test]
     fn the_first_setting_that_is_set_counts_in_its_unit() {
         let defaults = |settings: &[(&str, Option<&str>)]| {
-            let setting = |(name, value): &(&str, Option<&str>)| Setting {
-                name: (*name).to_owned(),
-                value: value.map(str::to_owned),
-                is_override: false,
+            let setting = |(name, value): &(&str, Option<&str>)| {
+                ((*name).to_owned(), TopicConfig { value: value.map(str::to_owned), is_override: false })
             };
-            of_broker(&settings.iter().map(setting).collect::<Vec<_>>())
+            of_broker(&TopicConfigs(settings.iter().map(setting).collect()))
         };
         let hours = ("log.retention.hours", Some("168"));
         for (settings, expected) in [

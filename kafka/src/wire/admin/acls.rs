@@ -1,8 +1,7 @@
-//! Reads, adds and removes ACLs, and lists SCRAM users. Any broker answers these requests. Calls block.
+//! Reads, adds and removes ACLs, and lists SCRAM users.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ops::RangeInclusive;
-use std::time::Duration;
 
 use kafka_protocol::messages::create_acls_request::AclCreation;
 use kafka_protocol::messages::delete_acls_request::DeleteAclsFilter;
@@ -10,12 +9,12 @@ use kafka_protocol::messages::{
     CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest, DescribeUserScramCredentialsRequest,
 };
 
-use super::link::Link;
-use super::messages::Versioned;
-use super::settings::Settings;
-use super::{coordinators, within};
+use super::answers::{READ_TIMEOUT, after, check};
+use super::pool::Pool;
+use super::topics::change;
 use crate::client::acl::{Acl, Resource, ScramUser};
 use crate::error::Error;
+use crate::wire::messages::Versioned;
 
 // Kafka's numbers in `ResourceType`, `PatternType`, `AclOperation` and `AclPermissionType`.
 const ANY: i8 = 1;
@@ -42,8 +41,8 @@ impl Versioned for DescribeUserScramCredentialsRequest {
     const USED: RangeInclusive<i16> = 0..=0;
 }
 
-/// The ACLs of a cluster with these properties. `None` if it has no authorizer.
-pub fn read(values: &BTreeMap<String, String>, wait: Duration) -> Result<Option<BTreeSet<Acl>>, Error> {
+/// The ACLs of the cluster. `None` if it has no authorizer.
+pub(super) fn read(pool: &Pool) -> Result<Option<BTreeSet<Acl>>, Error> {
     let request = DescribeAclsRequest::default()
         .with_resource_type_filter(ANY)
         .with_resource_name_filter(None)
@@ -52,7 +51,7 @@ pub fn read(values: &BTreeMap<String, String>, wait: Duration) -> Result<Option<
         .with_host_filter(None)
         .with_operation(ANY)
         .with_permission_type(ANY);
-    let answer = ask(values, &request, wait)?;
+    let answer = pool.ask(None, |_| request.clone(), after(READ_TIMEOUT))?;
     if answer.error_code == SECURITY_DISABLED {
         return Ok(None);
     }
@@ -75,7 +74,7 @@ pub fn read(values: &BTreeMap<String, String>, wait: Duration) -> Result<Option<
 }
 
 /// Adds ACLs. After an error, some of them may exist.
-pub fn add(values: &BTreeMap<String, String>, acls: &[Acl], wait: Duration) -> Result<(), Error> {
+pub(super) fn add(pool: &Pool, acls: &[Acl]) -> Result<(), Error> {
     let creation = |acl: &Acl| {
         AclCreation::default()
             .with_resource_type(acl.resource as i8)
@@ -87,11 +86,11 @@ pub fn add(values: &BTreeMap<String, String>, acls: &[Acl], wait: Duration) -> R
             .with_permission_type(if acl.allows { ALLOW } else { DENY })
     };
     let request = CreateAclsRequest::default().with_creations(acls.iter().map(creation).collect());
-    ask(values, &request, wait)?.results.iter().try_for_each(|result| check(result.error_code))
+    change(pool, request)?.results.iter().try_for_each(|result| check(result.error_code))
 }
 
 /// Removes ACLs. Each filter names all fields, so it matches no other ACL. After an error, some of them may be gone.
-pub fn remove(values: &BTreeMap<String, String>, acls: &[Acl], wait: Duration) -> Result<(), Error> {
+pub(super) fn remove(pool: &Pool, acls: &[Acl]) -> Result<(), Error> {
     let filter = |acl: &Acl| {
         DeleteAclsFilter::default()
             .with_resource_type_filter(acl.resource as i8)
@@ -103,15 +102,16 @@ pub fn remove(values: &BTreeMap<String, String>, acls: &[Acl], wait: Duration) -
             .with_permission_type(if acl.allows { ALLOW } else { DENY })
     };
     let request = DeleteAclsRequest::default().with_filters(acls.iter().map(filter).collect());
-    ask(values, &request, wait)?.filter_results.iter().try_for_each(|result| {
+    change(pool, request)?.filter_results.iter().try_for_each(|result| {
         check(result.error_code)?;
         result.matching_acls.iter().try_for_each(|acl| check(acl.error_code))
     })
 }
 
 /// The users with SCRAM credentials.
-pub fn users(values: &BTreeMap<String, String>, wait: Duration) -> Result<BTreeSet<ScramUser>, Error> {
-    let answer = ask(values, &DescribeUserScramCredentialsRequest::default().with_users(None), wait)?;
+pub(super) fn users(pool: &Pool) -> Result<BTreeSet<ScramUser>, Error> {
+    let request = |_| DescribeUserScramCredentialsRequest::default().with_users(None);
+    let answer = pool.ask(None, request, after(READ_TIMEOUT))?;
     check(answer.error_code)?;
     let mut users = BTreeSet::new();
     for found in answer.results.iter().filter(|found| found.error_code != RESOURCE_NOT_FOUND) {
@@ -120,13 +120,4 @@ pub fn users(values: &BTreeMap<String, String>, wait: Duration) -> Result<BTreeS
         users.extend(mechanisms.map(|mechanism| ScramUser { name: found.user.to_string(), mechanism }));
     }
     Ok(users)
-}
-
-fn ask<R: Versioned>(values: &BTreeMap<String, String>, request: &R, wait: Duration) -> Result<R::Response, Error> {
-    let settings = Settings::read(values)?;
-    within(wait, async { Link::to_any(&settings).await?.ask(request, &settings).await })
-}
-
-fn check(code: i16) -> Result<(), Error> {
-    coordinators::check(code).map_err(coordinators::error)
 }

@@ -1,16 +1,30 @@
 //! Against librdkafka's mock brokers, which lack most admin calls: what is there works, what is not fails at once.
 
+use std::net::TcpListener;
+use std::thread;
+use std::time::{Duration, Instant};
+
 use common::ids::Partition;
-use rdkafka::mocking::MockCluster;
+use rdkafka::mocking::{MockCluster, MockCoordinator};
 
 use super::*;
-use crate::ffi::client::Kind;
+use crate::client::offsets::{GroupOffset, OffsetStore};
 
-fn admin(addresses: &str) -> LibrdkafkaAdmin {
-    let properties = [("bootstrap.servers", addresses), ("reconnect.backoff.max.ms", "1000")];
-    let client = Client::new(Kind::Admin, &properties, None, None).unwrap();
-    let settings = properties.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
-    LibrdkafkaAdmin::new(client, settings)
+fn admin(addresses: &str) -> WireAdmin {
+    admin_with(addresses, &[])
+}
+
+fn admin_with(addresses: &str, more: &[(&str, &str)]) -> WireAdmin {
+    let values = [&[("bootstrap.servers", addresses)], more].concat().into_iter();
+    let values = values.map(|(name, value)| (name.to_owned(), value.to_owned())).collect();
+    WireAdmin::new(Settings { values, parties: None }).unwrap()
+}
+
+/// Accepts connections until it is dropped, and never answers.
+fn silent() -> (TcpListener, String) {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = listener.local_addr().unwrap().to_string();
+    (listener, address)
 }
 
 fn topic(name: &str) -> TopicName {
@@ -64,7 +78,7 @@ fn what_a_cluster_has_is_answered() {
 }
 
 /// Two brokers: partitions 0 and 2 of topic `a` are led by the first, 1 and 3 by the second. Has looked all up once.
-fn two_leaders() -> (MockCluster<'static, rdkafka::producer::DefaultProducerContext>, LibrdkafkaAdmin) {
+fn two_leaders() -> (MockCluster<'static, rdkafka::producer::DefaultProducerContext>, WireAdmin) {
     let cluster = MockCluster::new(2).unwrap();
     cluster.create_topic("a", 4, 1).unwrap();
     for partition in 0..4 {
@@ -81,10 +95,10 @@ fn all_queries() -> Vec<(TopicPartition, OffsetQuery)> {
     (0..4).flat_map(|partition| queries.map(|query| (place("a", partition), query))).collect()
 }
 
-fn assert_second_fails_alone(admin: &LibrdkafkaAdmin) {
+fn assert_second_fails_alone(admin: &WireAdmin) {
     let begin = Instant::now();
     let found = admin.offsets(&all_queries()).unwrap();
-    time_limit::check("offsets of two brokers, asked at the same time", begin.elapsed(), 2 * QUESTION_TIMEOUT);
+    time_limit::check("offsets of two brokers, asked at the same time", begin.elapsed(), 2 * READ_TIMEOUT);
     for ((place, query), found) in all_queries().iter().zip(found) {
         let expected = if place.partition.0 % 2 == 0 { Ok(NextOffset(0)) } else { Err(ErrorKind::Unreachable) };
         assert_eq!(found.map_err(|error| error.kind), expected, "{place} {query:?}");
@@ -125,22 +139,92 @@ fn partitions_without_a_leader_are_told_from_missing_ones_timed() {
 }
 
 #[test]
-fn a_failure_without_a_broker_s_own_words_has_the_client_s() {
-    let admin = admin("127.0.0.1:1");
-    for text in ["ConsumerGroupDescribe: ", "ConsumerGroupDescribe:"] {
-        let failure = Failure { code: Code::NOT_COORDINATOR, text: text.to_owned() };
-        assert_eq!(admin.error("asking", &failure).text, "asking: ConsumerGroupDescribe: Broker: Not coordinator");
-    }
+fn a_refusal_without_the_broker_s_own_words_has_those_of_its_code() {
+    let text = |message: Option<&'static str>| answers::check_with(16, &message.map(Into::into)).unwrap_err().text;
+    assert_eq!(
+        [None, Some(""), Some("moved")].map(text),
+        ["Broker: Not coordinator", "Broker: Not coordinator", "moved"]
+    );
+}
+
+#[test]
+fn a_call_does_not_wait_for_another_that_waits_for_a_broker() {
+    let (cluster, admin) = two_leaders();
+    cluster.broker_round_trip_time(2, Duration::from_secs(60)).unwrap();
+    thread::scope(|scope| {
+        let waiting = scope.spawn(|| admin.offsets(&[(place("a", 1), OffsetQuery::Earliest)]));
+        for _ in 0..100 {
+            assert_eq!(admin.offsets(&[(place("a", 0), OffsetQuery::Earliest)]).unwrap(), [Ok(NextOffset(0))]);
+        }
+        assert!(!waiting.is_finished());
+    });
+}
+
+#[test]
+fn a_stopped_coordinator_fails_its_own_groups_only_until_they_move() {
+    let (cluster, admin) = two_leaders();
+    let coordinate = |group: &str, id| cluster.coordinator(MockCoordinator::Group(group.to_owned()), id).unwrap();
+    coordinate("one", 1);
+    coordinate("two", 2);
+    let (mut store, first, second) = (admin.into_offset_store(), place("a", 0), place("a", 1));
+    let offset = |next| GroupOffset { next_offset: NextOffset(next), leader_epoch: None, metadata: String::new() };
+    let offsets = [("two", &second, offset(1)), ("one", &first, offset(2)), ("two", &first, offset(3))];
+    assert_eq!(store.commit(&offsets), [Ok(()), Ok(()), Ok(())]);
+    let mut read = || {
+        let found = store.read(&[("two", &first), ("one", &second), ("one", &first), ("two", &second)]).into_iter();
+        Vec::from_iter(found.map(|found| found.map(|found| Some(found?.next_offset.0)).map_err(|error| error.kind)))
+    };
+    let (all, down) = ([Ok(Some(3)), Ok(None), Ok(Some(2)), Ok(Some(1))], Err(ErrorKind::Unreachable));
+    assert_eq!(read(), all);
+    cluster.broker_down(2).unwrap();
+    assert_eq!(read(), [down, Ok(None), Ok(Some(2)), down]);
+    coordinate("two", 1);
+    assert_eq!(read(), all);
+}
+
+#[test]
+fn a_silent_bootstrap_address_is_passed_over() {
+    let (cluster, (_listener, silent)) = (MockCluster::new(1).unwrap(), silent());
+    let patient = ("socket.connection.setup.timeout.ms", "60000");
+    let admin = admin_with(&format!("{silent},{}", cluster.bootstrap_servers()), &[patient]);
+    assert_eq!(admin.check_batches(Side::Target), Ok(()));
+}
+
+#[test]
+fn calls_after_a_failed_connection_open_no_other_during_the_backoff() {
+    let (listener, address) = silent();
+    let admin = admin_with(&address, &[("reconnect.backoff.ms", "60000"), ("reconnect.backoff.max.ms", "60000")]);
+    let first = thread::scope(|scope| {
+        scope.spawn(|| drop(listener.accept()));
+        admin.topics().unwrap_err()
+    });
+    assert_eq!((first.kind, admin.cluster_id()), (ErrorKind::Unreachable, Err(first.clone())));
+    listener.set_nonblocking(true).unwrap();
+    assert!(listener.accept().is_err());
+}
+
+#[test]
+fn each_broker_that_cannot_be_reached_is_named_with_its_advertised_address() {
+    let (cluster, admin) = two_leaders();
+    let second = admin.0.brokers()[&2].address.clone();
+    cluster.broker_down(2).unwrap();
+    let error = admin.0.check_brokers().unwrap().unwrap();
+    let begin = format!("broker 2 advertises {second}: Connection refused; ");
+    assert!(error.text.starts_with(&begin) && error.text.contains("advertised.listeners"), "{error}");
+    cluster.broker_down(1).unwrap();
+    assert_eq!(admin.0.check_brokers().unwrap_err().kind, ErrorKind::Unreachable);
 }
 
 #[test]
 fn an_unreachable_cluster_is_reported_as_unreachable_timed() {
-    let admin = admin("127.0.0.1:1");
+    let (listener, closed) = silent();
+    drop(listener);
+    let admin = admin(&closed);
     let begin = Instant::now();
     let error = admin.topics().unwrap_err();
     assert_eq!(error.kind, ErrorKind::Unreachable, "{error}");
     assert!(error.text.contains("refused"), "{error}");
-    time_limit::check("topics of an unreachable cluster", begin.elapsed(), QUESTION_TIMEOUT + Duration::from_secs(2));
+    time_limit::check("topics of an unreachable cluster", begin.elapsed(), READ_TIMEOUT + Duration::from_secs(2));
     assert_eq!(
         admin.create_topic(&NewTopic { name: topic("b"), partitions: 1, configs: BTreeMap::new() }).unwrap_err().kind,
         ErrorKind::Unreachable

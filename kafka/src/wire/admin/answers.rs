@@ -1,0 +1,59 @@
+//! What all requests of the admin client share: error codes, and the order of results.
+
+use std::collections::HashMap;
+use std::hash::Hash;
+use std::time::Duration;
+
+use common::ids::TopicPartition;
+use kafka_protocol::protocol::StrBytes;
+use tokio::time::Instant;
+
+use crate::code::Code;
+use crate::error::Error;
+use crate::wire::link::unreachable;
+
+/// The time limit of a request that changes nothing. A broker that is alive answers in milliseconds.
+pub(super) const READ_TIMEOUT: Duration = Duration::from_secs(5);
+/// The time limit of a change. The controller waits until all brokers know of it.
+pub(super) const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
+
+pub(super) fn after(timeout: Duration) -> Instant {
+    Instant::now() + timeout
+}
+
+/// The error for a code, unless it is 0.
+pub(super) fn check(code: i16) -> Result<(), Error> {
+    check_with(code, &None)
+}
+
+/// The same with the broker's message, if it has sent one.
+pub(super) fn check_with(code: i16, message: &Option<StrBytes>) -> Result<(), Error> {
+    let code = Code(code.into());
+    match message.as_deref().filter(|message| !message.is_empty()) {
+        _ if code == Code::NONE => Ok(()),
+        Some(message) => Err(Error::new(code.kind(), message)),
+        None => Err(Error::new(code.kind(), code)),
+    }
+}
+
+/// The result for each key. A key that the answer leaves out is unknown, not missing.
+pub(super) fn in_order<K: Hash + Eq, T: Clone>(
+    keys: impl IntoIterator<Item = K>,
+    results: impl IntoIterator<Item = (K, Result<T, Error>)>,
+) -> Vec<Result<T, Error>> {
+    let results: HashMap<_, _> = results.into_iter().collect();
+    keys.into_iter().map(|key| results.get(&key).cloned().unwrap_or_else(|| Err(left_out()))).collect()
+}
+
+pub(super) fn left_out() -> Error {
+    unreachable("the broker's answer leaves it out")
+}
+
+/// A partition as answers name it.
+pub(super) fn key(partition: &TopicPartition) -> (&str, i32) {
+    (partition.topic.as_str(), partition.partition.0.cast_signed())
+}
+
+pub(super) fn text(text: &str) -> StrBytes {
+    StrBytes::from_string(text.to_owned())
+}

@@ -1,0 +1,257 @@
+//! Lists, describes, deletes and joins groups.
+
+use std::ops::RangeInclusive;
+use std::thread;
+use std::time::Duration;
+
+use bytes::{BufMut, Bytes, BytesMut};
+use common::ids::TopicName;
+use kafka_protocol::ResponseError::{GroupIdNotFound, MemberIdRequired};
+use kafka_protocol::messages::join_group_request::JoinGroupRequestProtocol;
+use kafka_protocol::messages::{
+    ConsumerGroupDescribeRequest, ConsumerGroupDescribeResponse, ConsumerProtocolSubscription, DeleteGroupsRequest,
+    DeleteGroupsResponse, DescribeGroupsRequest, DescribeGroupsResponse, JoinGroupRequest, JoinGroupResponse,
+    LeaveGroupRequest, LeaveGroupResponse, ListGroupsRequest,
+};
+use kafka_protocol::protocol::{Encodable, StrBytes};
+
+use super::answers::{CHANGE_TIMEOUT, READ_TIMEOUT, after, check, check_with, left_out, text};
+use super::coordinators::{BACKOFF, Query, ask_one};
+use super::pool::{Pool, is_unreachable};
+use super::topics;
+use crate::client::admin::GroupMember;
+use crate::error::{Error, ErrorKind};
+use crate::wire::messages::Versioned;
+
+/// The protocols of groups that have offsets. A group that has never had members has none.
+const PROTOCOLS: [&str; 3] = ["", "consumer", "streams"];
+/// The default of the brokers' `group.min.session.timeout.ms`.
+const SESSION: Duration = Duration::from_secs(6);
+
+impl Versioned for ListGroupsRequest {
+    const USED: RangeInclusive<i16> = 0..=4;
+}
+impl Versioned for DescribeGroupsRequest {
+    const USED: RangeInclusive<i16> = 0..=5;
+    /// The metadata of a member can be large.
+    const LENGTH_MAX: usize = 1 << 23;
+}
+impl Versioned for ConsumerGroupDescribeRequest {
+    const USED: RangeInclusive<i16> = 0..=0;
+}
+impl Versioned for DeleteGroupsRequest {
+    const USED: RangeInclusive<i16> = 0..=2;
+}
+impl Versioned for JoinGroupRequest {
+    const USED: RangeInclusive<i16> = 2..=5;
+}
+impl Versioned for LeaveGroupRequest {
+    const USED: RangeInclusive<i16> = 0..=2;
+}
+
+/// The groups that read topics. Fails if one broker does, because each knows only its own. Brokers before Kafka 2.6 do not
+/// tell which groups are empty, and list all.
+pub(super) fn list(pool: &Pool, only_empty: bool) -> Result<Vec<String>, Error> {
+    topics::cluster(pool)?;
+    let (brokers, deadline, mut retries) = (pool.brokers(), after(READ_TIMEOUT), 0);
+    let lists = loop {
+        let calls = brokers.values().map(|broker| (Some(broker), |_| vec![ListGroupsRequest::default()]));
+        let lists = pool.ask_each(calls, deadline).into_iter().map(|answers| Ok(answers?.0.remove(0)));
+        let lists = lists.collect::<Result<Vec<_>, Error>>()?;
+        let (checked, pause) = (lists.iter().try_for_each(|list| check(list.error_code)), BACKOFF.delay(retries));
+        if !is_unreachable(&checked) || after(2 * pause) > deadline {
+            checked.map_err(|error| error.context("listing groups"))?;
+            break lists;
+        }
+        thread::sleep(pause);
+        retries += 1;
+    };
+    let groups = lists.iter().flat_map(|list| &list.groups);
+    let groups = groups.filter(|group| PROTOCOLS.contains(&group.protocol_type.as_str()));
+    let groups = groups.filter(|group| !only_empty || ["", "Empty", "Dead"].contains(&group.group_state.as_str()));
+    Ok(groups.map(|group| group.group_id.to_string()).collect())
+}
+
+/// The members of a group of any kind, such as the workers of Kafka Connect.
+pub(super) fn members(pool: &Pool, group: &str) -> Result<Vec<GroupMember>, Error> {
+    let deadline = after(READ_TIMEOUT);
+    match ask_one(pool, DescribeClassic(group), deadline)? {
+        Some(classic) => Ok(classic.members),
+        None => match ask_one(pool, DescribeConsumer(group), deadline) {
+            Err(error) if error.kind == ErrorKind::Unsupported => Ok(Vec::new()),
+            members => members,
+        },
+    }
+}
+
+pub(super) fn delete(pool: &Pool, group: &str) -> Result<(), Error> {
+    ask_one(pool, Delete(group), after(READ_TIMEOUT))
+}
+
+/// Joins and leaves a group whose offsets expire from when its last member left. Those of other groups expire from the last
+/// commit: groups that never had members, and groups of the consumer protocol (KIP-848).
+pub(super) fn renew(pool: &Pool, group: &str, topic: &TopicName) -> Result<(), Error> {
+    let classic = ask_one(pool, DescribeClassic(group), after(READ_TIMEOUT))?;
+    if !classic.is_some_and(|classic| classic.has_protocol && classic.members.is_empty()) {
+        return Ok(());
+    }
+    // The first member waits three seconds for others (`group.initial.rebalance.delay.ms`).
+    let deadline = after(CHANGE_TIMEOUT);
+    let (mut member, has_joined) = ask_one(pool, Join { group, topic, member: StrBytes::default() }, deadline)?;
+    if !has_joined {
+        (member, _) = ask_one(pool, Join { group, topic, member }, deadline)?;
+    }
+    ask_one(pool, Leave { group, member }, after(READ_TIMEOUT))
+}
+
+/// A group of the classic protocol.
+#[derive(Clone)]
+struct Classic {
+    has_protocol: bool,
+    members: Vec<GroupMember>,
+}
+
+struct DescribeClassic<'a>(&'a str);
+
+impl Query for DescribeClassic<'_> {
+    type Request = DescribeGroupsRequest;
+    /// `None` if the group does not exist or has another protocol.
+    type Answer = Option<Classic>;
+    const ACTION: (&'static str, &'static str) = ("asking for the members of", "Describe");
+
+    fn group(&self) -> &str {
+        self.0
+    }
+
+    fn request(queries: &[&Self], _: i16) -> Self::Request {
+        Self::Request::default().with_groups(vec![text(queries[0].0).into()])
+    }
+
+    fn answers(_: &[&Self], response: DescribeGroupsResponse, _: i16) -> Vec<Result<Self::Answer, Error>> {
+        vec![response.groups.first().ok_or_else(left_out).and_then(|group| {
+            let exists = exists(group.error_code, &None)? && group.group_state.as_str() != "Dead";
+            let members = group.members.iter().map(|one| member(&one.member_id, &one.client_id, &one.client_host));
+            Ok(exists.then(|| Classic { has_protocol: !group.protocol_type.is_empty(), members: members.collect() }))
+        })]
+    }
+}
+
+/// The members of a group of the consumer protocol (KIP-848).
+struct DescribeConsumer<'a>(&'a str);
+
+impl Query for DescribeConsumer<'_> {
+    type Request = ConsumerGroupDescribeRequest;
+    type Answer = Vec<GroupMember>;
+    const ACTION: (&'static str, &'static str) = DescribeClassic::ACTION;
+
+    fn group(&self) -> &str {
+        self.0
+    }
+
+    fn request(queries: &[&Self], _: i16) -> Self::Request {
+        Self::Request::default().with_group_ids(vec![text(queries[0].0).into()])
+    }
+
+    fn answers(_: &[&Self], response: ConsumerGroupDescribeResponse, _: i16) -> Vec<Result<Self::Answer, Error>> {
+        vec![response.groups.first().ok_or_else(left_out).and_then(|group| {
+            exists(group.error_code, &group.error_message)?;
+            Ok(group.members.iter().map(|one| member(&one.member_id, &one.client_id, &one.client_host)).collect())
+        })]
+    }
+}
+
+struct Delete<'a>(&'a str);
+
+impl Query for Delete<'_> {
+    type Request = DeleteGroupsRequest;
+    type Answer = ();
+    const ACTION: (&'static str, &'static str) = ("deleting", "Delete");
+
+    fn group(&self) -> &str {
+        self.0
+    }
+
+    fn request(queries: &[&Self], _: i16) -> Self::Request {
+        Self::Request::default().with_groups_names(vec![text(queries[0].0).into()])
+    }
+
+    fn answers(_: &[&Self], response: DeleteGroupsResponse, _: i16) -> Vec<Result<(), Error>> {
+        vec![response.results.first().ok_or_else(left_out).and_then(|group| exists(group.error_code, &None).map(drop))]
+    }
+}
+
+struct Join<'a> {
+    group: &'a str,
+    topic: &'a TopicName,
+    member: StrBytes,
+}
+
+impl Query for Join<'_> {
+    type Request = JoinGroupRequest;
+    /// The member's id, and whether it has joined. If not, it must ask again with this id (KIP-394).
+    type Answer = (StrBytes, bool);
+    const ACTION: (&'static str, &'static str) = ("renewing the offsets of", "Read");
+
+    fn group(&self) -> &str {
+        self.group
+    }
+
+    fn request(queries: &[&Self], _: i16) -> Self::Request {
+        let Join { group, topic, member } = queries[0];
+        let protocol = JoinGroupRequestProtocol::default().with_name(text("range")).with_metadata(subscription(topic));
+        Self::Request::default()
+            .with_group_id(text(group).into())
+            .with_member_id(member.clone())
+            .with_session_timeout_ms(SESSION.as_millis() as i32)
+            .with_rebalance_timeout_ms(SESSION.as_millis() as i32)
+            .with_protocol_type(text("consumer"))
+            .with_protocols(vec![protocol])
+    }
+
+    fn answers(_: &[&Self], response: JoinGroupResponse, _: i16) -> Vec<Result<Self::Answer, Error>> {
+        vec![match response.error_code {
+            code if code == MemberIdRequired.code() => Ok((response.member_id, false)),
+            code => check(code).map(|()| (response.member_id, true)),
+        }]
+    }
+}
+
+struct Leave<'a> {
+    group: &'a str,
+    member: StrBytes,
+}
+
+impl Query for Leave<'_> {
+    type Request = LeaveGroupRequest;
+    type Answer = ();
+    const ACTION: (&'static str, &'static str) = Join::ACTION;
+
+    fn group(&self) -> &str {
+        self.group
+    }
+
+    fn request(queries: &[&Self], _: i16) -> Self::Request {
+        Self::Request::default().with_group_id(text(queries[0].group).into()).with_member_id(queries[0].member.clone())
+    }
+
+    fn answers(_: &[&Self], response: LeaveGroupResponse, _: i16) -> Vec<Result<(), Error>> {
+        vec![check(response.error_code)]
+    }
+}
+
+/// The metadata of a consumer of one topic, after its version.
+fn subscription(topic: &TopicName) -> Bytes {
+    let mut bytes = BytesMut::new();
+    bytes.put_i16(0);
+    let subscription = ConsumerProtocolSubscription::default().with_topics(vec![text(topic.as_str())]);
+    subscription.encode(&mut bytes, 0).expect("the name of a topic is short");
+    bytes.freeze()
+}
+
+fn exists(code: i16, message: &Option<StrBytes>) -> Result<bool, Error> {
+    if code == GroupIdNotFound.code() { Ok(false) } else { check_with(code, message).map(|()| true) }
+}
+
+fn member(id: &str, client_id: &str, host: &str) -> GroupMember {
+    GroupMember { member_id: id.to_owned(), client_id: client_id.to_owned(), host: host.to_owned() }
+}

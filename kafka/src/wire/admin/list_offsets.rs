@@ -1,0 +1,222 @@
+//! Asks the leaders of partitions for offsets: all leaders at once, so that a silent one delays the result only once.
+
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+use std::time::Duration;
+
+use common::ids::{TopicName, TopicPartition};
+use common::offsets::NextOffset;
+use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use kafka_protocol::messages::{BrokerId, ListOffsetsRequest, ListOffsetsResponse};
+use tokio::time::Instant;
+
+use super::answers::{READ_TIMEOUT, after, check, in_order, key, left_out};
+use super::pool::{Broker, Pool};
+use super::topics;
+use crate::client::admin::OffsetQuery;
+use crate::code::Code;
+use crate::error::{Error, ErrorKind};
+use crate::wire::link::unreachable;
+use crate::wire::messages::{by_topic, wire_name};
+
+/// How long leaders may take. The rest of the time is for a second attempt.
+const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
+/// Kafka's timestamps for the first offset, and the one past the last.
+const EARLIEST: i64 = -2;
+const LATEST: i64 = -1;
+
+type Query = (TopicPartition, OffsetQuery);
+type Found = Result<NextOffset, Error>;
+
+/// Looks up offsets, in the order of the queries. Repeats with new metadata where a topic may have grown or a leader moved.
+pub(super) fn look_up(pool: &Pool, queries: &[Query]) -> Result<Vec<Found>, Error> {
+    let deadline = after(READ_TIMEOUT);
+    let mut found = attempt(pool, &Vec::from_iter(queries), deadline)?;
+    let kinds = [ErrorKind::Unreachable, ErrorKind::UnknownTopic];
+    let may_be_stale = |found: &Found| found.as_ref().is_err_and(|error| kinds.contains(&error.kind));
+    let (stale, queries): (Vec<_>, Vec<_>) =
+        found.iter_mut().zip(queries).filter(|(found, _)| may_be_stale(found)).unzip();
+    for (partition, _) in &queries {
+        pool.leaders.lock().remove(partition.topic.as_str());
+    }
+    if !queries.is_empty() && Instant::now() < deadline {
+        pool.prefer_another_broker();
+        let again = attempt(pool, &queries, deadline).unwrap_or_else(|error| vec![Err(error); queries.len()]);
+        stale.into_iter().zip(again).for_each(|(found, again)| *found = again);
+    }
+    Ok(found)
+}
+
+fn attempt(pool: &Pool, queries: &[&Query], deadline: Instant) -> Result<Vec<Found>, Error> {
+    let (leaders, brokers) = (leaders(pool, queries, deadline)?, pool.brokers());
+    let leader = |partition: &TopicPartition| {
+        let ids = leaders[&partition.topic].as_ref().map_err(Error::clone)?;
+        let id = ids.get(partition.partition.0 as usize).ok_or(Code::UNKNOWN_TOPIC_OR_PART);
+        id.and_then(|id| brokers.get(id).ok_or(Code::LEADER_NOT_AVAILABLE))
+            .map_err(|code| Error::new(code.kind(), code))
+    };
+    let mut found = vec![Err(left_out()); queries.len()];
+    let mut plans = BTreeMap::<&Broker, Plan<'_>>::new();
+    for (at, (partition, query)) in queries.iter().copied().enumerate() {
+        match leader(partition) {
+            Ok(broker) => plans.entry(broker).or_default().add(at, partition, *query),
+            Err(error) => found[at] = Err(named(error, partition)),
+        }
+    }
+    let calls = plans.iter().map(|(broker, plan)| (Some(*broker), |_| plan.requests()));
+    for (plan, answers) in plans.values().zip(pool.ask_each(calls, deadline.min(after(ATTEMPT_TIMEOUT)))) {
+        match answers {
+            Ok((responses, _)) => plan.read(&responses, &mut found),
+            Err(error) if error.kind == ErrorKind::Unsupported => return Err(error),
+            Err(error) => plan.rounds.values().flatten().for_each(|(_, (at, _))| found[*at] = Err(error.clone())),
+        }
+    }
+    Ok(found)
+}
+
+/// The leaders of the partitions of each topic.
+type Leaders<'a> = HashMap<&'a TopicName, Result<Arc<[i32]>, Error>>;
+
+/// Describes the topics whose leaders are not remembered.
+fn leaders<'a>(pool: &Pool, queries: &[&'a Query], deadline: Instant) -> Result<Leaders<'a>, Error> {
+    let (mut leaders, mut unknown, known) = (Leaders::new(), Vec::new(), pool.leaders.lock());
+    for (TopicPartition { topic, .. }, _) in queries.iter().copied() {
+        leaders.entry(topic).or_insert_with(|| {
+            known.get(topic.as_str()).cloned().ok_or_else(|| {
+                unknown.push(topic);
+                left_out()
+            })
+        });
+    }
+    drop(known);
+    for part in unknown.chunks(topics::TOPICS_MAX) {
+        let described = topics::describe(pool, part, deadline)?.into_iter();
+        leaders.extend(part.iter().copied().zip(described.map(|topic| Ok(topic?.leaders))));
+    }
+    Ok(leaders)
+}
+
+fn named(error: Error, partition: &TopicPartition) -> Error {
+    error.context(format_args!("looking up an offset of {partition}")).needing("Describe")
+}
+
+/// The requests to one leader. A request has one isolation level, and each partition at most once.
+#[derive(Default)]
+struct Plan<'a> {
+    /// By whether only committed records count, and the number of the round.
+    rounds: BTreeMap<(bool, usize), Round<'a>>,
+    /// The next round of each partition.
+    next: HashMap<(bool, &'a TopicPartition), usize>,
+}
+
+/// For each partition: the index of the query, and the timestamp.
+type Round<'a> = BTreeMap<&'a TopicPartition, (usize, i64)>;
+
+impl<'a> Plan<'a> {
+    fn add(&mut self, at: usize, partition: &'a TopicPartition, query: OffsetQuery) {
+        let (is_committed, timestamps): (bool, &[i64]) = match query {
+            OffsetQuery::Earliest => (true, &[EARLIEST]),
+            OffsetQuery::LastStable => (true, &[LATEST]),
+            OffsetQuery::HighWatermark => (false, &[LATEST]),
+            // The end counts if no record is recent enough. It is requested first: later it could be past a record that
+            // arrived in between. Negative timestamps have special meanings.
+            OffsetQuery::Time(time) => (true, &[LATEST, time.max(0)]),
+        };
+        let next = self.next.entry((is_committed, partition)).or_default();
+        for timestamp in timestamps {
+            self.rounds.entry((is_committed, *next)).or_default().insert(partition, (at, *timestamp));
+            *next += 1;
+        }
+    }
+
+    fn requests(&self) -> Vec<ListOffsetsRequest> {
+        let partition = |(number, timestamp)| {
+            let partition = ListOffsetsPartition::default().with_partition_index(number);
+            partition.with_current_leader_epoch(-1).with_timestamp(timestamp)
+        };
+        let requests = self.rounds.iter().map(|((is_committed, _), round)| {
+            let topics = by_topic(round.iter().map(|(partition, (_, timestamp))| (*partition, *timestamp)));
+            let topics = topics.map(|(topic, partitions)| {
+                let partitions = partitions.into_iter().map(partition).collect();
+                ListOffsetsTopic::default().with_name(wire_name(topic)).with_partitions(partitions)
+            });
+            let request = ListOffsetsRequest::default().with_replica_id(BrokerId(-1));
+            request.with_isolation_level((*is_committed).into()).with_topics(topics.collect())
+        });
+        requests.collect()
+    }
+
+    fn read(&self, responses: &[ListOffsetsResponse], found: &mut [Found]) {
+        for (round, response) in self.rounds.values().zip(responses) {
+            let offsets = response.topics.iter().flat_map(|topic| {
+                let partitions = topic.partitions.iter();
+                partitions
+                    .map(|one| ((topic.name.as_str(), one.partition_index), check(one.error_code).map(|()| one.offset)))
+            });
+            let offsets = in_order(round.keys().map(|partition| key(partition)), offsets);
+            for ((partition, (at, timestamp)), offset) in round.iter().zip(offsets) {
+                found[*at] = match offset {
+                    Ok(offset @ 0..) => Ok(NextOffset(offset)),
+                    // No record is recent enough: the end from an earlier round remains.
+                    Ok(-1) if *timestamp >= 0 => continue,
+                    Ok(_) => Err(named(unreachable("the leader names no offset"), partition)),
+                    Err(error) => Err(named(error, partition)),
+                };
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use common::ids::Partition;
+    use kafka_protocol::messages::list_offsets_response::{ListOffsetsPartitionResponse, ListOffsetsTopicResponse};
+
+    use super::*;
+
+    fn place(partition: u32) -> TopicPartition {
+        TopicPartition::new(TopicName::new("t").unwrap(), Partition(partition))
+    }
+
+    #[test]
+    fn no_negative_offset_is_found_and_only_a_time_can_be_after_all_records() {
+        let partition = place(0);
+        let found = |query, offsets: &[i64]| {
+            let response = |offset: &i64| {
+                let partitions = vec![ListOffsetsPartitionResponse::default().with_offset(*offset)];
+                let topic = ListOffsetsTopicResponse::default().with_name(wire_name(&partition.topic));
+                ListOffsetsResponse::default().with_topics(vec![topic.with_partitions(partitions)])
+            };
+            let (mut plan, mut found) = (Plan::default(), [Err(left_out())]);
+            plan.add(0, &partition, query);
+            plan.read(&Vec::from_iter(offsets.iter().map(response)), &mut found);
+            found[0].clone().ok().map(|offset| offset.0)
+        };
+        for query in [OffsetQuery::Earliest, OffsetQuery::LastStable, OffsetQuery::HighWatermark] {
+            assert_eq!([0, -1, -1001].map(|offset| found(query, &[offset])), [Some(0), None, None], "{query:?}");
+        }
+        assert_eq!([0, -1, -1001].map(|offset| found(OffsetQuery::Time(5), &[9, offset])), [Some(0), Some(9), None]);
+        assert_eq!(found(OffsetQuery::Time(5), &[-1, -1]), None);
+    }
+
+    #[test]
+    fn no_request_holds_a_partition_twice_or_mixes_isolation() {
+        let queries = [
+            (place(0), OffsetQuery::Earliest),
+            (place(0), OffsetQuery::LastStable),
+            (place(0), OffsetQuery::HighWatermark),
+            (place(1), OffsetQuery::Time(-5)),
+            (place(0), OffsetQuery::LastStable),
+        ];
+        let mut plan = Plan::default();
+        queries.iter().enumerate().for_each(|(at, (partition, query))| plan.add(at, partition, *query));
+        let rounds = plan.rounds.iter().map(|(key, round)| (key.0, Vec::from_iter(round.values().copied())));
+        let expected = [
+            (false, vec![(2, LATEST)]),
+            (true, vec![(0, EARLIEST), (3, LATEST)]),
+            (true, vec![(1, LATEST), (3, 0)]),
+            (true, vec![(4, LATEST)]),
+        ];
+        assert_eq!(Vec::from_iter(rounds), expected);
+    }
+}

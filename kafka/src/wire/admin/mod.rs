@@ -1,0 +1,198 @@
+//! The admin client and the offset store of real clusters. They have no thread: each call blocks and runs its own I/O.
+//!
+//! ```text
+//!   WireAdmin ───┬─ topics, acls ─────────────────── any broker, or the controller ─┐
+//!                ├─ list_offsets ─────────────────── the leaders of partitions ─────┼─ pool ── Link
+//!   WireOffsets ─┴─ offsets, groups ─ coordinators ─ the coordinators of groups ────┘
+//! ```
+//!
+//! Owns: time limits, which broker gets a request, and when it is repeated. A broker that fails concerns only its partitions and
+//! groups. What an answer leaves out is an error, never "missing".
+
+mod acls;
+mod answers;
+mod coordinators;
+mod groups;
+mod list_offsets;
+mod offsets;
+mod pool;
+mod topic_defaults;
+mod topics;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::slice;
+
+use common::ids::{TopicName, TopicPartition};
+use common::offsets::NextOffset;
+use common::reason::Side;
+use kafka_protocol::messages::{FetchRequest, ListOffsetsRequest, MetadataRequest, ProduceRequest};
+
+use crate::client::acl::{Acl, ScramUser};
+use crate::client::admin::{
+    ClusterAdmin, GroupMember, GroupOffsets, NewTopic, OffsetQuery, TopicConfigs, TopicDescription,
+};
+use crate::error::{Error, ErrorKind};
+use crate::settings::Settings;
+use answers::{READ_TIMEOUT, after};
+use offsets::WireOffsets;
+use pool::Pool;
+use topics::TOPICS_MAX;
+
+/// The admin client of a real cluster.
+pub struct WireAdmin(Pool);
+
+impl WireAdmin {
+    /// Connects later.
+    ///
+    /// # Errors
+    /// A TLS setting that cannot be used.
+    pub fn new(settings: Settings) -> Result<Self, Error> {
+        Pool::new(super::settings::Settings::of(settings)?).map(Self)
+    }
+
+    pub fn into_offset_store(self) -> WireOffsets {
+        WireOffsets(self.0)
+    }
+}
+
+impl ClusterAdmin for WireAdmin {
+    fn cluster_id(&self) -> Result<Option<String>, Error> {
+        Ok(topics::cluster(&self.0)?.cluster_id.as_deref().filter(|id| !id.is_empty()).map(str::to_owned))
+    }
+
+    fn check_brokers(&self) -> Result<Option<Error>, Error> {
+        topics::cluster(&self.0)?;
+        self.0.check_brokers()
+    }
+
+    fn check_batches(&self, side: Side) -> Result<(), Error> {
+        let versions = self.0.versions(after(READ_TIMEOUT))?;
+        versions.of::<MetadataRequest>().and(versions.of::<ListOffsetsRequest>()).and(versions.of::<FetchRequest>())?;
+        if side == Side::Target { versions.of::<ProduceRequest>().map(drop) } else { Ok(()) }
+    }
+
+    fn topics(&self) -> Result<BTreeMap<TopicName, u32>, Error> {
+        topics::list(&self.0)
+    }
+
+    fn describe_topics(&self, names: &[TopicName]) -> Result<Vec<Result<TopicDescription, Error>>, Error> {
+        for_topics(names, "describing", "Describe", |part| {
+            let found = topics::describe(&self.0, &Vec::from_iter(part), after(READ_TIMEOUT))?;
+            Ok(found.into_iter().map(|topic| Ok(topic?.description)).collect())
+        })
+    }
+
+    fn topic_configs(&self, names: &[TopicName]) -> Result<Vec<Result<TopicConfigs, Error>>, Error> {
+        for_topics(names, "describing the settings of", "DescribeConfigs", |part| topics::configs(&self.0, part))
+    }
+
+    fn topic_defaults(&self) -> Result<BTreeMap<String, String>, Error> {
+        Ok(topic_defaults::of_broker(&topics::broker_configs(&self.0)?))
+    }
+
+    fn create_topic(&self, topic: &NewTopic) -> Result<(), Error> {
+        topics::create(&self.0, slice::from_ref(topic), false)?.remove(0)
+    }
+
+    fn create_topics(&self, new: &[NewTopic]) -> Result<Vec<Result<(), Error>>, Error> {
+        topics::create(&self.0, new, false)
+    }
+
+    fn check_new_topic(&self, topic: &NewTopic) -> Result<(), Error> {
+        topics::create(&self.0, slice::from_ref(topic), true)?.remove(0)
+    }
+
+    fn grow_topic(&self, topic: &TopicName, partitions: u32) -> Result<(), Error> {
+        topics::grow(&self.0, topic, partitions)
+    }
+
+    fn delete_topic(&self, topic: &TopicName) -> Result<(), Error> {
+        topics::delete(&self.0, topic)
+    }
+
+    fn set_topic_configs(&self, topic: &TopicName, configs: &BTreeMap<String, String>) -> Result<(), Error> {
+        topics::configure(&self.0, topic, configs)
+    }
+
+    fn acls(&self) -> Result<Option<BTreeSet<Acl>>, Error> {
+        acls::read(&self.0).map_err(|error| error.context("listing ACLs").needing("Describe"))
+    }
+
+    fn add_acls(&self, acls: &[Acl]) -> Result<(), Error> {
+        acls::add(&self.0, acls).map_err(|error| error.context("adding ACLs"))
+    }
+
+    fn remove_acls(&self, acls: &[Acl]) -> Result<(), Error> {
+        acls::remove(&self.0, acls).map_err(|error| error.context("removing ACLs"))
+    }
+
+    fn scram_users(&self) -> Result<BTreeSet<ScramUser>, Error> {
+        acls::users(&self.0).map_err(|error| error.context("listing SCRAM users").needing("Describe"))
+    }
+
+    fn offsets(&self, queries: &[(TopicPartition, OffsetQuery)]) -> Result<Vec<Result<NextOffset, Error>>, Error> {
+        list_offsets::look_up(&self.0, queries)
+    }
+
+    fn group_members(&self, group: &str) -> Result<Vec<GroupMember>, Error> {
+        groups::members(&self.0, group)
+    }
+
+    fn groups(&self) -> Result<Vec<String>, Error> {
+        groups::list(&self.0, false)
+    }
+
+    fn empty_groups(&self) -> Result<Vec<String>, Error> {
+        groups::list(&self.0, true)
+    }
+
+    fn group_offsets(&self, group: &str) -> Result<GroupOffsets, Error> {
+        offsets::read_groups(&self.0, &[group], READ_TIMEOUT).remove(0)
+    }
+
+    fn offsets_of_groups(&self, groups: &[String]) -> Result<Vec<Result<GroupOffsets, Error>>, Error> {
+        let groups: Vec<_> = groups.iter().map(String::as_str).collect();
+        unless_cluster_failed(offsets::read_groups(&self.0, &groups, READ_TIMEOUT))
+    }
+
+    fn set_offsets_of_groups(&self, commits: &[(String, GroupOffsets)]) -> Result<Vec<Result<(), Error>>, Error> {
+        unless_cluster_failed(offsets::set_groups(&self.0, commits))
+    }
+
+    fn delete_group(&self, group: &str) -> Result<(), Error> {
+        groups::delete(&self.0, group)
+    }
+}
+
+/// Asks about topics in bounded requests, and names the topic and the missing ACL operation in errors.
+fn for_topics<T>(
+    topics: &[TopicName],
+    action: &str,
+    operation: &str,
+    ask: impl Fn(&[TopicName]) -> Result<Vec<Result<T, Error>>, Error>,
+) -> Result<Vec<Result<T, Error>>, Error> {
+    let mut results = Vec::with_capacity(topics.len());
+    for part in topics.chunks(TOPICS_MAX) {
+        results.extend(ask(part)?.into_iter().zip(part).map(|(result, topic)| {
+            result.map_err(|error| error.context(format_args!("{action} topic {topic}")).needing(operation))
+        }));
+    }
+    Ok(results)
+}
+
+/// Fails as a whole if all groups have the same connection error.
+fn unless_cluster_failed<T>(results: Vec<Result<T, Error>>) -> Result<Vec<Result<T, Error>>, Error> {
+    let kinds = [ErrorKind::Unreachable, ErrorKind::Authentication, ErrorKind::Protocol];
+    match results.first() {
+        Some(Err(first))
+            if kinds.contains(&first.kind) && results.iter().all(|one| one.as_ref().err() == Some(first)) =>
+        {
+            Err(first.clone())
+        }
+        _ => Ok(results),
+    }
+}
+
+#[cfg(test)]
+#[path = "admin_test.rs"]
+mod tests;

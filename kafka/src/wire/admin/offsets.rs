@@ -1,0 +1,309 @@
+//! Reads and commits the offsets of groups, without being a member.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use common::ids::{Partition, TopicName, TopicPartition};
+use common::offsets::{LeaderEpoch, NextOffset};
+use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
+use kafka_protocol::messages::offset_fetch_request::{
+    OffsetFetchRequestGroup, OffsetFetchRequestTopic, OffsetFetchRequestTopics,
+};
+use kafka_protocol::messages::{
+    OffsetCommitRequest, OffsetCommitResponse, OffsetFetchRequest, OffsetFetchResponse, TopicName as WireName,
+};
+use tokio::time::Instant;
+
+use super::answers::{READ_TIMEOUT, after, check, in_order, key, left_out, text};
+use super::coordinators::{self, Query};
+use super::pool::{Pool, is_unreachable};
+use super::{groups, topics};
+use crate::client::admin::GroupOffsets;
+use crate::client::offsets::{GroupOffset, OffsetStore};
+use crate::error::{Error, ErrorKind};
+use crate::wire::messages::{Versioned, by_topic, place, wire_name};
+
+/// The time limit of the store. It exceeds the brokers' `offsets.commit.timeout.ms`.
+const STORE_TIMEOUT: Duration = Duration::from_secs(8);
+/// What each group adds to a time limit. A commit waits for the replicas.
+const TIME_PER_GROUP: Duration = Duration::from_millis(5);
+/// The offsets in one commit.
+const COMMIT_OFFSETS_MAX: usize = 500;
+/// The size of one commit. The coordinator writes it as one batch, and refuses more than 1 MiB by default.
+const COMMIT_BYTES_MAX: usize = 256 << 10;
+/// The size of a stored offset without its texts, rounded up.
+const STORED_OFFSET_BYTES: usize = 64;
+
+/// An offset with its group and partition.
+type Entry<'a> = (&'a str, &'a TopicPartition, GroupOffset);
+
+/// The offset store of a real cluster.
+pub struct WireOffsets(pub(super) Pool);
+
+impl OffsetStore for WireOffsets {
+    fn read(&mut self, places: &[(&str, &TopicPartition)]) -> Vec<Result<Option<GroupOffset>, Error>> {
+        let mut groups = BTreeMap::<&str, BTreeSet<&TopicPartition>>::new();
+        for (group, partition) in places {
+            groups.entry(group).or_default().insert(partition);
+        }
+        let fetches: Vec<_> = groups.iter().map(|(group, asked)| Fetch { group, partitions: Some(asked) }).collect();
+        let answers = coordinators::ask(&self.0, &fetches, deadline(STORE_TIMEOUT, groups.len()));
+        let mut results = Vec::with_capacity(places.len());
+        for ((group, asked), answer) in groups.iter().zip(&answers) {
+            match answer {
+                Ok(found) => results.extend(
+                    found.iter().map(|(topic, number, offset)| ((*group, (topic.as_str(), *number)), offset.clone())),
+                ),
+                Err(error) => {
+                    results.extend(asked.iter().map(|partition| ((*group, key(partition)), Err(error.clone()))))
+                }
+            }
+        }
+        in_order(places.iter().map(|(group, partition)| (*group, key(partition))), results)
+    }
+
+    fn commit(&mut self, offsets: &[Entry<'_>]) -> Vec<Result<(), Error>> {
+        commit(&self.0, offsets, STORE_TIMEOUT)
+    }
+
+    fn read_all(&mut self, group: &str) -> Result<GroupOffsets, Error> {
+        match read_groups(&self.0, &[group], STORE_TIMEOUT).remove(0) {
+            Ok(offsets) if offsets.is_empty() => {}
+            Err(error) if error.kind == ErrorKind::Protocol => {}
+            offsets => return offsets,
+        }
+        // librdkafka's mock brokers cannot list offsets, and a group without any is a first start. So ask for each partition.
+        let mut partitions = Vec::new();
+        for (topic, count) in topics::list(&self.0)? {
+            partitions.extend((0..count).map(|number| TopicPartition::new(topic.clone(), Partition(number))));
+        }
+        let offsets = self.read(&Vec::from_iter(partitions.iter().map(|partition| (group, partition))));
+        let offsets = offsets.into_iter().collect::<Result<Vec<_>, _>>()?;
+        Ok(partitions.into_iter().zip(offsets).filter_map(|(partition, offset)| Some((partition, offset?))).collect())
+    }
+
+    fn renew(&mut self, group: &str, topic: &TopicName) -> Result<(), Error> {
+        groups::renew(&self.0, group, topic)
+    }
+}
+
+/// All offsets of each group. The names must differ.
+pub(super) fn read_groups(pool: &Pool, groups: &[&str], timeout: Duration) -> Vec<Result<GroupOffsets, Error>> {
+    let fetches: Vec<_> = groups.iter().map(|group| Fetch { group, partitions: None }).collect();
+    let offsets = |found: Fetched| {
+        let mut offsets = Vec::with_capacity(found.len());
+        for (topic, number, offset) in found {
+            offsets.extend(place(&topic, number).zip(offset?));
+        }
+        Ok(offsets)
+    };
+    let answers = coordinators::ask(pool, &fetches, deadline(timeout, groups.len()));
+    answers.into_iter().map(|answer| offsets(answer?)).collect()
+}
+
+/// Sets offsets of groups. Each group has the first error of its partitions.
+pub(super) fn set_groups(pool: &Pool, groups: &[(String, GroupOffsets)]) -> Vec<Result<(), Error>> {
+    let mut entries = Vec::new();
+    for (group, offsets) in groups {
+        // An epoch of another cluster would make consumers assume a truncation.
+        let without_epoch = |offset: &GroupOffset| GroupOffset { leader_epoch: None, ..offset.clone() };
+        entries.extend(offsets.iter().map(|(partition, offset)| (group.as_str(), partition, without_epoch(offset))));
+    }
+    let mut results = commit(pool, &entries, READ_TIMEOUT).into_iter();
+    groups.iter().map(|(_, offsets)| results.by_ref().take(offsets.len()).fold(Ok(()), Result::and)).collect()
+}
+
+fn commit(pool: &Pool, entries: &[Entry<'_>], timeout: Duration) -> Vec<Result<(), Error>> {
+    let mut sorted: Vec<_> = entries.iter().enumerate().collect();
+    sorted.sort_by_key(|(_, (group, partition, _))| (*group, *partition));
+    let (places, sorted): (Vec<usize>, Vec<&Entry<'_>>) = sorted.into_iter().unzip();
+    let commits: Vec<_> = sorted.chunk_by(|a, b| a.0 == b.0).flat_map(commits).collect();
+    let answers = coordinators::ask(pool, &commits, deadline(timeout, commits.len()));
+    let each = commits.iter().zip(answers);
+    let each = each.flat_map(|(commit, answer)| answer.unwrap_or_else(|error| vec![Err(error); commit.0.len()]));
+    let mut results = vec![Err(left_out()); entries.len()];
+    for (at, result) in places.into_iter().zip(each) {
+        results[at] = result;
+    }
+    results
+}
+
+/// Splits the offsets of a group into parts that a coordinator accepts in one request.
+fn commits<'a>(mut entries: &'a [&'a Entry<'a>]) -> impl Iterator<Item = Commit<'a>> {
+    std::iter::from_fn(move || {
+        let mut bytes = 0;
+        let fits = |(group, partition, offset): &&Entry<'_>| {
+            bytes += STORED_OFFSET_BYTES + group.len() + partition.topic.as_str().len() + offset.metadata.len();
+            bytes <= COMMIT_BYTES_MAX
+        };
+        let count = entries.iter().copied().take(COMMIT_OFFSETS_MAX).take_while(fits).count();
+        entries.split_off(..count.max(1)).map(Commit)
+    })
+}
+
+fn deadline(timeout: Duration, groups: usize) -> Instant {
+    after(timeout + TIME_PER_GROUP * groups as u32)
+}
+
+/// Reads the offsets of a group for some partitions, or for all.
+struct Fetch<'a> {
+    group: &'a str,
+    partitions: Option<&'a BTreeSet<&'a TopicPartition>>,
+}
+
+/// The topic, the partition and its offset.
+type Fetched = Vec<(WireName, i32, Result<Option<GroupOffset>, Error>)>;
+
+impl Versioned for OffsetFetchRequest {
+    const USED: RangeInclusive<i16> = 2..=8;
+}
+
+/// The topics of a request. Its two forms have different types with the same fields.
+macro_rules! topics_of {
+    ($fetch:expr, $topic:ty) => {
+        $fetch.partitions.map(|partitions| {
+            let topics = by_topic(partitions.iter().map(|partition| (*partition, ()))).map(|(topic, partitions)| {
+                let numbers = partitions.into_iter().map(|(number, ())| number).collect();
+                <$topic>::default().with_name(wire_name(topic)).with_partition_indexes(numbers)
+            });
+            topics.collect()
+        })
+    };
+}
+
+/// The offsets in an answer, which has two such forms too.
+macro_rules! offsets_in {
+    ($name:expr, $group:expr) => {
+        check($group.error_code).map(|()| {
+            let mut found = Fetched::new();
+            for topic in &$group.topics {
+                for partition in &topic.partitions {
+                    let offset = GroupOffset {
+                        next_offset: NextOffset(partition.committed_offset),
+                        leader_epoch: Some(LeaderEpoch(partition.committed_leader_epoch)).filter(|epoch| epoch.0 >= 0),
+                        metadata: partition.metadata.as_deref().unwrap_or_default().to_owned(),
+                    };
+                    let number = partition.partition_index;
+                    let offset = match check(partition.error_code) {
+                        Ok(()) => Ok((partition.committed_offset >= 0).then_some(offset)),
+                        Err(error) if error.kind == ErrorKind::UnknownTopic => Ok(None),
+                        Err(error) => {
+                            let doing =
+                                format_args!("reading the offset of {}/{number} of group {}", topic.name.0, $name);
+                            Err(error.context(doing).needing("Describe"))
+                        }
+                    };
+                    found.push((topic.name.clone(), number, offset));
+                }
+            }
+            found
+        })
+    };
+}
+
+impl Query for Fetch<'_> {
+    type Request = OffsetFetchRequest;
+    type Answer = Fetched;
+    const ACTION: (&'static str, &'static str) = ("reading the offsets of", "Describe");
+    const BATCHED_SINCE: i16 = 8;
+
+    fn group(&self) -> &str {
+        self.group
+    }
+
+    fn request(queries: &[&Self], version: i16) -> Self::Request {
+        if version < Self::BATCHED_SINCE {
+            let request = Self::Request::default().with_group_id(text(queries[0].group).into());
+            return request.with_topics(topics_of!(queries[0], OffsetFetchRequestTopic));
+        }
+        let group = |fetch: &&Self| {
+            let group = OffsetFetchRequestGroup::default().with_group_id(text(fetch.group).into());
+            group.with_topics(topics_of!(fetch, OffsetFetchRequestTopics))
+        };
+        Self::Request::default().with_groups(queries.iter().map(group).collect())
+    }
+
+    fn answers(queries: &[&Self], response: OffsetFetchResponse, version: i16) -> Vec<Result<Fetched, Error>> {
+        if version < Self::BATCHED_SINCE {
+            return vec![offsets_in!(queries[0].group, response)];
+        }
+        let found = response.groups.iter().map(|group| (group.group_id.as_str(), offsets_in!(group.group_id.0, group)));
+        in_order(queries.iter().map(|fetch| fetch.group), found)
+    }
+}
+
+/// Offsets of one group, sorted by partition.
+struct Commit<'a>(&'a [&'a Entry<'a>]);
+
+impl Versioned for OffsetCommitRequest {
+    const USED: RangeInclusive<i16> = 2..=8;
+}
+
+impl Query for Commit<'_> {
+    type Request = OffsetCommitRequest;
+    /// One result for each offset.
+    type Answer = Vec<Result<(), Error>>;
+    const ACTION: (&'static str, &'static str) = ("committing the offsets of", "Read");
+    const PER_CONNECTION: usize = 25;
+
+    fn group(&self) -> &str {
+        self.0[0].0
+    }
+
+    fn request(queries: &[&Self], _: i16) -> Self::Request {
+        let partition = |(number, offset): (i32, &GroupOffset)| {
+            OffsetCommitRequestPartition::default()
+                .with_partition_index(number)
+                .with_committed_offset(offset.next_offset.0)
+                .with_committed_leader_epoch(offset.leader_epoch.map_or(-1, |epoch| epoch.0))
+                .with_committed_metadata(Some(text(&offset.metadata)))
+        };
+        let offsets = queries[0].0.iter().map(|(_, partition, offset)| (*partition, offset));
+        let topics = by_topic(offsets).map(|(topic, partitions)| {
+            let partitions = partitions.into_iter().map(partition).collect();
+            OffsetCommitRequestTopic::default().with_name(wire_name(topic)).with_partitions(partitions)
+        });
+        let request = Self::Request::default().with_group_id(text(queries[0].group()).into());
+        request.with_generation_id_or_member_epoch(-1).with_topics(topics.collect())
+    }
+
+    fn answers(queries: &[&Self], response: OffsetCommitResponse, _: i16) -> Vec<Result<Self::Answer, Error>> {
+        let found = response.topics.iter().flat_map(|topic| {
+            topic.partitions.iter().map(|one| ((topic.name.as_str(), one.partition_index), check(one.error_code)))
+        });
+        let results = in_order(queries[0].0.iter().map(|entry| key(entry.1)), found);
+        // The answer has no field for an error of the group. It repeats the error for the partitions.
+        let of_group = results.iter().find(|result| {
+            let kinds = [ErrorKind::GroupDenied, ErrorKind::GroupHasMembers];
+            is_unreachable(result) || result.as_ref().is_err_and(|error| kinds.contains(&error.kind))
+        });
+        if let Some(Err(error)) = of_group {
+            return vec![Err(error.clone())];
+        }
+        let named = results.into_iter().zip(queries[0].0).map(|(result, (group, partition, _))| {
+            let doing = format_args!("committing the offset of {partition} of group {group}");
+            result.map_err(|error| error.context(doing).needing("Read"))
+        });
+        vec![Ok(named.collect())]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_commit_is_bounded_by_offsets_and_by_bytes() {
+        let partition = TopicPartition::new(TopicName::new("t").unwrap(), Partition(0));
+        let lengths = |count, metadata_bytes| {
+            let metadata = "m".repeat(metadata_bytes);
+            let entry = ("g", &partition, GroupOffset { next_offset: NextOffset(0), leader_epoch: None, metadata });
+            commits(&vec![&entry; count]).map(|commit| commit.0.len()).collect::<Vec<_>>()
+        };
+        assert_eq!(lengths(0, 0), [0; 0]);
+        assert_eq!(lengths(1_001, 100), [500, 500, 1]);
+        assert_eq!(lengths(100, 4_096), [62, 38]);
+        assert_eq!(lengths(2, 1 << 20), [1, 1]);
+    }
+}

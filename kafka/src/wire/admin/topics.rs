@@ -1,0 +1,223 @@
+//! Describes, creates, grows, configures and deletes topics.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::RangeInclusive;
+use std::sync::Arc;
+
+use common::ids::{TopicId, TopicName};
+use kafka_protocol::ResponseError::{InvalidPartitions, PolicyViolation};
+use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
+use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
+use kafka_protocol::messages::{
+    CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest, DescribeConfigsRequest,
+    IncrementalAlterConfigsRequest, MetadataResponse,
+};
+use kafka_protocol::protocol::StrBytes;
+use tokio::time::Instant;
+
+use super::answers::{CHANGE_TIMEOUT, READ_TIMEOUT, after, check, check_with, in_order, left_out, text};
+use super::pool::{Broker, Pool};
+use crate::client::admin::{NewTopic, TopicConfig, TopicConfigs, TopicDescription};
+use crate::error::{Error, ErrorKind};
+use crate::wire::messages::{self, Versioned, wire_name};
+
+/// The topics that one request describes.
+pub(super) const TOPICS_MAX: usize = 500;
+/// How long the controller may work on a change. Its answer then still arrives in time.
+const CONTROLLER_TIMEOUT_MS: i32 = CHANGE_TIMEOUT.as_millis() as i32 - 1_000;
+/// The first version of Metadata that tells permissions (KIP-430).
+const METADATA_WITH_RIGHTS: i16 = 8;
+
+// Kafka's numbers in `AclOperation`, `ConfigResource.Type`, `ConfigSource` and `AlterConfigOp.OpType`.
+const READ: i32 = 3;
+const WRITE: i32 = 4;
+const TOPIC: i8 = 2;
+const BROKER: i8 = 4;
+const DYNAMIC_TOPIC_CONFIG: i8 = 1;
+const SET: i8 = 0;
+
+impl Versioned for CreateTopicsRequest {
+    /// Earlier ones lack the default replication factor (KIP-464).
+    const USED: RangeInclusive<i16> = 4..=4;
+}
+impl Versioned for CreatePartitionsRequest {
+    const USED: RangeInclusive<i16> = 0..=2;
+}
+impl Versioned for DeleteTopicsRequest {
+    const USED: RangeInclusive<i16> = 1..=4;
+}
+impl Versioned for DescribeConfigsRequest {
+    const USED: RangeInclusive<i16> = 1..=2;
+}
+impl Versioned for IncrementalAlterConfigsRequest {
+    const USED: RangeInclusive<i16> = 0..=1;
+}
+
+#[derive(Clone)]
+pub(super) struct Topic {
+    pub description: TopicDescription,
+    /// The id of each partition's leader; −1 for none.
+    pub leaders: Arc<[i32]>,
+}
+
+/// The metadata without topics. Afterwards the pool knows the brokers.
+pub(super) fn cluster(pool: &Pool) -> Result<MetadataResponse, Error> {
+    pool.metadata(|_| messages::metadata([]), after(READ_TIMEOUT))
+}
+
+/// All visible topics with their partition counts.
+pub(super) fn list(pool: &Pool) -> Result<BTreeMap<TopicName, u32>, Error> {
+    let metadata = pool.metadata(|_| messages::metadata([]).with_topics(None), after(READ_TIMEOUT))?;
+    let topics = metadata.topics.iter().filter(|topic| !topic.partitions.is_empty());
+    let named = |topic: &MetadataResponseTopic| TopicName::new(topic.name.as_ref()?.as_str()).ok();
+    Ok(topics.filter_map(|topic| Some((named(topic)?, topic.partitions.len() as u32))).collect())
+}
+
+/// Describes up to `TOPICS_MAX` topics, and remembers their leaders.
+pub(super) fn describe(
+    pool: &Pool,
+    topics: &[&TopicName],
+    deadline: Instant,
+) -> Result<Vec<Result<Topic, Error>>, Error> {
+    let request = messages::metadata(BTreeSet::from_iter(topics.iter().copied()));
+    let request = |version| request.clone().with_include_topic_authorized_operations(version >= METADATA_WITH_RIGHTS);
+    let metadata = pool.metadata(request, deadline)?;
+    let found = metadata.topics.iter().filter_map(|found| Some((found.name.as_ref()?.as_str(), topic(found))));
+    let found = in_order(topics.iter().map(|topic| topic.as_str()), found);
+    let mut leaders = pool.leaders.lock();
+    for (name, topic) in topics.iter().zip(&found) {
+        match topic {
+            Ok(topic) => leaders.insert(name.to_string(), topic.leaders.clone()),
+            Err(_) => leaders.remove(name.as_str()),
+        };
+    }
+    Ok(found)
+}
+
+fn topic(found: &MetadataResponseTopic) -> Result<Topic, Error> {
+    check(found.error_code)?;
+    let mut leaders = vec![-1; found.partitions.len()];
+    for partition in &found.partitions {
+        if let Some(leader) = usize::try_from(partition.partition_index).ok().and_then(|at| leaders.get_mut(at)) {
+            *leader = partition.leader_id.0;
+        }
+    }
+    let rights = Some(found.topic_authorized_operations).filter(|rights| *rights != i32::MIN);
+    let may = |operation: i32| rights.is_none_or(|rights| rights & (1 << operation) != 0);
+    let description = TopicDescription {
+        id: TopicId(found.topic_id),
+        partitions: leaders.len() as u32,
+        may_read: may(READ),
+        may_write: may(WRITE),
+        tells_rights: rights.is_some(),
+    };
+    Ok(Topic { description, leaders: leaders.into() })
+}
+
+/// The settings of up to `TOPICS_MAX` topics.
+pub(super) fn configs(pool: &Pool, topics: &[TopicName]) -> Result<Vec<Result<TopicConfigs, Error>>, Error> {
+    describe_configs(pool, None, TOPIC, &Vec::from_iter(topics.iter().map(TopicName::as_str)))
+}
+
+/// The settings of any broker. Only the broker itself knows them.
+pub(super) fn broker_configs(pool: &Pool) -> Result<TopicConfigs, Error> {
+    let broker = controller(pool)?;
+    let configs = describe_configs(pool, Some(&broker), BROKER, &[&broker.id.to_string()])?.remove(0);
+    configs.map_err(|error| error.context("describing the settings of a broker").needing("DescribeConfigs"))
+}
+
+fn describe_configs(
+    pool: &Pool,
+    broker: Option<&Broker>,
+    kind: i8,
+    names: &[&str],
+) -> Result<Vec<Result<TopicConfigs, Error>>, Error> {
+    let resources = BTreeSet::from_iter(names).into_iter().map(|name| {
+        let resource = DescribeConfigsResource::default().with_resource_type(kind);
+        resource.with_resource_name(text(name)).with_configuration_keys(None)
+    });
+    let request = DescribeConfigsRequest::default().with_resources(resources.collect());
+    let response = pool.ask(broker, |_| request.clone(), after(READ_TIMEOUT))?;
+    let found = response.results.iter().map(|result| {
+        let configs = result.configs.iter().map(|config| {
+            let value = config.value.as_deref().map(str::to_owned);
+            (config.name.to_string(), TopicConfig { value, is_override: config.config_source == DYNAMIC_TOPIC_CONFIG })
+        });
+        let checked = check_with(result.error_code, &result.error_message);
+        (result.resource_name.as_str(), checked.map(|()| TopicConfigs(configs.collect())))
+    });
+    Ok(in_order(names.iter().copied(), found))
+}
+
+/// Creates topics, or with `validate_only` asks whether the cluster would.
+pub(super) fn create(pool: &Pool, topics: &[NewTopic], validate_only: bool) -> Result<Vec<Result<(), Error>>, Error> {
+    if topics.is_empty() {
+        return Ok(Vec::new());
+    }
+    let creatable = topics.iter().map(|topic| {
+        let config = |(key, value): (&String, &String)| {
+            CreatableTopicConfig::default().with_name(text(key)).with_value(Some(text(value)))
+        };
+        CreatableTopic::default()
+            .with_name(wire_name(&topic.name))
+            .with_num_partitions(topic.partitions.try_into().unwrap_or(i32::MAX))
+            .with_replication_factor(-1)
+            .with_configs(topic.configs.iter().map(config).collect())
+    });
+    let request = CreateTopicsRequest::default().with_topics(creatable.collect()).with_validate_only(validate_only);
+    let response = change(pool, request.with_timeout_ms(CONTROLLER_TIMEOUT_MS))?;
+    let found = response.topics.iter().map(|topic| {
+        let result = check_change(topic.error_code, &topic.error_message);
+        let doing = format_args!("creating topic {}", topic.name.0);
+        (topic.name.as_str(), result.map_err(|error| error.context(doing).needing("Create")))
+    });
+    Ok(in_order(topics.iter().map(|topic| topic.name.as_str()), found))
+}
+
+pub(super) fn grow(pool: &Pool, topic: &TopicName, partitions: u32) -> Result<(), Error> {
+    let growth = CreatePartitionsTopic::default().with_name(wire_name(topic)).with_assignments(None);
+    let growth = growth.with_count(partitions.try_into().unwrap_or(i32::MAX));
+    let request = CreatePartitionsRequest::default().with_topics(vec![growth]).with_timeout_ms(CONTROLLER_TIMEOUT_MS);
+    let result = change(pool, request)?.results.pop().ok_or_else(left_out)?;
+    check_change(result.error_code, &result.error_message).map_err(|error| {
+        error.context(format_args!("growing topic {topic} to {partitions} partitions")).needing("Alter")
+    })
+}
+
+pub(super) fn configure(pool: &Pool, topic: &TopicName, configs: &BTreeMap<String, String>) -> Result<(), Error> {
+    let configs = configs.iter().map(|(key, value)| {
+        AlterableConfig::default().with_name(text(key)).with_config_operation(SET).with_value(Some(text(value)))
+    });
+    let resource = AlterConfigsResource::default().with_resource_type(TOPIC).with_resource_name(text(topic.as_str()));
+    let request =
+        IncrementalAlterConfigsRequest::default().with_resources(vec![resource.with_configs(configs.collect())]);
+    let result = change(pool, request)?.responses.pop().ok_or_else(left_out)?;
+    check_change(result.error_code, &result.error_message)
+        .map_err(|error| error.context(format_args!("setting up topic {topic}")).needing("AlterConfigs"))
+}
+
+pub(super) fn delete(pool: &Pool, topic: &TopicName) -> Result<(), Error> {
+    let request = DeleteTopicsRequest::default().with_topic_names(vec![wire_name(topic)]);
+    let result = change(pool, request.with_timeout_ms(CONTROLLER_TIMEOUT_MS))?.responses.pop().ok_or_else(left_out)?;
+    check(result.error_code).map_err(|error| error.context(format_args!("deleting topic {topic}")).needing("Delete"))
+}
+
+/// Sends a request to the controller.
+pub(super) fn change<R: Versioned + Clone>(pool: &Pool, request: R) -> Result<R::Response, Error> {
+    pool.ask(Some(&controller(pool)?), |_| request.clone(), after(CHANGE_TIMEOUT))
+}
+
+/// With KRaft, the metadata names any broker, which forwards changes. librdkafka's mock cluster names none of its brokers.
+fn controller(pool: &Pool) -> Result<Broker, Error> {
+    let (id, brokers) = (cluster(pool)?.controller_id, pool.brokers());
+    brokers.get(&id.0).or(brokers.values().next()).cloned().ok_or_else(left_out)
+}
+
+fn check_change(code: i16, message: &Option<StrBytes>) -> Result<(), Error> {
+    let is_invalid = [PolicyViolation.code(), InvalidPartitions.code()].contains(&code);
+    check_with(code, message)
+        .map_err(|error| if is_invalid { Error { kind: ErrorKind::InvalidConfig, ..error } } else { error })
+}

@@ -1,0 +1,76 @@
+//! Errors for listeners that do not match the client's settings. Each names the property to change.
+
+use super::settings::Settings;
+use crate::error::{Error, ErrorKind};
+
+/// The number of addresses whose errors a text names. Others are only counted.
+const NAMED_MAX: usize = 3;
+
+pub(super) fn not_a_broker() -> Error {
+    mismatch("the port is open, but it is not that of a Kafka broker; check the port in bootstrap.servers")
+}
+
+pub(super) fn needs_tls(settings: &Settings) -> Error {
+    mismatch(format_args!("the listener requires TLS; set security.protocol={}SSL", sasl_prefix(settings)))
+}
+
+pub(super) fn has_no_tls(settings: &Settings) -> Error {
+    mismatch(format_args!(
+        "the listener does not use TLS; set security.protocol={}PLAINTEXT, or use the port of the TLS listener",
+        sasl_prefix(settings)
+    ))
+}
+
+/// Some listeners with TLS close a plain connection without an alert.
+pub(super) fn closed(settings: &Settings) -> Error {
+    let mut text = "the connection is closed before any answer".to_owned();
+    if settings.tls.is_none() {
+        text += &format!("; if it requires TLS, set security.protocol={}SSL", sasl_prefix(settings));
+    }
+    Error::new(ErrorKind::Unreachable, text)
+}
+
+pub(super) fn needs_sasl(offered: &[String], settings: &Settings) -> Error {
+    mismatch(format_args!(
+        "the listener requires a SASL login ({}); set security.protocol=SASL_{}, sasl.mechanism={} and sasl.jaas.config",
+        offered.join(", "),
+        transport(settings),
+        offered.first().map_or("PLAIN", String::as_str)
+    ))
+}
+
+pub(super) fn has_no_sasl(settings: &Settings) -> Error {
+    mismatch(format_args!(
+        "the listener does not use SASL; set security.protocol={}, or use the port of the SASL listener",
+        transport(settings)
+    ))
+}
+
+pub(super) fn lacks_mechanism(offered: &[String]) -> Error {
+    mismatch(format_args!(
+        "the listener does not accept the SASL mechanism, only {}; set sasl.mechanism to one of them",
+        offered.join(", ")
+    ))
+}
+
+/// One error for several addresses. A refusal says more than silence, so it comes first and decides the kind.
+pub(super) fn joined(mut errors: Vec<Error>) -> Option<Error> {
+    errors.sort_by_cached_key(|error| (error.kind == ErrorKind::Unreachable, error.text.clone()));
+    let mut texts: Vec<String> = errors.iter().take(NAMED_MAX).map(Error::to_string).collect();
+    if errors.len() > NAMED_MAX {
+        texts.push(format!("and {} more", errors.len() - NAMED_MAX));
+    }
+    Some(Error::new(errors.first()?.kind, texts.join("; ")))
+}
+
+fn mismatch(text: impl std::fmt::Display) -> Error {
+    Error::new(ErrorKind::Protocol, text)
+}
+
+fn sasl_prefix(settings: &Settings) -> &str {
+    if settings.login.is_some() { "SASL_" } else { "" }
+}
+
+fn transport(settings: &Settings) -> &str {
+    if settings.tls.is_some() { "SSL" } else { "PLAINTEXT" }
+}
