@@ -16,7 +16,6 @@
 //!   partitions.rs  lists of partitions with offset, leader epoch, metadata and error
 //!   group.rs       offsets of a group: read, read all, commit
 //!   handshake.rs   what is wrong with the certificates of a TLS handshake
-//!   pkcs12.rs      key stores in the format PKCS12
 //!   admin*.rs      questions and orders to a cluster, and their answers
 //!   code.rs        error codes as plain numbers
 //!   log.rs         the C library's log lines
@@ -35,7 +34,6 @@ pub mod fetched;
 mod handshake;
 mod log;
 pub mod partitions;
-pub mod pkcs12;
 pub mod producer;
 pub mod reader;
 pub mod sockets;

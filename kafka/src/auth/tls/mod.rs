@@ -10,6 +10,7 @@
 
 mod connector;
 mod jks;
+mod pkcs12;
 mod refusal;
 mod stores;
 #[cfg(test)]

@@ -7,8 +7,7 @@ use openssl::error::ErrorStack;
 use openssl::pkey::{PKey, Private};
 use openssl::x509::{X509, X509VerifyResult};
 
-use super::jks;
-use crate::ffi::pkcs12;
+use super::{jks, pkcs12};
 
 /// A password, if there is one, and the property for it.
 #[derive(Clone, Copy)]

@@ -1,5 +1,7 @@
 //! Reads PKCS12 stores through OpenSSL's C functions. The safe interface (`openssl::pkcs12`) returns only the first key, and
-//! only if it has the password of the store. Java's stores can contain several keys with their own passwords.
+//! only if it has the password of the store. Java's stores can contain several keys with their own passwords. The test
+//! `key_stores_give_the_valid_key_with_its_chain_in_order` reads such a store.
+#![allow(unsafe_code)]
 
 use std::ffi::{CString, c_char, c_int, c_long, c_uchar, c_void};
 use std::ptr::{self, NonNull};
