@@ -13,7 +13,7 @@ use crate::client::offsets::OffsetStore;
 use crate::client::sink::SinkBounds;
 use crate::client::source::SourceBounds;
 use crate::error::Error;
-use crate::librdkafka::{self, LibrdkafkaSink, LibrdkafkaSource};
+use crate::librdkafka::{LibrdkafkaSink, LibrdkafkaSource};
 use crate::properties::{Role, client_config, has_references, named_files};
 use crate::settings::Settings;
 use crate::wire::WireBatchClient;
@@ -31,11 +31,11 @@ impl Clients for KafkaClients {
     type BatchClient = WireBatchClient;
 
     fn source(&self, cluster: &ClusterConfig, bounds: SourceBounds) -> Result<LibrdkafkaSource, Error> {
-        librdkafka::source(cluster, bounds)
+        LibrdkafkaSource::new(cluster, bounds)
     }
 
     fn sink(&self, cluster: &ClusterConfig, bounds: SinkBounds) -> Result<LibrdkafkaSink, Error> {
-        librdkafka::sink(cluster, bounds)
+        LibrdkafkaSink::new(cluster, bounds)
     }
 
     fn batch_client(

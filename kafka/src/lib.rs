@@ -25,9 +25,9 @@ pub mod engines;
 pub mod error;
 #[cfg(any(test, feature = "fake"))]
 pub mod fake;
-#[cfg(feature = "librdkafka")]
-mod ffi;
 pub mod form;
+#[cfg(feature = "librdkafka")]
+mod keepalive;
 #[cfg(feature = "librdkafka")]
 pub mod librdkafka;
 pub mod properties;

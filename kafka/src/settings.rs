@@ -55,7 +55,7 @@ impl Settings {
         settings.default("client.id", "replisome");
         settings.reconnect_soon();
         settings.default("socket.nagle.disable", true).default("log.connection.close", false);
-        // Hosted services end idle connections after four minutes or later. See also `ffi/sockets.rs`.
+        // Hosted services end idle connections after four minutes or later. See also `keepalive.rs`.
         settings.default("socket.keepalive.enable", true).default("connections.max.idle.ms", 180_000);
         settings.set("allow.auto.create.topics", false);
         Ok(settings)

@@ -13,11 +13,11 @@ use rdkafka::producer::DefaultProducerContext;
 use rdkafka::types::{RDKafkaApiKey, RDKafkaRespErr};
 use replisome_kafka::client::Clients;
 use replisome_kafka::client::offsets::{GroupOffset, GroupStore};
-use replisome_kafka::client::record::{Record, Slot};
+use replisome_kafka::client::record::{Header, Record, Slot};
 use replisome_kafka::client::sink::{Delivery, Sink, SinkBounds};
 use replisome_kafka::client::source::{Polled, Source, SourceBounds};
 use replisome_kafka::clients::KafkaClients;
-use replisome_kafka::error::ErrorKind;
+use replisome_kafka::error::{Error, ErrorKind};
 use replisome_kafka::librdkafka::{LibrdkafkaSink, LibrdkafkaSource};
 
 const DEADLINE: Duration = Duration::from_secs(30);
@@ -142,7 +142,7 @@ fn brokers_that_come_back_are_read_on_and_offsets_survive_the_client() {
     brokers.broker_down(-1).expect("stop the brokers");
     sink.produce(Slot(0), &record(0)).unwrap();
     let trouble = wait_for_failure(&mut source);
-    assert_eq!(trouble, ErrorKind::Unreachable);
+    assert_eq!(trouble.kind, ErrorKind::Unreachable);
     brokers.broker_up(-1).expect("start the brokers");
     assert_eq!(drain(&mut sink).len(), 1);
     assert_eq!(read_to_end(&mut source), (vec![(0, Some(0))], NextOffset(1)));
@@ -166,12 +166,12 @@ fn the_offsets_of_a_group_are_listed_once_its_coordinator_has_started() {
     assert_eq!(offsets(&brokers.bootstrap_servers()).read_all().unwrap(), []);
 }
 
-fn wait_for_failure(source: &mut LibrdkafkaSource) -> ErrorKind {
+fn wait_for_failure(source: &mut LibrdkafkaSource) -> Error {
     let started = Instant::now();
     loop {
         assert!(started.elapsed() < DEADLINE, "no failure");
         if let Some(Polled::Failed { slot: None, error }) = source.poll(Duration::from_millis(100)) {
-            return error.kind;
+            return error;
         }
     }
 }
@@ -244,4 +244,98 @@ fn a_broker_that_ends_every_connection_is_not_flooded() {
         drop(listener.accept().expect("a connection"));
     }
     assert!(begin.elapsed() > Duration::from_secs(2), "12 connections within {:?}", begin.elapsed());
+}
+
+const NOT_UTF8: [Header<'static>; 2] =
+    [Header { name: b"\xff\0\xfe", value: Some(b"") }, Header { name: b"\xc3", value: None }];
+
+fn write(bootstrap: &str, record: &Record<'_>) {
+    let mut sink = sink(bootstrap);
+    sink.open(Slot(0), &place(0)).expect("open a partition");
+    sink.produce(Slot(0), record).expect("queue a record");
+    assert!(matches!(drain(&mut sink)[..], [Delivery { outcome: Ok(()), .. }]));
+}
+
+#[test]
+fn a_header_name_may_be_any_bytes() {
+    let brokers = brokers(1);
+    write(&brokers.bootstrap_servers(), &Record { headers: &NOT_UTF8, ..record(0) });
+    let mut source = source(&brokers.bootstrap_servers());
+    source.assign(&[(Slot(0), place(0), Position::at(NextOffset(0)))]).unwrap();
+    let started = Instant::now();
+    loop {
+        assert!(started.elapsed() < DEADLINE, "no record");
+        if let Some(Polled::Record { record, .. }) = source.poll(Duration::from_millis(100)) {
+            return assert_eq!(record.headers, NOT_UTF8);
+        }
+    }
+}
+
+/// When a new version of `rdkafka` fails this test, `librdkafka/ffi` can get smaller.
+#[test]
+fn the_safe_api_loses_timestamp_0_header_names_and_the_position_of_an_end() {
+    use rdkafka::consumer::{BaseConsumer, Consumer};
+    use rdkafka::error::KafkaError;
+    use rdkafka::message::{Headers, Message};
+    use rdkafka::producer::{BaseProducer, BaseRecord, Producer};
+    use rdkafka::{ClientConfig, Offset};
+
+    let brokers = brokers(1);
+    write(&brokers.bootstrap_servers(), &Record { headers: &NOT_UTF8, ..record(0) });
+    let mut config = ClientConfig::new();
+    config.set("bootstrap.servers", brokers.bootstrap_servers());
+    let producer: BaseProducer = config.create().unwrap();
+    producer.send(BaseRecord::<(), ()>::to("t").partition(0).timestamp(0)).unwrap();
+    producer.flush(DEADLINE).unwrap();
+    let consumer: BaseConsumer = config.set("group.id", "g").set("enable.partition.eof", "true").create().unwrap();
+    consumer.assign(&[("t".to_owned(), 0, Offset::Offset(0))].into_iter().collect()).unwrap();
+    let next = || consumer.poll(DEADLINE).expect("an event");
+
+    let with_headers = next().unwrap();
+    let headers = with_headers.headers().unwrap();
+    assert!(std::panic::catch_unwind(|| headers.get(0)).is_err());
+    assert!(next().unwrap().timestamp().to_millis() > Some(0));
+    assert_eq!(next().unwrap_err(), KafkaError::PartitionEOF(0));
+}
+
+#[test]
+fn a_silent_identity_provider_blocks_neither_poll_nor_drop_timed() {
+    let provider = TcpListener::bind("127.0.0.1:0").unwrap();
+    let url = format!("http://{}/token", provider.local_addr().unwrap());
+    let properties = [
+        ("bootstrap.servers", "127.0.0.1:1"),
+        ("security.protocol", "SASL_PLAINTEXT"),
+        ("sasl.mechanism", "OAUTHBEARER"),
+        ("sasl.oauthbearer.token.endpoint.url", &url),
+        ("sasl.oauthbearer.client.id", "id"),
+        ("sasl.oauthbearer.client.secret", "secret"),
+    ];
+    let cluster = ClusterConfig { properties: properties.into_iter().collect(), ..cluster("") };
+    let mut source = KafkaClients.source(&cluster, SourceBounds { queued_bytes: 1 << 20 }).unwrap();
+    let _unanswered = provider.accept().unwrap();
+    let started = Instant::now();
+    source.poll(Duration::ZERO);
+    drop(source);
+    time_limit::check("polling and dropping without a token", started.elapsed(), Duration::from_secs(2));
+}
+
+#[test]
+fn a_rejected_certificate_is_explained() {
+    use openssl::pkcs12::Pkcs12;
+    use openssl::ssl::{SslAcceptor, SslMethod};
+
+    let identity = Pkcs12::from_der(include_bytes!("stores/keys.p12")).unwrap().parse2("store-secret").unwrap();
+    let mut acceptor = SslAcceptor::mozilla_intermediate_v5(SslMethod::tls_server()).unwrap();
+    acceptor.set_certificate(&identity.cert.unwrap()).unwrap();
+    acceptor.set_private_key(&identity.pkey.unwrap()).unwrap();
+    let broker = TcpListener::bind("127.0.0.1:0").unwrap();
+    let address = broker.local_addr().unwrap().to_string();
+    let properties = [("bootstrap.servers", &*address), ("security.protocol", "SSL")];
+    let cluster = ClusterConfig { properties: properties.into_iter().collect(), ..cluster("") };
+    let mut source = KafkaClients.source(&cluster, SourceBounds { queued_bytes: 1 << 20 }).unwrap();
+    source.assign(&[(Slot(0), place(0), Position::at(NextOffset(0)))]).unwrap();
+    assert!(acceptor.build().accept(broker.accept().unwrap().0).is_err());
+    let error = wait_for_failure(&mut source);
+    assert_eq!(error.kind, ErrorKind::Protocol);
+    assert!(error.text.contains("is not in the trust store of this system: set ssl.truststore.location"), "{error}");
 }

@@ -49,7 +49,7 @@ const GRPC_PLACES: &[&str] = &[
     "tests/sim/src/wire.rs",
 ];
 const UNSAFE_PLACES: &[&str] =
-    &["kafka/src/ffi/", "kafka/src/auth/tls/pkcs12.rs", "tests/src/child.rs", "common/src/allocator.rs"];
+    &["kafka/src/librdkafka/ffi/", "kafka/src/auth/tls/pkcs12.rs", "tests/src/child.rs", "common/src/allocator.rs"];
 /// This file contains the banned words itself.
 const OWN_PATH: &str = "tests/tests/tidy.rs";
 

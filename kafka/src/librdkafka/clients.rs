@@ -1,120 +1,113 @@
-//! Creates librdkafka's clients. The user's properties take effect, except for the settings that correctness depends on.
+//! Configures and creates librdkafka's clients. The user's properties take effect, except for those that correctness depends on.
 
-use std::fs::File;
-use std::io::Read;
 use std::time::Duration;
 
 use common::config::ClusterConfig;
-use common::ids::TopicPartition;
+use rdkafka::ClientConfig;
+use rdkafka::config::RDKafkaLogLevel;
+use rdkafka::error::KafkaError;
+use rdkafka::types::{RDKafkaConfRes, RDKafkaType};
 
-use super::outage::Outage;
-use super::sink::{Compression, LibrdkafkaSink};
-use super::source::LibrdkafkaSource;
+use super::context::Context;
+use super::ffi::Client;
 use crate::auth::oauth::{self, Provider};
 use crate::client::sink::SinkBounds;
 use crate::client::source::SourceBounds;
 use crate::error::{Error, ErrorKind};
-use crate::ffi::client::{Client, Kind};
 use crate::properties::Role;
 use crate::settings::{REVOKED, Settings};
 
-/// librdkafka wants a group of each consumer. Nobody commits under this one.
-const READER_GROUP: &str = "replisome-reader";
-
-/// The smallest value that librdkafka takes for `message.max.bytes`.
-const MESSAGE_BYTES_MIN: usize = 1_000;
-
-/// How long a broker may leave a request without an answer before its connection is taken for dead.
+/// How long a broker may leave a request without a response before its connection is replaced.
 pub(super) const SILENCE_MAX: Duration = Duration::from_secs(5);
 
-/// Smaller records are counted with this size when they are read ahead: each takes memory beside its key and value.
+/// librdkafka needs a group id for an assignment. Nothing joins this group or commits to it.
+const UNUSED_GROUP: &str = "replisome-reader";
+
+/// A prefetched record counts with at least this size, because it needs memory beside its key and value.
 const QUEUED_RECORD_BYTES: usize = 1 << 10;
 
-/// librdkafka's largest value of its byte settings.
+/// librdkafka's limits for `message.max.bytes`.
+const MESSAGE_BYTES_MIN: usize = 1_000;
+const MESSAGE_BYTES_MAX: usize = 1_000_000_000;
+
+/// librdkafka's limit for other sizes.
 const BYTES_MAX: usize = i32::MAX as usize;
 
-pub(crate) fn source(cluster: &ClusterConfig, bounds: SourceBounds) -> Result<LibrdkafkaSource, Error> {
-    let settings = Settings::of(cluster, Role::Consumer)?.source(bounds);
-    let client = settings.client(cluster, Kind::Source)?;
-    let fetch_wait = Duration::from_millis(settings.number("fetch.wait.max.ms").unwrap_or_default());
-    Ok(LibrdkafkaSource::new(client, Outage::new(cluster.name.clone()), SILENCE_MAX + fetch_wait))
-}
-
-pub(crate) fn sink(cluster: &ClusterConfig, bounds: SinkBounds) -> Result<LibrdkafkaSink, Error> {
-    let settings = Settings::of(cluster, Role::Producer)?.sink(bounds);
-    let compression = match settings.values.get("compression.type").map(String::as_str) {
-        None => Compression::Unset,
-        Some("none") => Compression::Forbidden,
-        Some(_) => Compression::On,
-    };
-    let client = settings.client(cluster, Kind::Sink)?;
-    Ok(LibrdkafkaSink::new(client, bounds, compression, Outage::new(cluster.name.clone())))
-}
-
-impl Settings {
-    fn consumer(&mut self, group: &str) -> &mut Self {
-        self.set("group.id", group).set("enable.auto.commit", false).set("enable.auto.offset.store", false);
-        self.set("isolation.level", "read_committed")
-    }
-
-    fn source(mut self, bounds: SourceBounds) -> Self {
-        self.consumer(READER_GROUP).set("auto.offset.reset", "error").set("enable.partition.eof", true);
-        self.default("check.crcs", true);
-        // The client sends a request while less than this is queued. An answer stays in memory until its last record is taken, so
-        // the two that then exist fill the bound.
-        let queued_bytes = bounds.queued_bytes / 4;
-        self.set("queued.max.messages.kbytes", (queued_bytes / 1024).clamp(1, 2_097_151));
-        self.set("queued.min.messages", (queued_bytes / QUEUED_RECORD_BYTES).clamp(1, 10_000_000));
-        self.set("fetch.queue.backoff.ms", 10);
-        self.fetching(bounds).default("fetch.error.backoff.ms", 100);
-        self.set("message.max.bytes", MESSAGE_BYTES_MIN); // `fetch.max.bytes` must not be below it
+pub(super) fn consumer_settings(cluster: &ClusterConfig, bounds: SourceBounds) -> Result<Settings, Error> {
+    let mut settings = Settings::of(cluster, Role::Consumer)?;
+    // The client fetches while less than this is queued. A response stays in memory until its last record is polled, so two
+    // responses then fill the limit.
+    let queued_bytes = bounds.queued_bytes / 4;
+    settings
+        .fetching(bounds)
+        .set("group.id", UNUSED_GROUP)
+        .set("enable.auto.commit", false)
+        .set("enable.auto.offset.store", false)
+        .set("isolation.level", "read_committed")
+        .set("auto.offset.reset", "error")
+        .set("enable.partition.eof", true)
+        .default("check.crcs", true)
+        .set("queued.max.messages.kbytes", (queued_bytes / 1024).clamp(1, BYTES_MAX / 1024))
+        .set("queued.min.messages", (queued_bytes / QUEUED_RECORD_BYTES).clamp(1, 10_000_000))
+        .set("fetch.queue.backoff.ms", 10)
+        .default("fetch.error.backoff.ms", 100)
+        // `fetch.max.bytes` must not be below this.
+        .set("message.max.bytes", MESSAGE_BYTES_MIN)
         // A broker returns at least one batch, however large.
-        self.set("receive.message.max.bytes", BYTES_MAX);
-        // A topic that vanishes is noticed soon.
-        self.default("topic.metadata.refresh.interval.ms", 2_000).set("topic.metadata.propagation.max.ms", 2_000);
-        self
-    }
-
-    fn sink(mut self, bounds: SinkBounds) -> Self {
-        self.set("enable.idempotence", true).set("acks", "all").set("enable.gapless.guarantee", true);
-        self.set("message.timeout.ms", 0).set("max.in.flight", 5).set("delivery.report.only.error", false);
-        self.default("linger.ms", 5);
-        let given = self.number("batch.size").and_then(|bytes| usize::try_from(bytes).ok());
-        self.set("batch.size", bounds.batch_bytes.min(given.unwrap_or(usize::MAX)).clamp(1, BYTES_MAX));
-        // The sink keeps the bound itself: the client's would refuse a record larger than it for ever.
-        self.set("queue.buffering.max.kbytes", BYTES_MAX).set("queue.buffering.max.messages", 10_000_000);
-        // A topic that is really missing ends the sink, so a new one gets time to become known to every broker.
-        self.set("topic.metadata.propagation.max.ms", 5_000);
-        // What a topic takes is known to the caller; batches are bounded by `batch.size`.
-        self.set("message.max.bytes", 1_000_000_000);
-        self
-    }
-
-    fn client(&self, cluster: &ClusterConfig, kind: Kind) -> Result<Client, Error> {
-        let known = self.values.iter().filter(|(name, _)| !oauth::is_setting(name));
-        let properties: Vec<_> = known.map(|(name, value)| (name.as_str(), value.as_str())).collect();
-        Client::new(kind, &properties, self.parties.clone(), Provider::of(&self.values)).map_err(|reason| {
-            Error::new(ErrorKind::Config, format!("cluster {}: {}", cluster.name, self.explain(&reason)))
-        })
-    }
-
-    /// Why librdkafka made no client. It names the property, but neither the file nor why that could not be read.
-    fn explain(&self, reason: &str) -> String {
-        let Some(path) = self.values.get(REVOKED).filter(|_| reason.contains(REVOKED)) else {
-            return reason.to_owned();
-        };
-        let reason = match File::open(path).and_then(|mut file| file.read(&mut [0])) {
-            Ok(_) => reason.to_owned(),
-            Err(error) => format!("the file cannot be read: {error}"),
-        };
-        format!("property {REVOKED}={path}: {reason}")
-    }
+        .set("receive.message.max.bytes", BYTES_MAX)
+        // A deleted topic is noticed soon.
+        .default("topic.metadata.refresh.interval.ms", 2_000)
+        .set("topic.metadata.propagation.max.ms", 2_000);
+    Ok(settings)
 }
 
-/// A partition's number as librdkafka has it.
-pub(super) fn partition_number(place: &TopicPartition) -> Result<i32, Error> {
-    i32::try_from(place.partition.0)
-        .map_err(|_| Error::new(ErrorKind::UnknownTopic, format!("{place}: no cluster has so many partitions")))
+pub(super) fn producer_settings(cluster: &ClusterConfig, bounds: SinkBounds) -> Result<Settings, Error> {
+    let mut settings = Settings::of(cluster, Role::Producer)?;
+    let batch_bytes = settings.number("batch.size").unwrap_or(u64::MAX).min(bounds.batch_bytes as u64);
+    settings
+        .set("enable.idempotence", true)
+        .set("enable.gapless.guarantee", true)
+        .set("acks", "all")
+        .set("message.timeout.ms", 0)
+        .set("max.in.flight", 5)
+        .set("delivery.report.only.error", false)
+        .default("linger.ms", 5)
+        .set("batch.size", batch_bytes.clamp(1, BYTES_MAX as u64))
+        // The sink limits its queue itself. The client would never accept a record that is larger than its limit.
+        .set("queue.buffering.max.kbytes", BYTES_MAX)
+        .set("queue.buffering.max.messages", 10_000_000)
+        // A missing topic ends the sink, so all brokers get time to learn of a new one.
+        .set("topic.metadata.propagation.max.ms", 5_000)
+        // The caller knows the limit of each topic.
+        .set("message.max.bytes", MESSAGE_BYTES_MAX);
+    Ok(settings)
+}
+
+pub(super) fn create(cluster: &ClusterConfig, settings: Settings, kind: RDKafkaType) -> Result<Client, Error> {
+    let Settings { values, parties } = settings;
+    let refused = |why: String| Error::new(ErrorKind::Config, format_args!("cluster {}: {why}", cluster.name));
+    let invalid = |name: &str, why: &str| refused(format!("property {name} is not valid: {why}"));
+    let mut config = ClientConfig::new();
+    config.set_log_level(RDKafkaLogLevel::Debug); // `tracing` filters
+    for (name, value) in values.iter().filter(|(name, _)| !oauth::is_setting(name)) {
+        if value.contains('\0') {
+            return Err(invalid(name, "it contains a NUL character"));
+        }
+        config.set(name, value);
+    }
+    Client::new(&config, kind, Context::new(parties, Provider::of(&values))).map_err(|error| match error {
+        // The text of these errors contains the value, which may be a secret.
+        KafkaError::ClientConfig(RDKafkaConfRes::RD_KAFKA_CONF_UNKNOWN, _, name, _) => {
+            invalid(&name, "the client does not know it")
+        }
+        KafkaError::ClientConfig(_, _, name, _) => invalid(&name, "the client refuses its value"),
+        // librdkafka names the property, but not the file.
+        KafkaError::ClientCreation(why) => match values.get(REVOKED).filter(|_| why.contains(REVOKED)) {
+            Some(path) => refused(format!("property {REVOKED}={path}: {why}")),
+            None => refused(why),
+        },
+        error => refused(error.to_string()),
+    })
 }
 
 #[cfg(test)]
@@ -124,8 +117,9 @@ mod tests {
     /// What a lane with this memory for reading asks for: of all partitions of a broker, of one partition, and how many
     /// records it reads ahead.
     fn reads(queued_bytes: usize, given: &[(&str, &str)]) -> [u64; 3] {
-        let values = given.iter().map(|(name, value)| ((*name).to_owned(), (*value).to_owned())).collect();
-        let settings = Settings { values, parties: None }.source(SourceBounds { queued_bytes });
+        let properties = [("bootstrap.servers", "127.0.0.1:1")].iter().chain(given).copied().collect();
+        let cluster = ClusterConfig { name: "nowhere".parse().unwrap(), properties };
+        let settings = consumer_settings(&cluster, SourceBounds { queued_bytes }).unwrap();
         ["fetch.max.bytes", "max.partition.fetch.bytes", "queued.min.messages"]
             .map(|name| settings.number(name).unwrap())
     }

@@ -1,29 +1,31 @@
-//! What an error code means to a caller.
+//! Turns librdkafka's failures into errors with stable texts.
 
 use std::fmt;
 
-use crate::error::{ADVERTISED_REMEDY, Error};
-use crate::ffi::code::{Code, Failure};
+use common::ids::TopicPartition;
 
-/// An error of the kind of `failure`, with what was being done before the client's words.
+use super::ffi::Failure;
+use crate::code::Code;
+use crate::error::{ADVERTISED_REMEDY, Error, ErrorKind};
+
+/// An error that names the operation and the failure.
 pub(super) fn error(doing: impl fmt::Display, failure: &Failure) -> Error {
     Error::new(failure.code.kind(), format_args!("{doing}: {}", text(failure)))
 }
 
-/// What the client says of a failure: the same text each time. What it says of a connection ends with `(after 3ms in
-/// state CONNECT)`, which is left out.
+/// The text of a failure without the part that varies: `(after 3ms in state CONNECT)`.
 pub(super) fn text(failure: &Failure) -> String {
     let text = failure.text.trim_end();
     let text = text.rfind(" (after ").filter(|_| text.ends_with(')')).map_or(text, |end| &text[..end]);
     match failure.code {
         Code::TRANSPORT | Code::RESOLVE => connection(text),
-        // a broker's own words are optional
+        // The broker has sent no message.
         _ if text.ends_with(':') => format!("{text} {}", failure.code),
         _ => text.to_owned(),
     }
 }
 
-/// What the client says of a connection: `HOST:PORT/ID: WHAT`. The id is `bootstrap` unless a broker advertised the address.
+/// The text about a connection is `HOST:PORT/ID: WHAT`. The id is `bootstrap` unless a broker advertised the address.
 fn connection(text: &str) -> String {
     let advertised = || {
         let (name, what) = text.split_once(": ")?;
@@ -31,6 +33,12 @@ fn connection(text: &str) -> String {
         Some(format!("broker {} advertises {address}: {what}{ADVERTISED_REMEDY}", id.parse::<i32>().ok()?))
     };
     advertised().unwrap_or_else(|| text.to_owned())
+}
+
+/// A partition's number in librdkafka's type.
+pub(super) fn partition_number(partition: &TopicPartition) -> Result<i32, Error> {
+    i32::try_from(partition.partition.0)
+        .map_err(|_| Error::new(ErrorKind::UnknownTopic, format!("{partition}: no cluster has so many partitions")))
 }
 
 #[cfg(test)]

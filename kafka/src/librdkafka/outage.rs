@@ -8,10 +8,11 @@ use common::ids::ClusterName;
 use tracing::{debug, info, warn};
 
 use super::errors;
+use super::ffi::Failure;
+use crate::code::Code;
 use crate::error::ErrorKind;
-use crate::ffi::code::{Code, Failure};
 
-/// How many clients of each cluster reach no broker. Of the whole process, since each lane has clients of its own.
+/// How many clients of each cluster in this process reach no broker.
 static OUTAGES: Mutex<BTreeMap<ClusterName, usize>> = Mutex::new(BTreeMap::new());
 
 /// How often a client's repeated error of another kind is logged.

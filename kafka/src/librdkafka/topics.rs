@@ -3,24 +3,23 @@
 //! `rd_kafka_topic_partition_cnt_update`).
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::ffi::CString;
 use std::time::{Duration, Instant};
 
 use common::ids::{TopicName, TopicPartition};
 
+use super::ffi::{Client, Failure};
 use crate::client::record::Slot;
-use crate::ffi::client::Client;
-use crate::ffi::code::{Code, Failure};
+use crate::code::Code;
 
 /// The maximum time for all requests of one call. One answer takes 2 ms. Without these requests, the first record of a
 /// new topic would wait for the client's timers.
-const ANSWERS_WAIT: Duration = Duration::from_millis(200);
+const REQUESTS_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// The pause before missing topics are requested again.
-const ASK_AGAIN: Duration = Duration::from_millis(250);
+const RETRY_DELAY: Duration = Duration::from_millis(250);
 
 /// The pause if no broker answered, because a request blocks the consumer.
-const ASK_SILENT_AGAIN: Duration = Duration::from_secs(2);
+const RETRY_DELAY_AFTER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long it can take until all brokers know a new topic or partition.
 const PROPAGATION: Duration = Duration::from_secs(2);
@@ -29,34 +28,33 @@ const PROPAGATION: Duration = Duration::from_secs(2);
 #[derive(Debug)]
 pub(super) struct Topics {
     /// Topics whose leaders the client knows, with their partition counts.
-    known: BTreeMap<TopicName, u32>,
+    known: BTreeMap<TopicName, usize>,
     /// The last error code of each unknown topic.
     refused: BTreeMap<TopicName, Code>,
     /// Missing partitions, and since when they are missing.
     unresolved: Vec<(Slot, TopicPartition, Instant)>,
-    ask_at: Instant,
+    retry_at: Instant,
 }
 
 impl Topics {
     pub(super) fn new() -> Self {
         let (known, refused) = (BTreeMap::new(), BTreeMap::new());
-        Self { known, refused, unresolved: Vec::new(), ask_at: Instant::now() }
+        Self { known, refused, unresolved: Vec::new(), retry_at: Instant::now() }
     }
 
     /// Makes the client look up the leaders of unknown partitions, while brokers answer quickly.
-    pub(super) fn learn<'a>(&mut self, client: &Client, places: impl Iterator<Item = &'a TopicPartition>) {
+    pub(super) fn look_up<'a>(&mut self, client: &Client, partitions: impl Iterator<Item = &'a TopicPartition>) {
         let (started, mut asked) = (Instant::now(), BTreeSet::new());
-        self.ask_at = started + ASK_AGAIN;
-        for place in places.filter(|place| !self.has(place)).collect::<Vec<_>>() {
-            let topic = &place.topic;
+        self.retry_at = started + RETRY_DELAY;
+        for partition in partitions.filter(|partition| !self.has(partition)).collect::<Vec<_>>() {
+            let topic = &partition.topic;
             if !asked.insert(topic) {
                 continue;
             }
-            let name = CString::new(topic.as_str()).expect("a topic's name contains no NUL character");
-            let left = ANSWERS_WAIT.saturating_sub(started.elapsed());
-            let answer = if left.as_millis() == 0 { None } else { client.learn_topic(&name, left) };
+            let left = REQUESTS_TIMEOUT.saturating_sub(started.elapsed());
+            let answer = if left.as_millis() == 0 { None } else { client.partition_count(topic.as_str(), left) };
             let Some(answer) = answer else {
-                self.ask_at = Instant::now() + ASK_SILENT_AGAIN;
+                self.retry_at = Instant::now() + RETRY_DELAY_AFTER_TIMEOUT;
                 return;
             };
             match answer {
@@ -73,9 +71,9 @@ impl Topics {
     }
 
     /// Starts to check an assigned partition.
-    pub(super) fn watch(&mut self, slot: Slot, place: &TopicPartition) {
-        if !self.has(place) {
-            self.unresolved.push((slot, place.clone(), Instant::now()));
+    pub(super) fn watch(&mut self, slot: Slot, partition: &TopicPartition) {
+        if !self.has(partition) {
+            self.unresolved.push((slot, partition.clone(), Instant::now()));
         }
     }
 
@@ -85,41 +83,40 @@ impl Topics {
     }
 
     /// Looks up a topic again when it is assigned next.
-    pub(super) fn doubt(&mut self, topic: &TopicName) {
+    pub(super) fn invalidate(&mut self, topic: &TopicName) {
         self.known.remove(topic);
     }
 
-    /// Whether all partitions were found.
-    #[inline]
-    pub(super) fn are_resolved(&self) -> bool {
-        self.unresolved.is_empty()
-    }
-
     /// A partition that is missing or forbidden, if this is certain. May send a request to the cluster.
-    pub(super) fn given_up(&mut self, client: &Client) -> Option<(Slot, Failure)> {
-        let mut found = self.judge();
-        if found.is_none() && Instant::now() >= self.ask_at {
-            let places: Vec<_> = self.unresolved.iter().map(|(_, place, _)| place.clone()).collect();
-            self.learn(client, places.iter());
-            found = self.judge();
+    pub(super) fn next_failure(&mut self, client: &Client) -> Option<(Slot, Failure)> {
+        if self.unresolved.is_empty() {
+            return None;
+        }
+        let mut found = self.certain_failure();
+        if found.is_none() && Instant::now() >= self.retry_at {
+            let partitions: Vec<_> = self.unresolved.iter().map(|(_, partition, _)| partition.clone()).collect();
+            self.look_up(client, partitions.iter());
+            found = self.certain_failure();
         }
         found
     }
 
-    fn judge(&mut self) -> Option<(Slot, Failure)> {
+    fn certain_failure(&mut self) -> Option<(Slot, Failure)> {
         let (known, refused) = (&self.known, &self.refused);
-        self.unresolved.retain(|(_, place, _)| known.get(&place.topic).is_none_or(|count| place.partition.0 >= *count));
-        self.unresolved.iter().find_map(|(slot, place, since)| {
-            let code = match (known.get(&place.topic), refused.get(&place.topic)) {
+        self.unresolved.retain(|(_, partition, _)| {
+            known.get(&partition.topic).is_none_or(|count| partition.partition.0 as usize >= *count)
+        });
+        self.unresolved.iter().find_map(|(slot, partition, since)| {
+            let code = match (known.get(&partition.topic), refused.get(&partition.topic)) {
                 (Some(_), _) => Code::UNKNOWN_PARTITION,
                 (None, code) => *code?,
             };
             let is_certain = code == Code::TOPIC_AUTHORIZATION_FAILED || since.elapsed() >= PROPAGATION;
-            is_certain.then(|| (*slot, Failure { code, text: format!("{place}: {code}") }))
+            is_certain.then(|| (*slot, Failure { code, text: format!("{partition}: {code}") }))
         })
     }
 
-    fn has(&self, place: &TopicPartition) -> bool {
-        self.known.get(&place.topic).is_some_and(|count| place.partition.0 < *count)
+    fn has(&self, partition: &TopicPartition) -> bool {
+        self.known.get(&partition.topic).is_some_and(|count| *count > partition.partition.0 as usize)
     }
 }

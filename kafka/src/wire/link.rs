@@ -23,7 +23,7 @@ use super::connection::read;
 use super::messages::{self, Versioned, Versions};
 use super::settings::{Address, Settings};
 use crate::error::{Error, ErrorKind};
-use crate::ffi::sockets::keep_alive;
+use crate::keepalive;
 
 /// How long a host may take to accept a TCP connection. A vanished one never does, while others already lead its partitions.
 /// TCP sends its third attempt after three seconds.
@@ -201,7 +201,7 @@ async fn connect_to(address: SocketAddr, settings: &Settings) -> io::Result<TcpS
     if let Some(bytes) = settings.receive_buffer {
         socket.set_recv_buffer_size(bytes)?;
     }
-    keep_alive(socket.as_fd());
+    keepalive::set_times(socket.as_fd());
     socket.set_keepalive(settings.keeps_alive)?;
     socket.set_nodelay(settings.sends_at_once)?;
     socket.connect(address).await

@@ -1,0 +1,58 @@
+//! What the callbacks of a client do: they open its sockets, check certificates and provide tokens. No `unsafe` code; `ffi`
+//! connects them to the C library.
+
+mod sockets;
+
+use std::sync::{Arc, Mutex, PoisonError};
+
+use rdkafka::ClientContext;
+use tokio::sync::Notify;
+
+use crate::auth::oauth::Provider;
+use crate::auth::tls::{self, Parties, Refused};
+pub use sockets::Sockets;
+
+/// The state that the threads of one client share.
+#[derive(Default)]
+pub struct Context {
+    pub sockets: Sockets,
+    /// With TLS.
+    pub parties: Option<Parties>,
+    /// Why the last certificate of a broker was rejected. librdkafka's error does not say that.
+    rejection: Mutex<Option<String>>,
+    /// With SASL/OAUTHBEARER.
+    pub provider: Option<Arc<Provider>>,
+    /// Interrupts the wait for a token.
+    pub closed: Notify,
+}
+
+impl ClientContext for Context {}
+
+impl Context {
+    pub fn new(parties: Option<Parties>, provider: Option<Arc<Provider>>) -> Self {
+        Self { parties, provider, ..Self::default() }
+    }
+
+    /// Whether to accept a certificate that OpenSSL rejects. If not, stores the reason.
+    pub fn accepts(&self, refused: &Refused<'_>) -> bool {
+        let Some(parties) = &self.parties else { return false };
+        let Some(rejection) = tls::of_broker_certificate(parties, refused) else { return true };
+        *self.rejection.lock().unwrap_or_else(PoisonError::into_inner) = Some(rejection);
+        false
+    }
+
+    /// The cause and the remedy, if an error of the client is about a certificate.
+    pub fn explain_certificate(&self, error: &str) -> Option<String> {
+        let parties = self.parties.as_ref()?;
+        if error.contains("certificate verify failed") {
+            return self.rejection.lock().unwrap_or_else(PoisonError::into_inner).clone();
+        }
+        tls::of_own_certificate(parties, error)
+    }
+
+    /// Interrupts all callbacks that wait, because the client joins its threads when it is destroyed.
+    pub fn close(&self) {
+        self.sockets.interrupt();
+        self.closed.notify_one();
+    }
+}
