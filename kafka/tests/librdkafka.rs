@@ -224,12 +224,16 @@ fn a_connection_that_gives_no_answer_is_replaced_within_seconds_timed() {
     sink.open(Slot(0), &place(0)).unwrap();
     sink.produce(Slot(0), &record(0)).unwrap();
     assert_eq!(drain(&mut sink).len(), 1);
-    // Only answers to what the broker receives meanwhile take that long.
     brokers.broker_round_trip_time(1, Duration::from_secs(600)).expect("delay the broker");
     sink.produce(Slot(0), &record(1)).unwrap();
-    std::thread::sleep(Duration::from_secs(1));
-    brokers.broker_round_trip_time(1, Duration::ZERO).expect("no more delay");
     let begin = Instant::now();
+    // librdkafka's own timeout is longer than the deadline.
+    while sink.trouble().is_none() {
+        assert!(begin.elapsed() < DEADLINE, "the connection is still open");
+        std::thread::sleep(Duration::from_millis(10));
+        sink.serve(&mut Vec::new());
+    }
+    brokers.broker_round_trip_time(1, Duration::ZERO).expect("no more delay");
     assert!(matches!(drain(&mut sink)[..], [Delivery { slot: Slot(0), offset: 1, outcome: Ok(()), .. }]));
     time_limit::check("replacing a silent connection", begin.elapsed(), Duration::from_secs(15));
 }
