@@ -24,14 +24,14 @@ pub enum Wrong {
 /// Whether the bytes are such a store.
 pub fn is_store(bytes: &[u8]) -> bool {
     let found = parse(bytes).is_some();
-    ErrorStack::get(); // what was found out stays in a queue of this thread
+    ErrorStack::get(); // clears the error queue of this thread
     found
 }
 
 /// All certificates of a store, in DER.
 pub fn certificates(bytes: &[u8], password: &str) -> Result<Vec<Vec<u8>>, Wrong> {
     read(bytes, password, |bag, _| {
-        // SAFETY: the bag is alive, and its type was asked for; the certificate is ours, and freed once.
+        // SAFETY: the bag is alive, and its type is checked; the certificate is ours, and freed once.
         unsafe {
             if PKCS12_SAFEBAG_get_nid(bag) != CERTIFICATE_BAG {
                 return Ok(None);
@@ -48,7 +48,7 @@ pub fn certificates(bytes: &[u8], password: &str) -> Result<Vec<Vec<u8>>, Wrong>
 pub fn keys(bytes: &[u8], password: &str, key_password: Option<&str>) -> Result<Vec<Vec<u8>>, Wrong> {
     let key_password = key_password.map(CString::new).transpose().map_err(|_| Wrong::KeyPassword)?;
     read(bytes, password, |bag, password| {
-        // SAFETY: the bag is alive, and its type was asked for. The passwords are null or NUL-terminated, as the length -1
+        // SAFETY: the bag is alive, and its type is checked. The passwords are null or NUL-terminated, as the length -1
         // says. A plain key stays the bag's; a decrypted one is ours, and freed once.
         unsafe {
             match PKCS12_SAFEBAG_get_nid(bag) {
@@ -157,7 +157,7 @@ impl Drop for Store {
 struct Stack(NonNull<sys::OPENSSL_STACK>, unsafe extern "C" fn(*mut c_void));
 
 impl Stack {
-    /// Takes a list over; `None` of a null one.
+    /// Takes ownership of a list; `None` for a null pointer.
     ///
     /// # Safety
     /// `stack` must be null or a list that nobody else frees, with items that `free` frees.
@@ -166,16 +166,15 @@ impl Stack {
     }
 
     fn items(&self) -> impl Iterator<Item = *mut c_void> {
-        // SAFETY: the list is alive.
-        let count = unsafe { sys::OPENSSL_sk_num(self.0.as_ptr()) };
-        // SAFETY: the list is alive, and the place is below its length.
-        (0..count).map(|at| unsafe { sys::OPENSSL_sk_value(self.0.as_ptr(), at) })
+        let stack = self.0.as_ptr();
+        // SAFETY: the list is alive, and each index is below its length.
+        unsafe { (0..sys::OPENSSL_sk_num(stack)).map(move |index| sys::OPENSSL_sk_value(stack, index)) }
     }
 }
 
 impl Drop for Stack {
     fn drop(&mut self) {
-        // SAFETY: by `own`'s promise, and once.
+        // SAFETY: see `own`.
         unsafe { sys::OPENSSL_sk_pop_free(self.0.as_ptr(), Some(self.1)) };
     }
 }
