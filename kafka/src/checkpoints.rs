@@ -38,7 +38,7 @@ pub struct Checkpoint {
 /// Writes to the target of one route.
 pub struct CheckpointWriter {
     relay: Box<dyn BatchClient>,
-    tickets: u64,
+    request_ids: u64,
     checkpoints: TopicName,
     syncs: TopicName,
     /// The greatest source offset in the topic of offset syncs. Its readers discard what they know if an offset goes back.
@@ -59,7 +59,7 @@ impl CheckpointWriter {
         };
         let checkpoints = topic(format!("{source}.checkpoints.internal"))?;
         let syncs = topic(format!("mm2-offset-syncs.{source}.internal"))?;
-        Ok(Self { relay, tickets: 0, checkpoints, syncs, synced: BTreeMap::new() })
+        Ok(Self { relay, request_ids: 0, checkpoints, syncs, synced: BTreeMap::new() })
     }
 
     /// Writes checkpoints, which must be sorted. After an error, use a new writer.
@@ -91,8 +91,8 @@ impl CheckpointWriter {
     }
 
     fn send(&mut self, partition: &TopicPartition, batch: Stamped) -> Result<(), Error> {
-        self.tickets += 1;
-        self.relay.write(RequestId(self.tickets), partition, batch);
+        self.request_ids += 1;
+        self.relay.write(RequestId(self.request_ids), partition, batch);
         let deadline = Instant::now() + ANSWER_MAX;
         while let Some(left) = deadline.checked_duration_since(Instant::now()) {
             if let Some(Event::Written { outcome, .. }) = self.relay.poll(left) {

@@ -1,7 +1,7 @@
 //! The worker copies the partitions that the leader assigns to it.
 //!
 //! ```text
-//!  leader  <--- session --->  supervisor  --- start, stop --->  engine: lanes, keeper  <--->  Kafka
+//!  leader  <--- session --->  supervisor  --- start, stop --->  engine: lanes, committer  <--->  Kafka
 //!           snapshots down,    desired state                      copies, claims, stores
 //!           inventories up     against running partitions
 //! ```
@@ -12,16 +12,19 @@
 //! On shutdown the session announces that it drains. Each partition finishes its in-flight records and stores its
 //! offset. Then the threads end and `run` returns.
 
+mod batches;
+pub mod clock;
 pub mod crash_point;
 pub mod dial;
 pub mod engine;
 pub mod host;
+pub mod lane;
+pub mod lease;
 pub mod metrics;
-pub mod moment;
+pub mod offsets;
 mod say;
 pub mod session;
 pub mod supervisor;
-pub mod tether;
 
 use std::sync::Arc;
 
@@ -32,14 +35,14 @@ use kafka::client::Clients;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
+use crate::clock::Moment;
 pub use crate::dial::Dial;
-use crate::engine::lanes::LaneEngine;
+use crate::engine::pools::LaneEngine;
 use crate::host::Host;
-use crate::moment::Moment;
+use crate::lease::Lease;
 pub use crate::session::RunError;
 use crate::session::{End, Session};
 use crate::supervisor::Supervisor;
-use crate::tether::Tether;
 
 #[derive(Clone, Debug)]
 pub struct WorkerConfig {
@@ -73,8 +76,8 @@ pub async fn run<C: Clients>(
 ) -> Result<(), RunError> {
     loop {
         let session = SessionId::generate();
-        let tether = Arc::new(Tether::new(Moment::now()));
-        let (tied, lanes) = (tether.clone(), config.lanes);
+        let lease = Arc::new(Lease::new(Moment::now()));
+        let (tied, lanes) = (lease.clone(), config.lanes);
         let engine = LaneEngine::new(clients.clone(), session, tied, host.clone(), lanes, config.memory_bytes);
         let engine = Arc::new(engine);
         let hello = Hello {
@@ -94,7 +97,7 @@ pub async fn run<C: Clients>(
             engine: engine.as_ref(),
             supervisor,
             host: host.as_ref(),
-            tether: &tether,
+            lease: &lease,
             readiness,
             shutdown: shutdown.clone(),
         };

@@ -23,13 +23,13 @@ pub trait BatchClient: Send {
     ///
     /// While the partition contains the offset, the event has at least one whole batch or an error. After an empty answer the
     /// relay asks again, for as long as it takes; see `delay`.
-    fn fetch(&mut self, ticket: RequestId, side: Side, partition: &TopicPartition, from: FetchPosition);
+    fn fetch(&mut self, request_id: RequestId, side: Side, partition: &TopicPartition, from: FetchPosition);
 
     /// Gives up a request for batches.
-    fn cancel(&mut self, ticket: RequestId);
+    fn cancel(&mut self, request_id: RequestId);
 
     /// Sends a batch to the target. One `Written` event follows. Batches of one partition arrive in the order of these calls.
-    fn write(&mut self, ticket: RequestId, target: &TopicPartition, batch: Stamped);
+    fn write(&mut self, request_id: RequestId, target: &TopicPartition, batch: Stamped);
 
     /// The next event. Waits up to `wait` for it, and only then sends new requests.
     fn poll(&mut self, wait: Duration) -> Option<Event>;
@@ -81,8 +81,8 @@ pub struct FetchPosition {
 /// An answer to a request.
 #[derive(Clone, PartialEq, Debug)]
 pub enum Event {
-    Fetched { ticket: RequestId, outcome: Result<Fetched, Error> },
-    Written { ticket: RequestId, outcome: Result<Written, Error> },
+    Fetched { request_id: RequestId, outcome: Result<Fetched, Error> },
+    Written { request_id: RequestId, outcome: Result<Written, Error> },
 }
 
 /// Batches of a partition.

@@ -20,14 +20,14 @@ pub struct Reader {
     relay: Box<dyn BatchClient>,
     /// The time limit for one read.
     patience: Duration,
-    tickets: u64,
+    request_ids: u64,
     /// How much was read in bytes.
     pub bytes: u64,
 }
 
 impl Reader {
     pub fn new(relay: Box<dyn BatchClient>, patience: Duration) -> Self {
-        Self { relay, patience, tickets: 0, bytes: 0 }
+        Self { relay, patience, request_ids: 0, bytes: 0 }
     }
 
     /// The batches from an offset on, which the caller knows to be before the end. The answer has a batch that ends after the offset,
@@ -50,10 +50,10 @@ impl Reader {
             };
             self.relay.poll(POLL);
         }
-        let ticket = RequestId(self.tickets);
-        let why = self.relay.delay(ticket).map(|(_, why)| why).or_else(|| self.relay.trouble(side));
+        let request_id = RequestId(self.request_ids);
+        let why = self.relay.delay(request_id).map(|(_, why)| why).or_else(|| self.relay.trouble(side));
         let error = why.map_or(error, |why| failed(ErrorKind::Unreachable, why));
-        self.relay.cancel(ticket);
+        self.relay.cancel(request_id);
         Err(error)
     }
 
@@ -65,12 +65,12 @@ impl Reader {
         offset: i64,
         deadline: Instant,
     ) -> Option<Result<Fetched, Error>> {
-        self.tickets += 1;
-        let ticket = RequestId(self.tickets);
-        self.relay.fetch(ticket, side, partition, FetchPosition { offset, leader_epoch: None, or_end: true });
+        self.request_ids += 1;
+        let request_id = RequestId(self.request_ids);
+        self.relay.fetch(request_id, side, partition, FetchPosition { offset, leader_epoch: None, or_end: true });
         while Instant::now() < deadline {
-            if let Some(Event::Fetched { ticket: answered, outcome }) = self.relay.poll(POLL)
-                && answered == ticket
+            if let Some(Event::Fetched { request_id: answered, outcome }) = self.relay.poll(POLL)
+                && answered == request_id
             {
                 self.bytes += outcome.as_ref().map_or(0, |fetched| fetched.batches.len() as u64);
                 return Some(outcome);

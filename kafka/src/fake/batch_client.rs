@@ -22,7 +22,7 @@ pub struct FakeBatchClient {
     /// Batches on their way, by partition.
     writes: BTreeMap<TopicPartition, VecDeque<(RequestId, Stamped)>>,
     events: VecDeque<Event>,
-    /// The last ticket that was read. The next one has the next turn.
+    /// The last request_id that was read. The next one has the next turn.
     last: RequestId,
     /// The clusters that cannot be reached over these connections.
     cut: Vec<Side>,
@@ -92,12 +92,12 @@ impl FakeBatchClient {
                 && !queue.is_empty()
                 && !state.dice.hits(state.faults.write_delay)
             {
-                let Some((ticket, batch)) = queue.pop_front() else { break };
+                let Some((request_id, batch)) = queue.pop_front() else { break };
                 let outcome = state.write_batch(place, &batch);
                 is_lost = state.dice.hits(state.faults.connection_lost);
                 let outcome = if is_lost { Err(ErrorKind::Unreachable) } else { outcome };
                 let outcome = outcome.map_err(|kind| error(kind, "write a batch to", place));
-                self.events.push_back(Event::Written { ticket, outcome });
+                self.events.push_back(Event::Written { request_id, outcome });
             }
         }
         if is_lost {
@@ -108,17 +108,17 @@ impl FakeBatchClient {
     fn serve_reads(&mut self) {
         let after = (std::ops::Bound::Excluded(self.last), std::ops::Bound::Unbounded);
         let turns: Vec<RequestId> =
-            self.reads.range(after).chain(self.reads.range(..=self.last)).map(|(ticket, _)| *ticket).collect();
-        for ticket in turns {
-            let (side, place, from) = self.reads[&ticket].clone();
+            self.reads.range(after).chain(self.reads.range(..=self.last)).map(|(request_id, _)| *request_id).collect();
+        for request_id in turns {
+            let (side, place, from) = self.reads[&request_id].clone();
             if self.cut.contains(&side) || side == Side::Source && self.is_source_paused {
                 continue;
             }
             let cluster = if side == Side::Source { &self.source } else { &self.target };
             if let Some(outcome) = read(&mut cluster.state(), side, &place, from) {
-                self.reads.remove(&ticket);
-                self.last = ticket;
-                self.events.push_back(Event::Fetched { ticket, outcome });
+                self.reads.remove(&request_id);
+                self.last = request_id;
+                self.events.push_back(Event::Fetched { request_id, outcome });
                 return;
             }
         }
@@ -133,7 +133,7 @@ fn lose(
 ) {
     for (place, queue) in std::mem::take(writes) {
         let mut arrives = true;
-        for (ticket, batch) in queue {
+        for (request_id, batch) in queue {
             arrives &= state.dice.hits(state.faults.late_write);
             if arrives && state.dice.hits(500) && !state.is_stalled(&place) && state.late_batches.is_empty() {
                 let _ = state.write_batch(&place, &batch);
@@ -141,7 +141,7 @@ fn lose(
                 state.late_batches.push_back((place.clone(), batch));
             }
             let outcome = Err(error(ErrorKind::Unreachable, "write a batch to", &place));
-            events.push_back(Event::Written { ticket, outcome });
+            events.push_back(Event::Written { request_id, outcome });
         }
     }
 }
@@ -171,16 +171,16 @@ fn read(state: &mut State, side: Side, place: &TopicPartition, from: FetchPositi
 }
 
 impl BatchClient for FakeBatchClient {
-    fn fetch(&mut self, ticket: RequestId, side: Side, partition: &TopicPartition, from: FetchPosition) {
-        self.reads.insert(ticket, (side, partition.clone(), from));
+    fn fetch(&mut self, request_id: RequestId, side: Side, partition: &TopicPartition, from: FetchPosition) {
+        self.reads.insert(request_id, (side, partition.clone(), from));
     }
 
-    fn cancel(&mut self, ticket: RequestId) {
-        self.reads.remove(&ticket);
+    fn cancel(&mut self, request_id: RequestId) {
+        self.reads.remove(&request_id);
     }
 
-    fn write(&mut self, ticket: RequestId, target: &TopicPartition, batch: Stamped) {
-        self.writes.entry(target.clone()).or_default().push_back((ticket, batch));
+    fn write(&mut self, request_id: RequestId, target: &TopicPartition, batch: Stamped) {
+        self.writes.entry(target.clone()).or_default().push_back((request_id, batch));
     }
 
     fn poll(&mut self, _wait: Duration) -> Option<Event> {

@@ -36,7 +36,7 @@ const OVER_QUOTA: &str =
 
 #[derive(Debug)]
 pub(super) struct Write {
-    pub ticket: RequestId,
+    pub request_id: RequestId,
     pub partition: TopicPartition,
     pub batch: Stamped,
 }
@@ -83,7 +83,7 @@ pub(super) enum Question {
 #[derive(Debug)]
 pub(super) enum Sent {
     Fetch(Fetch),
-    /// The tickets of its batches by partition, and the size of their records.
+    /// The request_ids of its batches by partition, and the size of their records.
     Produce(BTreeMap<TopicPartition, RequestId>, usize),
     Query(RequestId),
 }
@@ -129,8 +129,8 @@ impl Broker {
         }
     }
 
-    pub(super) fn query(&mut self, ticket: RequestId, read: Read, question: Question) {
-        self.queries.insert(ticket, Query { read, question, is_asked: false });
+    pub(super) fn query(&mut self, request_id: RequestId, read: Read, question: Question) {
+        self.queries.insert(request_id, Query { read, question, is_asked: false });
     }
 
     /// Whether a truncated log shows only in a request of its own (KIP-320), or may do so because the broker has not answered yet.
@@ -172,30 +172,30 @@ impl Broker {
             return None;
         }
         self.send_reads(round).unwrap_or_else(|error| {
-            let failed = |ticket| Event::Fetched { ticket, outcome: Err(error.clone()) };
+            let failed = |request_id| Event::Fetched { request_id, outcome: Err(error.clone()) };
             events.extend(std::mem::take(&mut self.reads).into_keys().map(failed));
             None
         })
     }
 
     pub(super) fn fail_writes(&mut self, error: &Error, events: &mut VecDeque<Event>) {
-        let failed = |write: Write| Event::Written { ticket: write.ticket, outcome: Err(error.clone()) };
+        let failed = |write: Write| Event::Written { request_id: write.request_id, outcome: Err(error.clone()) };
         events.extend(self.writes.drain(..).map(failed));
     }
 
     fn send_writes(&mut self, version: i16, Round { opener, now, .. }: Round, events: &mut VecDeque<Event>) {
         while !self.writes.is_empty() && self.sent.len() < OPEN_MAX - 1 {
             // One batch of each partition fits into a request.
-            let mut tickets = BTreeMap::new();
+            let mut request_ids = BTreeMap::new();
             let (mut batches, mut rest) = (Vec::new(), VecDeque::new());
             let mut bytes = 0;
             for write in self.writes.drain(..) {
                 // Once the request is full, all others wait, so that no batch overtakes another one.
-                if tickets.contains_key(&write.partition) || bytes >= REQUEST_BYTES {
+                if request_ids.contains_key(&write.partition) || bytes >= REQUEST_BYTES {
                     rest.push_back(write);
                 } else {
                     bytes += write.batch.records.len();
-                    tickets.insert(write.partition.clone(), write.ticket);
+                    request_ids.insert(write.partition.clone(), write.request_id);
                     batches.push((write.partition, write.batch));
                 }
             }
@@ -204,10 +204,10 @@ impl Broker {
             let batches = batches.iter().map(|(partition, batch)| (partition, batch.clone()));
             let frame = |correlation| messages::produce(batches, version, correlation, &opener.settings.client_id);
             match self.connection.send(messages::REPLICATION, frame) {
-                Ok(correlation) => drop(self.sent.insert(correlation, Sent::Produce(tickets, bytes))),
+                Ok(correlation) => drop(self.sent.insert(correlation, Sent::Produce(request_ids, bytes))),
                 Err(error) => {
-                    let failed = |ticket| Event::Written { ticket, outcome: Err(error.clone()) };
-                    events.extend(tickets.into_values().map(failed));
+                    let failed = |request_id| Event::Written { request_id, outcome: Err(error.clone()) };
+                    events.extend(request_ids.into_values().map(failed));
                 }
             }
             let unwritten = self.sent.values().map(|sent| if let Sent::Produce(_, bytes) = sent { *bytes } else { 0 });
@@ -219,10 +219,10 @@ impl Broker {
     fn send_queries(&mut self, opener: &Opener, events: &mut VecDeque<Event>) {
         if !self.queries.is_empty() && !self.is_asked_for_epochs() {
             let needless = self.queries.extract_if(.., |_, query| matches!(query.question, Question::Epoch(_)));
-            self.reads.extend(needless.map(|(ticket, query)| (ticket, query.read)));
+            self.reads.extend(needless.map(|(request_id, query)| (request_id, query.read)));
         }
         let Self { queries, connection, sent, .. } = self;
-        queries.retain(|&ticket, Query { read, question, is_asked }| {
+        queries.retain(|&request_id, Query { read, question, is_asked }| {
             // One request is left for the batches.
             if *is_asked || sent.len() >= OPEN_MAX - 1 {
                 return true;
@@ -235,8 +235,8 @@ impl Broker {
             };
             *is_asked = asked.is_ok();
             match asked {
-                Ok(correlation) => drop(sent.insert(correlation, Sent::Query(ticket))),
-                Err(error) => events.push_back(Event::Fetched { ticket, outcome: Err(error) }),
+                Ok(correlation) => drop(sent.insert(correlation, Sent::Query(request_id))),
+                Err(error) => events.push_back(Event::Fetched { request_id, outcome: Err(error) }),
             }
             *is_asked
         });
@@ -270,7 +270,7 @@ impl Broker {
         let request = messages::fetch(reads(), opener.side == Side::Source, rack, &settings, version);
         let correlation = self.connection.ask(&request, settings.wait.max(flow::patience(wanted.effort)), opener)?;
         let mut fetch = Fetch {
-            reads: chosen.iter().map(|(ticket, read)| (read.partition.clone(), *ticket)).collect(),
+            reads: chosen.iter().map(|(request_id, read)| (read.partition.clone(), *request_id)).collect(),
             at: now,
             idle: if wanted.has_lag { Duration::ZERO } else { settings.wait },
             has_backlog: reads().any(Read::has_backlog),
@@ -309,7 +309,7 @@ impl Broker {
         self.flow = self.flow.after(batches, (now - fetch.at).saturating_sub(self.round_trip));
         let effort = began.saturating_duration_since(taken_up).saturating_sub(self.round_trip + fetch.idle);
         let mut answered = Answered { side, request: self.fetches, effort, has_records: false, now };
-        let mut unanswered: Vec<_> = fetch.reads.iter().map(|(_, ticket)| Some(*ticket)).collect();
+        let mut unanswered: Vec<_> = fetch.reads.iter().map(|(_, request_id)| Some(*request_id)).collect();
         let mut ended = Vec::new();
         for part in parts {
             let key = (&part.topic[..], i64::from(part.partition));
@@ -317,19 +317,19 @@ impl Broker {
                 .reads
                 .binary_search_by_key(&key, |(place, _)| (place.topic.as_str().as_bytes(), place.partition.0.into()));
             let has_records = !part.batches.is_empty();
-            if let Some(ticket) = at.ok().and_then(|at| unanswered[at].take())
-                && let Some(read) = self.reads.get_mut(&ticket)
+            if let Some(request_id) = at.ok().and_then(|at| unanswered[at].take())
+                && let Some(read) = self.reads.get_mut(&request_id)
             {
                 match read.outcome(part, answered) {
                     Outcome::Waits => {}
-                    outcome => ended.extend(self.reads.remove(&ticket).map(|read| (ticket, read, outcome))),
+                    outcome => ended.extend(self.reads.remove(&request_id).map(|read| (request_id, read, outcome))),
                 }
             }
             answered.has_records |= has_records;
         }
         let mut why: Option<Arc<str>> = None;
-        for ticket in unanswered.into_iter().flatten() {
-            let Some(read) = self.reads.get_mut(&ticket) else { continue };
+        for request_id in unanswered.into_iter().flatten() {
+            let Some(read) = self.reads.get_mut(&request_id) else { continue };
             read.pause(Duration::ZERO, now);
             // A copy under a quota is slow and does not fail. `BatchClient::throttled_until` shows it.
             if pause.is_none() || read.from.or_end {

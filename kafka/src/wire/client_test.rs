@@ -43,10 +43,15 @@ fn write(relay: &mut WireBatchClient) -> Written {
 }
 
 /// The offset of the first batch that a read returns.
-fn read(relay: &mut WireBatchClient, ticket: u64, offset: i64) -> i64 {
-    relay.fetch(RequestId(ticket), Side::Source, &place(), FetchPosition { offset, leader_epoch: None, or_end: false });
+fn read(relay: &mut WireBatchClient, request_id: u64, offset: i64) -> i64 {
+    relay.fetch(
+        RequestId(request_id),
+        Side::Source,
+        &place(),
+        FetchPosition { offset, leader_epoch: None, or_end: false },
+    );
     let Some(Event::Fetched { outcome, .. }) = relay.poll(DEADLINE) else {
-        panic!("{:?}", relay.delay(RequestId(ticket)))
+        panic!("{:?}", relay.delay(RequestId(request_id)))
     };
     Batch::take(&mut outcome.unwrap().batches).unwrap().unwrap().header.base_offset
 }

@@ -109,23 +109,23 @@ impl Cluster {
         }
     }
 
-    pub(super) fn fetch(&mut self, ticket: RequestId, partition: &TopicPartition, from: FetchPosition) {
-        self.route_read(ticket, Read::new(partition.clone(), from));
-        if self.unrouted_reads.contains_key(&ticket) {
+    pub(super) fn fetch(&mut self, request_id: RequestId, partition: &TopicPartition, from: FetchPosition) {
+        self.route_read(request_id, Read::new(partition.clone(), from));
+        if self.unrouted_reads.contains_key(&request_id) {
             self.metadata.hurry();
         }
     }
 
-    pub(super) fn cancel(&mut self, ticket: RequestId) {
-        self.unrouted_reads.remove(&ticket);
+    pub(super) fn cancel(&mut self, request_id: RequestId) {
+        self.unrouted_reads.remove(&request_id);
         for broker in self.brokers.values_mut() {
-            broker.reads.remove(&ticket);
-            broker.queries.remove(&ticket);
+            broker.reads.remove(&request_id);
+            broker.queries.remove(&request_id);
         }
     }
 
-    pub(super) fn write(&mut self, ticket: RequestId, partition: &TopicPartition, batch: Stamped) {
-        let write = Write { ticket, partition: partition.clone(), batch };
+    pub(super) fn write(&mut self, request_id: RequestId, partition: &TopicPartition, batch: Stamped) {
+        let write = Write { request_id, partition: partition.clone(), batch };
         match self.leader(partition) {
             Some((broker, _)) => broker.writes.push_back(write),
             None => {
@@ -139,11 +139,11 @@ impl Cluster {
         self.trouble.as_deref()
     }
 
-    pub(super) fn delay(&self, ticket: RequestId) -> Option<(Instant, &str)> {
+    pub(super) fn delay(&self, request_id: RequestId) -> Option<(Instant, &str)> {
         let mut routed = self.brokers.values().filter_map(|broker| {
-            broker.reads.get(&ticket).or_else(|| broker.queries.get(&ticket).map(|query| &query.read))
+            broker.reads.get(&request_id).or_else(|| broker.queries.get(&request_id).map(|query| &query.read))
         });
-        let (since, why) = self.unrouted_reads.get(&ticket).or_else(|| routed.next())?.delay.as_ref()?;
+        let (since, why) = self.unrouted_reads.get(&request_id).or_else(|| routed.next())?.delay.as_ref()?;
         Some((*since, why))
     }
 
@@ -156,9 +156,9 @@ impl Cluster {
         Some((self.brokers.get_mut(&leader.broker)?, leader))
     }
 
-    fn route_read(&mut self, ticket: RequestId, mut read: Read) {
+    fn route_read(&mut self, request_id: RequestId, mut read: Read) {
         let Some((broker, leader)) = self.leader(&read.partition) else {
-            self.unrouted_reads.insert(ticket, read);
+            self.unrouted_reads.insert(request_id, read);
             return;
         };
         (read.epoch, read.is_at_replica) = (leader.epoch, false);
@@ -167,13 +167,13 @@ impl Cluster {
         }
         if read.from.or_end && !leader.is_level {
             // It does not say where the partition ends before it knows (KIP-207).
-            broker.query(ticket, read, Question::End { start: None });
+            broker.query(request_id, read, Question::End { start: None });
         } else if let Some(epoch) = leader.doubted_epoch(read.from).filter(|_| broker.is_asked_for_epochs()) {
-            broker.query(ticket, read, Question::Epoch(epoch));
+            broker.query(request_id, read, Question::Epoch(epoch));
         } else {
             let id = leader.replica.filter(|_| !read.from.or_end).unwrap_or(leader.broker);
             read.is_at_replica = id != leader.broker;
-            self.brokers.get_mut(&id).expect("brokers are never forgotten").reads.insert(ticket, read);
+            self.brokers.get_mut(&id).expect("brokers are never forgotten").reads.insert(request_id, read);
         }
     }
 
@@ -254,8 +254,8 @@ impl Cluster {
                 self.trouble = None;
                 let outcome = match broker.sent.remove(&correlation) {
                     Some(Sent::Fetch(fetch)) => self.fetched(id, &fetch, answer, (began, now), events),
-                    Some(Sent::Produce(tickets, _)) => self.written(id, tickets, answer, now, events),
-                    Some(Sent::Query(ticket)) => self.queried(id, ticket, answer, now, events),
+                    Some(Sent::Produce(request_ids, _)) => self.written(id, request_ids, answer, now, events),
+                    Some(Sent::Query(request_id)) => self.queried(id, request_id, answer, now, events),
                     None => Ok(()),
                 };
                 if let Err(why) = outcome {
@@ -272,10 +272,10 @@ impl Cluster {
         broker.connection.closed(&self.opener, now);
         broker.is_fetching = false;
         tracing::debug!(side = %self.opener.side, broker = id, %error, "a connection has ended");
-        let failed = |ticket| Event::Written { ticket, outcome: Err(error.clone()) };
+        let failed = |request_id| Event::Written { request_id, outcome: Err(error.clone()) };
         for sent in std::mem::take(&mut broker.sent).into_values() {
             match sent {
-                Sent::Produce(tickets, _) => events.extend(tickets.into_values().map(failed)),
+                Sent::Produce(request_ids, _) => events.extend(request_ids.into_values().map(failed)),
                 // The broker may have been reading from slow storage. Next time it gets longer.
                 Sent::Fetch(fetch) => {
                     let may_have_records = broker.reads.values_mut().filter(|read| read.may_have_lag());
@@ -295,7 +295,7 @@ impl Cluster {
         }
         self.unrouted_reads.append(&mut broker.reads);
         let queries = std::mem::take(&mut broker.queries);
-        self.unrouted_reads.extend(queries.into_iter().map(|(ticket, query)| (ticket, query.read)));
+        self.unrouted_reads.extend(queries.into_iter().map(|(request_id, query)| (request_id, query.read)));
         self.note_trouble(error.text, now);
     }
 
@@ -381,33 +381,33 @@ impl Cluster {
         };
         let is_old = self.unrouted_reads.values().any(|read| has_failed(&read.partition))
             || self.unrouted_writes.iter().any(|write| has_failed(&write.partition));
-        for (ticket, mut read) in std::mem::take(&mut self.unrouted_reads) {
+        for (request_id, mut read) in std::mem::take(&mut self.unrouted_reads) {
             let code = missing.get(&read.partition).copied();
             match code.map(Code::kind) {
                 Some(ErrorKind::UnknownTopic) => {
                     let since = *read.missing_since.get_or_insert(now);
                     if now.duration_since(since) >= MISSING_AFTER {
                         let outcome = Err(refused(Code::UNKNOWN_TOPIC_OR_PART, &read.partition));
-                        events.push_back(Event::Fetched { ticket, outcome });
+                        events.push_back(Event::Fetched { request_id, outcome });
                         continue;
                     }
                 }
                 Some(ErrorKind::TopicDenied) => {
                     let outcome = Err(refused(Code::TOPIC_AUTHORIZATION_FAILED, &read.partition));
-                    events.push_back(Event::Fetched { ticket, outcome });
+                    events.push_back(Event::Fetched { request_id, outcome });
                     continue;
                 }
                 _ => read.missing_since = None,
             }
-            self.route_read(ticket, read);
+            self.route_read(request_id, read);
         }
         for write in std::mem::take(&mut self.unrouted_writes) {
             match missing.get(&write.partition) {
                 Some(code) => {
                     let outcome = Err(not_written(*code, &write.partition));
-                    events.push_back(Event::Written { ticket: write.ticket, outcome });
+                    events.push_back(Event::Written { request_id: write.request_id, outcome });
                 }
-                None => self.write(write.ticket, &write.partition, write.batch),
+                None => self.write(write.request_id, &write.partition, write.batch),
             }
         }
         is_old
@@ -423,7 +423,7 @@ impl Cluster {
             };
             unrouted_reads.extend(broker.reads.extract_if(.., |_, read| has_moved(read)));
             let queries = broker.queries.extract_if(.., |_, query| has_moved(&query.read));
-            unrouted_reads.extend(queries.map(|(ticket, query)| (ticket, query.read)));
+            unrouted_reads.extend(queries.map(|(request_id, query)| (request_id, query.read)));
         }
     }
 
@@ -445,7 +445,7 @@ impl Cluster {
             );
         }
         self.trouble = broker.reads.values().find_map(|read| Some(read.delay.as_ref()?.1.clone()));
-        for (ticket, mut read, outcome) in ended {
+        for (request_id, mut read, outcome) in ended {
             let is_known = |replica| replica != id && self.brokers.contains_key(&replica);
             let mut leader = self.leaders.get_mut(&read.partition);
             let is_replica = read.is_at_replica;
@@ -456,22 +456,22 @@ impl Cluster {
                     if self.opener.side == Side::Source {
                         self.failed.remove(&read.partition);
                     }
-                    events.push_back(Event::Fetched { ticket, outcome: Ok(fetched) });
+                    events.push_back(Event::Fetched { request_id, outcome: Ok(fetched) });
                 }
                 Outcome::Nearer(replica) if !is_replica && is_known(replica) => {
                     leader.iter_mut().for_each(|leader| leader.replica = Some(replica));
-                    self.route_read(ticket, read);
+                    self.route_read(request_id, read);
                 }
-                Outcome::Moved(error) if !is_replica => self.refuse(ticket, read, error, now),
+                Outcome::Moved(error) if !is_replica => self.refuse(request_id, read, error, now),
                 Outcome::Outside if !is_replica => {
-                    self.brokers.get_mut(&id).expect("it has answered").query(ticket, read, Question::Start);
+                    self.brokers.get_mut(&id).expect("it has answered").query(request_id, read, Question::Start);
                 }
-                Outcome::Is(outcome) if !is_replica => events.push_back(Event::Fetched { ticket, outcome }),
+                Outcome::Is(outcome) if !is_replica => events.push_back(Event::Fetched { request_id, outcome }),
                 _ => {
                     leader.iter_mut().for_each(|leader| leader.replica = None);
                     self.rack_paused_until = Some(now + RACK_PAUSE);
                     read.pause(Duration::ZERO, now);
-                    self.route_read(ticket, read);
+                    self.route_read(request_id, read);
                 }
             }
         }
@@ -479,19 +479,19 @@ impl Cluster {
     }
 
     /// Looks for another leader, because this one has refused a read.
-    fn refuse(&mut self, ticket: RequestId, mut read: Read, error: Error, now: Instant) {
+    fn refuse(&mut self, request_id: RequestId, mut read: Read, error: Error, now: Instant) {
         self.leaders.remove(&read.partition);
         if self.failed.insert(read.partition.clone(), read.epoch) != Some(read.epoch) {
             self.metadata.hurry();
         }
         read.note_delay(error.text.into(), now);
-        self.unrouted_reads.insert(ticket, read);
+        self.unrouted_reads.insert(request_id, read);
     }
 
     fn written(
         &mut self,
         id: i32,
-        mut tickets: BTreeMap<TopicPartition, RequestId>,
+        mut request_ids: BTreeMap<TopicPartition, RequestId>,
         answer: Bytes,
         now: Instant,
         events: &mut VecDeque<Event>,
@@ -503,7 +503,7 @@ impl Cluster {
             for topic in &answer.responses {
                 for data in &topic.partition_responses {
                     let Some(place) = messages::place(&topic.name, data.index) else { continue };
-                    let Some(ticket) = tickets.remove(&place) else { continue };
+                    let Some(request_id) = request_ids.remove(&place) else { continue };
                     let outcome = write_outcome(data, &place);
                     if outcome.is_ok() {
                         self.failed.remove(&place);
@@ -512,12 +512,12 @@ impl Cluster {
                     {
                         self.failed.insert(place, leader.epoch);
                     }
-                    events.push_back(Event::Written { ticket, outcome });
+                    events.push_back(Event::Written { request_id, outcome });
                 }
             }
         }
         let unknown = || Err(Error::new(ErrorKind::Protocol, "the broker did not say what became of a batch"));
-        events.extend(tickets.into_values().map(|ticket| Event::Written { ticket, outcome: unknown() }));
+        events.extend(request_ids.into_values().map(|request_id| Event::Written { request_id, outcome: unknown() }));
         answer.map(drop)
     }
 
@@ -525,15 +525,17 @@ impl Cluster {
     fn queried(
         &mut self,
         id: i32,
-        ticket: RequestId,
+        request_id: RequestId,
         answer: Bytes,
         now: Instant,
         events: &mut VecDeque<Event>,
     ) -> Result<(), String> {
         let broker = self.brokers.get_mut(&id).expect("it has answered");
         // A read that was taken back meanwhile may be here again, with another question.
-        let is_last = !broker.sent.values().any(|sent| matches!(sent, Sent::Query(later) if *later == ticket));
-        let Some(query) = broker.queries.get(&ticket).filter(|query| query.is_asked && is_last) else { return Ok(()) };
+        let is_last = !broker.sent.values().any(|sent| matches!(sent, Sent::Query(later) if *later == request_id));
+        let Some(query) = broker.queries.get(&request_id).filter(|query| query.is_asked && is_last) else {
+            return Ok(());
+        };
         let found = if let Question::Epoch(_) = query.question {
             let answer = broker.connection.answer::<OffsetForLeaderEpochRequest>(answer)?;
             let found = answer.topics.first().and_then(|topic| topic.partitions.first());
@@ -544,31 +546,31 @@ impl Cluster {
             found.map(|found| (found.error_code, found.leader_epoch, found.offset))
         };
         let (error_code, found_epoch, offset) = found.ok_or("the broker's answer leaves the partition out")?;
-        let Query { mut read, question, .. } = broker.queries.remove(&ticket).expect("it was just found");
+        let Query { mut read, question, .. } = broker.queries.remove(&request_id).expect("it was just found");
         let leader = self.leaders.get_mut(&read.partition).filter(|leader| leader.epoch == read.epoch);
-        let mut end_with = |outcome| events.push_back(Event::Fetched { ticket, outcome });
+        let mut end_with = |outcome| events.push_back(Event::Fetched { request_id, outcome });
         match question {
             _ if error_code != 0 => match refused(Code(error_code.into()), &read.partition) {
-                error if passes(error_code) || error.is_retryable() => self.refuse(ticket, read, error, now),
+                error if passes(error_code) || error.is_retryable() => self.refuse(request_id, read, error, now),
                 error => end_with(Err(error)),
             },
             // The broker does not know the epoch.
             Question::Epoch(_) if offset < 0 => {
                 read.from.leader_epoch = None;
-                self.route_read(ticket, read);
+                self.route_read(request_id, read);
             }
             Question::Epoch(epoch) if found_epoch < epoch || offset < read.from.offset => {
                 end_with(Err(read.truncated()))
             }
             Question::Epoch(epoch) => {
                 leader.into_iter().for_each(|leader| leader.epoch_end = Some((epoch, offset)));
-                self.route_read(ticket, read);
+                self.route_read(request_id, read);
             }
             _ if offset < 0 => {
                 let error = refused(Code::LEADER_NOT_AVAILABLE, &read.partition);
-                self.refuse(ticket, read, error, now);
+                self.refuse(request_id, read, error, now);
             }
-            Question::Start => broker.query(ticket, read, Question::End { start: Some(offset) }),
+            Question::Start => broker.query(request_id, read, Question::End { start: Some(offset) }),
             Question::End { start } => {
                 leader.into_iter().for_each(|leader| leader.is_level = true);
                 read.seen.end = Some(offset);
@@ -579,7 +581,7 @@ impl Cluster {
                     _ => {
                         // The offset has appeared meanwhile, or the broker does not know the epoch before it.
                         read.from.leader_epoch.take_if(|_| start.is_some());
-                        self.route_read(ticket, read);
+                        self.route_read(request_id, read);
                     }
                 }
             }

@@ -184,17 +184,17 @@ fn runtime() -> Result<Runtime, Error> {
 }
 
 impl BatchClient for WireBatchClient {
-    fn fetch(&mut self, ticket: RequestId, side: Side, partition: &TopicPartition, from: FetchPosition) {
-        self.cluster(side).fetch(ticket, partition, from);
+    fn fetch(&mut self, request_id: RequestId, side: Side, partition: &TopicPartition, from: FetchPosition) {
+        self.cluster(side).fetch(request_id, partition, from);
     }
 
-    fn cancel(&mut self, ticket: RequestId) {
-        self.source.cancel(ticket);
-        self.target.cancel(ticket);
+    fn cancel(&mut self, request_id: RequestId) {
+        self.source.cancel(request_id);
+        self.target.cancel(request_id);
     }
 
-    fn write(&mut self, ticket: RequestId, target: &TopicPartition, batch: Stamped) {
-        self.target.write(ticket, target, batch);
+    fn write(&mut self, request_id: RequestId, target: &TopicPartition, batch: Stamped) {
+        self.target.write(request_id, target, batch);
     }
 
     fn pause_source(&mut self, is_paused: bool) {
@@ -226,8 +226,8 @@ impl BatchClient for WireBatchClient {
         }
     }
 
-    fn delay(&self, ticket: RequestId) -> Option<(Instant, &str)> {
-        self.source.delay(ticket).or_else(|| self.target.delay(ticket))
+    fn delay(&self, request_id: RequestId) -> Option<(Instant, &str)> {
+        self.source.delay(request_id).or_else(|| self.target.delay(request_id))
     }
 
     fn throttled_until(&self, side: Side) -> Option<Instant> {

@@ -99,17 +99,17 @@ pub(super) fn choose(
     now: Instant,
 ) -> (Vec<(RequestId, &mut Read)>, Option<Instant>) {
     let (mut chosen, mut due) = (Vec::with_capacity(reads.len()), None);
-    for (ticket, read) in reads {
+    for (request_id, read) in reads {
         match read.paused_until.max(backlog_at.filter(|_| read.has_backlog())).filter(|until| *until > now) {
             Some(until) => due = due.into_iter().chain([until]).min(),
-            None => chosen.push((*ticket, read)),
+            None => chosen.push((*request_id, read)),
         }
     }
     // A request names a partition once.
     chosen.sort_by(|(_, a), (_, b)| a.partition.cmp(&b.partition));
     chosen.dedup_by(|(_, a), (_, b)| a.partition == b.partition);
     // Similar lags take turns. Partitions without lag stay next to the others of their topic, which keeps the request short.
-    chosen.sort_by_key(|(ticket, read)| read.lag().checked_ilog10().map(|digits| (digits, *ticket)));
+    chosen.sort_by_key(|(request_id, read)| read.lag().checked_ilog10().map(|digits| (digits, *request_id)));
     let longest = chosen.iter().enumerate().filter_map(|(at, (_, read))| Some((read.passed_over?, at))).min();
     if let Some((_, at)) = longest.filter(|_| request % 2 == 1) {
         chosen[at].1.passed_over = Some(request);

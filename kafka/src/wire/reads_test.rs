@@ -77,22 +77,23 @@ fn each_error_code_leads_to_another_leader_or_is_reported() {
 
 /// The partitions that get a batch, from a broker whose answers have room for one. Each partition keeps its lag.
 fn served(lags: &[i64], requests: u64) -> Vec<u32> {
-    let (now, mut tickets) = (Instant::now(), (0..).map(RequestId));
+    let (now, mut request_ids) = (Instant::now(), (0..).map(RequestId));
     let new = |partition: u32| Read {
         seen: Seen { end: Some(lags[partition as usize]), ..Seen::default() },
         ..read(partition, 0, false)
     };
-    let mut reads: BTreeMap<_, _> = (0..lags.len() as u32).map(new).zip(&mut tickets).map(|(a, b)| (b, a)).collect();
+    let mut reads: BTreeMap<_, _> =
+        (0..lags.len() as u32).map(new).zip(&mut request_ids).map(|(a, b)| (b, a)).collect();
     let serve = |request| {
         let mut first = None;
-        for (ticket, read) in choose(&mut reads, request, None, now).0 {
+        for (request_id, read) in choose(&mut reads, request, None, now).0 {
             match first {
-                None if read.lag() > 0 => first = Some(ticket),
+                None if read.lag() > 0 => first = Some(request_id),
                 _ => drop(read.outcome(part(0, read.lag()), answered(request, first.is_some(), now))),
             }
         }
         let partition = reads.remove(&first.unwrap()).unwrap().partition.partition.0;
-        reads.insert(tickets.next().unwrap(), new(partition));
+        reads.insert(request_ids.next().unwrap(), new(partition));
         partition
     };
     (1..=requests).map(serve).collect()
@@ -112,5 +113,5 @@ fn a_request_names_a_partition_once_and_no_backlog_before_its_time() {
     let reads = [read(0, 9, true), read(0, 3, true), Read { seen, ..read(1, 0, false) }];
     let (mut reads, later) = ((0..).map(RequestId).zip(reads).collect(), now + Duration::from_secs(1));
     let (chosen, due) = choose(&mut reads, 1, Some(later), now);
-    assert_eq!((chosen.iter().map(|(ticket, _)| ticket.0).collect(), due), (vec![0], Some(later)));
+    assert_eq!((chosen.iter().map(|(request_id, _)| request_id.0).collect(), due), (vec![0], Some(later)));
 }

@@ -34,9 +34,9 @@ fn the_replica_in_the_rack_is_read_and_the_leader_when_that_has_failed() {
     let mut relay =
         KafkaClients.batch_client(&cluster, &cluster, SourceBounds { queued_bytes: 1 << 20 }).expect("a relay");
     let partition = TopicPartition::new(TopicName::new(&topic).expect("a topic"), Partition(0));
-    let mut is_read = |ticket, seconds| {
+    let mut is_read = |request_id, seconds| {
         relay.fetch(
-            RequestId(ticket),
+            RequestId(request_id),
             Side::Source,
             &partition,
             FetchPosition { offset: 0, leader_epoch: None, or_end: false },

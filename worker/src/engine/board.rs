@@ -7,8 +7,8 @@ use common::assignment::{Grant, Phase, Running, UncleanRelease};
 use common::ids::RoutePartition;
 use tokio::sync::{Notify, watch};
 
-use crate::engine::lane::PartitionStatus;
 use crate::engine::{Released, Status};
+use crate::lane::PartitionStatus;
 
 #[derive(Debug, Default)]
 pub struct Board {
@@ -31,7 +31,7 @@ struct Releases {
 /// cluster stops answering. The leader treats a forgotten one as clean.
 const UNCLEAN_MAX: usize = 1_000;
 
-/// Held by the thread of a lane or a keeper. Reports its panic to the board, because its partitions would otherwise
+/// Held by the thread of a lane or a committer. Reports its panic to the board, because its partitions would otherwise
 /// seem to run forever.
 pub struct Watchdog {
     board: Arc<Board>,

@@ -1,22 +1,16 @@
 //! Copies partitions. The supervisor uses only the trait `Engine`. `lanes` is the engine: each route has lanes (copy loops) and a
-//! keeper (claims and stored offsets). A lane copies records one by one, or in whole batches (`batches`). `ends` requests
+//! committer (claims and stored offsets). A lane copies records one by one, or in whole batches (`batches`). `ends` requests
 //! the end offsets of partitions. `secrets` notices replaced passwords and certificates.
 //!
 //! ```text
 //!   supervisor -> Engine::start / stop -> lane 1..n  <-> source, sink
 //!        ^                             |  ^
-//!        +----- Board (statuses) <-----+  +--- questions, answers --- keeper <-> offsets, topics
+//!        +----- Board (statuses) <-----+  +--- questions, answers --- committer <-> offsets, topics
 //! ```
 
-mod batches;
 pub mod board;
-mod ends;
-pub mod keeper;
-pub mod lane;
-mod lane_loop;
-pub mod lanes;
-pub mod ledger;
-pub mod limits;
+pub(crate) mod lane_thread;
+pub mod pools;
 mod secrets;
 
 use std::collections::BTreeSet;

@@ -5,7 +5,7 @@
 //!
 //! ```text
 //! dial -> Hello -> Inventory -> { snapshot -> supervisor | engine changed -> Inventory
-//!   ^                             | heartbeat -> renewed -> tether | progress }
+//!   ^                             | heartbeat -> renewed -> lease | progress }
 //!   |                                 |                  |
 //!   |                                 |                  +-- shutdown -> Draining -> released -> Inventory -> end
 //!   +-- connection lost, no renewal for two heartbeats,              refused -> end, or register a new session
@@ -23,13 +23,13 @@ use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
 use tokio_util::sync::CancellationToken;
 
+use crate::clock::Moment;
 use crate::dial::Dial;
 use crate::engine::Engine;
 use crate::host::Host;
-use crate::moment::Moment;
+use crate::lease::Lease;
 use crate::session::reported::{Reported, send};
 use crate::supervisor::Supervisor;
-use crate::tether::Tether;
 
 /// The interval of progress reports until the leader sends one.
 const PROGRESS_EVERY: Duration = Duration::from_millis(500);
@@ -82,7 +82,7 @@ pub(crate) struct Session<'a, E> {
     /// Starts and stops partitions.
     pub supervisor: Supervisor<E>,
     pub host: &'a dyn Host,
-    pub tether: &'a Tether,
+    pub lease: &'a Lease,
     /// The reason why the worker is not ready; `None` while it is attached.
     pub readiness: &'a watch::Sender<Option<String>>,
     pub shutdown: CancellationToken,
@@ -122,7 +122,7 @@ impl<E: Engine> Session<'_, E> {
                 },
                 Err(Closed) => Err(Detached::Lost),
             };
-            self.tether.cut();
+            self.lease.cut();
             if self.readiness.borrow().is_none() {
                 again = DIAL_AGAIN_MIN;
             }
@@ -200,12 +200,12 @@ impl<E: Engine> Session<'_, E> {
 
     /// Handles one connection from the first to the last message.
     async fn attached(&mut self, link: &mut LeaderLink, dial: &mut impl Dial) -> Result<(), Detached> {
-        let Self { hello, engine, supervisor, host, tether, readiness, shutdown } = self;
+        let Self { hello, engine, supervisor, host, lease, readiness, shutdown } = self;
         let mut reported = Reported::hello(Moment::now());
         send(link, Up::Hello(hello.clone())).await?;
         reported.inventory(supervisor, link, true).await?;
         let dialled = Instant::now();
-        let mut every = tether.every();
+        let mut every = lease.every();
         let mut heartbeat = ticks(every);
         let mut progress_every = PROGRESS_EVERY;
         let mut progress = ticks(progress_every);
@@ -240,7 +240,7 @@ impl<E: Engine> Session<'_, E> {
                     }
                     Down::Renewed(renewal) => {
                         if let Some(sent) = reported.sent(&renewal) {
-                            tether.renew(&renewal, sent);
+                            lease.renew(&renewal, sent);
                         }
                         dial.learn(&renewal.controllers);
                         if readiness.send_replace(None).is_some() {
@@ -265,7 +265,7 @@ impl<E: Engine> Session<'_, E> {
                 thread = engine.broken() => return Err(Detached::Ended(RunError::Broken(thread))),
                 _ = heartbeat.tick() => {
                     // The leader accepts messages but answers none. There may be another leader.
-                    if tether.is_detached(Moment::now()) && dialled.elapsed() > every * 2 {
+                    if lease.is_detached(Moment::now()) && dialled.elapsed() > every * 2 {
                         tracing::warn!("the controller no longer renews the lease; looking for another leader");
                         return Err(Detached::Lost);
                     }

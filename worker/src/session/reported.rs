@@ -8,8 +8,8 @@ use common::ids::RoutePartition;
 use common::net::{Closed, LeaderLink};
 use tokio::time::timeout;
 
+use crate::clock::Moment;
 use crate::engine::Engine;
-use crate::moment::Moment;
 use crate::supervisor::Supervisor;
 
 /// The maximum number of unanswered heartbeats. More than a lease's worth means that the leader is gone.

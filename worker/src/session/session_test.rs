@@ -147,7 +147,7 @@ struct Rig {
     links: mpsc::Receiver<WorkerLink>,
     shutdown: CancellationToken,
     readiness: watch::Sender<Option<String>>,
-    tether: Arc<Tether>,
+    lease: Arc<Lease>,
     learned: watch::Receiver<Vec<String>>,
     session: tokio::task::JoinHandle<Result<End, RunError>>,
 }
@@ -169,16 +169,16 @@ fn rig(engine: Books) -> Rig {
         abilities: Abilities::ALL,
     };
     let (for_session, stop) = (engine.clone(), shutdown.clone());
-    let (tether, readiness) = (Arc::new(Tether::new(Moment::now())), watch::channel(Some("starting".to_owned())).0);
-    let (its_tether, its_readiness) = (tether.clone(), readiness.clone());
+    let (lease, readiness) = (Arc::new(Lease::new(Moment::now())), watch::channel(Some("starting".to_owned())).0);
+    let (its_lease, its_readiness) = (lease.clone(), readiness.clone());
     let session = tokio::spawn(async move {
         let supervisor = Supervisor::new(for_session.clone(), SESSION);
-        let (engine, tether, readiness) = (for_session.as_ref(), its_tether.as_ref(), &its_readiness);
-        Session { hello, engine, supervisor, host: &ThisHost, tether, readiness, shutdown: stop }
+        let (engine, lease, readiness) = (for_session.as_ref(), its_lease.as_ref(), &its_readiness);
+        Session { hello, engine, supervisor, host: &ThisHost, lease, readiness, shutdown: stop }
             .keep(&mut Leader { links: sender, learned: learns })
             .await
     });
-    Rig { engine, links, shutdown, readiness, tether, learned, session }
+    Rig { engine, links, shutdown, readiness, lease, learned, session }
 }
 
 /// A leader that answers each heartbeat until the link closes, then returns the link.
@@ -340,7 +340,7 @@ async fn a_worker_leaves_a_leader_without_renewals_and_continues_copying() {
     let mut next = rig.links.recv().await.expect("dialled again");
     let waited = fell_silent.elapsed();
     assert!(waited >= Duration::from_secs(2) && waited <= Duration::from_secs(4), "{waited:?}");
-    assert!(rig.tether.is_detached(Moment::now()));
+    assert!(rig.lease.is_detached(Moment::now()));
     runs(&mut next, &[(0, 1)]).await;
     drop(silent);
 }

@@ -23,7 +23,7 @@ struct Logs {
 }
 
 impl BatchClient for Logs {
-    fn fetch(&mut self, ticket: RequestId, side: Side, _: &TopicPartition, from: FetchPosition) {
+    fn fetch(&mut self, request_id: RequestId, side: Side, _: &TopicPartition, from: FetchPosition) {
         let log = if side == Side::Source { &self.source } else { &self.target };
         let (start, end) = (
             log.first().map_or(0, |batch| batch.header.base_offset),
@@ -37,7 +37,7 @@ impl BatchClient for Logs {
             found.take(2).for_each(|batch| batches.extend_from_slice(batch.bytes()));
         }
         let fetched = Fetched { batches: batches.freeze(), aborted: self.aborted.clone(), start, end };
-        self.answers.push_back(Event::Fetched { ticket, outcome: Ok(fetched) });
+        self.answers.push_back(Event::Fetched { request_id, outcome: Ok(fetched) });
     }
 
     fn cancel(&mut self, _: RequestId) {}

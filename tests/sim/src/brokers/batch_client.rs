@@ -30,8 +30,8 @@ impl ViewedBatchClient {
 
     /// Reports a batch that the target has refused because of its records.
     fn report_refusal(&mut self, event: &Event) {
-        if let Event::Written { ticket, outcome } = event
-            && let Some(place) = self.in_flight.remove(ticket)
+        if let Event::Written { request_id, outcome } = event
+            && let Some(place) = self.in_flight.remove(request_id)
             && let Err(error) = outcome
             && matches!(error.kind, ErrorKind::InvalidRecord | ErrorKind::RecordTooLarge)
         {
@@ -61,15 +61,15 @@ impl ViewedBatchClient {
 }
 
 impl BatchClient for ViewedBatchClient {
-    fn fetch(&mut self, ticket: RequestId, side: Side, partition: &TopicPartition, from: FetchPosition) {
-        self.inner.fetch(ticket, side, partition, from);
+    fn fetch(&mut self, request_id: RequestId, side: Side, partition: &TopicPartition, from: FetchPosition) {
+        self.inner.fetch(request_id, side, partition, from);
     }
 
-    fn cancel(&mut self, ticket: RequestId) {
-        self.inner.cancel(ticket);
+    fn cancel(&mut self, request_id: RequestId) {
+        self.inner.cancel(request_id);
     }
 
-    fn write(&mut self, ticket: RequestId, target: &TopicPartition, batch: Stamped) {
+    fn write(&mut self, request_id: RequestId, target: &TopicPartition, batch: Stamped) {
         lock(&self.view.brokers.copies).produced(&self.view.process, target);
         if self.view.brokers.is_stalled(target) {
             self.view.brokers.world.bit("target-stall");
@@ -78,8 +78,8 @@ impl BatchClient for ViewedBatchClient {
             self.written.push(target.clone());
             self.view.brokers.writes_in_batches(target);
         }
-        self.in_flight.insert(ticket, target.clone());
-        self.inner.write(ticket, target, batch);
+        self.in_flight.insert(request_id, target.clone());
+        self.inner.write(request_id, target, batch);
     }
 
     fn poll(&mut self, _wait: Duration) -> Option<Event> {

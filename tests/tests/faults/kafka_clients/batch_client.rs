@@ -20,7 +20,7 @@ const PRODUCER: i64 = (1 << 62) + 7;
 
 struct Line {
     relay: WireBatchClient,
-    ticket: u64,
+    request_id: u64,
 }
 
 impl Line {
@@ -31,7 +31,7 @@ impl Line {
     fn between(source: &str, target: &str) -> Self {
         let (source, target) = (cluster(source, &[]), cluster(target, &[]));
         let bounds = SourceBounds { queued_bytes: 16 * MIB };
-        Self { relay: KafkaClients.batch_client(&source, &target, bounds).expect("make a relay"), ticket: 0 }
+        Self { relay: KafkaClients.batch_client(&source, &target, bounds).expect("make a relay"), request_id: 0 }
     }
 
     fn answer(&mut self) -> Event {
@@ -45,11 +45,11 @@ impl Line {
     }
 
     fn fetch(&mut self, side: Side, topic: &str, offset: i64) -> Result<Fetched, ErrorKind> {
-        self.ticket += 1;
+        self.request_id += 1;
         let from = FetchPosition { offset, leader_epoch: None, or_end: true };
-        self.relay.fetch(RequestId(self.ticket), side, &place(topic, 0), from);
+        self.relay.fetch(RequestId(self.request_id), side, &place(topic, 0), from);
         match self.answer() {
-            Event::Fetched { ticket, outcome } if ticket == RequestId(self.ticket) => {
+            Event::Fetched { request_id, outcome } if request_id == RequestId(self.request_id) => {
                 outcome.map_err(|error| error.kind)
             }
             other => panic!("{other:?}"),
@@ -66,10 +66,10 @@ impl Line {
     }
 
     fn write_as(&mut self, topic: &str, batch: &Batch, number: Number) -> Result<Written, ErrorKind> {
-        self.ticket += 1;
-        self.relay.write(RequestId(self.ticket), &place(topic, 0), batch.stamped(number));
+        self.request_id += 1;
+        self.relay.write(RequestId(self.request_id), &place(topic, 0), batch.stamped(number));
         match self.answer() {
-            Event::Written { ticket, outcome } if ticket == RequestId(self.ticket) => {
+            Event::Written { request_id, outcome } if request_id == RequestId(self.request_id) => {
                 outcome.map_err(|error| error.kind)
             }
             other => panic!("{other:?}"),
@@ -161,13 +161,13 @@ fn the_answer_to_a_cancelled_read_does_not_belong_to_the_next_one() {
     let mut line = Line::new(source, target);
     assert_eq!(line.batches("relay-cancelled").len(), 8);
     for _ in 0..20 {
-        line.ticket += 1;
+        line.request_id += 1;
         let from = FetchPosition { offset: 70, leader_epoch: None, or_end: true };
-        line.relay.fetch(RequestId(line.ticket), Side::Source, &place("relay-cancelled", 0), from);
+        line.relay.fetch(RequestId(line.request_id), Side::Source, &place("relay-cancelled", 0), from);
         // A poll without a wait sends the request only if the connections have not just run.
         wait::pass(Duration::from_millis(1));
         let _ = line.relay.poll(Duration::ZERO);
-        line.relay.cancel(RequestId(line.ticket));
+        line.relay.cancel(RequestId(line.request_id));
         let batches = line.batches("relay-cancelled");
         assert_eq!(batches[0].header.base_offset, 0);
     }
@@ -179,13 +179,13 @@ fn empty_answers_below_the_end_are_no_result_and_are_explained() {
     fill(source, target, "relay-empty", 1);
     let proxy = Proxy::to(source.bootstrap());
     let mut line = Line::between(proxy.bootstrap(), proxy.bootstrap());
-    for (ticket, side, or_end) in [(1, Side::Source, true), (2, Side::Source, false), (3, Side::Target, true)] {
+    for (request_id, side, or_end) in [(1, Side::Source, true), (2, Side::Source, false), (3, Side::Target, true)] {
         proxy.empty_answers(true);
         let from = FetchPosition { offset: 0, leader_epoch: None, or_end };
-        line.relay.fetch(RequestId(ticket), side, &place("relay-empty", 0), from);
+        line.relay.fetch(RequestId(request_id), side, &place("relay-empty", 0), from);
         wait::until_true("the read says why it waits", MINUTE, || {
             assert_eq!(line.relay.poll(Duration::from_millis(100)), None);
-            line.relay.delay(RequestId(ticket)).is_some_and(|(_, why)| why.contains("remote.fetch.max.wait.ms"))
+            line.relay.delay(RequestId(request_id)).is_some_and(|(_, why)| why.contains("remote.fetch.max.wait.ms"))
         });
         assert!(line.relay.trouble(side).is_some_and(|why| why.contains("relay-empty/0 from offset 0")));
         proxy.empty_answers(false);
@@ -203,7 +203,7 @@ fn a_record_does_not_wait_for_the_backlog_of_another_partition() {
     let from = FetchPosition { offset: 0, leader_epoch: None, or_end: false };
     (0..20).for_each(|number| line.relay.fetch(RequestId(number.into()), Side::Source, &place(topic, number), from));
     let mut answers = 0;
-    while !matches!(line.answer(), Event::Fetched { ticket: RequestId(19), .. }) {
+    while !matches!(line.answer(), Event::Fetched { request_id: RequestId(19), .. }) {
         answers += 1;
         line.relay.fetch(RequestId(100 + answers), Side::Source, &place(topic, 18), from);
     }

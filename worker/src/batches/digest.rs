@@ -1,0 +1,98 @@
+//! Compares records of the source with those that the target has. Pure.
+//!
+//! The number of records beyond a mark tells where to continue, if the source still has the same records there. It may have been
+//! compacted or truncated since, and two owners may have written different parts. So all of these records are compared.
+
+use std::hash::{DefaultHasher, Hash, Hasher};
+use std::ops::Range;
+
+use common::bug::{self, Bug};
+use kafka::batch::{Batch, Damaged, HEADER_BYTES, RawRecord};
+
+/// Stands for any number of records in their order, without their offsets.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(super) struct Digest {
+    /// A hash of their keys, values and headers.
+    bodies: u64,
+    /// A hash of their timestamps.
+    timestamps: u64,
+    /// Whether a broker has replaced some of the timestamps.
+    pub has_append_time: bool,
+}
+
+impl Digest {
+    /// Adds the records of a batch that have these offsets.
+    pub(super) fn add_batch(&mut self, batch: &Batch, offsets: Range<i64>) -> Result<(), Damaged> {
+        self.has_append_time |= batch.header.has_append_time();
+        batch.each_record(|record| {
+            if offsets.contains(&record.offset) {
+                self.add(&record);
+            }
+            Ok(())
+        })
+    }
+
+    /// The same. A batch that cannot be decoded counts with its stored bytes, so it equals only a copy that was not encoded again.
+    pub(super) fn add_any_batch(&mut self, batch: &Batch, offsets: Range<i64>) {
+        if self.add_batch(batch, offsets).is_err() {
+            self.bodies = hash((self.bodies, &batch.bytes()[HEADER_BYTES..]));
+        }
+    }
+
+    fn add(&mut self, record: &RawRecord<'_>) {
+        self.bodies = hash((self.bodies, record.body));
+        self.timestamps = hash((self.timestamps, record.timestamp_ms));
+    }
+
+    /// Whether these records of the target are a copy of the others.
+    pub(super) fn is_copy_of(&self, original: &Self) -> bool {
+        self.bodies == original.bodies && (self.has_append_time || self.timestamps == original.timestamps)
+    }
+}
+
+fn hash(value: impl Hash) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    value.hash(&mut hasher);
+    hasher.finish()
+}
+
+/// The records that the target already has, while the source passes them.
+#[derive(Clone, Debug)]
+pub(super) struct Skip {
+    /// How many records are left to pass.
+    left: u64,
+    at_target: Digest,
+    passed: Digest,
+}
+
+/// The result after the last record.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Comparison {
+    /// More records follow.
+    Incomplete,
+    Same,
+    Different,
+}
+
+impl Skip {
+    /// The target has `count` records.
+    pub(super) fn new(count: u64, at_target: Digest) -> Self {
+        Self { left: count, at_target, passed: Digest::default() }
+    }
+
+    /// Plants a bug.
+    pub(super) fn miscount(&mut self, records: u64) {
+        self.left = self.left.saturating_sub(records).max(1);
+    }
+
+    /// Passes a record of the source.
+    pub(super) fn pass(&mut self, record: &RawRecord<'_>) -> Comparison {
+        self.passed.add(record);
+        self.left -= 1;
+        if self.left > 0 {
+            return Comparison::Incomplete;
+        }
+        let is_same = self.at_target.is_copy_of(&self.passed) || bug::is(Bug::OnlyCounts) || bug::is(Bug::CountsHidden);
+        if is_same { Comparison::Same } else { Comparison::Different }
+    }
+}

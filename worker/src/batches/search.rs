@@ -1,0 +1,251 @@
+//! Finds out which of our records a target partition has. Pure: the headers of its batches tell.
+//!
+//! ```text
+//!   target   … [ours 90..99] | [ours 100..104] [other] [ours 105..109] | end
+//!                            mark: 100                 -> 10 records beyond the mark
+//! ```
+//!
+//! Starts at the newest mark of the trail. If the target does not have the batch before a mark any more, it has lost its latest
+//! records, and an older mark is tried. Follows the producer id to its successors.
+//!
+//! The rule for everything unexpected is: repeat records, never skip any. The numbers then start again, so that the target
+//! accepts the repeated records.
+
+use bytes::Bytes;
+use common::bug::{self, Bug};
+use common::trail::{Mark, Trail, is_successor};
+use kafka::batch::{Batch, Number};
+use kafka::client::batches::Fetched;
+
+use super::digest::Digest;
+
+/// What is known so far.
+#[derive(Clone, Debug)]
+pub(super) struct Search {
+    trail: Trail,
+    /// The current mark, and its index.
+    mark: Mark,
+    rung: usize,
+    /// The next offset to read.
+    next: i64,
+    /// Whether the batch before the mark was found, or cannot be expected.
+    is_confirmed: bool,
+    /// Where to stop: the end of the partition when the search began.
+    until: Option<i64>,
+    /// How many records were found beyond the mark.
+    beyond: u64,
+    /// The number of the record after them.
+    number: Number,
+    digest: Digest,
+    own_end: i64,
+    tail: Tail,
+}
+
+/// What to do about batches that the partition's leader has, and its replicas not yet. No reader sees them, but the leader checks
+/// numbers against them.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Tail {
+    /// They only cause a refusal, and another search.
+    Ignore,
+    /// Read behind the end. The answer comes when they are replicated, or at once if there are none.
+    Await,
+    /// That request is open.
+    Awaiting,
+    /// The leader had nothing behind the end.
+    Empty,
+}
+
+/// What to do next.
+#[derive(Clone, PartialEq, Debug)]
+pub(super) enum Step {
+    /// Read the target from this offset on.
+    Read(i64),
+    /// The answer has no batch, although the partition goes on. Ask again.
+    Again,
+    Done(Found),
+}
+
+/// The result of a search.
+#[derive(Clone, PartialEq, Debug)]
+pub(super) struct Found {
+    /// The newest mark that is still true.
+    pub mark: Mark,
+    /// How many records the target has beyond the mark. They are at the source from the mark on.
+    pub beyond: u64,
+    /// The number of the record after them.
+    pub number: Number,
+    /// The end of the target partition.
+    pub end: i64,
+    /// Where the last of these records ends. Those of other producers can follow.
+    pub own_end: i64,
+    /// The same records, to compare them with the source.
+    pub digest: Digest,
+    /// Whether the leader certainly had no further batches.
+    pub is_complete: bool,
+    /// Whether the numbers must start again.
+    pub starts_again: bool,
+}
+
+impl Search {
+    pub(super) fn new(trail: Trail, tail: Tail) -> (Self, i64) {
+        let mut search = Self {
+            trail,
+            mark: trail.newest(),
+            rung: 0,
+            next: 0,
+            is_confirmed: false,
+            until: None,
+            beyond: 0,
+            number: Number { producer: trail.producer, sequence: 0 },
+            digest: Digest::default(),
+            own_end: 0,
+            tail,
+        };
+        search.try_mark(trail.newest());
+        let next = search.next;
+        (search, next)
+    }
+
+    /// Starts at a mark. The batch before it must be ours, unless nothing was written yet.
+    fn try_mark(&mut self, mark: Mark) {
+        let Mark { sequence, target, .. } = mark;
+        self.mark = mark;
+        self.number = Number { producer: self.trail.producer, sequence };
+        self.is_confirmed = sequence == 0 || target == 0;
+        self.next = if self.is_confirmed { target } else { target - 1 };
+        (self.beyond, self.digest, self.own_end) = (0, Digest::default(), target);
+    }
+
+    /// Goes on with the batches at the requested offset.
+    pub(super) fn see(&mut self, fetched: Fetched) -> Step {
+        let Fetched { batches, start, end, .. } = fetched;
+        let end = if batches.is_empty() && bug::is(Bug::EmptyIsEnd) { end.min(self.next) } else { end };
+        if self.tail == Tail::Awaiting {
+            // If the end has moved, further batches can wait behind it.
+            self.tail = if end <= self.next { Tail::Empty } else { Tail::Ignore };
+            self.until = None;
+            return Step::Read(self.next);
+        }
+        let until = *self.until.insert(self.until.map_or(end, |until| until.min(end)));
+        let target = self.mark.target;
+        if self.next.max(target) > end {
+            return self.try_older(until);
+        }
+        if target < start {
+            // The target has deleted what would tell. Nothing is lost if the numbers start again.
+            return self.done(until, true);
+        }
+        if self.next < start {
+            // Only the batch before the mark is deleted.
+            (self.is_confirmed, self.next) = (true, start);
+            return Step::Read(start);
+        }
+        let before = self.next;
+        match self.read(batches) {
+            Verdict::Lost => self.try_older(until),
+            Verdict::Gap => self.done(until, true),
+            Verdict::Fine if self.next >= until && self.tail == Tail::Await => {
+                self.tail = Tail::Awaiting;
+                Step::Read(self.next + 1)
+            }
+            Verdict::Fine if self.next >= until => self.done(until, false),
+            Verdict::Fine if self.next == before => Step::Again,
+            Verdict::Fine => Step::Read(self.next),
+        }
+    }
+
+    fn read(&mut self, mut batches: Bytes) -> Verdict {
+        while let Some(batch) = Batch::take(&mut batches) {
+            // A damaged batch cannot confirm anything.
+            let Ok(batch) = batch else { return Verdict::Gap };
+            let header = batch.header;
+            if header.next_offset() <= self.next {
+                continue;
+            }
+            self.next = header.next_offset();
+            let Mark { sequence, target, .. } = self.mark;
+            let Number { producer, sequence: written } = self.number;
+            if header.base_offset >= target
+                && header.producer != producer
+                && is_successor(header.producer, producer, written)
+            {
+                self.number = Number { producer: header.producer, sequence: 0 };
+            }
+            let is_ours = header.producer == self.number.producer;
+            // The first offset beyond the mark, and its number.
+            let first = header.base_offset.max(target);
+            let number = header.base_sequence.wrapping_add((first - header.base_offset) as i32) & i32::MAX;
+            // If compaction has removed the batch before the mark, nothing can be compared.
+            if !std::mem::replace(&mut self.is_confirmed, true)
+                && header.base_offset < target
+                && !(is_ours && number == wire(sequence))
+            {
+                return Verdict::Lost;
+            }
+            if !is_ours || header.next_offset() <= target {
+                continue;
+            }
+            match self.number.wire_sequence().wrapping_sub(number) & i32::MAX {
+                0 => {
+                    if !header.is_gapless() || self.digest.add_batch(&batch, first..self.next).is_err() {
+                        return Verdict::Gap;
+                    }
+                    let records = (self.next - first).unsigned_abs();
+                    self.beyond += records;
+                    self.number.sequence += records;
+                    self.own_end = self.next;
+                }
+                // The number was used before: the target had forgotten its producer, and has the records twice.
+                behind if behind < 1 << 30 => {}
+                _ => return Verdict::Gap,
+            }
+        }
+        Verdict::Fine
+    }
+
+    fn try_older(&mut self, end: i64) -> Step {
+        let marks = self.trail.marks();
+        let (first, current) = (marks.len() - 1, self.mark);
+        let Some(older) = (self.rung + 1..=first).find(|older| marks[*older] != current) else {
+            return self.done(end, true);
+        };
+        self.rung = older;
+        // The first mark can be far back. Usually the place of the end is known without reading everything since.
+        let known = if older == first { self.trail.mark_at(end).filter(|mark| *mark != current) } else { None };
+        if known.is_some() {
+            self.rung = older - 1;
+        }
+        self.try_mark(known.unwrap_or(marks[older]));
+        Step::Read(self.next)
+    }
+
+    fn done(&self, end: i64, starts_again: bool) -> Step {
+        let Self { mark, beyond, number, own_end, digest, .. } = *self;
+        Step::Done(Found {
+            mark,
+            beyond,
+            number,
+            end,
+            own_end,
+            digest,
+            is_complete: self.tail == Tail::Empty,
+            starts_again,
+        })
+    }
+}
+
+enum Verdict {
+    Fine,
+    /// The target has lost the batch before the mark.
+    Lost,
+    /// Numbers are missing.
+    Gap,
+}
+
+fn wire(sequence: u64) -> i32 {
+    Number { producer: 0, sequence }.wire_sequence()
+}
+
+#[cfg(test)]
+#[path = "search_test.rs"]
+mod tests;

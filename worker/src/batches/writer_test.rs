@@ -1,0 +1,53 @@
+use kafka::batch::{Builder, Codec, RawRecord};
+
+use super::*;
+
+const NOW_MS: i64 = 1_000_000_000_000;
+
+fn piece(offset: i64, timestamp_ms: i64) -> Piece {
+    let mut builder = Builder::new(Codec::None);
+    builder.push(&RawRecord { offset, timestamp_ms, body: &[1, 1, 0] });
+    Piece { batch: builder.finish(offset, 0).expect("there is no codec"), last_offset: offset, has_key: false }
+}
+
+/// Sends records of this age one by one. Returns how many are in flight before the first answer, and after it.
+fn in_flight(age_ms: i64) -> (usize, usize) {
+    let mut writer = Writer::default();
+    writer.start(Number { producer: 1, sequence: 0 });
+    let mut offsets = 0..;
+    let mut send = |writer: &mut Writer| {
+        let sent = offsets.by_ref().take_while(|offset| {
+            writer.push(piece(*offset, NOW_MS - age_ms));
+            writer.next(RequestId(offset.unsigned_abs()), Size::MAX, NOW_MS).is_some()
+        });
+        sent.count()
+    };
+    let before = send(&mut writer);
+    let answer = writer.answered(RequestId(0), Ok(Written { offset: 0, is_repeated: false })).expect("it was sent");
+    assert_eq!(answer.accepted, [0]);
+    (before, writer.sent.len() + send(&mut writer))
+}
+
+#[test]
+fn one_batch_is_in_flight_until_the_broker_knows_the_producer() {
+    assert_eq!(in_flight(0), (1, IN_FLIGHT_MAX));
+}
+
+#[test]
+fn one_batch_is_in_flight_while_the_broker_may_forget_the_producer() {
+    assert_eq!(in_flight(REMEMBERED_MS), (1, 1));
+    assert_eq!(in_flight(NOW_MS + 1), (1, 1), "records without a timestamp");
+}
+
+#[test]
+fn no_batch_follows_an_old_one_that_is_in_flight() {
+    let mut writer = Writer::default();
+    let send = |writer: &mut Writer, offset: i64, timestamp_ms| {
+        writer.push(piece(offset, timestamp_ms));
+        writer.next(RequestId(offset.unsigned_abs()), Size::MAX, NOW_MS).is_some()
+    };
+    assert!(send(&mut writer, 0, NOW_MS));
+    writer.answered(RequestId(0), Ok(Written { offset: 0, is_repeated: false })).expect("it was sent");
+    assert!(send(&mut writer, 1, 0));
+    assert!(!send(&mut writer, 2, NOW_MS));
+}

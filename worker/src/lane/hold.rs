@@ -1,0 +1,130 @@
+//! Decides when a held partition of a lane resumes. Pure.
+//!
+//! A partition resumes when its cause is fixed, because a useless attempt can cost the whole lane its producer. Only an
+//! unexplained refusal is retried after a long time. Repeated failures increase the delays.
+
+use std::time::Duration;
+
+use common::reason::Reason;
+use tokio::time::Instant;
+
+use crate::offsets::limits::{Limits, RecordShape};
+
+/// The minimum time for which a partition is held.
+const BACK_OFF_MIN: Duration = Duration::from_millis(500);
+/// The maximum delay for causes that can be checked.
+const BACK_OFF_MAX: Duration = Duration::from_secs(30);
+/// An unexplained refusal is retried after this time, which doubles with each attempt. An attempt interrupts the other
+/// partitions of the lane.
+const UNEXPLAINED_MIN: Duration = Duration::from_secs(60);
+/// The maximum of this time.
+const UNEXPLAINED_MAX: Duration = Duration::from_secs(3_600);
+
+/// The state of a held partition.
+#[derive(Clone, PartialEq, Debug)]
+pub(super) struct Hold {
+    pub reason: Reason,
+    /// Answers to earlier questions say nothing about the cause.
+    pub since: Instant,
+    /// The refused record, if there is one.
+    pub record: Option<RecordShape>,
+    /// The limits of the target topic when the partition was held.
+    pub limits: Limits,
+    /// How often the partition was held before, since the last acknowledgement.
+    pub attempts: u32,
+    /// Whether the floor is stored. If the stored offset changes afterwards, an operator may have set it.
+    pub is_stored: bool,
+}
+
+impl Hold {
+    /// Whether the partition can resume. The caller has checked both topics after `since`, and read `limits`.
+    pub(super) fn can_resume(&self, limits: &Limits, now: Instant, now_ms: i64) -> bool {
+        let held_for = now.saturating_duration_since(self.since);
+        if held_for < doubled(BACK_OFF_MIN, self.attempts, BACK_OFF_MAX) {
+            return false;
+        }
+        match &self.reason {
+            Reason::RecordTooLarge { .. } | Reason::TimestampRefused { .. } | Reason::KeyMissing { .. } => {
+                self.record.is_none_or(|record| limits.refusal(&record, now_ms).is_none())
+            }
+            Reason::RecordRefused { .. } => {
+                limits.has_changed_since(&self.limits)
+                    || held_for >= doubled(UNEXPLAINED_MIN, self.attempts, UNEXPLAINED_MAX)
+            }
+            reason => reason.heals(),
+        }
+    }
+
+    /// Whether current settings of the target topic can show that the cause is fixed.
+    pub(super) fn needs_fresh_limits(&self) -> bool {
+        matches!(
+            self.reason,
+            Reason::RecordTooLarge { .. }
+                | Reason::TimestampRefused { .. }
+                | Reason::KeyMissing { .. }
+                | Reason::RecordRefused { .. }
+        )
+    }
+
+    /// Whether the lane may still store the floor: not if another owner or another topic has taken its place.
+    pub(super) fn may_store(&self) -> bool {
+        !matches!(self.reason, Reason::Superseded { .. } | Reason::TopicRecreated { .. } | Reason::ForeignOffset { .. })
+    }
+
+    /// Whether an operator must set another offset, which the lane must not overwrite.
+    pub(super) fn awaits_an_offset(&self) -> bool {
+        self.is_stored && matches!(self.reason, Reason::OutOfRange { .. } | Reason::Truncated { .. })
+    }
+}
+
+fn doubled(base: Duration, times: u32, max: Duration) -> Duration {
+    base.saturating_mul(2u32.saturating_pow(times.min(16))).min(max)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn hold(reason: Reason, record: Option<RecordShape>, limits: Limits) -> Hold {
+        Hold { reason, since: Instant::now(), record, limits, attempts: 0, is_stored: false }
+    }
+
+    #[test]
+    fn a_record_that_is_too_large_waits_for_a_larger_limit() {
+        let limits = Limits { batch_bytes_max: 100, ..Limits::NONE };
+        let record = RecordShape { offset: 3, batch_bytes: 150, timestamp_ms: None, has_key: true };
+        let held = hold(Reason::RecordTooLarge { offset: 3, size: 150, limit: 100 }, Some(record), limits);
+        let later = held.since + Duration::from_secs(3_600);
+        assert!(!held.can_resume(&limits, later, 0));
+        assert!(!held.can_resume(&Limits { batch_bytes_max: 149, ..limits }, later, 0));
+        let raised = Limits { batch_bytes_max: 150, ..limits };
+        assert!(held.can_resume(&raised, later, 0));
+        assert!(!held.can_resume(&raised, held.since, 0), "not immediately");
+    }
+
+    #[test]
+    fn an_unexplained_refusal_is_retried_late_or_after_a_change_of_settings() {
+        let held = hold(Reason::RecordRefused { offset: 3, error: "policy".to_owned() }, None, Limits::NONE);
+        let soon = held.since + Duration::from_secs(5);
+        assert!(!held.can_resume(&Limits::NONE, soon, 0));
+        assert!(held.can_resume(&Limits { compacted: true, ..Limits::NONE }, soon, 0));
+        assert!(held.can_resume(&Limits::NONE, held.since + UNEXPLAINED_MIN, 0));
+    }
+
+    #[test]
+    fn a_partition_that_needs_an_operator_never_resumes_by_itself() {
+        let held = hold(Reason::GroupHasMembers, None, Limits::NONE);
+        let later = held.since + Duration::from_secs(60);
+        assert!(held.can_resume(&Limits::NONE, later, 0));
+        let superseded = Reason::Superseded { epoch: common::ids::Epoch(2), session: None };
+        assert!(!hold(superseded, None, Limits::NONE).can_resume(&Limits::NONE, later, 0));
+    }
+
+    #[test]
+    fn repeated_failures_increase_the_delay() {
+        let mut held = hold(Reason::GroupHasMembers, None, Limits::NONE);
+        held.attempts = 3;
+        assert!(!held.can_resume(&Limits::NONE, held.since + BACK_OFF_MIN * 7, 0));
+        assert!(held.can_resume(&Limits::NONE, held.since + BACK_OFF_MIN * 8, 0));
+    }
+}

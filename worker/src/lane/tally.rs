@@ -1,0 +1,176 @@
+//! Compares the offsets of a target partition with the number of records that were copied to it. Pure.
+//!
+//! ```text
+//!   target   [ours][ours][other][other][ours] end        end - written = 2 offsets of others
+//! ```
+//!
+//! If that difference grows, somebody else writes. If an acknowledged offset goes back, the target has lost records.
+//!
+//! Three writers are not foreign:
+//!
+//! - The next owner. So a difference counts only after the committer has found that the partition is still ours.
+//! - An owner that uses our producer id. Its records are in the trail's count when we have passed them at the source.
+//! - *Strays*: copies that we do not count, because their delivery has failed, or because an earlier owner wrote them under
+//!   another producer id. Their number has a limit, and only what exceeds it is foreign.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use common::assignment::Incident;
+use common::offsets::NextOffset;
+use common::trail::Trail;
+use tokio::time::Instant;
+
+use crate::lane::Now;
+use crate::offsets::ends::End;
+
+/// An earlier owner reads for at most this long after our claim: it checks the stored offset once a second.
+const RIVAL_READS_FOR: Duration = Duration::from_secs(5);
+/// How long strays are expected. A suspended process sends its queued records when it continues.
+const STRAYS_FOR: Duration = Duration::from_secs(600);
+
+#[derive(Debug)]
+pub(super) struct Tally {
+    /// Of the trail, if whole batches are copied.
+    producer: Option<i64>,
+    /// How many records were acknowledged, or are in the trail's count.
+    written: i64,
+    /// Where the last of them ends at the target, and how many offsets before it are not theirs.
+    acknowledged: Option<(i64, i64)>,
+    /// The end of the target partition, if it was requested after `since`.
+    target_end: Option<i64>,
+    since: Instant,
+    /// How many offsets of others are explained or reported.
+    settled: Option<i64>,
+    look: Option<Look>,
+    /// When the last check began that found the partition still ours.
+    owned: Option<Instant>,
+    /// How many strays can still arrive, and when that last grew.
+    strays: (i64, Instant),
+    /// The source offset up to which the reads of an earlier owner are in `strays`, and when it stops reading.
+    rival: Option<(i64, Instant)>,
+    /// The strays that have arrived, and the records that were copied again.
+    pub repeated: u64,
+    pub foreign: Option<Incident>,
+    pub lost: Option<Incident>,
+}
+
+/// What was known of the target at one time.
+#[derive(Debug)]
+struct Look {
+    at: Instant,
+    others: Option<i64>,
+    target_end: Option<i64>,
+}
+
+impl Tally {
+    pub(super) fn new(now: Instant) -> Self {
+        Self {
+            producer: None,
+            written: 0,
+            acknowledged: None,
+            target_end: None,
+            since: now,
+            settled: None,
+            look: None,
+            owned: None,
+            strays: (0, now),
+            rival: None,
+            repeated: 0,
+            foreign: None,
+            lost: None,
+        }
+    }
+
+    /// An earlier owner may still copy the records from this source offset on.
+    pub(super) fn expect_rival(&mut self, from: i64, now: Instant) {
+        self.rival = Some((self.rival.map_or(from, |(known, _)| known.min(from)), now + RIVAL_READS_FOR));
+    }
+
+    /// So many more records can be at the target without an acknowledgement.
+    pub(super) fn expect_strays(&mut self, records: i64, now: Instant) {
+        if records > 0 {
+            self.strays = (self.strays.0 + records, now);
+        }
+    }
+
+    /// Counts a single record. Returns the target offsets of earlier records that are lost, if it has one of them.
+    pub(super) fn acknowledge(&mut self, target_offset: Option<i64>, now: Now) -> Option<Range<i64>> {
+        self.written += 1;
+        let offset = target_offset?;
+        let others = offset + 1 - self.written;
+        let before = self.acknowledged.replace((offset + 1, others));
+        self.settled.get_or_insert(others);
+        let lost = before.map(|(end, _)| offset..end).filter(|lost| !lost.is_empty())?;
+        (self.settled, self.look, self.target_end, self.since) = (Some(others), None, None, now.instant);
+        self.lose((lost.end - lost.start).unsigned_abs(), now);
+        Some(lost)
+    }
+
+    /// Counts acknowledged records that the target has lost and does not get again.
+    pub(super) fn lose(&mut self, records: u64, now: Now) {
+        if records > 0 {
+            self.lost = Some(Incident::after(self.lost, records, now.wall_ms));
+        }
+    }
+
+    /// Takes the count from a trail.
+    pub(super) fn follow(&mut self, trail: &Trail, now: Instant) {
+        let newest = trail.newest();
+        self.written = newest.sequence.cast_signed();
+        self.acknowledged = Some((newest.target, newest.target - self.written));
+        let before = self.producer.replace(trail.producer);
+        if before != self.producer {
+            (self.settled, self.look) = (Some(newest.target - self.written), None);
+            if let Some(first) = trail.marks().last().filter(|_| before.is_some()) {
+                self.expect_rival(first.source, now);
+            }
+        }
+    }
+
+    pub(super) fn see_target(&mut self, end: &End) {
+        if end.asked >= self.since {
+            self.target_end = Some(end.high_watermark.0);
+        }
+    }
+
+    /// A check that began at this time has found the partition still ours.
+    pub(super) fn confirm(&mut self, asked: Instant) {
+        self.owned = Some(asked);
+    }
+
+    /// Counts the foreign records that the last look has shown, if that is certain by now, and takes the next look. All records
+    /// below `floor` must be counted.
+    pub(super) fn review(&mut self, floor: NextOffset, source: Option<End>, now: Now) {
+        let Some(source) = source else { return };
+        if let Some((from, until)) = self.rival {
+            self.expect_strays(source.high_watermark.0 - from, now.instant);
+            self.rival = (source.asked < until).then_some((from.max(source.high_watermark.0), until));
+        }
+        if now.instant.saturating_duration_since(self.strays.1) > STRAYS_FOR {
+            self.strays.0 = 0;
+        }
+        if let Some(look) = self.look.take_if(|look| Some(look.at) <= self.owned && look.at <= source.asked) {
+            // If the source had nothing more even later, each copy that the target had then is counted.
+            let is_counted = floor >= source.last_stable && (self.settled.is_some() || self.written == 0);
+            let at_end = look.target_end.filter(|_| is_counted).map(|end| end - self.written);
+            if let Some(others) = look.others.max(at_end) {
+                self.settle(others, now.wall_ms);
+            }
+        }
+        let others = self.acknowledged.map(|(_, others)| others);
+        self.look.get_or_insert(Look { at: now.instant, others, target_end: self.target_end });
+    }
+
+    fn settle(&mut self, others: i64, wall_ms: i64) {
+        let settled = self.settled.get_or_insert(others);
+        let new = (others - *settled).max(0);
+        let strays = new.min(self.strays.0);
+        *settled += new;
+        self.strays.0 -= strays;
+        self.repeated += strays.unsigned_abs();
+        if new > strays {
+            self.foreign = Some(Incident::after(self.foreign, (new - strays).unsigned_abs(), wall_ms));
+        }
+    }
+}

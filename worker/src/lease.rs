@@ -1,0 +1,97 @@
+//! Stores when the leader last renewed this worker's lease. It shows whether the worker is attached or detached.
+
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use common::assignment::Renewal;
+
+use crate::clock::Moment;
+
+/// The heartbeat interval until the leader sends one.
+const HEARTBEAT_EVERY: Duration = Duration::from_secs(1);
+/// The lease until the leader sends one.
+const LEASE: Duration = Duration::from_secs(5);
+
+/// The state of the connection to the leader. The session updates it, and the copying threads read it, because they are
+/// more careful while they are detached. A lease is not a permission to write: its end stops no partition.
+#[derive(Debug)]
+pub struct Lease(Mutex<Tie>);
+
+#[derive(Clone, Copy, Debug)]
+struct Tie {
+    /// Whether the connection has stayed open since the last renewal.
+    connected: bool,
+    renewed: Moment,
+    every: Duration,
+    lease: Duration,
+}
+
+impl Lease {
+    /// Starts as if the lease was just renewed.
+    pub fn new(now: Moment) -> Self {
+        Self(Mutex::new(Tie { connected: true, renewed: now, every: HEARTBEAT_EVERY, lease: LEASE }))
+    }
+
+    fn tie(&self) -> Tie {
+        *self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Records a renewal. `sent` is the time when the answered heartbeat was sent.
+    pub fn renew(&self, renewal: &Renewal, sent: Moment) {
+        let mut tie = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let renewed = tie.renewed.max(sent);
+        *tie = Tie { connected: true, renewed, every: renewal.every, lease: renewal.lease };
+    }
+
+    /// Records that the connection is closed.
+    pub fn cut(&self) {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner).connected = false;
+    }
+
+    /// Whether no leader currently serves the session: the connection is closed, or the last renewal is more than two
+    /// heartbeats ago.
+    pub fn is_detached(&self, now: Moment) -> bool {
+        let tie = self.tie();
+        !tie.connected || now.since(tie.renewed) > tie.every * 2
+    }
+
+    /// The heartbeat interval that the leader requests.
+    pub fn every(&self) -> Duration {
+        self.tie().every
+    }
+
+    /// How long the leader keeps the partitions of a silent session.
+    pub fn lease(&self) -> Duration {
+        self.tie().lease
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use tokio::time::Instant;
+
+    use super::*;
+
+    #[test]
+    fn a_renewal_counts_from_the_time_of_its_heartbeat() {
+        let instant = Instant::now();
+        let start = Moment::at(instant);
+        let lease = Lease::new(start);
+        let every = Duration::from_millis(200);
+        lease.renew(
+            &Renewal { heartbeat: 1, every, lease: every * 5, ..Renewal::default() },
+            Moment::at(instant + every),
+        );
+        assert!(!lease.is_detached(Moment::at(instant + every * 3)));
+        assert!(lease.is_detached(Moment::at(instant + every * 3 + Duration::from_millis(1))));
+        lease.renew(&Renewal { heartbeat: 0, every, lease: every * 5, ..Renewal::default() }, start);
+        assert!(!lease.is_detached(Moment::at(instant + every * 3)), "an older renewal takes nothing away");
+        lease.cut();
+        assert!(lease.is_detached(Moment::at(instant + every)), "at once");
+        lease.renew(
+            &Renewal { heartbeat: 2, every, lease: every * 5, ..Renewal::default() },
+            Moment::at(instant + every),
+        );
+        assert!(!lease.is_detached(Moment::at(instant + every)));
+    }
+}

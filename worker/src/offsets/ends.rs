@@ -1,0 +1,245 @@
+//! The end offsets of partitions: at the source for the lag, at the target to notice other writers. A separate thread for each
+//! cluster requests them regularly: the committer waits for both, and the lag must be correct while the target does not answer.
+//!
+//! ```text
+//!   lanes --of(partition)--> Ends <--answers-- Look ---offsets---> cluster
+//! ```
+//!
+//! Partitions that no lane has asked about for a while are dropped.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::time::Duration;
+
+use common::ids::TopicPartition;
+use common::offsets::NextOffset;
+use common::reason::Side;
+use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
+use kafka::client::admin::{ClusterAdmin, OffsetQuery};
+use tokio::time::Instant;
+
+use crate::engine::board::{Board, Watchdog};
+use crate::engine::lane_thread::wall_ms;
+use crate::host::{Turn, Work, receive};
+
+/// How often the end offsets are requested.
+const LOOK_EVERY: Duration = Duration::from_secs(1);
+/// For more partitions they are requested less often, down to every `LOOK_EVERY_MAX`.
+const PARTITIONS_PER_SECOND: u32 = 200;
+const LOOK_EVERY_MAX: Duration = Duration::from_secs(5);
+/// The target is asked so many times less often.
+const TARGET_SLOWER: u32 = 2;
+/// A partition is dropped after this many requests without a question of a lane.
+const IDLE_LOOKS_MAX: u32 = 30;
+
+/// The end offsets of a partition.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct End {
+    /// One past the last offset that consumers of committed records can read.
+    pub last_stable: NextOffset,
+    /// One past the last offset.
+    pub high_watermark: NextOffset,
+    /// When they were requested.
+    pub asked: Instant,
+    /// Whether the cluster did not answer the last request.
+    pub silent: bool,
+    /// When the open transaction at `last_stable` was first seen, if there is one. In milliseconds since the Unix
+    /// epoch.
+    pub transaction_since_ms: Option<i64>,
+}
+
+impl End {
+    /// The end offsets from a new answer. `before` contains the previous ones.
+    pub fn new(
+        last_stable: NextOffset,
+        high_watermark: NextOffset,
+        before: Option<Self>,
+        asked: Instant,
+        now_ms: i64,
+    ) -> Self {
+        // Each completed transaction advances the last stable offset, so several short ones do not count as a long one.
+        let same = before.filter(|before| before.last_stable == last_stable);
+        let since = same.and_then(|before| before.transaction_since_ms).unwrap_or(now_ms);
+        let transaction_since_ms = (last_stable < high_watermark).then_some(since);
+        Self { last_stable, high_watermark, asked, silent: false, transaction_since_ms }
+    }
+}
+
+/// The latest end offsets of a route's partitions at one cluster.
+pub(crate) struct Ends {
+    entries: Mutex<BTreeMap<TopicPartition, Entry>>,
+    /// Ends the thread when it is dropped.
+    _line: Sender<()>,
+}
+
+#[derive(Default)]
+struct Entry {
+    end: Option<End>,
+    /// The number of requests since a lane last asked.
+    idle_looks: u32,
+}
+
+/// Requests the end offsets periodically.
+pub(crate) struct Look {
+    cluster: Arc<dyn ClusterAdmin>,
+    side: Side,
+    ends: Weak<Ends>,
+    line: Receiver<()>,
+    due: Instant,
+    _watchdog: Watchdog,
+}
+
+impl Ends {
+    /// Creates an empty collection, and the loop that updates it. `name` identifies the thread if it panics.
+    pub(crate) fn new(cluster: Arc<dyn ClusterAdmin>, side: Side, board: &Arc<Board>, name: &str) -> (Arc<Self>, Look) {
+        let (_line, line) = bounded(0);
+        let ends = Arc::new(Self { entries: Mutex::default(), _line });
+        let look = Look {
+            cluster,
+            side,
+            ends: Arc::downgrade(&ends),
+            line,
+            due: Instant::now(),
+            _watchdog: board.watch(name),
+        };
+        (ends, look)
+    }
+
+    /// The end offsets of a partition; `None` until the cluster has answered. Includes the partition in further
+    /// requests.
+    pub(crate) fn of(&self, partition: &TopicPartition) -> Option<End> {
+        let mut entries = self.entries();
+        match entries.get_mut(partition) {
+            Some(entry) => {
+                entry.idle_looks = 0;
+                entry.end
+            }
+            None => {
+                entries.insert(partition.clone(), Entry::default());
+                None
+            }
+        }
+    }
+
+    /// The partitions for the next request.
+    fn wanted(&self) -> Vec<TopicPartition> {
+        let mut entries = self.entries();
+        entries.retain(|_, entry| entry.idle_looks < IDLE_LOOKS_MAX);
+        entries.values_mut().for_each(|entry| entry.idle_looks += 1);
+        entries.keys().cloned().collect()
+    }
+
+    /// Stores the answer about a partition: both offsets, or none.
+    fn answered(
+        &self,
+        partition: &TopicPartition,
+        ends: Option<(NextOffset, NextOffset)>,
+        asked: Instant,
+        now_ms: i64,
+    ) {
+        let mut entries = self.entries();
+        let Some(entry) = entries.get_mut(partition) else { return };
+        entry.end = match ends {
+            Some((last_stable, high_watermark)) => {
+                Some(End::new(last_stable, high_watermark, entry.end, asked, now_ms))
+            }
+            None => entry.end.map(|end| End { silent: true, ..end }),
+        };
+    }
+
+    fn entries(&self) -> MutexGuard<'_, BTreeMap<TopicPartition, Entry>> {
+        // Each write leaves the map consistent, so it is valid even after a panic.
+        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Work for Look {
+    /// Sends a request if it is due.
+    fn turn(&mut self, patience: Duration) -> Turn {
+        if receive(&self.line, patience) == Err(RecvTimeoutError::Disconnected) {
+            return Turn::End;
+        }
+        let now = Instant::now();
+        if now >= self.due
+            && let Some(ends) = self.ends.upgrade()
+        {
+            let partitions = u32::try_from(look(&*self.cluster, &ends, now)).unwrap_or(u32::MAX);
+            let pause = LOOK_EVERY.saturating_mul(partitions / PARTITIONS_PER_SECOND);
+            let slower = if self.side == Side::Target { TARGET_SLOWER } else { 1 };
+            self.due = Instant::now() + pause.clamp(LOOK_EVERY, LOOK_EVERY_MAX) * slower;
+        }
+        Turn::Next(self.due.saturating_duration_since(now))
+    }
+}
+
+/// Requests the end offsets of all partitions once. Returns the number of partitions.
+fn look(cluster: &dyn ClusterAdmin, ends: &Ends, asked: Instant) -> usize {
+    let partitions = ends.wanted();
+    if partitions.is_empty() {
+        return 0;
+    }
+    let both = |partition: &TopicPartition| {
+        [OffsetQuery::LastStable, OffsetQuery::HighWatermark].map(|query| (partition.clone(), query))
+    };
+    let queries: Vec<_> = partitions.iter().flat_map(both).collect();
+    let answers = cluster.offsets(&queries).unwrap_or_else(|error| {
+        tracing::debug!(%error, "cannot read the end offsets of partitions");
+        Vec::new()
+    });
+    let now_ms = wall_ms();
+    let mut answers = answers.into_iter();
+    for partition in &partitions {
+        let (last_stable, high_watermark) = (answers.next(), answers.next());
+        let found = last_stable.and_then(Result::ok).zip(high_watermark.and_then(Result::ok));
+        ends.answered(partition, found, asked, now_ms);
+    }
+    partitions.len()
+}
+
+#[cfg(test)]
+mod tests {
+    use common::config::{ClientProperties, ClusterConfig};
+    use common::ids::{ClusterName, Partition, TopicName};
+    use kafka::client::Clients;
+    use kafka::fake::{FakeClients, FakeCluster};
+
+    use super::*;
+
+    #[test]
+    fn end_offsets_stay_known_while_the_source_does_not_answer() {
+        let source = FakeCluster::new("source");
+        source.create_topic("t", 1);
+        let name = ClusterName::new("source").expect("legal");
+        let clients = FakeClients::new([(name.clone(), source.clone())]);
+        let admin = clients.admin(&ClusterConfig { name, properties: ClientProperties::default() }).expect("known");
+        let (ends, mut work) = Ends::new(admin, Side::Source, &Arc::default(), "look");
+        let partition = TopicPartition::new(TopicName::new("t").expect("legal"), Partition(0));
+        assert_eq!(ends.of(&partition), None);
+        source.append_text("t", 0, "k", "v", 0);
+        work.turn(Duration::ZERO);
+        let found = ends.of(&partition).expect("the source answers");
+        assert_eq!((found.high_watermark, found.silent), (NextOffset(1), false));
+        source.set_unreachable(true);
+        work.due = Instant::now();
+        work.turn(Duration::ZERO);
+        assert_eq!(ends.of(&partition), Some(End { silent: true, ..found }));
+        drop(ends);
+        assert_eq!(work.turn(Duration::ZERO), Turn::End);
+    }
+
+    #[test]
+    fn the_age_of_a_transaction_counts_from_the_last_change_of_the_last_stable_offset() {
+        let mut end = None;
+        for (last_stable, high_watermark, now_ms, since) in [
+            (5, 5, 1, None),
+            (5, 7, 2, Some(2)),
+            (5, 9, 3, Some(2)),
+            (8, 9, 4, Some(4)), // the first has ended, another one is open
+            (9, 9, 5, None),
+        ] {
+            let found = End::new(NextOffset(last_stable), NextOffset(high_watermark), end, Instant::now(), now_ms);
+            assert_eq!(found.transaction_since_ms, since, "{found:?}");
+            end = Some(found);
+        }
+    }
+}
