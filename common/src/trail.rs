@@ -25,7 +25,7 @@ const REFUSED_MAX: i64 = 1 << 32;
 const NAMESPACE: Uuid = Uuid::from_u128(0x5f1e_8c0e_9d2b_4c63_8f7a_2b64_0d91_c3a5);
 
 /// A place in a partition, at both clusters.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub struct Mark {
     /// The source offset of the next record.
     pub source: i64,
@@ -44,7 +44,7 @@ impl Mark {
 }
 
 /// The producer id of a partition, and marks on its way.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Trail {
     pub producer: i64,
     /// The newest one first. The last one stays where counting started: if no offsets were left out since, it tells where each

@@ -25,7 +25,6 @@ pub mod engines;
 pub mod error;
 #[cfg(any(test, feature = "fake"))]
 pub mod fake;
-pub mod form;
 #[cfg(feature = "librdkafka")]
 mod keepalive;
 #[cfg(feature = "librdkafka")]

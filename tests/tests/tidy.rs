@@ -13,8 +13,8 @@ const ISLANDS: &[&str] = &[
     "controller/src/planner.rs",
     "worker/src/supervisor/plan.rs",
     "worker/src/supervisor/plan/",
-    "worker/src/lane/in_flight.rs",
-    "worker/src/lane/in_flight/",
+    "worker/src/records/in_flight.rs",
+    "worker/src/records/in_flight/",
 ];
 const NOT_IN_ISLANDS: &[&str] = &[
     "HashMap",

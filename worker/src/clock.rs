@@ -1,13 +1,32 @@
-//! Time that also counts while the machine is suspended.
-//!
-//! `Instant` stops while the machine is suspended. After a wake-up, outdated information would look recent.
+//! The clocks of a worker. `Instant` stops while the machine is suspended, so after a wake-up, outdated information would look
+//! recent. `Moment` goes on.
 
-use std::time::Duration;
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use tokio::time::Instant;
 
 /// Shorter differences between the two clocks are not a suspension. They result from reading one clock after the other.
 const SUSPENDED_MIN: Duration = Duration::from_millis(100);
+
+/// One reading of all clocks.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Now {
+    pub instant: Instant,
+    pub moment: Moment,
+    /// The wall clock in milliseconds since the Unix epoch. Only for timestamps.
+    pub wall_ms: i64,
+}
+
+impl Now {
+    pub fn read() -> Self {
+        let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+        Self::at(Instant::now(), i64::try_from(since_epoch.as_millis()).unwrap_or(i64::MAX))
+    }
+
+    pub fn at(instant: Instant, wall_ms: i64) -> Self {
+        Self { instant, moment: Moment::at(instant), wall_ms }
+    }
+}
 
 /// A point in time.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

@@ -15,10 +15,10 @@ const LEASE: Duration = Duration::from_secs(5);
 /// The state of the connection to the leader. The session updates it, and the copying threads read it, because they are
 /// more careful while they are detached. A lease is not a permission to write: its end stops no partition.
 #[derive(Debug)]
-pub struct Lease(Mutex<Tie>);
+pub struct Lease(Mutex<State>);
 
 #[derive(Clone, Copy, Debug)]
-struct Tie {
+struct State {
     /// Whether the connection has stayed open since the last renewal.
     connected: bool,
     renewed: Moment,
@@ -29,40 +29,40 @@ struct Tie {
 impl Lease {
     /// Starts as if the lease was just renewed.
     pub fn new(now: Moment) -> Self {
-        Self(Mutex::new(Tie { connected: true, renewed: now, every: HEARTBEAT_EVERY, lease: LEASE }))
+        Self(Mutex::new(State { connected: true, renewed: now, every: HEARTBEAT_EVERY, lease: LEASE }))
     }
 
-    fn tie(&self) -> Tie {
+    fn state(&self) -> State {
         *self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Records a renewal. `sent` is the time when the answered heartbeat was sent.
     pub fn renew(&self, renewal: &Renewal, sent: Moment) {
-        let mut tie = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let renewed = tie.renewed.max(sent);
-        *tie = Tie { connected: true, renewed, every: renewal.every, lease: renewal.lease };
+        let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let renewed = state.renewed.max(sent);
+        *state = State { connected: true, renewed, every: renewal.every, lease: renewal.lease };
     }
 
     /// Records that the connection is closed.
-    pub fn cut(&self) {
+    pub fn disconnect(&self) {
         self.0.lock().unwrap_or_else(PoisonError::into_inner).connected = false;
     }
 
     /// Whether no leader currently serves the session: the connection is closed, or the last renewal is more than two
     /// heartbeats ago.
     pub fn is_detached(&self, now: Moment) -> bool {
-        let tie = self.tie();
-        !tie.connected || now.since(tie.renewed) > tie.every * 2
+        let state = self.state();
+        !state.connected || now.since(state.renewed) > state.every * 2
     }
 
     /// The heartbeat interval that the leader requests.
     pub fn every(&self) -> Duration {
-        self.tie().every
+        self.state().every
     }
 
     /// How long the leader keeps the partitions of a silent session.
-    pub fn lease(&self) -> Duration {
-        self.tie().lease
+    pub fn duration(&self) -> Duration {
+        self.state().lease
     }
 }
 
@@ -86,7 +86,7 @@ mod tests {
         assert!(lease.is_detached(Moment::at(instant + every * 3 + Duration::from_millis(1))));
         lease.renew(&Renewal { heartbeat: 0, every, lease: every * 5, ..Renewal::default() }, start);
         assert!(!lease.is_detached(Moment::at(instant + every * 3)), "an older renewal takes nothing away");
-        lease.cut();
+        lease.disconnect();
         assert!(lease.is_detached(Moment::at(instant + every)), "at once");
         lease.renew(
             &Renewal { heartbeat: 2, every, lease: every * 5, ..Renewal::default() },

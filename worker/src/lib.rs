@@ -1,30 +1,40 @@
 //! The worker copies the partitions that the leader assigns to it.
 //!
 //! ```text
-//!  leader  <--- session --->  supervisor  --- start, stop --->  engine: lanes, committer  <--->  Kafka
-//!           snapshots down,    desired state                      copies, claims, stores
-//!           inventories up     against running partitions
+//!  leader <──> session ──> supervisor ──> engine ──> lanes: batches or records <──> Kafka
+//!                                                      │  ^
+//!                                                      v  │
+//!                                            offsets: claims, checks, commits <───> Kafka
 //! ```
 //!
-//! Owns one session at a time, applies snapshots by starting and stopping lanes, and copies records. Never joins a
-//! consumer group, never chooses partitions, and stores nothing on disk.
+//! A worker runs one session at a time. It never joins a consumer group, never chooses partitions, and stores nothing on disk.
 //!
 //! On shutdown the session announces that it drains. Each partition finishes its in-flight records and stores its
 //! offset. Then the threads end and `run` returns.
 
 mod batches;
-pub mod clock;
-pub mod crash_point;
+mod clock;
+mod crash_point;
 pub mod dial;
-pub mod engine;
+mod engine;
 pub mod host;
-pub mod lane;
-pub mod lease;
+mod lane;
+mod lease;
+mod log;
 pub mod metrics;
-pub mod offsets;
-mod say;
+mod offsets;
+mod records;
 pub mod session;
-pub mod supervisor;
+mod supervisor;
+
+#[cfg(test)]
+mod incidents_test;
+#[cfg(test)]
+mod lanes_test;
+#[cfg(test)]
+mod random_test;
+#[cfg(test)]
+mod world_test;
 
 use std::sync::Arc;
 
@@ -37,7 +47,8 @@ use tokio_util::sync::CancellationToken;
 
 use crate::clock::Moment;
 pub use crate::dial::Dial;
-use crate::engine::pools::LaneEngine;
+pub use crate::engine::Bounds;
+use crate::engine::{Environment, Pools};
 use crate::host::Host;
 use crate::lease::Lease;
 pub use crate::session::RunError;
@@ -50,10 +61,7 @@ pub struct WorkerConfig {
     pub id: WorkerId,
     /// For display only.
     pub address: String,
-    /// The maximum number of copying threads per route.
-    pub lanes: usize,
-    /// The memory limit for all lanes of a route in bytes: records in librdkafka's queues and in flight.
-    pub memory_bytes: usize,
+    pub bounds: Bounds,
     /// How many partitions it gets in proportion to other workers.
     pub weight: Weight,
     /// The pool, which selects the routes that it copies.
@@ -77,9 +85,8 @@ pub async fn run<C: Clients>(
     loop {
         let session = SessionId::generate();
         let lease = Arc::new(Lease::new(Moment::now()));
-        let (tied, lanes) = (lease.clone(), config.lanes);
-        let engine = LaneEngine::new(clients.clone(), session, tied, host.clone(), lanes, config.memory_bytes);
-        let engine = Arc::new(engine);
+        let env = Environment { clients: clients.clone(), host: host.clone(), session, lease: lease.clone() };
+        let engine = Arc::new(Pools::new(env, config.bounds));
         let hello = Hello {
             protocol: PROTOCOL,
             worker: config.id.clone(),
@@ -103,7 +110,7 @@ pub async fn run<C: Clients>(
         };
         let end = tokio::select! {
             end = session.keep(&mut dial) => end?,
-            never = metrics::publish(&config, engine.as_ref()) => match never {},
+            never = metrics::publish(&config.id, &config.pool, engine.as_ref()) => match never {},
         };
         match end {
             End::Shutdown => return Ok(()),

@@ -7,12 +7,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use common::assignment::{Incident, Phase, Progress};
-use common::ids::{Epoch, RouteName, RoutePartition};
+use common::ids::{Epoch, PoolName, RouteName, RoutePartition, WorkerId};
 use common::pace::report_interval;
 use common::scrape::{Collector, Label, Scrape};
 use tokio::time::Instant;
 
-use crate::WorkerConfig;
 use crate::engine::{Engine, Status};
 
 common::families! {
@@ -56,8 +55,8 @@ const PUBLISH_EVERY: Duration = Duration::from_millis(500);
 const INCIDENTS_KEPT_FOR: Duration = Duration::from_secs(300);
 
 /// Publishes the state and the progress of all running partitions, even without a leader. Never returns.
-pub(crate) async fn publish(config: &WorkerConfig, engine: &impl Engine) -> Infallible {
-    let (id, pool) = (config.id.clone(), config.pool.clone());
+pub(crate) async fn publish(id: &WorkerId, pool: &PoolName, engine: &impl Engine) -> Infallible {
+    let (id, pool) = (id.clone(), pool.clone());
     let _info = Collector::new(move |scrape| scrape.add(INFO, &[("worker", &id), ("pool", &pool)], 1));
     let (collector, mut figures) = (Collector::default(), Arc::new(Figures::default()));
     loop {

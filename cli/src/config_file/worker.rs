@@ -6,6 +6,7 @@ use std::path::Path;
 use common::ids::{PoolName, WorkerId};
 use common::weight::{WEIGHT_MAX, Weight};
 use tls::{Credentials, Member, Name};
+use worker::Bounds;
 
 use super::certificates::{self, Owner, TLS};
 use super::layers::{Key, Layers, key};
@@ -18,14 +19,16 @@ const ID: Key = key("id");
 const CONTROLLERS: Key = key("controllers");
 const LANES: Key = key("lanes");
 const MEMORY: Key = key("memory");
+const TOTAL_MEMORY: Key = key("total-memory");
 const WEIGHT: Key = key("weight");
 const POOL: Key = key("pool");
-const KEYS: &[Key] = &[ID, CONTROLLERS, TLS, HTTP_LISTEN, HTTP_INSECURE, LANES, MEMORY, WEIGHT, POOL];
+const KEYS: &[Key] = &[ID, CONTROLLERS, TLS, HTTP_LISTEN, HTTP_INSECURE, LANES, MEMORY, TOTAL_MEMORY, WEIGHT, POOL];
 
 const LANES_DEFAULT: u64 = 2;
-/// Each lane has two Kafka clients with their own threads.
+/// Each lane has a thread and its own connections.
 const LANES_MAX: u64 = 256;
 const MEMORY_BYTES_DEFAULT: usize = 96 << 20;
+const TOTAL_MEMORY_BYTES_DEFAULT: usize = 1 << 30;
 
 #[derive(Clone, Debug)]
 pub struct WorkerFile {
@@ -37,10 +40,7 @@ pub struct WorkerFile {
     pub credentials: Option<Credentials>,
     /// The address for metrics and health checks, if any.
     pub http_listen: Option<SocketAddr>,
-    /// The number of copying threads per route.
-    pub lanes: usize,
-    /// The memory limit for all lanes of a route in bytes.
-    pub memory_bytes: usize,
+    pub bounds: Bounds,
     /// How many partitions it gets in proportion to other workers.
     pub weight: Weight,
     /// The pool, which selects the routes that it copies.
@@ -81,6 +81,9 @@ impl WorkerFile {
             }
         };
         let lanes = layers.whole(&LANES, 1, LANES_MAX)?.unwrap_or(LANES_DEFAULT);
+        let memory = layers.parsed(&MEMORY, memory_bytes)?.unwrap_or(MEMORY_BYTES_DEFAULT);
+        let total_memory_bytes =
+            layers.parsed(&TOTAL_MEMORY, memory_bytes)?.unwrap_or(TOTAL_MEMORY_BYTES_DEFAULT.max(memory));
         let weight = layers.whole(&WEIGHT, 1, u64::from(WEIGHT_MAX))?;
         let weight = weight.map(|weight| u32::try_from(weight).expect("at most WEIGHT_MAX"));
         Ok(Self {
@@ -88,8 +91,11 @@ impl WorkerFile {
             controllers: layers.needed(&CONTROLLERS, controllers, "[\"127.0.0.1:7401\"]")?,
             credentials,
             http_listen,
-            lanes: usize::try_from(lanes).expect("at most LANES_MAX"),
-            memory_bytes: layers.parsed(&MEMORY, memory_bytes)?.unwrap_or(MEMORY_BYTES_DEFAULT),
+            bounds: Bounds {
+                lanes: usize::try_from(lanes).expect("at most LANES_MAX"),
+                memory_bytes: memory,
+                total_memory_bytes,
+            },
             weight: weight.map(Weight::try_from).transpose().expect("in these bounds").unwrap_or_default(),
             pool: pool.unwrap_or_default(),
             notes: layers.notes,

@@ -17,7 +17,7 @@ use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use worker::host::ThisHost;
-use worker::{Dial, RunError, WorkerConfig};
+use worker::{Bounds, Dial, RunError, WorkerConfig};
 
 use super::args::MirrorArgs;
 use super::config::MirrorConfig;
@@ -57,8 +57,11 @@ impl Process {
         let worker = WorkerConfig {
             id: WorkerId::new("mirror").map_err(broken)?,
             address: "in this process".to_owned(),
-            lanes: usize::from(args.num_streams),
-            memory_bytes: args.memory,
+            bounds: Bounds {
+                lanes: usize::from(args.num_streams),
+                memory_bytes: args.memory,
+                total_memory_bytes: args.memory,
+            },
             weight: Weight::default(),
             pool: PoolName::default(),
         };

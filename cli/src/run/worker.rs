@@ -48,8 +48,7 @@ async fn serve(file: WorkerFile, stop: CancellationToken) -> Result<(), Failure>
     let config = WorkerConfig {
         id: file.id,
         address: format!("{}, process {}", host(), std::process::id()),
-        lanes: file.lanes,
-        memory_bytes: file.memory_bytes,
+        bounds: file.bounds,
         weight: file.weight,
         pool: file.pool,
     };

@@ -63,7 +63,7 @@ pub struct Batch {
 
 /// The producer and the sequence number of a batch's first record. A broker accepts each sequence number of a producer once,
 /// and only in order.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Number {
     pub producer: i64,
     /// How many records of this producer precede the batch.

@@ -1,4 +1,4 @@
-//! Copies whole batches: reads them from one cluster of a route, and writes them to the other.
+//! Copies whole batches: reads them from one cluster, and writes them to another.
 
 use std::time::{Duration, Instant};
 
@@ -14,7 +14,7 @@ use crate::error::Error;
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct RequestId(pub u64);
 
-/// Connections to both clusters of a route. One thread uses them.
+/// Connections to a source and a target cluster. One thread uses them.
 ///
 /// Finds the leaders of partitions by itself. Repeats reads until they succeed, but sends each batch only once: the caller
 /// finds out what became of it.
@@ -22,7 +22,7 @@ pub trait BatchClient: Send {
     /// Requests the batches of a partition from an offset on. One `Fetched` event follows when there are any.
     ///
     /// While the partition contains the offset, the event has at least one whole batch or an error. After an empty answer the
-    /// relay asks again, for as long as it takes; see `delay`.
+    /// client asks again, for as long as it takes; see `delay`.
     fn fetch(&mut self, request_id: RequestId, side: Side, partition: &TopicPartition, from: FetchPosition);
 
     /// Gives up a request for batches.
@@ -34,16 +34,9 @@ pub trait BatchClient: Send {
     /// The next event. Waits up to `wait` for it, and only then sends new requests.
     fn poll(&mut self, wait: Duration) -> Option<Event>;
 
-    /// While this is set, no further requests are sent to the source. Its reads stay open.
-    fn pause_source(&mut self, _is_paused: bool) {}
-
-    /// Asks the source for about so many bytes at a time, if that is less than usual.
-    fn limit_source(&mut self, _bytes: Option<usize>) {}
-
-    /// Whether `poll` waits for events. An in-memory cluster has them at once or never.
-    fn waits(&self) -> bool {
-        true
-    }
+    /// Asks the source for about so many bytes at a time, if that is less than usual. With 0, no further request is sent to the
+    /// source; its reads stay open.
+    fn limit_source(&mut self, bytes: Option<usize>);
 
     /// Why a cluster does not answer, as far as known.
     fn trouble(&self, side: Side) -> Option<&str>;
@@ -83,6 +76,13 @@ pub struct FetchPosition {
 pub enum Event {
     Fetched { request_id: RequestId, outcome: Result<Fetched, Error> },
     Written { request_id: RequestId, outcome: Result<Written, Error> },
+}
+
+impl Event {
+    pub fn request_id(&self) -> RequestId {
+        let (Self::Fetched { request_id, .. } | Self::Written { request_id, .. }) = self;
+        *request_id
+    }
 }
 
 /// Batches of a partition.

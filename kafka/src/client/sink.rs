@@ -1,20 +1,18 @@
 //! Writing: records to explicit partitions, each acknowledged or failed exactly once.
 
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use common::ids::TopicPartition;
-use common::trail::Trail;
 
-use crate::client::record::Slot;
+use crate::client::record::{Record, Slot};
 use crate::error::{Error, ErrorKind};
-use crate::form::{Form, OneByOne};
 
 /// An idempotent producer that waits for all replicas. One thread uses it.
 ///
 /// Keeps the order of each partition, also over retries. A record that fails for good makes the producer fatal
 /// (`enable.gapless.guarantee`): no later record of any partition is written before a failed one. After that every
 /// outstanding record fails, and the sink must be dropped.
-pub trait Sink<F: Form = OneByOne>: Send {
+pub trait Sink: Send {
     /// Prepares a slot for records to `target`. The slot is free again once `close` was called and nothing of it is
     /// outstanding.
     fn open(&mut self, slot: Slot, target: &TopicPartition) -> Result<(), Error>;
@@ -27,7 +25,7 @@ pub trait Sink<F: Form = OneByOne>: Send {
     /// # Errors
     /// `QueueFull` when no more fits; a kind of its own record for a record that can't be sent; `ProducerFatal` when
     /// the sink is of no more use. Nothing was queued then.
-    fn produce(&mut self, slot: Slot, record: &F::Item<'_>) -> Result<(), Error>;
+    fn produce(&mut self, slot: Slot, record: &Record<'_>) -> Result<(), Error>;
 
     /// Appends to `deliveries` what became of records since the last call. Never waits.
     fn serve(&mut self, deliveries: &mut Vec<Delivery>);
@@ -62,54 +60,8 @@ pub trait Sink<F: Form = OneByOne>: Send {
 
     /// Bytes of a compressed batch that holds the record alone, by a good codec. `None` if compression is switched off.
     /// Compresses the record: not for each one.
-    fn compressed_bytes(&self, _record: &F::Item<'_>) -> Option<u64> {
+    fn compressed_bytes(&self, _record: &Record<'_>) -> Option<u64> {
         None
-    }
-
-    /// Whether a failure concerns only its partition: the sink can still be used, and nothing of the partition is written
-    /// after what failed, until the source is assigned again.
-    fn isolates_failures(&self) -> bool {
-        false
-    }
-
-    /// Tells the time before each step of the lane: by the monotonic clock, and in milliseconds since the Unix epoch.
-    fn set_time(&mut self, _now: Instant, _wall_ms: i64) {}
-
-    /// Waits for the next delivery, for up to `time`. Returns false at once if the sink cannot wait.
-    fn wait(&mut self, _time: Duration) -> bool {
-        false
-    }
-
-    /// Whether a delivery ends a wait for the source.
-    fn wakes_source(&self) -> bool {
-        false
-    }
-
-    /// Since when the target has accepted no records of a slot, and why. For sinks that give up records after a failure: these do
-    /// not count as outstanding.
-    fn silence(&self, _slot: Slot) -> Option<(Instant, String)> {
-        None
-    }
-
-    /// Gives up the outstanding records of one partition, if the sink isolates failures.
-    fn abandon(&mut self, _slot: Slot) {}
-
-    /// Continues the trail of the slot's previous owner.
-    fn follow(&mut self, _slot: Slot, _trail: Trail) {}
-
-    /// The trail to store with the offset below which everything is acknowledged.
-    fn trail(&mut self, _slot: Slot) -> Option<Trail> {
-        None
-    }
-
-    /// Whether the trail counts all copies that the target has of the records that were read.
-    fn is_counted(&self, _slot: Slot) -> bool {
-        true
-    }
-
-    /// How many acknowledged records the target has lost for good since the last call, if the sink reads the target.
-    fn take_lost(&mut self, _slot: Slot) -> u64 {
-        0
     }
 
     /// Throws away everything queued or in flight: each such record is served as `Purged`, though it may have been
@@ -124,7 +76,7 @@ pub struct Delivery {
     pub slot: Slot,
     /// Its source offset.
     pub offset: i64,
-    /// Its offset at the target, if it is a single record and the target has named it.
+    /// Its offset at the target, if the target has named it.
     pub target_offset: Option<i64>,
     /// `Ok` once all in-sync replicas of the target have it.
     pub outcome: Result<(), ErrorKind>,

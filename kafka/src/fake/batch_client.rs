@@ -188,12 +188,8 @@ impl BatchClient for FakeBatchClient {
         self.poll_own()
     }
 
-    fn pause_source(&mut self, is_paused: bool) {
-        self.is_source_paused = is_paused;
-    }
-
-    fn waits(&self) -> bool {
-        false
+    fn limit_source(&mut self, bytes: Option<usize>) {
+        self.is_source_paused = bytes == Some(0);
     }
 
     fn trouble(&self, side: Side) -> Option<&str> {

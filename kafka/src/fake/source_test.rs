@@ -52,7 +52,6 @@ fn drain(source: &mut FakeSource) -> Vec<Seen> {
             Polled::Record { record, .. } => Seen::Record(record.offset),
             Polled::End { position, .. } => End(position.0),
             Polled::Failed { error, .. } => Failed(error.kind),
-            Polled::Passed { .. } | Polled::Again { .. } => unreachable!("records are read one by one"),
         });
     }
     seen

@@ -66,7 +66,6 @@ pub struct WireBatchClient {
     events: VecDeque<Event>,
     /// When the connections last ran.
     ran: Instant,
-    is_source_paused: bool,
     /// Runs the connections. Only missing while this is dropped.
     runtime: Option<Runtime>,
 }
@@ -98,15 +97,7 @@ impl WireBatchClient {
             }))
         };
         let (source, target) = (cluster(Side::Source, source)?, cluster(Side::Target, target)?);
-        Ok(Self {
-            source,
-            target,
-            news,
-            events: VecDeque::new(),
-            ran: Instant::now(),
-            is_source_paused: false,
-            runtime: Some(runtime),
-        })
+        Ok(Self { source, target, news, events: VecDeque::new(), ran: Instant::now(), runtime: Some(runtime) })
     }
 
     fn cluster(&mut self, side: Side) -> &mut Cluster {
@@ -121,7 +112,8 @@ impl WireBatchClient {
         let mut now = Instant::now();
         let end = now + wait;
         loop {
-            let source = if self.is_source_paused { None } else { self.source.send(now, &mut self.events) };
+            let source =
+                if self.source.fetch_bytes_max == Some(0) { None } else { self.source.send(now, &mut self.events) };
             let due = [source, self.target.send(now, &mut self.events)];
             if let Some(event) = self.events.pop_front() {
                 return Some(event);
@@ -195,10 +187,6 @@ impl BatchClient for WireBatchClient {
 
     fn write(&mut self, request_id: RequestId, target: &TopicPartition, batch: Stamped) {
         self.target.write(request_id, target, batch);
-    }
-
-    fn pause_source(&mut self, is_paused: bool) {
-        self.is_source_paused = is_paused;
     }
 
     fn limit_source(&mut self, bytes: Option<usize>) {

@@ -97,7 +97,6 @@ fn poll(source: &mut LibrdkafkaSource, wait: Duration) -> Option<Seen> {
         Polled::Record { slot, record } => Seen::Record(slot.0, Owned::of(&record)),
         Polled::End { slot, position } => Seen::End(slot.0, position.0),
         Polled::Failed { slot, error } => Seen::Failed(slot.map(|slot| slot.0), error.kind, error.text),
-        Polled::Passed { .. } | Polled::Again { .. } => unreachable!("records are read one by one"),
     })
 }
 

@@ -18,7 +18,9 @@ use kafka::client::batches::{Fetched, RequestId, Written};
 use kafka::error::ErrorKind;
 
 use super::digest::Digest;
-use super::writer::Answer;
+
+/// What became of a batch.
+pub(super) type WriteResult = Result<Written, ErrorKind>;
 
 #[derive(Debug, Default)]
 pub(super) struct ReadBack {
@@ -48,7 +50,7 @@ impl ReadBack {
     }
 
     /// Takes in the answer to a batch. Returns it if it is clear.
-    pub(super) fn answered(&mut self, id: RequestId, answer: Answer) -> Option<Answer> {
+    pub(super) fn answered(&mut self, id: RequestId, answer: WriteResult) -> Option<WriteResult> {
         let Some(at) = self.checks.iter().position(|check| check.id == id) else { return Some(answer) };
         if let Ok(written @ Written { offset, is_repeated: true }) = answer {
             let check = &mut self.checks[at];
@@ -76,7 +78,7 @@ impl ReadBack {
 
     /// Takes in the answer to a request. Returns the answers to batches that are clear now. `None` if it has no batch, although
     /// the partition goes on: the request must be repeated.
-    pub(super) fn see(&mut self, id: RequestId, fetched: Fetched) -> Option<Vec<(RequestId, Answer)>> {
+    pub(super) fn see(&mut self, id: RequestId, fetched: Fetched) -> Option<Vec<(RequestId, WriteResult)>> {
         let Some((_, from)) = self.request.take_if(|(open, _)| *open == id) else { return Some(Vec::new()) };
         let Fetched { batches: mut bytes, start, end, .. } = fetched;
         let mut batches = std::iter::from_fn(|| Batch::take(&mut bytes)).peekable();
@@ -96,7 +98,7 @@ impl ReadBack {
 }
 
 impl Check {
-    fn see(&mut self, from: i64, batches: &[Batch]) -> Option<Answer> {
+    fn see(&mut self, from: i64, batches: &[Batch]) -> Option<WriteResult> {
         let (written, unread) = self.unread.as_mut()?;
         for batch in batches {
             let offsets = batch.header.base_offset..batch.header.next_offset();

@@ -5,7 +5,7 @@ use super::*;
 const WRITE: RequestId = RequestId(1);
 const READ: RequestId = RequestId(2);
 const WRITTEN: Written = Written { offset: 10, is_repeated: true };
-const FAILED: Answer = Err(ErrorKind::ProducerFatal);
+const FAILED: WriteResult = Err(ErrorKind::ProducerFatal);
 
 /// A batch with one record for each byte of `values`. `change` alters its attributes.
 fn batch_with(values: &[u8], offset: i64, change: i16) -> Batch {
@@ -28,7 +28,7 @@ fn undecodable(values: &[u8], offset: i64) -> Batch {
 }
 
 /// Sends a batch. The target's answer names offset 10, and its answers to reads have these batches.
-fn outcome(sent: &Batch, reads: &[&[Batch]]) -> Option<Answer> {
+fn outcome(sent: &Batch, reads: &[&[Batch]]) -> Option<WriteResult> {
     let mut read_back = ReadBack::default();
     read_back.expect(WRITE, &sent.stamped(Number { producer: 1, sequence: 0 }));
     assert_eq!(read_back.answered(WRITE, Ok(WRITTEN)), None, "the answer alone confirms nothing");

@@ -7,9 +7,6 @@
 //!
 //! Starts at the newest mark of the trail. If the target does not have the batch before a mark any more, it has lost its latest
 //! records, and an older mark is tried. Follows the producer id to its successors.
-//!
-//! The rule for everything unexpected is: repeat records, never skip any. The numbers then start again, so that the target
-//! accepts the repeated records.
 
 use bytes::Bytes;
 use common::bug::{self, Bug};
@@ -23,9 +20,8 @@ use super::digest::Digest;
 #[derive(Clone, Debug)]
 pub(super) struct Search {
     trail: Trail,
-    /// The current mark, and its index.
     mark: Mark,
-    rung: usize,
+    mark_index: usize,
     /// The next offset to read.
     next: i64,
     /// Whether the batch before the mark was found, or cannot be expected.
@@ -91,7 +87,7 @@ impl Search {
         let mut search = Self {
             trail,
             mark: trail.newest(),
-            rung: 0,
+            mark_index: 0,
             next: 0,
             is_confirmed: false,
             until: None,
@@ -119,6 +115,9 @@ impl Search {
     /// Goes on with the batches at the requested offset.
     pub(super) fn see(&mut self, fetched: Fetched) -> Step {
         let Fetched { batches, start, end, .. } = fetched;
+        if bug::is(Bug::TrustsCheckpoint) {
+            return self.done(self.mark.target, false);
+        }
         let end = if batches.is_empty() && bug::is(Bug::EmptyIsEnd) { end.min(self.next) } else { end };
         if self.tail == Tail::Awaiting {
             // If the end has moved, further batches can wait behind it.
@@ -206,14 +205,14 @@ impl Search {
     fn try_older(&mut self, end: i64) -> Step {
         let marks = self.trail.marks();
         let (first, current) = (marks.len() - 1, self.mark);
-        let Some(older) = (self.rung + 1..=first).find(|older| marks[*older] != current) else {
+        let Some(older) = (self.mark_index + 1..=first).find(|older| marks[*older] != current) else {
             return self.done(end, true);
         };
-        self.rung = older;
+        self.mark_index = older;
         // The first mark can be far back. Usually the place of the end is known without reading everything since.
         let known = if older == first { self.trail.mark_at(end).filter(|mark| *mark != current) } else { None };
         if known.is_some() {
-            self.rung = older - 1;
+            self.mark_index = older - 1;
         }
         self.try_mark(known.unwrap_or(marks[older]));
         Step::Read(self.next)

@@ -1,4 +1,5 @@
 use kafka::batch::{Builder, Codec, RawRecord};
+use kafka::client::batches::Written;
 
 use super::*;
 
@@ -13,18 +14,18 @@ fn piece(offset: i64, timestamp_ms: i64) -> Piece {
 /// Sends records of this age one by one. Returns how many are in flight before the first answer, and after it.
 fn in_flight(age_ms: i64) -> (usize, usize) {
     let mut writer = Writer::default();
-    writer.start(Number { producer: 1, sequence: 0 });
+    writer.start(Number { producer: 1, sequence: 0 }, false);
     let mut offsets = 0..;
     let mut send = |writer: &mut Writer| {
         let sent = offsets.by_ref().take_while(|offset| {
             writer.push(piece(*offset, NOW_MS - age_ms));
-            writer.next(RequestId(offset.unsigned_abs()), Size::MAX, NOW_MS).is_some()
+            writer.next(RequestId(offset.unsigned_abs()), NOW_MS).is_some()
         });
         sent.count()
     };
     let before = send(&mut writer);
-    let answer = writer.answered(RequestId(0), Ok(Written { offset: 0, is_repeated: false })).expect("it was sent");
-    assert_eq!(answer.accepted, [0]);
+    writer.answered(RequestId(0), Ok(Written { offset: 0, is_repeated: false }));
+    assert_eq!(writer.take_acknowledged().expect("it was sent").mark.source, 1);
     (before, writer.sent.len() + send(&mut writer))
 }
 
@@ -44,10 +45,11 @@ fn no_batch_follows_an_old_one_that_is_in_flight() {
     let mut writer = Writer::default();
     let send = |writer: &mut Writer, offset: i64, timestamp_ms| {
         writer.push(piece(offset, timestamp_ms));
-        writer.next(RequestId(offset.unsigned_abs()), Size::MAX, NOW_MS).is_some()
+        writer.next(RequestId(offset.unsigned_abs()), NOW_MS).is_some()
     };
     assert!(send(&mut writer, 0, NOW_MS));
-    writer.answered(RequestId(0), Ok(Written { offset: 0, is_repeated: false })).expect("it was sent");
+    writer.answered(RequestId(0), Ok(Written { offset: 0, is_repeated: false }));
+    assert_eq!(writer.take_acknowledged().expect("it was sent").mark.source, 1);
     assert!(send(&mut writer, 1, 0));
     assert!(!send(&mut writer, 2, NOW_MS));
 }

@@ -2,13 +2,24 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
-use common::assignment::{Grant, Phase, Running, UncleanRelease};
+use common::assignment::{Grant, Phase, Progress, Running, UncleanRelease};
 use common::ids::RoutePartition;
 use tokio::sync::{Notify, watch};
 
-use crate::engine::{Released, Status};
-use crate::lane::PartitionStatus;
+use crate::host::{Turn, Work};
+use crate::lane::report::{PartitionStatus, Released};
+
+/// A running partition.
+#[derive(Clone, PartialEq, Debug)]
+pub struct Status {
+    pub running: Running,
+    /// Whether it is being released.
+    pub stopping: bool,
+    /// `None` before the first report of its lane.
+    pub progress: Option<Progress>,
+}
 
 #[derive(Debug, Default)]
 pub struct Board {
@@ -31,17 +42,23 @@ struct Releases {
 /// cluster stops answering. The leader treats a forgotten one as clean.
 const UNCLEAN_MAX: usize = 1_000;
 
-/// Held by the thread of a lane or a committer. Reports its panic to the board, because its partitions would otherwise
-/// seem to run forever.
-pub struct Watchdog {
+/// A loop that reports its panic to the board. Its partitions would otherwise seem to run forever.
+pub struct Watched<W> {
+    work: W,
     board: Arc<Board>,
-    work: String,
+    name: String,
 }
 
-impl Drop for Watchdog {
+impl<W: Work> Work for Watched<W> {
+    fn turn(&mut self, patience: Duration) -> Turn {
+        self.work.turn(patience)
+    }
+}
+
+impl<W> Drop for Watched<W> {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            self.board.broken.send_replace(Some(self.work.clone()));
+            self.board.broken.send_replace(Some(self.name.clone()));
         }
     }
 }
@@ -57,12 +74,14 @@ impl Board {
         self.changed.notify_one();
     }
 
-    /// Marks a partition as stopping.
-    pub fn stopping(&self, partition: &RoutePartition) {
-        if let Some(status) = self.entries().get_mut(partition) {
-            status.stopping = true;
+    /// Marks a partition as stopping. Returns whether it was not stopping before.
+    pub fn mark_stopping(&self, partition: &RoutePartition) -> bool {
+        let is_new =
+            self.entries().get_mut(partition).is_some_and(|status| !std::mem::replace(&mut status.stopping, true));
+        if is_new {
+            self.changed.notify_one();
         }
-        self.changed.notify_one();
+        is_new
     }
 
     /// Applies the report of a lane. Partitions that it does not know yet stay unchanged.
@@ -107,9 +126,8 @@ impl Board {
         self.releases().unclean.iter().cloned().collect()
     }
 
-    /// A watchdog for the thread with this name.
-    pub fn watch(self: &Arc<Self>, work: &str) -> Watchdog {
-        Watchdog { board: self.clone(), work: work.to_owned() }
+    pub fn watch<W>(self: &Arc<Self>, name: String, work: W) -> Watched<W> {
+        Watched { work, board: self.clone(), name }
     }
 
     /// Waits until a thread has panicked, and returns its name. Cancel-safe.
@@ -147,11 +165,11 @@ mod tests {
     #[tokio::test]
     async fn only_a_panicked_thread_is_reported() {
         let board = Arc::new(Board::default());
-        let watchdog = board.watch("quiet");
-        std::thread::spawn(move || drop(watchdog)).join().expect("ends well");
-        let watchdog = board.watch("loud");
+        let watched = board.watch("quiet".to_owned(), ());
+        std::thread::spawn(move || drop(watched)).join().expect("ends well");
+        let watched = board.watch("loud".to_owned(), ());
         let thread = std::thread::spawn(move || {
-            let _watchdog = watchdog;
+            let _watched = watched;
             panic!("as the test wants");
         });
         assert!(thread.join().is_err());

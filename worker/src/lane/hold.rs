@@ -3,28 +3,22 @@
 //! A partition resumes when its cause is fixed, because a useless attempt can cost the whole lane its producer. Only an
 //! unexplained refusal is retried after a long time. Repeated failures increase the delays.
 
-use std::time::Duration;
-
+use common::backoff::Backoff;
 use common::reason::Reason;
 use tokio::time::Instant;
 
 use crate::offsets::limits::{Limits, RecordShape};
 
-/// The minimum time for which a partition is held.
-const BACK_OFF_MIN: Duration = Duration::from_millis(500);
-/// The maximum delay for causes that can be checked.
-const BACK_OFF_MAX: Duration = Duration::from_secs(30);
-/// An unexplained refusal is retried after this time, which doubles with each attempt. An attempt interrupts the other
-/// partitions of the lane.
-const UNEXPLAINED_MIN: Duration = Duration::from_secs(60);
-/// The maximum of this time.
-const UNEXPLAINED_MAX: Duration = Duration::from_secs(3_600);
+/// The least time for which a partition is held.
+const BACKOFF: Backoff = Backoff::from_millis(500, 30_000);
+/// An unexplained refusal is retried after this time. With the engine `records`, an attempt interrupts the other partitions of the lane.
+const UNEXPLAINED: Backoff = Backoff::from_millis(60_000, 3_600_000);
 
 /// The state of a held partition.
 #[derive(Clone, PartialEq, Debug)]
 pub(super) struct Hold {
     pub reason: Reason,
-    /// Answers to earlier questions say nothing about the cause.
+    /// Responses to earlier requests say nothing about the cause.
     pub since: Instant,
     /// The refused record, if there is one.
     pub record: Option<RecordShape>,
@@ -40,7 +34,7 @@ impl Hold {
     /// Whether the partition can resume. The caller has checked both topics after `since`, and read `limits`.
     pub(super) fn can_resume(&self, limits: &Limits, now: Instant, now_ms: i64) -> bool {
         let held_for = now.saturating_duration_since(self.since);
-        if held_for < doubled(BACK_OFF_MIN, self.attempts, BACK_OFF_MAX) {
+        if held_for < BACKOFF.delay(self.attempts) {
             return false;
         }
         match &self.reason {
@@ -48,8 +42,7 @@ impl Hold {
                 self.record.is_none_or(|record| limits.refusal(&record, now_ms).is_none())
             }
             Reason::RecordRefused { .. } => {
-                limits.has_changed_since(&self.limits)
-                    || held_for >= doubled(UNEXPLAINED_MIN, self.attempts, UNEXPLAINED_MAX)
+                limits.has_changed_since(&self.limits) || held_for >= UNEXPLAINED.delay(self.attempts)
             }
             reason => reason.heals(),
         }
@@ -77,12 +70,10 @@ impl Hold {
     }
 }
 
-fn doubled(base: Duration, times: u32, max: Duration) -> Duration {
-    base.saturating_mul(2u32.saturating_pow(times.min(16))).min(max)
-}
-
 #[cfg(test)]
 mod tests {
+    use std::time::Duration;
+
     use super::*;
 
     fn hold(reason: Reason, record: Option<RecordShape>, limits: Limits) -> Hold {
@@ -108,7 +99,7 @@ mod tests {
         let soon = held.since + Duration::from_secs(5);
         assert!(!held.can_resume(&Limits::NONE, soon, 0));
         assert!(held.can_resume(&Limits { compacted: true, ..Limits::NONE }, soon, 0));
-        assert!(held.can_resume(&Limits::NONE, held.since + UNEXPLAINED_MIN, 0));
+        assert!(held.can_resume(&Limits::NONE, held.since + UNEXPLAINED.first, 0));
     }
 
     #[test]
@@ -124,7 +115,7 @@ mod tests {
     fn repeated_failures_increase_the_delay() {
         let mut held = hold(Reason::GroupHasMembers, None, Limits::NONE);
         held.attempts = 3;
-        assert!(!held.can_resume(&Limits::NONE, held.since + BACK_OFF_MIN * 7, 0));
-        assert!(held.can_resume(&Limits::NONE, held.since + BACK_OFF_MIN * 8, 0));
+        assert!(!held.can_resume(&Limits::NONE, held.since + BACKOFF.first * 7, 0));
+        assert!(held.can_resume(&Limits::NONE, held.since + BACKOFF.first * 8, 0));
     }
 }

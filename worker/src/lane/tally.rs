@@ -21,7 +21,7 @@ use common::offsets::NextOffset;
 use common::trail::Trail;
 use tokio::time::Instant;
 
-use crate::lane::Now;
+use crate::clock::Now;
 use crate::offsets::ends::End;
 
 /// An earlier owner reads for at most this long after our claim: it checks the stored offset once a second.
@@ -30,7 +30,7 @@ const RIVAL_READS_FOR: Duration = Duration::from_secs(5);
 const STRAYS_FOR: Duration = Duration::from_secs(600);
 
 #[derive(Debug)]
-pub(super) struct Tally {
+pub struct Tally {
     /// Of the trail, if whole batches are copied.
     producer: Option<i64>,
     /// How many records were acknowledged, or are in the trail's count.
@@ -42,7 +42,7 @@ pub(super) struct Tally {
     since: Instant,
     /// How many offsets of others are explained or reported.
     settled: Option<i64>,
-    look: Option<Look>,
+    sample: Option<Sample>,
     /// When the last check began that found the partition still ours.
     owned: Option<Instant>,
     /// How many strays can still arrive, and when that last grew.
@@ -57,14 +57,14 @@ pub(super) struct Tally {
 
 /// What was known of the target at one time.
 #[derive(Debug)]
-struct Look {
+struct Sample {
     at: Instant,
     others: Option<i64>,
     target_end: Option<i64>,
 }
 
 impl Tally {
-    pub(super) fn new(now: Instant) -> Self {
+    pub fn new(now: Instant) -> Self {
         Self {
             producer: None,
             written: 0,
@@ -72,7 +72,7 @@ impl Tally {
             target_end: None,
             since: now,
             settled: None,
-            look: None,
+            sample: None,
             owned: None,
             strays: (0, now),
             rival: None,
@@ -83,65 +83,65 @@ impl Tally {
     }
 
     /// An earlier owner may still copy the records from this source offset on.
-    pub(super) fn expect_rival(&mut self, from: i64, now: Instant) {
+    pub fn expect_rival(&mut self, from: i64, now: Instant) {
         self.rival = Some((self.rival.map_or(from, |(known, _)| known.min(from)), now + RIVAL_READS_FOR));
     }
 
     /// So many more records can be at the target without an acknowledgement.
-    pub(super) fn expect_strays(&mut self, records: i64, now: Instant) {
+    pub fn expect_strays(&mut self, records: i64, now: Instant) {
         if records > 0 {
             self.strays = (self.strays.0 + records, now);
         }
     }
 
     /// Counts a single record. Returns the target offsets of earlier records that are lost, if it has one of them.
-    pub(super) fn acknowledge(&mut self, target_offset: Option<i64>, now: Now) -> Option<Range<i64>> {
+    pub fn acknowledge(&mut self, target_offset: Option<i64>, now: Now) -> Option<Range<i64>> {
         self.written += 1;
         let offset = target_offset?;
         let others = offset + 1 - self.written;
         let before = self.acknowledged.replace((offset + 1, others));
         self.settled.get_or_insert(others);
         let lost = before.map(|(end, _)| offset..end).filter(|lost| !lost.is_empty())?;
-        (self.settled, self.look, self.target_end, self.since) = (Some(others), None, None, now.instant);
+        (self.settled, self.sample, self.target_end, self.since) = (Some(others), None, None, now.instant);
         self.lose((lost.end - lost.start).unsigned_abs(), now);
         Some(lost)
     }
 
     /// Counts acknowledged records that the target has lost and does not get again.
-    pub(super) fn lose(&mut self, records: u64, now: Now) {
+    pub fn lose(&mut self, records: u64, now: Now) {
         if records > 0 {
             self.lost = Some(Incident::after(self.lost, records, now.wall_ms));
         }
     }
 
     /// Takes the count from a trail.
-    pub(super) fn follow(&mut self, trail: &Trail, now: Instant) {
+    pub fn follow(&mut self, trail: &Trail, now: Instant) {
         let newest = trail.newest();
         self.written = newest.sequence.cast_signed();
         self.acknowledged = Some((newest.target, newest.target - self.written));
         let before = self.producer.replace(trail.producer);
         if before != self.producer {
-            (self.settled, self.look) = (Some(newest.target - self.written), None);
+            (self.settled, self.sample) = (Some(newest.target - self.written), None);
             if let Some(first) = trail.marks().last().filter(|_| before.is_some()) {
                 self.expect_rival(first.source, now);
             }
         }
     }
 
-    pub(super) fn see_target(&mut self, end: &End) {
+    pub fn see_target(&mut self, end: &End) {
         if end.asked >= self.since {
             self.target_end = Some(end.high_watermark.0);
         }
     }
 
     /// A check that began at this time has found the partition still ours.
-    pub(super) fn confirm(&mut self, asked: Instant) {
+    pub fn confirm(&mut self, asked: Instant) {
         self.owned = Some(asked);
     }
 
-    /// Counts the foreign records that the last look has shown, if that is certain by now, and takes the next look. All records
+    /// Counts the foreign records that the last sample has shown, if that is certain by now, and takes the next sample. All records
     /// below `floor` must be counted.
-    pub(super) fn review(&mut self, floor: NextOffset, source: Option<End>, now: Now) {
+    pub fn review(&mut self, floor: NextOffset, source: Option<End>, now: Now) {
         let Some(source) = source else { return };
         if let Some((from, until)) = self.rival {
             self.expect_strays(source.high_watermark.0 - from, now.instant);
@@ -150,16 +150,16 @@ impl Tally {
         if now.instant.saturating_duration_since(self.strays.1) > STRAYS_FOR {
             self.strays.0 = 0;
         }
-        if let Some(look) = self.look.take_if(|look| Some(look.at) <= self.owned && look.at <= source.asked) {
+        if let Some(sample) = self.sample.take_if(|sample| Some(sample.at) <= self.owned && sample.at <= source.asked) {
             // If the source had nothing more even later, each copy that the target had then is counted.
             let is_counted = floor >= source.last_stable && (self.settled.is_some() || self.written == 0);
-            let at_end = look.target_end.filter(|_| is_counted).map(|end| end - self.written);
-            if let Some(others) = look.others.max(at_end) {
+            let at_end = sample.target_end.filter(|_| is_counted).map(|end| end - self.written);
+            if let Some(others) = sample.others.max(at_end) {
                 self.settle(others, now.wall_ms);
             }
         }
         let others = self.acknowledged.map(|(_, others)| others);
-        self.look.get_or_insert(Look { at: now.instant, others, target_end: self.target_end });
+        self.sample.get_or_insert(Sample { at: now.instant, others, target_end: self.target_end });
     }
 
     fn settle(&mut self, others: i64, wall_ms: i64) {

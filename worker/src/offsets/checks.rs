@@ -1,202 +1,209 @@
-//! The checks before the committer stores anything: topics, their settings, and the available source offsets.
+//! What the committer asks the clusters besides stored offsets: topics, their settings, and the offsets of partitions. Each
+//! function sends one request for all jobs that need it.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use common::config::Engine;
-use common::ids::{TopicId, TopicName, TopicPartition};
+use common::identity::{Identity, Owner, StoredOffset};
+use common::ids::{SessionId, TopicName, TopicPartition};
 use common::offsets::{NextOffset, Position, StartPosition};
 use common::reason::{Reason, Side};
 use kafka::client::admin::{ClusterAdmin, OffsetQuery, TopicDescription};
 use kafka::error::{Error, ErrorKind};
 use tokio::time::Instant;
 
-use crate::offsets::committer::{Case, Committer, LIMITS_GOOD_FOR, unreachable};
 use crate::offsets::limits::{Limits, batch_bytes_max};
-use crate::offsets::request::{Ask, AskResult, SourceRange};
-use crate::offsets::rules::Start;
+use crate::offsets::request::{Assignment, Kind, Outcome, Request, SourceRange};
 
-impl Committer {
-    /// Answers each case whose topics are missing, denied, too small, or different from those of the grant.
-    pub(super) fn look_at_topics(&self, cases: &mut [Case<'_>]) -> Result<(), Reason> {
-        let sources = describe(self.source.as_ref(), cases.iter().map(|case| &case.source.topic));
-        let targets = describe(self.target.as_ref(), cases.iter().map(|case| &case.question.grant.target_topic));
-        let sources = sources.map_err(|error| unreachable(Side::Source, &error))?;
-        let targets = targets.map_err(|error| unreachable(Side::Target, &error))?;
-        for case in cases.iter_mut() {
-            let grant = &case.question.grant;
-            let looks = [
-                (Side::Source, &sources[&case.source.topic], grant.source_topic_id),
-                (Side::Target, &targets[&grant.target_topic], grant.target_topic_id),
-            ];
-            for (side, description, expected) in looks {
-                let verdict = match description {
-                    Ok(found) => obstacle(side, found, expected, &grant.target()).map(AskResult::Obstacle),
-                    Err(error) => Some(match error.kind {
-                        ErrorKind::UnknownTopic => AskResult::Obstacle(Reason::TopicMissing { side }),
-                        ErrorKind::TopicDenied => AskResult::Obstacle(Reason::Denied { side }),
-                        _ => AskResult::Unanswered(unreachable(side, error)),
-                    }),
-                };
-                case.verdict = case.verdict.take().or(verdict);
-            }
-        }
-        Ok(())
-    }
+/// How long the settings of a target topic are used, unless a lane requests current ones.
+const LIMITS_GOOD_FOR: Duration = Duration::from_secs(10);
 
-    /// Adds the limits of the target topics. If they cannot be read, the cached ones apply.
-    pub(super) fn look_at_limits(&mut self, cases: &mut [Case<'_>], now: Instant) {
-        let stale = |case: &&Case<'_>| {
-            let known = self.limits.get(&case.question.grant.target_topic);
-            let good = known.is_some_and(|(at, _)| now.saturating_duration_since(*at) < LIMITS_GOOD_FOR);
-            case.verdict.is_none() && (!good || case.question.closely)
+/// A request, and what was found out for it so far. A job is *open* until it has an outcome.
+pub(super) struct Job {
+    pub request: Request,
+    pub identity: Identity,
+    pub source: TopicPartition,
+    /// Whether the stored offset was read, and the result.
+    pub was_read: bool,
+    pub stored: Option<StoredOffset>,
+    /// The start of a claim that must be looked up.
+    pub start: Option<StartPosition>,
+    /// The position to store.
+    pub position: Option<Position>,
+    pub range: Option<SourceRange>,
+    /// The end of the target partition, for a claim that copies whole batches.
+    pub target_end: Option<NextOffset>,
+    pub outcome: Option<Outcome>,
+}
+
+impl Job {
+    pub(super) fn new(request: Request, session: SessionId) -> Self {
+        let Assignment { route, grant } = &*request.assignment;
+        let identity = Identity {
+            fleet: route.fleet.clone(),
+            route_incarnation: route.incarnation,
+            source_topic_id: grant.source_topic_id,
+            target_topic_id: grant.target_topic_id,
+            owner: Owner { epoch: grant.epoch, session },
         };
-        let mut topics: Vec<TopicName> =
-            cases.iter().filter(stale).map(|case| case.question.grant.target_topic.clone()).collect();
-        topics.sort();
-        topics.dedup();
-        if !topics.is_empty() {
-            match self.target.topic_configs(&topics) {
-                Ok(configs) => {
-                    for (topic, configs) in topics.into_iter().zip(configs) {
-                        if let Ok(configs) = configs {
-                            self.limits.insert(topic, (now, Limits::read(&configs)));
-                        }
-                    }
-                }
-                Err(error) if error.kind == ErrorKind::Unsupported => {
-                    self.limits.extend(topics.into_iter().map(|topic| (topic, (now, Limits::NONE))));
-                }
-                Err(error) => {
-                    tracing::debug!(%error, "cannot read the settings of target topics; using the last known ones")
-                }
-            }
-        }
-        for case in cases.iter_mut() {
-            case.limits = self.limits.get(&case.question.grant.target_topic).map(|(_, limits)| *limits);
-        }
+        let source = grant.partition.source();
+        let (was_read, stored, start, position, range, target_end, outcome) = Default::default();
+        Self { request, identity, source, was_read, stored, start, position, range, target_end, outcome }
     }
 
-    /// Adds `max.message.bytes` of the source topics, if a lane requests current values. Each topic is read only once,
-    /// because a later value would not apply to existing records with certainty.
-    pub(super) fn look_at_source_batches(&mut self, cases: &mut [Case<'_>]) {
-        let is_unknown = |topic: &&TopicName| !self.source_batches.contains_key(*topic);
-        let closely = cases.iter().filter(|case| case.verdict.is_none() && case.question.closely);
-        let topics: BTreeSet<&TopicName> = closely.map(|case| &case.source.topic).filter(is_unknown).collect();
-        let topics: Vec<TopicName> = topics.into_iter().cloned().collect();
-        if !topics.is_empty() {
-            let answers = match self.source.topic_configs(&topics) {
-                Ok(answers) => answers,
-                Err(error) => topics.iter().map(|_| Err(error.clone())).collect(),
-            };
-            for (topic, answer) in topics.into_iter().zip(answers) {
-                match answer {
-                    Ok(configs) => drop(self.source_batches.insert(topic, batch_bytes_max(&configs))),
-                    Err(error) if error.is_retryable() => {}
-                    Err(_) => drop(self.source_batches.insert(topic, u64::MAX)),
-                }
-            }
-        }
-        for case in cases.iter_mut() {
-            if let Some(limits) = &mut case.limits {
-                limits.source_batch_bytes_max = self.source_batches.get(&case.source.topic).copied();
-            }
-        }
+    pub(super) fn is_claim(&self) -> bool {
+        self.request.kind == Kind::Claim
     }
 
-    /// Adds the ends of the target partitions to claims, if the route copies whole batches. A claim that begins a trail needs
-    /// them from before it read the stored offset: an earlier owner that had not stored its own claim then, writes only later.
-    pub(super) fn look_at_target_ends(&self, cases: &mut [Case<'_>]) -> Result<(), Reason> {
-        let is_claim = |case: &&mut Case<'_>| case.verdict.is_none() && case.question.ask == Ask::Claim;
-        let claims: Vec<&mut Case<'_>> = cases.iter_mut().filter(is_claim).collect();
-        if self.route.engine != Engine::Batches || claims.is_empty() {
-            return Ok(());
-        }
-        let queries: Vec<_> =
-            claims.iter().map(|case| (case.question.grant.target(), OffsetQuery::HighWatermark)).collect();
-        let answers = self.target.offsets(&queries).map_err(|error| unreachable(Side::Target, &error))?;
-        for (case, answer) in claims.into_iter().zip(answers) {
-            match answer {
-                Ok(end) => case.target_end = Some(end),
-                Err(error) => case.verdict = Some(AskResult::Unanswered(unreachable(Side::Target, &error))),
-            }
-        }
-        Ok(())
+    pub(super) fn group(&self) -> &str {
+        &self.request.assignment.route.group
     }
 
-    /// Finds the start offsets of claims without a stored offset, and checks that the source still has the next
-    /// records.
-    pub(super) fn look_for_starts(&self, cases: &mut [Case<'_>], starts: &[Start]) -> Result<(), Reason> {
-        let is_claim = |case: &Case<'_>| case.verdict.is_none() && case.question.ask == Ask::Claim;
-        let mut queries = Vec::new();
-        for (case, start) in cases.iter().filter(|case| is_claim(case)).zip(starts) {
-            queries.extend(RANGE.map(|query| (case.source.clone(), query)));
-            if let Start::LookUp(start) = start {
-                queries.push((case.source.clone(), query_of(*start)));
-            }
-        }
-        if queries.is_empty() {
-            return Ok(());
-        }
-        let answers = self.source.offsets(&queries).map_err(|error| unreachable(Side::Source, &error))?;
-        let mut answers = answers.into_iter();
-        for (case, start) in cases.iter_mut().filter(|case| is_claim(case)).zip(starts) {
-            let range = range_of(&mut answers);
-            let looked_up = matches!(start, Start::LookUp(_)).then(|| answers.next().expect("one for each query"));
-            match range {
-                Ok(range) => {
-                    case.range = Some(range);
-                    self.settle_start(case, looked_up);
-                }
-                Err(error) => case.verdict = Some(AskResult::Unanswered(unreachable(Side::Source, &error))),
-            }
-        }
-        Ok(())
-    }
-
-    /// Adds the available source offsets of kept partitions, if their lane requests current values.
-    pub(super) fn look_at_ranges(&self, cases: &mut [Case<'_>]) {
-        let wants = |case: &Case<'_>| {
-            case.range.is_none() && matches!(case.verdict, Some(AskResult::Stored(_))) && case.question.closely
-        };
-        let wanted = cases.iter().filter(|case| wants(case));
-        let queries: Vec<_> = wanted.flat_map(|case| RANGE.map(|query| (case.source.clone(), query))).collect();
-        if queries.is_empty() {
-            return;
-        }
-        match self.source.offsets(&queries) {
-            Ok(answers) => {
-                let mut answers = answers.into_iter();
-                for case in cases.iter_mut().filter(|case| wants(case)) {
-                    case.range = range_of(&mut answers).ok();
-                }
-            }
-            Err(error) => tracing::debug!(%error, "cannot read the available source offsets"),
-        }
-    }
-
-    fn settle_start(&self, case: &mut Case<'_>, looked_up: Option<Result<NextOffset, Error>>) {
-        match looked_up {
-            Some(Ok(offset)) => case.store = Some(Position::at(offset)),
-            Some(Err(error)) => {
-                case.verdict = Some(AskResult::Unanswered(unreachable(Side::Source, &error)));
-                return;
-            }
-            None => {}
-        }
-        let position = case.store.expect("a claim starts somewhere");
-        if let Some(reason) = case.out_of_range(position.next_offset) {
-            case.verdict = Some(AskResult::Obstacle(reason));
+    fn topic(&self, side: Side) -> &TopicName {
+        match side {
+            Side::Source => &self.source.topic,
+            Side::Target => &self.request.assignment.grant.target_topic,
         }
     }
 }
 
-/// The queries for a `SourceRange`.
-const RANGE: [OffsetQuery; 3] = [OffsetQuery::Earliest, OffsetQuery::LastStable, OffsetQuery::HighWatermark];
+pub(super) fn open(jobs: &mut [Job]) -> impl Iterator<Item = &mut Job> {
+    jobs.iter_mut().filter(|job| job.outcome.is_none())
+}
 
-/// Reads a range from the next answers to `RANGE`.
-fn range_of(answers: &mut impl Iterator<Item = Result<NextOffset, Error>>) -> Result<SourceRange, Error> {
-    let [start, last_stable, high_watermark] = RANGE.map(|_| answers.next().expect("one answer for each query"));
-    Ok(SourceRange { start: start?, last_stable: last_stable?, high_watermark: high_watermark? })
+/// Blocks each job whose topic is missing, denied, too small, or not the one of its grant. If the cluster cannot describe topics,
+/// all are assumed to exist.
+pub(super) fn topics(admin: &dyn ClusterAdmin, side: Side, jobs: &mut [Job]) {
+    let found = by_topic(open(jobs).map(|job| job.topic(side).clone()), |topics| admin.describe_topics(topics));
+    for job in open(jobs) {
+        job.outcome = match &found[job.topic(side)] {
+            Ok(topic) => obstacle(side, topic, job).map(Outcome::Blocked),
+            Err(error) if error.kind == ErrorKind::Unsupported => None,
+            Err(error) => Some(failed(side, error)),
+        };
+    }
+}
+
+/// Why an existing topic cannot be used. The target partition has the same number as the source partition.
+fn obstacle(side: Side, found: &TopicDescription, job: &Job) -> Option<Reason> {
+    let (expected, is_allowed) = match side {
+        Side::Source => (job.identity.source_topic_id, found.may_read),
+        Side::Target => (job.identity.target_topic_id, found.may_write),
+    };
+    if expected.contradicts(found.id) {
+        return Some(Reason::TopicRecreated { side, expected, found: found.id });
+    }
+    let needed = job.source.partition.0 + 1;
+    if needed > found.partitions {
+        let topic = job.topic(side).clone();
+        return Some(match side {
+            Side::Source => Reason::TopicMissing { side },
+            Side::Target => Reason::TooFewPartitions { topic, source: needed, target: found.partitions },
+        });
+    }
+    (!is_allowed).then_some(Reason::Denied { side })
+}
+
+/// Renews the limits of the target topics. If they cannot be read, the last known ones apply.
+///
+/// `max.message.bytes` of the source topic is read only once, because a later value need not apply to existing records.
+pub(super) fn limits(source: &dyn ClusterAdmin, target: &dyn ClusterAdmin, jobs: &mut [Job], now: Instant) {
+    let is_stale = |job: &&mut Job| {
+        let is_good = |(at, _)| now.saturating_duration_since(at) < LIMITS_GOOD_FOR;
+        job.request.wants_current || !job.request.history.limits.is_some_and(is_good)
+    };
+    let stale = open(jobs).filter(is_stale).map(|job| job.topic(Side::Target).clone());
+    let found = by_topic(stale, |topics| target.topic_configs(topics));
+    let read = |(topic, configs): (TopicName, Result<_, Error>)| match configs {
+        Ok(configs) => Some((topic, Limits::read(&configs))),
+        Err(error) => (error.kind == ErrorKind::Unsupported).then_some((topic, Limits::NONE)),
+    };
+    let found: BTreeMap<TopicName, Limits> = found.into_iter().filter_map(read).collect();
+    for job in open(jobs) {
+        let Some(limits) = found.get(job.topic(Side::Target)) else { continue };
+        let known = &mut job.request.history.limits;
+        let source_batch_bytes_max = known.and_then(|(_, known)| known.source_batch_bytes_max);
+        *known = Some((now, Limits { source_batch_bytes_max, ..*limits }));
+    }
+    let lacks_source = |job: &&mut Job| {
+        let limits = job.request.history.limits;
+        job.request.wants_current && limits.is_some_and(|(_, limits)| limits.source_batch_bytes_max.is_none())
+    };
+    let unknown = open(jobs).filter(lacks_source).map(|job| job.source.topic.clone());
+    let found = by_topic(unknown, |topics| source.topic_configs(topics));
+    for job in open(jobs).filter(lacks_source) {
+        let Some((_, limits)) = &mut job.request.history.limits else { continue };
+        limits.source_batch_bytes_max = match &found[&job.source.topic] {
+            Ok(configs) => Some(batch_bytes_max(configs)),
+            Err(error) => (!error.is_retryable()).then_some(u64::MAX),
+        };
+    }
+}
+
+/// Adds the end of the target partition to claims that copy whole batches. A new trail needs it from before the stored offset is
+/// read: an earlier owner that had not stored its own claim by then writes only later.
+pub(super) fn target_ends(target: &dyn ClusterAdmin, jobs: &mut [Job]) {
+    let wants = |job: &&mut Job| job.is_claim() && job.request.assignment.route.engine == Engine::Batches;
+    let query = |job: &mut Job| (job.request.assignment.grant.target(), OffsetQuery::HighWatermark);
+    let ends = offsets(target, open(jobs).filter(wants).map(query).collect());
+    for (job, end) in open(jobs).filter(wants).zip(ends) {
+        match end {
+            Ok(end) => job.target_end = Some(end),
+            Err(error) => job.outcome = Some(unreachable(Side::Target, &error)),
+        }
+    }
+}
+
+/// Looks up the start of claims without a stored offset, and checks that the source has the next records of all claims.
+pub(super) fn starts(source: &dyn ClusterAdmin, jobs: &mut [Job]) {
+    let queries = open(jobs).filter(|job| job.is_claim()).flat_map(|job| {
+        let start = job.start.map(|start| (job.source.clone(), query_of(start)));
+        range_queries(job).into_iter().chain(start)
+    });
+    let mut answers = offsets(source, queries.collect());
+    for job in open(jobs).filter(|job| job.is_claim()) {
+        let range = next_range(&mut answers);
+        let start = job.start.and_then(|_| answers.next()).transpose();
+        job.outcome = match range.and_then(|range| Ok((range, start?))) {
+            Ok((range, start)) => {
+                job.position = job.position.or(start.map(Position::at));
+                job.position.and_then(|position| range.lacks(position.next_offset)).map(Outcome::Blocked)
+            }
+            Err(error) => Some(unreachable(Side::Source, &error)),
+        };
+    }
+}
+
+/// Adds the available source offsets to successful checks that request current values.
+pub(super) fn ranges(source: &dyn ClusterAdmin, jobs: &mut [Job]) {
+    let wants = |job: &&mut Job| job.request.wants_current && matches!(job.outcome, Some(Outcome::Stored(_)));
+    let mut answers = offsets(source, jobs.iter_mut().filter(wants).flat_map(|job| range_queries(job)).collect());
+    for job in jobs.iter_mut().filter(wants) {
+        job.range = next_range(&mut answers).ok();
+    }
+}
+
+/// The outcome after an error about a topic.
+pub(super) fn failed(side: Side, error: &Error) -> Outcome {
+    match error.kind {
+        ErrorKind::UnknownTopic => Outcome::Blocked(Reason::TopicMissing { side }),
+        ErrorKind::TopicDenied => Outcome::Blocked(Reason::Denied { side }),
+        _ => unreachable(side, error),
+    }
+}
+
+pub(super) fn unreachable(side: Side, error: &Error) -> Outcome {
+    Outcome::Unknown(Reason::Unreachable { side, error: error.text.clone() })
+}
+
+fn range_queries(job: &Job) -> [(TopicPartition, OffsetQuery); 2] {
+    [OffsetQuery::Earliest, OffsetQuery::HighWatermark].map(|query| (job.source.clone(), query))
+}
+
+fn next_range(answers: &mut impl Iterator<Item = Result<NextOffset, Error>>) -> Result<SourceRange, Error> {
+    let [start, high_watermark] = [(); 2].map(|()| answers.next().expect("one answer for each query"));
+    Ok(SourceRange { start: start?, high_watermark: high_watermark? })
 }
 
 fn query_of(start: StartPosition) -> OffsetQuery {
@@ -208,47 +215,27 @@ fn query_of(start: StartPosition) -> OffsetQuery {
     }
 }
 
-/// Why an existing topic cannot be used. `target` is the target partition, which has the same number as the source
-/// partition.
-fn obstacle(side: Side, found: &TopicDescription, expected: TopicId, target: &TopicPartition) -> Option<Reason> {
-    if expected.contradicts(found.id) {
-        return Some(Reason::TopicRecreated { side, expected, found: found.id });
-    }
-    let needed = target.partition.0 + 1;
-    if needed > found.partitions {
-        let topic = target.topic.clone();
-        return Some(match side {
-            Side::Source => Reason::TopicMissing { side },
-            Side::Target => Reason::TooFewPartitions { topic, source: needed, target: found.partitions },
-        });
-    }
-    let allowed = match side {
-        Side::Source => found.may_read,
-        Side::Target => found.may_write,
-    };
-    (!allowed).then_some(Reason::Denied { side })
+fn offsets(
+    admin: &dyn ClusterAdmin,
+    queries: Vec<(TopicPartition, OffsetQuery)>,
+) -> impl Iterator<Item = Result<NextOffset, Error>> + use<> {
+    each(&queries, |queries| admin.offsets(queries)).into_iter()
 }
 
-/// Describes each topic once. If a cluster does not support this, all topics are assumed to exist.
-fn describe<'a>(
-    admin: &dyn ClusterAdmin,
-    topics: impl Iterator<Item = &'a TopicName>,
-) -> Result<BTreeMap<TopicName, Result<TopicDescription, Error>>, Error> {
-    let mut topics: Vec<TopicName> = topics.cloned().collect();
-    topics.sort();
-    topics.dedup();
-    let descriptions = match admin.describe_topics(&topics) {
-        Err(error) if error.kind == ErrorKind::Unsupported => {
-            let unknown = TopicDescription {
-                id: TopicId::NONE,
-                partitions: u32::MAX,
-                may_read: true,
-                may_write: true,
-                tells_rights: false,
-            };
-            topics.iter().map(|_| Ok(unknown.clone())).collect()
-        }
-        descriptions => descriptions?,
-    };
-    Ok(topics.into_iter().zip(descriptions).collect())
+/// Asks about each topic once.
+fn by_topic<T>(
+    topics: impl Iterator<Item = TopicName>,
+    ask: impl FnOnce(&[TopicName]) -> Result<Vec<Result<T, Error>>, Error>,
+) -> BTreeMap<TopicName, Result<T, Error>> {
+    let topics = Vec::from_iter(BTreeSet::from_iter(topics));
+    let answers = each(&topics, ask);
+    topics.into_iter().zip(answers).collect()
+}
+
+/// One result for each query. An error of the whole request is repeated.
+fn each<Q, T>(queries: &[Q], ask: impl FnOnce(&[Q]) -> Result<Vec<Result<T, Error>>, Error>) -> Vec<Result<T, Error>> {
+    if queries.is_empty() {
+        return Vec::new();
+    }
+    ask(queries).unwrap_or_else(|error| queries.iter().map(|_| Err(error.clone())).collect())
 }

@@ -1,446 +1,256 @@
-//! The committer makes claims and stores floors for all lanes of a route, because these requests block.
-//!
-//! Owns the order of checks and commits. It stores a floor only after it has found both topics unchanged and no other
-//! owner. All these checks start *after* the floor was reached. It never handles records, and does not decide which
-//! partitions run.
+//! Makes claims and stores floors. It stores a floor only after it has found both topics unchanged and no other owner.
 //!
 //! ```text
-//! questions -> topics of both sides -> stored offsets -> judge -> where claims start -> store -> read claims back
-//!              missing, denied,        greater pair               out of range
-//!              re-created                                                        if requested:
-//!                  `------------------------`-----------------------`-> Obstacle   available source offsets
+//! requests -> both topics -> stored offsets -> rules -> where claims start -> commit -> read claims back
+//!             missing, denied,        greater pair      out of range
+//!             re-created                   │                 │
+//!                 └────────────────────────┴─────────────────┴──> Blocked
 //! ```
 //!
-//! Kafka cannot compare and store in one step. If more than a heartbeat interval passes between check and commit (the
-//! machine was suspended, the process was stopped, or a cluster is slow), the committer first reads the stored offsets
-//! again.
+//! Each step sends one request to Kafka for all partitions. If it fails, their outcome is `Unknown`.
 //!
-//! If a request fails, its questions are `Unanswered`. The lane then asks again, which is always safe.
+//! Kafka cannot compare and store in one step. If more than a heartbeat interval passes between check and commit (the process was
+//! suspended, or a cluster is slow), the stored offsets are read again first.
 
-use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use common::assignment::Grant;
 use common::bug::{self, Bug};
-use common::config::RouteConfig;
-use common::identity::{Identity, Owner, StoredBy, StoredOffset};
-use common::ids::{SessionId, TopicName, TopicPartition};
-use common::offsets::{NextOffset, Position};
+use common::identity::{StoredBy, StoredOffset};
+use common::ids::SessionId;
+use common::offsets::Position;
 use common::reason::{Reason, Side};
 use common::trail::Trail;
 use kafka::client::admin::ClusterAdmin;
-use kafka::client::offsets::{GroupOffset, GroupStore};
-use kafka::error::{Error, ErrorKind};
+use kafka::client::offsets::OffsetStore;
+use kafka::error::ErrorKind;
 use tokio::time::Instant;
 
 use crate::clock::Moment;
 use crate::crash_point;
 use crate::lease::Lease;
-use crate::offsets::limits::Limits;
-pub use crate::offsets::queue::LedgerHandle;
-pub(crate) use crate::offsets::queue::{Desk, Exchange};
-use crate::offsets::request::{Answer, Ask, AskResult, Question, SourceRange};
+use crate::log::log;
+use crate::offsets::checks::{self, Job, open, unreachable};
+use crate::offsets::request::{Assignment, Kind, Outcome, Request, Response};
 use crate::offsets::rules::{self, Keep, Start, Terms};
-use crate::say::say;
 
 /// How long an offset stays readable for earlier releases after a takeover. They look once a second.
 const PLAIN_FOR: Duration = Duration::from_secs(3);
 /// An unchanged offset is stored again after this time, because brokers delete offsets that nobody stores again
-/// (`offsets.retention.minutes`, a week by default). One commit in ten minutes costs almost nothing.
+/// (`offsets.retention.minutes`, a week by default).
 const STORE_AGAIN_AFTER: Duration = Duration::from_secs(600);
-/// How long the settings of a target topic are cached, unless a lane requests current ones.
-pub(super) const LIMITS_GOOD_FOR: Duration = Duration::from_secs(10);
 
-/// Makes claims and stores floors for one route.
+/// Serves the partitions of any routes between two clusters.
 pub struct Committer {
-    pub(super) route: RouteConfig,
-    pub(super) session: SessionId,
-    pub(super) lease: Arc<Lease>,
-    pub(super) source: Arc<dyn ClusterAdmin>,
-    pub(super) target: Arc<dyn ClusterAdmin>,
-    pub(super) offsets: GroupStore,
-    /// Since when the stored offset of a partition cannot be read.
-    pub(super) unreadable_since: BTreeMap<TopicPartition, Instant>,
-    pub(super) limits: BTreeMap<TopicName, (Instant, Limits)>,
-    /// `max.message.bytes` of source topics, if a lane has requested it.
-    pub(super) source_batches: BTreeMap<TopicName, u64>,
-    pub(super) stored_at: BTreeMap<TopicPartition, Instant>,
-    /// Until when offsets are stored without a trail.
-    pub(super) plain_until: BTreeMap<TopicPartition, Instant>,
-}
-
-/// A question and its intermediate results.
-pub(super) struct Case<'a> {
-    pub(super) question: &'a Question,
-    pub(super) identity: Identity,
-    pub(super) source: TopicPartition,
-    pub(super) limits: Option<Limits>,
-    pub(super) range: Option<SourceRange>,
-    /// Whether the stored offset was read. `stored` is then the result.
-    pub(super) looked: bool,
-    pub(super) stored: Option<StoredOffset>,
-    /// The position to store, if it is known.
-    pub(super) store: Option<Position>,
-    /// The trail to store with it, if the partition is copied in whole batches.
-    pub(super) trail: Option<Trail>,
-    /// Whether the offset is stored without it.
-    pub(super) is_plain: bool,
-    /// The end of the target partition before the stored offset was read, for a claim that begins a trail.
-    pub(super) target_end: Option<NextOffset>,
-    /// The answer, if it is known.
-    pub(super) verdict: Option<AskResult>,
+    pub session: SessionId,
+    pub lease: Arc<Lease>,
+    pub source: Arc<dyn ClusterAdmin>,
+    pub target: Arc<dyn ClusterAdmin>,
+    pub offsets: Box<dyn OffsetStore>,
 }
 
 impl Committer {
-    /// A committer for the offsets of `route` that acts for `session`.
-    pub fn new(
-        route: RouteConfig,
-        session: SessionId,
-        lease: Arc<Lease>,
-        source: Arc<dyn ClusterAdmin>,
-        target: Arc<dyn ClusterAdmin>,
-        offsets: GroupStore,
-    ) -> Self {
-        let (unreadable_since, limits, source_batches, stored_at, plain_until) = Default::default();
-        Self {
-            route,
-            session,
-            lease,
-            source,
-            target,
-            offsets,
-            unreadable_since,
-            limits,
-            source_batches,
-            stored_at,
-            plain_until,
-        }
-    }
-
-    /// Answers questions in order. Blocks for up to the request timeouts of both clusters.
-    pub fn answer(&mut self, questions: &[Question], now: Instant) -> Vec<Answer> {
-        let mut cases: Vec<Case<'_>> = questions.iter().map(|question| self.case(question)).collect();
-        if let Err(reason) = self.work(&mut cases, now) {
-            let open = cases.iter_mut().filter(|case| case.verdict.is_none());
-            open.for_each(|case| case.verdict = Some(AskResult::Unanswered(reason.clone())));
-        }
-        cases.iter_mut().for_each(|case| self.stop_if_unreadable(case, now));
-        self.look_at_ranges(&mut cases);
-        let stalled = questions.iter().any(|question| question.stalled);
-        let target_trouble = if stalled { self.target.check_brokers().unwrap_or_else(Some) } else { None };
-        let answer = |case: Case<'_>| Answer {
-            slot: case.question.slot,
-            grant: case.question.grant.clone(),
-            trail: case.trail.filter(|_| case.question.ask == Ask::Claim),
-            has_rival: case
-                .stored
-                .is_some_and(|stored| stored.epoch().0 > 0 && (case.trail.is_none() || case.trail != stored.trail)),
-            verdict: case.verdict.expect("every case is answered or the work failed"),
-            limits: case.limits,
-            range: case.range,
-            target_trouble: target_trouble.as_ref().filter(|_| case.question.stalled).map(|error| error.text.clone()),
-        };
-        cases.into_iter().map(answer).collect()
-    }
-
-    /// An unknown result alone stops no partition. But a detached worker may have lost its partitions long ago, and
-    /// only the stored offsets can show that. So it stops a partition whose stored offset could not be read for a whole
-    /// lease.
-    fn stop_if_unreadable(&mut self, case: &mut Case<'_>, now: Instant) {
-        if case.looked || case.question.ask == Ask::Claim {
-            self.unreadable_since.remove(&case.source);
-            return;
-        }
-        let Some(AskResult::Unanswered(reason)) = &case.verdict else { return };
-        let since = *self.unreadable_since.entry(case.source.clone()).or_insert(now);
-        let too_long = now.saturating_duration_since(since) >= self.lease.lease();
-        if too_long && self.lease.is_detached(Moment::at(now)) {
-            case.verdict = Some(AskResult::Obstacle(reason.clone()));
-        }
-    }
-
-    /// Takes all cases through the steps. Answered cases skip the remaining steps. An error applies to all unanswered
-    /// cases.
-    fn work(&mut self, cases: &mut [Case<'_>], now: Instant) -> Result<(), Reason> {
-        self.look_at_topics(cases)?;
-        self.look_at_limits(cases, now);
-        self.look_at_source_batches(cases);
-        self.look_at_target_ends(cases)?;
-        let looked = Moment::now();
-        let stored = self.read_stored(cases)?;
-        let detached = self.lease.is_detached(Moment::at(now));
-        let mut starts = Vec::new();
-        for (case, stored) in cases.iter_mut().filter(|case| case.verdict.is_none()).zip(stored) {
-            let grant = &case.question.grant;
-            (case.looked, case.stored) = (true, stored);
-            let stored = case.stored.as_ref();
-            let last = self.stored_at.get(&case.source);
-            let again = last.is_none_or(|at| now.saturating_duration_since(*at) >= STORE_AGAIN_AFTER);
-            let outcome = match case.question.ask {
-                Ask::Claim => {
-                    let terms = Terms {
-                        start: grant.start,
-                        noted: grant.noted_offset,
-                        offsets_since: self.route.offsets_since,
-                        accept_foreign: self.route.accept_foreign_offsets || grant.accept_foreign_offset,
-                    };
-                    let continues = |stored: &&StoredOffset| {
-                        case.identity.mismatch(&stored.stored_by, terms.offsets_since).is_none()
-                    };
-                    case.trail = stored.filter(continues).and_then(|stored| stored.trail);
-                    rules::claim(&case.identity, stored, terms, detached).map(|start| {
-                        let position = if let Start::At(position) = start { Some(position) } else { None };
-                        starts.push(start);
-                        position
-                    })
-                }
-                Ask::Keep { floor, store } => {
-                    case.trail = case.question.trail;
-                    case.keep(floor, (store, again), detached)
-                }
-                Ask::Yield { floor } => {
-                    let position = rules::yielded(&case.identity, stored, floor);
-                    let is_ours = position.next_offset == floor.next_offset;
-                    case.trail = if is_ours { case.question.trail } else { stored.and_then(|stored| stored.trail) };
-                    case.keep(position, (false, again), detached)
-                }
-            };
-            match outcome {
-                Ok(store) => case.store = store,
-                Err(reason) => case.verdict = Some(AskResult::Obstacle(reason)),
+    /// Returns one response for each request, in order. Blocks for up to the request timeouts of both clusters.
+    pub fn serve(&mut self, requests: Vec<Request>, now: Instant) -> Vec<Response> {
+        let mut jobs: Vec<Job> = requests.into_iter().map(|request| Job::new(request, self.session)).collect();
+        let (source, target) = (self.source.clone(), self.target.clone());
+        checks::topics(&*source, Side::Source, &mut jobs);
+        checks::topics(&*target, Side::Target, &mut jobs);
+        checks::limits(&*source, &*target, &mut jobs, now);
+        checks::target_ends(&*target, &mut jobs);
+        let began = Moment::now();
+        let is_detached = self.lease.is_detached(Moment::at(now));
+        for (job, stored) in self.read(open(&mut jobs).collect()) {
+            (job.was_read, job.stored) = (true, stored);
+            if let Err(reason) = decide(job, is_detached, now) {
+                job.outcome = Some(Outcome::Blocked(reason));
             }
         }
-        self.look_for_starts(cases, &starts)?;
-        self.begin_trails(cases);
-        if Moment::now().since(looked) > self.lease.every() {
-            self.read_stored_again(cases)?;
-        }
-        self.store(cases, now)?;
-        self.read_claims_back(cases)
-    }
-
-    /// Reads the stored offsets again. The process or the machine may have been suspended since the first read, and
-    /// another owner may have stored an offset meanwhile.
-    fn read_stored_again(&mut self, cases: &mut [Case<'_>]) -> Result<(), Reason> {
-        let stored = self.read_stored(cases)?;
-        for (case, stored) in cases.iter_mut().filter(|case| case.verdict.is_none()).zip(stored) {
-            if case.stored != stored {
-                let error = "the stored offset has changed since it was read".to_owned();
-                case.verdict = Some(AskResult::Unanswered(Reason::Unreachable { side: Side::Source, error }));
+        checks::starts(&*source, &mut jobs);
+        if Moment::now().since(began) > self.lease.every() {
+            for (job, _) in self.read(open(&mut jobs).collect()).filter(|(job, stored)| job.stored != *stored) {
+                job.outcome = Some(interfered("the stored offset has changed since it was read"));
             }
         }
-        Ok(())
+        self.commit(&mut jobs, now);
+        self.read_claims_back(&mut jobs);
+        checks::ranges(&*source, &mut jobs);
+        let is_stalled = jobs.iter().any(|job| job.request.is_stalled);
+        let target_error = if is_stalled { target.check_brokers().unwrap_or_else(Some) } else { None };
+        let target_error = target_error.as_ref().map(|error| error.text.as_str());
+        jobs.into_iter().map(|job| self.respond(job, target_error, now)).collect()
     }
 
-    fn case<'a>(&self, question: &'a Question) -> Case<'a> {
-        let grant = &question.grant;
-        Case {
-            question,
-            identity: self.identity(grant),
-            source: grant.partition.source(),
-            limits: None,
-            range: None,
-            looked: false,
-            stored: None,
-            store: None,
-            trail: None,
-            is_plain: false,
-            target_end: None,
-            verdict: None,
-        }
-    }
-
-    /// Begins the trails of claims that continue none.
-    fn begin_trails(&self, cases: &mut [Case<'_>]) {
-        let is_claim = |case: &&mut Case<'_>| case.verdict.is_none() && case.question.ask == Ask::Claim;
-        for case in cases.iter_mut().filter(is_claim) {
-            let Some((position, end)) = case.store.zip(case.target_end) else {
-                case.trail = None;
-                continue;
-            };
-            let grant = &case.question.grant;
-            let partition = format!(
-                "{} {} {} {} {} {}",
-                self.route.fleet,
-                self.route.group,
-                case.source,
-                grant.source_topic_id,
-                grant.target(),
-                grant.target_topic_id
-            );
-            case.trail.get_or_insert_with(|| Trail::begin(&partition, position.next_offset.0, end.0));
-        }
-    }
-
-    fn identity(&self, grant: &Grant) -> Identity {
-        Identity {
-            fleet: self.route.fleet.clone(),
-            route_incarnation: self.route.incarnation,
-            source_topic_id: grant.source_topic_id,
-            target_topic_id: grant.target_topic_id,
-            owner: Owner { epoch: grant.epoch, session: self.session },
-        }
-    }
-
-    /// The stored offsets of all unanswered cases, in order.
-    fn read_stored(&mut self, cases: &[Case<'_>]) -> Result<Vec<Option<StoredOffset>>, Reason> {
-        let undecided = cases.iter().filter(|case| case.verdict.is_none());
-        let partitions: Vec<TopicPartition> = undecided.map(|case| case.source.clone()).collect();
-        if partitions.is_empty() {
-            return Ok(Vec::new());
-        }
-        let offsets = self.offsets.read(&partitions).map_err(|error| unreachable(Side::Source, &error))?;
-        Ok(offsets.into_iter().map(|offset| offset.map(parse)).collect())
-    }
-
-    /// Stores the positions, and answers all remaining cases.
-    fn store(&mut self, cases: &mut [Case<'_>], now: Instant) -> Result<(), Reason> {
-        if bug::is(Bug::NoClaim) {
-            let claims = cases.iter_mut().filter(|case| case.verdict.is_none() && case.question.ask == Ask::Claim);
-            claims.for_each(|case| case.verdict = case.store.map(AskResult::Claimed));
-        }
-        self.keep_plain(cases, now);
-        let stores = |case: &&Case<'_>| case.verdict.is_none() && case.store.is_some();
-        let commits: Vec<(TopicPartition, GroupOffset)> = cases.iter().filter(stores).map(Case::commit).collect();
-        let outcomes = if commits.is_empty() {
-            Vec::new()
-        } else {
-            crash_point::pass("before-checkpoint");
-            let outcomes = match self.offsets.commit(&commits) {
-                Ok(outcomes) => outcomes,
-                Err(error) if error.kind == ErrorKind::GroupHasMembers => {
-                    let refused = |_: &_| Err(error.clone());
-                    commits.iter().map(refused).collect()
-                }
-                Err(error) => return Err(unreachable(Side::Source, &error)),
-            };
-            crash_point::pass("after-checkpoint");
-            outcomes
-        };
-        let mut outcomes = outcomes.into_iter();
-        for case in cases.iter_mut().filter(|case| case.verdict.is_none()) {
-            case.verdict = Some(match (case.store, case.question.ask) {
-                (Some(position), ask) => match outcomes.next().expect("one outcome for each commit") {
-                    Ok(()) => {
-                        self.stored_at.insert(case.source.clone(), now);
-                        match ask {
-                            Ask::Claim => {
-                                case.log_if_expired(position);
-                                AskResult::Claimed(position)
-                            }
-                            Ask::Keep { .. } | Ask::Yield { .. } => AskResult::Stored(position.next_offset),
-                        }
-                    }
-                    Err(error) => match error.kind {
-                        ErrorKind::GroupHasMembers => AskResult::Obstacle(Reason::GroupHasMembers),
-                        ErrorKind::UnknownTopic => AskResult::Obstacle(Reason::TopicMissing { side: Side::Source }),
-                        ErrorKind::TopicDenied => AskResult::Obstacle(Reason::Denied { side: Side::Source }),
-                        _ => AskResult::Unanswered(unreachable(Side::Source, &error)),
-                    },
-                },
-                (None, _) => unreachable!("a case has something to store or a verdict"),
-            });
-        }
-        Ok(())
-    }
-
-    /// After a claim of a partition that was copied one record at a time, offsets are stored without a trail for a while. The
-    /// previous owner may be an earlier release, which cannot read trails. It must see that it was replaced.
-    fn keep_plain(&mut self, cases: &mut [Case<'_>], now: Instant) {
-        for case in cases {
-            let is_by_records = |stored: &StoredOffset| {
-                // Under epoch 0, a mirror has only announced the partition.
-                stored.trail.is_none()
-                    && stored.epoch().0 > 0
-                    && matches!(&stored.stored_by, StoredBy::Us(by) if by.owner != case.identity.owner)
-            };
-            if case.question.ask == Ask::Claim && case.stored.as_ref().is_some_and(is_by_records) {
-                self.plain_until.insert(case.source.clone(), now + PLAIN_FOR);
+    /// Reads the stored offsets. A job whose offset cannot be read gets its outcome, and is left out.
+    fn read<'a>(
+        &mut self,
+        jobs: Vec<&'a mut Job>,
+    ) -> impl Iterator<Item = (&'a mut Job, Option<StoredOffset>)> + use<'a> {
+        let places: Vec<_> = jobs.iter().map(|job| (job.group(), &job.source)).collect();
+        let offsets = if places.is_empty() { Vec::new() } else { self.offsets.read(&places) };
+        jobs.into_iter().zip(offsets).filter_map(|(job, offset)| match offset {
+            Ok(offset) => {
+                Some((job, offset.map(|it| StoredOffset::parse(it.next_offset, it.leader_epoch, &it.metadata))))
             }
-            case.is_plain = self.plain_until.get(&case.source).is_some_and(|until| now < *until);
-        }
-    }
-
-    /// A claim counts only after it was read back, because another owner may have overwritten it.
-    fn read_claims_back(&mut self, cases: &mut [Case<'_>]) -> Result<(), Reason> {
-        let claimed = |case: &Case<'_>| matches!(case.verdict, Some(AskResult::Claimed(_)));
-        let partitions: Vec<_> = cases.iter().filter(|case| claimed(case)).map(|case| case.source.clone()).collect();
-        if partitions.is_empty() || bug::is(Bug::NoClaim) {
-            return Ok(());
-        }
-        let stored = self.offsets.read(&partitions);
-        let mut stored = stored.map_err(|error| unreachable(Side::Source, &error)).map(Vec::into_iter);
-        // The worker may have lost its leader during the commit, and then also the partition.
-        let detached = self.lease.is_detached(Moment::now());
-        for case in cases.iter_mut().filter(|case| claimed(case)) {
-            if detached && !rules::restarts(&case.identity, case.stored.as_ref()) {
-                case.verdict = Some(AskResult::Obstacle(rules::claims_nothing()));
-                continue;
-            }
-            let stored = match &mut stored {
-                Ok(stored) => stored.next().flatten().map(parse),
-                Err(reason) => {
-                    case.verdict = Some(AskResult::Unanswered(reason.clone()));
-                    continue;
-                }
-            };
-            let position = case.store.expect("a claim stores its position");
-            match rules::keep(&case.identity, stored.as_ref(), position, (true, false), false) {
-                Ok(Keep::Leave(_)) => {}
-                Ok(Keep::Store) => {
-                    let error = "the claim was overwritten before it could be read back".to_owned();
-                    case.verdict = Some(AskResult::Unanswered(Reason::Unreachable { side: Side::Source, error }));
-                }
-                Err(reason) => case.verdict = Some(AskResult::Obstacle(reason)),
-            }
-        }
-        Ok(())
-    }
-}
-
-impl Case<'_> {
-    /// The position to store, if the floor is not stored yet. Otherwise answers the case.
-    fn keep(&mut self, floor: Position, wanted: (bool, bool), detached: bool) -> Result<Option<Position>, Reason> {
-        Ok(match rules::keep(&self.identity, self.stored.as_ref(), floor, wanted, detached)? {
-            Keep::Store => Some(floor),
-            Keep::Leave(stored) => {
-                self.verdict = Some(AskResult::Stored(stored));
+            Err(error) => {
+                job.outcome = Some(unreachable(Side::Source, &error));
                 None
             }
         })
     }
 
-    /// Logs an expired offset. Records that were copied after the last noted offset are copied again.
-    fn log_if_expired(&self, claimed: Position) {
-        let Grant { partition, epoch, noted_offset, .. } = &*self.question.grant;
-        if self.stored.is_none() && noted_offset.is_some() {
-            let offset = claimed.next_offset;
-            say!(warn, partition, epoch, %offset, "its stored offset is gone; copying continues from the last noted offset");
+    /// Stores the positions of all open jobs, and gives them their outcome.
+    fn commit(&mut self, jobs: &mut [Job], now: Instant) {
+        for job in open(jobs).filter(|job| job.is_claim()) {
+            begin_trail(job);
+            if bug::is(Bug::NoClaim) {
+                job.outcome = job.position.map(Outcome::Claimed);
+            }
+        }
+        let jobs: Vec<&mut Job> = open(jobs).collect();
+        if jobs.is_empty() {
+            return;
+        }
+        let offsets: Vec<_> = jobs.iter().map(|job| (job.group(), &job.source, to_store(job, now).into())).collect();
+        crash_point::pass("before-checkpoint");
+        let results = self.offsets.commit(&offsets);
+        crash_point::pass("after-checkpoint");
+        for (job, result) in jobs.into_iter().zip(results) {
+            if result.is_ok() {
+                job.request.history.committed_at = Some(now);
+            }
+            job.outcome = Some(match result {
+                Ok(()) if job.is_claim() => {
+                    log_if_expired(job);
+                    Outcome::Claimed(position(job))
+                }
+                Ok(()) => Outcome::Stored(position(job).next_offset),
+                Err(error) => match error.kind {
+                    ErrorKind::GroupHasMembers => Outcome::Blocked(Reason::GroupHasMembers),
+                    _ => checks::failed(Side::Source, &error),
+                },
+            });
         }
     }
 
-    fn commit(&self) -> (TopicPartition, GroupOffset) {
-        let position = self.store.expect("only cases with something to store are committed");
-        let trail = self.trail.filter(|_| !self.is_plain);
-        let stored = StoredOffset { position, trail, stored_by: StoredBy::Us(self.identity.clone()) };
-        (self.source.clone(), stored.into())
+    /// A claim counts only after it was read back, because another owner may have overwritten it.
+    fn read_claims_back(&mut self, jobs: &mut [Job]) {
+        let is_claimed = |job: &&mut Job| matches!(job.outcome, Some(Outcome::Claimed(_))) && !bug::is(Bug::NoClaim);
+        let found = self.read(jobs.iter_mut().filter(is_claimed).collect());
+        // The worker may have lost its leader during the commit, and then also the partition.
+        let is_detached = self.lease.is_detached(Moment::now());
+        for (job, stored) in found {
+            job.outcome =
+                Some(match rules::keep(&job.identity, stored.as_ref(), position(job), (true, false), false) {
+                    _ if is_detached && !rules::restarts(&job.identity, job.stored.as_ref()) => {
+                        Outcome::Blocked(rules::claims_nothing())
+                    }
+                    Ok(Keep::Leave(_)) => continue,
+                    Ok(Keep::Store) => interfered("the claim was overwritten before it could be read back"),
+                    Err(reason) => Outcome::Blocked(reason),
+                });
+        }
     }
 
-    /// Why the source cannot be read from `next`; `None` if it can.
-    pub(super) fn out_of_range(&self, next: NextOffset) -> Option<Reason> {
-        let range = self.range?;
-        let outside = next < range.start || next > range.high_watermark;
-        outside.then_some(Reason::OutOfRange { next, log_start: range.start, log_end: range.high_watermark })
+    fn respond(&self, job: Job, target_error: Option<&str>, now: Instant) -> Response {
+        let Job { mut request, outcome, was_read, stored, range, .. } = job;
+        let mut outcome = outcome.expect("the commit has answered all open jobs");
+        let history = &mut request.history;
+        history.was_unreachable = matches!(outcome, Outcome::Unknown(_));
+        if was_read || request.kind == Kind::Claim {
+            history.unreadable_since = None;
+        } else if let Outcome::Unknown(reason) = &outcome {
+            // A detached worker may have lost the partition long ago, and only the stored offset can show that.
+            let unreadable_for = now.saturating_duration_since(*history.unreadable_since.get_or_insert(now));
+            if unreadable_for >= self.lease.duration() && self.lease.is_detached(Moment::at(now)) {
+                outcome = Outcome::Blocked(reason.clone());
+            }
+        }
+        let is_rival =
+            |stored: StoredOffset| stored.epoch().0 > 0 && (stored.trail.is_none() || stored.trail != request.trail);
+        let target_error = target_error.filter(|_| request.is_stalled).map(str::to_owned);
+        Response { has_rival: stored.is_some_and(is_rival), request, outcome, range, target_error }
     }
 }
 
-fn parse(offset: GroupOffset) -> StoredOffset {
-    StoredOffset::parse(offset.next_offset, offset.leader_epoch, &offset.metadata)
+/// Applies the rules to the stored offset. Sets what to store, or the outcome.
+fn decide(job: &mut Job, is_detached: bool, now: Instant) -> Result<(), Reason> {
+    let Request { assignment, kind, trail, history, .. } = &mut job.request;
+    let (Assignment { route, grant }, stored) = (&**assignment, job.stored.as_ref());
+    let (position, commits) = match *kind {
+        Kind::Check { floor, commits } => (floor, commits),
+        Kind::Watch { floor } => {
+            let position = rules::watched(&job.identity, stored, floor);
+            if position.next_offset != floor.next_offset {
+                *trail = stored.and_then(|stored| stored.trail);
+            }
+            (position, false)
+        }
+        Kind::Claim => {
+            let terms = Terms {
+                start: grant.start,
+                noted: grant.noted_offset,
+                offsets_since: route.offsets_since,
+                accept_foreign: route.accept_foreign_offsets || grant.accept_foreign_offset,
+            };
+            match rules::claim(&job.identity, stored, terms, is_detached)? {
+                Start::At(position) => job.position = Some(position),
+                Start::LookUp(start) => job.start = Some(start),
+            }
+            let continues =
+                |stored: &&StoredOffset| job.identity.mismatch(&stored.stored_by, terms.offsets_since).is_none();
+            *trail = stored.filter(continues).and_then(|stored| stored.trail);
+            // The previous owner may be an earlier release, which cannot read trails. It must see that it was replaced. Under
+            // epoch 0, a mirror has only announced the partition.
+            let is_of_other = |by: &StoredBy| matches!(by, StoredBy::Us(by) if by.owner != job.identity.owner);
+            if stored.is_some_and(|it| it.trail.is_none() && it.epoch().0 > 0 && is_of_other(&it.stored_by)) {
+                history.plain_until = Some(now + PLAIN_FOR);
+            }
+            return Ok(());
+        }
+    };
+    let expires = history.committed_at.is_none_or(|at| now.saturating_duration_since(at) >= STORE_AGAIN_AFTER);
+    match rules::keep(&job.identity, stored, position, (commits, expires), is_detached)? {
+        Keep::Store => job.position = Some(position),
+        Keep::Leave(offset) => job.outcome = Some(Outcome::Stored(offset)),
+    }
+    Ok(())
 }
 
-pub(super) fn unreachable(side: Side, error: &Error) -> Reason {
-    Reason::Unreachable { side, error: error.text.clone() }
+/// Gives a claim for whole batches a new trail, unless it continues one. Other claims have none.
+fn begin_trail(job: &mut Job) {
+    let Assignment { route, grant } = &*job.request.assignment;
+    let begin = |end: i64| {
+        let (source, target) = ((&job.source, grant.source_topic_id), (grant.target(), grant.target_topic_id));
+        let name = format!("{} {} {} {} {} {}", route.fleet, route.group, source.0, source.1, target.0, target.1);
+        Trail::begin(&name, position(job).next_offset.0, end)
+    };
+    job.request.trail = job.target_end.map(|end| job.request.trail.unwrap_or_else(|| begin(end.0)));
+}
+
+fn position(job: &Job) -> Position {
+    job.position.expect("a job without an outcome has something to store")
+}
+
+fn to_store(job: &Job, now: Instant) -> StoredOffset {
+    let is_plain = job.request.history.plain_until.is_some_and(|until| now < until);
+    let trail = job.request.trail.filter(|_| !is_plain);
+    StoredOffset { position: position(job), trail, stored_by: StoredBy::Us(job.identity.clone()) }
+}
+
+/// After an offset has expired, the records since the last noted offset are copied again.
+fn log_if_expired(job: &Job) {
+    let Grant { partition, epoch, noted_offset, .. } = &job.request.assignment.grant;
+    if job.stored.is_none() && noted_offset.is_some() {
+        let offset = position(job).next_offset;
+        log!(warn, partition, epoch, %offset, "its stored offset is gone; copying continues from the last noted offset");
+    }
+}
+
+/// The outcome if somebody else has stored an offset at the same time.
+fn interfered(error: &str) -> Outcome {
+    Outcome::Unknown(Reason::Unreachable { side: Side::Source, error: error.to_owned() })
 }
 
 #[cfg(test)]

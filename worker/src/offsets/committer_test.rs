@@ -1,89 +1,74 @@
 //! Tests the order of a committer's checks and commits, on in-memory clusters.
 
 use common::assignment::Renewal;
-use common::config::{ClientProperties, ClusterConfig};
-use common::ids::{ClusterName, Epoch, FleetId, Partition, Revision, RouteName, RoutePartition};
-use common::offsets::StartPosition;
+use common::config::RouteConfig;
+use common::ids::{Partition, TopicName, TopicPartition};
+use common::offsets::{NextOffset, StartPosition};
 use kafka::client::Clients;
 use kafka::client::admin::GroupMember;
-use kafka::client::offsets::OffsetStore;
+use kafka::client::offsets::GroupOffset;
 use kafka::client::record::Slot;
-use kafka::fake::{CommitFault, FakeClients, FakeCluster};
+use kafka::error::Error;
+use kafka::fake::CommitFault;
 
 use super::*;
+use crate::host::Work;
+use crate::offsets::queue::CommitQueue;
+use crate::offsets::request::History;
+use crate::world_test::{Clusters, cluster, committer, grant, route};
 
-struct Rig {
-    source: FakeCluster,
-    target: FakeCluster,
-    clients: FakeClients,
+type Rig = Clusters;
+
+/// A committer, and the history of each partition, as a lane keeps it.
+struct Owner {
+    committer: Committer,
+    histories: [History; 8],
 }
 
-fn cluster(name: &str) -> ClusterConfig {
-    ClusterConfig { name: ClusterName::new(name).expect("legal"), properties: ClientProperties::default() }
+impl Owner {
+    fn serve(&mut self, request: Request, now: Instant) -> Outcome {
+        let history = &mut self.histories[request.assignment.grant.partition.partition.0 as usize];
+        let response = self.committer.serve(vec![Request { history: *history, ..request }], now).remove(0);
+        *history = response.request.history;
+        response.outcome
+    }
+}
+
+/// The source has ten records.
+fn rig() -> Rig {
+    let rig = Clusters::new(2);
+    (0..10).for_each(|number| _ = rig.source.append_text("t", 0, "key", &number.to_string(), 1_000 + number));
+    rig
 }
 
 impl Rig {
-    fn new() -> Self {
-        let (source, target) = (FakeCluster::new("source"), FakeCluster::new("target"));
-        source.create_topic("t", 2);
-        target.create_topic("t", 2);
-        for number in 0..10 {
-            source.append_text("t", 0, "key", &number.to_string(), 1_000 + number);
-        }
-        let named = |name| ClusterName::new(name).expect("legal");
-        let clients = FakeClients::new([(named("source"), source.clone()), (named("target"), target.clone())]);
-        Self { source, target, clients }
+    fn committer(&self, session: u128) -> Owner {
+        Owner { committer: committer(&self.clients, session, Lease::new(Moment::now())), histories: Default::default() }
     }
 
-    fn committer(&self, session: u128) -> Committer {
-        let route = RouteConfig {
-            name: RouteName::new("r").expect("legal"),
-            fleet: FleetId::new("f").expect("legal"),
-            incarnation: Revision(1),
-            offsets_since: Revision(1),
-            source: cluster("source"),
-            target: cluster("target"),
-            group: "g".to_owned(),
-            options: Default::default(),
-            engine: common::config::Engine::Records,
-            accept_foreign_offsets: false,
-            commit_interval: Duration::from_secs(1),
-            left_out: None,
-        };
-        let source = self.clients.admin(&route.source).expect("known");
-        let target = self.clients.admin(&route.target).expect("known");
-        let offsets = self.clients.offsets(&route.source, "g").expect("known");
-        let lease = Arc::new(Lease::new(Moment::now()));
-        Committer::new(route, SessionId::from_number(session), lease, source, target, offsets)
-    }
-
-    fn question(&self, epoch: u64, start: StartPosition, ask: Ask) -> Question {
-        let topic = TopicName::new("t").expect("legal");
-        let route = RouteName::new("r").expect("legal");
+    fn request(&self, epoch: u64, start: StartPosition, kind: Kind) -> Request {
         let grant = Grant {
-            partition: RoutePartition { route, topic: topic.clone(), partition: Partition(0) },
-            epoch: Epoch(epoch),
-            target_topic: topic,
             source_topic_id: self.source.topic_id("t").unwrap_or_default(),
             target_topic_id: self.target.topic_id("t").unwrap_or_default(),
             start,
-            noted_offset: None,
-            accept_foreign_offset: false,
+            ..grant(0, epoch)
         };
-        Question { slot: Slot(0), grant: Arc::new(grant), ask, trail: None, closely: false, stalled: false }
+        let assignment = Arc::new(Assignment { route: Arc::new(route()), grant });
+        let (trail, wants_current, is_stalled, history) = Default::default();
+        Request { slot: Slot(0), assignment, kind, sent: Instant::now(), trail, wants_current, is_stalled, history }
     }
 
-    fn claim(&self, session: u128, epoch: u64, start: StartPosition) -> AskResult {
-        self.ask(&mut self.committer(session), self.question(epoch, start, Ask::Claim))
+    fn claim(&self, session: u128, epoch: u64, start: StartPosition) -> Outcome {
+        self.ask(&mut self.committer(session), self.request(epoch, start, Kind::Claim))
     }
 
-    fn keep(&self, committer: &mut Committer, epoch: u64, floor: i64) -> AskResult {
-        let ask = Ask::Keep { floor: Position::at(NextOffset(floor)), store: true };
-        self.ask(committer, self.question(epoch, StartPosition::Earliest, ask))
+    fn keep(&self, owner: &mut Owner, epoch: u64, floor: i64) -> Outcome {
+        let kind = Kind::Check { floor: Position::at(NextOffset(floor)), commits: true };
+        self.ask(owner, self.request(epoch, StartPosition::Earliest, kind))
     }
 
-    fn ask(&self, committer: &mut Committer, question: Question) -> AskResult {
-        committer.answer(&[question], Instant::now()).remove(0).verdict
+    fn ask(&self, owner: &mut Owner, request: Request) -> Outcome {
+        owner.serve(request, Instant::now())
     }
 
     fn stored(&self) -> Option<i64> {
@@ -119,15 +104,15 @@ impl<F: FnOnce() + Send> OffsetStore for Interrupted<F> {
     }
 }
 
-fn claimed(at: i64) -> AskResult {
-    AskResult::Claimed(Position::at(NextOffset(at)))
+fn claimed(at: i64) -> Outcome {
+    Outcome::Claimed(Position::at(NextOffset(at)))
 }
 
 #[test]
 fn a_first_claim_stores_its_start_before_anything_is_read() {
     for (start, offset) in [(StartPosition::Earliest, 0), (StartPosition::Latest, 10), (StartPosition::Time(1_004), 4)]
     {
-        let rig = Rig::new();
+        let rig = rig();
         assert_eq!(rig.claim(1, 1, start), claimed(offset), "{start}");
         assert_eq!(rig.stored(), Some(offset), "{start}");
     }
@@ -135,12 +120,11 @@ fn a_first_claim_stores_its_start_before_anything_is_read() {
 
 #[test]
 fn a_claim_starts_at_the_stored_offset_or_at_the_noted_one_if_it_has_expired() {
-    let rig = Rig::new();
+    let rig = rig();
     let claim = |epoch, noted| {
-        let mut question = rig.question(epoch, StartPosition::Latest, Ask::Claim);
-        let grant = Grant { noted_offset: Some(NextOffset(noted)), ..(*question.grant).clone() };
-        question.grant = Arc::new(grant);
-        rig.ask(&mut rig.committer(1), question)
+        let mut request = rig.request(epoch, StartPosition::Latest, Kind::Claim);
+        Arc::make_mut(&mut request.assignment).grant.noted_offset = Some(NextOffset(noted));
+        rig.ask(&mut rig.committer(1), request)
     };
     assert_eq!(claim(1, 4), claimed(4));
     assert_eq!(claim(2, 2), claimed(4), "it is stored");
@@ -148,14 +132,14 @@ fn a_claim_starts_at_the_stored_offset_or_at_the_noted_one_if_it_has_expired() {
     assert_eq!(claim(3, 3), claimed(3));
     rig.source.forget_group_offset("g", "t", 0);
     assert!(
-        matches!(claim(4, 11), AskResult::Obstacle(Reason::OutOfRange { .. })),
+        matches!(claim(4, 11), Outcome::Blocked(Reason::OutOfRange { .. })),
         "the source ends before the noted offset"
     );
 }
 
 #[test]
 fn a_claim_continues_from_the_offset_of_another_tool() {
-    let rig = Rig::new();
+    let rig = rig();
     let theirs = GroupOffset { next_offset: NextOffset(6), leader_epoch: None, metadata: String::new() };
     rig.source.set_group_offset("g", "t", 0, theirs);
     assert_eq!(rig.claim(1, 1, StartPosition::Latest), claimed(6));
@@ -163,35 +147,38 @@ fn a_claim_continues_from_the_offset_of_another_tool() {
 
 #[test]
 fn of_two_sessions_with_the_same_epoch_the_newer_one_wins() {
-    let rig = Rig::new();
+    let rig = rig();
     assert_eq!(rig.claim(2, 1, StartPosition::Earliest), claimed(0));
     let refused = rig.claim(1, 1, StartPosition::Earliest);
-    assert!(matches!(refused, AskResult::Obstacle(Reason::Superseded { .. })), "{refused:?}");
+    assert!(matches!(refused, Outcome::Blocked(Reason::Superseded { .. })), "{refused:?}");
 }
 
 #[test]
 fn a_late_commit_of_a_lost_owner_is_overwritten() {
-    let rig = Rig::new();
+    let rig = rig();
     let (mut older, mut newer) = (rig.committer(1), rig.committer(2));
-    assert_eq!(rig.ask(&mut older, rig.question(1, StartPosition::Earliest, Ask::Claim)), claimed(0));
+    assert_eq!(rig.ask(&mut older, rig.request(1, StartPosition::Earliest, Kind::Claim)), claimed(0));
     let zombie = rig.source.group_offset("g", "t", 0).expect("claimed");
-    assert_eq!(rig.ask(&mut newer, rig.question(2, StartPosition::Earliest, Ask::Claim)), claimed(0));
-    assert_eq!(rig.keep(&mut newer, 2, 8), AskResult::Stored(NextOffset(8)));
+    assert_eq!(rig.ask(&mut newer, rig.request(2, StartPosition::Earliest, Kind::Claim)), claimed(0));
+    assert_eq!(rig.keep(&mut newer, 2, 8), Outcome::Stored(NextOffset(8)));
     rig.source.set_group_offset("g", "t", 0, GroupOffset { next_offset: NextOffset(3), ..zombie });
-    assert_eq!(rig.keep(&mut newer, 2, 8), AskResult::Stored(NextOffset(8)));
+    assert_eq!(rig.keep(&mut newer, 2, 8), Outcome::Stored(NextOffset(8)));
     assert_eq!(rig.stored(), Some(8));
-    assert!(matches!(rig.keep(&mut older, 1, 9), AskResult::Obstacle(Reason::Superseded { .. })));
+    assert!(matches!(rig.keep(&mut older, 1, 9), Outcome::Blocked(Reason::Superseded { .. })));
     assert_eq!(rig.stored(), Some(8));
 }
 
 #[test]
 fn a_worker_that_was_suspended_before_a_commit_reads_the_stored_offset_again() {
     for somebody_claims in [true, false] {
-        let rig = Rig::new();
+        let rig = rig();
         let mut older = rig.committer(1);
-        assert_eq!(rig.ask(&mut older, rig.question(1, StartPosition::Earliest, Ask::Claim)), claimed(0));
+        assert_eq!(rig.ask(&mut older, rig.request(1, StartPosition::Earliest, Kind::Claim)), claimed(0));
         let every = Duration::from_millis(20);
-        older.lease.renew(&Renewal { heartbeat: 1, every, lease: every * 5, ..Renewal::default() }, Moment::now());
+        older
+            .committer
+            .lease
+            .renew(&Renewal { heartbeat: 1, every, lease: every * 5, ..Renewal::default() }, Moment::now());
         let (source, stored) = (rig.source.clone(), rig.source.group_offset("g", "t", 0).expect("claimed"));
         let theirs =
             GroupOffset { next_offset: NextOffset(8), metadata: stored.metadata.replace(" e=1 ", " e=2 "), ..stored };
@@ -201,130 +188,158 @@ fn a_worker_that_was_suspended_before_a_commit_reads_the_stored_offset_again() {
                 source.set_group_offset("g", "t", 0, theirs);
             }
         };
-        let offsets = rig.clients.offset_store(&older.route.source).expect("known");
-        older.offsets = GroupStore::new(Box::new(Interrupted { offsets, then: Some(stand_still) }), "g");
-        let verdict = rig.keep(&mut older, 1, 5);
+        let offsets = rig.clients.offset_store(&cluster("source")).expect("known");
+        older.committer.offsets = Box::new(Interrupted { offsets, then: Some(stand_still) });
+        let outcome = rig.keep(&mut older, 1, 5);
         if somebody_claims {
-            assert!(matches!(verdict, AskResult::Unanswered(_)), "{verdict:?}");
+            assert!(matches!(outcome, Outcome::Unknown(_)), "{outcome:?}");
             assert_eq!(rig.stored(), Some(8));
-            assert!(matches!(rig.keep(&mut older, 1, 5), AskResult::Obstacle(Reason::Superseded { .. })));
+            assert!(matches!(rig.keep(&mut older, 1, 5), Outcome::Blocked(Reason::Superseded { .. })));
         } else {
-            assert_eq!((verdict, rig.stored()), (AskResult::Stored(NextOffset(5)), Some(5)));
+            assert_eq!((outcome, rig.stored()), (Outcome::Stored(NextOffset(5)), Some(5)));
         }
     }
 }
 
 #[test]
 fn nothing_is_stored_in_a_group_with_members() {
-    let rig = Rig::new();
+    let rig = rig();
     let member = GroupMember { member_id: "m".into(), client_id: "mirrormaker".into(), host: "/127.0.0.1".into() };
     rig.source.set_members("g", vec![member]);
-    let verdict = rig.claim(1, 1, StartPosition::Earliest);
-    assert_eq!(verdict, AskResult::Obstacle(Reason::GroupHasMembers));
+    let outcome = rig.claim(1, 1, StartPosition::Earliest);
+    assert_eq!(outcome, Outcome::Blocked(Reason::GroupHasMembers));
     assert_eq!(rig.stored(), None);
 }
 
 #[test]
 fn a_failed_commit_has_an_unknown_result() {
     for fault in [CommitFault::Lost, CommitFault::Unknown] {
-        let rig = Rig::new();
+        let rig = rig();
         let mut committer = rig.committer(1);
         rig.source.fail_commit(fault);
-        let claim = || rig.question(1, StartPosition::Earliest, Ask::Claim);
-        assert!(matches!(rig.ask(&mut committer, claim()), AskResult::Unanswered(_)), "{fault:?}");
+        let claim = || rig.request(1, StartPosition::Earliest, Kind::Claim);
+        assert!(matches!(rig.ask(&mut committer, claim()), Outcome::Unknown(_)), "{fault:?}");
         assert_eq!(rig.ask(&mut committer, claim()), claimed(0), "{fault:?}: asking again is harmless");
     }
 }
 
 #[test]
 fn nothing_is_stored_after_the_target_was_recreated() {
-    let rig = Rig::new();
+    let rig = rig();
     let mut committer = rig.committer(1);
-    let claim = rig.question(1, StartPosition::Earliest, Ask::Claim);
-    let grant = claim.grant.clone();
+    let claim = rig.request(1, StartPosition::Earliest, Kind::Claim);
+    let earlier = claim.clone();
     assert_eq!(rig.ask(&mut committer, claim), claimed(0));
     rig.target.delete_topic("t");
     rig.target.create_topic("t", 2);
-    let ask = Ask::Keep { floor: Position::at(NextOffset(5)), store: true };
-    let verdict =
-        rig.ask(&mut committer, Question { slot: Slot(0), grant, ask, trail: None, closely: false, stalled: false });
-    assert!(matches!(verdict, AskResult::Obstacle(Reason::TopicRecreated { side: Side::Target, .. })), "{verdict:?}");
+    let kind = Kind::Check { floor: Position::at(NextOffset(5)), commits: true };
+    let outcome = rig.ask(&mut committer, Request { kind, ..earlier });
+    assert!(matches!(outcome, Outcome::Blocked(Reason::TopicRecreated { side: Side::Target, .. })), "{outcome:?}");
     assert_eq!(rig.stored(), Some(0));
 }
 
 #[test]
 fn an_unchanged_floor_is_stored_again_before_it_expires() {
-    let rig = Rig::new();
+    let rig = rig();
     let mut committer = rig.committer(1);
-    assert_eq!(rig.ask(&mut committer, rig.question(1, StartPosition::Earliest, Ask::Claim)), claimed(0));
+    assert_eq!(rig.ask(&mut committer, rig.request(1, StartPosition::Earliest, Kind::Claim)), claimed(0));
     let stored = rig.source.group_offset("g", "t", 0).expect("claimed");
-    let ask = Ask::Keep { floor: Position::at(NextOffset(0)), store: true };
-    let keep = rig.question(1, StartPosition::Earliest, ask);
+    let kind = Kind::Check { floor: Position::at(NextOffset(0)), commits: true };
+    let keep = rig.request(1, StartPosition::Earliest, kind);
     // This leader epoch disappears when the offset is written again.
     let marked = GroupOffset { leader_epoch: Some(common::offsets::LeaderEpoch(77)), ..stored };
     rig.source.set_group_offset("g", "t", 0, marked);
     let epoch = || rig.source.group_offset("g", "t", 0).expect("stored").leader_epoch;
-    committer.answer(std::slice::from_ref(&keep), Instant::now() + STORE_AGAIN_AFTER / 2);
+    committer.serve(keep.clone(), Instant::now() + STORE_AGAIN_AFTER / 2);
     assert_eq!(epoch(), Some(common::offsets::LeaderEpoch(77)));
-    committer.answer(&[keep], Instant::now() + STORE_AGAIN_AFTER * 2);
+    committer.serve(keep, Instant::now() + STORE_AGAIN_AFTER * 2);
     assert_ne!(epoch(), Some(common::offsets::LeaderEpoch(77)));
 }
 
 #[test]
 fn an_unreachable_cluster_leaves_everything_unanswered() {
-    let rig = Rig::new();
+    let rig = rig();
     rig.target.set_unreachable(true);
-    let verdict = rig.claim(1, 1, StartPosition::Earliest);
-    assert!(matches!(verdict, AskResult::Unanswered(Reason::Unreachable { side: Side::Target, .. })), "{verdict:?}");
+    let outcome = rig.claim(1, 1, StartPosition::Earliest);
+    assert!(matches!(outcome, Outcome::Unknown(Reason::Unreachable { side: Side::Target, .. })), "{outcome:?}");
     assert_eq!(rig.stored(), None);
 }
 
 #[test]
 fn a_worker_that_reaches_neither_a_leader_nor_the_stored_offsets_stops_after_a_lease() {
-    let rig = Rig::new();
+    let rig = rig();
     let mut committer = rig.committer(1);
-    assert_eq!(rig.ask(&mut committer, rig.question(1, StartPosition::Earliest, Ask::Claim)), claimed(0));
+    assert_eq!(rig.ask(&mut committer, rig.request(1, StartPosition::Earliest, Kind::Claim)), claimed(0));
     rig.source.set_unreachable(true);
-    let ask = Ask::Keep { floor: Position::at(NextOffset(0)), store: true };
-    let keep = rig.question(1, StartPosition::Earliest, ask);
+    let kind = Kind::Check { floor: Position::at(NextOffset(0)), commits: true };
+    let keep = rig.request(1, StartPosition::Earliest, kind);
     let began = Instant::now();
-    let look = |committer: &mut Committer, second| {
-        let answers = committer.answer(std::slice::from_ref(&keep), began + Duration::from_secs(second));
-        answers.into_iter().next().expect("one question").verdict
-    };
+    let look = |owner: &mut Owner, second| owner.serve(keep.clone(), began + Duration::from_secs(second));
     for second in [0, 4] {
-        let verdict = look(&mut committer, second);
-        assert!(matches!(verdict, AskResult::Unanswered(_)), "after {second} s: {verdict:?}");
+        let outcome = look(&mut committer, second);
+        assert!(matches!(outcome, Outcome::Unknown(_)), "after {second} s: {outcome:?}");
     }
-    let verdict = look(&mut committer, 6);
-    assert!(matches!(verdict, AskResult::Obstacle(Reason::Unreachable { side: Side::Source, .. })), "{verdict:?}");
+    let outcome = look(&mut committer, 6);
+    assert!(matches!(outcome, Outcome::Blocked(Reason::Unreachable { side: Side::Source, .. })), "{outcome:?}");
     rig.source.set_unreachable(false);
-    assert_eq!(look(&mut committer, 7), AskResult::Stored(NextOffset(0)));
+    assert_eq!(look(&mut committer, 7), Outcome::Stored(NextOffset(0)));
 }
 
 #[test]
 fn a_partition_with_an_unreadable_offset_stops_although_others_are_answered() {
-    let rig = Rig::new();
+    let rig = rig();
     let mut committer = rig.committer(1);
-    assert_eq!(rig.ask(&mut committer, rig.question(1, StartPosition::Earliest, Ask::Claim)), claimed(0));
-    let cut_off = Rig::new();
+    assert_eq!(rig.ask(&mut committer, rig.request(1, StartPosition::Earliest, Kind::Claim)), claimed(0));
+    let cut_off = Clusters::new(2);
     cut_off.source.set_unreachable(true);
-    committer.offsets = cut_off.clients.offsets(&committer.route.source, "g").expect("known");
-    let ask = Ask::Keep { floor: Position::at(NextOffset(0)), store: true };
+    committer.committer.offsets = cut_off.clients.offset_store(&cluster("source")).expect("known");
+    let kind = Kind::Check { floor: Position::at(NextOffset(0)), commits: true };
     let (keep, mut other) =
-        (rig.question(1, StartPosition::Earliest, ask), rig.question(1, StartPosition::Earliest, ask));
-    Arc::make_mut(&mut other.grant).partition.partition = Partition(7);
+        (rig.request(1, StartPosition::Earliest, kind), rig.request(1, StartPosition::Earliest, kind));
+    Arc::make_mut(&mut other.assignment).grant.partition.partition = Partition(7);
     let began = Instant::now();
-    let mut verdicts = |second| {
+    let mut outcomes = |second| {
         let now = began + Duration::from_secs(second);
-        let mut verdict = |question: &Question| committer.answer(std::slice::from_ref(question), now).remove(0).verdict;
-        [verdict(&keep), verdict(&other)]
+        let mut outcome = |request: &Request| committer.serve(request.clone(), now);
+        [outcome(&keep), outcome(&other)]
     };
     for second in 0..5 {
-        let [kept, missing] = verdicts(second);
-        assert!(matches!(kept, AskResult::Unanswered(_)), "after {second} s: {kept:?}");
-        assert!(matches!(missing, AskResult::Obstacle(Reason::TopicMissing { .. })), "{missing:?}");
+        let [kept, missing] = outcomes(second);
+        assert!(matches!(kept, Outcome::Unknown(_)), "after {second} s: {kept:?}");
+        assert!(matches!(missing, Outcome::Blocked(Reason::TopicMissing { .. })), "{missing:?}");
     }
-    let [kept, _] = verdicts(6);
-    assert!(matches!(kept, AskResult::Obstacle(Reason::Unreachable { .. })), "{kept:?}");
+    let [kept, _] = outcomes(6);
+    assert!(matches!(kept, Outcome::Blocked(Reason::Unreachable { .. })), "{kept:?}");
+}
+
+#[test]
+fn one_call_serves_several_routes_and_a_group_with_members_blocks_only_its_own() {
+    let rig = rig();
+    rig.source
+        .set_members("busy", vec![GroupMember { member_id: "m".into(), client_id: "c".into(), host: "h".into() }]);
+    let claim = |(group, start): (&str, StartPosition)| {
+        let mut request = rig.request(1, start, Kind::Claim);
+        Arc::make_mut(&mut request.assignment).route = Arc::new(RouteConfig { group: group.to_owned(), ..route() });
+        request
+    };
+    let claims =
+        [("a", StartPosition::Earliest), ("busy", StartPosition::Earliest), ("b", StartPosition::Latest)].map(claim);
+    let responses = rig.committer(1).committer.serve(claims.into(), Instant::now());
+    let outcomes = Vec::from_iter(responses.into_iter().map(|response| response.outcome));
+    assert_eq!(outcomes, [claimed(0), Outcome::Blocked(Reason::GroupHasMembers), claimed(10)]);
+}
+
+#[test]
+fn a_partition_whose_broker_did_not_answer_delays_no_other() {
+    let (rig, cut_off) = (rig(), Clusters::new(2));
+    cut_off.source.set_unreachable(true);
+    let (queue, [mut regular, mut slow]) = CommitQueue::new(cut_off.committer(1).committer, rig.committer(1).committer);
+    queue.send(vec![rig.request(1, StartPosition::Earliest, Kind::Claim)]);
+    regular.turn(Duration::ZERO);
+    queue.send(queue.responses().map(|response| response.request).collect());
+    regular.turn(Duration::ZERO);
+    assert_eq!(queue.responses().count(), 0, "the regular committer does not get it again");
+    slow.turn(Duration::ZERO);
+    let response = queue.responses().next().expect("the other committer has served it");
+    assert_eq!((response.outcome, response.request.history.was_unreachable), (claimed(0), false));
 }

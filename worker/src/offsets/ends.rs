@@ -2,7 +2,7 @@
 //! cluster requests them regularly: the committer waits for both, and the lag must be correct while the target does not answer.
 //!
 //! ```text
-//!   lanes --of(partition)--> Ends <--answers-- Look ---offsets---> cluster
+//!   lanes --of(partition)--> Ends <--answers-- EndsPoll ---offsets---> cluster
 //! ```
 //!
 //! Partitions that no lane has asked about for a while are dropped.
@@ -18,19 +18,18 @@ use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
 use kafka::client::admin::{ClusterAdmin, OffsetQuery};
 use tokio::time::Instant;
 
-use crate::engine::board::{Board, Watchdog};
-use crate::engine::lane_thread::wall_ms;
+use crate::clock::Now;
 use crate::host::{Turn, Work, receive};
 
 /// How often the end offsets are requested.
-const LOOK_EVERY: Duration = Duration::from_secs(1);
-/// For more partitions they are requested less often, down to every `LOOK_EVERY_MAX`.
+const POLL_EVERY: Duration = Duration::from_secs(1);
+/// For more partitions they are requested less often, down to every `POLL_EVERY_MAX`.
 const PARTITIONS_PER_SECOND: u32 = 200;
-const LOOK_EVERY_MAX: Duration = Duration::from_secs(5);
+const POLL_EVERY_MAX: Duration = Duration::from_secs(5);
 /// The target is asked so many times less often.
 const TARGET_SLOWER: u32 = 2;
 /// A partition is dropped after this many requests without a question of a lane.
-const IDLE_LOOKS_MAX: u32 = 30;
+const IDLE_POLLS_MAX: u32 = 30;
 
 /// The end offsets of a partition.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -65,53 +64,45 @@ impl End {
     }
 }
 
-/// The latest end offsets of a route's partitions at one cluster.
-pub(crate) struct Ends {
+/// The latest end offsets of partitions at one cluster.
+pub struct Ends {
     entries: Mutex<BTreeMap<TopicPartition, Entry>>,
     /// Ends the thread when it is dropped.
-    _line: Sender<()>,
+    _stop: Sender<()>,
 }
 
 #[derive(Default)]
 struct Entry {
     end: Option<End>,
     /// The number of requests since a lane last asked.
-    idle_looks: u32,
+    idle_polls: u32,
 }
 
 /// Requests the end offsets periodically.
-pub(crate) struct Look {
+pub struct EndsPoll {
     cluster: Arc<dyn ClusterAdmin>,
     side: Side,
     ends: Weak<Ends>,
-    line: Receiver<()>,
+    stop: Receiver<()>,
     due: Instant,
-    _watchdog: Watchdog,
 }
 
 impl Ends {
-    /// Creates an empty collection, and the loop that updates it. `name` identifies the thread if it panics.
-    pub(crate) fn new(cluster: Arc<dyn ClusterAdmin>, side: Side, board: &Arc<Board>, name: &str) -> (Arc<Self>, Look) {
-        let (_line, line) = bounded(0);
-        let ends = Arc::new(Self { entries: Mutex::default(), _line });
-        let look = Look {
-            cluster,
-            side,
-            ends: Arc::downgrade(&ends),
-            line,
-            due: Instant::now(),
-            _watchdog: board.watch(name),
-        };
-        (ends, look)
+    /// An empty collection, and the loop that updates it.
+    pub fn new(cluster: Arc<dyn ClusterAdmin>, side: Side) -> (Arc<Self>, EndsPoll) {
+        let (_stop, stop) = bounded(0);
+        let ends = Arc::new(Self { entries: Mutex::default(), _stop });
+        let poll = EndsPoll { cluster, side, ends: Arc::downgrade(&ends), stop, due: Instant::now() };
+        (ends, poll)
     }
 
     /// The end offsets of a partition; `None` until the cluster has answered. Includes the partition in further
     /// requests.
-    pub(crate) fn of(&self, partition: &TopicPartition) -> Option<End> {
+    pub fn of(&self, partition: &TopicPartition) -> Option<End> {
         let mut entries = self.entries();
         match entries.get_mut(partition) {
             Some(entry) => {
-                entry.idle_looks = 0;
+                entry.idle_polls = 0;
                 entry.end
             }
             None => {
@@ -124,8 +115,8 @@ impl Ends {
     /// The partitions for the next request.
     fn wanted(&self) -> Vec<TopicPartition> {
         let mut entries = self.entries();
-        entries.retain(|_, entry| entry.idle_looks < IDLE_LOOKS_MAX);
-        entries.values_mut().for_each(|entry| entry.idle_looks += 1);
+        entries.retain(|_, entry| entry.idle_polls < IDLE_POLLS_MAX);
+        entries.values_mut().for_each(|entry| entry.idle_polls += 1);
         entries.keys().cloned().collect()
     }
 
@@ -153,27 +144,27 @@ impl Ends {
     }
 }
 
-impl Work for Look {
+impl Work for EndsPoll {
     /// Sends a request if it is due.
     fn turn(&mut self, patience: Duration) -> Turn {
-        if receive(&self.line, patience) == Err(RecvTimeoutError::Disconnected) {
+        if receive(&self.stop, patience) == Err(RecvTimeoutError::Disconnected) {
             return Turn::End;
         }
         let now = Instant::now();
         if now >= self.due
             && let Some(ends) = self.ends.upgrade()
         {
-            let partitions = u32::try_from(look(&*self.cluster, &ends, now)).unwrap_or(u32::MAX);
-            let pause = LOOK_EVERY.saturating_mul(partitions / PARTITIONS_PER_SECOND);
+            let partitions = u32::try_from(poll(&*self.cluster, &ends, now)).unwrap_or(u32::MAX);
+            let pause = POLL_EVERY.saturating_mul(partitions / PARTITIONS_PER_SECOND);
             let slower = if self.side == Side::Target { TARGET_SLOWER } else { 1 };
-            self.due = Instant::now() + pause.clamp(LOOK_EVERY, LOOK_EVERY_MAX) * slower;
+            self.due = Instant::now() + pause.clamp(POLL_EVERY, POLL_EVERY_MAX) * slower;
         }
         Turn::Next(self.due.saturating_duration_since(now))
     }
 }
 
 /// Requests the end offsets of all partitions once. Returns the number of partitions.
-fn look(cluster: &dyn ClusterAdmin, ends: &Ends, asked: Instant) -> usize {
+fn poll(cluster: &dyn ClusterAdmin, ends: &Ends, asked: Instant) -> usize {
     let partitions = ends.wanted();
     if partitions.is_empty() {
         return 0;
@@ -186,7 +177,7 @@ fn look(cluster: &dyn ClusterAdmin, ends: &Ends, asked: Instant) -> usize {
         tracing::debug!(%error, "cannot read the end offsets of partitions");
         Vec::new()
     });
-    let now_ms = wall_ms();
+    let now_ms = Now::read().wall_ms;
     let mut answers = answers.into_iter();
     for partition in &partitions {
         let (last_stable, high_watermark) = (answers.next(), answers.next());
@@ -212,7 +203,7 @@ mod tests {
         let name = ClusterName::new("source").expect("legal");
         let clients = FakeClients::new([(name.clone(), source.clone())]);
         let admin = clients.admin(&ClusterConfig { name, properties: ClientProperties::default() }).expect("known");
-        let (ends, mut work) = Ends::new(admin, Side::Source, &Arc::default(), "look");
+        let (ends, mut work) = Ends::new(admin, Side::Source);
         let partition = TopicPartition::new(TopicName::new("t").expect("legal"), Partition(0));
         assert_eq!(ends.of(&partition), None);
         source.append_text("t", 0, "k", "v", 0);

@@ -1,10 +1,9 @@
-//! Predicts which records a target topic refuses. A predicted refusal holds one partition. An unpredicted one costs the
-//! whole lane its producer.
+//! Predicts which records a target topic refuses. Such a record is not sent, and its partition is held.
 
 use common::reason::Reason;
 use kafka::client::admin::TopicConfigs;
+use kafka::client::record::Record;
 use kafka::client::sink::Sink;
-use kafka::form::{Form, Item};
 
 const BEFORE: &str = "message.timestamp.before.max.ms";
 const AFTER: &str = "message.timestamp.after.max.ms";
@@ -106,13 +105,9 @@ pub struct RecordShape {
 }
 
 impl RecordShape {
-    pub fn of(record: &impl Item) -> Self {
-        Self {
-            offset: record.last_offset(),
-            batch_bytes: record.batch_bytes(),
-            timestamp_ms: record.timestamp_ms(),
-            has_key: record.has_key(),
-        }
+    pub fn of(record: &Record<'_>) -> Self {
+        let Record { offset, timestamp_ms, key, .. } = *record;
+        Self { offset, batch_bytes: record.batch_bytes(), timestamp_ms, has_key: key.is_some() }
     }
 }
 
@@ -131,7 +126,7 @@ impl Limits {
     /// How to copy a record whose uncompressed batch is too large. It is compressed if it then fits, and if the sink
     /// compresses anyway or the source also stored it compressed.
     #[cold]
-    pub fn packing<F: Form>(&self, record: &F::Item<'_>, sink: &impl Sink<F>) -> Packing {
+    pub fn packing(&self, record: &Record<'_>, sink: &impl Sink) -> Packing {
         let fits = !self.unpacks && sink.compressed_bytes(record).is_some_and(|bytes| bytes <= self.batch_bytes_max);
         match self.source_batch_bytes_max {
             _ if !fits => Packing::None,
@@ -147,7 +142,7 @@ impl Limits {
 mod tests {
     use common::ids::TopicPartition;
     use kafka::client::admin::TopicConfig;
-    use kafka::client::record::{Record, Slot};
+    use kafka::client::record::Slot;
     use kafka::client::sink::Delivery;
     use kafka::error::Error;
 

@@ -1,86 +1,90 @@
-//! Connects the lanes of a route with its committer.
+//! Carries requests from lanes to committers, and the responses back.
+//!
+//! A committer serves all waiting requests together, so one broker that does not answer delays them all. Therefore each pair of
+//! clusters has two committers. The second one gets the partitions that have met such a broker, until they succeed again.
+//!
+//! The queues need no limit of their own, because a partition has at most one open request.
 
-use std::sync::Arc;
 use std::time::Duration;
 
-use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
+use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, unbounded};
 use tokio::time::Instant;
 
-use crate::engine::board::{Board, Watchdog};
 use crate::host::{Turn, Work, receive};
 use crate::offsets::committer::Committer;
-use crate::offsets::request::{Answer, Ledger, Question};
+use crate::offsets::request::{Request, Response};
 
-/// The maximum number of queued requests. Each lane has one at a time, and there are fewer lanes.
-const OPEN_MAX: usize = 1_024;
 /// How long a committer waits for requests. A timeout has no effect.
 const WAIT_IDLE: Duration = Duration::from_secs(3_600);
 
-struct Request {
-    questions: Vec<Question>,
-    reply: Sender<Vec<Answer>>,
-}
+/// Requests of one lane, and where their responses go.
+type Message = (Vec<Request>, Sender<Vec<Response>>);
 
-/// A committer that answers requests until all handles are dropped.
-pub(crate) struct Desk {
+/// Runs a committer until all its queues are dropped.
+pub struct CommitLoop {
     committer: Committer,
-    requests: Receiver<Request>,
-    _watchdog: Watchdog,
+    messages: Receiver<Message>,
 }
 
-/// Creates handles to a committer.
-pub(crate) struct Exchange(Sender<Request>);
-
-/// A lane's handle to its committer.
-pub struct LedgerHandle {
-    requests: Sender<Request>,
-    reply: Sender<Vec<Answer>>,
-    answers: Receiver<Vec<Answer>>,
+/// A lane's connection to the committers.
+pub struct CommitQueue {
+    regular: Sender<Message>,
+    slow: Sender<Message>,
+    reply: Sender<Vec<Response>>,
+    responses: Receiver<Vec<Response>>,
 }
 
-impl Desk {
-    /// Creates the desk of a committer. `name` identifies the thread if it panics.
-    pub(crate) fn new(committer: Committer, board: &Arc<Board>, name: &str) -> (Self, Exchange) {
-        let (requests, incoming) = bounded(OPEN_MAX);
-        let desk = Self { committer, requests: incoming, _watchdog: board.watch(name) };
-        (desk, Exchange(requests))
+impl CommitQueue {
+    /// A queue, and the loops that serve it.
+    pub fn new(regular: Committer, slow: Committer) -> (Self, [CommitLoop; 2]) {
+        let [(regular, first), (slow, second)] = [regular, slow].map(|committer| {
+            let (sender, messages) = unbounded();
+            (sender, CommitLoop { committer, messages })
+        });
+        let (reply, responses) = unbounded();
+        (Self { regular, slow, reply, responses }, [first, second])
     }
-}
 
-impl Exchange {
-    /// A handle for another lane.
-    pub(crate) fn line(&self) -> LedgerHandle {
-        let (reply, answers) = bounded(1);
-        LedgerHandle { requests: self.0.clone(), reply, answers }
+    /// A queue to the same committers for another lane.
+    pub fn sibling(&self) -> Self {
+        let (reply, responses) = unbounded();
+        Self { regular: self.regular.clone(), slow: self.slow.clone(), reply, responses }
     }
-}
 
-impl Work for Desk {
-    /// Answers one request.
-    fn turn(&mut self, patience: Duration) -> Turn {
-        match receive(&self.requests, patience) {
-            Ok(Request { questions, reply }) => {
-                let answers = self.committer.answer(&questions, Instant::now());
-                // The lane may have ended.
-                let _ = reply.send(answers);
-                Turn::Next(WAIT_IDLE)
+    pub fn send(&self, requests: Vec<Request>) {
+        let (slow, regular): (Vec<_>, _) =
+            requests.into_iter().partition(|request| request.history.was_unreachable || request.is_stalled);
+        for (queue, requests) in [(&self.regular, regular), (&self.slow, slow)] {
+            // A committer ends early only if it panics, and that ends the worker.
+            if !requests.is_empty() && queue.send((requests, self.reply.clone())).is_err() {
+                tracing::error!("the committer has stopped");
             }
-            Err(RecvTimeoutError::Timeout) => Turn::Next(WAIT_IDLE),
-            Err(RecvTimeoutError::Disconnected) => Turn::End,
         }
+    }
+
+    /// The responses that have arrived.
+    pub fn responses(&self) -> impl Iterator<Item = Response> {
+        self.responses.try_iter().flatten()
     }
 }
 
-impl Ledger for LedgerHandle {
-    fn ask(&mut self, questions: Vec<Question>) {
-        let request = Request { questions, reply: self.reply.clone() };
-        if self.requests.send(request).is_err() {
-            // The committer has panicked, which ends the worker.
-            tracing::error!("the committer has stopped");
+impl Work for CommitLoop {
+    fn turn(&mut self, patience: Duration) -> Turn {
+        let first = match receive(&self.messages, patience) {
+            Ok(first) => first,
+            Err(RecvTimeoutError::Timeout) => return Turn::Next(WAIT_IDLE),
+            Err(RecvTimeoutError::Disconnected) => return Turn::End,
+        };
+        let (mut all, mut replies) = (Vec::new(), Vec::new());
+        for (requests, reply) in std::iter::once(first).chain(self.messages.try_iter()) {
+            replies.push((requests.len(), reply));
+            all.extend(requests);
         }
-    }
-
-    fn answers(&mut self) -> Option<Vec<Answer>> {
-        self.answers.try_recv().ok()
+        let mut responses = self.committer.serve(all, Instant::now()).into_iter();
+        for (count, reply) in replies {
+            // The lane may have ended.
+            let _ = reply.send(responses.by_ref().take(count).collect());
+        }
+        Turn::Next(WAIT_IDLE)
     }
 }

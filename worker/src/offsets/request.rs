@@ -1,97 +1,101 @@
-//! The questions of a lane to its committer, and the answers. A lane never waits for an answer: it sends its questions,
-//! continues to copy, and receives the answers later.
+//! The requests of a lane to the committer, and the responses. A lane never waits for a response: it continues to copy.
 
 use std::sync::Arc;
 
 use common::assignment::Grant;
+use common::config::RouteConfig;
 use common::offsets::{NextOffset, Position};
 use common::reason::Reason;
 use common::trail::Trail;
 use kafka::client::record::Slot;
+use tokio::time::Instant;
 
 use crate::offsets::limits::Limits;
 
-/// Makes claims and stores offsets for a lane.
-pub trait Ledger: Send {
-    /// Sends questions. A lane can have only one set of open questions.
-    fn ask(&mut self, questions: Vec<Question>);
-
-    /// The answers to the open questions, in the same order; `None` until they have arrived.
-    fn answers(&mut self) -> Option<Vec<Answer>>;
+/// A partition that the leader has granted to this worker, and its route.
+#[derive(Clone, PartialEq, Debug)]
+pub struct Assignment {
+    pub route: Arc<RouteConfig>,
+    pub grant: Grant,
 }
 
-/// A question about one partition.
+/// A request about one partition.
 #[derive(Clone, PartialEq, Debug)]
-pub struct Question {
-    /// The slot of the partition in the lane.
+pub struct Request {
     pub slot: Slot,
-    pub grant: Arc<Grant>,
-    pub ask: Ask,
-    /// What to store with the floor, if the partition is copied in whole batches.
+    pub assignment: Arc<Assignment>,
+    pub kind: Kind,
+    pub sent: Instant,
+    /// What to store with the floor, if the partition is copied in whole batches. A claim sets it.
     pub trail: Option<Trail>,
-    /// Whether to get current values: the target topic's settings without the cache, and the available source offsets.
-    pub closely: bool,
+    /// Whether to read the settings of both topics and the available source offsets now.
+    pub wants_current: bool,
     /// Whether the target has not acknowledged records for some time. The committer then looks for the cause.
-    pub stalled: bool,
+    pub is_stalled: bool,
+    pub history: History,
 }
 
 #[derive(Clone, Copy, PartialEq, Debug)]
-pub enum Ask {
-    /// Find the start offset and store it under the grant's epoch. Nothing may be read before the answer.
+pub enum Kind {
+    /// Find the start offset, and store it under the grant's epoch.
     Claim,
-    /// Check that both topics are unchanged and that no other owner has taken over.
-    Keep {
-        floor: Position,
-        /// Whether to store the floor now if it has changed.
-        store: bool,
-    },
-    /// Like `Keep`, for a partition that waits until an operator sets an offset. The operator's offset is not
-    /// overwritten.
-    Yield {
-        /// The floor, which is already stored.
-        floor: Position,
-    },
+    /// Check that both topics are unchanged and that no other owner has taken over. With `commits`, store the floor if it has
+    /// changed.
+    Check { floor: Position, commits: bool },
+    /// Like `Check`, while the partition waits for an operator to set an offset. That offset is not overwritten.
+    Watch { floor: Position },
 }
 
-/// An answer about one partition.
+/// What the committer knows from earlier requests about a partition. The lane keeps it, so that any committer can serve the next.
+#[derive(Clone, Copy, PartialEq, Debug, Default)]
+pub struct History {
+    /// The limits of the target topic, and when they were read.
+    pub limits: Option<(Instant, Limits)>,
+    pub committed_at: Option<Instant>,
+    /// Until when offsets are stored without a trail.
+    pub plain_until: Option<Instant>,
+    /// Since when the stored offset cannot be read.
+    pub unreadable_since: Option<Instant>,
+    /// Whether the last request failed because a broker did not answer.
+    pub was_unreachable: bool,
+}
+
 #[derive(Clone, PartialEq, Debug)]
-pub struct Answer {
-    /// The slot of the partition in the lane.
-    pub slot: Slot,
-    /// The grant of the question. The slot may belong to another partition by now.
-    pub grant: Arc<Grant>,
-    pub verdict: AskResult,
-    /// The trail that was found or begun by a claim, if the partition is copied in whole batches.
-    pub trail: Option<Trail>,
+pub struct Response {
+    /// The request, with its history and its trail brought up to date.
+    pub request: Request,
+    pub outcome: Outcome,
     /// Whether a claim follows an owner that wrote under another producer id.
     pub has_rival: bool,
-    /// The limits of the target topic, if they are known.
-    pub limits: Option<Limits>,
     /// The available source offsets, if they were requested.
     pub range: Option<SourceRange>,
     /// Why the target may not acknowledge records, if the committer found a cause.
-    pub target_trouble: Option<String>,
+    pub target_error: Option<String>,
 }
 
-/// The result of a question.
 #[derive(Clone, PartialEq, Debug)]
-pub enum AskResult {
+pub enum Outcome {
     /// The claim succeeded. Copying starts at this position.
     Claimed(Position),
     /// The check succeeded, and this offset is stored.
     Stored(NextOffset),
     /// The partition cannot be copied now. Nothing was stored.
-    Obstacle(Reason),
-    /// The result is unknown, and the offset may have been stored. It is safe to ask again.
-    Unanswered(Reason),
+    Blocked(Reason),
+    /// The offset may have been stored. It is safe to repeat the request.
+    Unknown(Reason),
 }
 
 /// The available offsets of a source partition.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct SourceRange {
     pub start: NextOffset,
-    /// One past the last offset that consumers of committed records can read.
-    pub last_stable: NextOffset,
-    /// One past the last offset.
     pub high_watermark: NextOffset,
+}
+
+impl SourceRange {
+    /// Why the source cannot be read from `next`; `None` if it can.
+    pub fn lacks(self, next: NextOffset) -> Option<Reason> {
+        let is_outside = next < self.start || next > self.high_watermark;
+        is_outside.then_some(Reason::OutOfRange { next, log_start: self.start, log_end: self.high_watermark })
+    }
 }

@@ -103,7 +103,7 @@ pub(super) fn keep(
 
 /// The position to keep for a partition that waits for an operator's decision. It is the stored offset, which the
 /// operator may have changed, unless a previous owner stored it late.
-pub(super) fn yielded(mine: &Identity, stored: Option<&StoredOffset>, floor: Position) -> Position {
+pub(super) fn watched(mine: &Identity, stored: Option<&StoredOffset>, floor: Position) -> Position {
     match stored {
         Some(StoredOffset { position, stored_by, .. })
             if is_mine(mine, stored_by) || !matches!(stored_by, StoredBy::Us(_)) =>
@@ -254,7 +254,7 @@ mod tests {
         let (mine, floor) = (identity(2, 5), Position::at(NextOffset(40)));
         let position = Position::at(NextOffset(60));
         let by_hand = StoredOffset { position, trail: None, stored_by: StoredBy::OtherTool };
-        let kept = |stored: Option<StoredOffset>| yielded(&mine, stored.as_ref(), floor).next_offset.0;
+        let kept = |stored: Option<StoredOffset>| watched(&mine, stored.as_ref(), floor).next_offset.0;
         assert_eq!(kept(Some(by_hand)), 60);
         assert_eq!(kept(Some(stored(60, mine.clone()))), 60, "it was taken over before");
         assert_eq!(kept(Some(stored(60, identity(1, 9)))), 40);

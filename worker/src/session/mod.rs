@@ -18,6 +18,7 @@ use std::pin::pin;
 use std::time::Duration;
 
 use common::assignment::{Down, Hello, RELEASE_TIMEOUT, Refusal, RefusalKind, Up};
+use common::backoff::Backoff;
 use common::net::{Closed, LeaderLink};
 use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval, timeout};
@@ -43,10 +44,8 @@ const DRAIN_MAX: Duration = RELEASE_TIMEOUT.saturating_mul(2);
 const FAREWELL_MAX: Duration = Duration::from_secs(1);
 /// How long to read messages that were received before the connection was lost.
 const LAST_WORD_MAX: Duration = Duration::from_millis(100);
-/// The first delay before the next connection attempt. It doubles each time.
-const DIAL_AGAIN_MIN: Duration = Duration::from_millis(50);
-/// The maximum delay between connection attempts.
-const DIAL_AGAIN_MAX: Duration = Duration::from_secs(1);
+/// The delay before the next connection attempt.
+const BACKOFF: Backoff = Backoff::from_millis(50, 1_000);
 
 /// Why a worker ended by itself.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -111,7 +110,7 @@ impl From<Closed> for Detached {
 impl<E: Engine> Session<'_, E> {
     /// Runs the session until shutdown or until the leader ends it, then releases all partitions.
     pub async fn keep(mut self, dial: &mut impl Dial) -> Result<End, RunError> {
-        let mut again = DIAL_AGAIN_MIN;
+        let mut retries = 0;
         let mut in_use_since: Option<Instant> = None;
         let mut other_fleet = String::new();
         while let Some(dialled) = self.meanwhile(dial.dial()).await? {
@@ -122,9 +121,9 @@ impl<E: Engine> Session<'_, E> {
                 },
                 Err(Closed) => Err(Detached::Lost),
             };
-            self.lease.cut();
+            self.lease.disconnect();
             if self.readiness.borrow().is_none() {
-                again = DIAL_AGAIN_MIN;
+                retries = 0;
             }
             self.readiness.send_replace(Some("no controller serves this worker".to_owned()));
             if !matches!(outcome, Err(Detached::InUse { .. })) {
@@ -172,10 +171,10 @@ impl<E: Engine> Session<'_, E> {
                     return Err(error);
                 }
             }
-            if self.meanwhile(tokio::time::sleep(again)).await?.is_none() {
+            if self.meanwhile(tokio::time::sleep(BACKOFF.jittered(retries, self.hello.session))).await?.is_none() {
                 break;
             }
-            again = (again * 2).min(DIAL_AGAIN_MAX);
+            retries = retries.saturating_add(1);
             // A partition whose secrets were replaced restarts without a leader, too.
             if self.supervisor.has_failed_starts() {
                 self.supervisor.reconcile(Instant::now());

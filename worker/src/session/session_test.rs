@@ -1,6 +1,6 @@
 //! Tests a session with an engine that only records calls, over an in-process connection.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use common::assignment::{
@@ -36,7 +36,7 @@ impl Books {
 }
 
 impl Engine for Books {
-    fn start(&self, _route: &RouteConfig, grant: Grant) -> Result<(), kafka::error::Error> {
+    fn start(&self, _route: &Arc<RouteConfig>, grant: Grant) -> Result<(), kafka::error::Error> {
         let running = Running { partition: grant.partition.clone(), epoch: grant.epoch, phase: Phase::Copying };
         let status = Status { running, stopping: false, progress: None };
         let before = self.running.lock().expect("not poisoned").insert(grant.partition, status);
@@ -69,11 +69,7 @@ impl Engine for Books {
         Vec::new()
     }
 
-    fn outdated(&self) -> BTreeSet<RouteName> {
-        BTreeSet::new()
-    }
-
-    fn keep_only(&self, _routes: &BTreeSet<RouteName>) {}
+    fn prepare(&self, _wanted: &[(&RouteConfig, &Grant)], _by: Instant) {}
 }
 
 struct Leader {

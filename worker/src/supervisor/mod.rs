@@ -16,14 +16,14 @@ use common::reason::Reason;
 use tokio::time::Instant;
 
 use crate::engine::{Engine, Status};
-use crate::say::say;
+use crate::log::log;
 use crate::supervisor::plan::{RunningState, WorkPlan};
 
 pub struct Supervisor<E> {
     engine: Arc<E>,
     session: SessionId,
     applied: Version,
-    routes: BTreeMap<RouteName, RouteConfig>,
+    routes: BTreeMap<RouteName, Arc<RouteConfig>>,
     wanted: BTreeMap<RoutePartition, Grant>,
     /// The number of grants in the applied snapshot, even if they are no longer wanted.
     granted: usize,
@@ -58,7 +58,7 @@ impl<E: Engine> Supervisor<E> {
         }
         self.applied = snapshot.version;
         self.stop_other_incarnations(snapshot, now);
-        self.routes = snapshot.routes.iter().map(|route| (route.name.clone(), route.clone())).collect();
+        self.routes = snapshot.routes.iter().map(|route| (route.name.clone(), Arc::new(route.clone()))).collect();
         self.granted = snapshot.grants.len();
         let grants = snapshot.grants.iter().filter(|_| !self.leaving);
         self.wanted = grants.map(|grant| (grant.partition.clone(), grant.clone())).collect();
@@ -70,10 +70,7 @@ impl<E: Engine> Supervisor<E> {
         let is_other = |route: &&RouteConfig| {
             self.routes.get(&route.name).is_some_and(|known| known.incarnation != route.incarnation)
         };
-        self.stop_all_of(&snapshot.routes.iter().filter(is_other).map(|route| route.name.clone()).collect(), now);
-    }
-
-    fn stop_all_of(&self, routes: &BTreeSet<RouteName>, now: Instant) {
+        let routes: BTreeSet<&RouteName> = snapshot.routes.iter().filter(is_other).map(|route| &route.name).collect();
         if routes.is_empty() {
             return;
         }
@@ -93,9 +90,11 @@ impl<E: Engine> Supervisor<E> {
     }
 
     /// Starts and stops partitions that differ from the snapshot. Call it again when the engine has changed, because a
-    /// completed stop can permit a start. Partitions whose clients use replaced secrets restart.
+    /// completed stop can permit a start.
     pub fn reconcile(&mut self, now: Instant) {
-        self.stop_all_of(&self.engine.outdated(), now);
+        let wanted =
+            self.wanted.values().filter_map(|grant| Some((&**self.routes.get(&grant.partition.route)?, grant)));
+        self.engine.prepare(&Vec::from_iter(wanted), now + RELEASE_TIMEOUT);
         let running: BTreeMap<RoutePartition, RunningState> = self
             .engine
             .statuses()
@@ -114,7 +113,7 @@ impl<E: Engine> Supervisor<E> {
             self.engine.stop(&partition, now + RELEASE_TIMEOUT);
         }
         let known_failures = std::mem::take(&mut self.failed);
-        // Clients belong to a route, so after one failure its other partitions need no attempt.
+        // After one failure, the other partitions of the route need no attempt.
         let mut broken: BTreeMap<RouteName, String> = BTreeMap::new();
         for grant in plan.starts {
             let known = broken.get(&grant.partition.route).cloned();
@@ -122,8 +121,6 @@ impl<E: Engine> Supervisor<E> {
                 broken.insert(grant.partition.route.clone(), text);
             }
         }
-        let works = running.keys().chain(self.wanted.keys()).map(|partition| partition.route.clone());
-        self.engine.keep_only(&works.collect());
     }
 
     /// Whether a start has failed, so that `reconcile` should be called again after a while.
@@ -172,7 +169,7 @@ impl<E: Engine> Supervisor<E> {
         let phase = Phase::held(Reason::Waiting { text: text.clone() });
         let failed = Running { partition: partition.clone(), epoch, phase };
         if before.get(&partition) != Some(&failed) {
-            say!(error, partition, epoch, error = text, "cannot start the partition; will retry");
+            log!(error, partition, epoch, error = text, "cannot start the partition; will retry");
         }
         self.failed.insert(partition, failed);
         Some(text)

@@ -50,6 +50,8 @@ impl BatchClient for Logs {
         self.answers.pop_front()
     }
 
+    fn limit_source(&mut self, _: Option<usize>) {}
+
     fn trouble(&self, _: Side) -> Option<&str> {
         None
     }

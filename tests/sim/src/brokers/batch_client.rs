@@ -105,12 +105,8 @@ impl BatchClient for ViewedBatchClient {
         event.inspect(|event| self.report_refusal(event))
     }
 
-    fn pause_source(&mut self, is_paused: bool) {
-        self.inner.pause_source(is_paused);
-    }
-
-    fn waits(&self) -> bool {
-        false
+    fn limit_source(&mut self, bytes: Option<usize>) {
+        self.inner.limit_source(bytes);
     }
 
     fn trouble(&self, side: Side) -> Option<&str> {

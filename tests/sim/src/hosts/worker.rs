@@ -9,7 +9,7 @@ use tokio::sync::watch;
 use tokio::time::sleep;
 use tokio_util::sync::CancellationToken;
 use worker::dial::Controllers;
-use worker::{RunError, WorkerConfig};
+use worker::{Bounds, RunError, WorkerConfig};
 
 use crate::brokers::{Process, View};
 use crate::dice::Dice;
@@ -38,8 +38,11 @@ pub async fn run(site: Arc<Site>, name: String, mut dice: Dice) -> turmoil::Resu
         let config = WorkerConfig {
             id: name.parse()?,
             address: process.to_string(),
-            lanes: usize::try_from(dice.between(1, 2))?,
-            memory_bytes: MEMORY_BYTES,
+            bounds: Bounds {
+                lanes: usize::try_from(dice.between(1, 2))?,
+                memory_bytes: MEMORY_BYTES,
+                total_memory_bytes: MEMORY_BYTES * usize::try_from(dice.between(1, 4))?,
+            },
             weight: Weight::try_from(if dice.hits(WEIGHTY) { 3 } else { 1 })?,
             pool: site.pools.of_worker(&name, &mut dice),
         };

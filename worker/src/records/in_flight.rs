@@ -32,9 +32,7 @@ pub struct InFlight {
 
 #[derive(Debug)]
 struct Entry {
-    /// Of the last record.
     offset: i64,
-    records: u32,
     leader_epoch: Option<LeaderEpoch>,
     weight: u32,
     done: bool,
@@ -46,29 +44,25 @@ impl InFlight {
         Self { floor: start, head: start.next_offset, entries: VecDeque::new(), bytes: 0, outstanding: 0 }
     }
 
-    /// Adds records that are about to be produced and are acknowledged together. The last one is at `offset`. `weight` is their
-    /// share of the memory limit in bytes.
+    /// Adds a record that was produced. `weight` is its share of the memory limit in bytes.
     ///
     /// # Panics
     /// If the offset is not greater than all previous ones: the source must deliver each offset once, in order.
-    pub fn begin_all(&mut self, offset: i64, records: u32, leader_epoch: Option<LeaderEpoch>, weight: u32) {
+    pub fn begin(&mut self, offset: i64, leader_epoch: Option<LeaderEpoch>, weight: u32) {
         assert!(offset >= self.head.0, "offset {offset} begun after everything below {}", self.head);
-        self.entries.push_back(Entry { offset, records, leader_epoch, weight, done: false });
+        self.entries.push_back(Entry { offset, leader_epoch, weight, done: false });
         self.head = NextOffset::after(offset);
         self.bytes += weight as usize;
         self.outstanding += 1;
     }
 
-    /// Records an acknowledgement. Returns the number of records.
+    /// Records an acknowledgement.
     ///
     /// # Panics
     /// If the record is not in flight, because a delivery was counted twice or for the wrong partition.
-    pub fn ack(&mut self, offset: i64) -> u32 {
-        let entry = self.settle(offset);
-        entry.done = true;
-        let records = entry.records;
+    pub fn ack(&mut self, offset: i64) {
+        self.settle(offset).done = true;
         self.advance_floor();
-        records
     }
 
     /// Records a failed delivery. The record stays in the list until `rewind`, so the floor cannot pass it.
@@ -79,20 +73,15 @@ impl InFlight {
         self.settle(offset);
     }
 
-    /// The source has no more records below `position`. The floor passes this gap when all records before it are
+    /// The source has no more records below this offset. The floor passes this gap when all records before it are
     /// acknowledged.
-    pub fn pass(&mut self, position: NextOffset) {
+    pub fn pass(&mut self, next_offset: NextOffset) {
         let leader_epoch = self.entries.back().map_or(self.floor.leader_epoch, |last| last.leader_epoch);
-        self.pass_to(Position { next_offset: position, leader_epoch });
-    }
-
-    /// The same for a gap with a leader epoch of its own.
-    pub fn pass_to(&mut self, Position { next_offset, leader_epoch }: Position) {
         if next_offset <= self.head {
             return;
         }
         self.head = next_offset;
-        let gap = Entry { offset: next_offset.0 - 1, records: 0, leader_epoch, weight: 0, done: true };
+        let gap = Entry { offset: next_offset.0 - 1, leader_epoch, weight: 0, done: true };
         match self.entries.is_empty() {
             true => self.floor = Position { next_offset, leader_epoch },
             false => self.entries.push_back(gap),

@@ -3,8 +3,7 @@
 use kafka::fake::Faults;
 use proptest::prelude::*;
 
-use super::world_test::*;
-use super::*;
+use crate::world_test::*;
 
 #[derive(Clone, Debug)]
 enum Event {
@@ -41,7 +40,7 @@ proptest! {
     /// finally all records arrive.
     #[test]
     fn nothing_is_lost_reordered_or_stored_too_early(seed in any::<u64>(), events in prop::collection::vec(event(), 1..40)) {
-        run(&mut World::new(3), seed, events, |_, _| ());
+        run(&mut RecordWorld::new(3), seed, events, |world, _| assert!(world.process().lane.in_flight_bytes() <= world.memory_bytes / 4));
     }
 
     /// The same in whole batches, and each record arrives once.
@@ -51,11 +50,11 @@ proptest! {
         if seed.is_multiple_of(3) {
             world.target.set_config("t", "message.timestamp.type", "LogAppendTime");
         }
-        run(&mut world, seed, events, BatchWorld::check_once);
+        run(&mut world, seed, events, |world, partition| world.check_once(partition));
     }
 }
 
-fn run<K: Tested>(world: &mut WorldOf<K>, seed: u64, events: Vec<Event>, check: impl Fn(&WorldOf<K>, u32)) {
+fn run<K: Tested>(world: &mut WorldOf<K>, seed: u64, events: Vec<Event>, check: impl Fn(&mut WorldOf<K>, u32)) {
     world.source.set_faults(Faults {
         seed,
         empty_answer: 200,
@@ -88,7 +87,7 @@ fn run<K: Tested>(world: &mut WorldOf<K>, seed: u64, events: Vec<Event>, check: 
             Event::RefuseProducers { partition } => world.target.refuse_known_producers("t", partition),
             Event::Release => {
                 world.stop_all(3, Duration::from_secs(10));
-                world.run_until("all is released", |world| world.process.as_ref().is_some_and(|p| p.lane.is_empty()));
+                world.await_release();
                 world.start(3);
             }
             Event::Stall { seconds } => {
@@ -108,8 +107,6 @@ fn run<K: Tested>(world: &mut WorldOf<K>, seed: u64, events: Vec<Event>, check: 
             check(world, partition);
         }
         assert_eq!(world.incidents(), (0, 0), "nobody else writes, and nothing is lost");
-        let lane = &world.process.as_ref().expect("runs").lane;
-        assert!(lane.in_flight_bytes <= BOUNDS.in_flight_bytes);
     }
     // The target stops refusing records, so held partitions can continue.
     world.target.set_faults(Faults { refused: 0, ..Faults::rough(seed) });

@@ -1,7 +1,8 @@
 //! Tests what a lane that copies whole batches does after a cluster has changed: it may repeat records, and skips none.
 
+use common::config::RouteConfig;
 use common::identity::StoredOffset;
-use common::ids::Partition;
+use common::ids::{Partition, RouteName, TopicPartition};
 use common::trail::{Mark, Trail};
 use kafka::batch::{Builder, Codec, Number, RawRecord, body};
 use kafka::client::Clients;
@@ -10,8 +11,7 @@ use kafka::client::record::Record;
 use kafka::client::source::SourceBounds;
 use kafka::fake::Faults;
 
-use super::world_test::*;
-use super::*;
+use crate::world_test::*;
 
 /// A world whose records 0 to 49 are copied and stored.
 fn copied() -> BatchWorld {
@@ -50,22 +50,15 @@ fn write_as_another_owner(world: &BatchWorld, records: usize) {
     let number = Number { producer: last.producer, sequence: u64::from(last.sequence.unsigned_abs()) + 1 };
     let batch = builder.finish(0, 0).expect("there is no codec").stamped(number);
     let bounds = SourceBounds { queued_bytes: 1 << 20 };
-    let mut relay = world.clients.batch_client(&cluster("source"), &cluster("target"), bounds).expect("known");
-    relay.write(RequestId(1), &TopicPartition::new(topic("t"), Partition(0)), batch);
-    assert!(matches!(relay.poll(Duration::ZERO), Some(Event::Written { outcome: Ok(_), .. })));
+    let mut client = world.clients.batch_client(&cluster("source"), &cluster("target"), bounds).expect("known");
+    client.write(RequestId(1), &TopicPartition::new(topic("t"), Partition(0)), batch);
+    assert!(matches!(client.poll(Duration::ZERO), Some(Event::Written { outcome: Ok(_), .. })));
 }
 
 fn finish(world: &mut BatchWorld) {
     world.run_until("everything is copied", |world| world.is_copied(0));
     world.check_order(0);
     world.check_stored(0);
-}
-
-/// The phase that the lane reports.
-fn phase(world: &mut BatchWorld) -> Phase {
-    let now = Now::at(world.now, 1_000_000);
-    let Process { lane, source, sink, .. } = world.process.as_mut().expect("a process runs");
-    lane.statuses(now, true, source, sink).expect("always")[0].phase.clone()
 }
 
 #[test]
@@ -75,14 +68,14 @@ fn a_target_that_does_not_show_its_records_is_reported_after_a_while() {
     world.target.stall_partition("t", 0);
     world.start(1);
     world.run_for(Duration::from_secs(10));
-    assert_eq!(phase(&mut world), Phase::Copying);
+    assert_eq!(world.phases().remove(0), Phase::Copying);
     world.run_for(Duration::from_secs(10));
-    let Phase::Held(reason) = phase(&mut world) else { panic!("nothing is reported") };
+    let Phase::Held(reason) = world.phases().remove(0) else { panic!("nothing is reported") };
     assert!(matches!(*reason, Reason::Unreachable { side: Side::Target, .. }), "{reason:?}");
     world.target.unstall_partition("t", 0);
     finish(&mut world);
     world.check_once(0);
-    assert_eq!(phase(&mut world), Phase::Copying);
+    assert_eq!(world.phases().remove(0), Phase::Copying);
 }
 
 #[test]
@@ -97,8 +90,10 @@ fn a_new_owner_skips_what_the_previous_one_wrote() {
 #[test]
 fn an_offset_that_is_stored_again_between_two_commits_keeps_its_trail() {
     let mut world = copied();
-    world.start_with(1, LaneBounds { commit_interval: 60 * MINUTE, ..BOUNDS });
+    world.commit_interval = 60 * MINUTE;
+    world.start(1);
     world.run_for(11 * MINUTE);
+    world.commit_interval = Duration::from_secs(1);
     die_before_storing(&mut world);
     continue_once(&mut world);
     world.check_once(0);
@@ -306,7 +301,8 @@ fn a_source_that_deletes_records_while_the_target_gets_them_again_is_copied_furt
     world.start(1);
     finish(&mut world);
     world.target.truncate("t", 0, 0);
-    world.start_with(1, LaneBounds { in_flight_bytes: 1 << 20, ..BOUNDS });
+    world.memory_bytes = 2 << 20;
+    world.start(1);
     world.run_until("the first records arrive again", |world| world.target.end("t", 0).0 > 0);
     world.source.delete_records("t", 0, 190);
     fill(&world, 0, 0..1);
@@ -397,7 +393,7 @@ fn empty_answers_of_either_cluster_after_a_crash_delay_the_copy_and_repeat_nothi
         world.start(1);
         world.run_for(MINUTE);
         assert_eq!((world.stored(0), world.target.end("t", 0).0), (Some(50), 60), "{side}");
-        assert!(side == Side::Source || matches!(phase(&mut world), Phase::Held(_)), "the wait is reported");
+        assert!(side == Side::Source || matches!(world.phases().remove(0), Phase::Held(_)), "the wait is reported");
         cluster.set_faults(Faults::none());
         finish(&mut world);
         world.check_once(0);
@@ -449,7 +445,7 @@ fn a_target_that_refuses_each_producer_id_is_reported_with_the_other_engine() {
     world.run_for(Duration::from_secs(20));
     for _ in 0..500 {
         world.step();
-        let Phase::Held(reason) = phase(&mut world) else { panic!("nothing is reported") };
+        let Phase::Held(reason) = world.phases().remove(0) else { panic!("nothing is reported") };
         assert!(reason.to_string().contains("--engine records"), "{reason}");
     }
     world.target.refuse_all_producers("t", 0, false);
@@ -499,4 +495,37 @@ fn the_last_records_of_a_producer_id_are_copied_again_if_the_target_loses_them()
     fill(&world, 0, 5..10);
     finish(&mut world);
     world.check_once(0);
+}
+
+#[test]
+fn two_routes_copy_the_same_partition_through_one_lane() {
+    let mut world = copied();
+    world.target.create_topic("u", 1);
+    let other = RouteConfig { name: RouteName::new("other").unwrap(), group: "other".to_owned(), ..route() };
+    world.assign(&other, 0, "u");
+    fill(&world, 0, 50..60);
+    finish(&mut world);
+    let stored = |world: &mut BatchWorld| world.source.group_offset("other", "t", 0).map(|offset| offset.next_offset.0);
+    world.run_until("the other route has stored its offset", |world| stored(world) == Some(60));
+    assert_eq!(["t", "u"].map(|topic| world.target.records(topic, 0).len()), [60, 60]);
+}
+
+#[test]
+fn many_stalled_partitions_neither_fill_the_memory_nor_stop_their_neighbour() {
+    let mut world = BatchWorld::new(20);
+    world.start(20);
+    world.run_for(Duration::from_secs(1));
+    for partition in 0..20 {
+        if partition > 0 {
+            world.target.stall_partition("t", partition);
+        }
+        let value = |number| format!("{number}{}", "v".repeat(1_000));
+        (0..200).for_each(|number| _ = world.source.append_text("t", partition, "key", &value(number), 900_000));
+    }
+    world.run_until("the neighbour is copied", |world| world.is_copied(0));
+    world.run_for(MINUTE);
+    assert!(world.process().lane.batch_bytes() <= world.memory_bytes, "{}", world.process().lane.batch_bytes());
+    (1..20).for_each(|partition| world.target.unstall_partition("t", partition));
+    world.run_until("all are copied", |world| (0..20).all(|partition| world.is_copied(partition)));
+    (0..20).for_each(|partition| assert_eq!(world.check_order(partition), world.target.records("t", partition).len()));
 }

@@ -6,13 +6,6 @@ use proptest::prelude::*;
 
 use super::*;
 
-impl InFlight {
-    /// Adds one record.
-    fn begin(&mut self, offset: i64, leader_epoch: Option<LeaderEpoch>, weight: u32) {
-        self.begin_all(offset, 1, leader_epoch, weight);
-    }
-}
-
 fn from_zero() -> InFlight {
     InFlight::new(Position::at(NextOffset::ZERO))
 }
@@ -121,7 +114,7 @@ proptest! {
                 Op::Settle { pick, acked } => {
                     let open: Vec<i64> = begun.iter().filter(|(_, state)| state.is_none()).map(|(o, _)| *o).collect();
                     if let Some(offset) = open.get(pick % open.len().max(1)) {
-                        if acked { let _ = flight.ack(*offset); } else { flight.fail(*offset); }
+                        if acked { flight.ack(*offset); } else { flight.fail(*offset); }
                         begun.insert(*offset, Some(acked));
                         weights.remove(offset);
                     }

@@ -2,8 +2,7 @@
 
 use kafka::fake::Faults;
 
-use super::world_test::*;
-use super::*;
+use crate::world_test::*;
 
 const NOTICED_WITHIN: Duration = Duration::from_secs(5);
 
@@ -40,7 +39,7 @@ fn foreign_records_are_counted<K: Tested>(world: WorldOf<K>) {
 
 #[test]
 fn records_of_another_producer_are_counted() {
-    foreign_records_are_counted(World::new(1));
+    foreign_records_are_counted(RecordWorld::new(1));
     foreign_records_are_counted(BatchWorld::new(1));
 }
 
@@ -69,7 +68,7 @@ fn owners_are_not_foreign<K: Tested>(world: WorldOf<K>) -> u64 {
 
 #[test]
 fn two_owners_do_not_take_each_other_for_another_producer() {
-    assert!(owners_are_not_foreign(World::new(1)) > 0);
+    assert!(owners_are_not_foreign(RecordWorld::new(1)) > 0);
     owners_are_not_foreign(BatchWorld::new(1));
 }
 
@@ -85,7 +84,7 @@ fn whole_batches_show_what_another_producer_wrote_between_two_owners() {
 
 #[test]
 fn single_records_that_the_target_loses_are_reported_with_the_next_one() {
-    let mut world = copied(World::new(1));
+    let mut world = copied(RecordWorld::new(1));
     world.run_for(NOTICED_WITHIN);
     world.target.truncate("t", 0, 7 + 30);
     copy(&mut world, 50..51);

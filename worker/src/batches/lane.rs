@@ -1,0 +1,129 @@
+//! The loop between the client and the partitions of one thread.
+//!
+//! ```text
+//!   client.poll ──> Event ──> Partition::handle ──> Request ──> client.fetch, client.write
+//! ```
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use common::reason::Side;
+use kafka::client::batches::{BatchClient, Event as Answer};
+use kafka::client::record::Slot;
+use tokio::time::Instant;
+
+use super::memory::Memory;
+use super::partition::{Context, Event, Partition, Request, Requests};
+use crate::clock::Now;
+use crate::host::Turn;
+use crate::lane::claim::{Claim, ClaimEvent};
+use crate::lane::partitions::Partitions;
+use crate::lane::report::Delays;
+use crate::lane::{Lane, WAIT_IDLE};
+use crate::offsets::request::Assignment;
+
+/// The wait for the client after a turn with answers. Further ones follow soon.
+const WAIT_BUSY: Duration = Duration::from_millis(5);
+
+pub struct BatchLane<C> {
+    client: C,
+    partitions: Partitions<Partition>,
+    memory: Memory,
+    requests: Requests,
+    /// What the last poll has returned. It is handled in the next turn, because the process may have been suspended in the poll.
+    answers: Vec<Answer>,
+    timers: BTreeSet<(Instant, Slot)>,
+}
+
+impl<C: BatchClient> BatchLane<C> {
+    pub fn new(client: C, memory_bytes: usize, now: Now) -> Self {
+        let (partitions, memory) = (Partitions::new(now), Memory::new(memory_bytes, now));
+        Self { client, partitions, memory, requests: Requests::default(), answers: Vec::new(), timers: BTreeSet::new() }
+    }
+
+    #[cfg(test)]
+    pub(super) fn batch_bytes(&self) -> usize {
+        let now = Now::read();
+        self.partitions.iter().map(|(_, partition)| partition.usage(now).bytes).sum()
+    }
+
+    /// Gives an event to a partition, and sends its requests.
+    fn apply(&mut self, slot: Slot, event: Event, now: Now) {
+        // The partition may have been released since.
+        let Some(partition) = self.partitions.get_mut(slot) else { return };
+        let before = partition.usage(now);
+        self.memory.observe(before, now);
+        partition.handle(event, &mut Context { slot, now, room: self.memory.room(now), requests: &mut self.requests });
+        self.memory.update(before, partition.usage(now));
+        for request in self.requests.drain() {
+            match request {
+                Request::Fetch(id, side, from) => self.client.fetch(id, side, partition.at(side), from),
+                Request::Write(id, batch) => self.client.write(id, partition.at(Side::Target), batch),
+                Request::Cancel(id) => self.client.cancel(id),
+            }
+        }
+        self.timers.extend(partition.timer(now).map(|at| (at, slot)));
+        self.partitions.review(slot);
+    }
+
+    /// Takes memory from stalled partitions, so that the others can be read.
+    fn make_room(&mut self, now: Now) {
+        let stalled = self.partitions.iter().filter(|(_, partition)| Memory::is_stalled(partition.usage(now)));
+        let stalled: Vec<Slot> = stalled.map(|(slot, _)| slot).collect();
+        stalled.iter().for_each(|slot| self.apply(*slot, Event::Pause, now));
+        if self.memory.is_exhausted() {
+            stalled.iter().for_each(|slot| self.apply(*slot, Event::Evict, now));
+        }
+    }
+}
+
+impl<C: BatchClient + 'static> Lane for BatchLane<C> {
+    type Partition = Partition;
+
+    fn partitions(&mut self) -> &mut Partitions<Partition> {
+        &mut self.partitions
+    }
+
+    fn start(&mut self, assignment: Arc<Assignment>, now: Now) {
+        self.partitions.insert(Partition::new(Claim::new(assignment, self.partitions.started, now), now));
+    }
+
+    fn handle(&mut self, slot: Slot, event: ClaimEvent, now: Now) {
+        self.apply(slot, Event::Claim(event), now);
+    }
+
+    fn copy(&mut self, now: Now, patience: Duration) -> Turn {
+        let mut answers = std::mem::take(&mut self.answers);
+        for answer in answers.drain(..) {
+            self.apply(Requests::slot_of(answer.request_id()), Event::Client(answer), now);
+        }
+        while let Some(&(_, slot)) = self.timers.first().filter(|(at, _)| *at <= now.instant) {
+            self.timers.pop_first();
+            self.apply(slot, Event::Timer, now);
+        }
+        if self.memory.needs_room(now) {
+            self.make_room(now);
+        }
+        self.client.limit_source(self.memory.fetch_bytes_max());
+
+        let next_timer = self.timers.first().map_or(WAIT_IDLE, |(at, _)| *at - now.instant);
+        let longest = self.partitions.wait_max(now).min(next_timer);
+        let mut wait = patience.min(longest);
+        answers.extend(std::iter::from_fn(|| self.client.poll(std::mem::take(&mut wait))));
+        self.answers = answers;
+        Turn::Next(if self.answers.is_empty() { longest } else { WAIT_BUSY })
+    }
+
+    fn delays(&self, slot: Slot, now: Now) -> Delays {
+        let (partition, client) = (&self.partitions[slot], &self.client);
+        let delay_at = |side| client.delay(partition.open_fetch(side)?);
+        let target_trouble = delay_at(Side::Target).map(|(_, why)| why).or(client.trouble(Side::Target));
+        Delays {
+            source: delay_at(Side::Source).map(|(since, why)| (Instant::from_std(since), why.to_owned())),
+            target: partition.outage(target_trouble, now),
+            throttled_until: [Side::Source, Side::Target].map(|side| client.throttled_until(side)),
+            ..Delays::default()
+        }
+    }
+}

@@ -1,0 +1,129 @@
+//! Shares the memory of a lane between its partitions. Pure.
+//!
+//! Half of it is for batches, from the answer of the source until the target's acknowledgement. The rest is for answers on their way.
+//!
+//! - The source is asked while batches fill less than three quarters of their half.
+//! - A partition reads ahead no more than is still free. So a slow one leaves room for the others.
+//! - While the memory is full, *stalled* partitions are paused. The others share three quarters of what those leave, and at least
+//!   one answer. If they leave nothing, they give up their unsent batches.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::clock::Now;
+
+/// A partition is stalled if the target has acknowledged none of its batches for this long.
+const STALLED_AFTER: Duration = Duration::from_millis(400);
+/// How often a lane with full memory looks for such partitions.
+const SCAN_EVERY: Duration = Duration::from_millis(100);
+/// A batch keeps the whole answer in memory that it came in. So if one waits this long, all are copied out of their answers for
+/// `SLOW_FOR`.
+const SLOW: Duration = Duration::from_millis(200);
+const SLOW_FOR: Duration = Duration::from_secs(60);
+
+#[derive(Debug)]
+pub(super) struct Memory {
+    batch_bytes_max: usize,
+    /// The size of the batches of partitions that are read, and of paused ones.
+    active_bytes: usize,
+    paused_bytes: usize,
+    slow_until: Instant,
+    scan_after: Instant,
+}
+
+/// What one partition has in memory.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct Usage {
+    pub bytes: usize,
+    pub is_paused: bool,
+    /// The time since its last acknowledgement, and since its last answer of the source.
+    pub since_written: Duration,
+    pub since_read: Duration,
+}
+
+/// What a partition must know before it reads.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Room {
+    pub free_bytes: usize,
+    /// Whether batches must be copied out of their answer.
+    pub is_slow: bool,
+}
+
+impl Memory {
+    pub(super) fn new(bytes: usize, now: Now) -> Self {
+        Self {
+            batch_bytes_max: bytes / 2,
+            active_bytes: 0,
+            paused_bytes: 0,
+            slow_until: now.instant,
+            scan_after: now.instant,
+        }
+    }
+
+    pub(super) fn room(&self, now: Now) -> Room {
+        Room { free_bytes: self.free_bytes(), is_slow: now.instant < self.slow_until }
+    }
+
+    /// Notices a slow target.
+    pub(super) fn observe(&mut self, usage: Usage, now: Now) {
+        if usage.bytes > 0 && usage.since_written.max(usage.since_read) >= SLOW {
+            self.slow_until = now.instant + SLOW_FOR;
+        }
+    }
+
+    pub(super) fn update(&mut self, before: Usage, after: Usage) {
+        *self.account(before) -= before.bytes;
+        *self.account(after) += after.bytes;
+    }
+
+    /// How large the next answers of the source may be, if that is limited.
+    pub(super) fn fetch_bytes_max(&self) -> Option<usize> {
+        let free_bytes = self.free_bytes();
+        (free_bytes == 0 || self.paused_bytes > 0).then_some(free_bytes)
+    }
+
+    /// Whether the lane must look for stalled partitions now.
+    pub(super) fn needs_room(&mut self, now: Now) -> bool {
+        let is_due = self.free_bytes() == 0 && now.instant >= self.scan_after;
+        if is_due {
+            self.scan_after = now.instant + SCAN_EVERY;
+        }
+        is_due
+    }
+
+    pub(super) fn is_stalled(usage: Usage) -> bool {
+        usage.bytes > 0 && usage.since_written > STALLED_AFTER
+    }
+
+    /// Whether paused partitions leave nothing for the others.
+    pub(super) fn is_exhausted(&self) -> bool {
+        self.paused_bytes >= self.batch_bytes_max
+    }
+
+    fn free_bytes(&self) -> usize {
+        let share = self.batch_bytes_max.saturating_sub(self.paused_bytes) / 4 * 3;
+        share.max(1).saturating_sub(self.active_bytes)
+    }
+
+    fn account(&mut self, usage: Usage) -> &mut usize {
+        if usage.is_paused { &mut self.paused_bytes } else { &mut self.active_bytes }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn stalled_batches_make_answers_smaller_but_never_stop_reading() {
+        let fetch_bytes_max = |(active, paused)| {
+            let mut memory = Memory::new(96, Now::at(Instant::now(), 0));
+            memory.update(Usage::default(), Usage { bytes: active, ..Usage::default() });
+            memory.update(Usage::default(), Usage { bytes: paused, is_paused: true, ..Usage::default() });
+            memory.fetch_bytes_max()
+        };
+        let expected = [None, Some(0), Some(30), Some(1), Some(0)];
+        assert_eq!([(35, 0), (36, 0), (0, 8), (0, 99), (1, 99)].map(fetch_bytes_max), expected);
+    }
+}

@@ -1,0 +1,42 @@
+//! Since when the target has accepted nothing of a partition, or has not shown what it has. Pure.
+
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use crate::clock::Now;
+
+/// Failures less than this time apart count as one outage. A write without an answer fails after about ten seconds.
+const GAP_MAX: Duration = Duration::from_secs(20);
+/// How long a partition may need to read its next records after a search.
+const NEXT_WRITE_MAX: Duration = Duration::from_secs(2);
+
+/// An acknowledgement ends it.
+#[derive(Debug, Default)]
+pub(super) struct Outage {
+    /// How many writes have failed.
+    pub failures: u32,
+    /// When it began, and when it was last noted.
+    span: Option<(Instant, Instant)>,
+    why: Option<String>,
+}
+
+impl Outage {
+    /// Notes that the partition waits for the target.
+    pub(super) fn note(&mut self, why: Option<String>, now: Now) {
+        let earlier = self.span.filter(|(_, last)| now.instant - *last < GAP_MAX);
+        self.why = why.or(self.why.take().filter(|_| earlier.is_some()));
+        self.span = Some((earlier.map_or(now.instant, |(since, _)| since), now.instant));
+    }
+
+    /// After failed writes, a successful search does not end the outage.
+    pub(super) fn search_ended(&mut self, now: Now) {
+        self.span = self.span.filter(|_| self.failures > 0).map(|(since, _)| (since, now.instant));
+    }
+
+    /// Its beginning and its cause, if it goes on.
+    pub(super) fn current(&self, is_waiting: bool, now: Now) -> Option<(Instant, &str)> {
+        let (since, _) = self.span.filter(|(_, last)| is_waiting || now.instant - *last < NEXT_WRITE_MAX)?;
+        Some((since, self.why.as_deref().unwrap_or("the target partition does not answer")))
+    }
+}

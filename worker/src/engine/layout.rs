@@ -1,0 +1,107 @@
+//! Decides which lanes a worker needs, and how much memory each gets. Pure.
+//!
+//! Routes with the same source cluster, target cluster and engine share their lanes.
+
+use std::collections::BTreeMap;
+
+use common::assignment::Grant;
+use common::config::{ClusterConfig, Engine, RouteConfig};
+use common::ids::{RouteName, TopicPartition};
+
+/// The least memory of a lane in bytes. With less, batches would be too small to be efficient.
+const LANE_BYTES_MIN: usize = 2 << 20;
+
+/// What a worker may use.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Bounds {
+    /// The lanes of all routes that share them.
+    pub lanes: usize,
+    /// The memory of those lanes together, and of all lanes of the worker, in bytes.
+    pub memory_bytes: usize,
+    pub total_memory_bytes: usize,
+}
+
+/// The lanes of all routes between two clusters with one engine.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) struct Layout {
+    pub source: ClusterConfig,
+    pub target: ClusterConfig,
+    pub engine: Engine,
+    pub lanes: usize,
+    pub lane_bytes: usize,
+}
+
+impl Layout {
+    pub(super) fn serves(&self, route: &RouteConfig) -> bool {
+        self.engine == route.engine && self.source == route.source && self.target == route.target
+    }
+}
+
+/// The layouts for these partitions.
+///
+/// A layout cannot change while its lanes run. So shares are halved and lanes are doubled, and most new routes change nothing.
+pub(super) fn layouts(wanted: &[(&RouteConfig, &Grant)], bounds: Bounds) -> Vec<Layout> {
+    let mut layouts: Vec<Layout> = Vec::new();
+    let mut of_route: BTreeMap<&RouteName, usize> = BTreeMap::new();
+    let mut readers: BTreeMap<(usize, TopicPartition), usize> = BTreeMap::new();
+    for (route, grant) in wanted {
+        let index = *of_route.entry(&route.name).or_insert_with(|| {
+            layouts.iter().position(|layout| layout.serves(route)).unwrap_or_else(|| {
+                let (source, target) = (route.source.clone(), route.target.clone());
+                layouts.push(Layout { source, target, engine: route.engine, lanes: 1, lane_bytes: 0 });
+                layouts.len() - 1
+            })
+        });
+        // One consumer reads a partition only once.
+        if route.engine == Engine::Records {
+            let count = readers.entry((index, grant.partition.source())).and_modify(|count| *count += 1).or_insert(1);
+            layouts[index].lanes = layouts[index].lanes.max(*count);
+        }
+    }
+    let mut share = bounds.memory_bytes.min(bounds.total_memory_bytes);
+    while share.saturating_mul(layouts.len()) > bounds.total_memory_bytes {
+        share /= 2;
+    }
+    let lanes = bounds.lanes.min(share / LANE_BYTES_MIN).max(1);
+    for layout in &mut layouts {
+        layout.lanes = lanes * layout.lanes.div_ceil(lanes).next_power_of_two();
+        layout.lane_bytes = (share / layout.lanes).max(LANE_BYTES_MIN);
+    }
+    layouts
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::world_test::{cluster, grant, route};
+
+    /// The lanes and their memory in MiB, for routes with these targets that all read the same partition.
+    fn lanes(engine: Engine, targets: &[&str], total_mib: usize) -> Vec<(usize, usize)> {
+        let route = |(number, target): (usize, &&str)| {
+            let name = RouteName::new(format!("r{number}")).unwrap();
+            RouteConfig { name, engine, target: cluster(target), ..route() }
+        };
+        let (routes, grant) = (Vec::from_iter(targets.iter().enumerate().map(route)), grant(0, 1));
+        let bounds = Bounds { lanes: 2, memory_bytes: 96 << 20, total_memory_bytes: total_mib << 20 };
+        let layouts = layouts(&Vec::from_iter(routes.iter().map(|route| (route, &grant))), bounds);
+        layouts.iter().map(|layout| (layout.lanes, layout.lane_bytes >> 20)).collect()
+    }
+
+    #[test]
+    fn routes_between_the_same_clusters_share_lanes_and_memory() {
+        assert_eq!(lanes(Engine::Batches, &["a"; 200], 1_024), [(2, 48)]);
+        assert_eq!(lanes(Engine::Batches, &["a", "b", "a"], 1_024), [(2, 48), (2, 48)]);
+    }
+
+    #[test]
+    fn shares_are_halved_until_they_fit_into_the_total() {
+        assert_eq!(lanes(Engine::Batches, &["a", "b", "c"], 200), [(2, 24); 3]);
+        assert_eq!(lanes(Engine::Batches, &["a", "b", "c"], 9), [(1, 2); 3], "fewer lanes, each with the minimum");
+    }
+
+    #[test]
+    fn each_route_that_reads_the_same_records_needs_a_lane() {
+        assert_eq!(lanes(Engine::Records, &["a"; 2], 1_024), [(2, 48)]);
+        assert_eq!(lanes(Engine::Records, &["a"; 3], 1_024), [(4, 24)]);
+    }
+}

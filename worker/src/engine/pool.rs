@@ -1,0 +1,195 @@
+//! The threads and clients that all routes of one layout share, and which lane has which partition.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::JoinHandle;
+
+use common::config::Engine;
+use common::ids::{RouteName, RoutePartition, SessionId, TopicPartition};
+use common::reason::Side;
+use crossbeam_channel::{Sender, unbounded};
+use kafka::client::Clients;
+use kafka::client::source::SourceBounds;
+use kafka::error::{Error, ErrorKind};
+use tokio::time::Instant;
+
+use super::board::Board;
+use super::lane_thread::{Command, LaneLinks, LaneThread};
+use super::layout::Layout;
+use super::secrets::SecretsWatch;
+use crate::batches::BatchLane;
+use crate::clock::Now;
+use crate::host::{Host, Work};
+use crate::lane::partitions::PARTITIONS_MAX;
+use crate::lease::Lease;
+use crate::offsets::committer::Committer;
+use crate::offsets::ends::Ends;
+use crate::offsets::queue::CommitQueue;
+use crate::offsets::request::Assignment;
+use crate::records::RecordLane;
+
+/// What the threads of one session run on.
+pub struct Environment<C> {
+    pub clients: Arc<C>,
+    pub host: Arc<dyn Host>,
+    pub session: SessionId,
+    pub lease: Arc<Lease>,
+}
+
+/// Its threads end when it is dropped.
+pub(super) struct Pool {
+    pub layout: Layout,
+    /// Set if its clients must be replaced. It then gets no further partition.
+    is_retired: Arc<AtomicBool>,
+    board: Arc<Board>,
+    commits: CommitQueue,
+    ends: [Arc<Ends>; 2],
+    lanes: Vec<LaneLoad>,
+    /// The lane of each partition.
+    homes: BTreeMap<RoutePartition, usize>,
+    threads: Vec<JoinHandle<()>>,
+    _secrets: Option<Sender<()>>,
+}
+
+/// A running lane, and what it has.
+struct LaneLoad {
+    commands: Sender<Command>,
+    partitions: usize,
+    by_route: BTreeMap<RouteName, usize>,
+    /// Only for the engine `records`.
+    sources: BTreeSet<TopicPartition>,
+}
+
+impl Pool {
+    /// Starts all threads but the lanes.
+    pub(super) fn open<C: Clients>(layout: Layout, env: &Environment<C>, board: Arc<Board>) -> Result<Self, Error> {
+        let (clients, is_retired) = (&env.clients, Arc::default());
+        let (_secrets, secrets_watch) = SecretsWatch::new(clients, &layout, &is_retired, &board).unzip();
+        let (source, target) = (clients.admin(&layout.source)?, clients.admin(&layout.target)?);
+        let committer = || -> Result<Committer, Error> {
+            let (offsets, lease) = (clients.offset_store(&layout.source)?, env.lease.clone());
+            Ok(Committer { session: env.session, lease, source: source.clone(), target: target.clone(), offsets })
+        };
+        let (commits, [regular, slow]) = CommitQueue::new(committer()?, committer()?);
+        let ((source_ends, source_poll), (target_ends, target_poll)) =
+            (Ends::new(source, Side::Source), Ends::new(target, Side::Target));
+        let (lanes, homes, threads) = Default::default();
+        let mut pool = Self {
+            layout,
+            is_retired,
+            board,
+            commits,
+            ends: [source_ends, target_ends],
+            lanes,
+            homes,
+            threads,
+            _secrets,
+        };
+        pool.spawn("source-ends", source_poll, env);
+        pool.spawn("target-ends", target_poll, env);
+        pool.spawn("commit", regular, env);
+        pool.spawn("commit-slow", slow, env);
+        secrets_watch.into_iter().for_each(|watch| pool.spawn("secrets", watch, env));
+        Ok(pool)
+    }
+
+    /// Gives a partition to the lane that has the fewest of its route, and then the fewest of all.
+    pub(super) fn start<C: Clients>(&mut self, assignment: Assignment, env: &Environment<C>) -> Result<(), Error> {
+        let (id, source) = (assignment.grant.partition.clone(), assignment.grant.partition.source());
+        if self.lanes.len() < self.layout.lanes && self.lanes.iter().all(|lane| lane.partitions > 0) {
+            self.open_lane(&assignment, env)?;
+        }
+        let fits =
+            |(_, lane): &(usize, &mut LaneLoad)| lane.partitions < PARTITIONS_MAX && !lane.sources.contains(&source);
+        let load = |(_, lane): &(usize, &mut LaneLoad)| (lane.by_route.get(&id.route).copied(), lane.partitions);
+        let Some((home, lane)) = self.lanes.iter_mut().enumerate().filter(fits).min_by_key(load) else {
+            let text = format!(
+                "each lane has {PARTITIONS_MAX} partitions, or still reads this one for another route; if that lasts, add workers, \
+                 or raise `lanes`"
+            );
+            return Err(Error::new(ErrorKind::Other, text));
+        };
+        lane.partitions += 1;
+        *lane.by_route.entry(id.route.clone()).or_default() += 1;
+        lane.sources.extend((self.layout.engine == Engine::Records).then_some(source));
+        self.homes.insert(id, home);
+        self.board.started(&assignment.grant);
+        lane.send(Command::Start(Arc::new(assignment)));
+        Ok(())
+    }
+
+    /// Releases a partition, if it is here.
+    pub(super) fn stop(&self, partition: &RoutePartition, by: Instant) {
+        if let Some(home) = self.homes.get(partition).filter(|_| self.board.mark_stopping(partition)) {
+            self.lanes[*home].send(Command::Stop(partition.clone(), by));
+        }
+    }
+
+    /// Forgets a released partition, if it was here.
+    pub(super) fn forget(&mut self, partition: &RoutePartition) {
+        let Some(lane) = self.homes.remove(partition).map(|home| &mut self.lanes[home]) else { return };
+        lane.partitions -= 1;
+        lane.sources.remove(&partition.source());
+        if let Some(count) = lane.by_route.remove(&partition.route).filter(|count| *count > 1) {
+            lane.by_route.insert(partition.route.clone(), count - 1);
+        }
+    }
+
+    /// Stops all partitions, and takes no further one.
+    pub(super) fn retire(&self, by: Instant) {
+        self.is_retired.store(true, Ordering::Relaxed);
+        self.homes.keys().for_each(|partition| self.stop(partition, by));
+    }
+
+    pub(super) fn is_retired(&self) -> bool {
+        self.is_retired.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.homes.is_empty()
+    }
+
+    /// Makes its threads end, and returns them.
+    pub(super) fn close(self) -> Vec<JoinHandle<()>> {
+        self.threads
+    }
+
+    fn open_lane<C: Clients>(
+        &mut self,
+        Assignment { route, .. }: &Assignment,
+        env: &Environment<C>,
+    ) -> Result<(), Error> {
+        // The queue needs no limit: it gets one start and one stop for each partition.
+        let (commands, receiver) = unbounded();
+        let (commits, ends, board) = (self.commits.sibling(), self.ends.clone(), self.board.clone());
+        let links = LaneLinks { commands: receiver, commits, ends, board };
+        let (name, bytes, now) = (format!("lane-{}", self.lanes.len()), self.layout.lane_bytes, Now::read());
+        match self.layout.engine {
+            Engine::Batches => {
+                let client =
+                    env.clients.batch_client(&route.source, &route.target, SourceBounds { queued_bytes: bytes / 2 })?;
+                self.spawn(&name, LaneThread::new(BatchLane::new(client, bytes, now), links, now), env);
+            }
+            Engine::Records => {
+                let lane = RecordLane::new(env.clients.clone(), route, bytes, now)?;
+                self.spawn(&name, LaneThread::new(lane, links, now), env);
+            }
+        }
+        self.lanes.push(LaneLoad { commands, partitions: 0, by_route: BTreeMap::new(), sources: BTreeSet::new() });
+        Ok(())
+    }
+
+    fn spawn<C>(&mut self, job: &str, work: impl Work, env: &Environment<C>) {
+        let name = format!("{job}-{}-{}", self.layout.source.name, self.layout.target.name);
+        self.threads.extend(env.host.start(name.clone(), Box::new(self.board.watch(name, work))));
+    }
+}
+
+impl LaneLoad {
+    fn send(&self, command: Command) {
+        if self.commands.send(command).is_err() {
+            tracing::error!("cannot send a command to a lane, because its thread has ended");
+        }
+    }
+}

@@ -1,0 +1,453 @@
+//! Whether a lane may copy a partition, and what it asks the committer. Pure.
+//!
+//! ```text
+//!               claimed             suspended, or the source
+//!   Claiming ───────────> Owned ─── doubts the position ───> Checking
+//!      │                  ^ │ ^───────── all is well ────────── │
+//!      │      cause fixed │ │ refused, denied, missing …        │ the source lacks the position
+//!      │                  │ v                                   │
+//!      └── for good ────> Held <────────────────────────────────┘
+//!
+//!   stop, in any state: nothing more is read; when nothing is in flight, the floor is stored ──> Released
+//! ```
+//!
+//! Invariants:
+//!
+//! - A partition is copied only while it is `Owned`. A suspended process may have lost it, so it checks first.
+//! - A partition has at most one open request, and sends the floor with it. So the committer stores a floor only after checks that
+//!   began when the floor was reached.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use common::assignment::{Phase, Progress};
+use common::offsets::{NextOffset, Position};
+use common::reason::{Reason, Side};
+use common::trail::Trail;
+use kafka::client::record::Slot;
+use kafka::error::{Error, ErrorKind};
+use tokio::time::Instant;
+use tracing::Level;
+
+use crate::clock::Now;
+use crate::crash_point;
+use crate::lane::hold::Hold;
+use crate::lane::report::{CopyState, Delays, PartitionStatus, Released, Report};
+use crate::offsets::limits::{Limits, RecordShape};
+use crate::offsets::request::{Assignment, History, Kind, Outcome, Request, Response, SourceRange};
+
+/// How often a partition is checked, even if its offset is stored less often. This limits how long re-created topics, other
+/// owners and fixed causes stay undetected.
+pub const CHECK_EVERY: Duration = Duration::from_secs(1);
+/// The delay before an urgent request is repeated.
+const RETRY_AFTER: Duration = Duration::from_millis(500);
+/// How long to wait for the committer after the deadline of a release. The next owner overwrites a commit that arrives even later.
+const LAST_COMMIT_MAX: Duration = Duration::from_secs(5);
+
+#[derive(Debug)]
+pub struct Claim {
+    pub assignment: Arc<Assignment>,
+    pub report: Report,
+    state: State,
+    /// Whether the state has changed since `take_change`.
+    has_changed: bool,
+    /// The stored offset; `None` until the claim has succeeded.
+    stored: Option<NextOffset>,
+    history: History,
+    /// The deadline of the release. Then, what is in flight is given up.
+    stop_by: Option<Instant>,
+    has_open_request: bool,
+    /// When the next regular check, the next commit and the next urgent request are due.
+    check_due: Instant,
+    commit_due: Instant,
+    retry_at: Instant,
+    /// Since when checks have had no result, and why.
+    unanswered: Option<(Instant, Reason)>,
+    /// The end of the last suspension. Responses to earlier requests are outdated.
+    woke: Option<Instant>,
+    /// How often the partition was held since the last acknowledgement, and the last reason.
+    holds: u32,
+    last_reason: Option<Reason>,
+}
+
+#[derive(Debug)]
+enum State {
+    /// The reason explains a delay.
+    Claiming(Option<Reason>),
+    Owned,
+    Checking(Doubt),
+    Held(Hold),
+    Released {
+        clean: bool,
+    },
+}
+
+/// Why a partition must be checked before it is read again.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Doubt {
+    /// The source reports that the offset does not exist.
+    OutOfRange,
+    /// The source reports that the log before the offset has changed.
+    Truncated,
+    /// The process was suspended, and another owner may have taken over.
+    Suspended,
+    /// The next record fits into the target only if it is compressed. It is unknown whether the source stored it compressed.
+    Packing,
+}
+
+#[derive(Debug)]
+pub enum ClaimEvent {
+    /// Release the partition, at this time at the latest.
+    Stop(Instant),
+    Suspended,
+    Checked(Box<Response>),
+}
+
+/// Where copying starts after a successful claim.
+#[derive(Clone, Copy, Debug)]
+pub struct Start {
+    pub position: Position,
+    pub trail: Option<Trail>,
+}
+
+/// What an engine asks and tells.
+impl Claim {
+    /// Regular checks are at whole intervals from `lane_started`.
+    pub fn new(assignment: Arc<Assignment>, lane_started: Instant, now: Now) -> Self {
+        Self {
+            assignment,
+            report: Report::new(now.instant),
+            state: State::Claiming(None),
+            has_changed: true,
+            stored: None,
+            history: History::default(),
+            stop_by: None,
+            has_open_request: false,
+            check_due: lane_started,
+            commit_due: lane_started,
+            retry_at: now.instant,
+            unanswered: None,
+            woke: None,
+            holds: 0,
+            last_reason: None,
+        }
+    }
+
+    pub fn may_copy(&self) -> bool {
+        matches!(self.state, State::Owned) && self.stop_by.is_none()
+    }
+
+    pub fn is_claimed(&self) -> bool {
+        self.stored.is_some()
+    }
+
+    pub fn is_stopping(&self) -> bool {
+        self.stop_by.is_some()
+    }
+
+    /// Whether the release has reached its deadline. The engine must then give up what is in flight.
+    pub fn is_overdue(&self, now: Now) -> bool {
+        self.stop_by.is_some_and(|by| now.instant >= by)
+    }
+
+    /// When `advance` must be called again, even if nothing happens.
+    pub fn deadline(&self, now: Now) -> Option<Instant> {
+        let by = self.stop_by?;
+        [by, by + LAST_COMMIT_MAX].into_iter().find(|at| now.instant < *at)
+    }
+
+    /// The limits of the target topic, as far as they are known.
+    pub fn limits(&self) -> &Limits {
+        self.history.limits.as_ref().map_or(&Limits::NONE, |(_, limits)| limits)
+    }
+
+    pub fn handle(&mut self, event: ClaimEvent, copy: CopyState, now: Now) -> Option<Start> {
+        match event {
+            ClaimEvent::Stop(by) => {
+                self.stop_by = Some(self.stop_by.map_or(by, |earlier| earlier.min(by)));
+                self.has_changed = true;
+            }
+            ClaimEvent::Suspended => {
+                self.woke = Some(now.instant);
+                self.doubt(Doubt::Suspended);
+            }
+            ClaimEvent::Checked(response) => return self.checked(*response, copy, now),
+        }
+        None
+    }
+
+    /// Called when the target has acknowledged records.
+    #[inline]
+    pub fn acknowledged(&mut self, records: u32, bytes: usize, now: Now) {
+        (self.holds, self.last_reason) = (0, None);
+        self.report.acknowledged(records, bytes, now);
+    }
+
+    pub fn doubt(&mut self, doubt: Doubt) {
+        if let State::Owned = self.state {
+            self.state = State::Checking(doubt);
+        }
+    }
+
+    /// Called when the source cannot be read any further.
+    pub fn source_failed(&mut self, error: &Error, copy: CopyState, now: Now) {
+        let reason = match error.kind {
+            ErrorKind::OffsetOutOfRange => return self.doubt(Doubt::OutOfRange),
+            ErrorKind::Truncated => return self.doubt(Doubt::Truncated),
+            ErrorKind::UnknownTopic => Reason::TopicMissing { side: Side::Source },
+            ErrorKind::TopicDenied => Reason::Denied { side: Side::Source },
+            ErrorKind::Corrupt => Reason::Waiting { text: damaged(&error.text) },
+            _ => Reason::Unreachable { side: Side::Source, error: error.text.clone() },
+        };
+        self.hold(reason, None, copy, now);
+    }
+
+    /// Holds the partition, unless it is held for this reason or needs an operator. `record` is the refused one, if it is known.
+    pub fn hold(&mut self, reason: Reason, record: Option<RecordShape>, copy: CopyState, now: Now) {
+        match &self.state {
+            State::Held(hold) if hold.reason == reason || !hold.reason.heals() => return,
+            State::Released { .. } => return,
+            _ => {}
+        }
+        match self.last_reason.replace(reason.clone()) {
+            Some(last) if last == reason => self.report.log(Level::DEBUG, "partition is still held", Some(&reason)),
+            _ if self.is_claimed() => self.report.log(Level::WARN, "partition is held", Some(&reason)),
+            _ => {}
+        }
+        let (limits, is_stored) = (*self.limits(), self.is_stored(copy));
+        self.enter(State::Held(Hold { reason, since: now.instant, record, limits, attempts: self.holds, is_stored }));
+        self.holds += 1;
+    }
+
+    /// Completes a release that does not have to wait any longer.
+    pub fn advance(&mut self, copy: CopyState, now: Now) {
+        let Some(by) = self.stop_by.filter(|_| !copy.is_writing) else { return };
+        let is_late = now.instant >= by + LAST_COMMIT_MAX;
+        match &self.state {
+            State::Released { .. } => {}
+            // The committer may still be storing the claim.
+            _ if !self.is_claimed() && self.has_open_request && !is_late => {}
+            _ if !self.is_claimed() => self.enter(State::Released { clean: !self.has_open_request }),
+            State::Held(hold) if !hold.may_store() || hold.awaits_an_offset() => self.release(copy),
+            // Try at least once to store the last floor.
+            _ if is_late || now.instant >= by && self.unanswered.is_some() => {
+                self.report.log(Level::WARN, "released without storing its last offset", None);
+                self.release(copy);
+            }
+            _ => crash_point::pass("in-release"),
+        }
+    }
+}
+
+/// Requests to the committer, and their responses.
+impl Claim {
+    /// When the next request is due.
+    pub(super) fn request_due(&self, copy: CopyState) -> Option<Instant> {
+        let is_urgent = match &self.state {
+            _ if self.has_open_request => return None,
+            State::Released { .. } => return None,
+            State::Claiming(_) if self.stop_by.is_some() => return None,
+            State::Held(hold) if !hold.may_store() || !self.is_claimed() => return None,
+            State::Checking(_) if copy.is_writing => return None,
+            State::Claiming(_) | State::Checking(_) => true,
+            State::Owned | State::Held(_) => self.is_drained(copy),
+        };
+        let regular = self.check_due.min(self.commit_due);
+        Some(if is_urgent { regular.min(self.retry_at) } else { regular })
+    }
+
+    /// The next request, if it is due. Without `with_idle`, a partition with nothing to store skips this check.
+    pub(super) fn request(&mut self, slot: Slot, copy: CopyState, with_idle: bool, now: Now) -> Option<Request> {
+        self.request_due(copy).filter(|due| *due <= now.instant)?;
+        let commits = self.commit_due <= now.instant || self.is_drained(copy);
+        self.check_due = next_due(self.check_due, CHECK_EVERY, now.instant);
+        self.commit_due = next_due(self.commit_due, self.assignment.route.commit_interval, now.instant);
+        let is_idle = self.may_copy() && !copy.is_writing && self.is_stored(copy) && self.unanswered.is_none();
+        let floor = copy.floor;
+        let (kind, wants_current) = match &self.state {
+            _ if is_idle && !with_idle => return None,
+            State::Claiming(_) => (Kind::Claim, false),
+            State::Held(hold) if hold.awaits_an_offset() => (Kind::Watch { floor }, false),
+            // After a refused commit, only another commit can show that the cause is fixed.
+            State::Held(hold) => (Kind::Check { floor, commits: true }, hold.needs_fresh_limits()),
+            state => (Kind::Check { floor, commits }, matches!(state, State::Checking(_))),
+        };
+        self.has_open_request = true;
+        Some(Request {
+            slot,
+            assignment: self.assignment.clone(),
+            kind,
+            sent: now.instant,
+            trail: None,
+            wants_current,
+            is_stalled: self.report.is_stalled(copy, now),
+            history: self.history,
+        })
+    }
+
+    fn checked(&mut self, response: Response, copy: CopyState, now: Now) -> Option<Start> {
+        let Response { request, outcome, has_rival, range, target_error } = response;
+        (self.has_open_request, self.history) = (false, request.history);
+        if target_error.is_some() && copy.is_writing {
+            self.report.target_error = target_error;
+        }
+        let is_outdated = self.woke.is_some_and(|woke| request.sent < woke);
+        let unanswered = self.unanswered.take();
+        match outcome {
+            Outcome::Claimed(position) => {
+                crash_point::pass("after-claim");
+                self.stored = Some(position.next_offset);
+                self.report.claimed(position, request.trail, has_rival, now);
+                self.enter(if is_outdated { State::Checking(Doubt::Suspended) } else { State::Owned });
+                return Some(Start { position, trail: request.trail });
+            }
+            Outcome::Stored(offset) => {
+                self.stored = Some(offset);
+                self.report.tally.confirm(request.sent);
+                let is_stored = self.is_stored(copy);
+                if let State::Held(hold) = &mut self.state {
+                    hold.is_stored = is_stored;
+                }
+                match self.is_drained(copy) {
+                    true if is_stored => self.release(copy),
+                    false if !is_outdated => self.resume(request.sent, range, copy, now),
+                    _ => {}
+                }
+            }
+            Outcome::Blocked(reason) | Outcome::Unknown(reason) if !self.is_claimed() => self.wait(reason, copy, now),
+            Outcome::Blocked(_) if self.is_drained(copy) => self.release(copy),
+            Outcome::Blocked(reason) => self.hold(reason, None, copy, now),
+            Outcome::Unknown(reason) => {
+                if unanswered.is_none() {
+                    self.report.log_shared(Level::WARN, "offset not stored; will retry", Some(&reason));
+                }
+                self.unanswered = unanswered.or(Some((now.instant, reason)));
+                self.retry_at = now.instant + RETRY_AFTER;
+            }
+        }
+        None
+    }
+
+    /// Handles a claim that is not possible now. It is repeated if the cause can pass by itself.
+    fn wait(&mut self, reason: Reason, copy: CopyState, now: Now) {
+        self.retry_at = now.instant + RETRY_AFTER;
+        if matches!(&self.state, State::Claiming(Some(known)) if *known == reason) {
+            return;
+        }
+        self.report.log_shared(Level::WARN, "partition cannot be claimed yet", Some(&reason));
+        match reason.heals() {
+            true => self.enter(State::Claiming(Some(reason))),
+            false => self.hold(reason, None, copy, now),
+        }
+    }
+
+    /// Ends a hold or a doubt, if a successful check allows it. The check began at `sent`, and has found `range`.
+    fn resume(&mut self, sent: Instant, range: Option<SourceRange>, copy: CopyState, now: Now) {
+        match &self.state {
+            State::Held(hold) if sent >= hold.since && hold.can_resume(self.limits(), now.instant, now.wall_ms) => {
+                match self.holds {
+                    0 | 1 => self.report.log(Level::INFO, "partition resumes", Some(&hold.reason)),
+                    _ => self.report.log(Level::DEBUG, "retrying the partition", Some(&hold.reason)),
+                }
+                self.enter(State::Owned);
+            }
+            State::Checking(doubt) => match (*doubt, range) {
+                (Doubt::Suspended, _) => self.state = State::Owned,
+                (Doubt::Packing, _) if self.limits().source_batch_bytes_max.is_some() => self.state = State::Owned,
+                (doubt @ (Doubt::OutOfRange | Doubt::Truncated), Some(range)) => match loss(doubt, copy.floor, range) {
+                    Some(reason) => self.hold(reason, None, copy, now),
+                    None => self.state = State::Owned,
+                },
+                _ => self.retry_at = now.instant + RETRY_AFTER,
+            },
+            _ => {}
+        }
+    }
+
+    fn release(&mut self, copy: CopyState) {
+        self.enter(State::Released { clean: self.is_stored(copy) && copy.is_settled });
+    }
+
+    fn enter(&mut self, state: State) {
+        (self.state, self.has_changed) = (state, true);
+    }
+
+    /// Whether the floor is stored, as far as known.
+    fn is_stored(&self, copy: CopyState) -> bool {
+        matches!(&self.state, State::Held(hold) if hold.awaits_an_offset())
+            || self.stored == Some(copy.floor.next_offset)
+    }
+
+    /// Whether only the last floor must be stored to complete the release.
+    fn is_drained(&self, copy: CopyState) -> bool {
+        self.stop_by.is_some() && !copy.is_writing
+    }
+}
+
+/// What the lane reports.
+impl Claim {
+    pub(super) fn take_change(&mut self) -> bool {
+        std::mem::take(&mut self.has_changed)
+    }
+
+    pub(super) fn released(&self) -> Option<Released> {
+        let State::Released { clean } = self.state else { return None };
+        let grant = &self.assignment.grant;
+        Some(Released { partition: grant.partition.clone(), epoch: grant.epoch, clean })
+    }
+
+    pub(super) fn status(&mut self, copy: CopyState, delays: &Delays, now: Now) -> PartitionStatus {
+        let phase = match &self.state {
+            State::Released { .. } => Phase::Draining,
+            _ if self.stop_by.is_some() => Phase::Draining,
+            State::Held(Hold { reason, .. }) | State::Claiming(Some(reason)) => Phase::held(reason.clone()),
+            State::Claiming(None) => Phase::Claiming,
+            State::Owned | State::Checking(_) => self.report.phase(copy, delays, self.unanswered.as_ref(), now),
+        };
+        let grant = &self.assignment.grant;
+        let progress = Progress {
+            next_offset: self.is_claimed().then_some(copy.floor.next_offset),
+            stored_offset: self.stored,
+            ..Progress::unknown(grant.partition.clone(), grant.epoch)
+        };
+        PartitionStatus { phase, progress: self.report.progress(progress, copy, delays, now) }
+    }
+}
+
+/// The first time after `now` that is whole intervals from `due`.
+fn next_due(due: Instant, interval: Duration, now: Instant) -> Instant {
+    let Some(late) = now.checked_duration_since(due) else { return due };
+    let past = late.as_nanos().checked_rem(interval.as_nanos()).unwrap_or(0);
+    now + interval - Duration::from_nanos(past as u64)
+}
+
+/// What the source has lost, if it has refused to be read at `floor` and has the offsets of `range`.
+fn loss(doubt: Doubt, floor: Position, range: SourceRange) -> Option<Reason> {
+    let (next, log_end) = (floor.next_offset, range.high_watermark);
+    // With a leader epoch, records before `next` were read.
+    if doubt == Doubt::Truncated || next > log_end && floor.leader_epoch.is_some() {
+        return Some(Reason::Truncated { next, log_end });
+    }
+    range.lacks(next)
+}
+
+/// The reason for a record that the target has refused. A broker returns only the kind of error.
+pub fn refusal(kind: ErrorKind, offset: i64, text: &str) -> Reason {
+    let error = match kind {
+        ErrorKind::TopicDenied => return Reason::Denied { side: Side::Target },
+        ErrorKind::UnknownTopic => return Reason::TopicMissing { side: Side::Target },
+        ErrorKind::RecordTooLarge => format!("larger than max.message.bytes of the target topic, {text}"),
+        ErrorKind::InvalidTimestamp => format!("its timestamp, {text}"),
+        ErrorKind::InvalidRecord => format!("an invalid record, {text}"),
+        _ => format!("{kind:?}, {text}"),
+    };
+    Reason::RecordRefused { offset, error }
+}
+
+/// The remedy for a damaged batch at the source. `error` contains its offset.
+fn damaged(error: &str) -> String {
+    format!(
+        "the source contains a damaged batch: {error}; if another replica is intact, make it the leader; to skip the batch, \
+         stop copying the partition, and set the group's offset after the last offset that kafka-dump-log shows for it"
+    )
+}

@@ -1,0 +1,240 @@
+//! What is reported about a partition: its progress, why it makes none, and log lines. Pure: the lane writes the log.
+
+use std::borrow::Cow;
+use std::time::Duration;
+
+use common::assignment::{Phase, Progress};
+use common::ids::{Epoch, RoutePartition};
+use common::offsets::{NextOffset, Position};
+use common::reason::{Reason, Side};
+use common::trail::Trail;
+use tokio::time::Instant;
+use tracing::Level;
+
+use crate::clock::Now;
+use crate::lane::tally::Tally;
+use crate::offsets::ends::End;
+
+/// After this time without progress, a partition is reported as held.
+const SILENCE_MAX: Duration = Duration::from_secs(15);
+/// If the target acknowledges nothing for this long, the committer looks for the cause.
+const STALLED_AFTER: Duration = Duration::from_secs(5);
+/// How long it is reported that records were copied again. The next leader may not know it yet.
+const COPIED_AGAIN_FOR: Duration = Duration::from_secs(600);
+/// How long a quota is reported after its last pause. Brokers average over eleven seconds, so pauses can be that far apart.
+const THROTTLED_FOR: Duration = Duration::from_secs(15);
+
+/// How far an engine has copied a partition.
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub struct CopyState {
+    /// The target has acknowledged all records below it. This is the offset that is stored.
+    pub floor: Position,
+    /// One past the last offset that was read.
+    pub head: NextOffset,
+    /// Whether records wait for an acknowledgement.
+    pub is_writing: bool,
+    /// Whether the next owner will repeat no record that was sent.
+    pub is_settled: bool,
+    /// Whether the partition is read, and all copies that the target has of the records below the floor are counted.
+    pub is_counted: bool,
+}
+
+/// What an engine knows about a lack of progress.
+#[derive(Debug, Default)]
+pub struct Delays {
+    /// Since when a cluster has returned or accepted nothing, and why.
+    pub source: Option<(Instant, String)>,
+    pub target: Option<(Instant, String)>,
+    /// The last error of the client that writes.
+    pub target_error: Option<String>,
+    /// Whether that client fails again and again.
+    pub is_target_failing: bool,
+    /// The end of the last pause that the source and the target have announced because of a quota.
+    pub throttled_until: [Option<std::time::Instant>; 2],
+}
+
+#[derive(Clone, PartialEq, Debug)]
+pub struct PartitionStatus {
+    pub phase: Phase,
+    pub progress: Progress,
+}
+
+/// A released partition. This process can neither write it nor store its offset.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Released {
+    pub partition: RoutePartition,
+    pub epoch: Epoch,
+    /// Whether the target has acknowledged all sent records, and the last floor is stored.
+    pub clean: bool,
+}
+
+/// A log line about a partition.
+#[derive(Debug)]
+pub struct Notice {
+    pub level: Level,
+    pub text: Cow<'static, str>,
+    pub reason: Option<Reason>,
+    /// Whether one line stands for all partitions that have the same to say in a turn.
+    pub is_shared: bool,
+}
+
+#[derive(Debug)]
+pub struct Report {
+    pub tally: Tally,
+    pub notices: Vec<Notice>,
+    /// The end offsets of the source partition.
+    pub source_end: Option<End>,
+    /// When the target last acknowledged a record, or when the wait for the next acknowledgement began.
+    pub progressed_at: Instant,
+    /// Why the target acknowledges nothing, if the committer found a cause.
+    pub target_error: Option<String>,
+    records: u64,
+    bytes: u64,
+    last_timestamp_ms: Option<i64>,
+    /// When and why records were last copied again.
+    copied_again: Option<(Instant, String)>,
+    /// Whether it was last reported as held, although nothing was refused.
+    was_stalled: bool,
+}
+
+impl Report {
+    pub(super) fn new(now: Instant) -> Self {
+        Self {
+            tally: Tally::new(now),
+            notices: Vec::new(),
+            source_end: None,
+            progressed_at: now,
+            target_error: None,
+            records: 0,
+            bytes: 0,
+            last_timestamp_ms: None,
+            copied_again: None,
+            was_stalled: false,
+        }
+    }
+
+    pub fn log(&mut self, level: Level, text: impl Into<Cow<'static, str>>, reason: Option<&Reason>) {
+        self.notices.push(Notice { level, text: text.into(), reason: reason.cloned(), is_shared: false });
+    }
+
+    pub fn log_shared(&mut self, level: Level, text: &'static str, reason: Option<&Reason>) {
+        self.notices.push(Notice { level, text: text.into(), reason: reason.cloned(), is_shared: true });
+    }
+
+    /// Called when records were read for the target. `is_first` tells that no others wait for an acknowledgement.
+    #[inline]
+    pub fn read(&mut self, timestamp_ms: Option<i64>, is_first: bool, now: Now) {
+        self.last_timestamp_ms = timestamp_ms.or(self.last_timestamp_ms);
+        if is_first {
+            self.progressed_at = now.instant;
+        }
+    }
+
+    #[inline]
+    pub(super) fn acknowledged(&mut self, records: u32, bytes: usize, now: Now) {
+        self.records += u64::from(records);
+        self.bytes += bytes as u64;
+        (self.progressed_at, self.target_error) = (now.instant, None);
+    }
+
+    /// Called when copying goes back from `floor` to `from`.
+    pub fn copies_again(&mut self, why: &str, from: NextOffset, floor: NextOffset, now: Now) {
+        let text = format!("{why}; copying again from source offset {from}");
+        self.log(Level::WARN, text.clone(), None);
+        self.copied_again = Some((now.instant, text));
+        self.tally.repeated += from.lag_to(floor);
+    }
+
+    pub(super) fn claimed(&mut self, position: Position, trail: Option<Trail>, has_rival: bool, now: Now) {
+        self.tally = Tally::new(now.instant);
+        trail.inspect(|trail| self.tally.follow(trail, now.instant));
+        if has_rival {
+            self.tally.expect_rival(position.next_offset.0, now.instant);
+        }
+    }
+
+    pub(super) fn see_ends(&mut self, source: Option<End>, target: Option<End>) {
+        self.source_end = source.or(self.source_end);
+        target.inspect(|end| self.tally.see_target(end));
+    }
+
+    /// Looks for records of other producers. Call this with each check.
+    pub(super) fn review(&mut self, copy: CopyState, trail: Option<Trail>, now: Now) {
+        trail.inspect(|trail| self.tally.follow(trail, now.instant));
+        if copy.is_counted {
+            self.tally.review(copy.floor.next_offset, self.source_end, now);
+        }
+    }
+
+    /// How long ago the partition last made progress.
+    pub fn waited(&self, now: Now) -> Duration {
+        now.instant.saturating_duration_since(self.progressed_at)
+    }
+
+    /// Whether the target acknowledges nothing, for an unknown reason.
+    pub(super) fn is_stalled(&self, copy: CopyState, now: Now) -> bool {
+        copy.is_writing && self.target_error.is_none() && self.waited(now) >= STALLED_AFTER
+    }
+
+    /// The phase of a partition that is not held. `unanswered` tells since when its checks have had no result.
+    pub(super) fn phase(
+        &mut self,
+        copy: CopyState,
+        delays: &Delays,
+        unanswered: Option<&(Instant, Reason)>,
+        now: Now,
+    ) -> Phase {
+        let lasts = |since: &Instant| now.instant.saturating_duration_since(*since) >= SILENCE_MAX;
+        let unreachable = |side, error| Reason::Unreachable { side, error };
+        let lasting = |delay: &Option<(Instant, String)>| delay.clone().filter(|(since, _)| lasts(since));
+        let reason = if copy.is_writing && lasts(&self.progressed_at) {
+            let silence = format!("no record was acknowledged for more than {} s", SILENCE_MAX.as_secs());
+            let cause = self.target_error.as_ref().or(delays.target_error.as_ref());
+            Some(unreachable(Side::Target, cause.map_or(silence.clone(), |cause| format!("{silence}: {cause}"))))
+        } else if let Some((_, why)) = lasting(&delays.target) {
+            Some(unreachable(Side::Target, why))
+        } else if delays.is_target_failing {
+            let why =
+                delays.target_error.as_deref().unwrap_or("the producer fails repeatedly without an error message");
+            Some(unreachable(Side::Target, why.to_owned()))
+        } else if let Some((since, reason)) = unanswered {
+            lasts(since).then(|| reason.clone())
+        } else {
+            lasting(&delays.source).map(|(_, why)| unreachable(Side::Source, why))
+        };
+        if !std::mem::replace(&mut self.was_stalled, reason.is_some()) && reason.is_some() {
+            self.log_shared(Level::WARN, "partition makes no progress", reason.as_ref());
+        }
+        reason.map_or(Phase::Copying, Phase::held)
+    }
+
+    /// Adds all that it knows to the offsets in `known`.
+    pub(super) fn progress(&self, known: Progress, copy: CopyState, delays: &Delays, now: Now) -> Progress {
+        let is_recent = |(at, _): &&(Instant, String)| now.instant.saturating_duration_since(*at) < COPIED_AGAIN_FOR;
+        let [source_throttled, target_throttled] = delays
+            .throttled_until
+            .map(|until| until.is_some_and(|until| now.instant.into_std() < until + THROTTLED_FOR));
+        let end = self.source_end;
+        let mut progress = Progress {
+            // The end offsets can be older than the last records that were read.
+            source_end: end.map(|end| end.last_stable.max(copy.head)),
+            source_high_watermark: end.map(|end| end.high_watermark.max(copy.head)),
+            source_silent: end.is_some_and(|end| end.silent),
+            source_throttled,
+            target_throttled,
+            transaction_since_ms: end.and_then(|end| end.transaction_since_ms),
+            records: self.records,
+            bytes: self.bytes,
+            copied_again: self.copied_again.as_ref().filter(is_recent).map(|(_, why)| why.clone()),
+            repeated: self.tally.repeated,
+            foreign: self.tally.foreign,
+            lost: self.tally.lost,
+            ..known
+        };
+        if progress.lag().records() > 0 {
+            let age_ms = self.last_timestamp_ms.map_or(0, |last| now.wall_ms.saturating_sub(last).max(0));
+            progress.lag_time = Duration::from_millis(age_ms.unsigned_abs());
+        }
+        progress
+    }
+}

@@ -1,0 +1,138 @@
+//! One partition of a lane that copies records. Pure.
+//!
+//! It is assigned at the source while its claim allows copying. After each interruption, it is read again from its floor as soon as
+//! nothing is in flight.
+
+use std::time::Duration;
+
+use common::backoff::Backoff;
+use common::offsets::{NextOffset, Position};
+use kafka::client::batches::only_empty_answers;
+use kafka::client::record::Record;
+use tracing::Level;
+
+use super::in_flight::InFlight;
+use crate::clock::Now;
+use crate::lane::claim::Claim;
+use crate::lane::report::CopyState;
+
+/// The memory of an in-flight record in addition to its content: librdkafka's message (about 200 bytes in 2.12), the allocator's
+/// overhead, and our entry.
+const RECORD_OVERHEAD_BYTES: usize = 256;
+/// If the source delivers nothing for this long although it has more records, reading is restarted. A client can lose track of a
+/// partition (`docs/design/librdkafka.md`), but a throttled one must not be disturbed.
+const RESTART_AFTER: Backoff = Backoff::from_millis(10_000, 600_000);
+/// A partition is stalled if the target has acknowledged none of its records for this long.
+pub(super) const STALLED_AFTER: Duration = Duration::from_millis(400);
+
+#[derive(Debug)]
+pub struct Partition {
+    pub(super) claim: Claim,
+    pub(super) flight: InFlight,
+    /// Whether it is assigned at the source, and whether it is paused there.
+    pub(super) is_assigned: bool,
+    pub(super) is_paused: bool,
+    /// Whether its slot is open in the sink.
+    pub(super) is_open: bool,
+    /// Whether the target has acknowledged a record through this sink. Until then, records are sent one by one. A broker accepts any
+    /// sequence number from a producer without state (`ProducerAppendInfo.checkSequence`), so it would write the records after a
+    /// refused first one.
+    pub(super) is_proven: bool,
+    /// How often reading was restarted since the last acknowledgement, because the source delivered nothing.
+    restarts: u32,
+}
+
+impl Partition {
+    pub(super) fn new(claim: Claim) -> Self {
+        let flight = InFlight::new(Position::at(NextOffset::ZERO));
+        Self { claim, flight, is_assigned: false, is_paused: false, is_open: false, is_proven: false, restarts: 0 }
+    }
+
+    /// Whether another record may be sent now.
+    pub(super) fn may_send(&self) -> bool {
+        self.is_proven || self.flight.outstanding() == 0
+    }
+
+    /// Called when a record was produced. Returns its memory in bytes.
+    #[inline]
+    pub(super) fn produced(&mut self, record: &Record<'_>, now: Now) -> usize {
+        self.claim.report.read(record.timestamp_ms, self.flight.outstanding() == 0, now);
+        let bytes = record.payload_bytes() + RECORD_OVERHEAD_BYTES;
+        self.flight.begin(
+            record.offset,
+            record.leader_epoch,
+            u32::try_from(bytes).expect("a record is smaller than 4 GiB"),
+        );
+        bytes
+    }
+
+    #[inline]
+    pub(super) fn acknowledged(&mut self, offset: i64, target_offset: Option<i64>, now: Now) {
+        let before = self.flight.bytes();
+        self.flight.ack(offset);
+        self.claim.acknowledged(1, before - self.flight.bytes() - RECORD_OVERHEAD_BYTES, now);
+        (self.is_proven, self.restarts) = (true, 0);
+        // An acknowledgement that overtakes an earlier one would make that one look like a step back.
+        let is_in_order = self.flight.floor().next_offset.0 > offset;
+        if let Some(lost) = self.claim.report.tally.acknowledge(target_offset.filter(|_| is_in_order), now) {
+            let text = format!(
+                "the target has lost its offsets {} to {}, which it had acknowledged. They had records from before source offset \
+                 {offset}, and are not copied again",
+                lost.start,
+                lost.end - 1
+            );
+            self.claim.report.log(Level::ERROR, text, None);
+        }
+    }
+
+    /// Called when a delivery has failed. The record may still have been written.
+    pub(super) fn failed(&mut self, offset: i64, now: Now) {
+        self.flight.fail(offset);
+        self.claim.report.tally.expect_strays(1, now.instant);
+    }
+
+    pub(super) fn is_stalled(&self, now: Now) -> bool {
+        self.flight.outstanding() > 0 && self.claim.report.waited(now) > STALLED_AFTER
+    }
+
+    /// Whether reading must be restarted, because the consumer seems to have lost track of the partition. Counts the restart.
+    pub(super) fn needs_restart(&mut self, now: Now) -> bool {
+        let is_due = self.awaits_the_source() && self.claim.report.waited(now) >= RESTART_AFTER.delay(self.restarts);
+        if is_due {
+            let text = "the source has more records but delivers none; reading the partition again";
+            self.claim.report.log(Level::WARN, text, None);
+            self.restarts += 1;
+        }
+        is_due
+    }
+
+    /// What to report if restarts have not helped.
+    pub(super) fn source_delay(&self) -> Option<String> {
+        let is_lasting = self.restarts > 1 && self.awaits_the_source() && !self.claim.report.source_end?.silent;
+        let source = &self.claim.assignment.grant.partition;
+        is_lasting.then(|| only_empty_answers(&source.source(), self.flight.floor().next_offset.0))
+    }
+
+    /// Whether all records that were read are acknowledged, and the source has more.
+    fn awaits_the_source(&self) -> bool {
+        let has_more =
+            self.claim.report.source_end.is_some_and(|end| self.flight.floor().next_offset < end.last_stable);
+        has_more && !self.is_paused && self.flight.outstanding() == 0
+    }
+}
+
+impl crate::lane::Partition for Partition {
+    fn claim(&mut self) -> &mut Claim {
+        &mut self.claim
+    }
+
+    fn copy_state(&self) -> CopyState {
+        CopyState {
+            floor: self.flight.floor(),
+            head: self.flight.head(),
+            is_writing: self.flight.outstanding() > 0,
+            is_settled: self.flight.is_settled(),
+            is_counted: self.is_assigned,
+        }
+    }
+}

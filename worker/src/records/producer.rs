@@ -1,0 +1,155 @@
+//! The sink of a lane, and when it is replaced.
+//!
+//! ```text
+//!             a topic needs smaller or compressed batches
+//!   Working ─────────────────────────────────────────────> Draining ──┐
+//!    ^  │ a record is refused, or a release is overdue        │ slow  │ nothing outstanding:
+//!    │  └─────────────────────────────────────────────────> Broken ───┤ a new sink
+//!    └────────────────────────────────────────────────────────────────┘
+//! ```
+//!
+//! A refused record breaks the sink, because no record that is queued after it may be written first.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use common::backoff::Backoff;
+use common::config::ClusterConfig;
+use kafka::client::Clients;
+use kafka::client::sink::{Sink, SinkBounds};
+use kafka::error::Error;
+use tokio::time::Instant;
+
+use super::partition::STALLED_AFTER;
+use crate::clock::Now;
+
+/// The greatest batch in bytes, unless a topic accepts less. This is librdkafka's default (`batch.size`).
+const BATCH_BYTES_MAX: usize = 1_000_000;
+/// The least limit, even if a topic's is smaller. An empty batch has 61 bytes.
+const BATCH_BYTES_MIN: usize = 256;
+/// The codec for records that are otherwise too large for the target. No other codec of Kafka makes smaller batches.
+const COMPRESSION: &str = "zstd";
+/// The delay before a new sink, if the last ones broke without an acknowledgement.
+const BACKOFF: Backoff = Backoff::from_millis(50, 5_000);
+/// How long to wait for the last results of a broken sink. Each acknowledgement avoids a duplicate.
+const LAST_RESULTS_MAX: Duration = Duration::from_secs(1);
+/// If the sink breaks more often without an acknowledgement, its partitions are reported as held.
+const FAILURES_MAX: u32 = 5;
+
+pub(super) struct Producer<C: Clients> {
+    pub sink: C::Sink,
+    pub bounds: SinkBounds,
+    /// Why the target accepts no records, as reported by the sinks since the last acknowledgement.
+    pub error: Option<String>,
+    clients: Arc<C>,
+    cluster: ClusterConfig,
+    state: State,
+    /// How often the sink has broken since the last acknowledgement.
+    failures: u32,
+    replace_at: Option<Instant>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum State {
+    Working,
+    /// The time is that of the last acknowledgement.
+    Draining(Instant),
+    /// At that time, records without a result are discarded.
+    Broken(Option<Instant>),
+}
+
+impl<C: Clients> Producer<C> {
+    pub(super) fn new(clients: Arc<C>, cluster: ClusterConfig, queued_bytes: usize) -> Result<Self, Error> {
+        let bounds = SinkBounds { queued_bytes, batch_bytes: BATCH_BYTES_MAX };
+        let sink = clients.sink(&cluster, bounds)?;
+        Ok(Self { sink, bounds, error: None, clients, cluster, state: State::Working, failures: 0, replace_at: None })
+    }
+
+    pub(super) fn is_working(&self) -> bool {
+        self.state == State::Working
+    }
+
+    pub(super) fn is_failing(&self) -> bool {
+        self.failures > FAILURES_MAX
+    }
+
+    #[inline]
+    pub(super) fn acknowledged(&mut self, now: Now) {
+        (self.failures, self.error) = (0, None);
+        if let State::Draining(since) = &mut self.state {
+            *since = now.instant;
+        }
+    }
+
+    /// Keeps the sink's error for the next sink, and logs each cause once.
+    pub(super) fn note_error(&mut self) {
+        if let Some(error) = self.sink.trouble().filter(|error| self.error.as_deref() != Some(error)) {
+            tracing::warn!(error, "trouble with the target cluster");
+            self.error = Some(error.to_owned());
+        }
+    }
+
+    /// Gives up the sink.
+    pub(super) fn fail(&mut self, now: Now) {
+        if !matches!(self.state, State::Broken(_)) {
+            (self.state, self.failures) = (State::Broken(Some(now.instant + LAST_RESULTS_MAX)), self.failures + 1);
+        }
+    }
+
+    /// Gives up the sink, and discards its outstanding records at once.
+    pub(super) fn purge(&mut self, now: Now) {
+        self.fail(now);
+        if std::mem::replace(&mut self.state, State::Broken(None)) != State::Broken(None) {
+            self.sink.purge();
+        }
+    }
+
+    /// Replaces the sink if a topic accepts only smaller batches.
+    pub(super) fn fit(&mut self, batch_bytes_max: u64, now: Now) {
+        if self.bounds.batch_bytes > batch_bytes(batch_bytes_max) && self.is_working() {
+            self.state = State::Draining(now.instant);
+        }
+    }
+
+    /// Replaces the sink by one that compresses.
+    pub(super) fn compress(&mut self, now: Now) {
+        tracing::info!("a record fits the target only if it is compressed: this lane compresses from now on");
+        self.cluster.properties.0.entry("compression.type".to_owned()).or_insert_with(|| COMPRESSION.to_owned());
+        self.state = State::Draining(now.instant);
+    }
+
+    /// Takes the next step toward a new sink, whose topics accept batches of `batch_bytes_max`. Returns whether it is there.
+    pub(super) fn replace(&mut self, batch_bytes_max: impl FnOnce() -> u64, now: Now) -> bool {
+        if self.sink.outstanding() > 0 {
+            match self.state {
+                State::Draining(since) if now.instant - since > STALLED_AFTER => {
+                    tracing::info!(
+                        "a topic needs smaller batches, but in-flight records are not acknowledged; discarding them"
+                    );
+                    self.purge(now);
+                }
+                State::Broken(Some(at)) if now.instant >= at => self.purge(now),
+                _ => {}
+            }
+            return false;
+        }
+        let delay = if self.failures > 1 { BACKOFF.delay(self.failures) } else { Duration::ZERO };
+        if now.instant < *self.replace_at.get_or_insert(now.instant + delay) {
+            return false;
+        }
+        let bounds = SinkBounds { batch_bytes: batch_bytes(batch_bytes_max()), ..self.bounds };
+        match self.clients.sink(&self.cluster, bounds) {
+            Ok(sink) => (self.sink, self.bounds, self.state, self.replace_at) = (sink, bounds, State::Working, None),
+            Err(error) => {
+                tracing::warn!(%error, "cannot create a new producer; will retry");
+                self.replace_at = Some(now.instant + BACKOFF.max);
+            }
+        }
+        self.is_working()
+    }
+}
+
+/// The size of batches for topics with this limit.
+fn batch_bytes(limit: u64) -> usize {
+    usize::try_from(limit).unwrap_or(usize::MAX).clamp(BATCH_BYTES_MIN, BATCH_BYTES_MAX)
+}

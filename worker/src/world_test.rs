@@ -1,0 +1,382 @@
+//! The environment for the tests of a lane: two in-memory clusters, and at most one process that copies between them.
+
+use std::sync::Arc;
+pub(crate) use std::time::Duration;
+
+pub(crate) use common::assignment::Phase;
+use common::assignment::{Grant, Renewal};
+use common::config::{ClientProperties, ClusterConfig, Engine, RouteConfig};
+use common::ids::{
+    ClusterName, Epoch, FleetId, Partition, Revision, RouteName, RoutePartition, SessionId, TopicId, TopicName,
+    TopicPartition,
+};
+pub(crate) use common::offsets::NextOffset;
+use common::offsets::StartPosition;
+pub(crate) use common::reason::{Reason, Side};
+use kafka::client::Clients;
+use kafka::client::admin::OffsetQuery;
+use kafka::client::source::SourceBounds;
+use kafka::fake::{FakeBatchClient, FakeClients, FakeCluster};
+use tokio::time::Instant;
+
+use crate::batches::BatchLane;
+use crate::clock::{Moment, Now};
+use crate::host::Turn;
+use crate::lane::Lane;
+use crate::lane::report::PartitionStatus;
+use crate::lease::Lease;
+use crate::offsets::committer::Committer;
+use crate::offsets::ends::End;
+use crate::offsets::request::{Assignment, Response};
+use crate::records::RecordLane;
+
+pub(super) const GROUP: &str = "g";
+pub(super) const MINUTE: Duration = Duration::from_secs(60);
+
+/// Makes a test for each engine of each function.
+macro_rules! with_both_engines {
+    ($($test:ident),* $(,)?) => {$(
+        mod $test {
+            #[test]
+            fn records() {
+                super::$test::<crate::world_test::Records>();
+            }
+
+            #[test]
+            fn batches() {
+                super::$test::<crate::world_test::Batches>();
+            }
+        }
+    )*};
+}
+pub(super) use with_both_engines;
+
+/// The lane of an engine.
+pub(super) trait Tested: Lane + Sized {
+    const ENGINE: Engine;
+
+    fn create(clients: &Arc<FakeClients>, memory_bytes: usize, now: Now) -> Self;
+}
+
+pub(super) type Records = RecordLane<FakeClients>;
+pub(super) type Batches = BatchLane<FakeBatchClient>;
+pub(super) type RecordWorld = WorldOf<Records>;
+pub(super) type BatchWorld = WorldOf<Batches>;
+
+impl Tested for Records {
+    const ENGINE: Engine = Engine::Records;
+
+    fn create(clients: &Arc<FakeClients>, memory_bytes: usize, now: Now) -> Self {
+        Self::new(clients.clone(), &route(), memory_bytes, now).expect("known")
+    }
+}
+
+impl Tested for Batches {
+    const ENGINE: Engine = Engine::Batches;
+
+    fn create(clients: &Arc<FakeClients>, memory_bytes: usize, now: Now) -> Self {
+        let client =
+            clients.batch_client(&cluster("source"), &cluster("target"), SourceBounds { queued_bytes: memory_bytes });
+        Self::new(client.expect("known"), memory_bytes, now)
+    }
+}
+
+pub(super) struct Clusters {
+    pub(super) source: FakeCluster,
+    pub(super) target: FakeCluster,
+    pub(super) clients: Arc<FakeClients>,
+}
+
+impl Clusters {
+    /// Both clusters have topic `t` with this many partitions.
+    pub(super) fn new(partitions: u32) -> Self {
+        let (source, target) = (FakeCluster::new("source"), FakeCluster::new("target"));
+        source.create_topic("t", partitions);
+        target.create_topic("t", partitions);
+        let clients =
+            FakeClients::new([(cluster("source").name, source.clone()), (cluster("target").name, target.clone())]);
+        Self { source, target, clients: Arc::new(clients) }
+    }
+}
+
+/// One process: a lane and its committer. Dropping it is a crash.
+pub(super) struct Process<K> {
+    pub(super) lane: K,
+    committer: Committer,
+    pub(super) responses: Vec<Response>,
+    /// While this is set, the lane receives no responses.
+    pub(super) is_committer_slow: bool,
+    /// How many requests the committer has served.
+    pub(super) requests: usize,
+}
+
+pub(super) struct WorldOf<K: Tested> {
+    pub(super) source: FakeCluster,
+    pub(super) target: FakeCluster,
+    pub(super) clients: Arc<FakeClients>,
+    /// For the next process.
+    pub(super) memory_bytes: usize,
+    pub(super) commit_interval: Duration,
+    pub(super) now: Instant,
+    /// When the end offsets of source partitions are requested next.
+    ends_due: Instant,
+    pub(super) session: u128,
+    pub(super) epoch: u64,
+    pub(super) process: Option<Process<K>>,
+}
+
+pub(super) fn topic(name: &str) -> TopicName {
+    TopicName::new(name).expect("legal")
+}
+
+pub(super) fn cluster(name: &str) -> ClusterConfig {
+    ClusterConfig { name: ClusterName::new(name).expect("legal"), properties: ClientProperties::default() }
+}
+
+pub(super) fn route() -> RouteConfig {
+    RouteConfig {
+        name: RouteName::new("r").expect("legal"),
+        fleet: FleetId::new("f").expect("legal"),
+        incarnation: Revision(1),
+        offsets_since: Revision(1),
+        source: cluster("source"),
+        target: cluster("target"),
+        group: GROUP.to_owned(),
+        options: Default::default(),
+        engine: Engine::Records,
+        accept_foreign_offsets: false,
+        commit_interval: Duration::from_secs(1),
+        left_out: None,
+    }
+}
+
+/// A grant of a partition of topic `t`, whose ids are unknown.
+pub(super) fn grant(partition: u32, epoch: u64) -> Grant {
+    Grant {
+        partition: route_partition(partition),
+        epoch: Epoch(epoch),
+        target_topic: topic("t"),
+        source_topic_id: TopicId::NONE,
+        target_topic_id: TopicId::NONE,
+        start: StartPosition::Earliest,
+        noted_offset: None,
+        accept_foreign_offset: false,
+    }
+}
+
+pub(super) fn committer(clients: &FakeClients, session: u128, lease: Lease) -> Committer {
+    Committer {
+        session: SessionId::from_number(session),
+        lease: Arc::new(lease),
+        source: clients.admin(&cluster("source")).expect("known"),
+        target: clients.admin(&cluster("target")).expect("known"),
+        offsets: clients.offset_store(&cluster("source")).expect("known"),
+    }
+}
+
+impl<K: Tested> WorldOf<K> {
+    /// Both clusters have topic `t` with this many partitions.
+    pub(super) fn new(partitions: u32) -> Self {
+        let (Clusters { source, target, clients }, now) = (Clusters::new(partitions), Instant::now());
+        let (memory_bytes, commit_interval) = (256 << 10, Duration::from_secs(1));
+        Self {
+            source,
+            target,
+            clients,
+            memory_bytes,
+            commit_interval,
+            now,
+            ends_due: now,
+            session: 0,
+            epoch: 0,
+            process: None,
+        }
+    }
+
+    /// Starts a new process, with every partition granted under the next epoch.
+    pub(super) fn start(&mut self, partitions: u32) {
+        self.session += 1;
+        self.epoch += 1;
+        let (lease, for_ever) = (Lease::new(Moment::at(self.now)), Duration::from_secs(1 << 30));
+        lease.renew(&Renewal { every: for_ever, lease: for_ever, ..Renewal::default() }, Moment::at(self.now));
+        let committer = committer(&self.clients, self.session, lease);
+        let lane = K::create(&self.clients, self.memory_bytes, self.clock());
+        self.process = Some(Process { lane, committer, responses: Vec::new(), is_committer_slow: false, requests: 0 });
+        let route = RouteConfig { commit_interval: self.commit_interval, ..route() };
+        (0..partitions).for_each(|partition| self.assign(&route, partition, "t"));
+    }
+
+    /// Gives the process a partition of a route that copies topic `t` to this topic.
+    pub(super) fn assign(&mut self, route: &RouteConfig, partition: u32, target: &str) {
+        let grant = Grant {
+            partition: RoutePartition { route: route.name.clone(), ..route_partition(partition) },
+            target_topic: topic(target),
+            source_topic_id: self.source.topic_id("t").unwrap_or_default(),
+            target_topic_id: self.target.topic_id(target).unwrap_or_default(),
+            ..grant(partition, self.epoch)
+        };
+        let (route, now) = (Arc::new(RouteConfig { engine: K::ENGINE, ..route.clone() }), self.clock());
+        self.process().lane.start(Arc::new(Assignment { route, grant }), now);
+    }
+
+    pub(super) fn process(&mut self) -> &mut Process<K> {
+        self.process.as_mut().expect("a process runs")
+    }
+
+    /// No two processes start in the same millisecond.
+    fn clock(&self) -> Now {
+        Now::at(self.now, 999_999 + self.session as i64)
+    }
+
+    /// Runs one step, then advances the time by the wait that the step requested.
+    pub(super) fn step(&mut self) {
+        if self.now >= self.ends_due {
+            self.read_ends();
+        }
+        let now = self.clock();
+        let Process { lane, committer, responses, is_committer_slow, requests } = self.process();
+        let arrived = if *is_committer_slow { Vec::new() } else { std::mem::take(responses) };
+        let due = lane.check(arrived.into_iter(), now);
+        *requests += due.len();
+        if !due.is_empty() {
+            responses.extend(committer.serve(due, now.instant));
+        }
+        lane.partitions().take_changed();
+        let (Turn::Next(wait) | Turn::Pause(wait)) = lane.copy(now, Duration::ZERO) else {
+            panic!("the lane has ended")
+        };
+        self.now += wait.clamp(Duration::from_micros(10), Duration::from_millis(20));
+    }
+
+    /// Requests the end offsets, as the engine does once a second.
+    fn read_ends(&mut self) {
+        let (clients, now) = (&self.clients, self.now);
+        let ends_of = |name| {
+            move |partition: &TopicPartition| {
+                let queries =
+                    [OffsetQuery::LastStable, OffsetQuery::HighWatermark].map(|query| (partition.clone(), query));
+                let admin = clients.admin(&cluster(name)).expect("known");
+                let [last_stable, high_watermark] = admin.offsets(&queries).ok()?.try_into().ok()?;
+                Some(End::new(last_stable.ok()?, high_watermark.ok()?, None, now, 1_000_000))
+            }
+        };
+        self.process.as_mut().expect("a process runs").lane.partitions().see_ends(ends_of("source"), ends_of("target"));
+        self.ends_due = self.now + Duration::from_secs(1);
+    }
+
+    pub(super) fn run_for(&mut self, time: Duration) {
+        let end = self.now + time;
+        while self.now < end {
+            self.step();
+        }
+    }
+
+    /// Runs steps until a condition holds, for at most an hour of the lane's time.
+    pub(super) fn run_until(&mut self, what: &str, condition: impl Fn(&mut Self) -> bool) {
+        let end = self.now + 60 * MINUTE;
+        while !condition(self) {
+            assert!(self.now < end, "waited an hour until {what}: {:?}", self.phases());
+            self.step();
+        }
+    }
+
+    pub(super) fn stop_all(&mut self, partitions: u32, within: Duration) {
+        let now = self.clock();
+        (0..partitions)
+            .for_each(|partition| self.process().lane.stop(&route_partition(partition), now.instant + within, now));
+    }
+
+    /// Runs until the lane has no partitions. Returns whether each one was released cleanly.
+    pub(super) fn await_release(&mut self) -> Vec<bool> {
+        self.run_until("all is released", |world| world.process().lane.partitions().is_empty());
+        self.process().lane.partitions().take_released().into_iter().map(|released| released.clean).collect()
+    }
+
+    pub(super) fn statuses(&mut self) -> Vec<PartitionStatus> {
+        let (now, lane) = (self.clock(), &mut self.process().lane);
+        let slots = lane.partitions().slots();
+        lane.statuses(slots, now)
+    }
+
+    pub(super) fn phases(&mut self) -> Vec<Phase> {
+        self.statuses().into_iter().map(|status| status.phase).collect()
+    }
+
+    /// How many foreign and lost records the lane reports.
+    pub(super) fn incidents(&mut self) -> (u64, u64) {
+        let statuses = self.statuses();
+        let foreign = statuses.iter().flat_map(|status| status.progress.foreign).map(|foreign| foreign.records).sum();
+        (foreign, statuses.iter().flat_map(|status| status.progress.lost).map(|lost| lost.records).sum())
+    }
+
+    /// How many repeated records the lane reports.
+    pub(super) fn repeated(&mut self) -> u64 {
+        self.statuses().iter().map(|status| status.progress.repeated).sum()
+    }
+
+    pub(super) fn held(&mut self, partition: usize) -> Option<Reason> {
+        match self.phases().get(partition) {
+            Some(Phase::Held(reason)) => Some((**reason).clone()),
+            _ => None,
+        }
+    }
+
+    pub(super) fn stored(&self, partition: u32) -> Option<i64> {
+        Some(self.source.group_offset(GROUP, "t", partition)?.next_offset.0)
+    }
+
+    pub(super) fn is_copied(&self, partition: u32) -> bool {
+        self.stored(partition) == Some(self.source.end("t", partition).0)
+    }
+
+    /// D1, D2, D3: the records at the target, in order of first arrival, are a prefix of the source. Returns their number.
+    pub(super) fn check_order(&self, partition: u32) -> usize {
+        let mut first = Vec::new();
+        for record in self.target.records("t", partition) {
+            if !first.iter().any(|known: &kafka::fake::StoredRecord| known.same_content(&record)) {
+                first.push(record);
+            }
+        }
+        let source = self.source.records("t", partition);
+        assert!(first.len() <= source.len(), "phantom records at the target");
+        for (arrived, original) in first.iter().zip(&source) {
+            assert!(arrived.same_content(original), "partition {partition}: found {arrived:?}, expected {original:?}");
+        }
+        first.len()
+    }
+
+    /// Each record of the source arrived at most once, in order.
+    pub(super) fn check_once(&self, partition: u32) {
+        let (source, target) = (self.source.records("t", partition), self.target.records("t", partition));
+        assert!(
+            target.len() <= source.len(),
+            "partition {partition}: {} records became {}",
+            source.len(),
+            target.len()
+        );
+        for (arrived, original) in target.iter().zip(&source) {
+            assert!(arrived.same_content(original), "partition {partition}: found {arrived:?}, expected {original:?}");
+        }
+    }
+
+    /// D6: all records below the stored offset are at the target.
+    pub(super) fn check_stored(&self, partition: u32) {
+        let Some(stored) = self.stored(partition) else { return };
+        let target = self.target.records("t", partition);
+        for record in self.source.records("t", partition).iter().filter(|record| record.offset < stored) {
+            let arrived = target.iter().any(|other| other.same_content(record));
+            assert!(arrived, "partition {partition}: stored {stored}, but {} is not at the target", record.offset);
+        }
+    }
+}
+
+pub(super) fn route_partition(partition: u32) -> RoutePartition {
+    let route = RouteName::new("r").expect("legal");
+    RoutePartition { route, topic: topic("t"), partition: Partition(partition) }
+}
+
+pub(super) fn fill<K: Tested>(world: &WorldOf<K>, partition: u32, records: std::ops::Range<u32>) {
+    for number in records {
+        world.source.append_text("t", partition, "key", &format!("{partition}-{number}"), 900_000);
+    }
+}
