@@ -12,16 +12,15 @@ use common::ids::TopicPartition;
 use common::reason::Side;
 use kafka_protocol::messages::{FetchRequest, OffsetForLeaderEpochRequest, ProduceRequest};
 
-use super::connection::OPEN_MAX;
+use super::connection::{Connection, OPEN_MAX, Opener};
 use super::fetch_answer::FetchAnswer;
 use super::flow::{self, Flow, Wanted};
 use super::link::unreachable;
+use super::messages;
 use super::messages::Versions;
 use super::quota::Quota;
 use super::reads::{self, Answered, Outcome, Read};
-use super::reconnect::Reconnecting;
 use super::settings::{Address, FetchSettings};
-use super::{Opener, messages};
 use crate::batch::Stamped;
 use crate::client::batches::{Event, RequestId};
 use crate::code::Code;
@@ -44,7 +43,7 @@ pub(super) struct Write {
 #[derive(Debug)]
 pub(super) struct Broker {
     pub address: Address,
-    pub connection: Reconnecting,
+    pub connection: Connection,
     pub reads: BTreeMap<RequestId, Read>,
     /// Reads that need to know something about their partition first.
     pub queries: BTreeMap<RequestId, Query>,

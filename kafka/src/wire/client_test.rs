@@ -1,4 +1,4 @@
-//! Tests of the relay on librdkafka's mock brokers.
+//! Tests of the client on librdkafka's mock brokers.
 
 use std::net::TcpListener;
 
@@ -30,28 +30,28 @@ fn place() -> TopicPartition {
     TopicPartition::new(TopicName::new("t").unwrap(), Partition(0))
 }
 
-fn write(relay: &mut WireBatchClient) -> Written {
+fn write(client: &mut WireBatchClient) -> Written {
     let record = Record { offset: 0, leader_epoch: None, timestamp_ms: Some(1), key: None, value: None, headers: &[] };
     let mut builder = Builder::new(Codec::None);
     builder.push(&RawRecord { offset: 0, timestamp_ms: 1, body: &body(&record) });
     let batch = builder.finish(0, 0).unwrap().stamped(Number { producer: 1 << 62, sequence: 0 });
-    relay.write(RequestId(0), &place(), batch);
-    let Some(Event::Written { outcome, .. }) = relay.poll(DEADLINE) else {
-        panic!("{:?}", relay.trouble(Side::Target))
+    client.write(RequestId(0), &place(), batch);
+    let Some(Event::Written { outcome, .. }) = client.poll(DEADLINE) else {
+        panic!("{:?}", client.trouble(Side::Target))
     };
     outcome.unwrap()
 }
 
 /// The offset of the first batch that a read returns.
-fn read(relay: &mut WireBatchClient, request_id: u64, offset: i64) -> i64 {
-    relay.fetch(
+fn read(client: &mut WireBatchClient, request_id: u64, offset: i64) -> i64 {
+    client.fetch(
         RequestId(request_id),
         Side::Source,
         &place(),
         FetchPosition { offset, leader_epoch: None, or_end: false },
     );
-    let Some(Event::Fetched { outcome, .. }) = relay.poll(DEADLINE) else {
-        panic!("{:?}", relay.delay(RequestId(request_id)))
+    let Some(Event::Fetched { outcome, .. }) = client.poll(DEADLINE) else {
+        panic!("{:?}", client.delay(RequestId(request_id)))
     };
     Batch::take(&mut outcome.unwrap().batches).unwrap().unwrap().header.base_offset
 }
@@ -61,20 +61,30 @@ fn a_silent_bootstrap_address_delays_nothing() {
     let (brokers, silent) = (brokers(), TcpListener::bind("127.0.0.1:0").unwrap());
     let (silent, patient) = (silent.local_addr().unwrap().to_string(), ("socket.connection.setup.timeout.ms", "60000"));
     let values = properties(&format!("{silent},{}", brokers.bootstrap_servers()), patient);
-    let mut relay = WireBatchClient::new(&values, &values).unwrap();
-    assert_eq!(write(&mut relay), Written { offset: 0, is_repeated: false });
-    assert_eq!(read(&mut relay, 1, 0), 0);
+    let mut client = WireBatchClient::new(&values, &values).unwrap();
+    assert_eq!(write(&mut client), Written { offset: 0, is_repeated: false });
+    assert_eq!(read(&mut client, 1, 0), 0);
 }
 
 #[test]
 fn the_replica_that_the_leader_names_is_read_until_it_fails() {
     let brokers = brokers();
     let values = properties(&brokers.bootstrap_servers(), ("client.rack", "b"));
-    let mut relay = WireBatchClient::new(&values, &values).unwrap();
-    assert_eq!([0, 1].map(|_| write(&mut relay).offset), [0, 1]);
+    let mut client = WireBatchClient::new(&values, &values).unwrap();
+    assert_eq!([0, 1].map(|_| write(&mut client).offset), [0, 1]);
     // From now on the leader returns no batches.
     brokers.partition_follower("t", 0, 2).unwrap();
-    assert_eq!(read(&mut relay, 1, 0), 0);
+    assert_eq!(read(&mut client, 1, 0), 0);
     brokers.partition_follower("t", 0, -1).unwrap();
-    assert_eq!(read(&mut relay, 2, 1), 1);
+    assert_eq!(read(&mut client, 2, 1), 1);
+}
+
+#[test]
+fn a_read_at_the_end_does_not_block_another_one_of_the_same_partition() {
+    let brokers = brokers();
+    let values = properties(&brokers.bootstrap_servers(), ("client.id", "test"));
+    let mut client = WireBatchClient::new(&values, &values).unwrap();
+    write(&mut client);
+    client.fetch(RequestId(1), Side::Source, &place(), FetchPosition { offset: 1, leader_epoch: None, or_end: false });
+    assert_eq!(read(&mut client, 2, 0), 0);
 }

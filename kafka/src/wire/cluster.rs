@@ -27,12 +27,12 @@ use kafka_protocol::messages::{
 };
 
 use super::broker::{Broker, Fetch, Query, Question, Round, SOON, Sent, Write};
-use super::connection::ConnectionEvent;
+use super::connection::{ConnectionEvent, Opener};
 use super::flow::Flow;
 use super::metadata::Metadata;
 use super::reads::{Outcome, Read, Seen, passes, refused};
 use super::settings::Address;
-use super::{Opener, flow, messages};
+use super::{flow, messages};
 use crate::batch::Stamped;
 use crate::client::batches::{Event, FetchPosition, Fetched, RequestId, Written};
 use crate::code::Code;

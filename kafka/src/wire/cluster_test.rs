@@ -37,40 +37,40 @@ fn metadata(leader: i32, epoch: i32) -> MetadataResponse {
 #[test]
 fn a_read_leaves_a_leader_that_does_not_know_that_another_one_was_elected() {
     let values = BTreeMap::from([("bootstrap.servers".to_owned(), "127.0.0.1:1".to_owned())]);
-    let mut relay = WireBatchClient::new(&values, &values).unwrap();
+    let mut client = WireBatchClient::new(&values, &values).unwrap();
     let partition = TopicPartition { topic: TopicName::new("t").unwrap(), partition: Partition(0) };
     let from = FetchPosition { offset: 0, leader_epoch: None, or_end: false };
-    relay.fetch(RequestId(1), Side::Source, &partition, from);
+    client.fetch(RequestId(1), Side::Source, &partition, from);
     let (now, mut events) = (Instant::now(), VecDeque::new());
     for (leader, epoch, reads_from) in [(1, 5, 1), (2, 6, 2), (1, 5, 2), (2, 7, 2), (1, 8, 1)] {
-        relay.source.learn(&metadata(leader, epoch), now, &mut events);
-        let readers = relay.source.brokers.iter().filter(|(_, broker)| broker.reads.contains_key(&RequestId(1)));
+        client.source.learn(&metadata(leader, epoch), now, &mut events);
+        let readers = client.source.brokers.iter().filter(|(_, broker)| broker.reads.contains_key(&RequestId(1)));
         assert!(readers.map(|(id, _)| *id).eq([reads_from]), "broker {leader} leads since epoch {epoch}");
     }
     assert!(events.is_empty());
 
-    let Cluster { metadata, opener, .. } = &mut relay.source;
+    let Cluster { metadata, opener, .. } = &mut client.source;
     metadata.answered(true, false, opener, now);
-    let due = relay.source.ask_for_leaders(now).expect("leaders are asked for again while a partition is read");
+    let due = client.source.ask_for_leaders(now).expect("leaders are asked for again while a partition is read");
     assert!(due > now + Duration::from_secs(10));
-    relay.cancel(RequestId(1));
-    assert_eq!(relay.source.ask_for_leaders(now), None, "nothing is read");
+    client.cancel(RequestId(1));
+    assert_eq!(client.source.ask_for_leaders(now), None, "nothing is read");
 }
 
-/// A relay that reads offset 100 of epoch 3 from a leader with epoch 5 and this version of Fetch. Its requests are sent.
+/// A client that reads offset 100 of epoch 3 from a leader with epoch 5 and this version of Fetch. Its requests are sent.
 fn reading(fetch_version: i16, now: Instant) -> WireBatchClient {
     let values = [("bootstrap.servers", "127.0.0.1:1"), ("connections.max.idle.ms", "9000")];
     let values = values.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
-    let (mut relay, mut events) = (WireBatchClient::new(&values, &values).unwrap(), VecDeque::new());
+    let (mut client, mut events) = (WireBatchClient::new(&values, &values).unwrap(), VecDeque::new());
     let partition = TopicPartition { topic: TopicName::new("t").unwrap(), partition: Partition(0) };
     let from = FetchPosition { offset: 100, leader_epoch: Some(LeaderEpoch(3)), or_end: false };
-    relay.fetch(RequestId(1), Side::Source, &partition, from);
-    relay.source.learn(&metadata(1, 5), now, &mut events);
-    relay.source.send(now, &mut events);
+    client.fetch(RequestId(1), Side::Source, &partition, from);
+    client.source.learn(&metadata(1, 5), now, &mut events);
+    client.source.send(now, &mut events);
     let versions = Versions([(FetchRequest::KEY, 0..=fetch_version), (OffsetForLeaderEpochRequest::KEY, 0..=3)].into());
-    relay.source.brokers.get_mut(&1).unwrap().connection.opened(versions, now);
-    relay.source.send(now, &mut events);
-    relay
+    client.source.brokers.get_mut(&1).unwrap().connection.opened(versions, now);
+    client.source.send(now, &mut events);
+    client
 }
 
 #[test]
@@ -78,16 +78,16 @@ fn a_broker_that_checks_no_epoch_with_a_read_is_asked_where_the_epoch_ends() {
     let now = Instant::now();
     assert!(reading(12, now).source.brokers[&1].is_fetching);
     for (epoch, end, is_truncated) in [(3, 100, false), (3, 99, true), (2, 200, true), (-1, -1, false)] {
-        let (mut relay, mut events, mut answer) = (reading(11, now), VecDeque::new(), Vec::new());
-        assert!(!relay.source.brokers[&1].is_fetching);
+        let (mut client, mut events, mut answer) = (reading(11, now), VecDeque::new(), Vec::new());
+        assert!(!client.source.brokers[&1].is_fetching);
         let found = EpochEndOffset::default().with_leader_epoch(epoch).with_end_offset(end);
         let topic = OffsetForLeaderTopicResult::default().with_partitions(vec![found]);
         OffsetForLeaderEpochResponse::default().with_topics(vec![topic]).encode(&mut answer, 3).unwrap();
         let answered = ConnectionEvent::Answered { correlation: 1, answer: answer.into(), began: now };
-        relay.source.hear(relay.source.connections, answered, now, &mut events);
+        client.source.hear(client.source.connections, answered, now, &mut events);
         let is_reported = matches!(events.front(), Some(Event::Fetched { outcome: Err(error), .. }) if error.kind == ErrorKind::Truncated);
         assert_eq!(
-            (is_reported, relay.source.brokers[&1].reads.is_empty()),
+            (is_reported, client.source.brokers[&1].reads.is_empty()),
             (is_truncated, is_truncated),
             "{epoch} {end}"
         );
@@ -98,11 +98,11 @@ fn a_broker_that_checks_no_epoch_with_a_read_is_asked_where_the_epoch_ends() {
 fn a_connection_without_open_requests_is_closed_after_the_idle_time() {
     for (is_answered, seconds, is_open) in [(true, 8, true), (true, 9, false), (false, 9, true)] {
         let now = Instant::now();
-        let mut relay = reading(12, now);
-        relay.cancel(RequestId(1));
-        relay.source.brokers.get_mut(&1).unwrap().sent.retain(|_, _| !is_answered);
-        relay.source.send(now + Duration::from_secs(seconds), &mut VecDeque::new());
-        assert_eq!(relay.source.brokers[&1].connection.versions.is_some(), is_open, "{is_answered} {seconds}");
+        let mut client = reading(12, now);
+        client.cancel(RequestId(1));
+        client.source.brokers.get_mut(&1).unwrap().sent.retain(|_, _| !is_answered);
+        client.source.send(now + Duration::from_secs(seconds), &mut VecDeque::new());
+        assert_eq!(client.source.brokers[&1].connection.versions.is_some(), is_open, "{is_answered} {seconds}");
     }
 }
 

@@ -1,10 +1,10 @@
-//! One connection of a relay. Sends requests over a link and returns the answers, in the same order.
+//! One connection of the batch client. A task sends its requests over a link and reports the answers, in the same order.
 
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
 use std::pin::Pin;
 use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use bytes::{Buf, Bytes, BytesMut};
 use common::reason::Side;
@@ -12,13 +12,13 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::Notify;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
 use tokio::task::JoinHandle;
-use tokio::time::{Instant, timeout};
+use tokio::time::{Instant as TaskInstant, timeout};
 
 use super::link::{Link, Stream, unreachable};
-use super::messages::{Frame, Versions};
+use super::messages::{self, Frame, Versioned, Versions};
 use super::settings::{Address, Settings};
-use super::{News, Opener};
 use crate::error::Error;
+use crate::throttle;
 
 /// How many requests may be open at a time.
 pub(super) const OPEN_MAX: usize = 100;
@@ -43,15 +43,133 @@ pub(super) enum ConnectionEvent {
     /// It accepts requests. The network needs `round_trip` for a question and its answer.
     Opened { address: Address, versions: Versions, round_trip: Duration },
     /// The answer to a request, without its correlation id. Its first byte came at `began`.
-    Answered { correlation: i32, answer: Bytes, began: std::time::Instant },
+    Answered { correlation: i32, answer: Bytes, began: Instant },
     /// It has ended. Nothing is known about requests without an answer.
     Closed(Error),
 }
 
-/// A connection. Dropping it closes it.
-#[derive(Debug)]
+/// What happened at a connection, by cluster and by the connection's number.
+pub(super) type News = (Side, u64, ConnectionEvent);
+
+/// Starts connections.
+#[derive(Clone, Debug)]
+pub(super) struct Opener {
+    pub side: Side,
+    pub runtime: tokio::runtime::Handle,
+    pub news: Sender<News>,
+    pub settings: Arc<Settings>,
+    /// Differs between clients, so that they do not reconnect together.
+    pub seed: u64,
+}
+
+/// It is opened when it is needed, and again after a pause when it has failed.
+#[derive(Debug, Default)]
 pub(super) struct Connection {
-    pub number: u64,
+    task: Option<Task>,
+    /// What the broker supports. Known while the connection accepts requests.
+    pub versions: Option<Versions>,
+    correlation: i32,
+    /// How many attempts have failed since the last answer, and when the next one may follow.
+    failures: u32,
+    retry_at: Option<Instant>,
+    /// When the broker last answered on this connection.
+    heard: Option<Instant>,
+    /// The end of the last pause that the broker has announced.
+    pub throttled_until: Option<Instant>,
+}
+
+impl Connection {
+    /// Starts to connect to one of the addresses if the connection is closed. Returns whether it accepts requests, or when the
+    /// next attempt is due.
+    pub(super) fn open(
+        &mut self,
+        addresses: &[Address],
+        numbers: &mut u64,
+        opener: &Opener,
+        now: Instant,
+    ) -> Result<bool, Instant> {
+        if self.task.is_none() {
+            if let Some(retry_at) = self.retry_at.filter(|retry_at| *retry_at > now) {
+                return Err(retry_at);
+            }
+            *numbers += 1;
+            self.task = Some(Task::spawn(addresses.to_vec(), *numbers, opener));
+        }
+        Ok(self.versions.is_some())
+    }
+
+    pub(super) fn opened(&mut self, versions: Versions, now: Instant) {
+        (self.versions, self.heard) = (Some(versions), Some(now));
+    }
+
+    pub(super) fn is(&self, number: u64) -> bool {
+        self.task.as_ref().is_some_and(|task| task.number == number)
+    }
+
+    /// The version in which requests of this kind are sent.
+    pub(super) fn version<R: Versioned>(&self) -> Result<i16, Error> {
+        self.versions.as_ref().ok_or_else(|| unreachable("the connection is not open"))?.of::<R>()
+    }
+
+    /// Sends a request that the broker may answer after this wait. Returns its correlation id.
+    pub(super) fn ask<R: Versioned>(&mut self, request: &R, wait: Duration, opener: &Opener) -> Result<i32, Error> {
+        let version = self.version::<R>()?;
+        self.send(wait, |correlation| messages::request(request, version, correlation, &opener.settings.client_id))
+    }
+
+    /// The same for a request that is written for its correlation id.
+    pub(super) fn send(
+        &mut self,
+        wait: Duration,
+        frame: impl FnOnce(i32) -> Result<Frame, Error>,
+    ) -> Result<i32, Error> {
+        self.correlation = self.correlation.wrapping_add(1);
+        let frame = frame(self.correlation)?;
+        self.task.as_ref().expect("requests follow `open`").send(self.correlation, frame, wait);
+        Ok(self.correlation)
+    }
+
+    /// Reads the answer to a request of this kind.
+    pub(super) fn answer<R: Versioned>(&self, bytes: Bytes) -> Result<R::Response, String> {
+        messages::answer::<R>(bytes, self.version::<R>().map_err(|error| error.text)?)
+    }
+
+    /// Ends the connection. The next one is opened without a pause.
+    pub(super) fn close(&mut self) {
+        (self.task, self.versions, self.heard) = (None, None, None);
+    }
+
+    /// Ends the connection if it was not used for long. No request may be open.
+    pub(super) fn close_if_idle(&mut self, opener: &Opener, now: Instant) {
+        if self.heard.is_some_and(|heard| now.duration_since(heard) >= opener.settings.idle_max) {
+            self.close();
+        }
+    }
+
+    /// Called when the connection has failed.
+    pub(super) fn closed(&mut self, opener: &Opener, now: Instant) {
+        self.close();
+        self.retry_at = Some(now + opener.settings.reconnect.jittered(self.failures, opener.seed));
+        self.failures += 1;
+    }
+
+    /// Takes in the `throttle_time_ms` of an answer. Returns the pause.
+    pub(super) fn throttle(&mut self, time_ms: i32, now: Instant) -> Option<Duration> {
+        let pause = throttle::pause(time_ms)?;
+        self.throttled_until = Some(now + pause);
+        self.task.as_ref()?.throttle(pause);
+        Some(pause)
+    }
+
+    pub(super) fn answered(&mut self, now: Instant) {
+        (self.failures, self.retry_at, self.heard) = (0, None, Some(now));
+    }
+}
+
+/// An open connection. Dropping it closes it.
+#[derive(Debug)]
+struct Task {
+    number: u64,
     requests: Sender<Request>,
     open: Arc<Mutex<Open>>,
     task: JoinHandle<()>,
@@ -65,7 +183,7 @@ struct Request {
     wait: Duration,
 }
 
-/// Tells the relay what happens at a connection.
+/// Tells the client what happens at a connection.
 struct EventSender {
     side: Side,
     number: u64,
@@ -74,16 +192,16 @@ struct EventSender {
 
 impl EventSender {
     async fn tell(&self, happened: ConnectionEvent) {
-        // Nobody listens while the relay is dropped.
+        // Nobody listens while the client is dropped.
         let _ = self.news.send((self.side, self.number, happened)).await;
     }
 }
 
-impl Connection {
+impl Task {
     /// Starts to connect to the first address that answers. `number` identifies the news of this connection.
-    pub(super) fn open(addresses: Vec<Address>, number: u64, opener: &Opener) -> Self {
+    fn spawn(addresses: Vec<Address>, number: u64, opener: &Opener) -> Self {
         let (requests, incoming) = channel(OPEN_MAX);
-        let Opener { side, runtime, news, settings } = opener.clone();
+        let Opener { side, runtime, news, settings, .. } = opener.clone();
         let open = Arc::<Mutex<Open>>::default();
         let shared = open.clone();
         let task = runtime.spawn(async move {
@@ -96,18 +214,18 @@ impl Connection {
     }
 
     /// Sends a request. At most `OPEN_MAX` may be open.
-    pub(super) fn send(&self, correlation: i32, frame: Frame, wait: Duration) {
+    fn send(&self, correlation: i32, frame: Frame, wait: Duration) {
         // If the connection has ended, its news say so.
         let _ = self.requests.try_send(Request { correlation, frame, wait });
     }
 
     /// Expects no answer for this time.
-    pub(super) fn throttle(&self, pause: Duration) {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner).throttled_until = Some(Instant::now() + pause);
+    fn throttle(&self, pause: Duration) {
+        self.open.lock().unwrap_or_else(PoisonError::into_inner).throttled_until = Some(TaskInstant::now() + pause);
     }
 }
 
-impl Drop for Connection {
+impl Drop for Task {
     fn drop(&mut self) {
         self.task.abort();
     }
@@ -121,7 +239,7 @@ async fn run(
     open: &Mutex<Open>,
     sender: &EventSender,
 ) -> Result<(), Error> {
-    let mut link = Link::to_first(addresses, Instant::now() + settings.connect_timeout, settings).await?;
+    let mut link = Link::to_first(addresses, TaskInstant::now() + settings.connect_timeout, settings).await?;
     let (address, versions, round_trip) = (link.address.clone(), link.versions.clone(), link.round_trip);
     sender.tell(ConnectionEvent::Opened { address: address.clone(), versions, round_trip }).await;
     let named = |Error { kind, text }| Error::new(kind, format_args!("{address}: {text}"));
@@ -133,7 +251,7 @@ async fn run(
         }
         // The login waits for a pause that the broker has announced, like any request.
         let pause = open.lock().unwrap_or_else(PoisonError::into_inner).throttled_until;
-        let pause = pause.map_or(Duration::ZERO, |until| until.saturating_duration_since(Instant::now()));
+        let pause = pause.map_or(Duration::ZERO, |until| until.saturating_duration_since(TaskInstant::now()));
         let renewed = timeout(pause + settings.connect_timeout, link.log_in(settings)).await;
         renewed.unwrap_or_else(|_| Err(unreachable("the login was not renewed in time"))).map_err(named)?;
     }
@@ -144,13 +262,13 @@ async fn run(
 struct Open {
     requests: VecDeque<(i32, Duration)>,
     /// When data last flowed in either direction, or the first of these requests was sent.
-    since: Option<Instant>,
+    since: Option<TaskInstant>,
     /// The end of the last pause that the broker has announced.
-    throttled_until: Option<Instant>,
+    throttled_until: Option<TaskInstant>,
 }
 
 impl Open {
-    fn is_overdue(&self, now: Instant) -> bool {
+    fn is_overdue(&self, now: TaskInstant) -> bool {
         let waits = self.requests.front().map(|(_, wait)| *wait + SILENCE_MAX);
         waits.zip(self.since.max(self.throttled_until)).is_some_and(|(wait, since)| now.duration_since(since) > wait)
     }
@@ -160,7 +278,7 @@ impl Open {
 /// next request, as soon as all others are answered.
 async fn exchange(
     stream: &mut dyn Stream,
-    renew_at: Option<Instant>,
+    renew_at: Option<TaskInstant>,
     mut first: Option<Request>,
     requests: &mut Receiver<Request>,
     open: &Mutex<Open>,
@@ -173,25 +291,25 @@ async fn exchange(
             let Request { correlation, frame, wait } = match first.take() {
                 Some(request) => request,
                 None => match requests.recv().await {
-                    Some(request) if renew_at.is_none_or(|at| Instant::now() < at) => request,
+                    Some(request) if renew_at.is_none_or(|at| TaskInstant::now() < at) => request,
                     Some(request) => {
                         while !lock().requests.is_empty() {
                             answered.notified().await;
                         }
                         return Ok::<_, io::Error>(Some(request));
                     }
-                    // The relay has dropped the connection.
+                    // The client has dropped the connection.
                     None => return Ok(None),
                 },
             };
             {
                 let mut open = lock();
                 if open.requests.is_empty() {
-                    open.since = Some(Instant::now());
+                    open.since = Some(TaskInstant::now());
                 }
                 open.requests.push_back((correlation, wait));
             }
-            write_all(&mut writer, frame.parts, &mut || lock().since = Some(Instant::now())).await?;
+            write_all(&mut writer, frame.parts, &mut || lock().since = Some(TaskInstant::now())).await?;
         }
     };
     let read = async {
@@ -199,14 +317,14 @@ async fn exchange(
         loop {
             let mut began = None;
             let mut heard = || {
-                let now = Instant::now();
+                let now = TaskInstant::now();
                 (lock().since, began) = (Some(now), began.or(Some(now)));
             };
             let (correlation, answer) = read(&mut reader, &mut buffer, &mut heard).await?;
             if lock().requests.front().is_none_or(|(expected, _)| *expected != correlation) {
                 return Err(io::Error::other("the broker has answered another request"));
             }
-            let began = began.unwrap_or_else(Instant::now).into_std();
+            let began = began.unwrap_or_else(TaskInstant::now).into_std();
             sender.tell(ConnectionEvent::Answered { correlation, answer, began }).await;
             lock().requests.pop_front();
             answered.notify_one();
@@ -215,7 +333,7 @@ async fn exchange(
     let check = async {
         loop {
             tokio::time::sleep(CHECK_EVERY).await;
-            if lock().is_overdue(Instant::now()) {
+            if lock().is_overdue(TaskInstant::now()) {
                 return io::Error::other("the broker does not answer");
             }
         }

@@ -7,7 +7,7 @@ use super::*;
 async fn exchanged(bytes: usize, broker: impl AsyncFnOnce(&mut DuplexStream)) -> Option<(String, u64)> {
     let ((mut own, mut other), (requests, mut incoming), (news, _news)) =
         (duplex(1_000), channel(OPEN_MAX), channel(OPEN_MAX));
-    let (sender, began) = (EventSender { side: Side::Target, number: 1, news }, Instant::now());
+    let (sender, began) = (EventSender { side: Side::Target, number: 1, news }, TaskInstant::now());
     let open = Mutex::default();
     let send = async {
         for correlation in 0..60 {
@@ -49,7 +49,7 @@ async fn an_answer_that_is_too_large_or_for_another_request_ends_the_connection(
 
 #[test]
 fn silence_counts_from_the_end_of_an_announced_pause() {
-    let (now, pause) = (Instant::now(), Duration::from_secs(20));
+    let (now, pause) = (TaskInstant::now(), Duration::from_secs(20));
     let open = Open { requests: [(0, Duration::ZERO)].into(), since: Some(now), throttled_until: Some(now + pause) };
     assert!(!open.is_overdue(now + pause + SILENCE_MAX));
     assert!(open.is_overdue(now + pause + SILENCE_MAX + CHECK_EVERY));
@@ -59,7 +59,8 @@ fn silence_counts_from_the_end_of_an_announced_pause() {
 async fn a_request_waits_for_a_new_login_and_that_for_the_open_requests() {
     let ((mut own, mut other), (requests, mut incoming)) = (duplex(1_000), channel(OPEN_MAX));
     let (news, mut told) = channel(OPEN_MAX);
-    let (sender, open, began) = (EventSender { side: Side::Target, number: 1, news }, Mutex::default(), Instant::now());
+    let (sender, open, began) =
+        (EventSender { side: Side::Target, number: 1, news }, Mutex::default(), TaskInstant::now());
     let second = Duration::from_secs(1);
     let others = async {
         for correlation in [1, 2] {

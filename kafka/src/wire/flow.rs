@@ -5,7 +5,7 @@
 //! A dense stream of small records would cause a request for each record. So the broker gathers them for a moment. Idle
 //! partitions would cause requests without any result, each with a list of all partitions. So the broker waits longer.
 //!
-//! Waking up costs more than handling an answer, and brokers send an answer in several parts. So the relay *rests* after a
+//! Waking up costs more than handling an answer, and brokers send an answer in several parts. So the client *rests* after a
 //! request if it expects more answers soon: it sleeps without watching its connections, and then reads all answers at once.
 
 use std::time::Duration;

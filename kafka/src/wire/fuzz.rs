@@ -1,4 +1,4 @@
-//! Handles bytes as the answers of a broker, for fuzzing. No connection is opened, because the relay is never polled.
+//! Handles bytes as the answers of a broker, for fuzzing. No connection is opened, because the client is never polled.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::pin::pin;
@@ -83,8 +83,8 @@ fn fetch(bytes: &[u8]) {
 /// Answers a request of a cluster that reads and writes one partition.
 fn route(connection: u64, correlation: i32, bytes: &[u8]) {
     let values = properties(&[("bootstrap.servers", "127.0.0.1:1")]);
-    let mut relay = WireBatchClient::new(&values, &values).expect("there are no certificates");
-    let (cluster, now, mut events) = (&mut relay.source, Instant::now(), VecDeque::new());
+    let mut client = WireBatchClient::new(&values, &values).expect("there are no certificates");
+    let (cluster, now, mut events) = (&mut client.source, Instant::now(), VecDeque::new());
     let partition = TopicPartition::new(TopicName::new("t").expect("a valid name"), Partition(0));
     cluster.fetch(RequestId(1), &partition, FetchPosition { offset: 0, leader_epoch: None, or_end: false });
     cluster.fetch(RequestId(2), &partition, FetchPosition { offset: 0, leader_epoch: None, or_end: true });

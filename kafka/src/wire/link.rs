@@ -16,6 +16,7 @@ use kafka_protocol::messages::{ApiVersionsRequest, MetadataRequest, SaslAuthenti
 use kafka_protocol::protocol::{Request, StrBytes};
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::net::{TcpSocket, TcpStream};
+use tokio::runtime::Runtime;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::causes;
@@ -155,6 +156,12 @@ enum Handshake {
     /// The listener offers only these mechanisms.
     Refused(Vec<String>),
     NoSasl,
+}
+
+/// A runtime for links that runs only while its caller blocks on it.
+pub(super) fn runtime() -> Result<Runtime, Error> {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
+    runtime.map_err(|error| Error::new(ErrorKind::Other, format_args!("cannot start I/O: {error}")))
 }
 
 pub(super) fn unreachable(why: impl std::fmt::Display) -> Error {

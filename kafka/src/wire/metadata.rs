@@ -3,13 +3,14 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-use super::Opener;
+use common::backoff::Backoff;
+
+use super::connection::{Connection, Opener};
 use super::messages::Versions;
-use super::reconnect::Reconnecting;
 use super::settings::Address;
 
-/// The first pause between requests while a leader is missing; it doubles up to the second one.
-const PAUSES: (Duration, Duration) = (Duration::from_millis(20), Duration::from_secs(1));
+/// The pause between requests while a leader is missing.
+const BACKOFF: Backoff = Backoff::from_millis(20, 1_000);
 /// The pause between requests while no leader is missing.
 const REFRESH: Duration = Duration::from_secs(30);
 /// After so many answers with failed leaders, another broker is asked.
@@ -17,13 +18,13 @@ const OLD_MAX: u32 = 5;
 
 #[derive(Debug)]
 pub(super) struct Metadata {
-    pub connection: Reconnecting,
+    pub connection: Connection,
     /// Addresses in the order in which they are tried.
     pub addresses: VecDeque<Address>,
     pub is_asked: bool,
-    /// When the last answer came, and the pause after it.
+    /// When the last answer came, and how many in a row have not helped.
     answered: Option<Instant>,
-    pause: Duration,
+    retries: u32,
     /// How many answers in a row have named failed leaders.
     old: u32,
 }
@@ -31,19 +32,12 @@ pub(super) struct Metadata {
 impl Metadata {
     pub(super) fn new(bootstrap: &[Address]) -> Self {
         let addresses = bootstrap.iter().cloned().collect();
-        Self {
-            connection: Reconnecting::default(),
-            addresses,
-            is_asked: false,
-            answered: None,
-            pause: PAUSES.0,
-            old: 0,
-        }
+        Self { connection: Connection::default(), addresses, is_asked: false, answered: None, retries: 0, old: 0 }
     }
 
     /// When the next request may be sent. `is_missing` tells whether a leader is not known.
     pub(super) fn due(&self, is_missing: bool) -> Option<Instant> {
-        self.answered.map(|answered| answered + if is_missing { self.pause } else { REFRESH })
+        self.answered.map(|answered| answered + if is_missing { BACKOFF.delay(self.retries) } else { REFRESH })
     }
 
     /// One broker alone may be cut off from its cluster, and name old leaders.
@@ -63,7 +57,7 @@ impl Metadata {
 
     /// Called when another leader is missing.
     pub(super) fn hurry(&mut self) {
-        self.pause = PAUSES.0;
+        self.retries = 0;
     }
 
     /// Sets the addresses, and keeps the order of the known ones. Brokers that left the cluster are forgotten.
@@ -81,8 +75,7 @@ impl Metadata {
         self.is_asked = false;
         self.answered = Some(now);
         self.connection.answered(now);
-        let (first, longest) = PAUSES;
-        self.pause = if is_complete && !is_old { first } else { (self.pause * 2).min(longest) };
+        self.retries = if is_complete && !is_old { 0 } else { self.retries.saturating_add(1) };
         self.old = if is_old { self.old + 1 } else { 0 };
         if self.old >= OLD_MAX {
             self.old = 0;

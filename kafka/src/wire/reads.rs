@@ -7,6 +7,7 @@
 //! A broker fills its answer in the order of the request, and only the first partition with records is sure to get a batch. So
 //! partitions with little lag come first. In every other request, the read that was passed over for longest comes before them.
 
+use std::cmp::Ordering;
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -60,6 +61,8 @@ pub(super) struct Read {
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(super) struct Seen {
     pub end: Option<i64>,
+    /// When the answer came.
+    pub at: Option<Instant>,
     /// How long the broker has worked on the answer.
     pub effort: Duration,
 }
@@ -105,8 +108,12 @@ pub(super) fn choose(
             None => chosen.push((*request_id, read)),
         }
     }
-    // A request names a partition once.
+    // A request names a partition once, although several routes can read it.
     chosen.sort_by(|(_, a), (_, b)| a.partition.cmp(&b.partition));
+    chosen
+        .chunk_by_mut(|(_, a), (_, b)| a.partition == b.partition)
+        .filter(|same| same.len() > 1)
+        .for_each(sort_by_need);
     chosen.dedup_by(|(_, a), (_, b)| a.partition == b.partition);
     // Similar lags take turns. Partitions without lag stay next to the others of their topic, which keeps the request short.
     chosen.sort_by_key(|(request_id, read)| read.lag().checked_ilog10().map(|digits| (digits, *request_id)));
@@ -116,6 +123,17 @@ pub(super) fn choose(
         chosen[..=at].rotate_right(1);
     }
     (chosen, due)
+}
+
+/// Sorts reads of one partition: first those that the last answer shows to have records, and last those at its end. Otherwise the
+/// oldest comes first. A read at the end would keep its place for as long as nothing is written.
+fn sort_by_need(reads: &mut [(RequestId, &mut Read)]) {
+    let end = reads.iter().map(|(_, read)| read.seen).max_by_key(|seen| seen.at).and_then(|seen| seen.end);
+    reads.sort_by_key(|(_, read)| match end.map(|end| read.from.offset.cmp(&end)) {
+        None | Some(Ordering::Less) => 0,
+        Some(Ordering::Equal) if !read.from.or_end => 2,
+        Some(_) => 1,
+    });
 }
 
 impl Read {
@@ -178,7 +196,7 @@ impl Read {
         // A broker without transactions may name no last stable offset.
         let is_committed = answered.side == Side::Source && part.last_stable >= 0;
         let end = if is_committed { part.last_stable } else { part.high_watermark };
-        self.seen = Seen { end: Some(end), effort: answered.effort };
+        self.seen = Seen { end: Some(end), at: Some(answered.now), effort: answered.effort };
         let (batch_bytes, Part { start, aborted, batches, .. }) = (first_batch_bytes(&part.batches), part);
         if batches.len() >= batch_bytes {
             return Outcome::Is(Ok(Fetched { batches, aborted, start, end }));

@@ -4,6 +4,8 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use common::backoff::Backoff;
+
 use super::connection::SILENCE_MAX;
 use super::login::Login;
 use crate::auth::tls::Connector;
@@ -27,8 +29,8 @@ pub(super) struct Settings {
     pub idle_max: Duration,
     pub keeps_alive: bool,
     pub sends_at_once: bool,
-    /// The pause after a failed connection, which grows from the first to the second value.
-    pub reconnect: (Duration, Duration),
+    /// The pause after a failed connection.
+    pub reconnect: Backoff,
     /// The sizes of the system's buffers in bytes, if they are set.
     pub send_buffer: Option<u32>,
     pub receive_buffer: Option<u32>,
@@ -86,7 +88,7 @@ impl Settings {
             },
             keeps_alive: is_on("socket.keepalive.enable"),
             sends_at_once: is_on("socket.nagle.disable"),
-            reconnect: (ms("reconnect.backoff.ms", 20), ms("reconnect.backoff.max.ms", 1_000)),
+            reconnect: Backoff { first: ms("reconnect.backoff.ms", 20), max: ms("reconnect.backoff.max.ms", 1_000) },
             send_buffer: buffer("socket.send.buffer.bytes"),
             receive_buffer: buffer("socket.receive.buffer.bytes"),
             family: text("broker.address.family").filter(|family| *family != "any").map(str::to_owned),
@@ -159,7 +161,7 @@ mod tests {
         let settings = Settings::read(&values.into()).unwrap();
         assert_eq!(settings.fetch.bytes_max, 70_000_000);
         assert_eq!(settings.fetch.wait, Duration::from_millis(1));
-        assert_eq!(settings.reconnect.0, Duration::from_millis(7));
+        assert_eq!(settings.reconnect.first, Duration::from_millis(7));
         assert_eq!(settings.send_buffer, None, "0 is the system's default");
     }
 }

@@ -513,6 +513,7 @@ fn two_routes_copy_the_same_partition_through_one_lane() {
 #[test]
 fn many_stalled_partitions_neither_fill_the_memory_nor_stop_their_neighbour() {
     let mut world = BatchWorld::new(20);
+    world.memory_bytes = 1 << 20;
     world.start(20);
     world.run_for(Duration::from_secs(1));
     for partition in 0..20 {

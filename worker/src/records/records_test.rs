@@ -116,13 +116,13 @@ fn a_silent_reader_is_assigned_again_but_a_full_partition_is_not() {
 }
 
 #[test]
-fn records_above_the_memory_limit_are_copied_one_by_one_beside_a_stalled_neighbour() {
+fn records_above_their_share_of_the_memory_are_copied_one_by_one_beside_a_stalled_neighbour() {
     let mut world = RecordWorld::new(2);
     fill(&world, 0, 0..1);
     world.start(2);
     world.run_until("it is copied", |world| world.is_copied(0));
     world.target.stall_partition("t", 0);
-    let value = "x".repeat(world.memory_bytes / 2);
+    let value = "x".repeat(world.memory_bytes / 6);
     world.source.append_text("t", 0, "key", &value, 900_000);
     world.run_for(Duration::from_secs(5));
     for _ in 0..3 {

@@ -11,7 +11,6 @@ use std::pin::pin;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use common::backoff::Backoff;
 use futures_util::FutureExt;
 use futures_util::future::join_all;
 use kafka_protocol::messages::{BrokerId, MetadataRequest, MetadataResponse};
@@ -249,8 +248,7 @@ impl Pool {
         match &link {
             Ok(_) => failures.remove(&key),
             Err(error) => {
-                let (first, max) = self.settings.reconnect;
-                let retry_at = Instant::now() + Backoff { first, max }.jittered(retries, std::ptr::from_ref(self));
+                let retry_at = Instant::now() + self.settings.reconnect.jittered(retries, std::ptr::from_ref(self));
                 failures.insert(key, Failure { error: error.clone(), retries, retry_at })
             }
         };
