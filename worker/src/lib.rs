@@ -48,7 +48,7 @@ use tokio_util::sync::CancellationToken;
 use crate::clock::Moment;
 pub use crate::dial::Dial;
 pub use crate::engine::Bounds;
-use crate::engine::{Environment, Pools};
+use crate::engine::{Environment, LaneEngine};
 use crate::host::Host;
 use crate::lease::Lease;
 pub use crate::session::RunError;
@@ -86,7 +86,7 @@ pub async fn run<C: Clients>(
         let session = SessionId::generate();
         let lease = Arc::new(Lease::new(Moment::now()));
         let env = Environment { clients: clients.clone(), host: host.clone(), session, lease: lease.clone() };
-        let engine = Arc::new(Pools::new(env, config.bounds));
+        let engine = Arc::new(LaneEngine::new(env, config.bounds));
         let hello = Hello {
             protocol: PROTOCOL,
             worker: config.id.clone(),

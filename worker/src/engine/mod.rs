@@ -1,16 +1,16 @@
 //! Runs the partitions that the supervisor starts. The supervisor uses only the trait `Engine`.
 //!
 //! ```text
-//!   supervisor ── start, stop ──> pools ── commands ──> lane threads <──> Kafka
+//!   supervisor ── start, stop ──> sets  ── commands ──> lane threads <──> Kafka
 //!        ^                                                │
 //!        └──────────────── board: statuses <──────────────┘
 //! ```
 
 mod board;
+mod lane_engine;
+mod lane_set;
 mod lane_thread;
 mod layout;
-mod pool;
-mod pools;
 mod secrets;
 
 use std::sync::Arc;
@@ -22,9 +22,9 @@ use kafka::error::Error;
 use tokio::time::Instant;
 
 pub use board::Status;
+pub use lane_engine::LaneEngine;
+pub use lane_set::Environment;
 pub use layout::Bounds;
-pub use pool::Environment;
-pub use pools::Pools;
 
 /// Copies partitions. Calls return immediately; `statuses` shows the results.
 pub trait Engine: Send + Sync + 'static {

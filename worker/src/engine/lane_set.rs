@@ -38,7 +38,7 @@ pub struct Environment<C> {
 }
 
 /// Its threads end when it is dropped.
-pub(super) struct Pool {
+pub(super) struct LaneSet {
     pub layout: Layout,
     /// Set if its clients must be replaced. It then gets no further partition.
     is_retired: Arc<AtomicBool>,
@@ -61,7 +61,7 @@ struct LaneLoad {
     sources: BTreeSet<TopicPartition>,
 }
 
-impl Pool {
+impl LaneSet {
     /// Starts all threads but the lanes.
     pub(super) fn open<C: Clients>(layout: Layout, env: &Environment<C>, board: Arc<Board>) -> Result<Self, Error> {
         let (clients, is_retired) = (&env.clients, Arc::default());
@@ -75,7 +75,7 @@ impl Pool {
         let ((source_ends, source_poll), (target_ends, target_poll)) =
             (Ends::new(source, Side::Source), Ends::new(target, Side::Target));
         let (lanes, homes, threads) = Default::default();
-        let mut pool = Self {
+        let mut set = Self {
             layout,
             is_retired,
             board,
@@ -86,12 +86,12 @@ impl Pool {
             threads,
             _secrets,
         };
-        pool.spawn("source-ends", source_poll, env);
-        pool.spawn("target-ends", target_poll, env);
-        pool.spawn("commit", regular, env);
-        pool.spawn("commit-slow", slow, env);
-        secrets_watch.into_iter().for_each(|watch| pool.spawn("secrets", watch, env));
-        Ok(pool)
+        set.spawn("source-ends", source_poll, env);
+        set.spawn("target-ends", target_poll, env);
+        set.spawn("commit", regular, env);
+        set.spawn("commit-slow", slow, env);
+        secrets_watch.into_iter().for_each(|watch| set.spawn("secrets", watch, env));
+        Ok(set)
     }
 
     /// Gives a partition to the lane that has the fewest of its route, and then the fewest of all.

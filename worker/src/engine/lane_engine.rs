@@ -1,4 +1,4 @@
-//! The engine: opens a pool for each layout, and closes it when it is no longer needed.
+//! The engine: opens a set of lanes for each layout, and closes it when it is no longer needed.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::JoinHandle;
@@ -12,11 +12,11 @@ use tokio::time::Instant;
 
 use super::Engine;
 use super::board::{Board, Status};
+use super::lane_set::{Environment, LaneSet};
 use super::layout::{Bounds, Layout, layouts};
-use super::pool::{Environment, Pool};
 use crate::offsets::request::Assignment;
 
-pub struct Pools<C> {
+pub struct LaneEngine<C> {
     env: Environment<C>,
     bounds: Bounds,
     board: Arc<Board>,
@@ -27,12 +27,12 @@ pub struct Pools<C> {
 struct State {
     /// The layouts for the wanted partitions.
     layouts: Vec<Layout>,
-    pools: Vec<Pool>,
-    /// Threads of closed pools that may not have ended yet. Closing a client can take a second.
+    sets: Vec<LaneSet>,
+    /// Threads of closed sets that may not have ended yet. Closing a client can take a second.
     ending: Vec<JoinHandle<()>>,
 }
 
-impl<C> Pools<C> {
+impl<C> LaneEngine<C> {
     pub fn new(env: Environment<C>, bounds: Bounds) -> Self {
         Self { env, bounds, board: Arc::default(), state: Mutex::default() }
     }
@@ -42,13 +42,13 @@ impl<C> Pools<C> {
         // A panic here ends the worker.
         let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
         for partition in self.board.take_released() {
-            state.pools.iter_mut().for_each(|pool| pool.forget(&partition));
+            state.sets.iter_mut().for_each(|set| set.forget(&partition));
         }
         state
     }
 }
 
-impl<C> Drop for Pools<C> {
+impl<C> Drop for LaneEngine<C> {
     fn drop(&mut self) {
         for thread in std::mem::take(&mut self.state().ending) {
             let name = thread.thread().name().unwrap_or_default().to_owned();
@@ -59,32 +59,32 @@ impl<C> Drop for Pools<C> {
     }
 }
 
-impl<C: Clients> Engine for Pools<C> {
+impl<C: Clients> Engine for LaneEngine<C> {
     fn prepare(&self, wanted: &[(&RouteConfig, &Grant)], by: Instant) {
-        let State { layouts: needed, pools, ending } = &mut *self.state();
+        let State { layouts: needed, sets, ending } = &mut *self.state();
         *needed = layouts(wanted, self.bounds);
-        for pool in pools.iter().filter(|pool| pool.is_retired() || !needed.contains(&pool.layout)) {
-            pool.retire(by);
+        for set in sets.iter().filter(|set| set.is_retired() || !needed.contains(&set.layout)) {
+            set.retire(by);
         }
         ending.retain(|thread| !thread.is_finished());
-        ending.extend(pools.extract_if(.., |pool| pool.is_retired() && pool.is_empty()).flat_map(Pool::close));
+        ending.extend(sets.extract_if(.., |set| set.is_retired() && set.is_empty()).flat_map(LaneSet::close));
     }
 
     fn start(&self, route: &Arc<RouteConfig>, grant: Grant) -> Result<(), Error> {
-        let State { layouts, pools, .. } = &mut *self.state();
-        let index = match pools.iter().position(|pool| !pool.is_retired() && pool.layout.serves(route)) {
+        let State { layouts, sets, .. } = &mut *self.state();
+        let index = match sets.iter().position(|set| !set.is_retired() && set.layout.serves(route)) {
             Some(index) => index,
             None => {
                 let layout = layouts.iter().find(|layout| layout.serves(route)).expect("the partition is wanted");
-                pools.push(Pool::open(layout.clone(), &self.env, self.board.clone())?);
-                pools.len() - 1
+                sets.push(LaneSet::open(layout.clone(), &self.env, self.board.clone())?);
+                sets.len() - 1
             }
         };
-        pools[index].start(Assignment { route: route.clone(), grant }, &self.env)
+        sets[index].start(Assignment { route: route.clone(), grant }, &self.env)
     }
 
     fn stop(&self, partition: &RoutePartition, by: Instant) {
-        self.state().pools.iter().for_each(|pool| pool.stop(partition, by));
+        self.state().sets.iter().for_each(|set| set.stop(partition, by));
     }
 
     fn statuses(&self) -> Vec<Status> {
