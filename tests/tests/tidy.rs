@@ -1,6 +1,7 @@
 //! Checks rules of the source tree that the compiler cannot check, such as module boundaries and pure islands. Reads
 //! only tracked files.
 
+use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
@@ -31,6 +32,19 @@ const NOT_IN_ISLANDS: &[&str] = &[
     "f32",
     "f64",
 ];
+/// Further pure modules. They get the time as a value, and return what to send and to log.
+const PURE: &[&str] = &[
+    "worker/src/batches/",
+    "worker/src/engine/layout.rs",
+    "worker/src/lane/claim.rs",
+    "worker/src/lane/hold.rs",
+    "worker/src/lane/report.rs",
+    "worker/src/lane/tally.rs",
+    "worker/src/offsets/rules.rs",
+    "worker/src/records/partition.rs",
+];
+const NOT_IN_PURE: &[&str] =
+    &["Instant::now", "Moment::now", "Now::read", "Mutex", "RwLock", "async", "log!", "warn!", "info!"];
 /// The code of both ends of a gRPC connection.
 const GRPC_PLACES: &[&str] = &[
     "proto/",
@@ -63,6 +77,14 @@ struct RustFile {
 impl RustFile {
     fn is_in(&self, places: &[&str]) -> bool {
         places.iter().any(|place| self.path.starts_with(place))
+    }
+
+    /// The path of its module, such as `worker`, `src`, `lane`, `claim`.
+    fn module(&self) -> Option<Vec<&str>> {
+        let path = self.path.strip_suffix(".rs")?;
+        let parts: Vec<&str> =
+            path.strip_suffix("/mod").or(path.strip_suffix("/lib")).unwrap_or(path).split('/').collect();
+        (parts.get(1) == Some(&"src")).then_some(parts)
     }
 
     fn is_test(&self) -> bool {
@@ -132,6 +154,52 @@ fn islands_are_pure() {
     check("is not allowed in an island", |file| {
         if file.is_in(ISLANDS) && !file.is_test() { words(file.product_code(), NOT_IN_ISLANDS) } else { vec![] }
     });
+}
+
+#[test]
+fn partitions_are_pure() {
+    check("is not allowed in a pure module", |file| {
+        if file.is_in(PURE) && !file.is_test() { words(file.product_code(), NOT_IN_PURE) } else { vec![] }
+    });
+}
+
+/// The modules of one parent are compared with all that they contain. A cycle of single files is allowed.
+#[test]
+fn folders_do_not_import_each_other_in_a_cycle() {
+    let mut imports = BTreeSet::new();
+    for file in rust_files().filter(|file| !file.is_test()) {
+        let Some(module) = file.module() else { continue };
+        let paths =
+            file.product_code().flat_map(|(_, line)| line.split(|c: char| !c.is_alphanumeric() && !"_:".contains(c)));
+        imports.extend(paths.filter_map(|path| between_siblings(&module, path)));
+    }
+    let is_in_cycle = |start: &String| {
+        let mut reached = BTreeSet::new();
+        let mut open = vec![start];
+        while let Some(module) = open.pop() {
+            open.extend(imports.iter().filter(|(from, to)| from == module && reached.insert(to)).map(|(_, to)| to));
+        }
+        reached.contains(start)
+    };
+    let folders: BTreeSet<&String> =
+        imports.iter().map(|(from, _)| from).filter(|from| root().join(from).is_dir()).collect();
+    assert!(folders.len() > 20, "{folders:?}");
+    let cyclic: Vec<&String> = folders.into_iter().filter(|folder| is_in_cycle(folder)).collect();
+    assert!(cyclic.is_empty(), "these folders import themselves through their siblings: {cyclic:?}");
+}
+
+/// The two modules with a common parent that a path in `module` leads from and to.
+fn between_siblings(module: &[&str], path: &str) -> Option<(String, String)> {
+    let mut target = module.to_vec();
+    for part in path.split("::").filter(|_| path.starts_with("crate::") || path.starts_with("super::")) {
+        match part {
+            "crate" => target.truncate(2),
+            "super" => target.truncate(target.len() - 1),
+            name => target.push(name),
+        }
+    }
+    let fork = module.iter().zip(&target).position(|(own, other)| own != other)?;
+    Some((module[..=fork].join("/"), target[..=fork].join("/")))
 }
 
 #[test]
@@ -246,13 +314,18 @@ fn names_place(line: &str, place: &str) -> bool {
 #[track_caller]
 fn check(rule: &str, find: impl Fn(&RustFile) -> Vec<(usize, String)>) {
     let mut found = Vec::new();
-    for path in tracked().into_iter().filter(|path| path.ends_with(".rs") && path != OWN_PATH) {
-        // Ignore files that were deleted but are still tracked.
-        let Ok(text) = fs::read_to_string(root().join(&path)) else { continue };
-        let file = RustFile { path, code: code_lines(&text), text };
+    for file in rust_files() {
         found.extend(find(&file).into_iter().map(|(line, what)| format!("{}:{line}: {what}", file.path)));
     }
     assert!(found.is_empty(), "{rule}\n{}", found.join("\n"));
+}
+
+fn rust_files() -> impl Iterator<Item = RustFile> {
+    tracked().into_iter().filter(|path| path.ends_with(".rs") && path != OWN_PATH).filter_map(|path| {
+        // Ignore files that were deleted but are still tracked.
+        let text = fs::read_to_string(root().join(&path)).ok()?;
+        Some(RustFile { path, code: code_lines(&text), text })
+    })
 }
 
 /// Finds the `banned` words, but not as parts of longer names.

@@ -11,6 +11,7 @@ use kafka::client::record::Record;
 use kafka::client::source::SourceBounds;
 use kafka::fake::Faults;
 
+use crate::clock::Now;
 use crate::world_test::*;
 
 /// A world whose records 0 to 49 are copied and stored.
@@ -525,7 +526,9 @@ fn many_stalled_partitions_neither_fill_the_memory_nor_stop_their_neighbour() {
     }
     world.run_until("the neighbour is copied", |world| world.is_copied(0));
     world.run_for(MINUTE);
-    assert!(world.process().lane.batch_bytes() <= world.memory_bytes, "{}", world.process().lane.batch_bytes());
+    let now = Now::at(world.now, 0);
+    let bytes = world.process().lane.batch_bytes(now);
+    assert!(bytes <= world.memory_bytes, "{bytes}");
     (1..20).for_each(|partition| world.target.unstall_partition("t", partition));
     world.run_until("all are copied", |world| (0..20).all(|partition| world.is_copied(partition)));
     (0..20).for_each(|partition| assert_eq!(world.check_order(partition), world.target.records("t", partition).len()));

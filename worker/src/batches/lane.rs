@@ -43,8 +43,7 @@ impl<C: BatchClient> BatchLane<C> {
     }
 
     #[cfg(test)]
-    pub(super) fn batch_bytes(&self) -> usize {
-        let now = Now::read();
+    pub(super) fn batch_bytes(&self, now: Now) -> usize {
         self.partitions.iter().map(|(_, partition)| partition.usage(now).bytes).sum()
     }
 
