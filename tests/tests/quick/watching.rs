@@ -37,6 +37,11 @@ fn a_wait_ends_only_when_the_target_has_the_records_from_before_it() {
     fleet.ok(&["route", "resume", "r"]);
     fleet.ok(&["route", "wait", "r"]);
     assert_eq!(east.ends(&topics), west.ends(&topics));
+
+    // A route without topics may only lack the permission to see them.
+    fleet.ok(&["route", "add", "empty", "--source", "west", "--target", "east", "--include", "watching_nothing"]);
+    wait::until_true("the route reports lag 0", PATIENCE, || fleet.json(&["route", "describe", "empty"])["lag"] == 0);
+    fleet.cli(&["route", "wait", "empty", "--timeout", "2s"]).expect(7, &["did not reach lag 0"]);
     fleet.cli(&["route", "wait", "other"]).expect(3, &["there is no route other"]);
 }
 

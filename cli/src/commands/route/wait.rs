@@ -25,9 +25,9 @@ use crate::output::estimate::Estimate;
 use crate::output::failure::{Exit, Failure};
 use crate::output::fit::{Part, Rank};
 use crate::output::live::Progress;
-use crate::output::{self, grouped, print};
+use crate::output::{grouped, print};
 
-/// The shortest pause between two looks.
+/// The shortest pause between two polls.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 /// If a request has been open for so long at the end of the wait, the last known lag is not the reason for the failure.
 const SILENCE_MAX: Duration = Duration::from_secs(2);
@@ -58,9 +58,6 @@ pub fn run(fleet: FleetArgs, args: &WaitArgs) -> Result<(), Failure> {
 async fn wait(mut fleet: Fleet, route: &str, limit: Duration) -> Result<(), Failure> {
     let (started, mut wait) = (Instant::now(), Wait { route, ..Wait::default() });
     let partitions = timeout(limit, wait.until_copied(&mut fleet)).await.unwrap_or_else(|_| Err(wait.late(limit)))?;
-    if partitions == 0 {
-        output::note(format!("note: route {route} copies no topic"));
-    }
     let reached = Reached { route, lag: 0, partitions, waited_seconds: started.elapsed().as_millis() as f64 / 1e3 };
     print::object(fleet.format, &reached, || format!("route {route} has lag 0 ({})", counted(partitions, "partition")))
 }
@@ -109,6 +106,10 @@ impl Wait<'_> {
             let request = ReadPositionsRequest { route: route.name };
             let reply = fleet.client.read(async |mut admin| admin.read_positions(request.clone()).await).await?;
             trouble = reply.trouble;
+            // A source also hides the topics that the route may not see, so an empty list proves nothing.
+            if trouble.is_empty() && reply.positions.is_empty() {
+                trouble = "the source shows no topic of the route: check its patterns and its permissions".to_owned();
+            }
             lag = if trouble.is_empty() { self.goal.lag(&reply.positions) } else { Lag::UNKNOWN };
             if lag == Lag::ZERO {
                 return Ok(Poll::Done { partitions: reply.positions.len() });
