@@ -57,7 +57,7 @@ pub fn hints(runner: &Runner, console: &str) -> Vec<StyledLine> {
     lines
 }
 
-/// Tells of each process that ends, which the user may want. Returns only if the producer fails.
+/// Reports each process that ends; the user may have killed it. Returns only if the producer fails.
 pub async fn watch(runner: &Runner) -> Result<Infallible, Failure> {
     loop {
         runner.producer.borrow_mut().check()?;

@@ -27,7 +27,7 @@ pub enum Risk {
 /// What the operator has accepted.
 pub struct Accepted<'a> {
     pub risks: &'a [Risk],
-    /// The source is lost, so nothing can be mended any more. Only the target must be the right one.
+    /// The source is lost, so nothing can be repaired. Only the target must be the right one.
     pub now: bool,
 }
 

@@ -171,7 +171,7 @@ pub async fn dry_run(fleet: &Fleet, route: &Route, may_ask_clusters: bool) -> Re
     Ok(checks::list(&observed, clusters, &Accepted { risks: &[], now: false }))
 }
 
-/// Waits until the route is quiet, if the flags allow that, and makes all checks. The text tells why the wait was in vain.
+/// Waits until the route is quiet, if the flags allow that, and makes all checks. The text says why the wait failed.
 async fn check(
     fleet: &Fleet,
     route: &Route,
@@ -330,7 +330,7 @@ async fn observe_topics(
     })
 }
 
-/// Waits until everything is copied and nothing has changed for a while. Returns the last look, and why the wait was in vain.
+/// Waits until everything is copied and nothing has changed for a while. Returns the last observation, and why the wait failed.
 async fn wait_until_quiet(
     fleet: &Fleet,
     route: &Route,
@@ -372,7 +372,7 @@ async fn wait_until_quiet(
     }
 }
 
-/// The progress of the wait. `unchanged` is for how long the scene has been the same.
+/// The progress of the wait. `unchanged` is for how long the backlog has been the same.
 fn progress_line(backlog: &Backlog, estimate: &Estimate, unchanged: Option<Duration>) -> Vec<Part> {
     if backlog.is_copied() {
         let left = QUIET.saturating_sub(unchanged.unwrap_or_default()).as_secs_f64().ceil();

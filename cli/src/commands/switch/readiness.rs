@@ -1,4 +1,4 @@
-//! The state of a route before a switch, and what has changed between two looks. Pure.
+//! The state of a route before a switch, and what has changed between two observations. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use common::lag::Lag;
 use proto::v1::{Assignment, Group};
 
-/// What the leader tells about a route.
+/// What the leader reports about a route.
 #[derive(Clone, Debug, Default)]
 pub struct Observation {
     pub backlog: Backlog,
@@ -71,7 +71,7 @@ impl Backlog {
         self.behind.is_empty() && self.groups.is_empty()
     }
 
-    /// Why the switch has to wait. `before` is an earlier look.
+    /// Why the switch has to wait. `before` is an earlier observation.
     pub fn obstacles(&self, before: &Self) -> String {
         let moved = self.next.iter().filter(|(key, next)| before.next.get(*key) != Some(next));
         let topics: BTreeSet<&String> =

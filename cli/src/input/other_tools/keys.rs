@@ -42,7 +42,7 @@ impl<'a> Keys<'a> {
         Some(entry)
     }
 
-    /// Tells why these keys are not taken over.
+    /// Records why these keys are not taken over.
     pub fn pass(&mut self, keys: &[String], why: &'static str) {
         self.passed.extend(keys.iter().map(|key| (key.clone(), why)));
     }

@@ -1,4 +1,4 @@
-//! Who copies what: listed, changed one by one, pinned.
+//! Lists, moves and pins assignments.
 
 use common::ids::{RouteName, RoutePartition, TopicName, WorkerId};
 use proto::{Malformed, v1};

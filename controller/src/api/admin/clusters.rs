@@ -1,4 +1,4 @@
-//! Kafka clusters: named, forgotten, listed with whether each answers.
+//! Adds, updates, removes and lists Kafka clusters. The list shows whether each answers.
 
 use std::collections::BTreeMap;
 

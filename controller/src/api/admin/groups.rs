@@ -1,4 +1,4 @@
-//! Consumer groups whose offsets routes keep at their targets: listed.
+//! Lists the consumer groups whose offsets routes keep at their targets.
 
 use common::ids::RouteName;
 use common::plural::counted_with;

@@ -1,4 +1,4 @@
-//! Routes: added, updated, removed, paused, resumed, listed.
+//! Adds, updates, removes, pauses, resumes and lists routes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,14 +19,14 @@ use crate::api::base::{Api, parse};
 use crate::leader::topics::loops::{ASKED_FOR, Flow, Flows, Place};
 use crate::state::{Command, Route, State, Topic};
 
-/// The troubles of routes, as the leader keeps them.
+/// Why the last inspection of each route failed.
 pub type Troubles = BTreeMap<RouteName, Error>;
 
-/// Adds a route. Clusters that do not answer may come later; two that are one are refused, since a route between them
+/// Adds a route. Clusters that do not answer are accepted. Two names of one cluster are refused, because the route
 /// would copy its own copies.
 pub async fn add(api: &Api, asked: v1::AddRouteRequest) -> Result<v1::ChangeReply, ApiError> {
     let context = parse::asked(asked.context.clone())?;
-    // The engine may be chosen otherwise by now.
+    // A repeated request could select another engine, so it gets the first answer.
     if let Some(reply) = api.repeated(&context).await? {
         return Ok(reply);
     }
@@ -76,7 +76,7 @@ pub async fn check_new(
         let state = leading.handle.state();
         let settings = route_settings::added(route, state.fleet(), asked)?;
         let clusters = (clusters::find(&state, &settings.source)?, clusters::find(&state, &settings.target)?);
-        // Whoever names no pool is about to start workers, or has some.
+        // No note for the default pool: its workers often start after the first route is added.
         let is_served = settings.pool == PoolName::default() || state.served_pools().contains(&settings.pool);
         (settings, clusters.0, clusters.1, is_served)
     };

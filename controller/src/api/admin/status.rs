@@ -1,4 +1,4 @@
-//! One page about the fleet. Answered by every controller: one that leads says all, another what it knows.
+//! The status of the fleet. Every controller answers, but only the leader knows all of it.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::SystemTime;

@@ -1,4 +1,4 @@
-//! Topics: added, removed, paused, resumed, listed.
+//! Adds, removes, pauses, resumes and lists topics.
 
 use common::ids::{Partition, RouteName, TopicName};
 use common::reason::Reason;

@@ -3,8 +3,6 @@
 //! Each command validates first and then changes the table. Batches (`Moves`, `NoteOffsets` and others) do so item by
 //! item and return the refused items.
 
-#[cfg(test)]
-mod admin_test;
 mod apply;
 mod audit;
 mod balance;
@@ -24,11 +22,15 @@ mod moves;
 mod offsets;
 #[cfg(test)]
 mod offsets_test;
+#[cfg(test)]
+mod operator_commands_test;
 mod pins;
 mod restore;
 #[cfg(test)]
 mod restore_test;
 mod retired;
+#[cfg(test)]
+mod route_options_test;
 mod routes;
 mod sessions;
 mod tokens;

@@ -1,0 +1,58 @@
+//! Each option of a route is stored and audited.
+
+use std::time::Duration;
+
+use common::config::RouteSettings;
+use common::route_options::{GivenOptions, Kind, OPTIONS, RouteOption, RouteOptions, Value};
+
+use crate::state::state_test::{done, fleet, route, settings};
+use crate::state::stored::{OLDEST, format_of};
+use crate::state::{Command, RequestId, State};
+
+/// Adds a route on which these options do not have their defaults.
+fn add_route(changed: &[RouteOption]) -> Command {
+    let mut given = GivenOptions::default();
+    for option in changed {
+        let values = match option.kind {
+            Kind::Switch => vec![Value::Switch(true), Value::Switch(false)],
+            Kind::Choice(names) => names.iter().copied().map(Value::Choice).collect(),
+            Kind::Time => vec![Value::Time(Duration::from_secs(90))],
+        };
+        (option.set)(&mut given, values.into_iter().find(|value| *value != option.default_value()).unwrap());
+    }
+    let options = RouteOptions::default().with(given);
+    Command::AddRoute { route: route(1), settings: RouteSettings { group: "other".into(), options, ..settings() } }
+}
+
+#[test]
+fn each_option_is_stored_in_its_format_and_reaches_workers() {
+    assert_eq!(format_of(&add_route(&[]), false), OLDEST);
+    for option in OPTIONS {
+        let (mut state, command) = (fleet(), add_route(std::slice::from_ref(option)));
+        assert_eq!(format_of(&command, false), option.format, "{}", option.name);
+        done(&mut state, command);
+        let bytes = state.to_bytes();
+        assert_eq!(bytes[0], option.format, "{}", option.name);
+        let options = State::from_bytes(&bytes).unwrap().route_config(&route(1)).unwrap().options;
+        assert_eq!(options.changed().map(|(option, _)| option.name).collect::<Vec<_>>(), [option.name]);
+    }
+}
+
+/// Controllers of different releases must record the same event.
+#[test]
+fn the_audit_event_has_the_options_that_are_set() {
+    let audited =
+        |changed| fleet().audit(&add_route(changed), String::new(), RequestId(ulid::Ulid::nil())).change.unwrap().new;
+    let (none, all) = (audited(&[]), audited(OPTIONS));
+    assert!(OPTIONS.iter().all(|option| !none.contains(option.name)), "{none}");
+    for field in [
+        r#""provenance":"header""#,
+        r#""on_delete":"keep""#,
+        r#""on_delete_after_seconds":90"#,
+        r#""acls":true"#,
+        r#""rewind_groups":true"#,
+        r#""mm2_checkpoints":true"#,
+    ] {
+        assert!(all.contains(field), "{field}: {all}");
+    }
+}
