@@ -6,11 +6,9 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use common::blocking::call;
 use common::config::ClusterConfig;
 use common::ids::ClusterName;
 use futures_util::future::join_all;
-use kafka::client::admin::ClusterAdmin;
 use kafka::error::Error;
 use proto::v1;
 use tokio::sync::watch;
@@ -19,8 +17,7 @@ use tokio::time::sleep;
 use super::admin;
 use super::base::Api;
 use crate::leader::LeaderHandle;
-use crate::leader::clusters::ClusterAccess;
-use crate::leader::clusters::off_runtime::OffRuntime;
+use crate::leader::clusters::{ClusterAccess, KafkaThreads, Pools};
 
 /// The pause between two rounds of requests.
 const INTERVAL: Duration = Duration::from_secs(5);
@@ -32,9 +29,6 @@ pub struct Answers {
     /// Whether all brokers of each cluster can be reached.
     pub clusters: BTreeMap<ClusterName, Result<(), Error>>,
 }
-
-/// A client that is kept while it works, so that a round needs no new login.
-type Client = OffRuntime<(ClusterConfig, Arc<dyn ClusterAdmin>)>;
 
 /// Keeps the answers current. A cluster that does not answer does not delay the news about controllers.
 pub async fn ask(api: &Api, handle: &LeaderHandle, answers: &watch::Sender<Answers>) -> Infallible {
@@ -57,15 +51,15 @@ async fn ask_clusters(
     handle: &LeaderHandle,
     answers: &watch::Sender<Answers>,
 ) -> Infallible {
-    let mut clients = BTreeMap::<ClusterName, Client>::new();
+    let threads = KafkaThreads::new(access);
+    let mut clients = BTreeMap::new();
     loop {
         let clusters = handle.state().clusters().clone();
         answers.send_modify(|answers| answers.clusters.retain(|name, _| clusters.contains_key(name)));
         let round = clusters.into_iter().map(|(name, cluster)| {
-            let (mut client, access) =
-                (clients.remove(&name).unwrap_or_else(|| OffRuntime::new(access.clone())), access.clone());
+            let mut client = clients.remove(&name).unwrap_or_else(|| threads.pools());
             async move {
-                let answer = reach(access, cluster, &mut client).await;
+                let answer = reach(&mut client, &cluster).await;
                 answers.send_modify(|answers| _ = answers.clusters.insert(name.clone(), answer));
                 (name, client)
             }
@@ -76,13 +70,8 @@ async fn ask_clusters(
     }
 }
 
-async fn reach(access: Arc<dyn ClusterAccess>, cluster: ClusterConfig, client: &mut Client) -> Result<(), Error> {
-    let (known, factory) = (client.take(), access.clone());
-    let asked = call(&*access, move || {
-        let known = known.filter(|(properties, _)| *properties == cluster);
-        let admin = known.map_or_else(|| factory.admin(&cluster), |(_, admin)| Ok(admin))?;
-        admin.check_brokers()?.map_or(Ok((cluster, admin)), Err)
-    });
-    client.put(asked.await.expect("a request does not panic")?);
-    Ok(())
+/// The client is kept while it works, so that a round needs no new login.
+async fn reach(client: &mut Pools<1>, config: &ClusterConfig) -> Result<(), Error> {
+    let answer = client.run([config], |_| (), |[cluster]| cluster.admin().check_brokers()?.map_or(Ok(()), Err)).await;
+    answer.inspect_err(|_| client.release())
 }

@@ -1,7 +1,7 @@
 //! What a user in the same process sees of a leader: commands in, state out.
 
 use std::collections::BTreeMap;
-use std::sync::RwLockReadGuard;
+use std::sync::{Arc, RwLockReadGuard};
 use std::time::Duration;
 
 use common::assignment::{Abilities, Phase, Progress, RELEASE_TIMEOUT};
@@ -12,13 +12,16 @@ use tokio::time::Instant;
 
 use super::base::command_log::ProposeError;
 use super::base::config::LeaderConfig;
-use super::base::context::{Context, envelope};
+use super::base::context::{Context, envelope, now_ms};
+use super::base::route_errors::RouteErrors;
 use super::base::table_work::TableWork;
-use super::groups::SyncResult;
-use super::lag;
+use super::groups::{self, SyncResult};
+use super::lag::{self, Lags};
+use super::observed::Observations;
 use super::observed::incidents::Subject;
 use super::observed::registry::Liveness;
 use super::observed::throughput::Copied;
+use super::topics;
 use super::topics::notes::Notes;
 use crate::state::{Command, Envelope, Outcome, RequestId, State, Topic};
 
@@ -36,12 +39,19 @@ pub struct Asked {
 /// A leader, seen from the same process. Cheap to clone; outlives the leader harmlessly.
 #[derive(Clone)]
 pub struct LeaderHandle {
-    context: Context,
+    pub(super) context: Context,
+    pub(super) observations: Arc<Observations>,
+    pub(super) topics: Arc<topics::Results>,
+    pub(super) claim_errors: Arc<RouteErrors>,
+    pub(super) groups: Arc<groups::Results>,
+    pub(super) lags: Arc<Lags>,
+    work: TableWork,
 }
 
 impl LeaderHandle {
     pub(super) fn new(context: Context) -> Self {
-        Self { context }
+        let (observations, topics, claim_errors, groups, lags) = Default::default();
+        Self { work: context.table_work(), context, observations, topics, claim_errors, groups, lags }
     }
 
     /// Proposes an operator's command under a request id of its own.
@@ -69,7 +79,7 @@ impl LeaderHandle {
 
     /// Rounds over the whole table.
     pub(crate) fn table_work(&self) -> TableWork {
-        self.context.table_work()
+        self.work.clone()
     }
 
     /// How the leader times its work.
@@ -95,24 +105,24 @@ impl LeaderHandle {
             reported => {
                 let last_known =
                     || reported.map_or(Lag::UNKNOWN, |reported| reported.lag() + Lag::new(0, Basis::LastKnown));
-                self.context.lags.of(partition).unwrap_or_else(last_known)
+                self.lags.of(partition).unwrap_or_else(last_known)
             }
         }
     }
 
     /// How far behind are a topic's partitions that the table does not have.
     pub fn lag_beyond(&self, route: &RouteName, name: &TopicName, topic: &Topic) -> Lag {
-        if lag::has_more(topic) { self.context.lags.beyond(route, name) } else { Lag::ZERO }
+        if lag::has_more(topic) { self.lags.beyond(route, name) } else { Lag::ZERO }
     }
 
     /// A route's topics that the table does not have yet with their lags, and how sure it is that there are no others. A look at
     /// the topics that succeeds puts all of them into the table.
     pub fn new_topics(&self, state: &State, route: &RouteName) -> (BTreeMap<TopicName, Lag>, Basis) {
         let is_surveyed = state.routes().get(route).is_none_or(|route| route.surveyed || route.leaving);
-        if is_surveyed && !self.context.topic_errors.all().contains_key(route) {
+        if is_surveyed && !self.topics.errors.has(route) {
             return (BTreeMap::new(), Basis::Current);
         }
-        let (mut topics, basis) = self.context.lags.all_beyond(route);
+        let (mut topics, basis) = self.lags.all_beyond(route);
         topics.retain(|topic, _| !state.topics().contains_key(&(route.clone(), topic.clone())));
         // Of a route that was never looked at the table has no topics to rely on.
         (topics, if basis == Basis::LastKnown && !is_surveyed { Basis::Partial } else { basis })
@@ -120,22 +130,22 @@ impl LeaderHandle {
 
     /// How long records of a route have been waiting, as far as this leader has seen, in partitions that no worker reports.
     pub fn unreported_lag_time(&self, route: &RouteName) -> Duration {
-        self.context.lags.behind_since(route).map(|since| since.elapsed()).unwrap_or_default()
+        self.lags.behind_since(route).map(|since| since.elapsed()).unwrap_or_default()
     }
 
     /// What the workers have copied of a route per second lately.
     pub fn throughput(&self, route: &RouteName) -> Option<Copied> {
-        self.context.throughput.per_second(route, Instant::now())
+        self.observations.throughput.per_second(route, Instant::now())
     }
 
     /// What a partition brings, in bytes a second; known a while after it was first reported.
     pub fn rate(&self, partition: &RoutePartition) -> Option<u64> {
-        self.context.meters.of(partition).map(|meter| meter.rate)
+        self.observations.meters.of(partition).map(|meter| meter.rate)
     }
 
     /// What each partition brings, in bytes a second.
     pub fn rates(&self) -> BTreeMap<RoutePartition, u64> {
-        self.context.meters.rates()
+        self.observations.meters.rates()
     }
 
     /// Whether the first complete look at the source of every route is in the table: each topic found then has its
@@ -151,48 +161,48 @@ impl LeaderHandle {
 
     /// The partitions that were to be given back longer than a release takes ago, and how long.
     pub fn overdue_releases(&self) -> BTreeMap<RoutePartition, Duration> {
-        self.context.releases.overdue(Instant::now(), RELEASE_TIMEOUT)
+        self.observations.releases.overdue(Instant::now(), RELEASE_TIMEOUT)
     }
 
     /// The workers that start anew again and again.
     pub fn flapping(&self) -> Vec<WorkerId> {
-        self.context.quick_returns.flapping(Instant::now())
+        self.observations.quick_returns.flapping(Instant::now())
     }
 
     /// The workers that ask to join and copy for another fleet, and for which.
     pub fn foreign_workers(&self) -> BTreeMap<WorkerId, FleetId> {
-        self.context.foreign_workers.all(Instant::now())
+        self.observations.foreign_workers.all(Instant::now())
     }
 
     /// The consumer groups whose offsets are kept at the target, by route.
     pub fn groups(&self) -> BTreeMap<RouteName, SyncResult> {
-        self.context.groups.all()
+        self.groups.all()
     }
 
     /// What fails at a route's clusters, for the routes where something does: the look at its topics, or, of a removed
     /// route, the deletion of its offsets. What was known goes on.
     pub fn topic_errors(&self) -> BTreeMap<RouteName, kafka::error::Error> {
-        self.context.topic_errors.all()
+        self.topics.errors.all()
     }
 
     /// What the last look at each route's topics found for people to know.
     pub fn topic_notes(&self) -> BTreeMap<RouteName, Notes> {
-        self.context.topic_notes.all()
+        self.topics.notes.all()
     }
 
     /// How many foreign or lost records workers have noticed at target topics recently.
     pub fn incidents(&self, state: &State) -> BTreeMap<Subject, u64> {
-        self.context.incidents.recent(state, super::now_ms())
+        self.observations.incidents.recent(state, now_ms())
     }
 
     /// Why partitions of a route that lost their owner can't be claimed, for the routes where they can't.
     pub fn claim_errors(&self) -> BTreeMap<RouteName, kafka::error::Error> {
-        self.context.claim_errors.all()
+        self.claim_errors.all()
     }
 
     /// Why the offsets of consumer groups cannot be kept at the target, for the routes where they cannot.
     pub fn group_errors(&self) -> BTreeMap<RouteName, kafka::error::Error> {
-        self.context.group_errors.all()
+        self.groups.errors.all()
     }
 
     /// Takes everything back from a session and waits until nothing more can be written by it, or it is gone. Bound

@@ -1,30 +1,24 @@
-//! What exists only while leading: one value, whose tasks stop when it is dropped.
+//! The tasks that run only on the leader. They stop when the `Leader` is dropped.
 //!
-//! Owns the dealings with Kafka's administration and with workers, and the memory that goes with them. Never decides by
-//! itself: what is wanted stands in the table, what follows from it is the planner's, and what is done is a command.
-//! Knows a `CommandLog` and a `Net`, not what carries them.
+//! They talk to Kafka and to workers. The table says what is wanted, the planner decides about moves, and each change is a command.
 //!
 //! ```text
-//!  Kafka --look--> topics ----ReportTopics----+            +--> reconcile: released? plan -> Moves
-//!                                             v            |
-//!  worker --Hello--> sessions --Register--> CommandLog --> table changed
-//!     ^     Inventory    |    --Expire----->               |
-//!     |     Progress     v                                 |
-//!     |                board (memory) --changed------------+
-//!     |                  |                                 |
-//!     |                  +-rates-> traffic --Exchange------+
-//!     |                  +-stored> offsets --NoteOffsets---> (wakes nobody)
-//!     |                  +-untold> lag: asks the source what no worker reports
-//!  Kafka --offsets of consumer groups--> groups --> Kafka
-//!     |                                                    |
-//!     +------------------- Snapshot (latest wins) <--------+--> push
+//!  Kafka ---> topics ----- ReportTopics ------+
+//!  worker --> sessions --- Register, Expire --+--> CommandLog --> table --> assignment --- Snapshot --> worker
+//!                |                            +------------ Moves -------------+
+//!                +--> observed: inventories and progress, in memory -----------^
+//!
+//!  claims   fences lost workers of partitions that nobody may copy
+//!  groups   keeps the offsets of consumer groups at the target
+//!  lag      reads the lag of partitions that no worker reports
+//!  retire   deletes the offsets of removed routes
 //! ```
 //!
-//! - It begins with a barrier, `BeginLeadership`: all it does stands behind it in the log.
-//! - Every round starts from the table, so a lost message, a stale plan or a proposal of unknown outcome costs a round
-//!   and breaks nothing.
-//! - Calls to Kafka and rounds over the whole table are made on blocking threads; a cluster that fails leaves the facts as
-//!   they are.
+//! All of them build on `base/`, and reach Kafka through `clusters/`.
+//!
+//! - A leadership starts with a barrier in the log, `BeginLeadership`. All its commands follow that entry.
+//! - Each round starts from the table. So a lost message, an outdated plan or a proposal with an unknown outcome only costs a round.
+//! - Calls to Kafka and work on the whole table run on a limited number of blocking threads, never on those of the runtime.
 
 mod assignment;
 mod base;
@@ -54,7 +48,7 @@ use crate::state::Command;
 use assignment::{offsets, push, reconcile, traffic};
 use base::context::Context;
 use base::tasks::Tasks;
-use clusters::ClusterAccess;
+use clusters::{ClusterAccess, KafkaThreads};
 use command_log::{CommandLog, ProposeError};
 use net::Net;
 
@@ -68,7 +62,7 @@ pub use observed::registry::Liveness;
 /// A leadership.
 pub struct Leader {
     tasks: Tasks,
-    context: Context,
+    handle: LeaderHandle,
 }
 
 impl Leader {
@@ -85,33 +79,33 @@ impl Leader {
             info!(revision = %outcome.revision, "leadership begins");
         }
         context.registry.align(context.log.read().sessions().keys(), Instant::now() + config.lease);
+        let (handle, kafka) = (LeaderHandle::new(context.clone()), KafkaThreads::new(clusters));
         let mut tasks = Tasks::default();
-        tasks.spawn(sessions::serve::accept(context.clone(), net));
+        tasks.spawn(sessions::serve::accept(context.clone(), handle.observations.clone(), net));
         tasks.spawn(sessions::leases::watch(context.clone()));
-        tasks.spawn(topics::run(context.clone(), clusters.clone()));
-        tasks.spawn(claims::run(context.clone(), clusters.clone()));
-        tasks.spawn(lag::run(context.clone(), clusters.clone()));
-        tasks.spawn(groups::run(context.clone(), clusters.clone()));
-        tasks.spawn(retire::run(context.clone(), clusters));
-        tasks.spawn(reconcile::run(context.clone()));
+        tasks.spawn(topics::run(context.clone(), kafka.pools(), handle.topics.clone()));
+        tasks.spawn(claims::run(context.clone(), kafka.pools(), handle.claim_errors.clone()));
+        tasks.spawn(lag::run(context.clone(), kafka.pools(), handle.topics.errors.clone(), handle.lags.clone()));
+        tasks.spawn(groups::run(context.clone(), kafka.pools(), handle.groups.clone()));
+        tasks.spawn(retire::run(context.clone(), kafka.pools(), handle.topics.errors.clone()));
+        tasks.spawn(reconcile::run(context.clone(), handle.observations.clone()));
+        tasks.spawn(traffic::run(context.clone(), handle.observations.clone()));
         tasks.spawn(push::run(context.clone()));
-        tasks.spawn(traffic::run(context.clone()));
-        tasks.spawn(offsets::run(context.clone()));
-        tasks.spawn(sessions::worker_events::run(context.clone()));
-        Ok(Self { tasks, context })
+        tasks.spawn(offsets::run(context));
+        Ok(Self { tasks, handle })
     }
 
     /// A handle for users in the same process.
     pub fn handle(&self) -> LeaderHandle {
-        LeaderHandle::new(self.context.clone())
+        self.handle.clone()
     }
 
-    /// Waits until it can lead no more. Cancel-safe.
+    /// Waits until the leadership ends. Cancel-safe.
     pub async fn ended(&mut self) -> End {
         self.tasks.ended().await
     }
 
-    /// Stops leading and waits for its tasks. Calls to Kafka that are under way are left to their threads.
+    /// Stops leading and waits for its tasks. Running calls to Kafka finish on their threads.
     pub async fn stop(self) {
         self.tasks.stop().await;
     }

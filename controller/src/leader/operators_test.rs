@@ -8,7 +8,7 @@ use common::reason::{Reason, Side};
 use common::weight::Weight;
 use kafka::client::admin::{ClusterAdmin, GroupMember};
 use kafka::client::batches::BatchClient;
-use kafka::client::offsets::GroupStore;
+use kafka::client::offsets::OffsetStore;
 use kafka::error::{Error, ErrorKind};
 use kafka::fake::{FakeClients, FakeCluster};
 use tokio::time::{Instant, sleep, timeout};
@@ -201,8 +201,8 @@ impl ClusterAccess for OneHangs {
         ClusterAccess::admin(&self.clusters, cluster)
     }
 
-    fn offsets(&self, cluster: &ClusterConfig, group: &str) -> Result<GroupStore, Error> {
-        ClusterAccess::offsets(&self.clusters, cluster, group)
+    fn offset_store(&self, cluster: &ClusterConfig) -> Result<Box<dyn OffsetStore>, Error> {
+        ClusterAccess::offset_store(&self.clusters, cluster)
     }
 
     fn batch_client(&self, source: &ClusterConfig, target: &ClusterConfig) -> Result<Box<dyn BatchClient>, Error> {
@@ -210,8 +210,14 @@ impl ClusterAccess for OneHangs {
     }
 }
 
-#[tokio::test]
-async fn an_unresponsive_cluster_blocks_no_other_route() {
+/// The runtime has fewer threads for blocking calls than there are routes. The Raft log uses the same threads.
+#[test]
+fn the_routes_of_an_unresponsive_cluster_take_few_threads_and_block_no_other_route() {
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().max_blocking_threads(40).build().unwrap();
+    runtime.block_on(add_routes_beside_a_hanging_cluster());
+}
+
+async fn add_routes_beside_a_hanging_cluster() {
     let names = ["hanging", "source", "target"].map(|name| ClusterName::new(name).unwrap());
     let [hanging, source, target] = &names;
     let cluster = FakeCluster::new("source");
@@ -228,8 +234,11 @@ async fn an_unresponsive_cluster_blocks_no_other_route() {
         let cluster = ClusterConfig { name, properties: ClientProperties::default() };
         handle.propose("test", Command::AddCluster(cluster)).await.unwrap();
     }
-    for (name, source) in [("held-up", hanging), ("route", source)] {
-        let settings = RouteSettings { source: source.clone(), target: target.clone(), ..settings() };
+    let held_up = (0..100).map(|number| (format!("held-up-{number}"), hanging));
+    for (name, source) in held_up.chain([("route".to_owned(), source)]) {
+        tokio::task::yield_now().await;
+        let settings =
+            RouteSettings { source: source.clone(), target: target.clone(), group: name.clone(), ..settings() };
         let add = Command::AddRoute { route: RouteName::new(name).unwrap(), settings };
         handle.propose("test", add).await.unwrap();
     }

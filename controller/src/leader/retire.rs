@@ -11,7 +11,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use common::blocking::call;
 use common::config::ClusterConfig;
 use common::ids::{Revision, RouteName};
 use kafka::error::Error;
@@ -20,8 +19,9 @@ use tracing::warn;
 
 use super::base::context::Context;
 use super::base::each_route::{Incarnation, each_route};
+use super::base::route_errors::RouteErrors;
 use super::base::tasks::End;
-use super::clusters::ClusterAccess;
+use super::clusters::Pools;
 use crate::state::{Command, State};
 
 /// The pause after a failure. Only a new route with the same name waits for the deletion.
@@ -30,31 +30,36 @@ const AFTER_FAILURE: Duration = Duration::from_secs(10);
 const RECHECK_INTERVAL: Duration = Duration::from_secs(3);
 
 /// Handles each removed route.
-pub(crate) async fn run(context: Context, access: Arc<dyn ClusterAccess>) -> Option<End> {
+pub(crate) async fn run(context: Context, pools: Pools<1>, errors: Arc<RouteErrors>) -> Option<End> {
     let retired =
         |state: &State| state.retired().iter().map(|(route, retired)| (route.clone(), retired.incarnation)).collect();
-    each_route(&context, retired, |route| delete(context.clone(), access.clone(), route)).await
+    each_route(&context, retired, |route| delete(context.clone(), pools.clone(), errors.clone(), route)).await
 }
 
 /// Deletes one group.
-async fn delete(context: Context, access: Arc<dyn ClusterAccess>, (route, incarnation): Incarnation) -> Option<End> {
+async fn delete(
+    context: Context,
+    mut pools: Pools<1>,
+    errors: Arc<RouteErrors>,
+    (route, incarnation): Incarnation,
+) -> Option<End> {
     loop {
         let found = find(&context.log.read(), &route, incarnation);
         let Some((source, group)) = found else {
-            context.topic_errors.clear(&route);
+            errors.clear(&route);
             return None;
         };
-        match delete_group(&access, source.clone(), group.clone()).await {
+        match delete_group(&mut pools, &source, group.clone()).await {
             Ok(()) => {
                 let command = Command::OffsetsDeleted { route: route.clone(), incarnation };
                 if let Err(end) = context.propose_or_log(command).await {
                     return Some(end);
                 }
-                context.topic_errors.clear(&route);
-                delete_late_offsets(&context, &access, &route, (source, group)).await;
+                errors.clear(&route);
+                delete_late_offsets(&context, &mut pools, &route, (source, group)).await;
             }
             Err(error) => {
-                context.topic_errors.note(&route, "deleting the offsets of a removed route", error);
+                errors.note(&route, "deleting the offsets of a removed route", error);
                 sleep(AFTER_FAILURE).await;
             }
         }
@@ -64,17 +69,14 @@ async fn delete(context: Context, access: Arc<dyn ClusterAccess>, (route, incarn
 /// Deletes a group again while a worker still stores offsets in it, and no route has the name.
 async fn delete_late_offsets(
     context: &Context,
-    access: &Arc<dyn ClusterAccess>,
+    pools: &mut Pools<1>,
     route: &RouteName,
     (source, group): (ClusterConfig, String),
 ) {
     loop {
         sleep(RECHECK_INTERVAL).await;
-        let look = {
-            let (clusters, source, group) = (access.clone(), source.clone(), group.clone());
-            move || clusters.offsets(&source, &group)?.read_all()
-        };
-        let stored = call(&**access, look).await.expect(NO_PANIC);
+        let name = group.clone();
+        let stored = pools.run([&source], |_| (), move |[source]| source.group(&name).read_all()).await;
         let is_named = {
             let state = context.log.read();
             state.routes().contains_key(route) || state.retired().contains_key(route)
@@ -86,18 +88,15 @@ async fn delete_late_offsets(
             Ok(_) => {}
             Err(_) => continue,
         }
-        if let Err(error) = delete_group(access, source.clone(), group.clone()).await {
+        if let Err(error) = delete_group(pools, &source, group.clone()).await {
             warn!(%route, group, %error, "could not delete late offsets of a removed route; they remain");
         }
     }
 }
 
-async fn delete_group(access: &Arc<dyn ClusterAccess>, source: ClusterConfig, group: String) -> Result<(), Error> {
-    let clusters = access.clone();
-    call(&**access, move || clusters.admin(&source)?.delete_group(&group)).await.expect(NO_PANIC)
+async fn delete_group(pools: &mut Pools<1>, source: &ClusterConfig, group: String) -> Result<(), Error> {
+    pools.run([source], |_| (), move |[source]| source.admin().delete_group(&group)).await
 }
-
-const NO_PANIC: &str = "a request to a cluster does not panic";
 
 /// The source cluster and the group, if the group must still be deleted.
 fn find(state: &State, route: &RouteName, incarnation: Revision) -> Option<(ClusterConfig, String)> {

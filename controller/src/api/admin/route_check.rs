@@ -19,7 +19,7 @@ use crate::api::base::probes::PATIENCE;
 use crate::api::base::{Api, parse};
 use crate::leader::topics::permissions::{Names, is_for_fleet};
 use crate::leader::topics::selection::{Described, describe};
-use crate::leader::topics::way_back::originals;
+use crate::leader::topics::view::originals;
 use crate::state::State;
 
 /// How many findings one check returns.

@@ -16,7 +16,7 @@ use crate::api::base::Api;
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::PATIENCE;
 use crate::leader::topics::selection::describe;
-use crate::leader::topics::way_back::originals;
+use crate::leader::topics::view::originals;
 
 const LOOK_EVERY: Duration = Duration::from_millis(50);
 

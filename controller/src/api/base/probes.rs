@@ -84,7 +84,7 @@ mod tests {
     use common::config::ClientProperties;
     use common::ids::ClusterName;
     use kafka::client::Clients;
-    use kafka::client::offsets::GroupStore;
+    use kafka::client::offsets::OffsetStore;
     use kafka::fake::{FakeClients, FakeCluster};
 
     use super::*;
@@ -112,7 +112,7 @@ mod tests {
             Ok(self.admin.clone())
         }
 
-        fn offsets(&self, _: &ClusterConfig, _: &str) -> Result<GroupStore, Error> {
+        fn offset_store(&self, _: &ClusterConfig) -> Result<Box<dyn OffsetStore>, Error> {
             unreachable!("a probe reads no offsets")
         }
 

@@ -1,6 +1,7 @@
 //! Applies the plan to the table: detects completed releases, plans, and proposes the moves.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 use std::time::Duration;
 
 use common::ids::{Revision, SessionId};
@@ -13,6 +14,7 @@ use crate::leader::base::context::Context;
 use crate::leader::base::entries::entries;
 use crate::leader::base::table_work::TableWork;
 use crate::leader::base::tasks::End;
+use crate::leader::observed::Observations;
 use crate::leader::observed::registry::Superseded;
 use crate::leader::observed::releases::Releasing;
 use crate::metrics::{MOVES_TOTAL, PLAN_SECONDS, UNCLEAN_RELEASES_TOTAL};
@@ -24,12 +26,12 @@ use crate::state::{Cause, Command, Effect, Life, Move, Outcome, Session, Slot, S
 const AFTER_FAILURE: Duration = Duration::from_millis(200);
 
 /// Runs a round whenever the table or an inventory has changed. Combines changes that arrive together.
-pub(crate) async fn run(context: Context) -> Option<End> {
+pub(crate) async fn run(context: Context, observations: Arc<Observations>) -> Option<End> {
     let (mut changes, mut work) = (Changes::of(&context), context.table_work());
     loop {
         work.rested().await;
         changes.mark_seen();
-        let patience = match reconcile(&context, &mut work).await {
+        let patience = match reconcile(&context, &observations, &mut work).await {
             Ok(true) => Duration::MAX,
             Ok(false) => AFTER_FAILURE,
             Err(end) => return Some(end),
@@ -42,9 +44,9 @@ pub(crate) async fn run(context: Context) -> Option<End> {
 }
 
 /// Runs one round. Proposes nothing if there is nothing to do. Returns whether the outcomes of all proposals are known.
-async fn reconcile(context: &Context, work: &mut TableWork) -> Result<bool, End> {
-    let of = context.clone();
-    let Seen { released, superseded } = work.run(move || observe(&of)).await;
+async fn reconcile(context: &Context, observations: &Arc<Observations>, work: &mut TableWork) -> Result<bool, End> {
+    let (of, observed) = (context.clone(), observations.clone());
+    let Seen { released, superseded } = work.run(move || observe(&of, &observed)).await;
     let mut all_stand = true;
     for entry in entries(released, |_| 1) {
         all_stand &= propose_releases(context, entry).await?;
@@ -57,8 +59,8 @@ async fn reconcile(context: &Context, work: &mut TableWork) -> Result<bool, End>
             Err(ProposeError::NotLeader) => return Err(End::NotLeader),
         }
     }
-    let of = context.clone();
-    let (moves, settled) = work.run(move || replan(&of)).await;
+    let (of, observed) = (context.clone(), observations.clone());
+    let (moves, settled) = work.run(move || replan(&of, &observed)).await;
     log_plan(&moves);
     for moves in entries(moves, |_| 1) {
         let outcome = context.propose_or_log(Command::Moves(moves.clone())).await?;
@@ -89,18 +91,18 @@ struct Seen {
     superseded: Vec<Command>,
 }
 
-fn observe(context: &Context) -> Seen {
+fn observe(context: &Context, observations: &Observations) -> Seen {
     let state = context.log.read();
     let releasing = releasing(&state);
-    context.releases.note(&releasing, Instant::now());
+    observations.releases.note(&releasing, Instant::now());
     Seen { released: released(&releasing, context), superseded: superseded(&state, context) }
 }
 
 /// The next moves, and the command that ends balancing if nothing is left to move.
-fn replan(context: &Context) -> (Vec<Move>, Option<Command>) {
+fn replan(context: &Context, observations: &Observations) -> (Vec<Move>, Option<Command>) {
     let (mut inputs, unsettled, holds, previous_assignments) = {
         let state = context.log.read();
-        let previous_assignments = context.previous_assignments.of(&state, Instant::now());
+        let previous_assignments = observations.previous_assignments.of(&state, Instant::now());
         (PlanInput::now(&state), Unsettled::of(&state), state.holds().clone(), previous_assignments)
     };
     if !previous_assignments.is_empty() {

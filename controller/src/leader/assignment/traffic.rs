@@ -16,7 +16,7 @@
 //! - Exchanges are limited to one wave, which they share with balancing, joins and pins.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
+use std::sync::Arc;
 
 use common::ids::PoolName;
 use tokio::time::{Instant, MissedTickBehavior, interval};
@@ -25,26 +25,24 @@ use tracing::info;
 use super::reconcile::{count_applied, log_refused};
 use crate::leader::base::context::Context;
 use crate::leader::base::tasks::End;
-use crate::leader::observed::meters::Meter;
+use crate::leader::observed::Observations;
+use crate::leader::observed::meters::{self, Meter, Meters};
 use crate::planner::{Candidate, Flow, LoadPlan, Place, PlanInput, Traffic, even_out};
 use crate::state::{Cause, Command, DesiredState, Exchange};
 
-/// The interval of measurements.
-pub(crate) const CHECK_INTERVAL: Duration = Duration::from_secs(10);
-
 /// Measures and balances until the leadership ends.
-pub(crate) async fn run(context: Context) -> Option<End> {
+pub(crate) async fn run(context: Context, observations: Arc<Observations>) -> Option<End> {
     let mut under_way = BTreeSet::new();
     let mut work = context.table_work();
-    let mut ticks = interval(CHECK_INTERVAL);
+    let mut ticks = interval(meters::INTERVAL);
     ticks.set_missed_tick_behavior(MissedTickBehavior::Delay);
     loop {
         ticks.tick().await;
-        let (of, now, before) = (context.clone(), Instant::now(), under_way.clone());
+        let (of, observed, now, before) = (context.clone(), observations.clone(), Instant::now(), under_way.clone());
         let plans = work.run(move || {
-            observe(&of, now);
+            observe(&of, &observed, now);
             let even_out = |(pool, traffic)| (pool, even_out(&traffic));
-            traffic(&of, &before, now).into_iter().map(even_out).collect::<Vec<_>>()
+            traffic(&of, &observed.meters, &before, now).into_iter().map(even_out).collect::<Vec<_>>()
         });
         for (pool, LoadPlan { exchanges, is_under_way }) in plans.await {
             under_way.remove(&pool);
@@ -57,14 +55,14 @@ pub(crate) async fn run(context: Context) -> Option<End> {
 }
 
 /// Reads the reported progress session by session, which locks each one only briefly.
-fn observe(context: &Context, now: Instant) {
+fn observe(context: &Context, observations: &Observations, now: Instant) {
     {
         let state = context.log.read();
-        context.meters.align(state.slots().keys());
-        context.throughput.retain(|route| state.routes().contains_key(route));
+        observations.meters.align(state.slots().keys());
+        observations.throughput.retain(|route| state.routes().contains_key(route));
     }
     for session in context.registry.sessions() {
-        context.meters.observe(&context.registry.progress_of(session), now);
+        observations.meters.observe(&context.registry.progress_of(session), now);
     }
 }
 
@@ -84,7 +82,12 @@ async fn propose(context: &Context, exchanges: Vec<Exchange>) -> Result<(), End>
 }
 
 /// The throughput of each pool that can be balanced now.
-fn traffic(context: &Context, under_way: &BTreeSet<PoolName>, now: Instant) -> Vec<(PoolName, Traffic)> {
+fn traffic(
+    context: &Context,
+    meters: &Meters,
+    under_way: &BTreeSet<PoolName>,
+    now: Instant,
+) -> Vec<(PoolName, Traffic)> {
     let missing = context.missing();
     let mut inputs = PlanInput::now(&context.log.read());
     // Skip pools where optional moves are not allowed, partition counts are balanced first, or a worker is missing.
@@ -100,7 +103,7 @@ fn traffic(context: &Context, under_way: &BTreeSet<PoolName>, now: Instant) -> V
     let flow = |candidate: &Candidate| {
         let Place::On(session) = candidate.place else { return None };
         let partition = candidate.partition.clone();
-        let meter = context.meters.of(&partition);
+        let meter = meters.of(&partition);
         let has_cooled = |meter: &Meter| meter.epoch == candidate.epoch && meter.has_cooled(now, cool_down);
         let may_move = candidate.wish == DesiredState::Run && candidate.pin.is_none();
         // Moving a stalled partition would help neither of the two workers.

@@ -2,32 +2,27 @@
 
 use std::time::Duration;
 
-/// How a leader times its work.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct LeaderConfig {
-    /// How often a worker is heard from. Default 1 s.
+    /// How often a worker sends a heartbeat.
     pub heartbeat: Duration,
-    /// How long a silent session keeps its partitions. Default 5 s.
+    /// How long a silent session keeps its partitions.
     pub lease: Duration,
-    /// How long a session whose stream broke keeps its partitions. Default 1 s: the kernel closes a killed process's
-    /// sockets at once, and a live worker dials again within milliseconds.
+    /// How long a session keeps its partitions after its stream broke. It can be short: the kernel closes the sockets of a killed
+    /// process at once, and a live worker reconnects within milliseconds.
     pub reconnect_grace: Duration,
-    /// How long missing workers keep their partitions when many are missed at once. Default 30 s: a network that is being
-    /// switched over is back by then, and a fleet that lost a rack goes on with what is left.
+    /// How long missing workers keep their partitions if many are lost at once. Long enough for the failover of a network.
     pub mass_loss_hold: Duration,
-    /// How long a partition stays where it is before it moves for load. Default 10 min: long enough that rates have settled
-    /// and that nobody takes it for unrest, short enough for a working day to be followed.
+    /// How long a partition stays on its worker before it can move for load. Long enough for rates to settle.
     pub load_cool_down: Duration,
-    /// How often it is noted how far partitions are stored. Default 1 min: so much may be copied again of what was paused for
-    /// so long that Kafka forgot it.
+    /// How often stored offsets are copied to the table. If Kafka expires an offset, the records of this time may be copied again.
     pub offsets_interval: Duration,
-    /// How often the source's topics are looked at. Default 3 s.
+    /// How often the topics of a route are inspected.
     pub topics_interval: Duration,
-    /// How long changes are gathered before a plan. Default 20 ms.
+    /// How long changes are collected before a plan.
     pub reconcile_debounce: Duration,
-    /// Whether somebody else may copy under the same group without knowing of this leader, as a second mirror does. Then all
-    /// that is granted is above all that was found stored at first, and what is found later is never raised past: of two, one
-    /// is the greater for every partition. Default no: a fleet's groups are its own.
+    /// Whether another leader may use the same consumer group, as a second mirror does. Grants then use epochs above those stored at
+    /// the start, and never overtake a later one. So one of two mirrors wins every partition.
     pub may_have_rival: bool,
 }
 
@@ -48,7 +43,7 @@ impl Default for LeaderConfig {
 }
 
 impl LeaderConfig {
-    /// A worker that was not heard for longer is missing: then it takes itself for detached, too.
+    /// After this time without a message, a worker is missing. The worker considers itself disconnected at the same time.
     pub fn missing_after(&self) -> Duration {
         self.heartbeat * 2
     }

@@ -33,6 +33,10 @@ impl RouteErrors {
         }
     }
 
+    pub fn has(&self, route: &RouteName) -> bool {
+        self.lock().contains_key(route)
+    }
+
     pub fn all(&self) -> BTreeMap<RouteName, Error> {
         self.lock().clone()
     }

@@ -1,26 +1,39 @@
 //! Runs work over the whole table. With a hundred thousand partitions a round takes tens of milliseconds, and
 //! heartbeats and the log must continue meanwhile. Therefore it runs outside of the runtime's threads, and at most half
-//! of the time.
+//! of the time. Each thread holds the read lock of the table, for which Raft must wait, so their number is limited.
 
 use std::sync::Arc;
 use std::time::Duration;
 
 use common::blocking::{Blocking, call};
+use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep_until};
 
 /// The maximum pause after one part of a round. If a part took longer, something else delayed it.
 const REST_MAX: Duration = Duration::from_secs(1);
 
-/// The rounds of one loop over the table.
+/// The threads that all clones of a `TableWork` share.
+const THREADS_MAX: usize = 4;
+
+/// The rounds of one loop over the table. A task with a loop for each route gives each one a clone.
+#[derive(Clone)]
 pub(crate) struct TableWork {
     blocking: Arc<dyn Blocking>,
+    threads: Arc<Semaphore>,
     rests_until: Instant,
+    /// The duration of the last run, without the wait for a thread.
+    pub took: Duration,
 }
 
 impl TableWork {
     /// `blocking` runs the work.
     pub fn new(blocking: Arc<dyn Blocking>) -> Self {
-        Self { blocking, rests_until: Instant::now() }
+        Self {
+            blocking,
+            threads: Arc::new(Semaphore::new(THREADS_MAX)),
+            rests_until: Instant::now(),
+            took: Duration::ZERO,
+        }
     }
 
     /// Waits as long as the last round took.
@@ -33,10 +46,16 @@ impl TableWork {
     /// # Panics
     /// If `work` does.
     pub async fn run<T: Send + 'static>(&mut self, work: impl FnOnce() -> T + Send + 'static) -> T {
+        let permit = self.threads.clone().acquire_owned().await;
         let begun = Instant::now();
+        let work = move || {
+            let _permit = permit;
+            work()
+        };
         let made = call(&*self.blocking, work).await.expect("work over the table does not panic");
         let owed = self.rests_until.saturating_duration_since(begun);
-        self.rests_until = Instant::now() + owed + begun.elapsed().min(REST_MAX);
+        self.took = begun.elapsed();
+        self.rests_until = Instant::now() + owed + self.took.min(REST_MAX);
         made
     }
 }

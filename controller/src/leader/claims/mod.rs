@@ -21,18 +21,16 @@
 //!   necessary.
 //! - The table contains the complete progress, so another leader can continue.
 
-mod round;
+mod check;
 mod view;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use common::blocking::call;
 use common::config::ClusterConfig;
 use common::ids::{Epoch, RoutePartition};
 use common::offsets::Position;
-use kafka::client::offsets::GroupStore;
 use kafka::error::Error;
 use tokio::time::{Instant, sleep, timeout};
 use tracing::info;
@@ -40,11 +38,11 @@ use tracing::info;
 use crate::leader::base::context::Context;
 use crate::leader::base::each_route::{self, Incarnation, each_route};
 use crate::leader::base::entries::entries;
+use crate::leader::base::route_errors::RouteErrors;
 use crate::leader::base::tasks::End;
-use crate::leader::clusters::ClusterAccess;
-use crate::leader::clusters::off_runtime::OffRuntime;
+use crate::leader::clusters::Pools;
 use crate::state::{ClaimBegin, ClaimEnd, ClaimOutcome, Command, Effect, Outcome};
-use round::{Claim, ClaimStatus, Round};
+use check::{Check, Claim, ClaimStatus};
 use view::{Open, View};
 
 /// How long a lost partition stays unclaimed. A worker that restarts within this time gets its partitions back.
@@ -58,16 +56,21 @@ const RECHECK_INTERVAL: Duration = Duration::from_secs(10);
 const GIVE_UP_AFTER: Duration = Duration::from_secs(60);
 
 /// Handles the claims of each route.
-pub(crate) async fn run(context: Context, access: Arc<dyn ClusterAccess>) -> Option<End> {
-    each_route(&context, each_route::all, |route| RouteClaims::new(&context, &access, route).run_until_removed()).await
+pub(crate) async fn run(context: Context, pools: Pools<1>, errors: Arc<RouteErrors>) -> Option<End> {
+    each_route(&context, each_route::all, |route| {
+        let (context, pools, errors) = (context.clone(), pools.clone(), errors.clone());
+        RouteClaims { context, pools, errors, route, seen: BTreeMap::new(), check_due: Instant::now() }
+            .run_until_removed()
+    })
+    .await
 }
 
 /// The claims of one route, and what this leader observed of them.
 struct RouteClaims {
     context: Context,
-    access: Arc<dyn ClusterAccess>,
+    pools: Pools<1>,
+    errors: Arc<RouteErrors>,
     route: Incarnation,
-    store: OffRuntime<GroupStore>,
     seen: BTreeMap<(RoutePartition, Epoch), Seen>,
     check_due: Instant,
 }
@@ -84,11 +87,6 @@ struct Seen {
 }
 
 impl RouteClaims {
-    fn new(context: &Context, access: &Arc<dyn ClusterAccess>, route: Incarnation) -> Self {
-        let (store, seen, check_due) = (OffRuntime::new(access.clone()), BTreeMap::new(), Instant::now());
-        Self { context: context.clone(), access: access.clone(), route, store, seen, check_due }
-    }
-
     /// Handles the claims until the route is deleted.
     async fn run_until_removed(mut self) -> Option<End> {
         let mut revisions = self.context.log.revisions();
@@ -96,7 +94,7 @@ impl RouteClaims {
             revisions.mark_unchanged();
             let view = View::of(&self.context.log.read(), &self.route);
             let Some(view) = view else {
-                self.context.claim_errors.clear(&self.route.0);
+                self.errors.clear(&self.route.0);
                 return None;
             };
             self.remember(&view);
@@ -131,8 +129,8 @@ impl RouteClaims {
     async fn work(&mut self, view: View) -> Result<bool, End> {
         if view.is_empty() {
             // The client is no longer needed.
-            self.store.clear();
-            self.context.claim_errors.clear(&self.route.0);
+            self.pools.release();
+            self.errors.clear(&self.route.0);
         }
         let now = Instant::now();
         if !view.open.is_empty() && (!view.is_at_rest() || now >= self.check_due) {
@@ -155,7 +153,7 @@ impl RouteClaims {
         Ok(is_begun)
     }
 
-    /// Reads the stored offsets outside of the runtime's threads, and stores claims that are missing.
+    /// Reads the stored offsets, and stores claims that are missing. Shares no answer with other routes: a commit follows the read.
     async fn check(
         &mut self,
         (source, group): (ClusterConfig, String),
@@ -165,19 +163,8 @@ impl RouteClaims {
             let furthest = self.seen[&open.key()].furthest;
             Claim { partition: open.partition.clone(), epoch: open.epoch, furthest }
         };
-        let round = Round::new(&self.context, &self.route, open.iter().map(claim).collect());
-        let (access, connected) = (self.access.clone(), self.store.take());
-        let looked = call(&*self.access, move || {
-            let mut store = match connected {
-                Some(store) => store,
-                None => access.offsets(&source, &group)?,
-            };
-            let found = round.run(&mut store);
-            Ok((store, found))
-        });
-        let (connected, found) = looked.await.expect("a request to a cluster does not panic")?;
-        self.store.put_after(connected, &found);
-        found
+        let check = Check::new(&self.context, &self.route, open.iter().map(claim).collect());
+        self.pools.run([&source], |_| (), move |[source]| check.run(&mut source.group(&group))).await
     }
 
     /// The claims that have ended.
@@ -186,7 +173,7 @@ impl RouteClaims {
         let found = found.unwrap_or_else(|error| vec![ClaimStatus::Failed(error); open.len()]);
         let (mut ends, mut trouble) = (Vec::new(), None);
         for (open, found) in open.iter().zip(found) {
-            let seen = self.seen.get_mut(&open.key()).expect("all that is open is kept in mind");
+            let seen = self.seen.get_mut(&open.key()).expect("each open claim was seen");
             let stands = match found {
                 ClaimStatus::Stands(position) => {
                     seen.reached(position);
@@ -216,8 +203,8 @@ impl RouteClaims {
             }
         }
         match trouble {
-            Some(error) => self.context.claim_errors.note(&self.route.0, "claiming partitions", error),
-            None => self.context.claim_errors.clear(&self.route.0),
+            Some(error) => self.errors.note(&self.route.0, "claiming partitions", error),
+            None => self.errors.clear(&self.route.0),
         }
         ends
     }

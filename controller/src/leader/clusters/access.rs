@@ -1,4 +1,4 @@
-//! The leader's clients for the clusters of a route.
+//! Creates the leader's Kafka clients.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use common::config::ClusterConfig;
 use kafka::client::Clients;
 use kafka::client::admin::ClusterAdmin;
 use kafka::client::batches::BatchClient;
-use kafka::client::offsets::GroupStore;
+use kafka::client::offsets::OffsetStore;
 use kafka::client::source::SourceBounds;
 use kafka::error::Error;
 
@@ -15,8 +15,7 @@ use kafka::error::Error;
 pub trait ClusterAccess: Blocking + 'static {
     fn admin(&self, cluster: &ClusterConfig) -> Result<Arc<dyn ClusterAdmin>, Error>;
 
-    /// The stored offsets of a group on a cluster.
-    fn offsets(&self, cluster: &ClusterConfig, group: &str) -> Result<GroupStore, Error>;
+    fn offset_store(&self, cluster: &ClusterConfig) -> Result<Box<dyn OffsetStore>, Error>;
 
     /// Reads batches of both clusters.
     fn batch_client(&self, source: &ClusterConfig, target: &ClusterConfig) -> Result<Box<dyn BatchClient>, Error>;
@@ -30,8 +29,8 @@ impl<C: Clients> ClusterAccess for C {
         Clients::admin(self, cluster)
     }
 
-    fn offsets(&self, cluster: &ClusterConfig, group: &str) -> Result<GroupStore, Error> {
-        Clients::offsets(self, cluster, group)
+    fn offset_store(&self, cluster: &ClusterConfig) -> Result<Box<dyn OffsetStore>, Error> {
+        Clients::offset_store(self, cluster)
     }
 
     fn batch_client(&self, source: &ClusterConfig, target: &ClusterConfig) -> Result<Box<dyn BatchClient>, Error> {

@@ -1,6 +1,17 @@
-//! The leader's access to Kafka.
+//! The leader's access to Kafka. Routes between the same clusters share clients, threads and requests.
+//!
+//! ```text
+//! task of a route --> pool: joins a round, waits for a thread --> cluster: the answers of the round --> access: the clients
+//! ```
 
 mod access;
-pub(crate) mod off_runtime;
+mod cluster;
+mod off_runtime;
+mod pool;
+#[cfg(test)]
+mod pool_test;
 
 pub use access::ClusterAccess;
+pub(crate) use cluster::{Cluster, Expected};
+pub(crate) use off_runtime::OffRuntime;
+pub(crate) use pool::{KafkaThreads, Pools};

@@ -6,7 +6,7 @@ use common::ids::TopicPartition;
 use common::offsets::NextOffset;
 use kafka::client::offsets::GroupOffset;
 
-use super::{GroupState, Position};
+use super::status::{GroupState, Position};
 
 pub(super) type Offsets = BTreeMap<TopicPartition, GroupOffset>;
 

@@ -12,7 +12,7 @@ use kafka::client::batches::{BatchClient, Fetched};
 use kafka::client::reader::Reader;
 use kafka::error::{Error, ErrorKind};
 
-/// How much is read for one position in bytes. A greater distance is counted in several looks.
+/// How much is read for one position in bytes. A greater distance is counted in several syncs.
 const BYTES_MAX: u64 = 64 << 20;
 /// How many records of the source are searched for at the target at a time. Compaction may have removed the first ones there.
 const WANTED_MAX: usize = 10_000;
@@ -51,7 +51,7 @@ impl Scanner {
         Self { reader: Reader::new(relay, patience), last: [None, None] }
     }
 
-    /// Drops the last answers. The logs can change before the next look.
+    /// Drops the last answers. The logs can change before the next sync.
     pub fn forget(&mut self) {
         self.last = [None, None];
     }

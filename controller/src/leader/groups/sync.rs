@@ -1,4 +1,4 @@
-//! One look at the consumer groups of a route. Blocks, so it runs outside of the runtime's threads.
+//! One sync at the consumer groups of a route. Blocks, so it runs outside of the runtime's threads.
 //!
 //! Each step asks a cluster about all groups at once, so the number of round trips does not grow with the number of groups.
 
@@ -6,20 +6,20 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use common::config::ClusterConfig;
 use common::identity::StoredOffset;
 use common::ids::{TopicName, TopicPartition};
 use kafka::checkpoints::{Checkpoint, CheckpointWriter};
-use kafka::client::admin::{ClusterAdmin, GroupOffsets, OffsetQuery};
+use kafka::client::admin::GroupOffsets;
 use kafka::client::offsets::GroupOffset;
 use kafka::error::{Error, ErrorKind};
 
 use super::commits::{self, AtTarget, Offsets};
 use super::scan::Scanner;
+use super::status::{GroupState, GroupStatus, Position, SyncResult};
 use super::translate::{Question, Translator};
-use super::{GroupState, GroupStatus, Position, SyncResult, View};
-use crate::leader::clusters::ClusterAccess;
-use crate::leader::now_ms;
+use super::view::View;
+use crate::leader::base::context::now_ms;
+use crate::leader::clusters::{Cluster, ClusterAccess, Expected};
 use crate::leader::topics::NameMatcher;
 
 /// How often unchanged offsets are stored again. Kafka deletes the offsets of a group without members after a week
@@ -33,11 +33,14 @@ const OWN_GROUPS: &str = "replisome.";
 
 /// What is known of one route.
 pub(super) struct Syncer {
-    clusters: (ClusterConfig, ClusterConfig),
-    source: Arc<dyn ClusterAdmin>,
-    target: Arc<dyn ClusterAdmin>,
+    access: Arc<dyn ClusterAccess>,
+    /// Kept, so that its patterns are compiled only once.
+    matcher: Option<NameMatcher>,
+    /// The groups and partitions that the last sync has asked for, at the source and at the target.
+    selected: Vec<String>,
+    partitions: (Vec<TopicPartition>, Vec<TopicPartition>),
     translator: Translator,
-    /// The groups of the last look.
+    /// The groups of the last sync.
     known: BTreeMap<String, Stored>,
     /// The writer for the topics of MirrorMaker 2, and the current checkpoints in them.
     checkpoints: Option<(CheckpointWriter, BTreeSet<Checkpoint>)>,
@@ -54,55 +57,55 @@ struct Stored {
 type Starts = BTreeMap<TopicPartition, Result<(i64, i64), Error>>;
 
 impl Syncer {
-    /// Creates the clients, which connect in the background.
-    pub fn new(access: &dyn ClusterAccess, view: &View) -> Result<Self, Error> {
-        Ok(Self {
-            clusters: (view.source.clone(), view.target.clone()),
-            source: access.admin(&view.source)?,
-            target: access.admin(&view.target)?,
-            translator: Translator::new(Scanner::new(access.batch_client(&view.source, &view.target)?, READ_MAX)),
-            known: BTreeMap::new(),
-            checkpoints: None,
-        })
+    pub fn new(access: Arc<dyn ClusterAccess>) -> Self {
+        let (matcher, selected, partitions, translator, known, checkpoints) = Default::default();
+        Self { access, matcher, selected, partitions, translator, known, checkpoints }
     }
 
-    /// Whether the clients still have the current settings.
-    pub fn is_for(&self, view: &View) -> bool {
-        self.clusters.0 == view.source && self.clusters.1 == view.target
+    /// What the next sync will probably ask.
+    pub fn expect(&self, own_group: String, [source, target]: &mut [Expected; 2]) {
+        source.route_groups.insert(own_group);
+        source.groups.extend(self.selected.iter().cloned());
+        target.groups.extend(self.known.keys().cloned());
+        source.partitions.extend(self.partitions.0.iter().cloned());
+        target.partitions.extend(self.partitions.1.iter().cloned());
     }
 
     /// Brings the offsets of all groups to the target.
-    pub fn sync(&mut self, access: &dyn ClusterAccess, view: &View) -> Result<SyncResult, Error> {
+    pub fn sync(&mut self, view: &View, clusters: &[Cluster; 2]) -> Result<SyncResult, Error> {
+        let [source, target] = clusters;
         // The known groups do not wait for a broker that fails to list its own.
-        let (listed, unlisted) = match self.source.groups() {
+        let (listed, unlisted) = match source.groups() {
             Ok(listed) => (listed, None),
             Err(error) if self.known.is_empty() || error.kind == ErrorKind::Authentication => return Err(error),
-            Err(error) => (Vec::new(), Some(error)),
+            Err(error) => (&[][..], Some(error)),
         };
-        let mut groups = self.read(view, listed)?;
-        // Read after the offsets of the groups, so that it tells more.
-        self.learn(view)?;
-        self.translate(view, &mut groups)?;
-        self.store(view, &mut groups)?;
+        let mut groups = self.read(view, source, listed)?;
+        // Read after the offsets of the groups, so that it covers more of them.
+        self.learn(&*source.offsets_of_route(&view.own_group)?);
+        self.translate(view, clusters, &mut groups)?;
+        self.store(view, target, &mut groups)?;
         if view.mm2_checkpoints {
-            self.write_checkpoints(access, view, &groups)?;
+            self.write_checkpoints(view, target, &groups)?;
         }
         Ok(SyncResult { groups: groups.into(), unlisted, ..SyncResult::default() })
     }
 
     /// The selected groups that read topics of the route, with their offsets at the source.
-    fn read(&mut self, view: &View, listed: Vec<String>) -> Result<Vec<GroupStatus>, Error> {
+    fn read(&mut self, view: &View, source: &Cluster, listed: &[String]) -> Result<Vec<GroupStatus>, Error> {
         let matcher = NameMatcher::new(&view.filter).map_err(|error| Error::new(ErrorKind::Config, error))?;
-        // No broker lists a group while its coordinator is replaced.
-        let mut names: BTreeSet<String> = listed.into_iter().chain(self.known.keys().cloned()).collect();
+        let matcher = self.matcher.insert(matcher);
         // `import mm2` keeps the positions of MirrorMaker in such groups.
         let imported = format!("mm2.{}-", view.source.name);
-        names.retain(|name| !name.starts_with(OWN_GROUPS) && !name.starts_with(&imported));
-        let selected = names.into_iter().map(|name| (matcher.selects(&name), name));
-        let (selections, names): (Vec<_>, Vec<_>) = selected.filter(|(selection, _)| *selection != Ok(false)).unzip();
-        let offsets = self.source.offsets_of_groups(&names)?;
+        // No broker lists a group while its coordinator is replaced.
+        let names = listed.iter().chain(self.known.keys());
+        let names = names.filter(|name| !name.starts_with(OWN_GROUPS) && !name.starts_with(&imported));
+        let selections = names.map(|name| (name, matcher.selects(name)));
+        let selections: BTreeMap<_, _> = selections.filter(|(_, selection)| *selection != Ok(false)).collect();
+        self.selected = selections.keys().copied().cloned().collect();
+        let offsets = source.offsets_of_groups(&self.selected)?;
         let mut groups = Vec::new();
-        for ((name, offsets), selection) in names.into_iter().zip(offsets).zip(selections) {
+        for ((name, selection), offsets) in selections.into_iter().zip(offsets) {
             let Some(mut group) = status_of(view, name, offsets) else { continue };
             if let Err(undecided) = selection {
                 group.state = GroupState::Failing(Error::new(ErrorKind::Config, undecided));
@@ -116,17 +119,17 @@ impl Syncer {
         Ok(groups)
     }
 
-    /// Reads how far each partition is copied.
-    fn learn(&mut self, view: &View) -> Result<(), Error> {
-        let own = self.source.group_offsets(&view.own_group)?.into_iter();
-        let trails = own.filter_map(|(place, offset)| Some((place, (offset.next_offset.0, parsed(&offset).trail?))));
+    /// Learns from the offsets of the route how far each partition is copied.
+    fn learn(&mut self, own: &GroupOffsets) {
+        let trails = own
+            .iter()
+            .filter_map(|(place, offset)| Some((place.clone(), (offset.next_offset.0, parsed(offset).trail?))));
         self.translator.learn(&trails.collect());
-        Ok(())
     }
 
     /// Finds the target offset of each position, and how many unread records the target lacks.
-    fn translate(&mut self, view: &View, groups: &mut [GroupStatus]) -> Result<(), Error> {
-        let starts = self.starts(view, groups)?;
+    fn translate(&mut self, view: &View, clusters: &[Cluster; 2], groups: &mut [GroupStatus]) -> Result<(), Error> {
+        let starts = self.starts(view, clusters, groups)?;
         // The offset of a group, and the first record that it can still read at the source.
         let questions = |Position { source, target, next_at_source, .. }: &Position| {
             let (source_start, target_start) = starts[source].clone()?;
@@ -134,7 +137,8 @@ impl Syncer {
             Ok::<_, Error>([*next_at_source, source_start.max(*next_at_source)].map(question))
         };
         let all = groups.iter().flat_map(|group| &group.positions).flat_map(questions).flatten();
-        self.translator.search(&all.collect(), &*self.target);
+        let connect = || Ok(Scanner::new(self.access.batch_client(&view.source, &view.target)?, READ_MAX));
+        self.translator.search(&all.collect(), clusters[1].admin(), connect)?;
         let translate = |position: &mut Position| {
             let [next, readable] = questions(position)?;
             let (Some(found), Some(unread)) = (self.translator.get(&next)?, self.translator.get(&readable)?) else {
@@ -156,34 +160,68 @@ impl Syncer {
     }
 
     /// Reads where the partitions of these groups begin. The start at the source matters only where the target has deleted records.
-    fn starts(&self, view: &View, groups: &[GroupStatus]) -> Result<Starts, Error> {
-        let earliest = |admin: &dyn ClusterAdmin, places: Vec<TopicPartition>| {
-            let queries: Vec<_> = places.into_iter().map(|place| (place, OffsetQuery::Earliest)).collect();
-            if queries.is_empty() { Ok(Vec::new()) } else { admin.offsets(&queries) }
-        };
+    fn starts(
+        &mut self,
+        view: &View,
+        [source, target]: &[Cluster; 2],
+        groups: &[GroupStatus],
+    ) -> Result<Starts, Error> {
         let positions = groups.iter().flat_map(|group| &group.positions);
         let places: BTreeSet<&TopicPartition> = positions.map(|position| &position.source).collect();
-        let there = earliest(&*self.target, places.iter().map(|place| view.at_target(place)).collect())?;
-        let mut starts: Starts = places
-            .into_iter()
-            .zip(there)
-            .map(|(place, start)| (place.clone(), start.map(|start| (0, start.0))))
-            .collect();
+        self.partitions.1 = places.iter().map(|place| view.at_target(place)).collect();
+        let there = places.into_iter().zip(target.starts(&self.partitions.1)?);
+        let mut starts: Starts = there.map(|(place, start)| (place.clone(), start.map(|start| (0, start.0)))).collect();
         let shortened: Vec<_> = starts.iter_mut().filter(|(_, starts)| matches!(starts, Ok((_, 1..)))).collect();
-        let here = earliest(&*self.source, shortened.iter().map(|(place, _)| (*place).clone()).collect())?;
-        for ((_, starts), here) in shortened.into_iter().zip(here) {
+        self.partitions.0 = shortened.iter().map(|(place, _)| (*place).clone()).collect();
+        for ((_, starts), here) in shortened.into_iter().zip(source.starts(&self.partitions.0)?) {
             *starts = starts.clone().and_then(|(_, there)| Ok((here?.0, there)));
         }
         Ok(starts)
     }
 
+    /// The offsets of each group at the target. A commit must not replace a newer offset, so it never relies on a shared answer.
+    fn current(
+        &self,
+        view: &View,
+        target: &Cluster,
+        groups: &[GroupStatus],
+    ) -> Result<Vec<Result<Offsets, Error>>, Error> {
+        let read = |target: &Cluster, groups: Vec<&GroupStatus>| {
+            let names: Vec<String> = groups.iter().map(|group| group.name.clone()).collect();
+            let answers = groups.into_iter().zip(target.offsets_of_groups(&names)?);
+            Ok::<Vec<_>, Error>(answers.map(|(group, all)| Ok(of_positions(group, &*all?))).collect())
+        };
+        let mut current = read(target, groups.iter().collect())?;
+        let (changing, outdated): (Vec<_>, Vec<_>) = groups
+            .iter()
+            .zip(&mut current)
+            .filter(|(group, current)| {
+                current.as_ref().is_ok_and(|current| !self.plan(view, group, current).0.is_empty())
+            })
+            .unzip();
+        for (outdated, fresh) in outdated.into_iter().zip(read(&target.fresh(), changing)?) {
+            *outdated = fresh;
+        }
+        Ok(current)
+    }
+
+    /// The offsets to commit for a group, its state after that, and whether they renew all its offsets.
+    fn plan(&self, view: &View, group: &GroupStatus, current: &Offsets) -> (GroupOffsets, GroupState, bool) {
+        let rewinds = view.rewinds && group.positions.iter().all(|position| position.is_exact);
+        let known = &self.known[&group.name];
+        let renews = known.renewed.is_none_or(|renewed| renewed.elapsed() >= RENEW_EVERY);
+        let (offsets, state) =
+            commits::plan(&group.positions, &AtTarget { current, ours: &known.offsets, rewinds, renews });
+        (offsets, state, renews)
+    }
+
     /// Stores the offsets at the target, and decides the state of each group.
-    fn store(&mut self, view: &View, groups: &mut [GroupStatus]) -> Result<(), Error> {
-        let names: Vec<String> = groups.iter().map(|group| group.name.clone()).collect();
+    fn store(&mut self, view: &View, target: &Cluster, groups: &mut [GroupStatus]) -> Result<(), Error> {
         let (mut commits, mut committing) = (Vec::new(), Vec::new());
-        for (group, current) in groups.iter_mut().zip(self.target.offsets_of_groups(&names)?) {
-            let current: Offsets = match current {
-                Ok(current) => current.into_iter().collect(),
+        let current = self.current(view, target, groups)?;
+        for (group, current) in groups.iter_mut().zip(current) {
+            let current = match current {
+                Ok(current) => current,
                 Err(error) => {
                     group.worsen(GroupState::Failing(error));
                     continue;
@@ -192,14 +230,9 @@ impl Syncer {
             for position in &mut group.positions {
                 position.stored_at_target = current.get(&position.target).map(|offset| offset.next_offset.0);
             }
-            let is_copied = group.positions.iter().all(|position| position.is_copied);
-            let rewinds = view.rewinds && group.positions.iter().all(|position| position.is_exact);
-            let known = &self.known[&group.name];
-            let renews = known.renewed.is_none_or(|renewed| renewed.elapsed() >= RENEW_EVERY);
-            let target = AtTarget { current: &current, ours: &known.offsets, rewinds, renews };
-            let (offsets, state) = commits::plan(&group.positions, &target);
+            let (offsets, state, renews) = self.plan(view, group, &current);
             group.worsen(state);
-            if !is_copied {
+            if !group.positions.iter().all(|position| position.is_copied) {
                 group.worsen(GroupState::Copying);
             } else if group.missing() > 0 {
                 group.worsen(GroupState::Incomplete);
@@ -209,7 +242,7 @@ impl Syncer {
                 committing.push((group, renews));
             }
         }
-        let outcomes = self.target.set_offsets_of_groups(&commits)?;
+        let outcomes = if commits.is_empty() { Vec::new() } else { target.admin().set_offsets_of_groups(&commits)? };
         for (((group, renews), (name, offsets)), outcome) in committing.into_iter().zip(commits).zip(outcomes) {
             match outcome {
                 Err(error) if error.kind == ErrorKind::GroupHasMembers => group.worsen(GroupState::InUse),
@@ -226,34 +259,17 @@ impl Syncer {
                 }
             }
         }
-        self.find_moved(groups);
+        find_moved(target, groups);
         Ok(())
     }
 
-    /// A group that is ahead and has members at the target has moved there. While that is unknown, it stays ahead.
-    fn find_moved(&self, groups: &mut [GroupStatus]) {
-        let mut ahead = groups.iter_mut().filter(|group| group.state == GroupState::Ahead).peekable();
-        if ahead.peek().is_some()
-            && let Ok(all) = self.target.groups()
-            && let Ok(empty) = self.target.empty_groups()
-        {
-            let busy = &BTreeSet::from_iter(all) - &BTreeSet::from_iter(empty);
-            ahead.filter(|group| busy.contains(&group.name)).for_each(|group| group.state = GroupState::InUse);
-        }
-    }
-
     /// Writes the positions that have changed to the topics of MirrorMaker 2.
-    fn write_checkpoints(
-        &mut self,
-        access: &dyn ClusterAccess,
-        view: &View,
-        groups: &[GroupStatus],
-    ) -> Result<(), Error> {
+    fn write_checkpoints(&mut self, view: &View, target: &Cluster, groups: &[GroupStatus]) -> Result<(), Error> {
         let (mut writer, written) = match self.checkpoints.take() {
             Some(known) => known,
             None => {
-                let relay = access.batch_client(&view.source, &view.target)?;
-                (CheckpointWriter::new(&view.source.name, &*self.target, relay)?, BTreeSet::new())
+                let relay = self.access.batch_client(&view.source, &view.target)?;
+                (CheckpointWriter::new(&view.source.name, target.admin(), relay)?, BTreeSet::new())
             }
         };
         let mut current = BTreeSet::new();
@@ -270,21 +286,39 @@ impl Syncer {
     }
 }
 
+/// A group that is ahead and has members at the target has moved there. While that is unknown, it stays ahead.
+fn find_moved(target: &Cluster, groups: &mut [GroupStatus]) {
+    let mut ahead = groups.iter_mut().filter(|group| group.state == GroupState::Ahead).peekable();
+    if ahead.peek().is_some()
+        && let Ok(all) = target.groups()
+        && let Ok(empty) = target.empty_groups()
+    {
+        let busy = &BTreeSet::from_iter(all) - &BTreeSet::from_iter(empty);
+        ahead.filter(|group| busy.contains(&group.name)).for_each(|group| group.state = GroupState::InUse);
+    }
+}
+
+/// The offsets at the target that belong to the positions of a group.
+fn of_positions(group: &GroupStatus, all: &GroupOffsets) -> Offsets {
+    let targets: BTreeSet<&TopicPartition> = group.positions.iter().map(|position| &position.target).collect();
+    all.iter().filter(|(place, _)| targets.contains(place)).cloned().collect()
+}
+
 /// A group with its offsets at the source. `None` if it does not concern the route.
-fn status_of(view: &View, name: String, offsets: Result<GroupOffsets, Error>) -> Option<GroupStatus> {
-    let (mut state, offsets) = match offsets {
+fn status_of(view: &View, name: &str, offsets: Result<Arc<GroupOffsets>, Error>) -> Option<GroupStatus> {
+    let concerns = |topic| view.topics.contains_key(topic) || view.copies_of_target.contains(topic);
+    let (mut state, offsets) = match &offsets {
+        Ok(offsets) if !offsets.iter().any(|(place, _)| concerns(&place.topic)) => return None,
         // The group of a mirror.
         Ok(offsets) if offsets.iter().any(|(_, offset)| parsed(offset).owner().is_some()) => return None,
-        Ok(offsets) => (GroupState::Synced, offsets),
-        Err(error) => (GroupState::Failing(error), Vec::new()),
+        Ok(offsets) => (GroupState::Synced, offsets.as_slice()),
+        Err(error) => (GroupState::Failing(error.clone()), &[][..]),
     };
     let (mut copied, others): (Vec<_>, Vec<_>) =
-        offsets.into_iter().partition(|(place, _)| view.topics.contains_key(&place.topic));
-    let left_out: BTreeSet<TopicName> = others.into_iter().map(|(place, _)| place.topic).collect();
+        offsets.iter().partition(|(place, _)| view.topics.contains_key(&place.topic));
+    let left_out: BTreeSet<TopicName> = others.into_iter().map(|(place, _)| place.topic.clone()).collect();
     if !left_out.is_disjoint(&view.copies_of_target) {
         state = GroupState::Incomplete;
-    } else if copied.is_empty() && state == GroupState::Synced {
-        return None;
     }
     copied.sort_by(|(one, _), (other, _)| one.cmp(other));
     let position = |(source, offset): (TopicPartition, GroupOffset)| Position {
@@ -298,7 +332,12 @@ fn status_of(view: &View, name: String, offsets: Result<GroupOffsets, Error>) ->
         stored_at_target: None,
         missing: 0,
     };
-    Some(GroupStatus { name, state, positions: copied.into_iter().map(position).collect(), left_out })
+    Some(GroupStatus {
+        name: name.to_owned(),
+        state,
+        positions: copied.into_iter().cloned().map(position).collect(),
+        left_out,
+    })
 }
 
 fn parsed(offset: &GroupOffset) -> StoredOffset {

@@ -1,7 +1,7 @@
 //! Translates offsets of the source to offsets of the target. Most are known from marks. The others need a search, which blocks.
 //!
-//! - A result is exact or earlier. What cannot be read is an error, and what does not fit into this look is not known yet.
-//! - Searches get a limited time in each look, so that a slow partition does not delay the groups of others for long.
+//! - A result is exact or earlier. What cannot be read is an error, and what does not fit into this sync is not known yet.
+//! - Searches get a limited time in each sync, so that a slow partition does not delay the groups of others for long.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -16,7 +16,7 @@ use super::offset_map::{Mapping, OffsetMap};
 use super::scan::{Match, Scanner};
 use crate::leader::topics::configs::is_compacted;
 
-/// For how long searches begin in one look: first ones, and repeated ones.
+/// For how long searches begin in one sync: first ones, and repeated ones.
 const SEARCHING_MAX: Duration = Duration::from_secs(3);
 const REPEATING_MAX: Duration = Duration::from_millis(500);
 /// When a comparison is repeated. Compaction can change its result.
@@ -48,13 +48,15 @@ pub(super) struct Translation {
     pub missing: u64,
 }
 
+#[derive(Default)]
 pub(super) struct Translator {
-    scanner: Scanner,
+    /// Has its own connections, so it exists only while a translation needs a search.
+    scanner: Option<Scanner>,
     places: BTreeMap<TopicPartition, OffsetMap>,
     searched: BTreeMap<Key, Searched>,
     /// The partitions whose last search has failed, and when.
     failed: BTreeMap<TopicPartition, (Error, Instant)>,
-    /// The partition at which the time of the last look ran out. The next look begins after it.
+    /// The partition at which the time of the last sync ran out. The next sync begins after it.
     turn: Option<TopicPartition>,
 }
 
@@ -83,10 +85,6 @@ impl Searched {
 }
 
 impl Translator {
-    pub fn new(scanner: Scanner) -> Self {
-        Self { scanner, places: BTreeMap::new(), searched: BTreeMap::new(), failed: BTreeMap::new(), turn: None }
-    }
-
     /// Learns from the stored offsets of the route.
     pub fn learn(&mut self, stored: &BTreeMap<TopicPartition, (i64, Trail)>) {
         self.places.retain(|place, _| stored.contains_key(place));
@@ -114,7 +112,12 @@ impl Translator {
     }
 
     /// Searches for as many of these offsets as there is time for, and forgets all others.
-    pub fn search(&mut self, questions: &BTreeSet<Question>, target: &dyn ClusterAdmin) {
+    pub fn search(
+        &mut self,
+        questions: &BTreeSet<Question>,
+        admin: &dyn ClusterAdmin,
+        connect: impl FnOnce() -> Result<Scanner, Error>,
+    ) -> Result<(), Error> {
         let open: BTreeMap<Key, &Question> = questions
             .iter()
             .filter(|question| matches!(self.place(question), Mapping::Between(..) | Mapping::Before(_)))
@@ -122,6 +125,11 @@ impl Translator {
             .collect();
         self.searched.retain(|key, _| open.contains_key(key));
         self.failed.retain(|place, _| open.keys().any(|(source, _)| source == place));
+        let scanner = self.scanner.take();
+        if open.is_empty() {
+            return Ok(());
+        }
+        let mut search = Search { scanner: scanner.map_or_else(connect, Ok)?, admin };
         let now = Instant::now();
         let (mut new, mut due) = (Vec::new(), Vec::new());
         for (key, question) in open {
@@ -133,9 +141,10 @@ impl Translator {
         let served = new.partition_point(|question| Some(&question.source) <= self.turn.as_ref());
         new.rotate_left(served);
         due.sort();
-        self.turn = self.search_for(SEARCHING_MAX, new, target);
-        self.search_for(REPEATING_MAX, due.into_iter().map(|(_, question)| question).collect(), target);
-        self.scanner.forget();
+        self.turn = self.search_for(SEARCHING_MAX, new, &mut search);
+        self.search_for(REPEATING_MAX, due.into_iter().map(|(_, question)| question).collect(), &mut search);
+        self.scanner.insert(search.scanner).forget();
+        Ok(())
     }
 
     /// Searches in this order until the time is up. Returns the partition at which that happened.
@@ -143,7 +152,7 @@ impl Translator {
         &mut self,
         time: Duration,
         questions: Vec<&Question>,
-        target: &dyn ClusterAdmin,
+        search: &mut Search<'_>,
     ) -> Option<TopicPartition> {
         let deadline = Instant::now() + time;
         for question in questions {
@@ -151,10 +160,11 @@ impl Translator {
                 continue;
             }
             let found = match self.place(question) {
-                Mapping::Between(before, after) => self.count(question, (before, after), deadline, target),
-                Mapping::Before(first) => {
-                    self.compare_before(question, first, target).map(Searched::compared).map(Some)
+                Mapping::Between(before, after) => {
+                    let places = self.places.get_mut(&question.source).expect("the marks are from there");
+                    search.count(question, places, (before, after), deadline)
                 }
+                Mapping::Before(first) => search.compare_before(question, first).map(Searched::compared).map(Some),
                 Mapping::At(_) | Mapping::Unknown => Ok(None),
             };
             match found {
@@ -174,23 +184,31 @@ impl Translator {
     fn place(&self, question: &Question) -> Mapping {
         self.places.get(&question.source).map_or(Mapping::Unknown, |places| places.of(question.next))
     }
+}
 
+/// Reads records of both clusters to translate an offset.
+struct Search<'a> {
+    scanner: Scanner,
+    /// Of the target.
+    admin: &'a dyn ClusterAdmin,
+}
+
+impl Search<'_> {
     /// Counts the records from a mark on. `None` if there is too much to count at once; the next count continues.
     fn count(
         &mut self,
         question: &Question,
+        places: &mut OffsetMap,
         (before, after): (Mark, Mark),
         deadline: Instant,
-        admin: &dyn ClusterAdmin,
     ) -> Result<Option<Searched>, Error> {
         let Question { source, next, target, .. } = question;
         let counted = self.scanner.count(source, before.source..*next, Some(deadline))?;
         if counted.has_gaps {
             // The source had more records when they were copied. The next one is behind those that are left.
             let first = before.target + counted.records.cast_signed();
-            return self.compare_between(question, first, after, admin).map(Searched::compared).map(Some);
+            return self.compare_between(question, first, after).map(Searched::compared).map(Some);
         }
-        let places = self.places.get_mut(source).expect("the marks are from there");
         let sequence = before.sequence + counted.records;
         let offset =
             self.scanner.find_number(target, Number { producer: places.producer, sequence }, (before, after))?;
@@ -199,34 +217,23 @@ impl Translator {
     }
 
     /// Searches for a record that this route has copied, from a target offset up to a mark.
-    fn compare_between(
-        &mut self,
-        question: &Question,
-        from: i64,
-        after: Mark,
-        admin: &dyn ClusterAdmin,
-    ) -> Result<Translation, Error> {
+    fn compare_between(&mut self, question: &Question, from: i64, after: Mark) -> Result<Translation, Error> {
         let from = from.max(question.target_start);
-        let (matched, offset) = match self.find(question, from, after, admin)? {
+        let (matched, offset) = match self.find(question, from, after)? {
             Match::At { source, target } => (source, target),
             Match::None => (after.source, after.target),
             Match::Unknown => return Ok(Translation { is_exact: false, ..Translation::at(from) }),
         };
-        let unread = first_needed(question, (matched, offset), admin)?;
+        let unread = first_needed(question, (matched, offset), self.admin)?;
         let missing = self.scanner.count(&question.source, unread..matched, None)?.records;
         Ok(Translation { missing, ..Translation::at(offset) })
     }
 
     /// Searches for a record before the first known mark. Another engine or tool may have copied it, or nobody.
-    fn compare_before(
-        &mut self,
-        question: &Question,
-        first: Mark,
-        admin: &dyn ClusterAdmin,
-    ) -> Result<Translation, Error> {
-        let found = self.find(question, question.target_start, first, admin)?;
+    fn compare_before(&mut self, question: &Question, first: Mark) -> Result<Translation, Error> {
+        let found = self.find(question, question.target_start, first)?;
         let (unread, offset) = match found {
-            Match::At { source, target } => (first_needed(question, (source, target), admin)?, target),
+            Match::At { source, target } => (first_needed(question, (source, target), self.admin)?, target),
             Match::None => (question.next, first.target),
             Match::Unknown => (question.next, question.target_start),
         };
@@ -238,12 +245,12 @@ impl Translator {
     }
 
     /// Finds the first unread record at the target, from an offset up to a mark. Its timestamp tells where to begin.
-    fn find(&mut self, question: &Question, from: i64, end: Mark, admin: &dyn ClusterAdmin) -> Result<Match, Error> {
+    fn find(&mut self, question: &Question, from: i64, end: Mark) -> Result<Match, Error> {
         let Question { source, next, target, .. } = question;
         let unread = (source, *next..end.source);
         if from < end.target
             && let Some(time @ 0..) = self.scanner.least_time(source, *next..end.source)?
-            && let Some(since) = admin.offsets(&[(target.clone(), OffsetQuery::Time(time))])?.pop().transpose()?
+            && let Some(since) = self.admin.offsets(&[(target.clone(), OffsetQuery::Time(time))])?.pop().transpose()?
             && since.0 > from
         {
             let found = self.scanner.find_record(unread.clone(), (target, since.0..end.target))?;

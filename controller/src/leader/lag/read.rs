@@ -1,61 +1,51 @@
 //! Reads the stored offsets of a route and the ends of the source's partitions. Blocks, so it runs outside of the runtime's
 //! threads.
 
-use std::collections::BTreeMap;
-use std::sync::Arc;
+use std::collections::{BTreeMap, VecDeque};
 
 use common::identity::StoredOffset;
 use common::ids::{Partition, TopicName, TopicPartition};
 use common::lag::{Basis, Lag};
 use common::offsets::{NextOffset, StartPosition};
 use common::reason::{Reason, Side};
-use kafka::client::admin::{ClusterAdmin, OffsetQuery};
-use kafka::client::offsets::GroupStore;
+use kafka::client::admin::OffsetQuery;
+use kafka::client::offsets::GroupOffset;
 use kafka::error::{Error, ErrorKind};
 
-use super::RouteLags;
+use super::results::RouteLags;
 use super::unreported::{LagQuery, Listing, Unreported};
-use crate::leader::clusters::ClusterAccess;
+use crate::leader::clusters::{Cluster, Expected};
 use crate::leader::topics::NameMatcher;
 
 /// The number of partitions in one request.
 const PARTITIONS_MAX: usize = 1_000;
 
-/// The clients for the source.
-pub(super) struct Clients {
-    source: Arc<dyn ClusterAdmin>,
-    offsets: GroupStore,
-}
-
-impl Clients {
-    /// Connects in the background.
-    pub fn new(access: &dyn ClusterAccess, query: &LagQuery) -> Result<Self, Error> {
-        Ok(Self { source: access.admin(&query.source)?, offsets: access.offsets(&query.source, &query.group)? })
+/// What `read` will ask.
+pub(super) fn expect(query: &LagQuery, source: &mut Expected) {
+    for Unreported { partition, .. } in &query.partitions {
+        source.stored.insert((query.group.clone(), partition.clone()));
+        source.partitions.insert(partition.clone());
     }
 }
 
 /// Reads the lag once. An error means that nothing was read.
-pub(super) fn read(query: &LagQuery, clients: &mut Clients) -> Result<RouteLags, Error> {
+pub(super) fn read(query: &LagQuery, source: &Cluster) -> Result<RouteLags, Error> {
     let beyond = match &query.listing {
-        Some(listing) => Some(topics_beyond(listing, query, clients)?),
+        Some(listing) => Some(topics_beyond(listing, query, source)?),
         None => None,
     };
-    let lags = lags(&query.partitions, query, clients)?;
+    let lags = lags(&query.partitions, query, source)?;
     let partitions = query.partitions.iter().map(|unreported| unreported.partition.clone()).zip(lags).collect();
     Ok(RouteLags { partitions, beyond, ..RouteLags::default() })
 }
 
 /// The lag of the partitions that the source has and the table does not, by topic.
-fn topics_beyond(
-    listing: &Listing,
-    query: &LagQuery,
-    clients: &mut Clients,
-) -> Result<BTreeMap<TopicName, Lag>, Error> {
+fn topics_beyond(listing: &Listing, query: &LagQuery, source: &Cluster) -> Result<BTreeMap<TopicName, Lag>, Error> {
     let matcher = NameMatcher::new(&listing.filter).map_err(|error| Error::new(ErrorKind::Config, error))?;
     let mut partitions = Vec::new();
-    for (topic, count) in clients.source.topics()? {
-        let known = listing.known.get(&topic);
-        if listing.removed.contains(&topic) || (known.is_none() && !matcher.matches(&topic)) {
+    for (topic, &count) in source.topics()? {
+        let known = listing.known.get(topic);
+        if listing.removed.contains(topic) || (known.is_none() && !matcher.matches(topic)) {
             continue;
         }
         let (first, start) = known.copied().unwrap_or_default();
@@ -67,7 +57,7 @@ fn topics_beyond(
         }));
     }
     let mut topics = BTreeMap::new();
-    for (Unreported { partition, .. }, lag) in partitions.iter().zip(lags(&partitions, query, clients)?) {
+    for (Unreported { partition, .. }, lag) in partitions.iter().zip(lags(&partitions, query, source)?) {
         let sum = topics.entry(partition.topic.clone()).or_insert(Lag::ZERO);
         *sum = *sum + lag;
     }
@@ -75,34 +65,31 @@ fn topics_beyond(
 }
 
 /// The lag of each partition, in the same order.
-fn lags(partitions: &[Unreported], query: &LagQuery, clients: &mut Clients) -> Result<Vec<Lag>, Error> {
-    let mut lags = Vec::with_capacity(partitions.len());
-    for partitions in partitions.chunks(PARTITIONS_MAX) {
-        let places: Vec<TopicPartition> = partitions.iter().map(|unreported| unreported.partition.clone()).collect();
-        let stored = clients.offsets.read(&places)?.into_iter();
-        let stored = stored.map(|offset| {
-            offset.map(|offset| StoredOffset::parse(offset.next_offset, offset.leader_epoch, &offset.metadata))
-        });
-        let nexts: Vec<Next> = partitions.iter().zip(stored).map(|(one, stored)| next(one, query, stored)).collect();
-        let mut queries = Vec::new();
-        for (place, next) in places.iter().zip(&nexts) {
-            queries.push((place.clone(), OffsetQuery::HighWatermark));
-            if let Next::Ask(offset_query) = next {
-                queries.push((place.clone(), *offset_query));
-            }
+fn lags(unreported: &[Unreported], query: &LagQuery, source: &Cluster) -> Result<Vec<Lag>, Error> {
+    let partitions: Vec<TopicPartition> = unreported.iter().map(|one| one.partition.clone()).collect();
+    let keys: Vec<_> = partitions.iter().map(|partition| (query.group.clone(), partition.clone())).collect();
+    let parse = |offset: GroupOffset| StoredOffset::parse(offset.next_offset, offset.leader_epoch, &offset.metadata);
+    let (mut nexts, mut lookups) = (Vec::new(), Vec::new());
+    for (one, stored) in unreported.iter().zip(source.stored(&keys)?) {
+        let next = next(one, query, stored?.map(parse));
+        if let Next::Ask(lookup) = next {
+            lookups.push((one.partition.clone(), lookup));
         }
-        let mut answers = clients.source.offsets(&queries)?.into_iter().map(Result::ok);
-        lags.extend(nexts.into_iter().map(|next| {
-            let end = answers.next().flatten();
-            let next = match next {
-                Next::At(next) => Some(next),
-                Next::Ask(_) => answers.next().flatten(),
-                Next::Unknown => None,
-            };
-            next.zip(end).map_or(Lag::UNKNOWN, |(next, end)| Lag::new(next.lag_to(end), Basis::Current))
-        }));
+        nexts.push(next);
     }
-    Ok(lags)
+    let mut looked_up = VecDeque::new();
+    for lookups in lookups.chunks(PARTITIONS_MAX) {
+        looked_up.extend(source.admin().offsets(lookups)?);
+    }
+    let lag = |(next, end): (Next, Result<NextOffset, Error>)| {
+        let next = match next {
+            Next::At(next) => Some(next),
+            Next::Ask(_) => looked_up.pop_front().and_then(Result::ok),
+            Next::Unknown => None,
+        };
+        next.zip(end.ok()).map_or(Lag::UNKNOWN, |(next, end)| Lag::new(next.lag_to(end), Basis::Current))
+    };
+    Ok(nexts.into_iter().zip(source.ends(&partitions)?).map(lag).collect())
 }
 
 /// The first record of a partition that is not at the target.

@@ -56,10 +56,9 @@ pub(super) struct Listing {
 }
 
 impl LagQuery {
-    /// The questions about a route; `None` if it is gone.
-    pub fn of(context: &Context, (name, incarnation): &Incarnation) -> Option<Self> {
+    /// The query for a route; `None` if it is gone. `has_failed` says whether the last inspection of its topics has failed.
+    pub fn of(context: &Context, (name, incarnation): &Incarnation, has_failed: bool) -> Option<Self> {
         let missing = context.missing();
-        let has_trouble = context.topic_errors.all().contains_key(name);
         let state = context.log.read();
         let route = state.routes().get(name).filter(|route| route.incarnation == *incarnation && !route.leaving)?;
         let identity = |source_topic_id, target_topic_id| {
@@ -88,7 +87,7 @@ impl LagQuery {
                 start: Some(slot.start),
             }));
         }
-        let lists = has_trouble || !route.surveyed || state.topics_of(name).any(|(_, topic)| has_more(topic));
+        let lists = has_failed || !route.surveyed || state.topics_of(name).any(|(_, topic)| has_more(topic));
         let known = |(topic_name, topic): (&TopicName, &Topic)| {
             (topic_name.clone(), (topic.facts.map_or(0, |facts| facts.partitions), topic.start))
         };
@@ -97,7 +96,7 @@ impl LagQuery {
             removed: route.removed_topics.clone(),
             known: state.topics_of(name).map(known).collect(),
             identity: identity(TopicId::NONE, TopicId::NONE),
-            // Topics that appear after the first look start at their first record.
+            // Topics that appear after the first read start at their first record.
             start: match route.settings.start {
                 _ if route.surveyed => Some(StartPosition::Earliest),
                 StartPosition::Earliest => Some(StartPosition::Earliest),

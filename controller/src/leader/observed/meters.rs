@@ -10,6 +10,9 @@ use common::ids::{Epoch, RoutePartition};
 use common::offsets::OptionalOffset;
 use tokio::time::Instant;
 
+/// The interval of measurements.
+pub(crate) const INTERVAL: Duration = Duration::from_secs(10);
+
 /// A new rate counts one part in so many. With a look every ten seconds a rate follows a change within a minute, and hardly
 /// notices a burst.
 const SMOOTHING: u64 = 4;

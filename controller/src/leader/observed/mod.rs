@@ -9,3 +9,15 @@ pub(crate) mod registry;
 pub(crate) mod releases;
 mod reports;
 pub mod throughput;
+
+/// The sums and histories that outlast a session. The sessions themselves are in the `registry`.
+#[derive(Default)]
+pub(crate) struct Observations {
+    pub foreign_workers: foreign_workers::ForeignWorkers,
+    pub incidents: incidents::Incidents,
+    pub meters: meters::Meters,
+    pub previous_assignments: previous_assignments::PreviousAssignments,
+    pub quick_returns: quick_returns::QuickReturns,
+    pub releases: releases::Releases,
+    pub throughput: throughput::Throughput,
+}

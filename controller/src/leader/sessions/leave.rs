@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use common::ids::SessionId;
+use tokio::sync::Mutex;
 
 use super::leases::moves_of;
 use crate::leader::assignment::reconcile::{count_moves, propose_releases, released_by};
@@ -16,11 +17,11 @@ use crate::state::{Cause, Command, Move};
 /// may still show them as pending. It is sufficient that the worker runs nothing. The log entry that ends the session
 /// also assigns its partitions, unless other workers leave at the same time. In that case the next plan assigns the
 /// partitions of all of them together.
-pub(super) async fn leave(context: &Context, session: SessionId) -> Result<(), End> {
+pub(super) async fn leave(context: &Context, leaving: &Mutex<()>, session: SessionId) -> Result<(), End> {
     if !has_left(context, session) {
         return Ok(());
     }
-    let alone = context.leaving.try_lock();
+    let alone = leaving.try_lock();
     let (released, moves) = if alone.is_ok() { handover(context, session).await } else { Default::default() };
     if !has_left(context, session) {
         return Ok(());

@@ -1,7 +1,7 @@
 //! Sessions of workers: which are connected, and which are lost.
 //!
 //! ```text
-//!  Net --accept--> serve: Hello -> RegisterSession -> inventories, progress, heartbeats --> board (memory)
+//!  Net --accept--> serve: Hello -> RegisterSession -> inventories, progress, heartbeats --> registry
 //!                    |                                                                        |
 //!                    | stream ends: deadline = now + grace        leases: deadline passed -> ExpireSession + moves
 //! ```
@@ -22,4 +22,4 @@ pub mod leases;
 mod leave;
 mod mass_loss;
 pub mod serve;
-pub mod worker_events;
+mod worker_events;

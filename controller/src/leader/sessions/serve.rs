@@ -1,31 +1,44 @@
 //! Serves the connection of one worker, from its hello to its end.
 
 use std::pin::pin;
+use std::sync::Arc;
 
 use common::assignment::{Down, Hello, PROTOCOL, Refusal, RefusalKind, Running, Up};
 use common::ids::{RouteName, SessionId, WorkerId};
 use common::net::WorkerLink;
 use futures_util::future::OptionFuture;
-use tokio::sync::mpsc;
+use tokio::sync::{Mutex, mpsc};
 use tokio::time::{Instant, timeout};
 use tracing::{info, warn};
 
 use super::leave::leave;
+use super::worker_events::{self, WorkerEvents};
 use crate::leader::base::command_log::ProposeError;
-use crate::leader::base::context::Context;
+use crate::leader::base::context::{Context, now_ms};
 use crate::leader::base::net::Net;
 use crate::leader::base::tasks::{End, Tasks};
+use crate::leader::observed::Observations;
 use crate::leader::observed::quick_returns::{RETURNS_MAX, Return};
 use crate::metrics::{MOVES_TOTAL, QUICK_RETURNS_TOTAL};
 use crate::state::{Cause, Command, Effect, EventKind, NewEvent, Outcome, Rejection, Route, State};
 
+/// What the connections share.
+struct Server {
+    observations: Arc<Observations>,
+    events: Arc<WorkerEvents>,
+    /// Held while the partitions of a worker that shuts down are planned. If hundreds shut down at once, only one plans.
+    leaving: Mutex<()>,
+}
+
 /// Accepts connections and serves each one in its own task.
-pub(crate) async fn accept(context: Context, mut net: Box<dyn Net>) -> Option<End> {
+pub(crate) async fn accept(context: Context, observations: Arc<Observations>, mut net: Box<dyn Net>) -> Option<End> {
+    let server = Arc::new(Server { observations, events: Arc::default(), leaving: Mutex::default() });
     let mut connections = Tasks::default();
+    connections.spawn(worker_events::run(context.clone(), server.events.clone()));
     loop {
         tokio::select! {
             link = net.accept() => match link {
-                Some(link) => connections.spawn(serve(context.clone(), link)),
+                Some(link) => connections.spawn(serve(context.clone(), server.clone(), link)),
                 None => return Some(End::NetClosed),
             },
             end = connections.ended() => return Some(end),
@@ -33,7 +46,7 @@ pub(crate) async fn accept(context: Context, mut net: Box<dyn Net>) -> Option<En
     }
 }
 
-async fn serve(context: Context, link: WorkerLink) -> Option<End> {
+async fn serve(context: Context, server: Arc<Server>, link: WorkerLink) -> Option<End> {
     let (mut up, down) = link.split();
     let hello = match timeout(context.config.lease, up.recv()).await {
         Ok(Some(Up::Hello(hello))) => hello,
@@ -46,7 +59,7 @@ async fn serve(context: Context, link: WorkerLink) -> Option<End> {
     let (session, worker, abilities) = (hello.session, hello.worker.clone(), hello.abilities);
     // The worker is connected, so its session must not expire during the registration.
     context.registry.hold(session, Instant::now() + context.config.lease);
-    match register(&context, hello).await {
+    match register(&context, &server, hello).await {
         Ok(()) => {}
         Err(Unregistered::NotLeader) => return Some(End::NotLeader),
         Err(Unregistered::Unknown(why)) => {
@@ -67,10 +80,10 @@ async fn serve(context: Context, link: WorkerLink) -> Option<End> {
     down.send(Down::Renewed(context.renewal(0)));
     let number = context.registry.attach(session, down, Instant::now() + config.lease);
     context.registry.set_abilities(session, abilities);
-    let (end, leaves) = listen(&context, session, number, &mut up).await;
+    let (end, leaves) = listen(&context, &server, session, number, &mut up).await;
     context.registry.detach(session, number, Instant::now() + config.reconnect_grace);
     info!(%worker, %session, "a worker disconnected");
-    if end.is_none() && leaves { leave(&context, session).await.err() } else { end }
+    if end.is_none() && leaves { leave(&context, &server.leaving, session).await.err() } else { end }
 }
 
 fn refused(context: &Context, kind: RefusalKind, text: impl Into<String>) -> Down {
@@ -81,6 +94,7 @@ fn refused(context: &Context, kind: RefusalKind, text: impl Into<String>) -> Dow
 /// worker announced its shutdown.
 async fn listen(
     context: &Context,
+    server: &Server,
     session: SessionId,
     number: u64,
     up: &mut mpsc::Receiver<Up>,
@@ -114,17 +128,13 @@ async fn listen(
                 }
             }
             Up::Progress(progress) => {
-                context.worker_events.note(&progress);
-                context.worker_events.add(context.incidents.note(
-                    &progress,
-                    || context.log.read(),
-                    crate::leader::now_ms(),
-                ));
-                context.throughput.add(registry.add_progress(session, progress), Instant::now());
+                server.events.note(&progress);
+                server.events.add(server.observations.incidents.note(&progress, || context.log.read(), now_ms()));
+                server.observations.throughput.add(registry.add_progress(session, progress), Instant::now());
             }
             Up::Draining => {
                 leaves = true;
-                draining.set(Some(drain(context, session)).into());
+                draining.set(Some(drain(context, server, session)).into());
             }
         }
     }
@@ -140,8 +150,8 @@ fn share_names(state: &State, running: &mut [Running]) {
 }
 
 /// Makes a session release all its partitions.
-async fn drain(context: &Context, session: SessionId) -> Result<(), End> {
-    context.previous_assignments.note(&context.log.read(), session, Instant::now());
+async fn drain(context: &Context, server: &Server, session: SessionId) -> Result<(), End> {
+    server.observations.previous_assignments.note(&context.log.read(), session, Instant::now());
     let outcome = context.propose_or_log(Command::DrainSession { session }).await?;
     if let Some(Outcome { effect: Effect::Batch { applied, .. }, .. }) = outcome {
         metrics::counter!(MOVES_TOTAL, "reason" => Cause::Drain.name()).increment(applied as u64);
@@ -174,8 +184,13 @@ impl From<ProposeError> for Unregistered {
 }
 
 /// Whether a worker restarts so often that other workers get its partitions first. Records an event once per restart.
-async fn is_flapping(context: &Context, worker: &WorkerId, before: SessionId) -> Result<bool, Unregistered> {
-    let judged = context.quick_returns.judge(worker, before, Instant::now());
+async fn is_flapping(
+    context: &Context,
+    server: &Server,
+    worker: &WorkerId,
+    before: SessionId,
+) -> Result<bool, Unregistered> {
+    let judged = server.observations.quick_returns.judge(worker, before, Instant::now());
     let outcome = if judged == Return::Quick { "taken" } else { "refused" };
     match judged {
         Return::Quick => {}
@@ -197,7 +212,7 @@ async fn is_flapping(context: &Context, worker: &WorkerId, before: SessionId) ->
 
 /// Registers a session if the table does not contain it. A worker that restarted in the same pool gets its own
 /// partitions back at once, unless its previous process is still connected or it restarts repeatedly.
-async fn register(context: &Context, hello: Hello) -> Result<(), Unregistered> {
+async fn register(context: &Context, server: &Server, hello: Hello) -> Result<(), Unregistered> {
     let Hello { protocol, worker, session, address, software, weight, pool, fleet, abilities } = hello;
     if protocol.abs_diff(PROTOCOL) > 1 {
         let text = format!(
@@ -209,7 +224,7 @@ async fn register(context: &Context, hello: Hello) -> Result<(), Unregistered> {
     let here = context.log.read().fleet().clone();
     if let Some(its) = fleet.filter(|its| *its != here) {
         let text = format!("these controllers belong to fleet {here}, but worker {worker} belongs to fleet {its}");
-        if context.foreign_workers.note(&worker, &its, Instant::now()) {
+        if server.observations.foreign_workers.note(&worker, &its, Instant::now()) {
             warn!(%worker, "{text}");
         }
         return Err(Unregistered::Refused(RefusalKind::OtherFleet, text));
@@ -241,7 +256,7 @@ async fn register(context: &Context, hello: Hello) -> Result<(), Unregistered> {
             let state = context.log.read();
             state.sessions().get(&current).is_some_and(|session| state.holds().contains_key(&session.pool))
         };
-        if !is_held && is_flapping(context, &worker, current).await? {
+        if !is_held && is_flapping(context, server, &worker, current).await? {
             return Err(in_use(", and it restarted too often within a minute: other workers get its partitions first"));
         }
     }

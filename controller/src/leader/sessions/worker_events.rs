@@ -5,7 +5,7 @@
 //! contain it.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use common::assignment::Progress;
@@ -66,12 +66,12 @@ impl WorkerEvents {
 }
 
 /// Records events until the leadership ends.
-pub(crate) async fn run(context: Context) -> Option<End> {
+pub(crate) async fn run(context: Context, queue: Arc<WorkerEvents>) -> Option<End> {
     loop {
-        let mut events = context.worker_events.reports().pending.clone();
+        let mut events = queue.reports().pending.clone();
         let count = events.len();
         if count == 0 {
-            context.worker_events.changed.notified().await;
+            queue.changed.notified().await;
             continue;
         }
         {
@@ -85,7 +85,7 @@ pub(crate) async fn run(context: Context) -> Option<End> {
                 Err(end) => return Some(end),
             };
         if is_recorded {
-            context.worker_events.reports().pending.drain(..count);
+            queue.reports().pending.drain(..count);
         } else {
             sleep(AGAIN).await;
         }

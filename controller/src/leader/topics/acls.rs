@@ -16,17 +16,17 @@ use common::command;
 use common::ids::{TopicId, TopicName};
 use common::plural::counted_with;
 use kafka::client::acl::{Acl, Resource};
-use kafka::client::admin::ClusterAdmin;
 use kafka::error::{Error, ErrorKind};
 use tokio::time::Instant;
 
-use super::inspect::Inspection;
+use super::outcome::Inspection;
 use super::permissions::{Index, Names, is_for_fleet};
 use super::view::RouteView;
+use crate::leader::clusters::Cluster;
 use crate::state::{EventKind, NewEvent};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
-/// How many ACLs one look adds, and how many it removes. Kafka's controller accepts 10,000 changes at a time.
+/// How many ACLs one inspection adds, and how many it removes. Kafka's controller accepts 10,000 changes at a time.
 const CHANGES_MAX: usize = 1_000;
 
 /// The ACLs of one route.
@@ -34,13 +34,13 @@ const CHANGES_MAX: usize = 1_000;
 pub(super) struct Acls {
     inspected: Option<Instant>,
     history: History,
-    /// The ids of the source topics at the last look.
+    /// The ids of the source topics at the last inspection.
     source_ids: BTreeMap<TopicName, TopicId>,
-    /// What was wrong at the last look, and the remedy.
+    /// What was wrong at the last inspection, and the remedy.
     problems: Vec<(String, String)>,
 }
 
-/// What earlier looks have seen. Pure.
+/// What earlier inspections have seen. Pure.
 #[derive(Debug, Default)]
 struct History {
     /// ACLs of the target that follow one of the source.
@@ -86,7 +86,7 @@ struct Steps {
 impl Acls {
     /// Notes the ACLs that the source has at first, if the target may have withdrawn some. Needs no answer of the target, which may be
     /// lost.
-    pub fn begin(&mut self, view: &RouteView, source: &dyn ClusterAdmin) {
+    pub fn begin(&mut self, view: &RouteView, source: &Cluster) {
         if !view.settings.options.acls {
             // An operator who switches the copy on asks for all ACLs.
             *self = Self::default();
@@ -95,7 +95,7 @@ impl Acls {
             let has_past = view.settings.way_back_of.is_some() || view.gets_acls_back && view.surveyed;
             // After a failure, a later read withholds more.
             let found = if has_past { source.acls() } else { Ok(None) };
-            self.history.withheld = found.ok().map(Option::unwrap_or_default);
+            self.history.withheld = found.ok().map(|acls| acls.cloned().unwrap_or_default());
         }
         // A source with other topics may be a rebuilt one, which has lost its ACLs and withdrawn none.
         let ids = view.topics.iter().filter_map(|(name, topic)| Some((name.clone(), topic.facts?.source_topic_id)));
@@ -109,7 +109,7 @@ impl Acls {
     pub fn inspect<'a>(
         &mut self,
         view: &RouteView,
-        clusters: (&dyn ClusterAdmin, &dyn ClusterAdmin),
+        clusters: &[Cluster; 2],
         topics: impl Iterator<Item = (&'a TopicName, &'a TopicName)>,
         inspection: &mut Inspection,
     ) {
@@ -131,22 +131,22 @@ impl Acls {
     }
 
     /// Makes the changes, and returns the problems that remain.
-    fn follow<'a>(
+    fn follow<'a, 'c>(
         &mut self,
         view: &RouteView,
-        (source, target): (&dyn ClusterAdmin, &dyn ClusterAdmin),
+        [source, target]: &'c [Cluster; 2],
         topics: impl Iterator<Item = (&'a TopicName, &'a TopicName)>,
         inspection: &mut Inspection,
     ) -> Result<Vec<(String, String)>, Error> {
-        let read = |cluster: &dyn ClusterAdmin, side: &str| {
+        let read = |cluster: &'c Cluster, side: &str| {
             cluster
                 .acls()?
                 .ok_or_else(|| Error::new(ErrorKind::Unsupported, format_args!("the {side} has no authorizer")))
         };
         let (here, there) = (read(source, "source")?, read(target, "target")?);
-        let groups = if view.settings.groups.is_some() { source.groups()? } else { Vec::new() };
+        let groups = if view.settings.groups.is_some() { source.groups()? } else { &[] };
         let topics: BTreeMap<_, _> = topics.collect();
-        let names = Names::new(&view.settings, topics.clone().into_iter(), &groups, here.iter().chain(&there));
+        let names = Names::new(&view.settings, topics.clone().into_iter(), groups, here.iter().chain(there));
         let is_way_back = view.settings.way_back_of.is_some() && !has_rebuilt_target(view);
         let others = view.topics.iter().filter(|(name, _)| !topics.contains_key(name)).map(|(_, topic)| &topic.target);
         let new = topics.iter().filter(|(name, _)| !view.originals.is_empty() && !view.originals.contains_key(**name));
@@ -161,18 +161,18 @@ impl Acls {
             true => _ = self.history.withheld.get_or_insert_with(|| here.clone()),
             false => self.history.withheld = Some(BTreeSet::new()),
         }
-        let mut steps = self.history.compare(&here, &there, names.translate(&here), &scope);
+        let mut steps = self.history.compare(here, there, names.translate(here), &scope);
         let mut tell = |acls: &[Acl], what: &str| {
             let text = format!("{} at the target: {}", counted(acls, what), examples(acls));
             inspection.events.push(NewEvent::new(EventKind::Topic, text).on_route(&view.route));
         };
         if !steps.add.is_empty() {
-            target.add_acls(&steps.add)?;
+            target.admin().add_acls(&steps.add)?;
             self.history.arrived(&steps.add);
             tell(&steps.add, "added");
         }
         if !steps.remove.is_empty() {
-            target.remove_acls(&steps.remove)?;
+            target.admin().remove_acls(&steps.remove)?;
             tell(&steps.remove, "withdrawn at the source, and removed");
         }
         steps.withheld.retain(|acl| !is_for_fleet(acl, &view.source));

@@ -13,10 +13,10 @@ use kafka::client::admin::OffsetQuery;
 use kafka::client::offsets::GroupOffset;
 use kafka::error::Error;
 
-use super::clients::RouteClients;
-use super::inspect::{Findings, parse};
+use super::offsets::{offsets, parse};
+use super::outcome::Findings;
 use super::view::RouteView;
-use super::way_back::offsets;
+use crate::leader::clusters::Cluster;
 use crate::state::TopicFacts;
 use crate::state::command::Finding;
 
@@ -45,7 +45,7 @@ pub fn is_provisional(stored: &StoredOffset) -> bool {
 /// If the source does not answer.
 pub(super) fn store(
     view: &RouteView,
-    clients: &mut RouteClients,
+    source: &Cluster,
     session: SessionId,
     findings: &Findings,
     is_new: impl Fn(&TopicName) -> bool,
@@ -64,9 +64,10 @@ pub(super) fn store(
         return Ok(BTreeSet::new());
     }
     let places: Vec<TopicPartition> = new.keys().cloned().collect();
-    let earliest = unless_refused(offsets(&*clients.source, places.iter().cloned(), OffsetQuery::Earliest))?;
+    let earliest = unless_refused(offsets(source.admin(), places.iter().cloned(), OffsetQuery::Earliest))?;
     // Read last: a mirror with the same group may just have stored its final offsets.
-    let stored = clients.offsets.read(&places)?;
+    let mut group = source.group(&view.settings.group);
+    let stored = group.read(&places)?;
     let announce = |((place, (facts, start)), stored): ((TopicPartition, (&TopicFacts, _)), Option<GroupOffset>)| {
         let stored = stored.map(|offset| parse(&offset)).filter(|stored| !is_provisional(stored));
         let identity = Identity {
@@ -89,7 +90,7 @@ pub(super) fn store(
     };
     let announced: Vec<(TopicPartition, GroupOffset)> = new.into_iter().zip(stored).filter_map(announce).collect();
     if !announced.is_empty() {
-        unless_refused(clients.offsets.commit(&announced))?.into_iter().try_for_each(unless_refused)?;
+        unless_refused(group.commit(&announced))?.into_iter().try_for_each(unless_refused)?;
     }
     Ok(places.into_iter().map(|place| place.topic).collect())
 }

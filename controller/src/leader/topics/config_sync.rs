@@ -5,14 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use common::ids::TopicName;
-use kafka::client::admin::{ClusterAdmin, TopicConfigs};
+use kafka::client::admin::TopicConfigs;
 use kafka::error::{Error, ErrorKind};
 use tokio::time::Instant;
 
 use super::configs::{comparable, is_compacted, listed, replaces_timestamps};
 use super::create::each;
+use crate::leader::clusters::Cluster;
 
-/// How many topics one look reads the settings of.
+/// How many topics one inspection reads the settings of.
 const TOPICS_MAX: usize = 200;
 
 /// How long the settings of a topic are not read again.
@@ -39,7 +40,7 @@ struct Known {
     is_hidden: bool,
 }
 
-/// The news of one look, by source topic.
+/// The news of one inspection, by source topic.
 #[derive(Debug, Default)]
 pub struct News {
     /// Settings that the target topic has got.
@@ -48,26 +49,32 @@ pub struct News {
 }
 
 impl ConfigSync {
-    /// Reads settings of these topics and their target topics, those first that were not read for the longest time. `follows` tells
-    /// whether to change the target of a topic now.
+    /// The topics whose settings are to be read now, with their target names. Those come first that were not read for the longest time.
+    pub fn due<'a>(
+        &self,
+        topics: impl Iterator<Item = (&'a TopicName, &'a TopicName)>,
+    ) -> Vec<(&'a TopicName, &'a TopicName)> {
+        let mut due: Vec<_> = topics.map(|names| (self.0.get(names.0).map(|known| known.read), names)).collect();
+        due.retain(|(read, _)| read.is_none_or(|read| read.elapsed() >= GOOD_FOR));
+        due.sort_unstable();
+        due.into_iter().take(TOPICS_MAX).map(|(_, names)| names).collect()
+    }
+
+    /// Reads the settings of the topics that are due, on both clusters. `follows` says whether to change the target of a topic now.
     pub fn inspect<'a>(
         &mut self,
-        source: &dyn ClusterAdmin,
-        target: &dyn ClusterAdmin,
+        source: &Cluster,
+        target: &Cluster,
         topics: impl Iterator<Item = (&'a TopicName, &'a TopicName)>,
         follows: impl Fn(&TopicName) -> bool,
     ) -> News {
         let (topics, now): (BTreeMap<_, _>, _) = (topics.collect(), Instant::now());
         self.0.retain(|topic, _| topics.contains_key(topic));
-        let last_read = |topic: &TopicName| self.0.get(topic).map(|known| known.read);
-        let mut due: Vec<_> = topics.into_iter().map(|(topic, target)| (last_read(topic), topic, target)).collect();
-        due.retain(|(read, ..)| read.is_none_or(|read| now - read >= GOOD_FOR));
-        due.sort_unstable();
-        due.truncate(TOPICS_MAX);
-        let at_target = settings(target, due.iter().map(|(.., target)| *target));
-        let at_source = settings(source, due.iter().map(|(_, topic, _)| *topic));
+        let due = self.due(topics.into_iter());
+        let at_target = settings(|names| target.topic_configs(names), due.iter().map(|(_, name)| *name));
+        let at_source = settings(|names| source.topic_configs(names), due.iter().map(|(topic, _)| *topic));
         let mut news = News::default();
-        for (_, topic, name) in due {
+        for (topic, name) in due {
             let new = || Known {
                 read: now,
                 restamps: false,
@@ -96,7 +103,7 @@ impl ConfigSync {
                 if changed.is_empty() {
                     known.source = comparable(of_source);
                 } else if follows(topic) {
-                    let (outcome, list) = (target.set_topic_configs(name, &changed), listed(&changed));
+                    let (outcome, list) = (target.admin().set_topic_configs(name, &changed), listed(&changed));
                     let was_refused = std::mem::replace(&mut known.is_refused, outcome.is_err());
                     match outcome {
                         Ok(()) => {
@@ -155,14 +162,14 @@ impl Known {
 
 /// The settings of topics, or why the cluster does not tell them.
 pub(super) fn settings<'a>(
-    cluster: &dyn ClusterAdmin,
+    request: impl FnOnce(&[TopicName]) -> Result<Vec<Result<TopicConfigs, Error>>, Error>,
     topics: impl Iterator<Item = &'a TopicName>,
 ) -> BTreeMap<TopicName, Result<TopicConfigs, Error>> {
     let topics: Vec<TopicName> = topics.cloned().collect();
     if topics.is_empty() {
         return BTreeMap::new();
     }
-    let found = each(cluster.topic_configs(&topics), topics.len());
+    let found = each(request(&topics), topics.len());
     topics.into_iter().zip(found).collect()
 }
 

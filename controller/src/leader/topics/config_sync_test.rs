@@ -1,23 +1,11 @@
-use std::sync::Arc;
-
-use common::config::{ClientProperties, ClusterConfig};
-use common::ids::ClusterName;
-use kafka::client::Clients;
-use kafka::fake::{FakeClients, FakeCluster};
+use kafka::fake::FakeCluster;
 use tokio::time::advance;
 
 use super::*;
 
-fn cluster(name: &str) -> (FakeCluster, Arc<dyn ClusterAdmin>) {
-    let (cluster, name) = (FakeCluster::new(name), ClusterName::new(name).unwrap());
-    let config = ClusterConfig { name: name.clone(), properties: ClientProperties::default() };
-    let admin = FakeClients::new([(name, cluster.clone())]).admin(&config).unwrap();
-    (cluster, admin)
-}
-
 #[tokio::test(start_paused = true)]
 async fn every_altering_target_topic_is_found_however_many_topics_there_are() {
-    let ((source, at_source), (target, at_target)) = (cluster("source"), cluster("target"));
+    let (source, target) = (FakeCluster::new("source"), FakeCluster::new("target"));
     let topics: Vec<TopicName> = (0..3 * TOPICS_MAX).map(|n| TopicName::new(format!("t{n}")).unwrap()).collect();
     for topic in &topics {
         source.create_topic(topic.as_str(), 1);
@@ -26,7 +14,10 @@ async fn every_altering_target_topic_is_found_however_many_topics_there_are() {
     }
     let (mut config_sync, mut warned) = (ConfigSync::default(), 0);
     for _ in 0..3 {
-        warned += config_sync.inspect(&*at_source, &*at_target, topics.iter().zip(&topics), |_| true).warnings.len();
+        warned += config_sync
+            .inspect(&Cluster::from(&source), &Cluster::from(&target), topics.iter().zip(&topics), |_| true)
+            .warnings
+            .len();
         advance(GOOD_FOR).await;
     }
     assert_eq!((warned, config_sync.restamped().len()), (topics.len(), topics.len()));
@@ -34,7 +25,7 @@ async fn every_altering_target_topic_is_found_however_many_topics_there_are() {
 
 #[tokio::test(start_paused = true)]
 async fn an_alteration_is_reported_once_although_the_clusters_do_not_always_answer() {
-    let ((source, at_source), (target, at_target)) = (cluster("source"), cluster("target"));
+    let (source, target) = (FakeCluster::new("source"), FakeCluster::new("target"));
     let topic = TopicName::new("t").unwrap();
     for cluster in [&source, &target] {
         cluster.create_topic("t", 1);
@@ -47,7 +38,10 @@ async fn an_alteration_is_reported_once_although_the_clusters_do_not_always_answ
         source.set_unreachable(!source_answers);
         target.set_unreachable(!target_answers);
         warned.push(
-            config_sync.inspect(&*at_source, &*at_target, std::iter::once((&topic, &topic)), |_| true).warnings.len(),
+            config_sync
+                .inspect(&Cluster::from(&source), &Cluster::from(&target), std::iter::once((&topic, &topic)), |_| true)
+                .warnings
+                .len(),
         );
         advance(GOOD_FOR).await;
     }
@@ -57,7 +51,7 @@ async fn an_alteration_is_reported_once_although_the_clusters_do_not_always_answ
 
 #[tokio::test(start_paused = true)]
 async fn a_target_topic_follows_its_source_except_where_somebody_has_set_it() {
-    let ((source, at_source), (target, at_target)) = (cluster("source"), cluster("target"));
+    let (source, target) = (FakeCluster::new("source"), FakeCluster::new("target"));
     let topic = TopicName::new("t").unwrap();
     for cluster in [&source, &target] {
         cluster.create_topic("t", 1);
@@ -67,7 +61,12 @@ async fn a_target_topic_follows_its_source_except_where_somebody_has_set_it() {
     }
     let mut config_sync = ConfigSync::default();
     let mut inspection = |follows| {
-        let news = config_sync.inspect(&*at_source, &*at_target, std::iter::once((&topic, &topic)), |_| follows);
+        let news = config_sync.inspect(
+            &Cluster::from(&source),
+            &Cluster::from(&target),
+            std::iter::once((&topic, &topic)),
+            |_| follows,
+        );
         assert!(news.warnings.is_empty(), "{news:?}");
         news.followed
     };
@@ -80,7 +79,7 @@ async fn a_target_topic_follows_its_source_except_where_somebody_has_set_it() {
     let followed = inspection(true);
     assert_eq!(followed.len(), 1);
     assert!(followed[0].1.ends_with("follows its source: retention.ms=2"), "{followed:?}");
-    let configs = at_target.topic_configs(std::slice::from_ref(&topic)).unwrap().remove(0).unwrap();
+    let configs = Cluster::from(&target).topic_configs(std::slice::from_ref(&topic)).unwrap().remove(0).unwrap();
     let value = |key| configs.value(key).unwrap().to_owned();
     assert_eq!(["retention.ms", "segment.ms", "min.insync.replicas"].map(value), ["2", "5", "1"]);
     source.set_config("t", "retention.ms", "3");

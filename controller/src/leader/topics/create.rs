@@ -1,4 +1,4 @@
-//! Creates target topics, many in one request, each with as many of the selected settings as the target accepts.
+//! Creates and grows target topics. Creates many in one request, each with as many of the selected settings as the target accepts.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -10,10 +10,10 @@ use kafka::client::admin::{ClusterAdmin, NewTopic, TopicConfigs};
 use kafka::error::{Error, ErrorKind};
 use tokio::time::Instant;
 
-use super::clients::RouteClients;
 use super::configs::{Defaults, Selection, Setting, select};
 use super::decide::not_created;
-use super::inspect::{Findings, Inspection};
+use super::outcome::{Findings, Inspection};
+use crate::leader::clusters::Cluster;
 use crate::state::command::Finding;
 use crate::state::{EventKind, NewEvent};
 
@@ -35,10 +35,19 @@ pub(super) struct Missing {
     pub partitions: u32,
 }
 
+/// A target topic with too few partitions.
+pub(super) struct Growth {
+    pub topic: TopicName,
+    pub target: TopicName,
+    pub partitions: u32,
+    /// The finding for the partitions that both topics have now.
+    pub fallback: Finding,
+}
+
 /// Creates the target topics of one route.
 #[derive(Debug, Default)]
 pub(super) struct TopicCreator {
-    created: BTreeSet<TopicName>,
+    pub created: BTreeSet<TopicName>,
     /// The created topics that the target does not show yet, and since when.
     unseen: BTreeMap<TopicName, Instant>,
     /// The target topics whose settings the target rejected, when and why.
@@ -46,16 +55,12 @@ pub(super) struct TopicCreator {
 }
 
 impl TopicCreator {
-    pub fn has_created(&self, name: &TopicName) -> bool {
-        self.created.contains(name)
-    }
-
-    /// Creates topics for as long as the look allows. Those that cannot be created get a finding. The next look finds the others, or
+    /// Creates topics for as long as the inspection allows. Those that cannot be created get a finding. The next inspection finds the others, or
     /// tries again.
     pub fn create(
         &mut self,
         route: &RouteName,
-        clients: &RouteClients,
+        [source, target]: &[Cluster; 2],
         mut missing: Vec<Missing>,
         findings: &mut Findings,
         inspection: &mut Inspection,
@@ -73,25 +78,25 @@ impl TopicCreator {
         if missing.is_empty() {
             return;
         }
-        let defaults = match clients.target.topic_defaults() {
+        let defaults = match target.topic_defaults() {
             Err(error) if error.is_retryable() => return,
-            defaults => defaults.ok(),
+            defaults => defaults.ok().cloned(),
         };
         let (mut rest, mut is_first) = (&missing[..], true);
         while !rest.is_empty() && inspection.may_change() {
             let batch;
             (batch, rest) = rest.split_at(batch_length(rest));
-            let selected = selections(&*clients.source, batch, &defaults);
+            let selected = selections(source.admin(), batch, &defaults);
             let new: Vec<NewTopic> = selected.iter().map(|(one, selection)| one.with(selection.configs())).collect();
-            let outcomes = each(clients.target.create_topics(&new), new.len());
+            let outcomes = each(target.admin().create_topics(&new), new.len());
             for ((one, selection), outcome) in selected.into_iter().zip(outcomes) {
                 let outcome = match outcome {
                     Err(error) if error.kind == ErrorKind::InvalidConfig => {
-                        // The request alone may have taken all the time of the look.
+                        // The request alone may have taken all the time of the inspection.
                         if !std::mem::take(&mut is_first) && !inspection.may_change() {
                             continue;
                         }
-                        create_alone(&*clients.target, one, &selection)
+                        create_alone(target.admin(), one, &selection)
                     }
                     outcome => outcome.map(|()| Vec::new()),
                 };
@@ -114,6 +119,36 @@ impl TopicCreator {
                         findings.insert(one.topic.clone(), Finding::Waiting(reason));
                     }
                 }
+            }
+        }
+    }
+}
+
+/// Adds partitions to target topics for as long as the inspection allows. If the target refuses, the existing ones are copied.
+pub(super) fn grow(
+    route: &RouteName,
+    admin: &dyn ClusterAdmin,
+    topics: Vec<Growth>,
+    findings: &mut Findings,
+    inspection: &mut Inspection,
+) {
+    for Growth { topic, target, partitions, mut fallback } in topics {
+        if !inspection.may_change() {
+            return;
+        }
+        match admin.grow_topic(&target, partitions) {
+            Ok(()) => {
+                let text = format!("target topic {target} was grown to {partitions} partitions");
+                inspection.events.push(NewEvent::new(EventKind::Topic, text).on_topic(route, &topic));
+                inspection.again = true;
+            }
+            Err(error) if error.is_retryable() => {}
+            Err(error) => {
+                if let Finding::Ready { beyond, .. } = &mut fallback {
+                    let text = format!("the target topic cannot be grown to {partitions} partitions: {error}");
+                    *beyond = Some(Reason::Waiting { text });
+                }
+                findings.insert(topic, fallback);
             }
         }
     }

@@ -144,7 +144,7 @@ pub fn is_ours(observation: &Observation<'_>) -> bool {
 }
 
 /// Copies the partitions that both sides have. `beyond` is the reason for the others.
-pub fn copy_what_fits(observation: &Observation<'_>, beyond: Reason) -> Decision {
+fn copy_what_fits(observation: &Observation<'_>, beyond: Reason) -> Decision {
     let target = observation.target.map_or(0, |target| target.partitions);
     Decision::Copy { partitions: observation.source.partitions.min(target), beyond: Some(beyond) }
 }

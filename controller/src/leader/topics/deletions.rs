@@ -15,9 +15,10 @@ use common::route_options::OnDelete;
 use kafka::client::admin::{ClusterAdmin, OffsetQuery, TopicDescription};
 use tokio::time::Instant;
 
-use super::inspect::Inspection;
-use super::selection::Described;
+use super::outcome::Inspection;
+use super::selection::{Described, describe};
 use super::view::RouteView;
+use crate::leader::clusters::Cluster;
 use crate::state::{EventKind, NewEvent, Topic};
 
 /// What the source and the target say about their topics.
@@ -78,12 +79,13 @@ impl Deletions {
     pub fn inspect(
         &mut self,
         view: &RouteView,
-        admin: &dyn ClusterAdmin,
+        [source, target]: &[Cluster; 2],
         sides: Sides<'_>,
         inspection: &mut Inspection,
     ) {
         let (actions, route) = (actions(view, sides), &view.route);
         self.0.retain(|topic, _| actions.contains_key(topic));
+        let admin = target.admin();
         let grace = view.settings.options.on_delete_after;
         for (topic, action) in actions {
             let target = &view.topics[topic].target;
@@ -106,7 +108,9 @@ impl Deletions {
                             "target topic {target} will be deleted after {grace:?} without new records; to keep it: `replisome \
                              topic remove --route {route} {topic}`"
                         ))
-                    } else if inspection.may_change() {
+                    } else if inspection.may_change()
+                        && is_unchanged((source.admin(), topic), (admin, target), found.id)
+                    {
                         let deleted = admin.delete_topic(target).map_err(|error| error.text);
                         deleted.map(|()| format!("target topic {target} was deleted"))
                     } else {
@@ -136,6 +140,19 @@ impl Deletions {
             }
         }
     }
+}
+
+/// Whether the source topic is still missing, and the target topic is still the copy. A deletion must not rely on a shared answer.
+fn is_unchanged(
+    source: (&dyn ClusterAdmin, &TopicName),
+    target: (&dyn ClusterAdmin, &TopicName),
+    copy: TopicId,
+) -> bool {
+    let id = |(admin, topic): (&dyn ClusterAdmin, &TopicName)| {
+        let described = describe(admin, [topic].into_iter()).ok()?.0.remove(topic)?.ok()?;
+        Some(described.map(|described| described.id))
+    };
+    id(source) == Some(None) && id(target) == Some(Some(copy))
 }
 
 /// The end offsets of a topic, if all are known.

@@ -1,6 +1,9 @@
 //! Which source topics a route copies without their being named, what they are called at the target, and the offsets
 //! of which groups.
 
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError, Weak};
+
 use common::config::{NameFilter, TOPIC};
 use common::ids::TopicName;
 use regex::Regex;
@@ -8,8 +11,8 @@ use regex::Regex;
 /// A filter ready to match. Patterns are matched whole: `test` is not `my-test-2`.
 #[derive(Clone, Debug)]
 pub struct NameMatcher {
-    include: Vec<Pattern>,
-    exclude: Vec<Pattern>,
+    include: Vec<Arc<Pattern>>,
+    exclude: Vec<Arc<Pattern>>,
 }
 
 /// A pattern that can't be used.
@@ -32,7 +35,7 @@ pub struct Undecided(String);
 
 /// A regular expression. One with a lookahead or lookbehind needs a matcher that goes back and tries again; all others keep
 /// the one that takes linear time.
-#[derive(Clone, Debug)]
+#[derive(Debug)]
 enum Pattern {
     Linear(Regex),
     /// With the text that the user wrote.
@@ -45,8 +48,8 @@ const STEPS_MAX: usize = 100_000;
 impl NameMatcher {
     /// Checks the patterns; the edges do so before a route is proposed.
     pub fn new(filter: &NameFilter) -> Result<Self, BadPattern> {
-        let compile = |patterns: &[String]| -> Result<Vec<Pattern>, BadPattern> {
-            patterns.iter().map(|pattern| Pattern::new(pattern)).collect()
+        let compile = |patterns: &[String]| -> Result<Vec<Arc<Pattern>>, BadPattern> {
+            patterns.iter().map(|pattern| Pattern::shared(pattern)).collect()
         };
         Ok(Self { include: compile(&filter.include)?, exclude: compile(&filter.exclude)? })
     }
@@ -82,7 +85,7 @@ impl NameMatcher {
 
     /// Checks a template for names at the target.
     pub fn check_template(&self, template: &str) -> Result<(), String> {
-        let captures = self.include.iter().map(Pattern::capture_count).min().unwrap_or_default();
+        let captures = self.include.iter().map(|pattern| pattern.capture_count()).min().unwrap_or_default();
         let example = filled(template.replacen(TOPIC, "x", 1), vec!["x"; captures]);
         if example == template || example.contains(['{', '}']) {
             return Err("it must contain {topic} once, such as 'west.{topic}', or {1} to {9} for parentheses that each --include \
@@ -93,7 +96,7 @@ impl NameMatcher {
 }
 
 /// Whether one of the patterns matches.
-fn any(patterns: &[Pattern], name: &str) -> Result<bool, Undecided> {
+fn any(patterns: &[Arc<Pattern>], name: &str) -> Result<bool, Undecided> {
     let mut outcome = Ok(false);
     for pattern in patterns {
         match pattern.matches(name) {
@@ -109,7 +112,23 @@ fn filled(template: String, captures: Vec<&str>) -> String {
     (1..=9).zip(captures).fold(template, |name, (number, capture)| name.replace(&format!("{{{number}}}"), capture))
 }
 
+/// The patterns that are in use. Each route is compared with the patterns of all others, under the lock of the table, and compiling
+/// one takes a thousand times longer than matching a name.
+static COMPILED: Mutex<BTreeMap<String, Weak<Pattern>>> = Mutex::new(BTreeMap::new());
+
 impl Pattern {
+    /// Compiles a pattern, unless it is in use already.
+    fn shared(text: &str) -> Result<Arc<Self>, BadPattern> {
+        let compiled = || COMPILED.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(pattern) = compiled().get(text).and_then(Weak::upgrade) {
+            return Ok(pattern);
+        }
+        let (pattern, mut compiled) = (Arc::new(Self::new(text)?), compiled());
+        compiled.retain(|_, pattern| pattern.strong_count() > 0);
+        let known = compiled.entry(text.to_owned()).or_insert_with(|| Arc::downgrade(&pattern));
+        Ok(known.upgrade().unwrap_or(pattern))
+    }
+
     fn new(pattern: &str) -> Result<Self, BadPattern> {
         // The lines before the last one repeat the pattern.
         let cause = |error: &str| error.lines().last().unwrap_or_default().trim_start_matches("error: ").to_owned();
@@ -191,6 +210,15 @@ mod tests {
             assert_eq!(filter(&["fine"], &[bad]).unwrap_err().pattern, bad);
         }
         assert!(!filter(&[], &[]).unwrap().matches(&TopicName::new("a").unwrap()), "nothing is included by default");
+    }
+
+    #[test]
+    fn a_pattern_is_compiled_once_and_kept_only_while_it_is_used() {
+        let [first, second] = [(); 2].map(|()| Pattern::shared("compiled-once").unwrap());
+        assert!(Arc::ptr_eq(&first, &second));
+        drop((first, second));
+        Pattern::shared("compiled-later").unwrap();
+        assert!(!COMPILED.lock().unwrap().contains_key("compiled-once"));
     }
 
     #[test]

@@ -13,8 +13,8 @@ use common::ids::{ClusterName, Revision, RouteName, TopicId, TopicName};
 use common::reason::Reason;
 
 use super::filter::NameMatcher;
-use super::inspect::{Inspection, is_known};
 use super::origins::Origins;
+use super::outcome::{Inspection, is_known};
 use crate::state::command::{Finding, TopicReport};
 use crate::state::{Route, State, Topic, provenance_paths};
 

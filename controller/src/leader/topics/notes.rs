@@ -1,4 +1,4 @@
-//! Information for operators from the last look at each route, about conditions that do not stop copying. Kept in memory only,
+//! Information for operators from the last inspection of each route, about conditions that do not stop copying. Kept in memory only,
 //! because the next leader finds it again.
 
 use std::collections::{BTreeMap, BTreeSet};

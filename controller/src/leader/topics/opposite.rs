@@ -19,6 +19,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use common::backoff::Backoff;
 use common::identity::{Owner, StoredBy, StoredOffset};
 use common::ids::{SessionId, TopicId, TopicName, TopicPartition};
 use common::offsets::NextOffset;
@@ -29,11 +30,12 @@ use tokio::time::Instant;
 
 use super::announcement::is_announced;
 use super::create::each;
+use crate::leader::clusters::Cluster;
 
 /// How long a copier is watched before its topic is copied: it stores offsets once a second.
 const WATCHED: Duration = Duration::from_millis(1500);
 
-/// The same after an announcement: a copier that runs needs a look and a claim to answer it.
+/// The same after an announcement: a copier that runs needs an inspection and a claim to answer it.
 const ANSWERED: Duration = Duration::from_secs(6);
 
 /// The same if the other one has only announced, and is newer: it may have missed our announcement, and claims at once then.
@@ -48,8 +50,8 @@ const NEWER_STOPS: Duration = Duration::from_secs(10);
 /// A copier that leaves records uncopied for so long has ended.
 const ENDED: Duration = Duration::from_secs(30);
 
-/// The first and the longest pause between two searches. Copiers that start together find each other soon.
-const SEARCH_PAUSE: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(60));
+/// The pause between two searches. Copiers that start together find each other soon.
+const SEARCH_PAUSE: Backoff = Backoff::from_millis(1_000, 60_000);
 
 /// The maximum duration of one search. The next one starts with the groups that were not reached.
 const SEARCH_MAX: Duration = Duration::from_secs(2);
@@ -68,8 +70,8 @@ pub struct Opposite {
     copiers: BTreeMap<(TopicName, String), Copier>,
     /// When the offsets of each group were read last.
     read: BTreeMap<String, Instant>,
-    /// When the next search is due, and the pause after it.
-    search: Option<(Instant, Duration)>,
+    /// When the next search is due, and how many were made for the current topics.
+    search: Option<(Instant, u32)>,
     /// The topics that we copy or will copy.
     topics: BTreeMap<TopicName, Ids>,
     /// The session of our announcements, if we make any.
@@ -134,7 +136,7 @@ impl Opposite {
     /// are new topics.
     pub fn search(
         &mut self,
-        target: &dyn ClusterAdmin,
+        target: &Cluster,
         topics: BTreeMap<TopicName, Ids>,
         own: &BTreeSet<String>,
         now: Instant,
@@ -147,12 +149,12 @@ impl Opposite {
         }
         self.topics = topics;
         let groups = target.empty_groups().inspect_err(|error| self.is_incomplete = error.is_retryable())?;
-        let groups: BTreeSet<String> = groups.into_iter().filter(|group| !own.contains(group)).collect();
+        let groups: BTreeSet<&String> = groups.iter().filter(|group| !own.contains(*group)).collect();
         let copiers: BTreeSet<String> = self.copiers.keys().map(|(_, group)| group.clone()).collect();
         self.read.retain(|group, _| groups.contains(group) && !copiers.contains(group));
         let is_due = self.search.is_none_or(|(due, _)| now >= due);
         let mut open: Vec<String> =
-            groups.iter().filter(|group| is_due || !self.read.contains_key(*group)).cloned().collect();
+            groups.iter().copied().filter(|group| is_due || !self.read.contains_key(*group)).cloned().collect();
         open.sort_by_cached_key(|group| (!copiers.contains(group), self.read.get(group).copied()));
         let by_ids = self.by_ids();
         for some in open.chunks(GROUPS_MAX).take_while(|_| now.elapsed() <= SEARCH_MAX) {
@@ -168,8 +170,8 @@ impl Opposite {
         }
         self.is_incomplete = self.read.len() < groups.len();
         if is_due {
-            let pause = self.search.map_or(SEARCH_PAUSE.0, |(_, pause)| (pause * 2).min(SEARCH_PAUSE.1));
-            self.search = Some((Instant::now() + pause, pause));
+            let searches = self.search.map_or(0, |(_, searches)| searches);
+            self.search = Some((Instant::now() + SEARCH_PAUSE.delay(searches), searches.saturating_add(1)));
         }
         Ok(())
     }

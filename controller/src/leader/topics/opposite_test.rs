@@ -66,7 +66,7 @@ impl Scene {
 
     fn search(&mut self) {
         let topics = BTreeMap::from([(topic(), self.ids)]);
-        self.opposite.search(&*self.admin, topics, &BTreeSet::new(), Instant::now()).unwrap();
+        self.opposite.search(&Cluster::from(&self.target), topics, &BTreeSet::new(), Instant::now()).unwrap();
     }
 
     fn judge(&mut self, session: Option<SessionId>) -> &'static str {
@@ -166,7 +166,7 @@ async fn a_failed_search_does_not_clear_an_announced_topic() {
     scene.announce(4);
     scene.target.set_unreachable(true);
     let topics = BTreeMap::from([(topic(), scene.ids)]);
-    scene.opposite.search(&*scene.admin, topics, &BTreeSet::new(), Instant::now()).unwrap_err();
+    scene.opposite.search(&Cluster::from(&scene.target), topics, &BTreeSet::new(), Instant::now()).unwrap_err();
     assert_eq!(scene.judge(None), "unknown");
     advance(COMPLETED).await;
     assert_eq!(scene.judge(None), "unchecked");

@@ -41,7 +41,7 @@ impl Question {
     /// The positions of all source partitions that the route copies or will copy.
     pub fn ask(&self, access: &dyn ClusterAccess, source: &dyn ClusterAdmin) -> Result<Vec<Position>, Error> {
         let Self(view) = self;
-        let mut offsets = access.offsets(&view.source, &view.settings.group)?;
+        let mut offsets = GroupStore::new(access.offset_store(&view.source)?, &view.settings.group);
         let listing = source.topics()?;
         let mut partitions = Vec::new();
         for topic in Selected::of(view, &listing)?.topics.into_keys() {

@@ -1,4 +1,4 @@
-//! Shows what looks at a route would do, by the same decisions. Changes nothing. Blocks.
+//! Shows what inspections of a route would do, by the same decisions. Changes nothing. Blocks.
 
 use std::collections::BTreeMap;
 
@@ -47,7 +47,10 @@ impl Preview {
         let view = &self.view;
         let Selected { topics, misnamed, .. } = Selected::of(view, &source.topics()?)?;
         let (at_source, at_target) = (describe(source, topics.keys())?.0, describe(target, topics.values())?.0);
-        let (source_settings, target_settings) = (settings(source, topics.keys()), settings(target, topics.values()));
+        let (source_settings, target_settings) = (
+            settings(|names| source.topic_configs(names), topics.keys()),
+            settings(|names| target.topic_configs(names), topics.values()),
+        );
         let defaults = target.topic_defaults().ok();
         let actions = actions(view, (&at_source, &at_target));
         let wait = |reason: &Reason| Some(("wait", reason.to_string()));

@@ -8,9 +8,9 @@ use common::reason::Reason;
 use kafka::client::admin::{ClusterAdmin, TopicDescription};
 use kafka::error::{Error, ErrorKind};
 
-use super::filter::NameMatcher;
 use super::origins::is_named_after_target;
 use super::view::RouteView;
+use crate::leader::clusters::Cluster;
 
 /// A topic of a cluster: `Ok(None)` if it does not exist.
 pub(crate) type Described = Result<Option<TopicDescription>, Error>;
@@ -27,7 +27,7 @@ pub(super) struct Selected {
 
 impl Selected {
     pub fn of(view: &RouteView, listing: &BTreeMap<TopicName, u32>) -> Result<Self, Error> {
-        let matcher = NameMatcher::new(&view.settings.filter).map_err(|error| Error::new(ErrorKind::Config, error))?;
+        let matcher = view.matcher.as_ref().map_err(|error| Error::new(ErrorKind::Config, error))?;
         let matched = listing.keys().filter(|name| {
             !view.topics.contains_key(*name) && matcher.matches(name) && !view.removed_topics.contains(*name)
         });
@@ -86,11 +86,26 @@ pub(crate) fn describe<'a>(
     admin: &dyn ClusterAdmin,
     names: impl Iterator<Item = &'a TopicName>,
 ) -> Result<(BTreeMap<TopicName, Described>, bool), Error> {
-    let names: Vec<TopicName> = names.cloned().collect();
+    describe_with(names.cloned().collect(), |names| admin.describe_topics(names), || admin.topics())
+}
+
+/// Like `describe`, with the answers of a round.
+pub(super) fn describe_shared<'a>(
+    cluster: &Cluster,
+    names: impl Iterator<Item = &'a TopicName>,
+) -> Result<(BTreeMap<TopicName, Described>, bool), Error> {
+    describe_with(names.cloned().collect(), |names| cluster.describe_topics(names), || cluster.topics().cloned())
+}
+
+fn describe_with(
+    names: Vec<TopicName>,
+    describe: impl FnOnce(&[TopicName]) -> Result<Vec<Result<TopicDescription, Error>>, Error>,
+    list: impl FnOnce() -> Result<BTreeMap<TopicName, u32>, Error>,
+) -> Result<(BTreeMap<TopicName, Described>, bool), Error> {
     if names.is_empty() {
         return Ok((BTreeMap::new(), false));
     }
-    match admin.describe_topics(&names) {
+    match describe(&names) {
         Ok(described) => {
             let found = described.into_iter().map(|found| match found {
                 Ok(description) => Ok(Some(description)),
@@ -100,7 +115,7 @@ pub(crate) fn describe<'a>(
             Ok((names.into_iter().zip(found).collect(), false))
         }
         Err(error) if error.kind == ErrorKind::Unsupported => {
-            let listing = admin.topics()?;
+            let listing = list()?;
             let found = |name: &TopicName| {
                 let partitions = *listing.get(name)?;
                 Some(TopicDescription {

@@ -1,4 +1,4 @@
-//! The part of the table that a look at the topics of a route needs, as a value for a blocking thread.
+//! The part of the table that an inspection of the topics of a route needs, as a value for a blocking thread.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -6,11 +6,11 @@ use common::config::{ClusterConfig, RouteSettings};
 use common::ids::{FleetId, Revision, RouteName, SessionId, TopicId, TopicName};
 use common::route_options::OnDelete;
 
+use super::filter::{BadPattern, NameMatcher};
 use super::origins::Origins;
-use super::way_back;
 use crate::state::{State, Topic, TopicFacts};
 
-/// Topics that wait for a look.
+/// Topics that wait for an inspection.
 pub(crate) type PendingTopics = BTreeSet<(TopicName, Option<Revision>)>;
 
 /// One route of the table.
@@ -21,6 +21,9 @@ pub(crate) struct RouteView {
     /// The revision of the table this is a part of.
     pub revision: Revision,
     pub settings: RouteSettings,
+    /// The compiled filter.
+    pub matcher: Result<NameMatcher, BadPattern>,
+    pub pending: PendingTopics,
     pub surveyed: bool,
     pub paused: bool,
     pub removed_topics: BTreeSet<TopicName>,
@@ -56,6 +59,8 @@ impl RouteView {
             route: name.clone(),
             incarnation,
             revision: state.revision(),
+            matcher: NameMatcher::new(&route.settings.filter),
+            pending: Self::pending_topics(state, name),
             surveyed: route.surveyed,
             paused: route.paused,
             removed_topics: route.removed_topics.clone(),
@@ -81,7 +86,7 @@ impl RouteView {
                 .flat_map(|(_, other)| other.sources.keys().cloned())
                 .collect(),
             origins: Origins::of(state),
-            originals: way_back::originals(state, &route.settings),
+            originals: originals(state, &route.settings),
             gets_acls_back: state.routes().values().any(|other| {
                 let RouteSettings { source, target, options, .. } = &other.settings;
                 options.acls && !other.switched && (source, target) == (&route.settings.target, &route.settings.source)
@@ -101,14 +106,25 @@ impl RouteView {
         self.topics.get(topic).is_some_and(|known| known.accepting.is_some())
     }
 
-    /// The topics that wait for a look: new topics, and topics that an operator has resumed with `--continue`, with the revision of
+    /// The topics that wait for an inspection: new topics, and topics that an operator has resumed with `--continue`, with the revision of
     /// that command.
     pub fn pending_topics(state: &State, route: &RouteName) -> PendingTopics {
-        let is_needed = |(name, topic): (&TopicName, &Topic)| {
+        let pending = |(name, topic): (&TopicName, &Topic)| {
             let is_unseen = topic.facts.is_none() && topic.waiting.is_none();
             let accepting = topic.accepting.as_ref().map(|accepting| accepting.asked);
             (!topic.leaving && (is_unseen || accepting.is_some())).then(|| (name.clone(), accepting))
         };
-        state.topics_of(route).filter_map(is_needed).collect()
+        state.topics_of(route).filter_map(pending).collect()
     }
+}
+
+/// By source topic of a way back: the id of the topic from which the switched route has copied it. Empty if that route is gone.
+pub(crate) fn originals(state: &State, settings: &RouteSettings) -> BTreeMap<TopicName, TopicId> {
+    let is_switched = |name: &&_| {
+        state.routes().get(*name).is_some_and(|other| other.switched && other.settings.target == settings.source)
+    };
+    let topics = settings.way_back_of.iter().filter(is_switched).flat_map(|name| state.topics_of(name));
+    topics
+        .map(|(_, topic)| (topic.target.clone(), topic.facts.map_or(TopicId::NONE, |facts| facts.source_topic_id)))
+        .collect()
 }

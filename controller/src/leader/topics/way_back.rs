@@ -11,45 +11,35 @@
 
 use std::collections::BTreeMap;
 
-use common::config::RouteSettings;
-use common::identity::{StoredBy, StoredOffset};
-use common::ids::{Partition, TopicId, TopicName, TopicPartition};
+use common::identity::StoredBy;
+use common::ids::{Partition, TopicName, TopicPartition};
 use common::offsets::NextOffset;
 use common::reason::Reason;
-use kafka::client::admin::{ClusterAdmin, OffsetQuery};
+use kafka::client::admin::OffsetQuery;
 use kafka::client::offsets::GroupOffset;
 use kafka::error::Error;
 
-use super::clients::RouteClients;
 use super::decide::choices;
-use super::inspect::{Findings, Inspection, partitions_of};
+use super::observe::{Observed, partitions_of};
+use super::offsets::offsets;
+use super::outcome::{Findings, Inspection};
 use super::view::RouteView;
+use crate::leader::clusters::Cluster;
 use crate::state::command::Finding;
-use crate::state::{EventKind, NewEvent, State, TopicFacts};
-
-/// By source topic of a way back: the id of the topic from which the switched route has copied it. Empty if that route is gone.
-pub(crate) fn originals(state: &State, settings: &RouteSettings) -> BTreeMap<TopicName, TopicId> {
-    let is_switched = |name: &&_| {
-        state.routes().get(*name).is_some_and(|other| other.switched && other.settings.target == settings.source)
-    };
-    let topics = settings.way_back_of.iter().filter(is_switched).flat_map(|name| state.topics_of(name));
-    topics
-        .map(|(_, topic)| (topic.target.clone(), topic.facts.map_or(TopicId::NONE, |facts| facts.source_topic_id)))
-        .collect()
-}
+use crate::state::{EventKind, NewEvent, TopicFacts};
 
 /// Moves the first offsets of topics back, or changes their findings, if the target lacks the records before these offsets.
 pub(super) fn check(
     view: &RouteView,
-    clients: &mut RouteClients,
-    targets: &BTreeMap<TopicName, TopicName>,
-    stored: &BTreeMap<TopicPartition, StoredOffset>,
+    [source, target]: &[Cluster; 2],
+    observed: &Observed,
     findings: &mut Findings,
     inspection: &mut Inspection,
 ) -> Result<(), Error> {
     if view.settings.way_back_of.is_none() {
         return Ok(());
     }
+    let (targets, stored) = (&observed.selected.topics, &observed.stored);
     let first_offsets = |topic: &TopicName| {
         stored.range(partitions_of(topic)).filter(|(_, offset)| offset.stored_by == StoredBy::OtherTool)
     };
@@ -66,9 +56,9 @@ pub(super) fn check(
         (0..partitions).map(move |partition| TopicPartition::new(name.clone(), Partition(partition)))
     };
     let places = starting.keys().flat_map(first_offsets).map(|(place, _)| place.clone());
-    let earliest = offsets(&*clients.source, places, OffsetQuery::Earliest)?;
+    let earliest = offsets(source.admin(), places, OffsetQuery::Earliest)?;
     let places = starting.iter().flat_map(|(topic, facts)| at_target(topic, facts.partitions));
-    let ends = offsets(&*clients.target, places, OffsetQuery::HighWatermark)?;
+    let ends = offsets(target.admin(), places, OffsetQuery::HighWatermark)?;
 
     let mut rewound = Vec::new();
     for (topic, facts) in starting {
@@ -113,16 +103,9 @@ pub(super) fn check(
     }
     let plain =
         |(place, next_offset)| (place, GroupOffset { next_offset, leader_epoch: None, metadata: String::new() });
-    clients.offsets.commit(&rewound.into_iter().map(plain).collect::<Vec<_>>())?.into_iter().collect()
-}
-
-/// One offset of each partition, or why it is unknown.
-pub(super) fn offsets(
-    admin: &dyn ClusterAdmin,
-    places: impl Iterator<Item = TopicPartition>,
-    query: OffsetQuery,
-) -> Result<BTreeMap<TopicPartition, Result<NextOffset, Error>>, Error> {
-    let queries: Vec<_> = places.map(|place| (place, query)).collect();
-    let found = if queries.is_empty() { Vec::new() } else { admin.offsets(&queries)? };
-    Ok(queries.into_iter().map(|(place, _)| place).zip(found).collect())
+    source
+        .group(&view.settings.group)
+        .commit(&rewound.into_iter().map(plain).collect::<Vec<_>>())?
+        .into_iter()
+        .collect()
 }

@@ -9,7 +9,7 @@ use crate::raft::types::Metrics;
 
 #[derive(Clone, Default, PartialEq, Eq, Debug)]
 pub struct RaftStatus {
-    /// The term in which this node leads. Set only while a quorum has acknowledged it within the last second.
+    /// The term in which this node leads. Set only while a quorum has acknowledged it within the last second, or it is the only voter.
     pub leads: Option<u64>,
     /// The leader and its address: this node if it leads, or the node whose heartbeat arrived within the last second.
     pub leader: Option<(u64, String)>,
@@ -87,8 +87,11 @@ pub(crate) fn decide(
     absence: Option<Absence>,
 ) -> RaftStatus {
     let stopped = metrics.running_state.as_ref().err();
-    let confirmed =
-        lapses_after(metrics, acts_for).is_some_and(|lapses| age < lapses) || bug::is(Bug::LeaseWithoutQuorum);
+    // Nobody can be elected without the vote of the only voter. So it stays the leader, however late its metrics are.
+    let is_only_voter = metrics.membership_config.membership().voter_ids().eq([metrics.id]);
+    let confirmed = is_only_voter
+        || lapses_after(metrics, acts_for).is_some_and(|lapses| age < lapses)
+        || bug::is(Bug::LeaseWithoutQuorum);
     let leads =
         (stopped.is_none() && metrics.state == ServerState::Leader && confirmed).then_some(metrics.current_term);
     let leader =
@@ -116,7 +119,7 @@ pub(crate) fn lapses_after(metrics: &Metrics, acts_for: Duration) -> Option<Dura
 
 #[cfg(test)]
 mod tests {
-    use std::collections::BTreeMap;
+    use std::collections::{BTreeMap, BTreeSet};
 
     use super::*;
     use crate::raft::types::{Member, StoredMembership};
@@ -142,6 +145,19 @@ mod tests {
         assert_eq!(at(600).leader, Some((1, "host1:1".to_owned())));
         let lapses = lapses_after(&metrics, acts_for).unwrap().as_millis() as u64;
         assert_eq!((at(lapses - 1).leads, at(lapses)), (Some(4), RaftStatus::default()));
+    }
+
+    #[test]
+    fn only_a_single_voter_leads_on_when_its_metrics_are_late() {
+        let leads = |voters: Vec<BTreeSet<u64>>| {
+            let nodes: BTreeMap<_, _> = [1, 2].map(|id| (id, Member::default())).into();
+            let members = StoredMembership::new(None, openraft::Membership::new(voters, nodes));
+            let metrics = Metrics { membership_config: members.into(), ..leader() };
+            decide(&metrics, (Duration::from_secs(60), Duration::from_millis(950)), None, None).leads
+        };
+        assert_eq!(leads(vec![[1].into()]), Some(4), "a learner has no vote");
+        assert_eq!(leads(vec![[1].into(), [1, 2].into()]), None, "a second voter is being added");
+        assert_eq!(leads(vec![[2].into()]), None, "it has removed itself");
     }
 
     #[test]

@@ -39,7 +39,7 @@ pub(super) struct Claimant {
     pub session: SessionId,
 }
 
-pub(super) struct Round {
+pub(super) struct Check {
     log: Arc<dyn CommandLog>,
     claimant: Claimant,
     claims: Vec<Claim>,
@@ -54,7 +54,7 @@ pub(super) struct Claim {
     pub furthest: Option<Position>,
 }
 
-impl Round {
+impl Check {
     pub fn new(context: &Context, (route, incarnation): &Incarnation, claims: Vec<Claim>) -> Self {
         let (log, incarnation) = (context.log.clone(), *incarnation);
         let (fleet, offsets_since) = {

@@ -1,0 +1,250 @@
+//! One cluster, as the routes of one round see it. All calls block.
+//!
+//! The first route that needs an answer sends the request, for itself and for what the other routes expect to need. The others reuse
+//! the answer, also if it is an error. `admin` and `group` always send a request: use them for changes, and for the read that a
+//! change depends on if the change cannot be undone.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+
+use common::config::ClusterConfig;
+use common::ids::{TopicName, TopicPartition};
+use common::offsets::NextOffset;
+use kafka::client::acl::Acl;
+use kafka::client::admin::{ClusterAdmin, GroupOffsets, OffsetQuery, TopicConfigs, TopicDescription};
+use kafka::client::offsets::{GroupOffset, GroupStore, OffsetStore};
+use kafka::error::{Error, ErrorKind};
+
+use super::access::ClusterAccess;
+use super::off_runtime::OffRuntime;
+
+/// The number of topics, groups or partitions in one request.
+const KEYS_MAX: usize = 1_000;
+
+/// One result for each key of a request, unless the whole request has failed.
+type Answers<T> = Result<Vec<Result<T, Error>>, Error>;
+
+/// What the routes of a round expect to ask a cluster. It only saves requests: a route may ask for more, or for less.
+#[derive(Clone, Default)]
+pub(crate) struct Expected {
+    pub descriptions: BTreeSet<TopicName>,
+    pub configs: BTreeSet<TopicName>,
+    pub groups: BTreeSet<String>,
+    pub route_groups: BTreeSet<String>,
+    pub stored: BTreeSet<(String, TopicPartition)>,
+    /// For `starts` and `ends`.
+    pub partitions: BTreeSet<TopicPartition>,
+}
+
+pub(crate) struct Cluster {
+    client: Client,
+    topics: OnceLock<Result<BTreeMap<TopicName, u32>, Error>>,
+    topic_defaults: OnceLock<Result<BTreeMap<String, String>, Error>>,
+    acls: OnceLock<Result<Option<BTreeSet<Acl>>, Error>>,
+    groups: OnceLock<Result<Vec<String>, Error>>,
+    empty_groups: OnceLock<Result<Vec<String>, Error>>,
+    descriptions: Batched<TopicName, TopicDescription>,
+    configs: Batched<TopicName, TopicConfigs>,
+    group_offsets: Batched<String, Arc<GroupOffsets>>,
+    route_offsets: Batched<String, Arc<GroupOffsets>>,
+    stored: Batched<(String, TopicPartition), Option<GroupOffset>>,
+    starts: Batched<TopicPartition, NextOffset>,
+    ends: Batched<TopicPartition, NextOffset>,
+}
+
+impl Cluster {
+    pub(super) fn new(client: Client, expected: Expected) -> Self {
+        Self {
+            client,
+            topics: OnceLock::new(),
+            topic_defaults: OnceLock::new(),
+            acls: OnceLock::new(),
+            groups: OnceLock::new(),
+            empty_groups: OnceLock::new(),
+            descriptions: Batched::new(expected.descriptions),
+            configs: Batched::new(expected.configs),
+            group_offsets: Batched::new(expected.groups),
+            route_offsets: Batched::new(expected.route_groups),
+            stored: Batched::new(expected.stored),
+            starts: Batched::new(expected.partitions.clone()),
+            ends: Batched::new(expected.partitions),
+        }
+    }
+
+    /// The same cluster without the answers of the round.
+    pub fn fresh(&self) -> Self {
+        Self::new(self.client.clone(), Expected::default())
+    }
+
+    pub fn admin(&self) -> &dyn ClusterAdmin {
+        &*self.client.0.admin
+    }
+
+    /// Reads and commits the offsets of a group.
+    pub fn group(&self, group: &str) -> GroupStore {
+        GroupStore::new(Box::new(self.client.clone()), group)
+    }
+
+    pub fn topics(&self) -> Result<&BTreeMap<TopicName, u32>, Error> {
+        once(&self.topics, || self.admin().topics())
+    }
+
+    pub fn topic_defaults(&self) -> Result<&BTreeMap<String, String>, Error> {
+        once(&self.topic_defaults, || self.admin().topic_defaults())
+    }
+
+    pub fn acls(&self) -> Result<Option<&BTreeSet<Acl>>, Error> {
+        once(&self.acls, || self.admin().acls()).map(Option::as_ref)
+    }
+
+    pub fn groups(&self) -> Result<&[String], Error> {
+        once(&self.groups, || self.admin().groups()).map(Vec::as_slice)
+    }
+
+    pub fn empty_groups(&self) -> Result<&[String], Error> {
+        once(&self.empty_groups, || self.admin().empty_groups()).map(Vec::as_slice)
+    }
+
+    pub fn describe_topics(&self, topics: &[TopicName]) -> Answers<TopicDescription> {
+        self.descriptions.get(topics, |topics| self.admin().describe_topics(topics))
+    }
+
+    pub fn topic_configs(&self, topics: &[TopicName]) -> Answers<TopicConfigs> {
+        self.configs.get(topics, |topics| self.admin().topic_configs(topics))
+    }
+
+    pub fn offsets_of_groups(&self, groups: &[String]) -> Answers<Arc<GroupOffsets>> {
+        self.group_offsets.get(groups, |groups| self.read_groups(groups))
+    }
+
+    /// The offsets in the group of a route. They have their own request, so that they can be newer than those of other groups.
+    pub fn offsets_of_route(&self, group: &str) -> Result<Arc<GroupOffsets>, Error> {
+        self.route_offsets.get(&[group.to_owned()], |groups| self.read_groups(groups))?.remove(0)
+    }
+
+    /// The stored offset of each group and partition.
+    pub fn stored(&self, keys: &[(String, TopicPartition)]) -> Answers<Option<GroupOffset>> {
+        self.stored.get(keys, |keys| {
+            let keys: Vec<_> = keys.iter().map(|(group, partition)| (group.as_str(), partition)).collect();
+            self.client.with_store(|store| store.read(&keys))
+        })
+    }
+
+    /// The first available offsets.
+    pub fn starts(&self, partitions: &[TopicPartition]) -> Answers<NextOffset> {
+        self.starts.get(partitions, |partitions| self.list_offsets(partitions, OffsetQuery::Earliest))
+    }
+
+    /// The high watermarks.
+    pub fn ends(&self, partitions: &[TopicPartition]) -> Answers<NextOffset> {
+        self.ends.get(partitions, |partitions| self.list_offsets(partitions, OffsetQuery::HighWatermark))
+    }
+
+    fn read_groups(&self, groups: &[String]) -> Answers<Arc<GroupOffsets>> {
+        Ok(self.admin().offsets_of_groups(groups)?.into_iter().map(|offsets| offsets.map(Arc::new)).collect())
+    }
+
+    fn list_offsets(&self, partitions: &[TopicPartition], query: OffsetQuery) -> Answers<NextOffset> {
+        self.admin().offsets(&partitions.iter().map(|partition| (partition.clone(), query)).collect::<Vec<_>>())
+    }
+}
+
+fn once<T>(answer: &OnceLock<Result<T, Error>>, request: impl FnOnce() -> Result<T, Error>) -> Result<&T, Error> {
+    answer.get_or_init(request).as_ref().map_err(Clone::clone)
+}
+
+/// The answers to one kind of request, by key.
+struct Batched<K, T>(Mutex<Batch<K, T>>);
+
+struct Batch<K, T> {
+    /// The keys for the next request.
+    pending: BTreeSet<K>,
+    answers: BTreeMap<K, Result<T, Error>>,
+    /// After a request has failed as a whole, no further one is sent.
+    failure: Option<Error>,
+}
+
+impl<K: Ord + Clone, T: Clone> Batched<K, T> {
+    fn new(expected: BTreeSet<K>) -> Self {
+        Self(Mutex::new(Batch { pending: expected, answers: BTreeMap::new(), failure: None }))
+    }
+
+    /// The lock is held during a request, so that other routes wait for its answer.
+    fn get(&self, keys: &[K], request: impl Fn(&[K]) -> Answers<T>) -> Answers<T> {
+        if keys.is_empty() {
+            return Ok(Vec::new());
+        }
+        let Batch { pending, answers, failure } = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        pending.extend(keys.iter().filter(|key| !answers.contains_key(key)).cloned());
+        let mut chunks = Vec::from_iter(std::mem::take(pending));
+        while failure.is_none() && !chunks.is_empty() {
+            let chunk: Vec<K> = chunks.drain(..KEYS_MAX.min(chunks.len())).collect();
+            match request(&chunk) {
+                Ok(results) => answers.extend(chunk.into_iter().zip(results)),
+                Err(error) => *failure = Some(error),
+            }
+        }
+        let missing = || failure.clone().unwrap_or_else(|| Error::new(ErrorKind::Other, "the answer is incomplete"));
+        keys.iter().map(|key| answers.get(key).cloned().ok_or_else(missing)).collect()
+    }
+}
+
+/// The clients of one cluster. Clones share them.
+#[derive(Clone)]
+pub(super) struct Client(Arc<OffRuntime<Connections>>);
+
+struct Connections {
+    access: Arc<dyn ClusterAccess>,
+    config: ClusterConfig,
+    admin: Arc<dyn ClusterAdmin>,
+    /// The offset stores that no thread uses now. There is at most one for each thread of the pool.
+    idle_stores: Mutex<Vec<Box<dyn OffsetStore>>>,
+}
+
+impl Client {
+    /// Connects with the first request.
+    pub fn new(access: &Arc<dyn ClusterAccess>, config: &ClusterConfig) -> Result<Self, Error> {
+        let admin = access.admin(config)?;
+        let connections =
+            Connections { access: access.clone(), config: config.clone(), admin, idle_stores: Mutex::default() };
+        Ok(Self(Arc::new(OffRuntime::new(access.clone(), connections))))
+    }
+
+    fn with_store<T>(&self, work: impl FnOnce(&mut dyn OffsetStore) -> T) -> Result<T, Error> {
+        let idle = || self.0.idle_stores.lock().unwrap_or_else(PoisonError::into_inner);
+        let store = idle().pop();
+        let mut store = store.map_or_else(|| self.0.access.offset_store(&self.0.config), Ok)?;
+        let result = work(&mut *store);
+        idle().push(store);
+        Ok(result)
+    }
+}
+
+impl OffsetStore for Client {
+    fn read(&mut self, keys: &[(&str, &TopicPartition)]) -> Vec<Result<Option<GroupOffset>, Error>> {
+        self.with_store(|store| store.read(keys)).unwrap_or_else(|error| vec![Err(error); keys.len()])
+    }
+
+    fn commit(&mut self, offsets: &[(&str, &TopicPartition, GroupOffset)]) -> Vec<Result<(), Error>> {
+        self.with_store(|store| store.commit(offsets)).unwrap_or_else(|error| vec![Err(error); offsets.len()])
+    }
+
+    fn read_all(&mut self, group: &str) -> Result<GroupOffsets, Error> {
+        self.with_store(|store| store.read_all(group))?
+    }
+
+    fn renew(&mut self, group: &str, topic: &TopicName) -> Result<(), Error> {
+        self.with_store(|store| store.renew(group, topic))?
+    }
+}
+
+#[cfg(test)]
+impl From<&kafka::fake::FakeCluster> for Cluster {
+    fn from(cluster: &kafka::fake::FakeCluster) -> Self {
+        let config =
+            ClusterConfig { name: "fake".parse().unwrap(), properties: common::config::ClientProperties::default() };
+        let access: Arc<dyn ClusterAccess> =
+            Arc::new(kafka::fake::FakeClients::new([(config.name.clone(), cluster.clone())]));
+        Self::new(Client::new(&access, &config).unwrap(), Expected::default())
+    }
+}

@@ -1,0 +1,181 @@
+//! Runs the blocking Kafka calls of many routes on few threads.
+//!
+//! Each task of the leader has one pool for each combination of clusters. So a cluster that does not answer blocks only the threads of
+//! its own routes.
+//!
+//! ```text
+//! routes join the open round --> the first one gets a thread: the round closes --> requests --> all routes reuse the answers
+//! ```
+//!
+//! - A round sends no request before it closes. So each answer is newer than the call of `run`: it includes all earlier changes of the
+//!   route, and is never older than the table that the route has read.
+//! - A route that gets its thread late does not get old answers: they expire, and the requests are sent again.
+//! - Idle routes wake at the same time (`next_tick`), so they meet in one round.
+
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
+use std::time::Duration;
+
+use common::blocking::call;
+use common::config::ClusterConfig;
+use kafka::error::{Error, ErrorKind};
+use tokio::sync::Semaphore;
+use tokio::time::{Instant, sleep};
+
+use super::access::ClusterAccess;
+use super::cluster::{Client, Cluster, Expected};
+
+/// The threads of one pool. A few routes with slow requests of their own do not stall the others.
+pub(super) const POOL_THREADS_MAX: usize = 8;
+/// The threads of all pools. Tokio has 512 threads for blocking calls, and the Raft log must always find a free one.
+const THREADS_MAX: usize = 256;
+/// How long a route waits for others to join its round.
+const LINGER: Duration = Duration::from_millis(10);
+/// How long answers are reused after the first route has finished with them.
+pub(super) const REUSE_MAX: Duration = Duration::from_secs(1);
+
+/// The threads on which a leader may wait for Kafka.
+#[derive(Clone)]
+pub(crate) struct KafkaThreads {
+    access: Arc<dyn ClusterAccess>,
+    free: Arc<Semaphore>,
+    started: Instant,
+}
+
+impl KafkaThreads {
+    pub fn new(access: Arc<dyn ClusterAccess>) -> Self {
+        Self { access, free: Arc::new(Semaphore::new(THREADS_MAX)), started: Instant::now() }
+    }
+
+    /// The pools for a task whose calls need `N` clusters.
+    pub fn pools<const N: usize>(&self) -> Pools<N> {
+        Pools { threads: self.clone(), all: Arc::default(), used: None }
+    }
+}
+
+/// The pools of one task. Each route has a clone, which keeps the pool of its clusters alive.
+#[derive(Clone)]
+pub(crate) struct Pools<const N: usize> {
+    threads: KafkaThreads,
+    all: Arc<Mutex<Vec<Weak<Pool<N>>>>>,
+    used: Option<Arc<Pool<N>>>,
+}
+
+struct Pool<const N: usize> {
+    configs: [ClusterConfig; N],
+    free: Arc<Semaphore>,
+    clients: Mutex<Option<Vec<Client>>>,
+    open: Mutex<Option<Arc<Mutex<Round<N>>>>>,
+}
+
+/// Adds what a route expects to ask each cluster.
+type Expect<const N: usize> = Box<dyn FnOnce(&mut [Expected; N]) + Send>;
+
+struct Round<const N: usize> {
+    /// One for each route that has joined, until the first one gets a thread.
+    joined: Vec<Expect<N>>,
+    expected: [Expected; N],
+    answers: Option<Arc<Answers<N>>>,
+}
+
+struct Answers<const N: usize> {
+    clusters: [Cluster; N],
+    expires: OnceLock<Instant>,
+}
+
+impl<const N: usize> Pools<N> {
+    /// Runs `work` on a thread of the pool for these clusters. `expect` runs on such a thread too, before any work of the round.
+    ///
+    /// # Panics
+    /// If `work` does.
+    pub async fn run<T: Send + 'static>(
+        &mut self,
+        configs: [&ClusterConfig; N],
+        expect: impl FnOnce(&mut [Expected; N]) + Send + 'static,
+        work: impl FnOnce(&[Cluster; N]) -> Result<T, Error> + Send + 'static,
+    ) -> Result<T, Error> {
+        let pool = self.pool(configs);
+        let round = pool.join(Box::new(expect));
+        sleep(LINGER).await;
+        let permits = (pool.free.clone().acquire_owned().await, self.threads.free.clone().acquire_owned().await);
+        lock(&pool.open).take_if(|open| Arc::ptr_eq(open, &round));
+        let access = self.threads.access.clone();
+        let done = call(&*self.threads.access, move || {
+            // The thread stays busy if the route's task is cancelled.
+            let _permits = permits;
+            let clients = pool.clients(&access)?;
+            let answers = lock(&round).answers(&clients);
+            let result = work(&answers.clusters);
+            answers.expires.get_or_init(|| Instant::now() + REUSE_MAX);
+            if result.as_ref().is_err_and(|error| error.kind == ErrorKind::Authentication) {
+                // New clients read the secrets again.
+                *lock(&pool.clients) = None;
+            }
+            result
+        });
+        done.await.expect("a request to a cluster does not panic")
+    }
+
+    /// Leaves the pool. Its connections close when no route uses it.
+    pub fn release(&mut self) {
+        self.used = None;
+    }
+
+    /// The first multiple of `interval` that is more than `rest` away. It is the same for all routes.
+    pub fn next_tick(&self, interval: Duration, rest: Duration) -> Instant {
+        let earliest = Instant::now() + rest;
+        let past_tick = (earliest - self.threads.started).as_nanos().checked_rem(interval.as_nanos());
+        earliest + interval - Duration::from_nanos(past_tick.unwrap_or(0) as u64)
+    }
+
+    /// For clients that a route does not share.
+    pub fn access(&self) -> Arc<dyn ClusterAccess> {
+        self.threads.access.clone()
+    }
+
+    fn pool(&mut self, configs: [&ClusterConfig; N]) -> Arc<Pool<N>> {
+        let mut all = lock(&self.all);
+        let found = all.iter().filter_map(Weak::upgrade).find(|pool| pool.configs.each_ref() == configs);
+        let pool = found.unwrap_or_else(|| {
+            let (configs, free) = (configs.map(Clone::clone), Arc::new(Semaphore::new(POOL_THREADS_MAX)));
+            let pool = Arc::new(Pool { configs, free, clients: Mutex::default(), open: Mutex::default() });
+            all.retain(|pool| pool.strong_count() > 0);
+            all.push(Arc::downgrade(&pool));
+            pool
+        });
+        self.used.insert(pool).clone()
+    }
+}
+
+impl<const N: usize> Pool<N> {
+    fn join(&self, expect: Expect<N>) -> Arc<Mutex<Round<N>>> {
+        let new =
+            || Round { joined: Vec::new(), expected: std::array::from_fn(|_| Expected::default()), answers: None };
+        let mut open = lock(&self.open);
+        let round = open.get_or_insert_with(|| Arc::new(Mutex::new(new())));
+        lock(round).joined.push(expect);
+        round.clone()
+    }
+
+    /// One client for each cluster. Blocks.
+    fn clients(&self, access: &Arc<dyn ClusterAccess>) -> Result<Vec<Client>, Error> {
+        let mut clients = lock(&self.clients);
+        let create = || self.configs.iter().map(|config| Client::new(access, config)).collect();
+        let current = clients.take().map_or_else(create, Ok)?;
+        Ok(clients.insert(current).clone())
+    }
+}
+
+impl<const N: usize> Round<N> {
+    /// The answers so far, or none if they have expired.
+    fn answers(&mut self, clients: &[Client]) -> Arc<Answers<N>> {
+        self.joined.drain(..).for_each(|expect| expect(&mut self.expected));
+        self.answers.take_if(|answers| answers.expires.get().is_some_and(|expires| *expires < Instant::now()));
+        let cluster = |index: usize| Cluster::new(clients[index].clone(), self.expected[index].clone());
+        let new = || Arc::new(Answers { clusters: std::array::from_fn(cluster), expires: OnceLock::new() });
+        self.answers.get_or_insert_with(new).clone()
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

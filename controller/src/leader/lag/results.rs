@@ -1,0 +1,80 @@
+//! The lag that the leader has read from the sources.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard};
+
+use common::ids::{RouteName, RoutePartition, TopicName, TopicPartition};
+use common::lag::{Basis, Lag};
+use tokio::time::Instant;
+
+/// The results, by route.
+#[derive(Debug, Default)]
+pub(crate) struct Lags(Mutex<BTreeMap<RouteName, RouteLags>>);
+
+/// The results for one route.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub(super) struct RouteLags {
+    /// The partitions of the table.
+    pub(super) partitions: BTreeMap<TopicPartition, Lag>,
+    /// The partitions that the table does not contain, by topic; `None` if the topics of the source were not listed.
+    pub(super) beyond: Option<BTreeMap<TopicName, Lag>>,
+    /// Whether the source did not answer the last time.
+    pub(super) silent: bool,
+    /// Since when each read has found records that wait.
+    pub(super) behind_since: Option<Instant>,
+}
+
+impl Lags {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<RouteName, RouteLags>> {
+        self.0.lock().expect("nothing panics while it is locked")
+    }
+
+    /// The lag of a partition that no worker reports.
+    pub fn of(&self, id: &RoutePartition) -> Option<Lag> {
+        self.lock().get(&id.route)?.partitions.get(&id.source()).copied()
+    }
+
+    /// The lag of the partitions of a topic that the table does not contain.
+    pub fn beyond(&self, route: &RouteName, topic: &TopicName) -> Lag {
+        let all = self.lock();
+        let listed = all.get(route).and_then(|lags| lags.beyond.as_ref());
+        listed.map_or(Lag::UNKNOWN, |topics| topics.get(topic).copied().unwrap_or(Lag::ZERO))
+    }
+
+    /// The lag of each topic with partitions that the table does not contain, and how certain it is that there are no others.
+    pub fn all_beyond(&self, route: &RouteName) -> (BTreeMap<TopicName, Lag>, Basis) {
+        match self.lock().get(route) {
+            Some(RouteLags { beyond: Some(topics), .. }) => (topics.clone(), Basis::Current),
+            // When the source last answered, the table contained all topics.
+            Some(RouteLags { silent: true, .. }) => (BTreeMap::new(), Basis::LastKnown),
+            _ => (BTreeMap::new(), Basis::Partial),
+        }
+    }
+
+    /// Since when records have been waiting in these partitions.
+    pub fn behind_since(&self, route: &RouteName) -> Option<Instant> {
+        self.lock().get(route)?.behind_since
+    }
+
+    pub(super) fn set(&self, route: &RouteName, mut lags: RouteLags) {
+        let beyond = lags.beyond.iter().flat_map(BTreeMap::values);
+        let is_behind = lags.partitions.values().chain(beyond).any(|lag| lag.records() > 0);
+        lags.behind_since = is_behind.then(|| self.behind_since(route).unwrap_or_else(Instant::now));
+        self.lock().insert(route.clone(), lags);
+    }
+
+    /// Marks the results as old, because the source did not answer.
+    pub(super) fn set_silent(&self, route: &RouteName) {
+        let mut all = self.lock();
+        let lags = all.entry(route.clone()).or_default();
+        lags.silent = true;
+        let beyond = lags.beyond.iter_mut().flat_map(BTreeMap::values_mut);
+        for lag in lags.partitions.values_mut().chain(beyond) {
+            *lag = *lag + Lag::new(0, Basis::LastKnown);
+        }
+    }
+
+    pub(super) fn clear(&self, route: &RouteName) {
+        self.lock().remove(route);
+    }
+}

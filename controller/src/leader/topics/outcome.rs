@@ -1,0 +1,68 @@
+//! The outcome of one inspection of a route.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use common::ids::TopicName;
+use tokio::time::Instant;
+
+use super::notes::Notes;
+use crate::state::command::{Finding, TopicReport};
+use crate::state::{NewEvent, Topic};
+
+/// How long one inspection creates and grows topics. Its other results are reported afterwards.
+const CHANGES_MAX: Duration = Duration::from_secs(2);
+
+/// What an inspection has found out, by source topic. The next inspection decides about the other topics.
+pub(super) type Findings = BTreeMap<TopicName, Finding>;
+
+/// The results of an inspection.
+#[derive(Debug, Default)]
+pub(crate) struct Inspection {
+    /// Facts that are not in the table yet.
+    pub reports: Vec<TopicReport>,
+    /// Information for operators.
+    pub events: Vec<NewEvent>,
+    /// Events that an operator should react to.
+    pub warnings: Vec<NewEvent>,
+    /// Conditions that last.
+    pub notes: Notes,
+    /// Whether each topic has its facts or a reason to wait.
+    pub is_complete: bool,
+    /// Whether the next inspection should follow soon, because something was changed or remains to be changed.
+    pub again: bool,
+    /// Whether the target does not show all created topics yet.
+    pub awaits_topics: bool,
+    /// Topics whose partitions are released. They are granted again unless the topic waits.
+    pub stop: BTreeSet<TopicName>,
+    /// Topics to forget, because the source has deleted them, or they are copies.
+    pub forget: Vec<TopicName>,
+    /// When the first topic was created or grown.
+    changing_since: Option<Instant>,
+}
+
+impl Inspection {
+    /// Whether it has changed nothing, and waits for topics that earlier inspections have created.
+    pub(super) fn only_waits(&self) -> bool {
+        self.awaits_topics && self.changing_since.is_none()
+    }
+
+    /// Whether this inspection may make one more change at the target. If not, the next inspection follows soon.
+    pub(super) fn may_change(&mut self) -> bool {
+        let may = self.changing_since.get_or_insert_with(Instant::now).elapsed() < CHANGES_MAX;
+        self.again |= !may;
+        may
+    }
+}
+
+/// Whether the table contains this finding already.
+pub(crate) fn is_known(known: Option<&Topic>, finding: &Finding) -> bool {
+    let Some(known) = known else { return false };
+    match finding {
+        Finding::Ready { facts, beyond, .. } => {
+            let is_fulfilled = known.waiting.is_none() && known.accepting.is_none();
+            known.facts == Some(*facts) && known.beyond == *beyond && is_fulfilled
+        }
+        Finding::Waiting(reason) => known.waiting.as_ref() == Some(reason),
+    }
+}

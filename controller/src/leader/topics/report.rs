@@ -1,0 +1,83 @@
+//! Proposes the outcome of an inspection to the table, and logs it.
+
+use std::collections::BTreeSet;
+
+use common::ids::{Revision, RouteName, RoutePartition, TopicName};
+use tracing::{info, warn};
+
+use super::outcome::Inspection;
+use crate::leader::base::context::Context;
+use crate::leader::base::entries::entries;
+use crate::leader::base::tasks::End;
+use crate::state::command::{Finding, TopicReport};
+use crate::state::{Cause, Command, Effect, Life, Move, Outcome, Slot, State, Step};
+
+pub(super) async fn report(
+    context: &Context,
+    route: &RouteName,
+    incarnation: Revision,
+    inspection: Inspection,
+) -> Result<(), End> {
+    let Inspection { reports, mut events, warnings, stop, forget, is_complete, .. } = inspection;
+    for event in &events {
+        info!(%route, topic = event.topic.as_ref().map(tracing::field::display), "{}", event.text);
+    }
+    for event in &warnings {
+        warn!(%route, topic = event.topic.as_ref().map(tracing::field::display), "{}", event.text);
+    }
+    events.extend(warnings);
+    if !events.is_empty() {
+        for entry in entries(events, |_| 1) {
+            context.propose_or_log(Command::RecordEvents(entry)).await?;
+        }
+    }
+    for TopicReport { topic, finding, .. } in &reports {
+        match finding {
+            Finding::Waiting(reason) => warn!(%route, %topic, %reason, "topic waits"),
+            Finding::Ready { beyond: Some(reason), .. } => {
+                warn!(%route, %topic, %reason, "partitions beyond the target's wait");
+            }
+            Finding::Ready { beyond: None, .. } => {}
+        }
+    }
+    let mut all_stand = true;
+    for entry in entries(reports, weight) {
+        let outcome = context.propose_or_log(Command::ReportTopics(entry)).await?;
+        all_stand &= outcome.is_some();
+        if let Some(Outcome { effect: Effect::Batch { refused, .. }, .. }) = outcome {
+            for refused in refused {
+                warn!(%route, reason = %refused.rejection, "a report on a topic was refused");
+            }
+        }
+    }
+    let releases = releases(&context.log.read(), route, &stop);
+    for entry in entries(releases, |_| 1) {
+        context.propose_or_log(Command::Moves(entry)).await?;
+    }
+    for topic in forget {
+        context.propose_or_log(Command::ForgetTopic { route: route.clone(), topic }).await?;
+    }
+    let surveyed = context.log.read().routes().get(route).is_none_or(|route| route.surveyed);
+    if is_complete && all_stand && !surveyed {
+        context.propose_or_log(Command::SurveyRoute { route: route.clone(), incarnation }).await?;
+    }
+    Ok(())
+}
+
+/// Releases the partitions of these topics. The topics wait, so their partitions are not granted again.
+fn releases(state: &State, route: &RouteName, topics: &BTreeSet<TopicName>) -> Vec<Move> {
+    let release = |(partition, slot): (&RoutePartition, &Slot)| {
+        let Life::Assigned { session: from, .. } = slot.life else { return None };
+        let step = Step::Release { from };
+        Some(Move { partition: partition.clone(), planned_on: slot.epoch, step, cause: Cause::Paused })
+    };
+    topics.iter().flat_map(|topic| state.slots_of(route, topic)).filter_map(release).collect()
+}
+
+/// The size of a report in an entry of the log.
+fn weight(report: &TopicReport) -> usize {
+    match &report.finding {
+        Finding::Ready { new_partitions, .. } => 1 + new_partitions.len(),
+        Finding::Waiting(_) => 1,
+    }
+}
