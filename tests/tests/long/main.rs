@@ -5,6 +5,7 @@ mod backlogs;
 mod kafka_streams;
 mod kubernetes;
 mod many_groups;
+mod many_routes;
 mod many_topics;
 mod memory;
 mod migration_manual;
