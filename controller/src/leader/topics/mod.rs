@@ -136,8 +136,11 @@ impl RouteTask {
                         Instant::now() + (begun.elapsed() * PAUSE_PER_INSPECTION).min(interval)
                     } else if inspection.again {
                         Instant::now()
+                    } else if begun.elapsed() > interval / 2 {
+                        // The next tick would leave the brokers too little rest.
+                        Instant::now() + interval
                     } else {
-                        self.pools.next_tick(interval, begun.elapsed().min(interval / 2))
+                        self.pools.next_tick(interval, Duration::ZERO)
                     };
                     if let Err(end) = report::report(&self.context, &route, incarnation, inspection).await {
                         return Some(end);
