@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  a change --parse--> Command --LeaderHandle::propose_request--> Outcome ----> ChangeReply
-//!  a read   --parse--> RaftNode::linearize --> table, board --view--> rows ---> …Reply
+//!  a read   --parse--> RaftNode::linearize --> table, registry --view--> rows ---> …Reply
 //!  an error ---------------------------------------------- errors ------------> status, with the leader's address
 //!
 //!  a worker's stream <--fleet--> LeaderLink of the current leader

@@ -1,4 +1,4 @@
-//! What a user in the same process sees of a leader: commands in, state out.
+//! The interface of a leader within its process: proposes commands, and reads the table and the leader's observations.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, RwLockReadGuard};
@@ -36,7 +36,7 @@ pub struct Asked {
     pub address: Option<String>,
 }
 
-/// A leader, seen from the same process. Cheap to clone; outlives the leader harmlessly.
+/// Cheap to clone. It may outlive the leader.
 #[derive(Clone)]
 pub struct LeaderHandle {
     pub(super) context: Context,
@@ -54,18 +54,18 @@ impl LeaderHandle {
         Self { work: context.table_work(), context, observations, topics, claim_errors, groups, lags }
     }
 
-    /// Proposes an operator's command under a request id of its own.
+    /// Proposes an operator's command under a new request id.
     pub async fn propose(&self, actor: &str, command: Command) -> Result<Outcome, ProposeError> {
         self.context.log.propose(envelope(Some(RequestId(ulid::Ulid::generate())), actor, command)).await
     }
 
-    /// Proposes an operator's command under the request id that the operator's tool gave it.
+    /// Proposes an operator's command under the client's request id.
     pub async fn propose_request(&self, asked: Asked, command: Command) -> Result<Outcome, ProposeError> {
         let Asked { request, actor, address } = asked;
         self.context.log.propose(Envelope { address, ..envelope(Some(request), &actor, command) }).await
     }
 
-    /// How alive each session looks.
+    /// The liveness of each session.
     pub fn liveness(&self) -> BTreeMap<SessionId, Liveness> {
         self.context.registry.liveness(Instant::now())
     }
@@ -77,28 +77,26 @@ impl LeaderHandle {
         older.iter().filter_map(|session| Some(state.sessions().get(session)?.worker.clone())).collect()
     }
 
-    /// Rounds over the whole table.
+    /// For reads of the whole table. All requests share its threads.
     pub(crate) fn table_work(&self) -> TableWork {
         self.work.clone()
     }
 
-    /// How the leader times its work.
     pub fn config(&self) -> LeaderConfig {
         self.context.config
     }
 
-    /// The table. Hold it for a moment only, never over an await: nothing is applied meanwhile.
+    /// The table. No command is applied while the guard is held, so never hold it across an await.
     pub fn state(&self) -> RwLockReadGuard<'_, State> {
         self.context.log.read()
     }
 
-    /// In which phase a partition is and how far, as its owner last reported of what it was granted.
+    /// The phase and the progress of a partition, as its owner last reported them under this epoch.
     pub fn reported(&self, owner: (SessionId, Epoch), partition: &RoutePartition) -> (Option<Phase>, Option<Progress>) {
         self.context.registry.reported(owner, partition)
     }
 
-    /// How far behind a partition is of which its owner, if it has one, last reported `progress`; `is_heard` says whether that
-    /// owner is still heard.
+    /// The lag of a partition. `progress` is the last report of its owner, and `is_heard` says whether that owner is connected.
     pub fn lag(&self, partition: &RoutePartition, progress: Option<&Progress>, is_heard: bool) -> Lag {
         match progress.filter(|progress| progress.next_offset.is_some()) {
             Some(progress) if is_heard => progress.lag(),
@@ -110,13 +108,13 @@ impl LeaderHandle {
         }
     }
 
-    /// How far behind are a topic's partitions that the table does not have.
+    /// The lag of those partitions of a topic that the table does not contain.
     pub fn lag_beyond(&self, route: &RouteName, name: &TopicName, topic: &Topic) -> Lag {
         if lag::has_more(topic) { self.lags.beyond(route, name) } else { Lag::ZERO }
     }
 
-    /// A route's topics that the table does not have yet with their lags, and how sure it is that there are no others. A look at
-    /// the topics that succeeds puts all of them into the table.
+    /// The lag of each topic that the table does not contain yet, and how certain it is that there are no others. A successful
+    /// inspection adds all of them to the table.
     pub fn new_topics(&self, state: &State, route: &RouteName) -> (BTreeMap<TopicName, Lag>, Basis) {
         let is_surveyed = state.routes().get(route).is_none_or(|route| route.surveyed || route.leaving);
         if is_surveyed && !self.topics.errors.has(route) {
@@ -124,32 +122,31 @@ impl LeaderHandle {
         }
         let (mut topics, basis) = self.lags.all_beyond(route);
         topics.retain(|topic, _| !state.topics().contains_key(&(route.clone(), topic.clone())));
-        // Of a route that was never looked at the table has no topics to rely on.
+        // Before the first inspection, the table has no topics to rely on.
         (topics, if basis == Basis::LastKnown && !is_surveyed { Basis::Partial } else { basis })
     }
 
-    /// How long records of a route have been waiting, as far as this leader has seen, in partitions that no worker reports.
+    /// For how long this leader has seen lag in partitions of a route that no worker reports.
     pub fn unreported_lag_time(&self, route: &RouteName) -> Duration {
         self.lags.behind_since(route).map(|since| since.elapsed()).unwrap_or_default()
     }
 
-    /// What the workers have copied of a route per second lately.
+    /// The recent throughput of a route, per second.
     pub fn throughput(&self, route: &RouteName) -> Option<Copied> {
         self.observations.throughput.per_second(route, Instant::now())
     }
 
-    /// What a partition brings, in bytes a second; known a while after it was first reported.
+    /// The rate of a partition in bytes per second; `None` until shortly after its first report.
     pub fn rate(&self, partition: &RoutePartition) -> Option<u64> {
         self.observations.meters.of(partition).map(|meter| meter.rate)
     }
 
-    /// What each partition brings, in bytes a second.
+    /// The rate of each partition in bytes per second.
     pub fn rates(&self) -> BTreeMap<RoutePartition, u64> {
         self.observations.meters.rates()
     }
 
-    /// Whether the first complete look at the source of every route is in the table: each topic found then has its
-    /// facts or a reason to wait.
+    /// Whether each route was inspected completely once. Each topic found then has its facts or a reason to wait.
     pub fn topics_ready(&self) -> bool {
         self.state().routes().values().all(|route| route.surveyed)
     }
@@ -159,17 +156,17 @@ impl LeaderHandle {
         self.wait_until(|state| state.routes().values().all(|route| route.surveyed)).await;
     }
 
-    /// The partitions that were to be given back longer than a release takes ago, and how long.
+    /// The releases that take longer than they may, with their duration.
     pub fn overdue_releases(&self) -> BTreeMap<RoutePartition, Duration> {
         self.observations.releases.overdue(Instant::now(), RELEASE_TIMEOUT)
     }
 
-    /// The workers that start anew again and again.
+    /// The workers that restart repeatedly.
     pub fn flapping(&self) -> Vec<WorkerId> {
         self.observations.quick_returns.flapping(Instant::now())
     }
 
-    /// The workers that ask to join and copy for another fleet, and for which.
+    /// The workers of other fleets that try to register, with their fleets.
     pub fn foreign_workers(&self) -> BTreeMap<WorkerId, FleetId> {
         self.observations.foreign_workers.all(Instant::now())
     }
@@ -179,13 +176,12 @@ impl LeaderHandle {
         self.groups.all()
     }
 
-    /// What fails at a route's clusters, for the routes where something does: the look at its topics, or, of a removed
-    /// route, the deletion of its offsets. What was known goes on.
+    /// The current error of each route in the inspection of its topics. For a removed route, in the deletion of its offsets.
     pub fn topic_errors(&self) -> BTreeMap<RouteName, kafka::error::Error> {
         self.topics.errors.all()
     }
 
-    /// What the last look at each route's topics found for people to know.
+    /// The notes of the last inspection of each route.
     pub fn topic_notes(&self) -> BTreeMap<RouteName, Notes> {
         self.topics.notes.all()
     }
@@ -195,18 +191,17 @@ impl LeaderHandle {
         self.observations.incidents.recent(state, now_ms())
     }
 
-    /// Why partitions of a route that lost their owner can't be claimed, for the routes where they can't.
+    /// The current error of each route in claiming the partitions of lost workers.
     pub fn claim_errors(&self) -> BTreeMap<RouteName, kafka::error::Error> {
         self.claim_errors.all()
     }
 
-    /// Why the offsets of consumer groups cannot be kept at the target, for the routes where they cannot.
+    /// The current error of each route in keeping consumer groups at the target.
     pub fn group_errors(&self) -> BTreeMap<RouteName, kafka::error::Error> {
         self.groups.errors.all()
     }
 
-    /// Takes everything back from a session and waits until nothing more can be written by it, or it is gone. Bound
-    /// the wait from outside.
+    /// Releases all partitions of a session, and waits until it owns none. The caller must limit the wait.
     pub async fn drain(&self, session: SessionId) -> Result<(), ProposeError> {
         self.propose("drain", Command::DrainSession { session }).await?;
         let owns = |state: &State| {
@@ -217,7 +212,7 @@ impl LeaderHandle {
         Ok(())
     }
 
-    /// Waits until the table fulfils a condition. What `Command::is_news` leaves out is seen with the next change.
+    /// Waits until the table meets a condition. Only commands for which `Command::is_news` holds cause a check.
     pub async fn wait_until(&self, condition: impl Fn(&State) -> bool) {
         let mut revisions = self.context.log.revisions();
         while !condition(&self.state()) {
@@ -227,12 +222,12 @@ impl LeaderHandle {
         }
     }
 
-    /// Changes when the table does, as far as anything may follow from it.
+    /// Changes with the table, except for commands that need no reaction.
     pub fn revisions(&self) -> watch::Receiver<Revision> {
         self.context.log.revisions()
     }
 
-    /// Changes when a session comes, goes, or reports another inventory.
+    /// Changes when a session connects, disconnects, or reports another inventory.
     pub fn inventories(&self) -> watch::Receiver<u64> {
         self.context.registry.changes()
     }

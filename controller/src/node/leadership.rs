@@ -19,7 +19,7 @@ use crate::raft::{RaftNode, RaftStatus};
 /// The pause before a leadership that ended by itself is started again.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Runs the leader whenever possible, until `shutdown`. The seat is empty when this returns.
+/// Runs the leader whenever possible, until `shutdown`. No leader is set when this returns.
 pub async fn run(
     raft: &RaftNode,
     current_leader: &CurrentLeader,

@@ -2,11 +2,11 @@
 //!
 //! ```text
 //!  bind the port -> open the log -> serve Raft, Fleet, Admin, Health, Reflection ------------> stop
-//!                                   leadership: standing.leads? -> Leader -> Seat
+//!                                   leadership: status.leads? -> Leader -> CurrentLeader
 //!                                   readiness, gauges
 //! ```
 //!
-//! Owns this order. Decides nothing, and has no state except the leader's seat.
+//! Owns this order. Decides nothing, and has no state except the current leader.
 //!
 //! A stop ends the leadership first, so that workers immediately look for the next leader. Then the server refuses new
 //! requests and completes running ones. The log is closed last.
@@ -119,7 +119,7 @@ impl<I: Incoming> Node<I> {
         Self { incoming, raft, current_leader: CurrentLeader::default(), clusters, leader }
     }
 
-    /// The seat of the leader on this node.
+    /// The current leader on this node.
     pub fn current_leader(&self) -> CurrentLeader {
         self.current_leader.clone()
     }

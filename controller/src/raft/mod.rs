@@ -11,7 +11,8 @@
 //!                                      state_machine ─> table (State, in memory) ─> storage/
 //! ```
 //!
-//! - `membership/` creates the fleet, adds and removes controllers, and determines the status of this one.
+//! - `node/` starts and runs all this. It creates the fleet, and adds and removes controllers as `membership/` decides.
+//! - `log/` contains the proposer, the state machine and the table.
 //! - `backup/` writes the table to one file, and creates a data directory from it.
 //!
 //! # Invariants

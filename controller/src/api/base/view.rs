@@ -1,4 +1,4 @@
-//! What a leader knows, as rows for people and for metrics: the table beside what workers report.
+//! Combines the table with the reports of workers, as rows for operators and for metrics.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
@@ -13,29 +13,29 @@ use crate::leader::observed::throughput::Copied;
 use crate::leader::{LeaderHandle, Liveness, now_ms};
 use crate::state::{Cause, DesiredState, Life, Slot, State, Topic};
 
-/// How a partition does.
+/// The state of a partition.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Condition {
-    /// Nobody has it yet, or nobody any more.
+    /// It has no owner.
     Unassigned,
     /// Its owner copies it, or is about to.
     Assigned,
-    /// Its owner finishes it.
+    /// Its owner is releasing it.
     Releasing,
-    /// It stands still and goes on by itself once the cause is gone.
+    /// It is stalled, and continues by itself when the cause is gone.
     Waiting,
     /// An operator paused it.
     Paused,
-    /// It stands still until a person decides.
+    /// It is stalled until an operator decides.
     Failed,
 }
 
 impl Condition {
-    /// All there are, in the order above.
+    /// All conditions, in the order above.
     pub const ALL: [Self; 6] =
         [Self::Unassigned, Self::Assigned, Self::Releasing, Self::Waiting, Self::Paused, Self::Failed];
 
-    /// Its name, for people and scripts.
+    /// The name in commands and metrics.
     pub fn name(self) -> &'static str {
         match self {
             Self::Unassigned => "unassigned",
@@ -58,27 +58,22 @@ pub const NEVER_SEEN: &str = "fencing";
 /// What workers report.
 pub struct Observed {
     handle: LeaderHandle,
-    /// The pools of which somebody takes work, once a row asks, and of which somebody who does is heard.
+    /// The pools with a worker that accepts partitions, and whether such a worker is connected. Computed on first use.
     served: OnceLock<[BTreeSet<PoolName>; 2]>,
-    /// Who is connected.
     pub liveness: BTreeMap<SessionId, Liveness>,
-    /// How long a live worker is silent at most.
+    /// The longest silence of a live worker.
     missing_after: Duration,
 }
 
 /// One row of the assignment table, with what its owner reports.
 pub struct Row<'a> {
-    /// Which.
     pub id: &'a RoutePartition,
-    /// What the table has of it.
     pub slot: &'a Slot,
-    /// Its topic.
     pub topic: &'a Topic,
-    /// How it does.
     pub condition: Condition,
-    /// Why it is not being copied, if it is not, or may not be.
+    /// Why it is not being copied, or may not be.
     pub reason: Option<Reason>,
-    /// How far its owner is.
+    /// The last report of its owner.
     pub progress: Option<Progress>,
     /// Source records not yet at the target.
     pub lag: Lag,
@@ -87,9 +82,9 @@ pub struct Row<'a> {
 /// Lag and size of a topic or of a route.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Sum {
-    /// How many partitions of it are in the table.
+    /// The number of its partitions in the table.
     pub partitions: u32,
-    /// Source records not yet at the target, those of partitions that the table does not have included.
+    /// Source records not yet at the target, including partitions that the table does not contain.
     pub lag: Lag,
     /// How many partitions are in each of `Condition::ALL`.
     conditions: [u32; Condition::ALL.len()],
@@ -114,7 +109,6 @@ impl Default for Sum {
 }
 
 impl Observed {
-    /// What the leader hears.
     pub fn of(handle: &LeaderHandle) -> Self {
         let (liveness, missing_after) = (handle.liveness(), handle.config().missing_after());
         Self { handle: handle.clone(), served: OnceLock::new(), liveness, missing_after }
@@ -126,12 +120,12 @@ impl Observed {
         heard.is_some_and(|heard| heard.connected && heard.silent_for <= self.missing_after)
     }
 
-    /// What a row's partition brings, in bytes a second; known a while after its owner first reported it.
+    /// The rate of a row's partition in bytes per second; `None` until shortly after its first report.
     pub fn rate(&self, row: &Row<'_>) -> Option<u64> {
         row.progress.as_ref().and_then(|_| self.handle.rate(row.id))
     }
 
-    /// What each session with partitions copies, in bytes a second; `None` while none of them is measured.
+    /// The rate of each session with partitions in bytes per second; `None` while none of them is measured.
     pub fn rates_of_sessions(&self, state: &State) -> BTreeMap<SessionId, Option<u64>> {
         let (all, mut rates) = (self.handle.rates(), BTreeMap::new());
         for (id, slot) in state.slots() {
@@ -144,7 +138,7 @@ impl Observed {
         rates
     }
 
-    /// The sums of all topics; `see` is shown each row on the way.
+    /// The sums of all topics. Calls `see` with each row.
     pub fn sums(&self, state: &State, mut see: impl FnMut(Row<'_>)) -> BTreeMap<(RouteName, TopicName), Sum> {
         let sum = |(key, topic): (&(RouteName, TopicName), &Topic)| {
             (key.clone(), self.sum_of(state, (&key.0, &key.1), topic, &mut see))
@@ -177,7 +171,7 @@ impl Observed {
         sum
     }
 
-    /// How far behind are the topics of a route that the table does not have yet.
+    /// The lag of those topics of a route that the table does not contain yet.
     pub fn lag_of_new_topics(&self, state: &State, route: &RouteName) -> Lag {
         let (topics, basis) = self.handle.new_topics(state, route);
         unless_switched(state, route, topics.into_values().sum::<Lag>() + Lag::new(0, basis))
@@ -200,7 +194,7 @@ impl Observed {
         }
     }
 
-    /// Why nobody of a partition's pool can take it, if so.
+    /// Why no worker of a partition's pool can take it, if that is so.
     fn unserved(&self, state: &State, id: &RoutePartition) -> Option<String> {
         let pool = &state.routes()[&id.route].settings.pool;
         let [served, heard] =
@@ -212,7 +206,7 @@ impl Observed {
         }
     }
 
-    /// Why a partition may stand still that its owner says nothing of.
+    /// Why a partition may be stalled although its owner reports no reason.
     fn unheard(&self, state: &State, owner: SessionId) -> Option<Reason> {
         if self.is_heard(owner) {
             return None;
@@ -247,8 +241,8 @@ impl Observed {
 }
 
 impl Row<'_> {
-    /// Why its worker does not copy it, or not all of it. What nobody has stands still for its topic's reason, and what is
-    /// released is copied elsewhere.
+    /// Why its worker does not copy it completely. Omits partitions without an owner, which have the reason of their topic, and
+    /// those that are being released.
     pub fn standstill(&self) -> Option<&Reason> {
         let reason = self.reason.as_ref().filter(|_| self.slot.life.owner().is_some())?;
         let stands_still = matches!(self.condition, Condition::Waiting | Condition::Failed)
@@ -279,7 +273,7 @@ fn unless_switched(state: &State, route: &RouteName, lag: Lag) -> Lag {
     if state.routes().get(route).is_some_and(|route| route.switched) { Lag::UNKNOWN } else { lag }
 }
 
-/// How a partition does, and why it stands still if it does.
+/// The state of a partition, and the reason if it is stalled.
 fn condition(life: Life, wish: DesiredState, phase: Option<&Phase>) -> (Condition, Option<Reason>) {
     match (life, wish) {
         (Life::Releasing { .. }, _) => (Condition::Releasing, None),
@@ -294,7 +288,7 @@ fn condition(life: Life, wish: DesiredState, phase: Option<&Phase>) -> (Conditio
     }
 }
 
-/// Why a partition that is to run is not copied for a moment, or while there is nobody to do it.
+/// Why a partition that should run is not copied: it is moving, or has no worker.
 fn passing(slot: &Slot, unserved: impl Fn() -> Option<String>) -> Option<Reason> {
     let text = match (slot.life, &slot.destination) {
         (Life::Assigned { .. }, _) => return None,

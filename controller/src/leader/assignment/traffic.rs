@@ -6,7 +6,7 @@
 //! counts are being balanced. `even_out` of the planner decides, and a command executes the decision.
 //!
 //! ```text
-//!   Progress --look--> meters --Traffic of a pool--> even_out --> Command::Exchange --> reconcile assigns
+//!   Progress --observe--> meters --Traffic of a pool--> even_out --> Command::Exchange --> reconcile assigns
 //! ```
 //!
 //! Invariants:

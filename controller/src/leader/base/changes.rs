@@ -6,7 +6,7 @@ use tokio::sync::watch;
 use super::context::Context;
 use super::tasks::End;
 
-/// Changes of the table and of the board, which stores the state of the workers.
+/// Changes of the table and of the registry of sessions.
 pub(crate) struct Changes {
     table: watch::Receiver<Revision>,
     registry: watch::Receiver<u64>,
@@ -28,7 +28,7 @@ impl Changes {
         tokio::select! {
             changed = self.table.changed() => changed.map_err(|_| End::NotLeader),
             changed = self.registry.changed() => {
-                changed.expect("the context holds the board");
+                changed.expect("the context holds the registry");
                 Ok(())
             }
         }

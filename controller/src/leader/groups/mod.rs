@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!  source: offsets of the groups ────────────┐
-//!  source: offsets of the route ──> places ──┼─> translate ──> commits ──> target: offsets of the groups
+//!  source: offsets of the route ──> marks ───┼─> translate ──> commits ──> target: offsets of the groups
 //!  both: records ─────────────────> scan ────┘
 //! ```
 //!

@@ -1,5 +1,5 @@
-//! How much each partition brings, in bytes a second: what its owners report, smoothed. A partition's meter outlives its
-//! moves, so that whoever has it is known to be busy from the first moment.
+//! The smoothed rate of each partition in bytes per second, from the reports of its owners. A meter is kept when its partition
+//! moves, so the load of the new owner is known at once.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
@@ -13,30 +13,29 @@ use tokio::time::Instant;
 /// The interval of measurements.
 pub(crate) const INTERVAL: Duration = Duration::from_secs(10);
 
-/// A new rate counts one part in so many. With a look every ten seconds a rate follows a change within a minute, and hardly
-/// notices a burst.
+/// A new sample has a weight of one in so many. A rate then follows a change within a minute, and a burst hardly affects it.
 const SMOOTHING: u64 = 4;
 
-/// The meters of all partitions of the table, in its order. They take less room so than as a map.
+/// The meters of all partitions, in the order of the table. A vector needs less memory than a map.
 #[derive(Debug, Default)]
 pub(crate) struct Meters(Mutex<Vec<(RoutePartition, Option<Meter>)>>);
 
-/// What one partition brings.
+/// The rate of one partition.
 #[derive(Clone, Debug)]
 pub(crate) struct Meter {
     /// The epoch it was last reported under.
     pub epoch: Epoch,
     /// When that epoch was first seen here.
     granted: Instant,
-    /// Bytes a second: of what is copied and what arrives at the source the greater. So a worker that can't keep up is as
-    /// busy as it should be, and one that catches up as busy as it is.
+    /// The greater of the copied and the arriving bytes per second. So a worker counts as busy if it falls behind, and if it
+    /// catches up.
     pub rate: u64,
-    /// Whether `rate` says anything: that takes two looks.
+    /// Whether `rate` is valid. That takes two samples.
     is_measured: bool,
-    looked: Instant,
+    sampled: Instant,
     bytes: u64,
     end: OptionalOffset,
-    /// How large its records are on average, once that is known.
+    /// The mean size of its records; 0 if unknown.
     record_bytes: u64,
 }
 
@@ -45,7 +44,7 @@ impl Meters {
         self.0.lock().expect("nothing panics while it is locked")
     }
 
-    /// Makes room for all partitions that there are, which come in order, and forgets those that are gone.
+    /// Adds and removes meters to match these partitions, which must be in order.
     pub fn align<'a>(&self, all: impl Iterator<Item = &'a RoutePartition> + Clone) {
         let mut meters = self.lock();
         if meters.iter().map(|(partition, _)| partition).eq(all.clone()) {
@@ -60,7 +59,7 @@ impl Meters {
         meters.shrink_to_fit();
     }
 
-    /// Looks at what a session reports of these partitions. What is older than what was seen already says nothing.
+    /// Takes a sample from the reports of a session. Ignores reports under an earlier epoch.
     pub fn observe(&self, reported: &[Progress], now: Instant) {
         let mut meters = self.lock();
         for progress in reported {
@@ -73,7 +72,7 @@ impl Meters {
         }
     }
 
-    /// What each measured partition brings, in bytes a second.
+    /// The rate of each measured partition.
     pub fn rates(&self) -> BTreeMap<RoutePartition, u64> {
         let rate = |(partition, meter): &(RoutePartition, Option<Meter>)| {
             Some((partition.clone(), meter.as_ref().filter(|meter| meter.is_measured)?.rate))
@@ -81,14 +80,13 @@ impl Meters {
         self.lock().iter().filter_map(rate).collect()
     }
 
-    /// What one partition brings.
     pub fn of(&self, partition: &RoutePartition) -> Option<Meter> {
         let meters = self.lock();
         place(&meters, partition).and_then(|place| meters[place].1.clone())
     }
 }
 
-/// Where a partition's meter is.
+/// The index of a partition's meter.
 fn place(meters: &[(RoutePartition, Option<Meter>)], partition: &RoutePartition) -> Option<usize> {
     meters.binary_search_by(|(known, _)| known.cmp(partition)).ok()
 }
@@ -96,31 +94,31 @@ fn place(meters: &[(RoutePartition, Option<Meter>)], partition: &RoutePartition)
 impl Meter {
     fn new(progress: &Progress, now: Instant) -> Self {
         let (epoch, bytes, end) = (progress.epoch, progress.bytes, progress.source_end.into());
-        Self { epoch, granted: now, rate: 0, is_measured: false, looked: now, bytes, end, record_bytes: 0 }
+        Self { epoch, granted: now, rate: 0, is_measured: false, sampled: now, bytes, end, record_bytes: 0 }
     }
 
     fn observe(&mut self, progress: &Progress, now: Instant) {
         if self.epoch != progress.epoch {
-            // Its counters began anew.
+            // The counters start at 0 under each epoch.
             (self.epoch, self.granted, self.bytes) = (progress.epoch, now, 0);
         }
         self.record_bytes = progress.bytes.checked_div(progress.records).unwrap_or(self.record_bytes);
         let (before, end) = (self.end.get(), progress.source_end);
         let passed = before.zip(end).map_or(0, |(before, end)| before.lag_to(end));
         let copied = progress.bytes.saturating_sub(self.bytes);
-        let millis = now.saturating_duration_since(self.looked).as_millis();
+        let millis = now.saturating_duration_since(self.sampled).as_millis();
         if millis == 0 {
             return;
         }
         let brought = u128::from(copied.max(passed.saturating_mul(self.record_bytes)));
         let sample = u64::try_from(brought * 1_000 / millis).unwrap_or(u64::MAX);
-        // Both parts are divided for themselves: their sum can't overflow.
+        // Dividing first prevents an overflow.
         self.rate = self.rate - self.rate / SMOOTHING + sample / SMOOTHING;
         self.is_measured = true;
-        (self.looked, self.bytes, self.end) = (now, progress.bytes, end.or(before).into());
+        (self.sampled, self.bytes, self.end) = (now, progress.bytes, end.or(before).into());
     }
 
-    /// Whether it has been where it is for so long.
+    /// Whether the partition has had its owner for `cool_down`.
     pub fn has_cooled(&self, now: Instant, cool_down: Duration) -> bool {
         now.saturating_duration_since(self.granted) >= cool_down
     }
@@ -146,7 +144,7 @@ mod tests {
         }]
     }
 
-    /// Looks ten times, ten seconds apart, while so many records are copied and arrive each second.
+    /// The rate after five minutes in which so many records are copied and arrive each second.
     fn after(copied: u64, arrive: i64) -> u64 {
         let (meters, begin) = (Meters::default(), Instant::now());
         meters.align([&id()].into_iter());

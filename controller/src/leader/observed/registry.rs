@@ -1,5 +1,4 @@
-//! What a leader knows of its workers and never replicates: who is connected, who was heard when, what they were told, what
-//! they reported.
+//! The sessions of workers: their connections, their deadlines, the last snapshot sent to them, and their reports.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard};
@@ -17,7 +16,7 @@ use tokio::time::Instant;
 use super::reports::Reports;
 use super::throughput::Copied;
 
-/// What a leader knows of its workers. Locked for moments only.
+/// Each call holds the lock only briefly.
 #[derive(Debug)]
 pub(crate) struct Registry {
     live: Mutex<BTreeMap<SessionId, Live>>,
@@ -27,21 +26,21 @@ pub(crate) struct Registry {
 
 #[derive(Debug)]
 struct Live {
-    /// When the session is lost, if nothing is heard of it before.
+    /// When the session is lost, unless a message arrives before.
     deadline: Instant,
-    /// When something was last heard of it, or when it began to be expected.
+    /// The time of its last message, or of its entry in the registry.
     heard: Instant,
     rss_bytes: u64,
     /// What the worker can do; `None` until it has connected.
     abilities: Option<Abilities>,
     link: Option<Link>,
-    /// How many connections it had.
+    /// The number of its connections so far.
     links: u64,
-    /// While it has come back and is not served yet: it is not lost before.
+    /// Set while it registers again. It is not lost before this time.
     held_until: Option<Instant>,
-    /// Whether it has come to this leader, served yet or not.
+    /// Whether it has connected to this leader, even if it is not registered yet.
     has_connected: bool,
-    /// Whether its deadline had passed when all were looked at last.
+    /// Whether its deadline had passed at the last call of `overdue`.
     was_overdue: bool,
     reports: Reports,
 }
@@ -53,36 +52,31 @@ struct Link {
     sent: Option<Sent>,
 }
 
-/// What a session was told last.
+/// The last snapshot that a session was sent.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Sent {
-    /// The table's revision that it was built from.
+    /// The revision of the table that it was built from.
     pub revision: Revision,
-    /// A digest of what it says.
+    /// A digest of its content.
     pub digest: u64,
 }
 
-/// A grant that could not be claimed, since a pair as great is stored.
+/// A grant that could not be claimed, because an equal or greater epoch is stored.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub(crate) struct Superseded {
-    /// Who could not claim it.
     pub session: SessionId,
-    /// Of which partition.
     pub partition: RoutePartition,
-    /// Under which epoch it was granted.
     pub granted: Epoch,
-    /// Which epoch is stored.
     pub stored: Epoch,
 }
 
-/// How alive a session looks.
+/// The state of a session's connection.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Liveness {
-    /// Whether it has a connection.
     pub connected: bool,
-    /// How long nothing was heard of it.
+    /// The time since its last message.
     pub silent_for: Duration,
-    /// Resident memory of its process in bytes; 0 until it has told.
+    /// Resident memory of its process in bytes; 0 before its first heartbeat.
     pub rss_bytes: u64,
 }
 
@@ -98,7 +92,7 @@ impl Registry {
         self.live.lock().expect("nothing panics while it is locked")
     }
 
-    /// Changes when a session comes, goes, or reports another inventory.
+    /// Changes when a session connects, disconnects, or reports another inventory.
     pub fn changes(&self) -> watch::Receiver<u64> {
         self.changed.subscribe()
     }
@@ -112,7 +106,6 @@ impl Registry {
         self.changed.send_modify(|count| *count += 1);
     }
 
-    /// How alive each session looks.
     pub fn liveness(&self, now: Instant) -> BTreeMap<SessionId, Liveness> {
         let look = |live: &Live| Liveness {
             connected: live.link.is_some(),
@@ -122,7 +115,7 @@ impl Registry {
         self.live().iter().map(|(session, live)| (*session, look(live))).collect()
     }
 
-    /// Connects a session; the connection before, if there is one, is cut. Returns the connection's number.
+    /// Connects a session, and closes its previous connection. Returns the number of the new one.
     pub fn attach(&self, session: SessionId, down: ToWorker, deadline: Instant) -> u64 {
         let mut all = self.live();
         let live = all.entry(session).or_insert_with(|| Live::until(deadline));
@@ -149,7 +142,7 @@ impl Registry {
         self.live().iter().filter(lacks).map(|(session, _)| *session).collect()
     }
 
-    /// A session has come back and is about to be served: it is not lost before `deadline`.
+    /// Keeps a session that registers again until at least `deadline`.
     pub fn hold(&self, session: SessionId, deadline: Instant) {
         if let Some(live) = self.live().get_mut(&session) {
             live.deadline = live.deadline.max(deadline);
@@ -158,7 +151,7 @@ impl Registry {
         }
     }
 
-    /// A connection broke: its session has until `deadline` to come back, if it has not done so already.
+    /// A connection has ended. Its session must reconnect by `deadline`, unless it has a newer connection.
     pub fn detach(&self, session: SessionId, number: u64, deadline: Instant) {
         if let Some(live) = self.live().get_mut(&session).filter(|live| live.has(number)) {
             live.link = None;
@@ -168,7 +161,7 @@ impl Registry {
         self.announce();
     }
 
-    /// Something was heard over a connection. False if it is no longer the session's.
+    /// Renews the lease after a message. False if the session has a newer connection.
     pub fn renew(&self, session: SessionId, number: u64, deadline: Instant) -> bool {
         let mut all = self.live();
         let Some(live) = all.get_mut(&session).filter(|live| live.has(number)) else { return false };
@@ -186,12 +179,11 @@ impl Registry {
         }
     }
 
-    /// Whether an inventory says something else than the one before.
+    /// Whether an inventory differs from the previous one.
     pub fn is_news(&self, session: SessionId, inventory: &Inventory) -> bool {
         self.live().get(&session).is_some_and(|live| live.reports.is_news(inventory))
     }
 
-    /// Takes over an inventory.
     pub fn set_inventory(&self, session: SessionId, inventory: Inventory) {
         let mut all = self.live();
         let Some(live) = all.get_mut(&session) else { return };
@@ -200,8 +192,8 @@ impl Registry {
         self.announce();
     }
 
-    /// Takes over progress. The first under a grant also says whether it could be claimed. Returns what was copied since the
-    /// previous report.
+    /// Stores progress, and returns what was copied since the previous report. The first report under a grant is announced,
+    /// because it shows whether the claim has succeeded.
     pub fn add_progress(&self, session: SessionId, progress: Vec<Progress>) -> BTreeMap<RouteName, Copied> {
         let (mut is_first, mut copied) = (false, BTreeMap::new());
         if let Some(live) = self.live().get_mut(&session) {
@@ -217,7 +209,7 @@ impl Registry {
         copied
     }
 
-    /// Forgets a session that ended, and tells it so if it is connected.
+    /// Removes an ended session, and notifies it if it is connected.
     pub fn remove(&self, session: SessionId, why: &str) {
         let link = self.live().remove(&session).and_then(|live| live.link);
         if let Some(link) = link {
@@ -227,12 +219,11 @@ impl Registry {
         self.announce();
     }
 
-    /// Whether a session is connected, as far as anybody knows.
     pub fn is_attached(&self, session: SessionId) -> bool {
         self.live().get(&session).is_some_and(|live| live.link.is_some())
     }
 
-    /// The connected sessions, and what each was told last.
+    /// The connected sessions, each with its last snapshot.
     pub fn sent(&self) -> BTreeMap<SessionId, Option<Sent>> {
         let all = self.live();
         all.iter().filter_map(|(session, live)| Some((*session, live.link.as_ref()?.sent))).collect()
@@ -247,7 +238,7 @@ impl Registry {
         true
     }
 
-    /// Looks at all deadlines: the sessions whose one has passed, and when that was.
+    /// The sessions whose deadline has passed, with that deadline.
     pub fn overdue(&self, now: Instant) -> BTreeMap<SessionId, Instant> {
         let mut all = self.live();
         all.values_mut().for_each(|live| live.was_overdue = live.deadline <= now);
@@ -260,12 +251,12 @@ impl Registry {
         self.live().iter().filter(|(_, live)| is_missing(live)).map(|(session, _)| *session).collect()
     }
 
-    /// The sessions that have not come to this leader yet.
+    /// The sessions that have not connected to this leader yet.
     pub fn awaited(&self) -> BTreeSet<SessionId> {
         self.live().iter().filter(|(_, live)| !live.has_connected).map(|(session, _)| *session).collect()
     }
 
-    /// Waits for sessions no longer than until `deadline`.
+    /// Moves the deadlines of these sessions to `deadline`, if that is earlier.
     pub fn shorten_deadlines(&self, sessions: &BTreeSet<SessionId>, deadline: Instant) {
         let mut all = self.live();
         for live in all.iter_mut().filter(|(session, _)| sessions.contains(session)).map(|(_, live)| live) {
@@ -273,7 +264,7 @@ impl Registry {
         }
     }
 
-    /// Why a session whose deadline has passed is taken for lost.
+    /// Why an overdue session is lost.
     pub fn why_lost(&self, session: SessionId) -> &'static str {
         match self.live().get(&session) {
             Some(live) if live.link.is_some() => "its lease ran out",
@@ -287,15 +278,14 @@ impl Registry {
         self.live().get(&session).is_some_and(|live| live.deadline <= now)
     }
 
-    /// Whether a session's deadline has passed, and had when all were looked at last. A leader that stood still puts the deadlines
-    /// off first: until then they say nothing.
+    /// Like `is_overdue`, but the last call of `overdue` must have found it too. After a pause of the leader, deadlines mean
+    /// nothing until they are extended.
     pub fn was_overdue(&self, session: SessionId, now: Instant) -> bool {
         self.live().get(&session).is_some_and(|live| live.was_overdue && live.deadline <= now)
     }
 
-    /// Compares the board with the sessions of the table: one that is new here has until `deadline` to connect. A proposal
-    /// of unknown outcome may have registered or ended one behind the board's back. Returns those that are not in the table
-    /// any more.
+    /// Adds the sessions of the table that are missing here, with `deadline` to connect. Returns the sessions that the table
+    /// does not contain. The two can differ after a proposal with an unknown outcome.
     pub fn align<'a>(&self, sessions: impl Iterator<Item = &'a SessionId>, deadline: Instant) -> Vec<SessionId> {
         let sessions: BTreeSet<SessionId> = sessions.copied().collect();
         let mut all = self.live();
@@ -305,7 +295,7 @@ impl Registry {
         all.keys().filter(|session| !sessions.contains(session)).copied().collect()
     }
 
-    /// Puts all deadlines off.
+    /// Extends all deadlines.
     pub fn extend(&self, by: Duration) {
         for live in self.live().values_mut() {
             live.deadline += by;
@@ -313,8 +303,8 @@ impl Registry {
         }
     }
 
-    /// Whether a session confirmed that it applied the release of `since` and runs the partition no more, and whether it
-    /// gave it back cleanly.
+    /// `Some` if a session has applied the release of revision `since` and no longer runs the partition. True if the release
+    /// was clean.
     pub fn released(
         &self,
         session: SessionId,
@@ -333,7 +323,7 @@ impl Registry {
         self.live().get(&session).is_some_and(|live| live.reports.runs_nothing())
     }
 
-    /// The grants that could not be claimed since a greater pair is stored.
+    /// The grants that could not be claimed.
     pub fn superseded(&self) -> Vec<Superseded> {
         let all = self.live();
         let of = |(session, live): (&SessionId, &Live)| {
@@ -348,7 +338,7 @@ impl Registry {
         all.iter().flat_map(of).collect()
     }
 
-    /// In which phase a partition is and how far, as its owner last said of what it was granted.
+    /// The phase and the progress of a partition, as its owner last reported them under this epoch.
     pub fn reported(
         &self,
         (session, epoch): (SessionId, Epoch),
@@ -367,17 +357,16 @@ impl Registry {
         self.live().iter().map(|(session, live)| (*session, live.reports.copying())).collect()
     }
 
-    /// How many sessions are known.
+    /// The number of sessions.
     pub fn registered(&self) -> u32 {
         u32::try_from(self.live().len()).unwrap_or(u32::MAX)
     }
 
-    /// The sessions that are known.
     pub fn sessions(&self) -> Vec<SessionId> {
         self.live().keys().copied().collect()
     }
 
-    /// How far a session is with what it runs.
+    /// The progress of each partition of a session.
     pub fn progress_of(&self, session: SessionId) -> Vec<Progress> {
         self.live().get(&session).map(|live| live.reports.progress()).unwrap_or_default()
     }

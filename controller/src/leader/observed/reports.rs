@@ -1,4 +1,4 @@
-//! What one session runs and how far that is, as it said last. A fleet has many partitions, so what is kept of each is small.
+//! The last inventory and progress of one session. A fleet has many partitions, so the rows are compact.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -25,7 +25,7 @@ pub(crate) struct Reports {
 #[derive(Debug)]
 struct Row {
     partition: RoutePartition,
-    /// As its latest inventory lists it; nothing if its progress came first.
+    /// From the last inventory; `None` if the progress arrived first.
     running: Option<(Epoch, Phase)>,
     progress: Option<CompactProgress>,
 }
@@ -49,13 +49,13 @@ struct CompactProgress {
 }
 
 impl Reports {
-    /// Whether an inventory says something else than the one before. Workers list partitions in order.
+    /// Whether an inventory differs from the previous one. Workers list partitions in order.
     pub fn is_news(&self, inventory: &Inventory) -> bool {
         let Inventory { applied, running, unclean } = inventory;
         *applied != self.applied || *unclean != self.unclean || !self.lists(running)
     }
 
-    /// Takes over an inventory. What it does not list has made its last progress.
+    /// Stores an inventory, and drops the progress of partitions that it does not list.
     pub fn set_inventory(&mut self, inventory: Inventory) {
         let Inventory { applied, mut running, unclean } = inventory;
         running.sort_unstable_by(|one, other| one.partition.cmp(&other.partition));
@@ -69,14 +69,14 @@ impl Reports {
         (self.applied, self.unclean) = (applied, unclean);
     }
 
-    /// Whether the latest inventory listed just these, in order.
+    /// Whether the last inventory listed exactly these partitions, in this order.
     fn lists(&self, running: &[Running]) -> bool {
         let listed = self.rows.iter().filter_map(|row| Some((&row.partition, row.running.as_ref()?)));
         let named = running.iter().map(|running| (&running.partition, running.epoch, &running.phase));
         listed.map(|(partition, (epoch, phase))| (partition, *epoch, phase)).eq(named)
     }
 
-    /// What a report adds to the known counters, by route. Call it before the report is taken over.
+    /// What a report adds to the known counters, by route. Call it before `add_progress`.
     pub fn count(&mut self, report: &[Progress]) -> BTreeMap<RouteName, Copied> {
         let mut routes = BTreeMap::<RouteName, Copied>::new();
         for &Progress { ref partition, epoch, records, bytes, .. } in report {
@@ -91,7 +91,7 @@ impl Reports {
         routes
     }
 
-    /// Takes over a partition's progress. Returns whether it is the first under its grant.
+    /// Stores the progress of a partition. Returns whether it is the first under its grant.
     pub fn add_progress(&mut self, progress: Progress) -> bool {
         let (epoch, compact) = (progress.epoch, CompactProgress::from(&progress));
         match self.place(&progress.partition) {
@@ -117,17 +117,17 @@ impl Reports {
         self.row(partition).is_some_and(|row| row.running.is_some())
     }
 
-    /// Whether nothing can.
+    /// Whether the last inventory is empty.
     pub fn runs_nothing(&self) -> bool {
         self.rows.iter().all(|row| row.running.is_none())
     }
 
-    /// Whether a partition was given back uncleanly under this epoch.
+    /// Whether the release of a partition under this epoch was unclean.
     pub fn is_unclean(&self, partition: &RoutePartition, epoch: Epoch) -> bool {
         self.unclean.iter().any(|release| release.partition == *partition && release.epoch == epoch)
     }
 
-    /// In which phase a partition is and how far, under this epoch.
+    /// The phase and the progress of a partition under this epoch.
     pub fn of(&self, partition: &RoutePartition, epoch: Epoch) -> (Option<Phase>, Option<Progress>) {
         let Some(row) = self.row(partition) else { return (None, None) };
         let phase = row.running.as_ref().filter(|(under, _)| *under == epoch).map(|(_, phase)| phase.clone());
@@ -143,20 +143,19 @@ impl Reports {
             || row.progress.as_ref().is_some_and(is_placed)
     }
 
-    /// How far each partition is.
     pub fn progress(&self) -> Vec<Progress> {
         let progress = |row: &Row| Some(row.progress.as_ref()?.progress(&row.partition));
         self.rows.iter().filter_map(progress).collect()
     }
 
-    /// What is being copied, in order.
+    /// The partitions that are being copied, in order.
     pub fn copying(&self) -> Vec<RoutePartition> {
         let copying = |row: &&Row| matches!(row.running, Some((_, Phase::Copying)));
         self.rows.iter().filter(copying).map(|row| row.partition.clone()).collect()
     }
 
-    /// The partitions that could not be claimed since a pair as great is stored: under which epoch they were granted, and
-    /// which is stored. Not those that were claimed already: somebody else has superseded that owner, who must not fight him.
+    /// The partitions whose claim found an equal or greater epoch, with the granted and the stored one. Omits partitions that
+    /// were claimed first and superseded later: their owner must not take them back.
     pub fn superseded(&self) -> impl Iterator<Item = (&RoutePartition, Epoch, Epoch)> {
         self.rows.iter().filter_map(|row| {
             let (granted, Phase::Held(reason)) = row.running.as_ref()? else { return None };

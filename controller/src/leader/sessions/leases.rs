@@ -3,7 +3,7 @@
 //! ```text
 //!  leadership starts: each session in the table has a full lease, or less if it does not reconnect (`inherited`)
 //!     v
-//!  message: renew the lease    stream ended: at most the grace period    deadline passed -> brake -> end with moves
+//!  message: renew the lease    stream ended: at most the grace period    deadline passed -> mass_loss -> end with moves
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};

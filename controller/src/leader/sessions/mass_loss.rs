@@ -5,7 +5,7 @@
 //!                    more losses may follow
 //!               +------------- Wait <--+
 //!               v                      |
-//!  overdue -> judge -> Act: end them --+-> Hold: too many --> held --> Release: timeout, or all are back
+//!  overdue -> decide -> Act: end them --+-> Hold: too many --> held --> Release: timeout, or all are back
 //!                                                              |         |
 //!                                                              +---------+--> sessions that are still missing end
 //! ```

@@ -11,7 +11,7 @@
 //! for. If it starts again soon, balancing returns its partitions to it (`previous_assignments`).
 //!
 //! Heartbeats, inventories and progress stay in the leader's memory. Only the start and the end of a session are
-//! replicated. If many sessions are lost at once, they keep their partitions for a while (`guard`).
+//! replicated. If many sessions are lost at once, they keep their partitions for a while (`mass_loss`).
 //!
 //! A new leader gives each session in the table a full lease. Once most have reconnected, the others are declared lost
 //! at once (`inherited`). If the leader itself was paused, it extends all deadlines by that time, because it cannot know
