@@ -2,12 +2,15 @@
 //!
 //! ```text
 //!   client/        the traits
-//!     wire/        over Kafka's protocol: whole batches
-//!     librdkafka/  over librdkafka: single records
-//!     fake/        over a cluster in memory, for tests
+//!   clients.rs     creates the clients for real clusters:
+//!     wire/          over Kafka's protocol: whole batches; in admin/, topics, groups and offsets
+//!     librdkafka/    over librdkafka: single records
+//!   fake/          clients for a cluster in memory, for tests
 //!   batch/         the format of record batches
 //!   properties/    client properties: which are allowed, and how Java's names translate
 //!   auth/          certificates, key stores and OAuth tokens
+//!   settings.rs    the settings that all real clients share
+//!   code.rs        error codes, and the kinds of error.rs that they have
 //! ```
 //!
 //! This crate never decides what is copied, where a partition starts, or what an error means for a partition.
@@ -30,6 +33,7 @@ mod keepalive;
 #[cfg(feature = "librdkafka")]
 pub mod librdkafka;
 pub mod properties;
+pub mod record;
 pub mod same_cluster;
 #[cfg(feature = "librdkafka")]
 mod settings;

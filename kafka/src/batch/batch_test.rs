@@ -7,7 +7,7 @@ use proptest::prelude::*;
 
 use super::records::body;
 use super::*;
-use crate::client::record::{self, Record};
+use crate::record::{self, Record};
 
 /// A record that owns its content.
 #[derive(Clone, PartialEq, Debug)]

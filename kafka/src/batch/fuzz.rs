@@ -4,7 +4,7 @@ use bytes::{Bytes, BytesMut};
 use common::ids::{ClusterName, TopicName};
 
 use super::{Batch, Builder, Codec, Number, Provenance, RawRecord, Transactions, body};
-use crate::client::record::Record;
+use crate::record::Record;
 
 /// Reads the batches in these bytes, and builds them anew.
 ///

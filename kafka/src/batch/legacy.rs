@@ -6,7 +6,7 @@ use bytes::{Buf, Bytes};
 use super::header::{UNCOUNTED_BYTES, extent};
 use super::records::UNPACKED_BYTES_MAX;
 use super::{Batch, Builder, Codec, Damaged, RawRecord, body, codec};
-use crate::client::record::Record;
+use crate::record::Record;
 
 const CODEC: i8 = 0b111;
 const APPEND_TIME: i8 = 1 << 3;

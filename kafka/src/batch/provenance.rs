@@ -152,7 +152,7 @@ impl<'a> Parts<'a> {
 mod tests {
     use super::super::body;
     use super::*;
-    use crate::client::record::{Header, Record};
+    use crate::record::{Header, Record};
 
     /// From topic `t` of cluster `b` to topic `u` of cluster `c`. The records of `x` take another route.
     fn marker() -> Marker {

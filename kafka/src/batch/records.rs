@@ -6,7 +6,7 @@ use bytes::{BufMut, Bytes, BytesMut};
 
 use super::codec::{self, Codec, Unpacker};
 use super::{Damaged, Header, varint};
-use crate::client::record::{self, Record};
+use crate::record::{self, Record};
 
 /// How much of a batch is in memory at most after decompression. Kafka's batches have at most 2 GiB, and usually 1 MiB.
 pub(super) const UNPACKED_BYTES_MAX: usize = 256 << 20;

@@ -5,7 +5,6 @@ pub mod admin;
 pub mod batches;
 pub mod offsets;
 pub mod reader;
-pub mod record;
 pub mod sink;
 pub mod source;
 
@@ -20,6 +19,7 @@ use crate::client::offsets::{GroupStore, OffsetStore};
 use crate::client::sink::{Sink, SinkBounds};
 use crate::client::source::{Source, SourceBounds};
 use crate::error::Error;
+pub use crate::record;
 
 /// Creates clients. Creation validates the properties, and connects in the background: only the first call fails if a
 /// cluster is unreachable. Calls of administrators and offset stores block.

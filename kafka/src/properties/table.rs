@@ -104,7 +104,7 @@ use Action::{Caller, Ignore, Only, Pass, Refuse, Together};
 use Kind::{Brokers, Ciphers, Level, ListOf, OneOf, Renamed, Switch, Text, UpTo, Within};
 
 const ALL: &[Role] = &[Role::Consumer, Role::Producer, Role::Admin];
-/// Without administration, which depends on how long its client knows the leaders of topics.
+/// Without the admin client, which has fixed times.
 const COPY: &[Role] = &[Role::Consumer, Role::Producer];
 const READ: &[Role] = &[Role::Consumer];
 const WRITE: &[Role] = &[Role::Producer];
