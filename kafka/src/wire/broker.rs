@@ -326,6 +326,9 @@ impl Broker {
             }
             answered.has_records |= has_records;
         }
+        if self.reads.len() + ended.len() > fetch.reads.len() {
+            reads::share(&mut self.reads, &mut ended);
+        }
         let mut why: Option<Arc<str>> = None;
         for request_id in unanswered.into_iter().flatten() {
             let Some(read) = self.reads.get_mut(&request_id) else { continue };

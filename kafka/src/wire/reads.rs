@@ -136,6 +136,22 @@ fn sort_by_need(reads: &mut [(RequestId, &mut Read)]) {
     });
 }
 
+/// Ends the reads that want the same batches as a read that has got some. Routes that follow one partition then need one request.
+pub(super) fn share(waiting: &mut BTreeMap<RequestId, Read>, ended: &mut Vec<(RequestId, Read, Outcome)>) {
+    let results = ended.iter().filter_map(|(_, read, outcome)| match outcome {
+        Outcome::Is(Ok(fetched)) if !read.from.or_end => Some((&read.partition, (read, fetched))),
+        _ => None,
+    });
+    let results: BTreeMap<_, _> = results.collect();
+    let same = waiting
+        .extract_if(.., |_, read| results.get(&read.partition).is_some_and(|(other, _)| other.from == read.from));
+    let copies = same.map(|(id, read)| {
+        let (other, fetched) = results[&read.partition];
+        (id, other.clone(), Outcome::Is(Ok(fetched.clone())))
+    });
+    ended.extend(Vec::from_iter(copies));
+}
+
 impl Read {
     pub(super) fn new(partition: TopicPartition, from: FetchPosition) -> Self {
         Self {

@@ -115,3 +115,15 @@ fn a_request_names_a_partition_once_and_no_backlog_before_its_time() {
     let (chosen, due) = choose(&mut reads, 1, Some(later), now);
     assert_eq!((chosen.iter().map(|(request_id, _)| request_id.0).collect(), due), (vec![0], Some(later)));
 }
+
+#[test]
+fn one_answer_serves_all_reads_of_the_same_position() {
+    let mut first = read(0, 5, false);
+    let outcome = first.outcome(part(100, 10), answered(1, false, Instant::now()));
+    let mut ended = vec![(RequestId(0), first, outcome)];
+    let others = [read(0, 5, false), read(0, 4, false), read(0, 5, true), read(1, 5, false)];
+    let mut waiting = (1..).map(RequestId).zip(others).collect();
+    share(&mut waiting, &mut ended);
+    assert!(matches!(&ended[1..], [(RequestId(1), _, Outcome::Is(Ok(fetched)))] if fetched.batches.len() == 100));
+    assert_eq!(waiting.len(), 3);
+}

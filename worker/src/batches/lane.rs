@@ -68,10 +68,10 @@ impl<C: BatchClient> BatchLane<C> {
 
     /// Takes memory from stalled partitions, so that the others can be read.
     fn make_room(&mut self, now: Now) {
-        let stalled = self.partitions.iter().filter(|(_, partition)| Memory::is_stalled(partition.usage(now)));
+        let stalled = self.partitions.iter().filter(|(_, partition)| self.memory.is_stalled(partition.usage(now)));
         let stalled: Vec<Slot> = stalled.map(|(slot, _)| slot).collect();
         stalled.iter().for_each(|slot| self.apply(*slot, Event::Pause, now));
-        if self.memory.is_exhausted() {
+        if self.memory.is_exceeded() {
             stalled.iter().for_each(|slot| self.apply(*slot, Event::Evict, now));
         }
     }

@@ -5,7 +5,8 @@
 //! - The source is asked while batches fill less than three quarters of their half.
 //! - A partition reads ahead no more than is still free. So a slow one leaves room for the others.
 //! - While the memory is full, *stalled* partitions are paused. The others share three quarters of what those leave, and at least
-//!   one answer. If they leave nothing, they give up their unsent batches.
+//!   one answer.
+//! - If paused partitions exceed the limit by a quarter, they give up their unsent batches.
 
 use std::time::Duration;
 
@@ -15,6 +16,8 @@ use crate::clock::Now;
 
 /// A partition is stalled if the target has acknowledged none of its batches for this long.
 const STALLED_AFTER: Duration = Duration::from_millis(400);
+/// The same while paused partitions leave nothing. The target may be slow for all, and each pause admits another answer.
+const STALLED_WITHOUT_ROOM_AFTER: Duration = Duration::from_secs(2);
 /// How often a lane with full memory looks for such partitions.
 const SCAN_EVERY: Duration = Duration::from_millis(100);
 /// A batch keeps the whole answer in memory that it came in. So if one waits this long, all are copied out of their answers for
@@ -92,13 +95,14 @@ impl Memory {
         is_due
     }
 
-    pub(super) fn is_stalled(usage: Usage) -> bool {
-        usage.bytes > 0 && usage.since_written > STALLED_AFTER
+    pub(super) fn is_stalled(&self, usage: Usage) -> bool {
+        let limit = if self.paused_bytes < self.batch_bytes_max { STALLED_AFTER } else { STALLED_WITHOUT_ROOM_AFTER };
+        usage.bytes > 0 && (usage.is_paused || usage.since_written > limit)
     }
 
-    /// Whether paused partitions leave nothing for the others.
-    pub(super) fn is_exhausted(&self) -> bool {
-        self.paused_bytes >= self.batch_bytes_max
+    /// Whether paused partitions must give up their unsent batches.
+    pub(super) fn is_exceeded(&self) -> bool {
+        self.paused_bytes > self.batch_bytes_max / 4 * 5
     }
 
     fn free_bytes(&self) -> usize {

@@ -14,6 +14,8 @@
 //!
 //! Invariant: the floor passes a batch only when the target has acknowledged it and all before it.
 
+use std::ops::Range;
+
 use common::backoff::Backoff;
 use common::bug::{self, Bug};
 use common::ids::TopicPartition;
@@ -130,6 +132,7 @@ impl Requests {
 }
 
 impl Context<'_> {
+    /// The id of the next request. It stays the same until one is sent.
     fn next_id(&self) -> RequestId {
         RequestId(self.requests.count << u16::BITS | u64::from(self.slot.0))
     }
@@ -340,12 +343,7 @@ impl Partition {
         };
         let (next, start, end) = (reader.position.next_offset.0, fetched.start, fetched.end);
         if self.recovery.were_copied(next..start) {
-            let position = Position::at(NextOffset(start));
-            match self.recovery.source_deleted(next..start, reader.is_skipping(), &mut self.claim.report, now) {
-                Some(resume) => return self.resume(resume, now),
-                None => reader.position = position,
-            }
-            return self.continue_at(position, now);
+            return self.source_deleted(next..start, now);
         }
         if fetched.batches.is_empty() && !(start..=end).contains(&next) {
             let text = format!("{} has offsets {start} to {end}, not {next}", self.source);
@@ -355,14 +353,30 @@ impl Partition {
             self.retry_at = Some(now.instant + BACKOFF.first);
         }
         let read = reader.read(fetched, self.writer.size, self.marker.as_ref(), cx.room.is_slow);
-        match self.recovery.source_lacks(next >= end && reader.is_skipping(), &mut self.claim.report, now) {
-            Some(resume) => self.resume(resume, now),
-            None => self.enqueue(read, NextOffset(next), now),
+        if self.recovery.source_lacks_too_long(next >= end && reader.is_skipping(), now) {
+            let resume = self.recovery.repeat("the source lacks records that the target has", &mut self.claim.report);
+            return self.resume(resume, now);
+        }
+        self.enqueue(read, NextOffset(next), now);
+    }
+
+    /// Called when the source has deleted offsets that were copied before.
+    fn source_deleted(&mut self, offsets: Range<i64>, now: Now) {
+        let Stage::Copying(reader) = &mut self.stage else { return };
+        let position = Position::at(NextOffset(offsets.end));
+        self.recovery.source_deleted(offsets, &mut self.claim.report, now);
+        if reader.is_skipping() {
+            let resume =
+                self.recovery.repeat("the source has deleted records that the target has", &mut self.claim.report);
+            self.resume(resume, now);
+        } else {
+            reader.position = position;
+            self.continue_at(position, now);
         }
     }
 
     /// Gives the writer what was read from the offset `from` on.
-    fn enqueue(&mut self, Read { skipped_to, pieces, error }: Read, mut from: NextOffset, now: Now) {
+    fn enqueue(&mut self, Read { skipped_to, pieces, error, .. }: Read, mut from: NextOffset, now: Now) {
         if let Some(position) = skipped_to {
             from = position.next_offset;
             self.recovery.skipped_to(from.0, self.writer.number());
@@ -370,6 +384,7 @@ impl Partition {
         }
         for piece in pieces {
             crash_point::pass("after-poll");
+            // The target lacks records below the floor. Only the first piece can show that, and it begins at `from`.
             if piece.last_offset < self.floor.next_offset.0 {
                 self.floor = Position::at(from);
             }

@@ -31,6 +31,7 @@ pub(super) struct Read {
     pub pieces: Vec<Piece>,
     /// Why nothing after them can be read.
     pub error: Option<ReadError>,
+    built_bytes: usize,
 }
 
 #[derive(Clone, PartialEq, Debug)]
@@ -120,7 +121,8 @@ impl Reader {
         marker: Option<&Marker>,
         read: &mut Read,
     ) -> Result<(), ReadError> {
-        let (mut splitter, mut buffer) = (Splitter::new(batch.header, size, &mut read.pieces), BytesMut::new());
+        let (mut splitter, mut buffer) =
+            (Splitter::new(batch.header, size, &mut read.pieces, &mut read.built_bytes), BytesMut::new());
         batch.each_record(|record| {
             let record = match marker {
                 _ if record.offset < self.position.next_offset.0 => None,

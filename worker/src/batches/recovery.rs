@@ -178,32 +178,20 @@ impl Recovery {
         !offsets.is_empty() && offsets.end <= self.last_search.floor
     }
 
-    /// Called when the source has deleted such offsets. Without a result, reading continues after them.
-    pub(super) fn source_deleted(
-        &mut self,
-        offsets: Range<i64>,
-        is_skipping: bool,
-        report: &mut Report,
-        now: Now,
-    ) -> Option<Resume> {
+    /// Called when the source has deleted such offsets. Counts the records that the target has lost among them.
+    pub(super) fn source_deleted(&mut self, offsets: Range<i64>, report: &mut Report, now: Now) {
         let SearchResult { floor, lost, .. } = self.last_search;
         let gone = lost.saturating_sub((floor - offsets.end).unsigned_abs());
         report.tally.lose(gone, now);
-        self.last_search.lost -= gone;
-        if is_skipping {
-            self.last_search.source = offsets.end;
-            return Some(self.repeat("the source has deleted records that the target has", report));
-        }
+        (self.last_search.source, self.last_search.lost) = (offsets.end, lost - gone);
         self.reason =
             (lost > 0).then(|| format!("both clusters have lost the records from source offset {} on", offsets.start));
-        None
     }
 
-    /// Called with each answer. `lacks` tells that the source ends before it has shown all records that the target has.
-    pub(super) fn source_lacks(&mut self, lacks: bool, report: &mut Report, now: Now) -> Option<Resume> {
+    /// Notes whether an answer of the source ends before the records that the target has. Returns whether that has lasted too long.
+    pub(super) fn source_lacks_too_long(&mut self, lacks: bool, now: Now) -> bool {
         self.lacks_since = lacks.then(|| self.lacks_since.unwrap_or(now.instant));
-        let is_lasting = self.lacks_since.is_some_and(|since| now.instant - since >= SOURCE_LACKS_MAX);
-        is_lasting.then(|| self.repeat("the source lacks records that the target has", report))
+        self.lacks_since.is_some_and(|since| now.instant - since >= SOURCE_LACKS_MAX)
     }
 
     /// Called when the source has shown all records that the search found. `next` is the number after them.

@@ -66,14 +66,16 @@ pub(super) struct Splitter<'a> {
     source: Header,
     size: Size,
     pieces: &'a mut Vec<Piece>,
+    /// The size of all pieces that were built from this answer.
+    built_bytes: &'a mut usize,
     builder: Builder,
     last_offset: i64,
     has_key: bool,
 }
 
 impl<'a> Splitter<'a> {
-    pub(super) fn new(source: Header, size: Size, pieces: &'a mut Vec<Piece>) -> Self {
-        Self { source, size, pieces, builder: builder_like(&source), last_offset: 0, has_key: true }
+    pub(super) fn new(source: Header, size: Size, pieces: &'a mut Vec<Piece>, built_bytes: &'a mut usize) -> Self {
+        Self { source, size, pieces, built_bytes, builder: builder_like(&source), last_offset: 0, has_key: true }
     }
 
     pub(super) fn push(&mut self, record: &RawRecord<'_>) -> Result<(), Damaged> {
@@ -81,7 +83,7 @@ impl<'a> Splitter<'a> {
         let is_large = bytes + record.body.len() > UNPACKED_BYTES_MAX;
         if count > 0 && (count >= self.size.records || bytes >= self.size.bytes || is_large) {
             self.finish()?;
-            if is_large && self.pieces.iter().map(|piece| piece.batch.size()).sum::<usize>() > REBUILT_BYTES_MAX {
+            if *self.built_bytes > REBUILT_BYTES_MAX {
                 let why = format_args!("its parts have more than {REBUILT_BYTES_MAX} bytes");
                 return Err(Damaged::new(self.source.base_offset, why));
             }
@@ -100,6 +102,7 @@ impl<'a> Splitter<'a> {
             let Header { base_offset, leader_epoch, .. } = self.source;
             let builder = std::mem::replace(&mut self.builder, builder_like(&self.source));
             let batch = builder.finish(base_offset, leader_epoch).map_err(|why| Damaged::new(base_offset, why))?;
+            *self.built_bytes += batch.size();
             self.pieces.push(Piece { batch, last_offset: self.last_offset, has_key: self.has_key });
         }
         Ok(())

@@ -63,7 +63,9 @@ impl<C: Clients> Engine for LaneEngine<C> {
     fn prepare(&self, wanted: &[(&RouteConfig, &Grant)], by: Instant) {
         let State { layouts: needed, sets, ending } = &mut *self.state();
         *needed = layouts(wanted, self.bounds);
-        for set in sets.iter().filter(|set| set.is_retired() || !needed.contains(&set.layout)) {
+        for set in
+            sets.iter().filter(|set| set.is_retired() || !needed.iter().any(|layout| set.layout.satisfies(layout)))
+        {
             set.retire(by);
         }
         ending.retain(|thread| !thread.is_finished());

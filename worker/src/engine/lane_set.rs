@@ -164,7 +164,7 @@ impl LaneSet {
         let (commands, receiver) = unbounded();
         let (commits, ends, board) = (self.commits.sibling(), self.ends.clone(), self.board.clone());
         let links = LaneLinks { commands: receiver, commits, ends, board };
-        let (name, bytes, now) = (format!("lane-{}", self.lanes.len()), self.layout.lane_bytes, Now::read());
+        let (name, bytes, now) = (format!("lane-{}", self.lanes.len()), self.layout.lane_bytes(), Now::read());
         match self.layout.engine {
             Engine::Batches => {
                 let client =

@@ -28,12 +28,24 @@ pub(super) struct Layout {
     pub target: ClusterConfig,
     pub engine: Engine,
     pub lanes: usize,
-    pub lane_bytes: usize,
+    /// The memory of all its lanes.
+    pub bytes: usize,
 }
 
 impl Layout {
+    pub(super) fn lane_bytes(&self) -> usize {
+        (self.bytes / self.lanes).max(LANE_BYTES_MIN)
+    }
+
     pub(super) fn serves(&self, route: &RouteConfig) -> bool {
         self.engine == route.engine && self.source == route.source && self.target == route.target
+    }
+
+    /// Whether running lanes with this layout can stay where that one is needed. They keep a smaller share, to avoid a restart.
+    pub(super) fn satisfies(&self, needed: &Self) -> bool {
+        (self.engine, &self.source, &self.target) == (needed.engine, &needed.source, &needed.target)
+            && self.lanes >= needed.lanes
+            && self.bytes <= needed.bytes
     }
 }
 
@@ -48,7 +60,7 @@ pub(super) fn layouts(wanted: &[(&RouteConfig, &Grant)], bounds: Bounds) -> Vec<
         let index = *of_route.entry(&route.name).or_insert_with(|| {
             layouts.iter().position(|layout| layout.serves(route)).unwrap_or_else(|| {
                 let (source, target) = (route.source.clone(), route.target.clone());
-                layouts.push(Layout { source, target, engine: route.engine, lanes: 1, lane_bytes: 0 });
+                layouts.push(Layout { source, target, engine: route.engine, lanes: 1, bytes: 0 });
                 layouts.len() - 1
             })
         });
@@ -65,7 +77,7 @@ pub(super) fn layouts(wanted: &[(&RouteConfig, &Grant)], bounds: Bounds) -> Vec<
     let lanes = bounds.lanes.min(share / LANE_BYTES_MIN).max(1);
     for layout in &mut layouts {
         layout.lanes = lanes * layout.lanes.div_ceil(lanes).next_power_of_two();
-        layout.lane_bytes = (share / layout.lanes).max(LANE_BYTES_MIN);
+        layout.bytes = share;
     }
     layouts
 }
@@ -84,7 +96,7 @@ mod tests {
         let (routes, grant) = (Vec::from_iter(targets.iter().enumerate().map(route)), grant(0, 1));
         let bounds = Bounds { lanes: 2, memory_bytes: 96 << 20, total_memory_bytes: total_mib << 20 };
         let layouts = layouts(&Vec::from_iter(routes.iter().map(|route| (route, &grant))), bounds);
-        layouts.iter().map(|layout| (layout.lanes, layout.lane_bytes >> 20)).collect()
+        layouts.iter().map(|layout| (layout.lanes, layout.lane_bytes() >> 20)).collect()
     }
 
     #[test]
@@ -97,6 +109,19 @@ mod tests {
     fn shares_are_halved_until_they_fit_into_the_total() {
         assert_eq!(lanes(Engine::Batches, &["a", "b", "c"], 200), [(2, 24); 3]);
         assert_eq!(lanes(Engine::Batches, &["a", "b", "c"], 9), [(1, 2); 3], "fewer lanes, each with the minimum");
+    }
+
+    #[test]
+    fn lanes_restart_only_if_they_are_too_few_or_have_too_much_memory() {
+        let layout = |(lanes, bytes)| Layout {
+            source: cluster("a"),
+            target: cluster("b"),
+            engine: Engine::Records,
+            lanes,
+            bytes,
+        };
+        let stays = [(4, 48), (2, 96), (8, 48), (4, 24)].map(|needed| layout((4, 48)).satisfies(&layout(needed)));
+        assert_eq!(stays, [true, true, false, false]);
     }
 
     #[test]

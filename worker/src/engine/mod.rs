@@ -31,7 +31,7 @@ pub trait Engine: Send + Sync + 'static {
     /// Tells all partitions that should run. Call it before each round of starts and stops.
     ///
     /// Closes clients that are no longer needed. Stops partitions whose clients must be replaced, with this deadline: their secrets
-    /// or their share of the memory have changed.
+    /// have changed, or their share of the memory has shrunk.
     fn prepare(&self, wanted: &[(&RouteConfig, &Grant)], by: Instant);
 
     /// Claims a wanted partition, then copies it. The partition must not be running.

@@ -71,7 +71,7 @@ mod tests {
     fn replaced_secrets_are_noticed_once_and_unreadable_ones_are_ignored() {
         let Clusters { source, clients, .. } = Clusters::new(1);
         let (engine, board, is_replaced) = Default::default();
-        let layout = Layout { source: cluster("source"), target: cluster("target"), engine, lanes: 1, lane_bytes: 1 };
+        let layout = Layout { source: cluster("source"), target: cluster("target"), engine, lanes: 1, bytes: 1 };
         assert!(SecretsWatch::new(&clients, &layout, &is_replaced, &board).is_none(), "there are no secrets");
         source.set_secrets(Some(1));
         let (sender, mut watch) =

@@ -223,17 +223,22 @@ impl Claim {
     pub fn advance(&mut self, copy: CopyState, now: Now) {
         let Some(by) = self.stop_by.filter(|_| !copy.is_writing) else { return };
         let is_late = now.instant >= by + LAST_COMMIT_MAX;
+        if !self.is_claimed() {
+            // The committer may still be storing the claim.
+            if !self.has_open_request || is_late {
+                self.enter(State::Released { clean: !self.has_open_request });
+            }
+            return;
+        }
         match &self.state {
             State::Released { .. } => {}
-            // The committer may still be storing the claim.
-            _ if !self.is_claimed() && self.has_open_request && !is_late => {}
-            _ if !self.is_claimed() => self.enter(State::Released { clean: !self.has_open_request }),
             State::Held(hold) if !hold.may_store() || hold.awaits_an_offset() => self.release(copy),
             // Try at least once to store the last floor.
             _ if is_late || now.instant >= by && self.unanswered.is_some() => {
                 self.report.log(Level::WARN, "released without storing its last offset", None);
                 self.release(copy);
             }
+            // The response to the last commit completes the release.
             _ => crash_point::pass("in-release"),
         }
     }
@@ -259,13 +264,14 @@ impl Claim {
     /// The next request, if it is due. Without `with_idle`, a partition with nothing to store skips this check.
     pub(super) fn request(&mut self, slot: Slot, copy: CopyState, with_idle: bool, now: Now) -> Option<Request> {
         self.request_due(copy).filter(|due| *due <= now.instant)?;
+        let checks_idle = with_idle && self.check_due <= now.instant;
         let commits = self.commit_due <= now.instant || self.is_drained(copy);
         self.check_due = next_due(self.check_due, CHECK_EVERY, now.instant);
         self.commit_due = next_due(self.commit_due, self.assignment.route.commit_interval, now.instant);
         let is_idle = self.may_copy() && !copy.is_writing && self.is_stored(copy) && self.unanswered.is_none();
         let floor = copy.floor;
         let (kind, wants_current) = match &self.state {
-            _ if is_idle && !with_idle => return None,
+            _ if is_idle && !checks_idle => return None,
             State::Claiming(_) => (Kind::Claim, false),
             State::Held(hold) if hold.awaits_an_offset() => (Kind::Watch { floor }, false),
             // After a refused commit, only another commit can show that the cause is fixed.

@@ -35,6 +35,8 @@ pub(super) struct Job {
     /// The end of the target partition, for a claim that copies whole batches.
     pub target_end: Option<NextOffset>,
     pub outcome: Option<Outcome>,
+    /// Whether a broker has not answered a question that the outcome does not depend on.
+    pub was_delayed: bool,
 }
 
 impl Job {
@@ -49,7 +51,19 @@ impl Job {
         };
         let source = grant.partition.source();
         let (was_read, stored, start, position, range, target_end, outcome) = Default::default();
-        Self { request, identity, source, was_read, stored, start, position, range, target_end, outcome }
+        Self {
+            request,
+            identity,
+            source,
+            was_read,
+            stored,
+            start,
+            position,
+            range,
+            target_end,
+            outcome,
+            was_delayed: false,
+        }
     }
 
     pub(super) fn is_claim(&self) -> bool {
@@ -115,13 +129,15 @@ pub(super) fn limits(source: &dyn ClusterAdmin, target: &dyn ClusterAdmin, jobs:
     };
     let stale = open(jobs).filter(is_stale).map(|job| job.topic(Side::Target).clone());
     let found = by_topic(stale, |topics| target.topic_configs(topics));
-    let read = |(topic, configs): (TopicName, Result<_, Error>)| match configs {
-        Ok(configs) => Some((topic, Limits::read(&configs))),
-        Err(error) => (error.kind == ErrorKind::Unsupported).then_some((topic, Limits::NONE)),
+    let read = |configs: Result<_, Error>| match configs {
+        Err(error) if error.kind == ErrorKind::Unsupported => Ok(Limits::NONE),
+        configs => configs.map(|configs| Limits::read(&configs)),
     };
-    let found: BTreeMap<TopicName, Limits> = found.into_iter().filter_map(read).collect();
+    let found = BTreeMap::from_iter(found.into_iter().map(|(topic, configs)| (topic, read(configs))));
     for job in open(jobs) {
-        let Some(limits) = found.get(job.topic(Side::Target)) else { continue };
+        let found = found.get(job.topic(Side::Target));
+        job.was_delayed |= matches!(found, Some(Err(error)) if error.is_retryable());
+        let Some(Ok(limits)) = found else { continue };
         let known = &mut job.request.history.limits;
         let source_batch_bytes_max = known.and_then(|(_, known)| known.source_batch_bytes_max);
         *known = Some((now, Limits { source_batch_bytes_max, ..*limits }));
@@ -181,6 +197,7 @@ pub(super) fn ranges(source: &dyn ClusterAdmin, jobs: &mut [Job]) {
     let mut answers = offsets(source, jobs.iter_mut().filter(wants).flat_map(|job| range_queries(job)).collect());
     for job in jobs.iter_mut().filter(wants) {
         job.range = next_range(&mut answers).ok();
+        job.was_delayed |= job.range.is_none();
     }
 }
 

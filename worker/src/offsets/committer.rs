@@ -154,10 +154,10 @@ impl Committer {
     }
 
     fn respond(&self, job: Job, target_error: Option<&str>, now: Instant) -> Response {
-        let Job { mut request, outcome, was_read, stored, range, .. } = job;
+        let Job { mut request, outcome, was_read, stored, range, was_delayed, .. } = job;
         let mut outcome = outcome.expect("the commit has answered all open jobs");
         let history = &mut request.history;
-        history.was_unreachable = matches!(outcome, Outcome::Unknown(_));
+        history.was_unreachable = was_delayed || matches!(outcome, Outcome::Unknown(_));
         if was_read || request.kind == Kind::Claim {
             history.unreadable_since = None;
         } else if let Outcome::Unknown(reason) = &outcome {

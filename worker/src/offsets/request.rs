@@ -56,7 +56,7 @@ pub struct History {
     pub plain_until: Option<Instant>,
     /// Since when the stored offset cannot be read.
     pub unreadable_since: Option<Instant>,
-    /// Whether the last request failed because a broker did not answer.
+    /// Whether a broker did not answer during the last request.
     pub was_unreachable: bool,
 }
 

@@ -167,8 +167,9 @@ impl<C: Clients> RecordLane<C> {
                 );
                 self.producer.purge(now);
             }
-            let starts_now = partition.claim.may_copy() && !partition.is_assigned && !state.is_writing;
-            if starts_now && self.producer.is_working() && starts.len() < ASSIGNMENTS_PER_TURN {
+            let starts_now =
+                partition.claim.may_copy() && !partition.is_assigned && !state.is_writing && self.producer.is_working();
+            if starts_now && starts.len() < ASSIGNMENTS_PER_TURN {
                 starts.push(slot);
             } else if starts_now || partition.claim.is_stopping() {
                 self.dirty.insert(slot);
@@ -276,11 +277,12 @@ impl<C: Clients> RecordLane<C> {
         Vec::from_iter(assigned.map(|(slot, _)| slot)).into_iter().for_each(|slot| self.unassign(slot));
         let limits = self.partitions.iter().map(|(_, partition)| partition.claim.limits().batch_bytes_max);
         if !self.producer.replace(|| limits.min().unwrap_or(u64::MAX), now) {
-            return Turn::Pause(WAIT_FOR_ROOM);
+            return Turn::Pause(if self.producer.sink.outstanding() > 0 { WAIT_FOR_ROOM } else { WAIT_FOR_COMMITTER });
         }
         for slot in self.partitions.slots() {
             let partition = &mut self.partitions[slot];
             (partition.is_open, partition.is_proven) = (false, false);
+            self.dirty.insert(slot);
         }
         Turn::Next(Duration::ZERO)
     }
@@ -400,9 +402,10 @@ impl<C: Clients> Lane for RecordLane<C> {
             partition.flight = InFlight::new(start.position);
         }
         self.producer.fit(partition.claim.limits().batch_bytes_max, now);
-        if !partition.is_assigned || was_drained && partition.needs_restart(now) {
+        if partition.is_assigned && was_drained && partition.needs_restart(now) {
             self.unassign(slot);
         }
+        self.dirty.insert(slot);
         self.review(slot);
     }
 
