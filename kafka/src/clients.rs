@@ -46,7 +46,8 @@ impl Clients for KafkaClients {
     ) -> Result<WireBatchClient, Error> {
         let mut source = Settings::of(source, Role::Consumer)?;
         let target = Settings::of(target, Role::Producer)?;
-        WireBatchClient::new(&source.fetching(bounds).values, &target.values)
+        source.fetching(bounds);
+        WireBatchClient::new(source, target)
     }
 
     fn admin(&self, cluster: &ClusterConfig) -> Result<Arc<dyn ClusterAdmin>, Error> {

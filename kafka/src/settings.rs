@@ -29,6 +29,13 @@ pub struct Settings {
     pub parties: Option<Parties>,
 }
 
+#[cfg(any(test, feature = "fuzz"))]
+impl From<&BTreeMap<String, String>> for Settings {
+    fn from(values: &BTreeMap<String, String>) -> Self {
+        Self { values: values.clone(), parties: None }
+    }
+}
+
 impl Settings {
     pub fn of(cluster: &ClusterConfig, role: Role) -> Result<Self, Error> {
         let mut settings = Self { values: client_config(cluster, role)?, parties: None };

@@ -17,6 +17,9 @@ use crate::output;
 use crate::output::failure::Failure;
 use signals::Signals;
 
+/// Records are copied in other threads, so more cores than this do not help the runtime.
+const RUNTIME_THREADS_MAX: usize = 8;
+
 /// The default log filter of controllers and workers. Libraries log only warnings. openraft is silent, because it logs
 /// expected situations as errors, such as a dead peer that does not answer a vote request. The controller logs these
 /// itself, once.
@@ -54,6 +57,7 @@ pub fn run(
     }
     allow_open_files();
     let runtime = tokio::runtime::Builder::new_multi_thread()
+        .worker_threads(std::thread::available_parallelism().map_or(1, usize::from).min(RUNTIME_THREADS_MAX))
         .enable_all()
         .build()
         .map_err(|error| Failure::failed(format!("can't start: {error}")))?;

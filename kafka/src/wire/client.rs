@@ -1,6 +1,6 @@
 //! The client for whole batches. Its connections are tasks of the caller's thread, and run only within `poll`.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::VecDeque;
 use std::hash::{BuildHasher, RandomState};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -17,6 +17,7 @@ use super::settings::Settings;
 use crate::batch::Stamped;
 use crate::client::batches::{BatchClient, Event, FetchPosition, RequestId};
 use crate::error::Error;
+use crate::settings::Settings as ClientSettings;
 
 /// How many answers may wait until they are handled. Connections with more wait.
 const NEWS_MAX: usize = 64;
@@ -37,15 +38,15 @@ pub struct WireBatchClient {
 }
 
 impl WireBatchClient {
-    /// Prepares connections to clusters with these properties, in librdkafka's words. Connects later.
+    /// Prepares connections to clusters with these settings. Connects later.
     ///
     /// # Errors
     /// A certificate or a key that cannot be used.
-    pub fn new(source: &BTreeMap<String, String>, target: &BTreeMap<String, String>) -> Result<Self, Error> {
+    pub(crate) fn new(source: impl Into<ClientSettings>, target: impl Into<ClientSettings>) -> Result<Self, Error> {
         let runtime = runtime()?;
         let (sender, news) = channel(NEWS_MAX);
-        let cluster = |side, values| {
-            let settings = Arc::new(Settings::read(values)?);
+        let cluster = |side, settings| {
+            let settings = Arc::new(Settings::of(settings)?);
             Ok::<_, Error>(Cluster::new(Opener {
                 side,
                 runtime: runtime.handle().clone(),
@@ -54,7 +55,7 @@ impl WireBatchClient {
                 seed: RandomState::new().hash_one(side == Side::Source),
             }))
         };
-        let (source, target) = (cluster(Side::Source, source)?, cluster(Side::Target, target)?);
+        let (source, target) = (cluster(Side::Source, source.into())?, cluster(Side::Target, target.into())?);
         Ok(Self { source, target, news, events: VecDeque::new(), ran: Instant::now(), runtime: Some(runtime) })
     }
 

@@ -1,5 +1,6 @@
 //! Tests of the client on librdkafka's mock brokers.
 
+use std::collections::BTreeMap;
 use std::net::TcpListener;
 
 use common::ids::{Partition, TopicName};

@@ -60,7 +60,7 @@ fn a_read_leaves_a_leader_that_does_not_know_that_another_one_was_elected() {
 /// A client that reads offset 100 of epoch 3 from a leader with epoch 5 and this version of Fetch. Its requests are sent.
 fn reading(fetch_version: i16, now: Instant) -> WireBatchClient {
     let values = [("bootstrap.servers", "127.0.0.1:1"), ("connections.max.idle.ms", "9000")];
-    let values = values.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
+    let values: BTreeMap<_, _> = values.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
     let (mut client, mut events) = (WireBatchClient::new(&values, &values).unwrap(), VecDeque::new());
     let partition = TopicPartition { topic: TopicName::new("t").unwrap(), partition: Partition(0) };
     let from = FetchPosition { offset: 100, leader_epoch: Some(LeaderEpoch(3)), or_end: false };
