@@ -54,11 +54,11 @@ controller:
 # The workers of the pool "default".
 worker:
   replicas: 3
+  # For all routes with the same clusters and engine.
   lanes: 2
-  memoryPerRouteMiB: 96
-  # The memory of a pod is maxRoutes * memoryPerRouteMiB, and 160 MiB for the process with up to 10,000 partitions.
-  # A value for memory in `resources` replaces it.
-  maxRoutes: 4
+  memoryMiB: 96
+  # For all routes. A pod gets 160 MiB more, for the process with up to 10,000 partitions, unless `resources` sets its memory.
+  totalMemoryMiB: 384
   resources:
     requests: {cpu: 500m}
   env: []

@@ -44,7 +44,7 @@ fn the_api_server_accepts_each_variant_and_helm_refuses_mistakes() {
             (&format!("{cert_manager},serviceMonitor.enabled=true"), "*.x-replisome-worker.worker.replisome"),
             (&format!("{cert_manager},tls.certManager.issuerRef.name=vault"), "name: vault"),
             (&format!("{route},apply.prune=true {secret}"), "location = \"/etc/replisome/secrets/a/ca.crt\""),
-            ("--set pools.eu.maxRoutes=10,pools.eu.nodeSelector.zone=eu", "memory: 1120Mi"),
+            ("--set pools.eu.totalMemoryMiB=960,pools.eu.nodeSelector.zone=eu", "memory: 1120Mi"),
         ] {
             cluster.ok(&format!("helm lint --strict CHART {flags}"));
             let rendered = cluster.ok(&format!("helm template x CHART {flags}"));
@@ -60,7 +60,6 @@ fn the_api_server_accepts_each_variant_and_helm_refuses_mistakes() {
             ("--set worker.replica=2", "replica"),
             (&format!("{cert_manager},tls.insecure=true"), "tls.insecure turns TLS off"),
             ("--set clusters.a.sasl.password=canary", "clusters.a.sasl.password is a secret"),
-            (&format!("{route},routes.s.source=a,routes.s.target=b,worker.maxRoutes=1"), "increase maxRoutes"),
         ] {
             cluster.fails(&format!("helm template x CHART {flags}"), text);
         }

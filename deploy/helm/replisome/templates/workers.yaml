@@ -24,14 +24,7 @@ spec:
 {{- $limit := dig "limits" "memory" "" $values.resources }}
 {{- $request := dig "requests" "memory" "" $values.resources }}
 {{- if not (or $limit $request) }}
-  {{- $routes := 0 }}
-  {{- range $.Values.routes }}
-    {{- if eq (.pool | default "default") $pool }}{{ $routes = add1 $routes }}{{ end }}
-  {{- end }}
-  {{- if gt (int $routes) (int $values.maxRoutes) }}
-    {{- fail (printf "pool %s has %d routes, but its workers have memory for %d: increase maxRoutes" $pool $routes (int $values.maxRoutes)) }}
-  {{- end }}
-  {{- $limit = printf "%dMi" (mul $values.maxRoutes $values.memoryPerRouteMiB | add 160) }}
+  {{- $limit = printf "%dMi" (add $values.totalMemoryMiB 160) }}
 {{- end }}
 {{- $memory := $limit | default $request }}
 {{- $_ := merge $values.resources (dict "requests" (dict "memory" $memory) "limits" (dict "memory" $memory)) }}
@@ -67,7 +60,8 @@ spec:
             - {name: REPLISOME_CONTROLLERS, value: {{ include "replisome.controllers" $ | quote }}}
             - {name: REPLISOME_POOL, value: {{ $pool | quote }}}
             - {name: REPLISOME_LANES, value: "{{ int $values.lanes }}"}
-            - {name: REPLISOME_MEMORY, value: {{ int $values.memoryPerRouteMiB }}MiB}
+            - {name: REPLISOME_MEMORY, value: {{ int $values.memoryMiB }}MiB}
+            - {name: REPLISOME_TOTAL_MEMORY, value: {{ int $values.totalMemoryMiB }}MiB}
           volumeMounts:
             {{- include "replisome.memberMounts" $it | nindent 12 }}
 ---
