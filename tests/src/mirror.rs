@@ -1,11 +1,12 @@
 //! `replisome mirror` with its two properties files. Owns the command line and the files of one mirror, so that a test
 //! can run the same mirror again; the test chooses what to copy.
 
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
 use crate::child::Exit;
-use crate::process::Replisome;
+use crate::process::{self, Replisome};
 use crate::scratch::Scratch;
 
 /// The command line of a mirror: its flags and files.
@@ -15,6 +16,7 @@ pub struct Mirror {
     consumer: Vec<(String, String)>,
     producer: Vec<(String, String)>,
     flags: Vec<String>,
+    binary: PathBuf,
 }
 
 impl Mirror {
@@ -22,7 +24,8 @@ impl Mirror {
     /// beginning.
     pub fn new(source: &str, target: &str, group: &str, whitelist: &str) -> Self {
         let scratch = Arc::new(Scratch::new(&format!("mirror-{group}")));
-        let mirror = Self { scratch, consumer: Vec::new(), producer: Vec::new(), flags: Vec::new() };
+        let mirror =
+            Self { scratch, consumer: Vec::new(), producer: Vec::new(), flags: Vec::new(), binary: process::binary() };
         let mirror = mirror.consumer("bootstrap.servers", source).consumer("group.id", group);
         mirror
             .consumer("auto.offset.reset", "earliest")
@@ -58,6 +61,12 @@ impl Mirror {
         self
     }
 
+    /// Runs another binary, such as that of an earlier commit.
+    #[must_use]
+    pub fn binary(self, binary: PathBuf) -> Self {
+        Self { binary, ..self }
+    }
+
     /// Writes both files, and returns the complete command line.
     pub fn arguments(&self) -> Vec<String> {
         let file = |name: &str, properties: &[(String, String)]| {
@@ -77,13 +86,14 @@ impl Mirror {
 
     /// Starts the mirror with environment variables.
     pub fn start_with(&self, environment: &[(&str, &str)]) -> Replisome {
-        Replisome::start_with(self.arguments(), environment).with_files(self.scratch.clone())
+        Replisome::start_binary(&self.binary, "replisome", self.arguments(), environment)
+            .with_files(self.scratch.clone())
     }
 
     /// Runs the mirror with `--until-end`; it must end by itself with exit code 0.
     #[track_caller]
     pub fn run_until_end(&self, deadline: Duration) -> (Replisome, Exit) {
-        let mut running = Replisome::start(self.arguments().into_iter().chain(["--until-end".to_owned()]));
+        let mut running = self.clone().flags(["--until-end"]).start();
         let exit = running.wait_for_code(0, deadline);
         (running, exit)
     }

@@ -19,15 +19,15 @@ pub struct Rolling {
 }
 
 impl Rolling {
-    /// Starts a fleet, and a load on topics with these names, each with eight partitions.
+    /// Starts a fleet, and a load on topics with these names, each with eight partitions. The route gets these flags.
     #[track_caller]
-    pub fn start(mut fleet: Fleet, topics: &[&str]) -> Self {
+    pub fn start(mut fleet: Fleet, topics: &[&str], flags: &[&str]) -> Self {
         const PARTITIONS: i32 = 8;
         let (source, target) = shared();
         let flow = Flow::start(source, target, topics, PARTITIONS, usual_pace());
         fleet.start_all();
         let include: Vec<&str> = topics.iter().flat_map(|topic| ["--include", *topic]).collect();
-        fleet.add_route("rolling", source, target, &include);
+        fleet.add_route("rolling", source, target, &[&include, flags].concat());
         let share = topics.len() * PARTITIONS as usize / fleet.workers.len();
         let topics = topics.iter().map(|topic| (*topic).to_owned()).collect();
         let rolling = Self { fleet, flow, topics, share };

@@ -4,8 +4,7 @@ use std::time::{Duration, Instant};
 
 use replisome_tests::admin::Admin;
 use replisome_tests::mirror::Mirror;
-use replisome_tests::mirror_maker_2;
-use replisome_tests::{compare, contents, wait};
+use replisome_tests::{compare, contents, mirror_maker_2, process, wait};
 
 use crate::workloads::{Filled, Workload};
 
@@ -15,6 +14,8 @@ const DEADLINE: Duration = Duration::from_secs(600);
 pub enum Copier {
     Batches,
     Records,
+    /// The engine `batches` of the binary that `REPLISOME_PREVIOUS` names.
+    Previous,
     #[value(name = "mm2")]
     MirrorMaker2,
 }
@@ -32,7 +33,19 @@ impl Copier {
         match self {
             Self::Batches => "batches",
             Self::Records => "records",
+            Self::Previous => "previous",
             Self::MirrorMaker2 => "MirrorMaker 2",
+        }
+    }
+
+    /// A mirror with this engine.
+    pub fn mirror(self, source: &str, target: &str, group: &str, topic: &str) -> Mirror {
+        let mirror = Mirror::new(source, target, group, topic);
+        match self {
+            Self::Previous => mirror
+                .binary(process::previous_binary().expect("REPLISOME_PREVIOUS is set"))
+                .flags(["--engine", "batches"]),
+            _ => mirror.flags(["--engine", self.name()]),
         }
     }
 
@@ -45,9 +58,9 @@ impl Copier {
         // Waits until each partition has a leader.
         (0..partitions).for_each(|partition| _ = admin.offsets(&topic, partition, true));
         let cost = match self {
-            Self::Batches | Self::Records => {
+            Self::Batches | Self::Records | Self::Previous => {
                 let group = format!("bench-{}-{}-{run}", workload.name, self.name());
-                let mirror = Mirror::new(source, target, &group, &topic).flags(["--engine", self.name()]);
+                let mirror = self.mirror(source, target, &group, &topic);
                 let started = Instant::now();
                 let (_, exit) = mirror.run_until_end(DEADLINE);
                 Cost { cpu: exit.cpu, wall: started.elapsed(), rss_peak_bytes: exit.rss_peak_bytes }

@@ -8,7 +8,6 @@ use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::message::Message;
 use rdkafka::{Offset, TopicPartitionList};
 use replisome_tests::admin::{self, Admin};
-use replisome_tests::mirror::Mirror;
 use replisome_tests::produce::{NewRecord, Producer};
 use replisome_tests::wait;
 use serde::Serialize;
@@ -87,7 +86,7 @@ pub fn table(results: &[Steady]) -> Table {
 fn under_load(name: &str, engine: Copier, source: &str, target: &str) -> (Percentiles, Percentiles, f64) {
     let topic = format!("{name}-{}", engine.name());
     [source, target].iter().for_each(|cluster| Admin::new(cluster).create_topic(&topic, PARTITIONS, &[]));
-    let mirror = Mirror::new(source, target, &topic, &topic).flags(["--engine", engine.name()]).start();
+    let mirror = engine.mirror(source, target, &topic, &topic).start();
     let begin = Instant::now();
     let [at_source, at_target] = [source, target].map(|cluster| read_delays(cluster, &topic, begin));
     let producer = Producer::with(source, &[("linger.ms", "0")]);
@@ -133,7 +132,7 @@ fn read_delays(bootstrap: &str, topic: &str, begin: Instant) -> JoinHandle<Vec<D
 fn idle(engine: Copier, source: &str, target: &str) -> f64 {
     let topic = format!("idle-{}", engine.name());
     [source, target].iter().for_each(|cluster| Admin::new(cluster).create_topic(&topic, IDLE_PARTITIONS, &[]));
-    let mirror = Mirror::new(source, target, &topic, &topic).flags(["--engine", engine.name()]).start();
+    let mirror = engine.mirror(source, target, &topic, &topic).start();
     let admin = Admin::new(source);
     wait::until_true("all partitions are copied", DEADLINE, || {
         admin.committed(&topic, &topic).len() == IDLE_PARTITIONS as usize

@@ -8,7 +8,7 @@ use replisome_tests::wait;
 
 #[test]
 fn a_route_changes_its_engine_in_both_directions_and_repeats_nothing() {
-    let rolling = Rolling::start(Fleet::prepare(1, 2), &["engines"]);
+    let rolling = Rolling::start(Fleet::prepare(1, 2), &["engines"], &[]);
     let source = Admin::new(shared().0.bootstrap());
     let route = rolling.fleet.json(&["route", "describe", "rolling"]);
     let group = route["group"].as_str().expect("a group");

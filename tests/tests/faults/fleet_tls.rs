@@ -21,7 +21,7 @@ fn a_fleet_moves_to_tls_and_renews_its_certificates_while_it_copies_timed() {
     if let Some(previous) = process::previous_binary() {
         fleet.controllers.iter_mut().chain(&mut fleet.workers).for_each(|node| node.set_binary(&previous));
     }
-    let mut rolling = Rolling::start(fleet, &["secure-0", "secure-1"]);
+    let mut rolling = Rolling::start(fleet, &["secure-0", "secure-1"], &[]);
     let (controllers, workers) = (["controller-1", "controller-2", "controller-3"], ["w1", "w2"]);
     for name in controllers {
         rolling.restart(name, |node| {

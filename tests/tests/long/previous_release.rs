@@ -3,9 +3,10 @@
 use std::path::PathBuf;
 use std::process::Command;
 
+use replisome_tests::engine::Engine;
 use replisome_tests::fleet::Fleet;
-use replisome_tests::process;
 use replisome_tests::rolling::Rolling;
+use replisome_tests::{process, with_both_engines};
 
 const TOPICS: [&str; 6] = ["upgrade-0", "upgrade-1", "upgrade-2", "upgrade-3", "upgrade-4", "upgrade-5"];
 
@@ -13,11 +14,11 @@ fn previous() -> PathBuf {
     process::previous_binary().expect("REPLISOME_PREVIOUS names the binary of the previous release")
 }
 
-#[test]
-fn a_fleet_is_upgraded_and_downgraded_member_by_member_timed() {
+with_both_engines!(a_fleet_is_upgraded_and_downgraded_member_by_member_timed);
+fn a_fleet_is_upgraded_and_downgraded_member_by_member_timed(engine: Engine) {
     let mut fleet = Fleet::prepare(3, 3);
     fleet.controllers.iter_mut().chain(&mut fleet.workers).for_each(|node| node.set_binary(&previous()));
-    let mut rolling = Rolling::start(fleet, &TOPICS);
+    let mut rolling = Rolling::start(fleet, &TOPICS.map(|topic| engine.prefixed(topic)), &engine.flag());
     let update = ["cluster", "update", "west", "--property", "client.id=upgraded"];
     let help =
         Command::new(previous()).args(["cluster", "update", "--help"]).output().expect("run the previous release");
