@@ -9,7 +9,7 @@ use kafka_protocol::messages::{
     CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest, DescribeUserScramCredentialsRequest,
 };
 
-use super::answers::{READ_TIMEOUT, after, check};
+use super::answers::{READ_TIMEOUT, after, check, left_out};
 use super::pool::Pool;
 use super::topics::change;
 use crate::client::acl::{Acl, Resource, ScramUser};
@@ -86,7 +86,7 @@ pub(super) fn add(pool: &Pool, acls: &[Acl]) -> Result<(), Error> {
             .with_permission_type(if acl.allows { ALLOW } else { DENY })
     };
     let request = CreateAclsRequest::default().with_creations(acls.iter().map(creation).collect());
-    change(pool, request)?.results.iter().try_for_each(|result| check(result.error_code))
+    complete(change(pool, request)?.results, acls)?.iter().try_for_each(|result| check(result.error_code))
 }
 
 /// Removes ACLs. Each filter names all fields, so it matches no other ACL. After an error, some of them may be gone.
@@ -102,10 +102,15 @@ pub(super) fn remove(pool: &Pool, acls: &[Acl]) -> Result<(), Error> {
             .with_permission_type(if acl.allows { ALLOW } else { DENY })
     };
     let request = DeleteAclsRequest::default().with_filters(acls.iter().map(filter).collect());
-    change(pool, request)?.filter_results.iter().try_for_each(|result| {
+    complete(change(pool, request)?.filter_results, acls)?.iter().try_for_each(|result| {
         check(result.error_code)?;
         result.matching_acls.iter().try_for_each(|acl| check(acl.error_code))
     })
+}
+
+/// The results, if there is one for each ACL.
+fn complete<T>(results: Vec<T>, acls: &[Acl]) -> Result<Vec<T>, Error> {
+    if results.len() == acls.len() { Ok(results) } else { Err(left_out()) }
 }
 
 /// The users with SCRAM credentials.

@@ -1,6 +1,7 @@
 //! Against librdkafka's mock brokers, which lack most admin calls: what is there works, what is not fails at once.
 
-use std::net::TcpListener;
+use std::io;
+use std::net::{TcpListener, TcpStream};
 use std::thread;
 use std::time::{Duration, Instant};
 
@@ -9,6 +10,7 @@ use rdkafka::mocking::{MockCluster, MockCoordinator};
 
 use super::*;
 use crate::client::offsets::{GroupOffset, OffsetStore};
+use crate::error::ErrorKind;
 
 fn admin(addresses: &str) -> WireAdmin {
     admin_with(addresses, &[])
@@ -188,6 +190,33 @@ fn a_silent_bootstrap_address_is_passed_over() {
     let patient = ("socket.connection.setup.timeout.ms", "60000");
     let admin = admin_with(&format!("{silent},{}", cluster.bootstrap_servers()), &[patient]);
     assert_eq!(admin.check_batches(Side::Target), Ok(()));
+}
+
+#[test]
+fn a_connection_that_takes_longer_than_a_call_gets_more_time() {
+    let (cluster, (listener, address)) = (MockCluster::new(1).unwrap(), silent());
+    let broker = cluster.bootstrap_servers();
+    // Leaves the first connection alone, and forwards the second one late.
+    thread::spawn(move || {
+        let [_first, client] = [(); 2].map(|()| listener.accept().unwrap().0);
+        thread::sleep(READ_TIMEOUT + Duration::from_millis(200));
+        let broker = TcpStream::connect(broker).unwrap();
+        thread::scope(|scope| {
+            scope.spawn(|| io::copy(&mut &client, &mut &broker));
+            scope.spawn(|| io::copy(&mut &broker, &mut &client));
+        });
+    });
+    let admin = admin_with(&address, &[("socket.connection.setup.timeout.ms", "60000"), ("reconnect.backoff.ms", "0")]);
+    assert_eq!(admin.cluster_id().unwrap_err().kind, ErrorKind::Unreachable);
+    assert!(admin.cluster_id().unwrap().is_some());
+}
+
+#[test]
+fn a_group_whose_coordinator_has_stopped_fails_alone_even_if_it_is_the_only_one() {
+    let (cluster, admin) = two_leaders();
+    cluster.coordinator(MockCoordinator::Group("g".to_owned()), 2).unwrap();
+    cluster.broker_down(2).unwrap();
+    assert!(admin.offsets_of_groups(&["g".to_owned()]).unwrap()[0].is_err());
 }
 
 #[test]

@@ -52,7 +52,7 @@ type Attempt<T> = Result<Result<T, Error>, Error>;
 
 /// Asks the coordinator of each group, again while it starts or has moved. A broker that fails concerns only its groups.
 pub(super) fn ask<Q: Query>(pool: &Pool, queries: &[Q], deadline: Instant) -> Vec<Result<Q::Answer, Error>> {
-    let ((action, operation), partial_deadline) = (Q::ACTION, deadline.min(after(PARTIAL_RETRY_MAX)));
+    let ((action, operation), mut partial_deadline) = (Q::ACTION, None);
     let mut results = vec![Err(left_out()); queries.len()];
     let mut open: Vec<usize> = (0..queries.len()).collect();
     for retries in 0.. {
@@ -68,6 +68,7 @@ pub(super) fn ask<Q: Query>(pool: &Pool, queries: &[Q], deadline: Instant) -> Ve
             }
         }
         let pause = BACKOFF.delay(retries);
+        let partial_deadline = *partial_deadline.get_or_insert_with(|| deadline.min(after(PARTIAL_RETRY_MAX)));
         let end = if results.iter().any(Result::is_ok) { partial_deadline } else { deadline };
         if open.is_empty() || after(2 * pause) > end {
             break;

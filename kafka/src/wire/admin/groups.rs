@@ -97,11 +97,14 @@ pub(super) fn renew(pool: &Pool, group: &str, topic: &TopicName) -> Result<(), E
     }
     // The first member waits three seconds for others (`group.initial.rebalance.delay.ms`).
     let deadline = after(CHANGE_TIMEOUT);
-    let (mut member, has_joined) = ask_one(pool, Join { group, topic, member: StrBytes::default() }, deadline)?;
-    if !has_joined {
-        (member, _) = ask_one(pool, Join { group, topic, member }, deadline)?;
-    }
-    ask_one(pool, Leave { group, member }, after(READ_TIMEOUT))
+    let (member, has_joined) = ask_one(pool, Join { group, topic, member: StrBytes::default() }, deadline)?;
+    let joined = if has_joined {
+        Ok(())
+    } else {
+        ask_one(pool, Join { group, topic, member: member.clone() }, deadline).map(drop)
+    };
+    // A member whose join has timed out would block commits.
+    joined.and(ask_one(pool, Leave { group, member }, after(READ_TIMEOUT)))
 }
 
 /// A group of the classic protocol.

@@ -32,7 +32,7 @@ type Found = Result<NextOffset, Error>;
 pub(super) fn look_up(pool: &Pool, queries: &[Query]) -> Result<Vec<Found>, Error> {
     let deadline = after(READ_TIMEOUT);
     let mut found = attempt(pool, &Vec::from_iter(queries), deadline)?;
-    let kinds = [ErrorKind::Unreachable, ErrorKind::UnknownTopic];
+    let kinds = [ErrorKind::Unreachable, ErrorKind::UnknownTopic, ErrorKind::Other];
     let may_be_stale = |found: &Found| found.as_ref().is_err_and(|error| kinds.contains(&error.kind));
     let (stale, queries): (Vec<_>, Vec<_>) =
         found.iter_mut().zip(queries).filter(|(found, _)| may_be_stale(found)).unzip();

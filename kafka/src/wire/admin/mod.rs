@@ -31,7 +31,7 @@ use crate::client::acl::{Acl, ScramUser};
 use crate::client::admin::{
     ClusterAdmin, GroupMember, GroupOffsets, NewTopic, OffsetQuery, TopicConfigs, TopicDescription,
 };
-use crate::error::{Error, ErrorKind};
+use crate::error::Error;
 use crate::settings::Settings;
 use answers::{READ_TIMEOUT, after};
 use offsets::WireOffsets;
@@ -152,11 +152,11 @@ impl ClusterAdmin for WireAdmin {
 
     fn offsets_of_groups(&self, groups: &[String]) -> Result<Vec<Result<GroupOffsets, Error>>, Error> {
         let groups: Vec<_> = groups.iter().map(String::as_str).collect();
-        unless_cluster_failed(offsets::read_groups(&self.0, &groups, READ_TIMEOUT))
+        unless_cluster_failed(&self.0, offsets::read_groups(&self.0, &groups, READ_TIMEOUT))
     }
 
     fn set_offsets_of_groups(&self, commits: &[(String, GroupOffsets)]) -> Result<Vec<Result<(), Error>>, Error> {
-        unless_cluster_failed(offsets::set_groups(&self.0, commits))
+        unless_cluster_failed(&self.0, offsets::set_groups(&self.0, commits))
     }
 
     fn delete_group(&self, group: &str) -> Result<(), Error> {
@@ -180,15 +180,10 @@ fn for_topics<T>(
     Ok(results)
 }
 
-/// Fails as a whole if all groups have the same connection error.
-fn unless_cluster_failed<T>(results: Vec<Result<T, Error>>) -> Result<Vec<Result<T, Error>>, Error> {
-    let kinds = [ErrorKind::Unreachable, ErrorKind::Authentication, ErrorKind::Protocol];
+/// Fails as a whole if no group has an answer and no broker accepts a connection.
+fn unless_cluster_failed<T>(pool: &Pool, results: Vec<Result<T, Error>>) -> Result<Vec<Result<T, Error>>, Error> {
     match results.first() {
-        Some(Err(first))
-            if kinds.contains(&first.kind) && results.iter().all(|one| one.as_ref().err() == Some(first)) =>
-        {
-            Err(first.clone())
-        }
+        Some(Err(first)) if results.iter().all(Result::is_err) && pool.is_cut_off() => Err(first.clone()),
         _ => Ok(results),
     }
 }

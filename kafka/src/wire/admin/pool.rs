@@ -5,14 +5,18 @@
 //!
 //! After a failed connection attempt, calls to that broker fail at once with the same error until a backoff has passed. Then one
 //! call tries again.
+//!
+//! A connection must be set up within the call's time. If that was too short, as with a slow name server, the next ones get the time
+//! of `socket.connection.setup.timeout.ms`.
 
 use std::collections::{BTreeMap, HashMap};
 use std::pin::pin;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures_util::FutureExt;
-use futures_util::future::join_all;
+use futures_util::future::{FusedFuture, join_all};
 use kafka_protocol::messages::{BrokerId, MetadataRequest, MetadataResponse};
 use kafka_protocol::protocol::{Request, StrBytes};
 use tokio::runtime::Runtime;
@@ -41,6 +45,8 @@ pub(super) struct Pool {
     idle: Mutex<Vec<(Instant, Link)>>,
     /// By address; `None` stands for the whole cluster.
     failures: Cache<Option<Address>, Failure>,
+    /// Whether the last attempt to connect outlasted its call.
+    connects_slowly: AtomicBool,
     /// The brokers in the last metadata, by id.
     brokers: Mutex<Arc<BTreeMap<i32, Broker>>>,
     /// By group.
@@ -70,16 +76,15 @@ type Answers<R> = Result<(Vec<<R as Request>::Response>, i16), Error>;
 
 impl Pool {
     pub fn new(settings: Settings) -> Result<Self, Error> {
-        let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build();
-        let runtime = runtime.map_err(|error| Error::new(ErrorKind::Other, error).context("cannot start I/O"))?;
         Ok(Self {
             settings,
             idle: Mutex::default(),
             failures: Cache::default(),
+            connects_slowly: AtomicBool::new(false),
             brokers: Mutex::default(),
             coordinators: Cache::default(),
             leaders: Cache::default(),
-            runtime: Some(runtime),
+            runtime: Some(link::runtime()?),
         })
     }
 
@@ -141,6 +146,11 @@ impl Pool {
         }
     }
 
+    /// Whether the last attempt to reach any broker has failed.
+    pub fn is_cut_off(&self) -> bool {
+        self.failures.lock().contains_key(&None)
+    }
+
     /// The versions of requests that any broker has now.
     pub fn versions(&self, deadline: Instant) -> Result<Versions, Error> {
         Ok(self.block_on(self.connect(None, deadline))?.versions)
@@ -177,9 +187,13 @@ impl Pool {
         if let Some(answers) = answers.filter(|answers| !is_unreachable(answers) || Instant::now() >= deadline) {
             return answers;
         }
-        tokio::select! {
-            Ok(answers) = kept => Ok(answers),
+        let on_new = tokio::select! {
+            Ok(answers) = &mut kept => Ok(answers),
             answers = self.send_on_new(broker, requests, deadline) => answers,
+        };
+        match on_new {
+            Err(error) if !kept.is_terminated() => kept.await.map_err(|_| error),
+            answers => answers,
         }
     }
 
@@ -221,7 +235,9 @@ impl Pool {
         requests: &impl Fn(i16) -> Vec<R>,
         deadline: Instant,
     ) -> Answers<R> {
+        let time = deadline.saturating_duration_since(Instant::now());
         let link = self.connect(broker, deadline).await?;
+        let deadline = if self.connects_slowly.load(Ordering::Relaxed) { Instant::now() + time } else { deadline };
         let address = link.address.clone();
         let answers = self.send(link, requests, deadline).await;
         if is_unreachable(&answers) {
@@ -238,12 +254,19 @@ impl Pool {
         let retries = match self.failures.lock().get_mut(&key) {
             Some(failure) if Instant::now() < failure.retry_at => return Err(failure.error.clone()),
             Some(failure) => {
-                failure.retry_at = deadline;
+                // This attempt can be cancelled.
+                failure.retry_at = Instant::now() + HEDGE_AFTER;
                 failure.retries.saturating_add(1)
             }
             None => 0,
         };
-        let link = self.open(broker, deadline).await;
+        let is_slow = self.connects_slowly.load(Ordering::Relaxed);
+        let link =
+            self.open(broker, if is_slow { Instant::now() + self.settings.connect_timeout } else { deadline }).await;
+        // A quick failure at one broker says nothing about the others.
+        if link.is_ok() || Instant::now() >= deadline {
+            self.connects_slowly.store(Instant::now() >= deadline, Ordering::Relaxed);
+        }
         let mut failures = self.failures.lock();
         match &link {
             Ok(_) => failures.remove(&key),

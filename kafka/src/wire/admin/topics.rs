@@ -13,7 +13,7 @@ use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsRe
 use kafka_protocol::messages::metadata_response::MetadataResponseTopic;
 use kafka_protocol::messages::{
     CreatePartitionsRequest, CreateTopicsRequest, DeleteTopicsRequest, DescribeConfigsRequest,
-    IncrementalAlterConfigsRequest, MetadataResponse,
+    IncrementalAlterConfigsRequest, MetadataRequest, MetadataResponse,
 };
 use kafka_protocol::protocol::StrBytes;
 use tokio::time::Instant;
@@ -82,11 +82,22 @@ pub(super) fn describe(
     topics: &[&TopicName],
     deadline: Instant,
 ) -> Result<Vec<Result<Topic, Error>>, Error> {
-    let request = messages::metadata(BTreeSet::from_iter(topics.iter().copied()));
-    let request = |version| request.clone().with_include_topic_authorized_operations(version >= METADATA_WITH_RIGHTS);
-    let metadata = pool.metadata(request, deadline)?;
-    let found = metadata.topics.iter().filter_map(|found| Some((found.name.as_ref()?.as_str(), topic(found))));
-    let found = in_order(topics.iter().map(|topic| topic.as_str()), found);
+    let metadata = pool.metadata(describing(topics), deadline)?;
+    let mut found = described(topics, &metadata);
+    // A broker that is cut off from its cluster does not know new topics. So the controller must confirm that one is missing.
+    let is_missing =
+        |topic: &Result<Topic, Error>| topic.as_ref().is_err_and(|error| error.kind == ErrorKind::UnknownTopic);
+    let (missing, names): (Vec<_>, Vec<_>) =
+        found.iter_mut().zip(topics.iter().copied()).filter(|(topic, _)| is_missing(topic)).unzip();
+    let brokers = pool.brokers();
+    if let Some(controller) = brokers.get(&metadata.controller_id.0).filter(|_| !names.is_empty() && brokers.len() > 1)
+    {
+        let confirmed = match pool.ask(Some(controller), describing(&names), deadline) {
+            Ok(metadata) => described(&names, &metadata),
+            Err(error) => vec![Err(error); names.len()],
+        };
+        missing.into_iter().zip(confirmed).for_each(|(topic, confirmed)| *topic = confirmed);
+    }
     let mut leaders = pool.leaders.lock();
     for (name, topic) in topics.iter().zip(&found) {
         match topic {
@@ -95,6 +106,16 @@ pub(super) fn describe(
         };
     }
     Ok(found)
+}
+
+fn describing(topics: &[&TopicName]) -> impl Fn(i16) -> MetadataRequest + use<> {
+    let request = messages::metadata(BTreeSet::from_iter(topics.iter().copied()));
+    move |version| request.clone().with_include_topic_authorized_operations(version >= METADATA_WITH_RIGHTS)
+}
+
+fn described(topics: &[&TopicName], metadata: &MetadataResponse) -> Vec<Result<Topic, Error>> {
+    let found = metadata.topics.iter().filter_map(|found| Some((found.name.as_ref()?.as_str(), topic(found))));
+    in_order(topics.iter().map(|topic| topic.as_str()), found)
 }
 
 fn topic(found: &MetadataResponseTopic) -> Result<Topic, Error> {
