@@ -36,6 +36,21 @@ pub(crate) struct Expected {
     pub partitions: BTreeSet<TopicPartition>,
 }
 
+impl Expected {
+    pub(super) fn of_all<'a>(routes: impl Iterator<Item = &'a Self>) -> Self {
+        let mut all = Self::default();
+        for Self { descriptions, configs, groups, route_groups, stored, partitions } in routes.cloned() {
+            all.descriptions.extend(descriptions);
+            all.configs.extend(configs);
+            all.groups.extend(groups);
+            all.route_groups.extend(route_groups);
+            all.stored.extend(stored);
+            all.partitions.extend(partitions);
+        }
+        all
+    }
+}
+
 pub(crate) struct Cluster {
     client: Client,
     topics: OnceLock<Result<BTreeMap<TopicName, u32>, Error>>,
@@ -157,10 +172,10 @@ fn once<T>(answer: &OnceLock<Result<T, Error>>, request: impl FnOnce() -> Result
 struct Batched<K, T>(Mutex<Batch<K, T>>);
 
 struct Batch<K, T> {
-    /// The keys for the next request.
+    /// The expected keys, until they are requested.
     pending: BTreeSet<K>,
     answers: BTreeMap<K, Result<T, Error>>,
-    /// After a request has failed as a whole, no further one is sent.
+    /// After the request for the expected keys has failed as a whole, no further one is sent.
     failure: Option<Error>,
 }
 
@@ -169,24 +184,42 @@ impl<K: Ord + Clone, T: Clone> Batched<K, T> {
         Self(Mutex::new(Batch { pending: expected, answers: BTreeMap::new(), failure: None }))
     }
 
-    /// The lock is held during a request, so that other routes wait for its answer.
+    /// Routes wait for the answers to the expected keys. A request for other keys delays only its own route.
     fn get(&self, keys: &[K], request: impl Fn(&[K]) -> Answers<T>) -> Answers<T> {
         if keys.is_empty() {
             return Ok(Vec::new());
         }
-        let Batch { pending, answers, failure } = &mut *self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        pending.extend(keys.iter().filter(|key| !answers.contains_key(key)).cloned());
-        let mut chunks = Vec::from_iter(std::mem::take(pending));
-        while failure.is_none() && !chunks.is_empty() {
-            let chunk: Vec<K> = chunks.drain(..KEYS_MAX.min(chunks.len())).collect();
-            match request(&chunk) {
-                Ok(results) => answers.extend(chunk.into_iter().zip(results)),
-                Err(error) => *failure = Some(error),
-            }
+        let lock = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut batch = lock();
+        let Batch { pending, answers, failure } = &mut *batch;
+        if !pending.is_empty() {
+            pending.extend(keys.iter().cloned());
+            *failure = request_all(std::mem::take(pending), &request, answers).err();
         }
-        let missing = || failure.clone().unwrap_or_else(|| Error::new(ErrorKind::Other, "the answer is incomplete"));
-        keys.iter().map(|key| answers.get(key).cloned().ok_or_else(missing)).collect()
+        let others: BTreeSet<K> = keys.iter().filter(|key| !answers.contains_key(key)).cloned().collect();
+        if !others.is_empty() {
+            failure.clone().map_or(Ok(()), Err)?;
+            drop(batch);
+            let mut found = BTreeMap::new();
+            request_all(others, &request, &mut found)?;
+            batch = lock();
+            batch.answers.extend(found);
+        }
+        let missing = || Error::new(ErrorKind::Other, "the answer is incomplete");
+        keys.iter().map(|key| batch.answers.get(key).cloned().ok_or_else(missing)).collect()
     }
+}
+
+/// Sends bounded requests until one fails as a whole.
+fn request_all<K: Ord + Clone, T>(
+    keys: BTreeSet<K>,
+    request: &impl Fn(&[K]) -> Answers<T>,
+    answers: &mut BTreeMap<K, Result<T, Error>>,
+) -> Result<(), Error> {
+    for chunk in Vec::from_iter(keys).chunks(KEYS_MAX) {
+        answers.extend(chunk.iter().cloned().zip(request(chunk)?));
+    }
+    Ok(())
 }
 
 /// The clients of one cluster. Clones share them.

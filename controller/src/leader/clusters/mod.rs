@@ -14,4 +14,4 @@ mod pool_test;
 pub use access::ClusterAccess;
 pub(crate) use cluster::{Cluster, Expected};
 pub(crate) use off_runtime::OffRuntime;
-pub(crate) use pool::{KafkaThreads, Pools};
+pub(crate) use pool::{KafkaThreads, Pools, REUSE_MAX};

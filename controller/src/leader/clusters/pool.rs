@@ -12,6 +12,7 @@
 //! - A route that gets its thread late does not get old answers: they expire, and the requests are sent again.
 //! - Idle routes wake at the same time (`next_tick`), so they meet in one round.
 
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
 use std::time::Duration;
 
@@ -26,12 +27,15 @@ use super::cluster::{Client, Cluster, Expected};
 
 /// The threads of one pool. A few routes with slow requests of their own do not stall the others.
 pub(super) const POOL_THREADS_MAX: usize = 8;
+/// How many of them may work for routes whose last call was slow, so that these never take all.
+const SLOW_THREADS_MAX: usize = POOL_THREADS_MAX / 2;
+const SLOW: Duration = Duration::from_secs(2);
 /// The threads of all pools. Tokio has 512 threads for blocking calls, and the Raft log must always find a free one.
 const THREADS_MAX: usize = 256;
 /// How long a route waits for others to join its round.
 const LINGER: Duration = Duration::from_millis(10);
 /// How long answers are reused after the first route has finished with them.
-pub(super) const REUSE_MAX: Duration = Duration::from_secs(1);
+pub(crate) const REUSE_MAX: Duration = Duration::from_secs(1);
 
 /// The threads on which a leader may wait for Kafka.
 #[derive(Clone)]
@@ -48,7 +52,7 @@ impl KafkaThreads {
 
     /// The pools for a task whose calls need `N` clusters.
     pub fn pools<const N: usize>(&self) -> Pools<N> {
-        Pools { threads: self.clone(), all: Arc::default(), used: None }
+        Pools { threads: self.clone(), all: Arc::default(), used: None, was_slow: false }
     }
 }
 
@@ -58,11 +62,13 @@ pub(crate) struct Pools<const N: usize> {
     threads: KafkaThreads,
     all: Arc<Mutex<Vec<Weak<Pool<N>>>>>,
     used: Option<Arc<Pool<N>>>,
+    was_slow: bool,
 }
 
 struct Pool<const N: usize> {
     configs: [ClusterConfig; N],
     free: Arc<Semaphore>,
+    free_for_slow: Arc<Semaphore>,
     clients: Mutex<Option<Vec<Client>>>,
     open: Mutex<Option<Arc<Mutex<Round<N>>>>>,
 }
@@ -73,7 +79,8 @@ type Expect<const N: usize> = Box<dyn FnOnce(&mut [Expected; N]) + Send>;
 struct Round<const N: usize> {
     /// One for each route that has joined, until the first one gets a thread.
     joined: Vec<Expect<N>>,
-    expected: [Expected; N],
+    /// What the routes expect that have not started yet, by their places in `joined`.
+    expected: BTreeMap<usize, [Expected; N]>,
     answers: Option<Arc<Answers<N>>>,
 }
 
@@ -94,25 +101,31 @@ impl<const N: usize> Pools<N> {
         work: impl FnOnce(&[Cluster; N]) -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Error> {
         let pool = self.pool(configs);
-        let round = pool.join(Box::new(expect));
+        let (round, place) = pool.join(Box::new(expect));
         sleep(LINGER).await;
-        let permits = (pool.free.clone().acquire_owned().await, self.threads.free.clone().acquire_owned().await);
+        let slow = if self.was_slow { Some(pool.free_for_slow.clone().acquire_owned().await) } else { None };
+        let permits = (slow, pool.free.clone().acquire_owned().await, self.threads.free.clone().acquire_owned().await);
         lock(&pool.open).take_if(|open| Arc::ptr_eq(open, &round));
-        let access = self.threads.access.clone();
+        let (access, begun) = (self.threads.access.clone(), Instant::now());
         let done = call(&*self.threads.access, move || {
             // The thread stays busy if the route's task is cancelled.
             let _permits = permits;
-            let clients = pool.clients(&access)?;
-            let answers = lock(&round).answers(&clients);
-            let result = work(&answers.clusters);
-            answers.expires.get_or_init(|| Instant::now() + REUSE_MAX);
-            if result.as_ref().is_err_and(|error| error.kind == ErrorKind::Authentication) {
-                // New clients read the secrets again.
+            let result = pool.clients(&access).and_then(|clients| {
+                let answers = lock(&round).answers(place, &clients);
+                let result = work(&answers.clusters);
+                answers.expires.get_or_init(|| Instant::now() + REUSE_MAX);
+                result
+            });
+            if result.as_ref().is_err_and(|error| matches!(error.kind, ErrorKind::Authentication | ErrorKind::Protocol))
+            {
+                // New clients read the secrets and certificates again.
                 *lock(&pool.clients) = None;
             }
             result
         });
-        done.await.expect("a request to a cluster does not panic")
+        let result = done.await.expect("a request to a cluster does not panic");
+        self.was_slow = begun.elapsed() >= SLOW;
+        result
     }
 
     /// Leaves the pool. Its connections close when no route uses it.
@@ -137,7 +150,13 @@ impl<const N: usize> Pools<N> {
         let found = all.iter().filter_map(Weak::upgrade).find(|pool| pool.configs.each_ref() == configs);
         let pool = found.unwrap_or_else(|| {
             let (configs, free) = (configs.map(Clone::clone), Arc::new(Semaphore::new(POOL_THREADS_MAX)));
-            let pool = Arc::new(Pool { configs, free, clients: Mutex::default(), open: Mutex::default() });
+            let pool = Arc::new(Pool {
+                configs,
+                free,
+                free_for_slow: Arc::new(Semaphore::new(SLOW_THREADS_MAX)),
+                clients: Mutex::default(),
+                open: Mutex::default(),
+            });
             all.retain(|pool| pool.strong_count() > 0);
             all.push(Arc::downgrade(&pool));
             pool
@@ -147,13 +166,14 @@ impl<const N: usize> Pools<N> {
 }
 
 impl<const N: usize> Pool<N> {
-    fn join(&self, expect: Expect<N>) -> Arc<Mutex<Round<N>>> {
-        let new =
-            || Round { joined: Vec::new(), expected: std::array::from_fn(|_| Expected::default()), answers: None };
+    /// The open round, and the route's place in it.
+    fn join(&self, expect: Expect<N>) -> (Arc<Mutex<Round<N>>>, usize) {
+        let new = || Round { joined: Vec::new(), expected: BTreeMap::new(), answers: None };
         let mut open = lock(&self.open);
         let round = open.get_or_insert_with(|| Arc::new(Mutex::new(new())));
-        lock(round).joined.push(expect);
-        round.clone()
+        let joined = &mut lock(round).joined;
+        joined.push(expect);
+        (round.clone(), joined.len() - 1)
     }
 
     /// One client for each cluster. Blocks.
@@ -167,12 +187,17 @@ impl<const N: usize> Pool<N> {
 
 impl<const N: usize> Round<N> {
     /// The answers so far, or none if they have expired.
-    fn answers(&mut self, clients: &[Client]) -> Arc<Answers<N>> {
-        self.joined.drain(..).for_each(|expect| expect(&mut self.expected));
+    fn answers(&mut self, place: usize, clients: &[Client]) -> Arc<Answers<N>> {
+        for (place, expect) in self.joined.drain(..).enumerate() {
+            expect(self.expected.entry(place).or_insert_with(|| std::array::from_fn(|_| Expected::default())));
+        }
         self.answers.take_if(|answers| answers.expires.get().is_some_and(|expires| *expires < Instant::now()));
-        let cluster = |index: usize| Cluster::new(clients[index].clone(), self.expected[index].clone());
+        let expected = |index: usize| Expected::of_all(self.expected.values().map(|of_route| &of_route[index]));
+        let cluster = |index: usize| Cluster::new(clients[index].clone(), expected(index));
         let new = || Arc::new(Answers { clusters: std::array::from_fn(cluster), expires: OnceLock::new() });
-        self.answers.get_or_insert_with(new).clone()
+        let answers = self.answers.get_or_insert_with(new).clone();
+        self.expected.remove(&place);
+        answers
     }
 }
 

@@ -122,6 +122,19 @@ async fn a_busy_pool_delays_no_other_cluster() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn routes_that_were_slow_leave_threads_for_the_others() {
+    let (pools, ..) = pools(Duration::from_secs(10));
+    let run = async |mut pools: Pools<1>| {
+        let begun = Instant::now();
+        pools.run([&config("a")], |_| (), |_| Ok(())).await.unwrap();
+        (pools, begun.elapsed().as_secs())
+    };
+    let slow = join_all((0..2 * POOL_THREADS_MAX).map(|_| run(pools.clone()))).await;
+    let (_, (_, other)) = tokio::join!(join_all(slow.into_iter().map(|(pools, _)| run(pools))), run(pools.clone()));
+    assert_eq!(other, 10);
+}
+
+#[tokio::test(start_paused = true)]
 async fn routes_that_finish_at_different_times_wake_together() {
     let ((pools, ..), begun, second) = (pools(Duration::ZERO), Instant::now(), Duration::from_secs(1));
     for (rest, tick) in [(0, 3), (0, 3), (1, 6), (0, 6)] {

@@ -31,7 +31,7 @@ use crate::leader::base::context::Context;
 use crate::leader::base::each_route::{Incarnation, each_route};
 use crate::leader::base::route_errors::RouteErrors;
 use crate::leader::base::tasks::End;
-use crate::leader::clusters::{OffRuntime, Pools};
+use crate::leader::clusters::{OffRuntime, Pools, REUSE_MAX};
 use crate::state::State;
 use sync::Syncer;
 use view::View;
@@ -103,13 +103,21 @@ async fn watch(context: Context, mut pools: Pools<2>, results: Arc<Results>, inc
             _ => Arc::new(OffRuntime::new(access.clone(), Mutex::new(Syncer::new(access.clone())))),
         };
         let (to_expect, to_sync) = (syncer.clone(), syncer.clone());
-        let own_group = view.own_group.clone();
+        let (own_group, log, id) = (view.own_group.clone(), context.log.clone(), incarnation.clone());
         let result = pools.run(
             clusters.each_ref(),
             move |expected| lock(&to_expect).expect(own_group, expected),
-            move |clusters| lock(&to_sync).sync(&view, clusters),
+            move |clusters| {
+                // The route may have been paused or switched while it waited for a thread.
+                let is_current = begun.elapsed() < REUSE_MAX
+                    || View::of(&log.read(), &id).is_some_and(|now| now.rewinds == view.rewinds);
+                is_current.then(|| lock(&to_sync).sync(&view, clusters)).transpose()
+            },
         );
-        let result = result.await;
+        let Some(result) = result.await.transpose() else {
+            known = Some((clusters, syncer));
+            continue;
+        };
         // A new syncer has new clients, which read the secrets again.
         if !result.as_ref().is_err_and(|error| error.kind == ErrorKind::Authentication) {
             known = Some((clusters, syncer));

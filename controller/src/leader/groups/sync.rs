@@ -185,6 +185,7 @@ impl Syncer {
         view: &View,
         target: &Cluster,
         groups: &[GroupStatus],
+        now: Instant,
     ) -> Result<Vec<Result<Offsets, Error>>, Error> {
         let read = |target: &Cluster, groups: Vec<&GroupStatus>| {
             let names: Vec<String> = groups.iter().map(|group| group.name.clone()).collect();
@@ -196,7 +197,7 @@ impl Syncer {
             .iter()
             .zip(&mut current)
             .filter(|(group, current)| {
-                current.as_ref().is_ok_and(|current| !self.plan(view, group, current).0.is_empty())
+                current.as_ref().is_ok_and(|current| !self.plan(view, group, current, now).0.is_empty())
             })
             .unzip();
         for (outdated, fresh) in outdated.into_iter().zip(read(&target.fresh(), changing)?) {
@@ -206,10 +207,16 @@ impl Syncer {
     }
 
     /// The offsets to commit for a group, its state after that, and whether they renew all its offsets.
-    fn plan(&self, view: &View, group: &GroupStatus, current: &Offsets) -> (GroupOffsets, GroupState, bool) {
+    fn plan(
+        &self,
+        view: &View,
+        group: &GroupStatus,
+        current: &Offsets,
+        now: Instant,
+    ) -> (GroupOffsets, GroupState, bool) {
         let rewinds = view.rewinds && group.positions.iter().all(|position| position.is_exact);
         let known = &self.known[&group.name];
-        let renews = known.renewed.is_none_or(|renewed| renewed.elapsed() >= RENEW_EVERY);
+        let renews = known.renewed.is_none_or(|renewed| now - renewed >= RENEW_EVERY);
         let (offsets, state) =
             commits::plan(&group.positions, &AtTarget { current, ours: &known.offsets, rewinds, renews });
         (offsets, state, renews)
@@ -218,7 +225,8 @@ impl Syncer {
     /// Stores the offsets at the target, and decides the state of each group.
     fn store(&mut self, view: &View, target: &Cluster, groups: &mut [GroupStatus]) -> Result<(), Error> {
         let (mut commits, mut committing) = (Vec::new(), Vec::new());
-        let current = self.current(view, target, groups)?;
+        let now = Instant::now();
+        let current = self.current(view, target, groups, now)?;
         for (group, current) in groups.iter_mut().zip(current) {
             let current = match current {
                 Ok(current) => current,
@@ -230,7 +238,7 @@ impl Syncer {
             for position in &mut group.positions {
                 position.stored_at_target = current.get(&position.target).map(|offset| offset.next_offset.0);
             }
-            let (offsets, state, renews) = self.plan(view, group, &current);
+            let (offsets, state, renews) = self.plan(view, group, &current, now);
             group.worsen(state);
             if !group.positions.iter().all(|position| position.is_copied) {
                 group.worsen(GroupState::Copying);

@@ -61,7 +61,7 @@ use crate::leader::base::each_route::{self, Incarnation, each_route};
 use crate::leader::base::route_errors::RouteErrors;
 use crate::leader::base::table_work::TableWork;
 use crate::leader::base::tasks::End;
-use crate::leader::clusters::Pools;
+use crate::leader::clusters::{Cluster, Pools, REUSE_MAX};
 use inspect::{Inspector, Memory};
 use notes::TopicNotes;
 use outcome::Inspection;
@@ -127,7 +127,8 @@ impl RouteTask {
         while let Some(view) = self.view(last_view).await {
             let begun = Instant::now();
             let next = match self.inspect(&view).await {
-                Ok(mut inspection) => {
+                Ok(None) => Instant::now(),
+                Ok(Some(mut inspection)) => {
                     failures = 0;
                     results.errors.clear(&route);
                     results.notes.set(&route, std::mem::take(&mut inspection.notes));
@@ -173,14 +174,26 @@ impl RouteTask {
         self.work.run(move || RouteView::of(&log.read(), &route, incarnation).map(Arc::new)).await
     }
 
-    async fn inspect(&mut self, view: &Arc<RouteView>) -> Result<Inspection, Error> {
-        let [to_expect, to_inspect] = [(); 2].map(|()| (self.inspector.clone(), view.clone()));
-        let inspection = self.pools.run(
-            [&view.source, &view.target],
-            move |expected| lock(&to_expect.0).expect(&to_expect.1, expected),
-            move |clusters| lock(&to_inspect.0).inspect(&to_inspect.1, clusters),
-        );
-        inspection.await
+    /// `None` if the route has ended, or has other clusters now.
+    async fn inspect(&mut self, view: &Arc<RouteView>) -> Result<Option<Inspection>, Error> {
+        let [to_expect, (inspector, earlier)] = [(); 2].map(|()| (self.inspector.clone(), view.clone()));
+        let (log, (route, incarnation), begun) = (self.context.log.clone(), self.route.clone(), Instant::now());
+        let inspect = move |clusters: &[Cluster; 2]| {
+            if begun.elapsed() < REUSE_MAX || earlier.revision == log.read().revision() {
+                return lock(&inspector).inspect(&earlier, clusters).map(Some);
+            }
+            // The table has changed during a long wait for a thread. The round's answers may be older than the new view.
+            let view = RouteView::of(&log.read(), &route, incarnation);
+            let view = view.filter(|view| (&view.source, &view.target) == (&earlier.source, &earlier.target));
+            view.map(|view| lock(&inspector).inspect(&view, &clusters.each_ref().map(Cluster::fresh))).transpose()
+        };
+        self.pools
+            .run(
+                [&view.source, &view.target],
+                move |expected| lock(&to_expect.0).expect(&to_expect.1, expected),
+                inspect,
+            )
+            .await
     }
 
     /// Makes topics wait that conflict with another route. Without news, and with the same table, the result would be the same.
