@@ -10,7 +10,8 @@ use kafka::batch::{Batch, Damaged, Marker, Transactions};
 use kafka::client::batches::{FetchPosition, Fetched};
 
 use super::digest::{Comparison, Skip};
-use super::transform::{Piece, Size, Splitter};
+use super::transform::Splitter;
+use super::writer::{Piece, Size};
 
 /// A batch keeps the whole answer in memory that it came in. So a partition's part is copied out of it if it is smaller than this.
 const SMALL_BYTES: usize = 64 << 10;

@@ -6,7 +6,7 @@ use kafka::batch::{Builder, Codec, RawRecord, body};
 use kafka::client::record::Record;
 
 use super::*;
-use crate::batches::transform::merge;
+use crate::batches::writer::merge;
 
 fn bytes(offset: i64, values: &[&str]) -> Vec<u8> {
     packed(Codec::None, offset, values)

@@ -15,12 +15,12 @@ use std::ops::Range;
 use common::bug::{self, Bug};
 use common::offsets::LeaderEpoch;
 use common::trail::{Mark, successor};
-use kafka::batch::{Header, Number, Stamped};
+use kafka::batch::{Batch, Builder, Codec, Header, Number, Stamped};
 use kafka::client::batches::RequestId;
 use kafka::error::ErrorKind;
 
 use super::read_back::{ReadBack, WriteResult};
-use super::transform::{Piece, Size, merge};
+use crate::offsets::limits::RecordShape;
 
 /// How many batches of a producer a broker remembers (`ProducerStateEntry.NUM_BATCHES_TO_RETAIN`).
 const IN_FLIGHT_MAX: usize = 5;
@@ -31,6 +31,9 @@ const REMEMBERED_MS: i64 = 3_600_000;
 const SMALL_BYTES: usize = 16 << 10;
 /// Up to this size. Merging copies the records, and may have to compress them again.
 const MERGED_BYTES: usize = 128 << 10;
+/// A new batch has at most this size before compression, unless it has a single record. Consumers decompress a whole batch at once,
+/// and have limits for that. Producers have the same default (`batch.size` of librdkafka).
+pub(super) const UNPACKED_BYTES_MAX: usize = 1_000_000;
 /// The memory of an unsent batch besides its bytes.
 const PIECE_OVERHEAD_BYTES: usize = 256;
 /// No batch starts at these numbers, so none reaches 2^31. Kafka continues with 0 there, but some brokers refuse that. A greater
@@ -51,6 +54,52 @@ pub(super) struct Writer {
     sent: VecDeque<Sent>,
     /// The greatest timestamp of the last batch that the target has accepted under these numbers.
     accepted_ms: Option<i64>,
+}
+
+/// A batch that a target accepts: a batch of the source, a part of one, or the records of several.
+#[derive(Clone, PartialEq, Debug)]
+pub(super) struct Piece {
+    pub batch: Batch,
+    /// The source offset of the last record. The source can have gaps before it, the batch has none.
+    pub last_offset: i64,
+    /// Whether the first record has a key. Only known for a single record.
+    pub has_key: bool,
+}
+
+impl Piece {
+    /// The greatest timestamp, if the records have any.
+    pub(super) fn timestamp_ms(&self) -> Option<i64> {
+        Some(self.batch.header.max_timestamp).filter(|time| *time >= 0)
+    }
+
+    /// Its record, if it has only one.
+    pub(super) fn single_record(&self) -> Option<RecordShape> {
+        (self.batch.header.records == 1).then(|| RecordShape {
+            offset: self.last_offset,
+            batch_bytes: self.batch.size() as u64,
+            timestamp_ms: self.timestamp_ms(),
+            has_key: self.has_key,
+        })
+    }
+}
+
+/// The greatest batch that the target accepts, as far as known.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) struct Size {
+    pub records: u32,
+    pub bytes: usize,
+}
+
+impl Default for Size {
+    fn default() -> Self {
+        Self { records: u32::MAX, bytes: usize::MAX }
+    }
+}
+
+impl Size {
+    pub(super) fn allows(self, batch: &Batch) -> bool {
+        batch.header.records.unsigned_abs() <= self.records && batch.size() <= self.bytes
+    }
 }
 
 #[derive(Debug)]
@@ -218,6 +267,34 @@ impl Writer {
     fn first_error(&self) -> Option<ErrorKind> {
         self.sent.front()?.result?.err()
     }
+}
+
+/// Merges the first pieces into one batch, as many as fit into `size` and `UNPACKED_BYTES_MAX`. Returns how many that were. `None`
+/// if fewer than two.
+pub(super) fn merge(pieces: &VecDeque<Piece>, size: Size) -> Option<(Batch, usize)> {
+    let first = &pieces.front()?.batch.header;
+    let mut builder = builder_like(first);
+    let (mut count, mut bytes) = (0, 0);
+    for Piece { batch, .. } in pieces {
+        bytes += batch.size();
+        let records = builder.count().saturating_add(batch.header.records.unsigned_abs());
+        if bytes > size.bytes || records > size.records || batch.header.codec() != first.codec() {
+            break;
+        }
+        // The new batch gets a new checksum.
+        let room = UNPACKED_BYTES_MAX.saturating_sub(builder.size());
+        let Ok(records) = batch.check().and_then(|()| batch.records_within(room)) else { break };
+        for record in records.iter() {
+            builder.push(&record.ok()?);
+        }
+        count += 1;
+    }
+    let last = (count > 1).then(|| &pieces[count - 1].batch.header)?;
+    Some((builder.finish(first.base_offset, last.leader_epoch).ok()?, count))
+}
+
+pub(super) fn builder_like(header: &Header) -> Builder {
+    Builder::new(header.codec().unwrap_or(Codec::None))
 }
 
 #[cfg(test)]

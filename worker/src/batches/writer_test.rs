@@ -1,4 +1,4 @@
-use kafka::batch::{Builder, Codec, RawRecord};
+use kafka::batch::RawRecord;
 use kafka::client::batches::Written;
 
 use super::*;
