@@ -37,7 +37,7 @@ pub struct Checkpoint {
 
 /// Writes to the target of one route.
 pub struct CheckpointWriter {
-    relay: Box<dyn BatchClient>,
+    client: Box<dyn BatchClient>,
     request_ids: u64,
     checkpoints: TopicName,
     syncs: TopicName,
@@ -47,7 +47,7 @@ pub struct CheckpointWriter {
 
 impl CheckpointWriter {
     /// Creates the topics if the target lacks them.
-    pub fn new(source: &ClusterName, target: &dyn ClusterAdmin, relay: Box<dyn BatchClient>) -> Result<Self, Error> {
+    pub fn new(source: &ClusterName, target: &dyn ClusterAdmin, client: Box<dyn BatchClient>) -> Result<Self, Error> {
         let existing = target.topics()?;
         let topic = |name: String| {
             let name = TopicName::new(name).map_err(|error| Error::new(ErrorKind::Config, error))?;
@@ -59,7 +59,7 @@ impl CheckpointWriter {
         };
         let checkpoints = topic(format!("{source}.checkpoints.internal"))?;
         let syncs = topic(format!("mm2-offset-syncs.{source}.internal"))?;
-        Ok(Self { relay, request_ids: 0, checkpoints, syncs, synced: BTreeMap::new() })
+        Ok(Self { client, request_ids: 0, checkpoints, syncs, synced: BTreeMap::new() })
     }
 
     /// Writes checkpoints, which must be sorted. After an error, use a new writer.
@@ -92,10 +92,10 @@ impl CheckpointWriter {
 
     fn send(&mut self, partition: &TopicPartition, batch: Stamped) -> Result<(), Error> {
         self.request_ids += 1;
-        self.relay.write(RequestId(self.request_ids), partition, batch);
+        self.client.write(RequestId(self.request_ids), partition, batch);
         let deadline = Instant::now() + ANSWER_MAX;
         while let Some(left) = deadline.checked_duration_since(Instant::now()) {
-            if let Some(Event::Written { outcome, .. }) = self.relay.poll(left) {
+            if let Some(Event::Written { outcome, .. }) = self.client.poll(left) {
                 return outcome.map(drop);
             }
         }

@@ -33,8 +33,8 @@ pub struct Throttled {
 impl Throttled {
     pub fn new(source: &ClusterConfig, target: &ClusterConfig, rate: Option<usize>) -> Result<Self, Error> {
         let reader = |cluster| {
-            let relay = KafkaClients.batch_client(cluster, cluster, SourceBounds { queued_bytes: READ_BYTES })?;
-            Ok::<_, Error>(Reader::new(Box::new(relay), READ_MAX))
+            let client = KafkaClients.batch_client(cluster, cluster, SourceBounds { queued_bytes: READ_BYTES })?;
+            Ok::<_, Error>(Reader::new(Box::new(client), READ_MAX))
         };
         Ok(Self { source: reader(source)?, target: reader(target)?, started: Instant::now(), rate })
     }

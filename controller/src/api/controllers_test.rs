@@ -88,11 +88,11 @@ async fn controllers_are_added_and_removed_with_progress_texts() {
     until(|| async { second.readiness.borrow().clone().filter(|text| text.contains("was removed from the fleet")) })
         .await;
     let events = events(&first).await;
-    for wish in [
+    for goal in [
         format!("controller 2 at {} is added", second.address),
         format!("controller 2 at {} is removed", second.address),
     ] {
-        assert_eq!(events.iter().filter(|text| **text == wish).count(), 1, "{wish} is not once in {events:?}");
+        assert_eq!(events.iter().filter(|text| **text == goal).count(), 1, "{goal} is not once in {events:?}");
     }
     first.stop().await;
     second.stop().await;

@@ -44,13 +44,13 @@ pub struct Candidate {
     /// The slot's epoch, which each move contains.
     pub epoch: Epoch,
     pub place: Place,
-    pub wish: DesiredState,
+    pub desired: DesiredState,
     /// The session to which the partition was sent, and the cause.
     pub destination: Option<(SessionId, Cause)>,
     /// The session of the worker to which an operator pinned the partition, if it is registered.
     pub pin: Option<SessionId>,
     /// The session of the worker that had the partition before it restarted, if it is another one than the owner.
-    pub home: Option<SessionId>,
+    pub previous_owner: Option<SessionId>,
 }
 
 /// The current owner of a partition.
@@ -92,11 +92,11 @@ impl PlanInput {
         };
         let sessions = live.map(|(id, session)| (*id, attendance(*id, session))).collect();
         let candidate = |(id, slot, topic): (&RoutePartition, &Slot, &Topic)| {
-            let (partition, wish) = (id.clone(), state.desired_state_in(topic, id));
+            let (partition, desired) = (id.clone(), state.desired_state_in(topic, id));
             let (epoch, place) = (slot.epoch, place(slot.life, lost));
             let destination = slot.destination.as_ref().map(|sent| (sent.session, sent.cause));
             let pin = state.pinned_session(id, slot);
-            Candidate { partition, epoch, place, wish, destination, pin, home: None }
+            Candidate { partition, epoch, place, desired, destination, pin, previous_owner: None }
         };
         let mut partitions = Vec::with_capacity(state.partitions_in(pool));
         state
@@ -115,10 +115,11 @@ impl PlanInput {
     }
 
     /// Makes balancing return partitions to the sessions of workers that had them before.
-    pub fn prefer(&mut self, homes: &BTreeMap<RoutePartition, SessionId>) {
+    pub fn prefer(&mut self, previous_owners: &BTreeMap<RoutePartition, SessionId>) {
         for candidate in &mut self.partitions {
-            let home = homes.get(&candidate.partition).copied();
-            candidate.home = home.filter(|home| candidate.place != Place::On(*home));
+            let previous_owner = previous_owners.get(&candidate.partition).copied();
+            candidate.previous_owner =
+                previous_owner.filter(|previous_owner| candidate.place != Place::On(*previous_owner));
         }
     }
 
@@ -140,7 +141,7 @@ impl Candidate {
 
     /// Whether the partition was released by a worker and must be assigned again.
     pub(super) fn is_in_motion(&self) -> bool {
-        self.wish == DesiredState::Run
+        self.desired == DesiredState::Run
             && matches!(self.place, Place::Leaving(_) | Place::Vacant(Vacancy::Released | Vacancy::Unclean))
     }
 }

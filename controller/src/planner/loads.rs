@@ -86,7 +86,7 @@ impl<'a> Loads<'a> {
     pub(super) fn keep(&mut self, session: SessionId, topic: TopicNumber, candidate: &'a Candidate) -> bool {
         let Some(index) = self.index(session) else { return false };
         self.count(index, topic, candidate);
-        if candidate.wish == DesiredState::Run && self.pinned(candidate).is_none() {
+        if candidate.desired == DesiredState::Run && self.pinned(candidate).is_none() {
             self.loads[index].running.push((topic, candidate));
         }
         true
@@ -199,8 +199,8 @@ impl<'a> Giving<'a> {
     fn of(running: &[(TopicNumber, &'a Candidate)]) -> Self {
         let mut giving = Self::default();
         for (topic, candidate) in running {
-            match candidate.home {
-                Some(home) => giving.away.entry(home).or_default().push(candidate),
+            match candidate.previous_owner {
+                Some(previous_owner) => giving.away.entry(previous_owner).or_default().push(candidate),
                 None => giving.of_topic.entry(*topic).or_default().push(candidate),
             }
         }

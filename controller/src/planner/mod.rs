@@ -112,7 +112,7 @@ struct Sorting<'a> {
 impl<'a> Sorting<'a> {
     /// Keeps a partition on its session, releases it, or marks it for placement.
     fn sort(&mut self, topic: TopicNumber, candidate: &'a Candidate, input: &PlanInput) {
-        match (candidate.place, &candidate.wish) {
+        match (candidate.place, &candidate.desired) {
             (Place::On(session), _) => {
                 if let Some(cause) = self.why_released(topic, candidate, session, input) {
                     self.plan.release(candidate, session, cause);
@@ -139,10 +139,10 @@ impl<'a> Sorting<'a> {
         session: SessionId,
         input: &PlanInput,
     ) -> Option<Cause> {
-        if let DesiredState::Stop(cause, _) = candidate.wish {
+        if let DesiredState::Stop(cause, _) = candidate.desired {
             return Some(cause);
         }
-        if candidate.wish == DesiredState::Run && self.wave > 0 && self.belongs_elsewhere(candidate, session) {
+        if candidate.desired == DesiredState::Run && self.wave > 0 && self.belongs_elsewhere(candidate, session) {
             self.wave -= 1;
             return Some(Cause::Pinned);
         }
@@ -153,7 +153,7 @@ impl<'a> Sorting<'a> {
 
     /// A partition that is being released counts towards its next session, so no other partition moves to fill the gap.
     fn set_aside(&mut self, topic: TopicNumber, candidate: &'a Candidate) {
-        if candidate.wish == DesiredState::Run {
+        if candidate.desired == DesiredState::Run {
             self.to_place.push((topic, candidate));
         }
     }

@@ -18,7 +18,7 @@ proptest! {
         let plan = plan(&input);
         let moves: BTreeMap<_, _> = plan.moves.iter().map(|step| (&step.partition, step)).collect();
         for candidate in &input.partitions {
-            let (DesiredState::Run, Place::Vacant(_)) = (&candidate.wish, candidate.place) else { continue };
+            let (DesiredState::Run, Place::Vacant(_)) = (&candidate.desired, candidate.place) else { continue };
             let takes_work = |session: &SessionId| input.working().any(|(working, _)| working == *session);
             let step = moves.get(&candidate.partition);
             let pinned = candidate.pin.filter(takes_work).map(|to| (to, Cause::Pinned));
@@ -91,7 +91,7 @@ proptest! {
         let plan = plan(&input);
         let moves: BTreeMap<_, _> = plan.moves.iter().map(|step| (&step.partition, (step.step, step.cause))).collect();
         let takes_work = |session: &SessionId| input.working().any(|(working, _)| working == *session);
-        for candidate in input.partitions.iter().filter(|candidate| candidate.wish == DesiredState::Run) {
+        for candidate in input.partitions.iter().filter(|candidate| candidate.desired == DesiredState::Run) {
             let Some(pin) = candidate.pin.filter(takes_work) else { continue };
             let expected = match candidate.place {
                 Place::Vacant(_) => Some((Step::Assign { to: pin }, Cause::Pinned)),
@@ -104,7 +104,7 @@ proptest! {
             prop_assert_eq!(moves.get(&candidate.partition).copied(), expected, "{:?}", candidate);
         }
         for candidate in settle(PlanInput { budget: 1_000, ..input.clone() }).partitions {
-            if let Some(pin) = candidate.pin.filter(takes_work).filter(|_| candidate.wish == DesiredState::Run) {
+            if let Some(pin) = candidate.pin.filter(takes_work).filter(|_| candidate.desired == DesiredState::Run) {
                 let is_missed =
                     matches!(candidate.place, Place::On(at) if input.sessions.get(&at) == Some(&Attendance::Missing));
                 prop_assert!(is_missed || candidate.place == Place::On(pin), "not on its worker: {candidate:?}");
@@ -182,7 +182,7 @@ fn a_restarted_worker_gets_its_own_partitions_back_and_no_others_move() {
     let before = settle(PlanInput { sessions, partitions, ..PlanInput::default() });
     for leaving in (0..3).map(session) {
         let own = |candidate: &&Candidate| candidate.place == Place::On(leaving);
-        let homes =
+        let previous_owners =
             before.partitions.iter().filter(own).map(|candidate| (candidate.partition.clone(), leaving)).collect();
         let mut left = before.clone();
         left.sessions.remove(&leaving);
@@ -191,8 +191,8 @@ fn a_restarted_worker_gets_its_own_partitions_back_and_no_others_move() {
         }
         let mut back = PlanInput { budget: usize::MAX, wave: usize::MAX, ..settle(left) };
         back.sessions.insert(leaving, PRESENT);
-        back.prefer(&homes);
+        back.prefer(&previous_owners);
         let moved: BTreeSet<_> = plan(&back).moves.into_iter().map(|step| step.partition).collect();
-        assert_eq!(moved, homes.into_keys().collect(), "{leaving}");
+        assert_eq!(moved, previous_owners.into_keys().collect(), "{leaving}");
     }
 }

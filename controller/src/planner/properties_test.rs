@@ -23,7 +23,7 @@ pub(super) fn partition(topic: usize, partition: usize) -> RoutePartition {
     }
 }
 
-fn wish() -> impl Strategy<Value = DesiredState> {
+fn desired() -> impl Strategy<Value = DesiredState> {
     prop_oneof![
         6 => Just(DesiredState::Run),
         1 => Just(DesiredState::stay(Reason::Waiting { text: "a fact".into() })),
@@ -48,12 +48,12 @@ pub(super) fn any_input() -> impl Strategy<Value = PlanInput> {
     ];
     let sessions = prop::collection::vec(attendance, 0..=SESSIONS_MAX);
     let asked = || prop::option::weighted(0.2, any::<Index>());
-    let slot = (0u8..6, any::<Index>(), wish(), 0u64..4, asked(), asked());
+    let slot = (0u8..6, any::<Index>(), desired(), 0u64..4, asked(), asked());
     let topics = prop::collection::vec(prop::collection::vec(slot, 1..8), 0..4);
     (sessions, topics, 0usize..8, 0usize..8).prop_map(|(sessions, topics, budget, wave)| {
         let mut partitions = Vec::new();
         for (number, topic) in topics.into_iter().enumerate() {
-            for (index, (place, owner, wish, epoch, destination, pin)) in topic.into_iter().enumerate() {
+            for (index, (place, owner, desired, epoch, destination, pin)) in topic.into_iter().enumerate() {
                 let place = match place {
                     0 => Place::Vacant(Vacancy::New),
                     1 => Place::Vacant(Vacancy::Unclean),
@@ -65,7 +65,7 @@ pub(super) fn any_input() -> impl Strategy<Value = PlanInput> {
                 let asked = |to: Option<Index>| to.map(|to| session(to.index(SESSIONS_MAX + 1)));
                 let (destination, pin) = (asked(destination).map(|to| (to, Cause::Operator)), asked(pin));
                 let (partition, epoch) = (partition(number, index), Epoch(epoch));
-                partitions.push(Candidate { partition, epoch, place, wish, destination, pin, home: None });
+                partitions.push(Candidate { partition, epoch, place, desired, destination, pin, previous_owner: None });
             }
         }
         let sessions = sessions.into_iter().enumerate().map(|(n, attendance)| (session(n), attendance)).collect();
@@ -75,8 +75,8 @@ pub(super) fn any_input() -> impl Strategy<Value = PlanInput> {
 
 /// A new partition without any operator command.
 pub(super) fn fresh(partition: RoutePartition) -> Candidate {
-    let (place, wish) = (Place::Vacant(Vacancy::New), DesiredState::Run);
-    Candidate { partition, epoch: Epoch(0), place, wish, destination: None, pin: None, home: None }
+    let (place, desired) = (Place::Vacant(Vacancy::New), DesiredState::Run);
+    Candidate { partition, epoch: Epoch(0), place, desired, destination: None, pin: None, previous_owner: None }
 }
 
 /// Running topics on sessions of equal weight, placed by planning from an empty table.
@@ -251,7 +251,7 @@ proptest! {
     #[test]
     fn p6_counts_by_weight_come_within_one_of_even_as_far_as_the_budget_allows(mut input in any_input()) {
         for candidate in &mut input.partitions {
-            candidate.wish = DesiredState::Run;
+            candidate.desired = DesiredState::Run;
             candidate.destination = None;
             candidate.pin = None;
         }
@@ -320,10 +320,10 @@ fn a_plan_is_printed_with_one_line_per_move() {
         partition: partition(0, index),
         epoch: Epoch(4),
         place,
-        wish: DesiredState::Run,
+        desired: DesiredState::Run,
         destination: None,
         pin: None,
-        home: None,
+        previous_owner: None,
     };
     let input = PlanInput {
         sessions: BTreeMap::from([(session(0), PRESENT), (session(1), PRESENT)]),

@@ -17,7 +17,7 @@ const POLL: Duration = Duration::from_millis(100);
 
 /// Reads from both clusters of a route.
 pub struct Reader {
-    relay: Box<dyn BatchClient>,
+    client: Box<dyn BatchClient>,
     /// The time limit for one read.
     patience: Duration,
     request_ids: u64,
@@ -26,8 +26,8 @@ pub struct Reader {
 }
 
 impl Reader {
-    pub fn new(relay: Box<dyn BatchClient>, patience: Duration) -> Self {
-        Self { relay, patience, request_ids: 0, bytes: 0 }
+    pub fn new(client: Box<dyn BatchClient>, patience: Duration) -> Self {
+        Self { client, patience, request_ids: 0, bytes: 0 }
     }
 
     /// The batches from an offset on, which the caller knows to be before the end. The answer has a batch that ends after the offset,
@@ -48,12 +48,12 @@ impl Reader {
                 end if end <= offset => failed(ErrorKind::OffsetOutOfRange, &format!("it now ends at offset {end}")),
                 _ => Error::new(ErrorKind::Unreachable, only_empty_answers(partition, offset)),
             };
-            self.relay.poll(POLL);
+            self.client.poll(POLL);
         }
         let request_id = RequestId(self.request_ids);
-        let why = self.relay.delay(request_id).map(|(_, why)| why).or_else(|| self.relay.trouble(side));
+        let why = self.client.delay(request_id).map(|(_, why)| why).or_else(|| self.client.trouble(side));
         let error = why.map_or(error, |why| failed(ErrorKind::Unreachable, why));
-        self.relay.cancel(request_id);
+        self.client.cancel(request_id);
         Err(error)
     }
 
@@ -67,9 +67,9 @@ impl Reader {
     ) -> Option<Result<Fetched, Error>> {
         self.request_ids += 1;
         let request_id = RequestId(self.request_ids);
-        self.relay.fetch(request_id, side, partition, FetchPosition { offset, leader_epoch: None, or_end: true });
+        self.client.fetch(request_id, side, partition, FetchPosition { offset, leader_epoch: None, or_end: true });
         while Instant::now() < deadline {
-            if let Some(Event::Fetched { request_id: answered, outcome }) = self.relay.poll(POLL)
+            if let Some(Event::Fetched { request_id: answered, outcome }) = self.client.poll(POLL)
                 && answered == request_id
             {
                 self.bytes += outcome.as_ref().map_or(0, |fetched| fetched.batches.len() as u64);

@@ -31,17 +31,17 @@ fn the_replica_in_the_rack_is_read_and_the_leader_when_that_has_failed() {
 
     let properties = [("bootstrap.servers", first.bootstrap()), ("client.rack", "b")].into_iter().collect();
     let cluster = ClusterConfig { name: ClusterName::new("racks").expect("a name"), properties };
-    let mut relay =
-        KafkaClients.batch_client(&cluster, &cluster, SourceBounds { queued_bytes: 1 << 20 }).expect("a relay");
+    let mut client =
+        KafkaClients.batch_client(&cluster, &cluster, SourceBounds { queued_bytes: 1 << 20 }).expect("a client");
     let partition = TopicPartition::new(TopicName::new(&topic).expect("a topic"), Partition(0));
     let mut is_read = |request_id, seconds| {
-        relay.fetch(
+        client.fetch(
             RequestId(request_id),
             Side::Source,
             &partition,
             FetchPosition { offset: 0, leader_epoch: None, or_end: false },
         );
-        matches!(relay.poll(Duration::from_secs(seconds)), Some(Event::Fetched { outcome: Ok(_), .. }))
+        matches!(client.poll(Duration::from_secs(seconds)), Some(Event::Fetched { outcome: Ok(_), .. }))
     };
     assert!(is_read(1, 30));
     first.signal(Signal::Stop);

@@ -47,7 +47,7 @@ pub(super) struct LaneSet {
     ends: [Arc<Ends>; 2],
     lanes: Vec<LaneLoad>,
     /// The lane of each partition.
-    homes: BTreeMap<RoutePartition, usize>,
+    lane_of: BTreeMap<RoutePartition, usize>,
     threads: Vec<JoinHandle<()>>,
     _secrets: Option<Sender<()>>,
 }
@@ -74,7 +74,7 @@ impl LaneSet {
         let (commits, [regular, slow]) = CommitQueue::new(committer()?, committer()?);
         let ((source_ends, source_poll), (target_ends, target_poll)) =
             (Ends::new(source, Side::Source), Ends::new(target, Side::Target));
-        let (lanes, homes, threads) = Default::default();
+        let (lanes, lane_of, threads) = Default::default();
         let mut set = Self {
             layout,
             is_retired,
@@ -82,7 +82,7 @@ impl LaneSet {
             commits,
             ends: [source_ends, target_ends],
             lanes,
-            homes,
+            lane_of,
             threads,
             _secrets,
         };
@@ -103,7 +103,7 @@ impl LaneSet {
         let fits =
             |(_, lane): &(usize, &mut LaneLoad)| lane.partitions < PARTITIONS_MAX && !lane.sources.contains(&source);
         let load = |(_, lane): &(usize, &mut LaneLoad)| (lane.by_route.get(&id.route).copied(), lane.partitions);
-        let Some((home, lane)) = self.lanes.iter_mut().enumerate().filter(fits).min_by_key(load) else {
+        let Some((index, lane)) = self.lanes.iter_mut().enumerate().filter(fits).min_by_key(load) else {
             let text = format!(
                 "each lane has {PARTITIONS_MAX} partitions, or still reads this one for another route; if that lasts, add workers, \
                  or raise `lanes`"
@@ -113,7 +113,7 @@ impl LaneSet {
         lane.partitions += 1;
         *lane.by_route.entry(id.route.clone()).or_default() += 1;
         lane.sources.extend((self.layout.engine == Engine::Records).then_some(source));
-        self.homes.insert(id, home);
+        self.lane_of.insert(id, index);
         self.board.started(&assignment.grant);
         lane.send(Command::Start(Arc::new(assignment)));
         Ok(())
@@ -121,14 +121,14 @@ impl LaneSet {
 
     /// Releases a partition, if it is here.
     pub(super) fn stop(&self, partition: &RoutePartition, by: Instant) {
-        if let Some(home) = self.homes.get(partition).filter(|_| self.board.mark_stopping(partition)) {
-            self.lanes[*home].send(Command::Stop(partition.clone(), by));
+        if let Some(index) = self.lane_of.get(partition).filter(|_| self.board.mark_stopping(partition)) {
+            self.lanes[*index].send(Command::Stop(partition.clone(), by));
         }
     }
 
     /// Forgets a released partition, if it was here.
     pub(super) fn forget(&mut self, partition: &RoutePartition) {
-        let Some(lane) = self.homes.remove(partition).map(|home| &mut self.lanes[home]) else { return };
+        let Some(lane) = self.lane_of.remove(partition).map(|index| &mut self.lanes[index]) else { return };
         lane.partitions -= 1;
         lane.sources.remove(&partition.source());
         if let Some(count) = lane.by_route.remove(&partition.route).filter(|count| *count > 1) {
@@ -139,7 +139,7 @@ impl LaneSet {
     /// Stops all partitions, and takes no further one.
     pub(super) fn retire(&self, by: Instant) {
         self.is_retired.store(true, Ordering::Relaxed);
-        self.homes.keys().for_each(|partition| self.stop(partition, by));
+        self.lane_of.keys().for_each(|partition| self.stop(partition, by));
     }
 
     pub(super) fn is_retired(&self) -> bool {
@@ -147,7 +147,7 @@ impl LaneSet {
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.homes.is_empty()
+        self.lane_of.is_empty()
     }
 
     /// Makes its threads end, and returns them.

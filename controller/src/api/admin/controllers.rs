@@ -54,8 +54,8 @@ pub async fn remove(api: &Api, asked: v1::RemoveControllerRequest) -> Result<v1:
     let leading = api.confirmed().await?;
     match (api.raft.next_to_remove(id).await?, api.raft.address_of(id)) {
         (Some(step), address) => {
-            let wish = format!("controller {id} at {} is removed", address.unwrap_or_default());
-            advance(api, &leading, asked, &wish, step).await
+            let goal = format!("controller {id} at {} is removed", address.unwrap_or_default());
+            advance(api, &leading, asked, &goal, step).await
         }
         (None, _) => match leading.handle.state().change_of(asked.request) {
             Some(revision) => Ok(done(v1::ChangeReply { revision: revision.0, existed: false, notes: notes(api) })),
@@ -68,10 +68,10 @@ async fn advance(
     api: &Api,
     leading: &Leadership,
     asked: Asked,
-    wish: &str,
+    goal: &str,
     step: MemberStep,
 ) -> Result<v1::ControllerChangeReply, ApiError> {
-    let event = Command::RecordEvents(vec![NewEvent::new(EventKind::Admin, wish)]);
+    let event = Command::RecordEvents(vec![NewEvent::new(EventKind::Admin, goal)]);
     let asked = api.signed(asked);
     api.check_support(&event, asked.address.is_some()).await?;
     leading.handle.propose_request(asked, event).await?;

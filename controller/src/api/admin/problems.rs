@@ -234,9 +234,9 @@ pub fn of_flapping(flapping: Vec<WorkerId>) -> impl Iterator<Item = Problem> {
 }
 
 /// Workers of another fleet that try to register here.
-pub fn of_foreign_workers(state: &State, strangers: &BTreeMap<WorkerId, FleetId>) -> Option<Problem> {
-    let (worker, fleet) = strangers.first_key_value()?;
-    let (others, verb) = match strangers.len() {
+pub fn of_foreign_workers(state: &State, foreign: &BTreeMap<WorkerId, FleetId>) -> Option<Problem> {
+    let (worker, fleet) = foreign.first_key_value()?;
+    let (others, verb) = match foreign.len() {
         1 => (String::new(), "belongs"),
         count => (format!(" and {} more", count - 1), "belong"),
     };

@@ -274,8 +274,8 @@ fn unless_switched(state: &State, route: &RouteName, lag: Lag) -> Lag {
 }
 
 /// The state of a partition, and the reason if it is stalled.
-fn condition(life: Life, wish: DesiredState, phase: Option<&Phase>) -> (Condition, Option<Reason>) {
-    match (life, wish) {
+fn condition(life: Life, desired: DesiredState, phase: Option<&Phase>) -> (Condition, Option<Reason>) {
+    match (life, desired) {
         (Life::Releasing { .. }, _) => (Condition::Releasing, None),
         (Life::Assigned { .. }, _) => match phase {
             Some(Phase::Held(reason)) => (Condition::standing_still(reason), Some((**reason).clone())),
@@ -314,7 +314,7 @@ mod tests {
         let heals = || Reason::GroupHasMembers;
         let fails = || Reason::ForeignOffset { text: String::new() };
         let paused = || DesiredState::stop(Cause::Paused, Reason::Paused);
-        for (life, wish, phase, expected) in [
+        for (life, desired, phase, expected) in [
             (assigned, DesiredState::Run, None, (Condition::Assigned, None)),
             (assigned, DesiredState::Run, Some(Phase::Claiming), (Condition::Assigned, None)),
             (assigned, DesiredState::Run, Some(Phase::held(heals())), (Condition::Waiting, Some(heals()))),
@@ -327,7 +327,7 @@ mod tests {
             (vacant, DesiredState::stay(fails()), None, (Condition::Failed, Some(fails()))),
             (vacant, DesiredState::Run, None, (Condition::Unassigned, None)),
         ] {
-            assert_eq!(condition(life, wish.clone(), phase.as_ref()), expected, "{life:?} {wish:?} {phase:?}");
+            assert_eq!(condition(life, desired.clone(), phase.as_ref()), expected, "{life:?} {desired:?} {phase:?}");
         }
     }
 }

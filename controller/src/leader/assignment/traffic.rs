@@ -105,7 +105,7 @@ fn traffic(
         let partition = candidate.partition.clone();
         let meter = meters.of(&partition);
         let has_cooled = |meter: &Meter| meter.epoch == candidate.epoch && meter.has_cooled(now, cool_down);
-        let may_move = candidate.wish == DesiredState::Run && candidate.pin.is_none();
+        let may_move = candidate.desired == DesiredState::Run && candidate.pin.is_none();
         // Moving a stalled partition would help neither of the two workers.
         let is_copied = copying.get(&session).is_some_and(|all| all.binary_search(&partition).is_ok());
         let is_free = meter.as_ref().is_some_and(has_cooled) && may_move && is_copied;

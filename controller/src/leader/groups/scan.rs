@@ -47,8 +47,8 @@ pub(super) struct Counted {
 }
 
 impl Scanner {
-    pub fn new(relay: Box<dyn BatchClient>, patience: Duration) -> Self {
-        Self { reader: Reader::new(relay, patience), last: [None, None] }
+    pub fn new(client: Box<dyn BatchClient>, patience: Duration) -> Self {
+        Self { reader: Reader::new(client, patience), last: [None, None] }
     }
 
     /// Drops the last answers. The logs can change before the next sync.

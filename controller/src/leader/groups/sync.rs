@@ -276,8 +276,8 @@ impl Syncer {
         let (mut writer, written) = match self.checkpoints.take() {
             Some(known) => known,
             None => {
-                let relay = self.access.batch_client(&view.source, &view.target)?;
-                (CheckpointWriter::new(&view.source.name, target.admin(), relay)?, BTreeSet::new())
+                let client = self.access.batch_client(&view.source, &view.target)?;
+                (CheckpointWriter::new(&view.source.name, target.admin(), client)?, BTreeSet::new())
             }
         };
         let mut current = BTreeSet::new();

@@ -6,7 +6,7 @@ fn session(number: usize) -> SessionId {
     SessionId::from_number(number as u128 + 1)
 }
 
-/// A brake, and the sessions of a fleet.
+/// The guard, and the sessions of a fleet.
 struct Scene {
     guard: MassLossGuard,
     observed: PoolSessions,

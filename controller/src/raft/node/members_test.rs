@@ -16,22 +16,22 @@ use crate::state::Command;
 type Nodes = BTreeMap<u64, Running>;
 
 #[derive(Clone, Copy)]
-enum Wish {
+enum Goal {
     Add(u64),
     Remove(u64),
 }
 
-async fn next(fleet: &Fleet, node: &RaftNode, wish: Wish) -> Result<Option<MemberStep>, Refused> {
-    match wish {
-        Wish::Add(id) => node.next_to_add(id, &fleet.address(id)).await,
-        Wish::Remove(id) => node.next_to_remove(id).await,
+async fn next(fleet: &Fleet, node: &RaftNode, goal: Goal) -> Result<Option<MemberStep>, Refused> {
+    match goal {
+        Goal::Add(id) => node.next_to_add(id, &fleet.address(id)).await,
+        Goal::Remove(id) => node.next_to_remove(id).await,
     }
 }
 
 /// Executes the next step on the leader. Returns its text; `None` if nothing is left to do.
-async fn step(fleet: &Fleet, nodes: &Nodes, wish: Wish) -> Result<Option<String>, Refused> {
+async fn step(fleet: &Fleet, nodes: &Nodes, goal: Goal) -> Result<Option<String>, Refused> {
     let first = &nodes[&leader(nodes).await].node;
-    let Some(next) = next(fleet, first, wish).await? else { return Ok(None) };
+    let Some(next) = next(fleet, first, goal).await? else { return Ok(None) };
     match first.take_step(next).await {
         Ok(said) => Ok(Some(said)),
         // Determine the next step again, like the caller does.
@@ -41,9 +41,9 @@ async fn step(fleet: &Fleet, nodes: &Nodes, wish: Wish) -> Result<Option<String>
 }
 
 /// Executes steps until nothing is left to do.
-async fn fulfil(fleet: &Fleet, nodes: &Nodes, wish: Wish) -> Vec<String> {
+async fn reach(fleet: &Fleet, nodes: &Nodes, goal: Goal) -> Vec<String> {
     let (start, mut said) = (Instant::now(), Vec::new());
-    while let Some(text) = step(fleet, nodes, wish).await.unwrap() {
+    while let Some(text) = step(fleet, nodes, goal).await.unwrap() {
         assert!(start.elapsed() < DEADLINE, "not done within {DEADLINE:?}: {said:?}");
         said.push(text);
     }
@@ -85,7 +85,7 @@ async fn a_fleet_grows_from_one_to_five_and_shrinks_to_three_without_its_leader(
         let waits = format!("replisome controller add {id} --address {}", fleet.address(id));
         until("it says that it waits", || newcomer.trouble().contains(&waits)).await;
         nodes.insert(id, newcomer);
-        let said = fulfil(&fleet, &nodes, Wish::Add(id)).await;
+        let said = reach(&fleet, &nodes, Goal::Add(id)).await;
         assert!(said[0].contains("is a learner"), "{said:?}");
         assert!(said[said.len() - 1].contains("has caught up and now has a vote"), "{said:?}");
         write(&nodes, 58 + id as usize).await;
@@ -98,15 +98,15 @@ async fn a_fleet_grows_from_one_to_five_and_shrinks_to_three_without_its_leader(
     assert!(roles(&nodes).await.iter().all(|(_, role)| role == "leader" || role == "follower"));
 
     let first = leader(&nodes).await;
-    let said = fulfil(&fleet, &nodes, Wish::Remove(first)).await;
+    let said = reach(&fleet, &nodes, Goal::Remove(first)).await;
     assert!(said[0].contains("no longer has a vote"), "{said:?}");
     let gone = nodes.remove(&first).unwrap();
     until("the removed leader says so", || gone.trouble().contains("was removed from the fleet")).await;
     assert!(!gone.leads());
     let second = leader(&nodes).await;
     let other = *nodes.keys().find(|id| **id != second).unwrap();
-    fulfil(&fleet, &nodes, Wish::Remove(other)).await;
-    assert_eq!(step(&fleet, &nodes, Wish::Remove(other)).await, Ok(None), "it is already removed");
+    reach(&fleet, &nodes, Goal::Remove(other)).await;
+    assert_eq!(step(&fleet, &nodes, Goal::Remove(other)).await, Ok(None), "it is already removed");
     write(&nodes, 64).await;
     let gone = [gone, nodes.remove(&other).unwrap()];
     assert_eq!(roles(&nodes).await.len(), 3);
@@ -125,7 +125,7 @@ async fn a_node_removed_while_down_reports_it_and_requests_no_votes() {
     write(&nodes, 0).await;
     let away = *nodes.keys().find(|id| **id != first).unwrap();
     nodes.remove(&away).unwrap().kill().await;
-    fulfil(&fleet, &nodes, Wish::Remove(away)).await;
+    reach(&fleet, &nodes, Goal::Remove(away)).await;
     let term = nodes[&first].node.position().0;
 
     let returned = fleet.start(away).await;
@@ -140,11 +140,11 @@ async fn a_node_removed_while_down_reports_it_and_requests_no_votes() {
     assert_eq!(nodes[&first].node.position().0, term);
 
     // Its directory can never return, but its node id can.
-    assert!(step(&fleet, &nodes, Wish::Add(away)).await.unwrap_err().0.contains("already has a log"));
+    assert!(step(&fleet, &nodes, Goal::Add(away)).await.unwrap_err().0.contains("already has a log"));
     returned.kill().await;
     fs::remove_dir_all(fleet.dir(away)).unwrap();
     nodes.insert(away, fleet.start(away).await);
-    fulfil(&fleet, &nodes, Wish::Add(away)).await;
+    reach(&fleet, &nodes, Goal::Add(away)).await;
     same_tables(&nodes, 1).await;
     stop(nodes).await;
 }
@@ -160,9 +160,9 @@ async fn a_node_without_its_data_is_replaced_by_remove_and_add() {
     let wiped = fleet.start(1).await;
     until("it says how", || wiped.trouble().contains("replisome controller remove 1")).await;
     nodes.insert(1, wiped);
-    assert_eq!(step(&fleet, &nodes, Wish::Add(1)).await, Ok(None), "its id has a vote, though not this directory");
-    fulfil(&fleet, &nodes, Wish::Remove(1)).await;
-    fulfil(&fleet, &nodes, Wish::Add(1)).await;
+    assert_eq!(step(&fleet, &nodes, Goal::Add(1)).await, Ok(None), "its id has a vote, though not this directory");
+    reach(&fleet, &nodes, Goal::Remove(1)).await;
+    reach(&fleet, &nodes, Goal::Add(1)).await;
     same_tables(&nodes, 1).await;
     until("it takes part", || nodes[&1].trouble().is_empty()).await;
     stop(nodes).await;
@@ -175,11 +175,11 @@ async fn a_removal_that_leaves_no_majority_is_refused() {
     let first = leader(&nodes).await;
     let [away, other] = [1, 2, 3].into_iter().filter(|id| *id != first).collect::<Vec<_>>()[..] else { panic!() };
     nodes.remove(&away).unwrap().kill().await;
-    let refused = step(&fleet, &nodes, Wish::Remove(other)).await.unwrap_err().0;
+    let refused = step(&fleet, &nodes, Goal::Remove(other)).await.unwrap_err().0;
     assert!(refused.contains(&format!("start controller {away} ({})", fleet.address(away))), "{refused}");
-    fulfil(&fleet, &nodes, Wish::Remove(away)).await;
-    fulfil(&fleet, &nodes, Wish::Remove(other)).await;
-    let refused = step(&fleet, &nodes, Wish::Remove(first)).await.unwrap_err().0;
+    reach(&fleet, &nodes, Goal::Remove(away)).await;
+    reach(&fleet, &nodes, Goal::Remove(other)).await;
+    let refused = step(&fleet, &nodes, Goal::Remove(first)).await.unwrap_err().0;
     assert!(refused.contains("the only one with a vote"), "{refused}");
     write(&nodes, 0).await;
     stop(nodes).await;
@@ -196,12 +196,12 @@ async fn a_membership_change_continues_after_its_leader_died() {
     }
     nodes.insert(4, fleet.start(4).await);
     let mut written = 5;
-    for (round, wish) in [Wish::Add(4), Wish::Remove(4)].into_iter().enumerate() {
+    for (round, goal) in [Goal::Add(4), Goal::Remove(4)].into_iter().enumerate() {
         // The leader is lost at some point during the step that gives or takes the vote.
         let (first, node, vote) = loop {
             let first = leader(&nodes).await;
             let node = nodes[&first].node.clone();
-            match next(&fleet, &node, wish).await.unwrap() {
+            match next(&fleet, &node, goal).await.unwrap() {
                 Some(vote @ (MemberStep::Promote(_) | MemberStep::Demote(_))) => break (first, node, vote),
                 Some(before) => node.take_step(before).await.map(drop).unwrap(),
                 None => panic!("it is done already"),
@@ -213,12 +213,12 @@ async fn a_membership_change_continues_after_its_leader_died() {
         // The next leader continues from any intermediate state.
         let _ = taken.await;
         leader(&nodes).await;
-        fulfil(&fleet, &nodes, wish).await;
+        reach(&fleet, &nodes, goal).await;
         write(&nodes, written).await;
         written += 1;
         nodes.insert(first, fleet.start(first).await);
         let members = roles(&nodes).await.len();
-        assert_eq!(members, if matches!(wish, Wish::Add(_)) { 4 } else { 3 });
+        assert_eq!(members, if matches!(goal, Goal::Add(_)) { 4 } else { 3 });
     }
     nodes.remove(&4).unwrap().kill().await;
     same_tables(&nodes, written).await;
@@ -231,7 +231,7 @@ async fn the_leader_completes_an_interrupted_change_of_voters() {
     let mut nodes = fleet.start_all().await;
     nodes.insert(2, fleet.start(2).await);
     nodes[&leader(&nodes).await].propose(Command::BeginLeadership).await.unwrap();
-    step(&fleet, &nodes, Wish::Add(2)).await.unwrap();
+    step(&fleet, &nodes, Goal::Add(2)).await.unwrap();
     until("it is sent the log", || nodes[&2].table().controller_epoch().0 > 0).await;
     nodes[&1].node.leave_half_done(2);
     until("it is finished", || nodes[&1].node.voters() == 2 && !nodes[&1].node.is_half_done()).await;

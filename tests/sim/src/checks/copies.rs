@@ -21,7 +21,7 @@ use crate::world::World;
 /// After an owner has read the offset of a greater one, it stops sending within this time: its lane gets the answer in
 /// its next turn.
 const HEARS_WITHIN: Duration = Duration::from_millis(100);
-/// An owner that can reach the offsets reads them at least this often: once a second, plus delays of a busy keeper.
+/// An owner that can reach the offsets reads them at least this often: once a second, plus delays of a busy committer.
 const LOOKS_WITHIN: Duration = Duration::from_millis(3_500);
 /// After a pause of at most this length, a host may continue as if nothing had happened.
 const SHORT_STOP: Duration = Duration::from_millis(1_100);

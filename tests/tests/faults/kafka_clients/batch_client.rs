@@ -19,7 +19,7 @@ use super::*;
 const PRODUCER: i64 = (1 << 62) + 7;
 
 struct Line {
-    relay: WireBatchClient,
+    client: WireBatchClient,
     request_id: u64,
 }
 
@@ -31,23 +31,23 @@ impl Line {
     fn between(source: &str, target: &str) -> Self {
         let (source, target) = (cluster(source, &[]), cluster(target, &[]));
         let bounds = SourceBounds { queued_bytes: 16 * MIB };
-        Self { relay: KafkaClients.batch_client(&source, &target, bounds).expect("make a relay"), request_id: 0 }
+        Self { client: KafkaClients.batch_client(&source, &target, bounds).expect("make a client"), request_id: 0 }
     }
 
     fn answer(&mut self) -> Event {
         let started = Instant::now();
         loop {
-            if let Some(event) = self.relay.poll(Duration::from_millis(100)) {
+            if let Some(event) = self.client.poll(Duration::from_millis(100)) {
                 return event;
             }
-            assert!(started.elapsed() < MINUTE, "no answer: {:?}", self.relay.trouble(Side::Target));
+            assert!(started.elapsed() < MINUTE, "no answer: {:?}", self.client.trouble(Side::Target));
         }
     }
 
     fn fetch(&mut self, side: Side, topic: &str, offset: i64) -> Result<Fetched, ErrorKind> {
         self.request_id += 1;
         let from = FetchPosition { offset, leader_epoch: None, or_end: true };
-        self.relay.fetch(RequestId(self.request_id), side, &place(topic, 0), from);
+        self.client.fetch(RequestId(self.request_id), side, &place(topic, 0), from);
         match self.answer() {
             Event::Fetched { request_id, outcome } if request_id == RequestId(self.request_id) => {
                 outcome.map_err(|error| error.kind)
@@ -67,7 +67,7 @@ impl Line {
 
     fn write_as(&mut self, topic: &str, batch: &Batch, number: Number) -> Result<Written, ErrorKind> {
         self.request_id += 1;
-        self.relay.write(RequestId(self.request_id), &place(topic, 0), batch.stamped(number));
+        self.client.write(RequestId(self.request_id), &place(topic, 0), batch.stamped(number));
         match self.answer() {
             Event::Written { request_id, outcome } if request_id == RequestId(self.request_id) => {
                 outcome.map_err(|error| error.kind)
@@ -96,7 +96,7 @@ fn append(source: &KafkaCluster, topic: &str, batch: u32) {
 fn a_mirror_copies_a_batch_that_the_broker_drops_because_another_writer_used_its_numbers() {
     let (source, target) = shared();
     for timestamp_type in ["CreateTime", "LogAppendTime"] {
-        let topic = &format!("relay-taken-{timestamp_type}");
+        let topic = &format!("client-taken-{timestamp_type}");
         Admin::new(source.bootstrap()).create_topic(topic, 1, &[]);
         Admin::new(target.bootstrap()).create_topic(topic, 1, &[("message.timestamp.type", timestamp_type)]);
         let _mirror = Mirror::new(source.bootstrap(), target.bootstrap(), topic, topic).start();
@@ -121,54 +121,54 @@ fn a_mirror_copies_a_batch_that_the_broker_drops_because_another_writer_used_its
 #[test]
 fn a_batch_arrives_once_however_often_it_is_sent_and_none_overtakes_another() {
     let (source, target) = shared();
-    fill(source, target, "relay-once", 8);
+    fill(source, target, "client-once", 8);
     let mut line = Line::new(source, target);
-    let batches = line.batches("relay-once");
+    let batches = line.batches("client-once");
     assert_eq!(batches.len(), 8);
     for (number, batch) in (0u64..).zip(&batches[..7]) {
         let offset = 10 * number as i64;
-        assert_eq!(line.write("relay-once", batch, 10 * number), Ok(Written { offset, is_repeated: false }));
+        assert_eq!(line.write("client-once", batch, 10 * number), Ok(Written { offset, is_repeated: false }));
     }
     // The broker remembers five batches.
-    assert_eq!(line.write("relay-once", &batches[6], 60), Ok(Written { offset: 60, is_repeated: true }));
-    assert_eq!(line.write("relay-once", &batches[2], 20), Ok(Written { offset: 20, is_repeated: true }));
-    assert_eq!(line.write("relay-once", &batches[1], 10), Err(ErrorKind::ProducerFatal));
-    assert_eq!(line.write("relay-once", &batches[7], 80), Err(ErrorKind::ProducerFatal), "a gap");
-    assert_eq!(line.write("relay-once", &batches[7], 70), Ok(Written { offset: 70, is_repeated: false }));
-    let read = |cluster: &KafkaCluster| contents::read(cluster.bootstrap(), "relay-once");
+    assert_eq!(line.write("client-once", &batches[6], 60), Ok(Written { offset: 60, is_repeated: true }));
+    assert_eq!(line.write("client-once", &batches[2], 20), Ok(Written { offset: 20, is_repeated: true }));
+    assert_eq!(line.write("client-once", &batches[1], 10), Err(ErrorKind::ProducerFatal));
+    assert_eq!(line.write("client-once", &batches[7], 80), Err(ErrorKind::ProducerFatal), "a gap");
+    assert_eq!(line.write("client-once", &batches[7], 70), Ok(Written { offset: 70, is_repeated: false }));
+    let read = |cluster: &KafkaCluster| contents::read(cluster.bootstrap(), "client-once");
     assert_eq!(read(source), read(target));
 }
 
 #[test]
 fn a_read_outside_of_the_partition_returns_where_it_starts_and_ends() {
     let (source, target) = shared();
-    fill(source, target, "relay-range", 2);
-    Admin::new(source.bootstrap()).delete_records("relay-range", 0, 10);
+    fill(source, target, "client-range", 2);
+    Admin::new(source.bootstrap()).delete_records("client-range", 0, 10);
     let mut line = Line::new(source, target);
     for offset in [5, 21] {
-        let found = line.fetch(Side::Source, "relay-range", offset).expect("the topic is there");
+        let found = line.fetch(Side::Source, "client-range", offset).expect("the topic is there");
         assert_eq!((found.start, found.end, found.batches.len()), (10, 20, 0), "{offset}");
     }
-    let found = line.fetch(Side::Source, "relay-range", 20).expect("the topic is there");
+    let found = line.fetch(Side::Source, "client-range", 20).expect("the topic is there");
     assert_eq!((found.start, found.end, found.batches.len()), (10, 20, 0), "the end is no error");
-    assert_eq!(line.fetch(Side::Target, "relay-missing", 0), Err(ErrorKind::UnknownTopic));
+    assert_eq!(line.fetch(Side::Target, "client-missing", 0), Err(ErrorKind::UnknownTopic));
 }
 
 #[test]
 fn the_answer_to_a_cancelled_read_does_not_belong_to_the_next_one() {
     let (source, target) = shared();
-    fill(source, target, "relay-cancelled", 8);
+    fill(source, target, "client-cancelled", 8);
     let mut line = Line::new(source, target);
-    assert_eq!(line.batches("relay-cancelled").len(), 8);
+    assert_eq!(line.batches("client-cancelled").len(), 8);
     for _ in 0..20 {
         line.request_id += 1;
         let from = FetchPosition { offset: 70, leader_epoch: None, or_end: true };
-        line.relay.fetch(RequestId(line.request_id), Side::Source, &place("relay-cancelled", 0), from);
+        line.client.fetch(RequestId(line.request_id), Side::Source, &place("client-cancelled", 0), from);
         // A poll without a wait sends the request only if the connections have not just run.
         wait::pass(Duration::from_millis(1));
-        let _ = line.relay.poll(Duration::ZERO);
-        line.relay.cancel(RequestId(line.request_id));
-        let batches = line.batches("relay-cancelled");
+        let _ = line.client.poll(Duration::ZERO);
+        line.client.cancel(RequestId(line.request_id));
+        let batches = line.batches("client-cancelled");
         assert_eq!(batches[0].header.base_offset, 0);
     }
 }
@@ -176,18 +176,18 @@ fn the_answer_to_a_cancelled_read_does_not_belong_to_the_next_one() {
 #[test]
 fn empty_answers_below_the_end_are_no_result_and_are_explained() {
     let (source, target) = shared();
-    fill(source, target, "relay-empty", 1);
+    fill(source, target, "client-empty", 1);
     let proxy = Proxy::to(source.bootstrap());
     let mut line = Line::between(proxy.bootstrap(), proxy.bootstrap());
     for (request_id, side, or_end) in [(1, Side::Source, true), (2, Side::Source, false), (3, Side::Target, true)] {
         proxy.empty_answers(true);
         let from = FetchPosition { offset: 0, leader_epoch: None, or_end };
-        line.relay.fetch(RequestId(request_id), side, &place("relay-empty", 0), from);
+        line.client.fetch(RequestId(request_id), side, &place("client-empty", 0), from);
         wait::until_true("the read says why it waits", MINUTE, || {
-            assert_eq!(line.relay.poll(Duration::from_millis(100)), None);
-            line.relay.delay(RequestId(request_id)).is_some_and(|(_, why)| why.contains("remote.fetch.max.wait.ms"))
+            assert_eq!(line.client.poll(Duration::from_millis(100)), None);
+            line.client.delay(RequestId(request_id)).is_some_and(|(_, why)| why.contains("remote.fetch.max.wait.ms"))
         });
-        assert!(line.relay.trouble(side).is_some_and(|why| why.contains("relay-empty/0 from offset 0")));
+        assert!(line.client.trouble(side).is_some_and(|why| why.contains("client-empty/0 from offset 0")));
         proxy.empty_answers(false);
         assert!(matches!(line.answer(), Event::Fetched { outcome: Ok(found), .. } if !found.batches.is_empty()));
     }
@@ -195,17 +195,17 @@ fn empty_answers_below_the_end_are_no_result_and_are_explained() {
 
 #[test]
 fn a_record_does_not_wait_for_the_backlog_of_another_partition() {
-    let (source, topic) = (shared().0.bootstrap(), "relay-fair");
+    let (source, topic) = (shared().0.bootstrap(), "client-fair");
     Admin::new(source).create_topic(topic, 20, &[]);
     let backlog = vec![load::numbered(18, 1_000); 2_000];
     Producer::with(source, &[("linger.ms", "5")]).send_all(topic, backlog.iter().chain([&load::numbered(19, 0)]));
     let mut line = Line::between(source, source);
     let from = FetchPosition { offset: 0, leader_epoch: None, or_end: false };
-    (0..20).for_each(|number| line.relay.fetch(RequestId(number.into()), Side::Source, &place(topic, number), from));
+    (0..20).for_each(|number| line.client.fetch(RequestId(number.into()), Side::Source, &place(topic, number), from));
     let mut answers = 0;
     while !matches!(line.answer(), Event::Fetched { request_id: RequestId(19), .. }) {
         answers += 1;
-        line.relay.fetch(RequestId(100 + answers), Side::Source, &place(topic, 18), from);
+        line.client.fetch(RequestId(100 + answers), Side::Source, &place(topic, 18), from);
     }
     assert!(answers <= 1, "it came after {answers} answers with the backlog");
 }
@@ -217,7 +217,7 @@ fn a_broker_that_leads_a_partition_no_longer_is_not_asked_what_the_partition_con
     let first = KafkaCluster::start("leaders", options);
     let second = first.join(2, options);
     let admin = Admin::new(first.bootstrap());
-    let mut topics = (0..).map(|number| format!("relay-leader-{number}"));
+    let mut topics = (0..).map(|number| format!("client-leader-{number}"));
     let is_of_second = |topic: &String| {
         admin.create_topic(topic, 1, &[]);
         admin.leaders(topic) == [2]
@@ -230,8 +230,8 @@ fn a_broker_that_leads_a_partition_no_longer_is_not_asked_what_the_partition_con
     wait::until_true("the second broker leads again", MINUTE, || admin.leaders(&topic) == [2]);
     second.signal(Signal::Stop);
     let from = FetchPosition { offset: 0, leader_epoch: None, or_end: true };
-    line.relay.fetch(RequestId(0), Side::Target, &place(&topic, 0), from);
-    let answer = line.relay.poll(Duration::from_secs(1));
+    line.client.fetch(RequestId(0), Side::Target, &place(&topic, 0), from);
+    let answer = line.client.poll(Duration::from_secs(1));
     second.signal(Signal::Continue);
     assert!(answer.is_none(), "{answer:?}");
     assert!(matches!(line.answer(), Event::Fetched { outcome: Ok(_), .. }));
