@@ -236,7 +236,7 @@ static TABLE: &[Rule] = &[
     same("enable.metrics.push", ALL, Switch),
     same("log.connection.close", ALL, Switch),
     same("debug", ALL, ListOf(DEBUG_CONTEXTS)),
-    rule("default.api.timeout.ms", ALL, Ignore(&[], "request.timeout.ms limits each request")),
+    rule("default.api.timeout.ms", ALL, Ignore(&[], "each request has a time limit of its own")),
     rule("api.version.request", ALL, Ignore(&["true"], "clients always ask brokers for their API versions")),
     rule("api.version.request.timeout.ms", ALL, Ignore(&[], OWN_SETTING)),
     rule("api.version.fallback.ms", ALL, Ignore(&[], OWN_SETTING)),
