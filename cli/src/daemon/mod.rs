@@ -7,6 +7,8 @@ mod process_metrics;
 pub mod signals;
 pub mod systemd;
 
+use std::time::Duration;
+
 use clap::builder::BoolishValueParser;
 use common::telemetry;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
@@ -19,6 +21,9 @@ use signals::Signals;
 
 /// Records are copied in other threads, so more cores than this do not help the runtime.
 const RUNTIME_THREADS_MAX: usize = 8;
+/// Tokio wakes its idle threads for blocking calls in turn, so each round of a leader uses all that a busy moment has ever started.
+/// They only end if this is shorter than the pause between two rounds.
+const IDLE_THREAD_LIFE: Duration = Duration::from_millis(250);
 
 /// The default log filter of controllers and workers. Libraries log only warnings. openraft is silent, because it logs
 /// expected situations as errors, such as a dead peer that does not answer a vote request. The controller logs these
@@ -58,6 +63,7 @@ pub fn run(
     allow_open_files();
     let runtime = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(std::thread::available_parallelism().map_or(1, usize::from).min(RUNTIME_THREADS_MAX))
+        .thread_keep_alive(IDLE_THREAD_LIFE)
         .enable_all()
         .build()
         .map_err(|error| Failure::failed(format!("can't start: {error}")))?;
