@@ -28,15 +28,19 @@ impl ViewedBatchClient {
         Self { view, inner, written: Vec::new(), in_flight: BTreeMap::new() }
     }
 
-    /// Reports a batch that the target has refused because of its records.
+    /// Reports a batch that the target has not stored.
     fn report_refusal(&mut self, event: &Event) {
         if let Event::Written { request_id, outcome } = event
             && let Some(place) = self.in_flight.remove(request_id)
             && let Err(error) = outcome
-            && matches!(error.kind, ErrorKind::InvalidRecord | ErrorKind::RecordTooLarge)
         {
-            self.view.brokers.world.bit("refused-record");
-            lock(&self.view.brokers.copies).refused(&self.view.process, &place);
+            let mut copies = lock(&self.view.brokers.copies);
+            if matches!(error.kind, ErrorKind::InvalidRecord | ErrorKind::RecordTooLarge) {
+                self.view.brokers.world.bit("refused-record");
+                copies.refused(&self.view.process, &place);
+            } else {
+                copies.failed(&self.view.process, &place, error);
+            }
         }
     }
 

@@ -58,6 +58,8 @@ pub struct Copied {
     /// The target refused a record, and nothing has arrived since. The owner holds the partition, possibly before other
     /// processes know it.
     is_refused: bool,
+    /// When the target last failed a batch for another reason.
+    failed_at: Option<Duration>,
     /// The greatest owner that stored an offset.
     greatest: Option<Rank>,
     /// The last offset that each owner knows to be stored.
@@ -251,6 +253,17 @@ impl Copies {
             let found = format!("{process} writes {place} and last read the offset at {:?}", claim.looked);
             self.world.violated("D4", "an owner regularly reads the stored offset", found);
         }
+    }
+
+    /// The target failed a batch of a process, which repeats it after a backoff.
+    pub fn failed(&mut self, process: &Process, place: &TopicPartition, error: &impl std::fmt::Display) {
+        self.world.note(&process.to_string(), format_args!("a batch of {place} failed: {error}"));
+        self.partitions.entry(place.clone()).or_default().failed_at = Some(self.world.now());
+    }
+
+    /// Whether the target has failed a batch of the partition within this time.
+    pub fn has_failed_within(&self, place: &TopicPartition, time: Duration) -> bool {
+        self.partitions.get(place).and_then(|copied| copied.failed_at).is_some_and(|at| self.world.now() < at + time)
     }
 
     /// The target refused a record of a process.

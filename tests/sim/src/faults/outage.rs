@@ -13,6 +13,8 @@ use crate::world::lock;
 
 /// The minimum duration of an outage for this check.
 pub const LASTS_MIN: Duration = Duration::from_secs(7);
+/// The longest backoff after a failed batch, and time for the next attempt.
+const RETRIED_WITHIN: Duration = Duration::from_secs(3);
 
 pub struct Outage {
     began: Duration,
@@ -52,7 +54,9 @@ impl Outage {
         for (place, (process, written)) in &self.copied {
             site.world.bit("outage");
             let arrived = copies.arrived_of(place);
-            if site.worker(&process.host).as_ref() == Some(process) && arrived < *written {
+            // The workload can fail one attempt after the other. The worker still tries.
+            let is_retrying = copies.has_failed_within(place, RETRIED_WITHIN);
+            if site.worker(&process.host).as_ref() == Some(process) && arrived < *written && !is_retrying {
                 let found =
                     format!("{place} of {process}: {arrived} of {written} records arrived since {:?}", self.began);
                 site.world.violated("C9", "assigned partitions continue without controllers", found);
