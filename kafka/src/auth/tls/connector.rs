@@ -2,15 +2,17 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::net::IpAddr;
 use std::pin::Pin;
 use std::sync::{Arc, OnceLock};
 
 use openssl::error::ErrorStack;
 use openssl::pkey::PKey;
-use openssl::ssl::{Ssl, SslConnector, SslConnectorBuilder, SslFiletype, SslMethod, SslVerifyMode};
+use openssl::ssl::{Ssl, SslContext, SslContextBuilder, SslFiletype, SslMethod, SslMode, SslOptions, SslVerifyMode};
 use openssl::x509::store::{X509Lookup, X509StoreBuilder};
-use openssl::x509::verify::X509VerifyFlags;
+use openssl::x509::verify::{X509CheckFlags, X509VerifyFlags};
 use openssl::x509::{X509, X509VerifyResult};
+use tokio::io::{BufStream, BufWriter};
 use tokio::net::TcpStream;
 use tokio_openssl::SslStream;
 
@@ -20,8 +22,20 @@ use crate::error::{Error, ErrorKind};
 /// OpenSSL's reasons if the peer closes the connection or answers in another protocol.
 const NO_TLS: [&str; 3] = ["unexpected eof", "wrong version number", "packet length too long"];
 
+/// OpenSSL's default for TLS 1.2, without ciphers that are broken or authenticate nobody.
+const CIPHERS: &str = "DEFAULT:!aNULL:!eNULL:!aDSS:!PSK:!SRP:!MD5:!RC4:!DES:!3DES:!IDEA:!SEED";
+
+/// The most that a TLS record carries (RFC 8446, 5.1).
+const RECORD_BYTES: usize = 16 << 10;
+/// What one system call reads or writes. Without a buffer, OpenSSL makes one or two calls for each record. With a larger one,
+/// a slow link would look silent while the buffer drains.
+const SOCKET_BYTES: usize = 64 << 10;
+
+/// An encrypted connection. The outer buffer joins small writes into one record. It must be flushed.
+pub type Encrypted = BufWriter<SslStream<BufStream<TcpStream>>>;
+
 /// Applies the value of a property.
-type Apply = fn(&mut SslConnectorBuilder, &str) -> Result<(), ErrorStack>;
+type Apply = fn(&mut SslContextBuilder, &str) -> Result<(), ErrorStack>;
 
 /// The properties that only OpenSSL can check.
 const OPTIONS: [(&str, Apply); 4] = [
@@ -37,7 +51,7 @@ const OPTIONS: [(&str, Apply); 4] = [
 
 /// Makes TLS connections.
 pub struct Connector {
-    connector: SslConnector,
+    context: SslContext,
     checks_host: bool,
     /// With these, errors name the certificate, the property and the remedy.
     pub parties: Option<Arc<Parties>>,
@@ -63,20 +77,23 @@ impl Connector {
             applied.map_err(|error| error.context(format_args!("property {name}={value}")))?;
         }
         let checks_host = values.get("ssl.endpoint.identification.algorithm").is_none_or(|value| value != "none");
-        Ok(Self { connector: builder.build(), checks_host, parties: None })
+        Ok(Self { context: builder.build(), checks_host, parties: None })
     }
 
     /// Encrypts a connection.
     ///
     /// # Errors
     /// `Unreachable` if the peer does not answer with TLS, else `Protocol`.
-    pub async fn connect(&self, host: &str, socket: TcpStream) -> Result<SslStream<TcpStream>, Error> {
+    pub async fn connect(&self, host: &str, socket: TcpStream) -> Result<Encrypted, Error> {
         let failed = |kind, why: &dyn fmt::Display| Error::new(kind, why).context("the TLS handshake failed");
         let peer = format!("{host}:{}", socket.peer_addr().map_or(0, |address| address.port()));
         let refusal = Arc::new(OnceLock::new());
+        let socket = BufStream::with_capacity(SOCKET_BYTES, SOCKET_BYTES, socket);
         let stream = self.session(host, peer, refusal.clone()).and_then(|ssl| SslStream::new(ssl, socket));
         let mut stream = stream.map_err(|error| failed(ErrorKind::Protocol, &error))?;
-        let Err(error) = Pin::new(&mut stream).connect().await else { return Ok(stream) };
+        let Err(error) = Pin::new(&mut stream).connect().await else {
+            return Ok(BufWriter::with_capacity(RECORD_BYTES, stream));
+        };
         let (text, verified) = (error.to_string(), stream.ssl().verify_result());
         Err(if let Some(refusal) = refusal.get() {
             Error::new(ErrorKind::Protocol, refusal)
@@ -98,7 +115,17 @@ impl Connector {
 
     /// The state of one connection. It sets `refusal` if it rejects a certificate of the peer.
     fn session(&self, host: &str, peer: String, refusal: Arc<OnceLock<String>>) -> Result<Ssl, ErrorStack> {
-        let mut ssl = self.connector.configure()?.verify_hostname(self.checks_host).into_ssl(host)?;
+        let (mut ssl, address) = (Ssl::new(&self.context)?, host.parse::<IpAddr>().ok());
+        if address.is_none() {
+            ssl.set_hostname(host)?;
+        }
+        if self.checks_host {
+            ssl.param_mut().set_hostflags(X509CheckFlags::NO_PARTIAL_WILDCARDS);
+            match address {
+                Some(address) => ssl.param_mut().set_ip(address)?,
+                None => ssl.param_mut().set_host(host)?,
+            }
+        }
         let Some(parties) = self.parties.clone().filter(|_| ssl.verify_mode() != SslVerifyMode::NONE) else {
             return Ok(ssl);
         };
@@ -121,13 +148,19 @@ impl Connector {
     }
 }
 
-/// A connector with the trusted certificates and the client's own.
-fn builder(values: &BTreeMap<String, String>) -> Result<SslConnectorBuilder, ErrorStack> {
+/// A context with the trusted certificates and the client's own. `SslConnector` would parse all of the system's certificates first,
+/// which takes longer than copying 20 MB.
+fn builder(values: &BTreeMap<String, String>) -> Result<SslContextBuilder, ErrorStack> {
     let text = |name: &str| values.get(name).map(String::as_str).filter(|value| !value.is_empty());
-    let mut builder = SslConnector::builder(SslMethod::tls_client())?;
-    if text("enable.ssl.certificate.verification") == Some("false") {
-        builder.set_verify(SslVerifyMode::NONE);
-    }
+    let mut builder = SslContext::builder(SslMethod::tls_client())?;
+    builder.set_options(
+        (SslOptions::ALL - SslOptions::DONT_INSERT_EMPTY_FRAGMENTS) | SslOptions::NO_COMPRESSION | SslOptions::NO_SSLV3,
+    );
+    // A write that has to wait is repeated from another buffer.
+    builder.set_mode(SslMode::AUTO_RETRY | SslMode::ACCEPT_MOVING_WRITE_BUFFER | SslMode::ENABLE_PARTIAL_WRITE);
+    builder.set_cipher_list(CIPHERS)?;
+    let verifies = text("enable.ssl.certificate.verification") != Some("false");
+    builder.set_verify(if verifies { SslVerifyMode::PEER } else { SslVerifyMode::NONE });
     let trusted = text("ssl.ca.pem").map(|pem| X509::stack_from_pem(pem.as_bytes())).transpose()?.unwrap_or_default();
     let location = text("ssl.ca.location");
     if !trusted.is_empty() || location.is_some_and(|location| location != "probe") {
@@ -141,11 +174,10 @@ fn builder(values: &BTreeMap<String, String>) -> Result<SslConnectorBuilder, Err
         }
         builder.set_cert_store(store.build());
     } else {
-        let probed = openssl_probe::probe();
-        if let Some(file) = probed.cert_file {
+        builder.set_default_verify_paths()?;
+        // A bundled OpenSSL does not know where this system keeps them.
+        if let Some(file) = openssl_probe::probe().cert_file {
             builder.set_ca_file(file)?;
-        } else {
-            builder.set_default_verify_paths()?;
         }
     }
     // As in Java, a trusted certificate need not be a root.
