@@ -17,7 +17,7 @@ const ZEROS: [u32; 32] = {
 };
 
 pub(super) fn of(bytes: &[u8]) -> u32 {
-    crc32c::crc32c(bytes)
+    crc_fast::crc32_iscsi(bytes)
 }
 
 /// The checksum of `start + rest` after its start was replaced. `starts` are the checksums of the old and the new start, which
