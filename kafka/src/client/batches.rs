@@ -46,6 +46,11 @@ pub trait BatchClient: Send {
         None
     }
 
+    /// Whether the network needs long for a round trip to the target.
+    fn is_target_far(&self) -> bool {
+        false
+    }
+
     /// The end of the last pause that a broker of a cluster has announced because of a quota.
     fn throttled_until(&self, _side: Side) -> Option<Instant> {
         None

@@ -82,8 +82,8 @@ pub(super) enum Question {
 #[derive(Debug)]
 pub(super) enum Sent {
     Fetch(Fetch),
-    /// The request_ids of its batches by partition, and the size of their records.
-    Produce(BTreeMap<TopicPartition, RequestId>, usize),
+    /// The request_ids of its batches by partition.
+    Produce(BTreeMap<TopicPartition, RequestId>),
     Query(RequestId),
 }
 
@@ -163,7 +163,7 @@ impl Broker {
             }
         }
         match self.connection.version::<ProduceRequest>() {
-            Ok(version) => self.send_writes(version, round, events),
+            Ok(version) => self.send_writes(version, opener, events),
             Err(error) => self.fail_writes(&error, events),
         }
         self.send_queries(opener, events);
@@ -182,7 +182,7 @@ impl Broker {
         events.extend(self.writes.drain(..).map(failed));
     }
 
-    fn send_writes(&mut self, version: i16, Round { opener, now, .. }: Round, events: &mut VecDeque<Event>) {
+    fn send_writes(&mut self, version: i16, opener: &Opener, events: &mut VecDeque<Event>) {
         while !self.writes.is_empty() && self.sent.len() < OPEN_MAX - 1 {
             // One batch of each partition fits into a request.
             let mut request_ids = BTreeMap::new();
@@ -203,15 +203,12 @@ impl Broker {
             let batches = batches.iter().map(|(partition, batch)| (partition, batch.clone()));
             let frame = |correlation| messages::produce(batches, version, correlation, &opener.settings.client_id);
             match self.connection.send(messages::REPLICATION, frame) {
-                Ok(correlation) => drop(self.sent.insert(correlation, Sent::Produce(request_ids, bytes))),
+                Ok(correlation) => drop(self.sent.insert(correlation, Sent::Produce(request_ids))),
                 Err(error) => {
                     let failed = |request_id| Event::Written { request_id, outcome: Err(error.clone()) };
                     events.extend(request_ids.into_values().map(failed));
                 }
             }
-            let unwritten = self.sent.values().map(|sent| if let Sent::Produce(_, bytes) = sent { *bytes } else { 0 });
-            let pause = flow::rest_for_writes(unwritten.sum(), opener.settings.send_buffer, self.round_trip);
-            self.rests_until = pause.map(|pause| now + pause);
         }
     }
 

@@ -78,7 +78,7 @@ impl WireBatchClient {
                 return Some(event);
             }
             let until = due.into_iter().flatten().min().map_or(end, |due| due.min(end));
-            if let Some(rest_end) = self.source.rests_until(now).max(self.target.rests_until(now)) {
+            if let Some(rest_end) = self.source.rests_until(now) {
                 now = rest(now, rest_end.min(until)).await;
             }
             let mut news = self.next_news(until.saturating_duration_since(now)).await;
@@ -170,6 +170,10 @@ impl BatchClient for WireBatchClient {
 
     fn delay(&self, request_id: RequestId) -> Option<(Instant, &str)> {
         self.source.delay(request_id).or_else(|| self.target.delay(request_id))
+    }
+
+    fn is_target_far(&self) -> bool {
+        self.target.further.is_far()
     }
 
     fn throttled_until(&self, side: Side) -> Option<Instant> {

@@ -29,6 +29,7 @@ use kafka_protocol::messages::{
 use super::broker::{Broker, Fetch, Query, Question, Round, SOON, Sent, Write};
 use super::connection::{ConnectionEvent, Opener};
 use super::flow::Flow;
+use super::further::{Channel, Further};
 use super::metadata::Metadata;
 use super::reads::{Outcome, Read, Seen, passes, refused};
 use super::settings::Address;
@@ -52,7 +53,9 @@ pub(super) struct Cluster {
     leaders: BTreeMap<TopicPartition, Leader>,
     /// The epochs of leaders that have failed since the last success. A broker that still names them may know less than others.
     failed: BTreeMap<TopicPartition, i32>,
-    brokers: BTreeMap<i32, Broker>,
+    /// Each known broker has the channel 0.
+    brokers: BTreeMap<Channel, Broker>,
+    pub further: Further,
     /// Reads and writes whose leader is not known.
     unrouted_reads: BTreeMap<RequestId, Read>,
     unrouted_writes: VecDeque<Write>,
@@ -92,12 +95,14 @@ impl Leader {
 
 impl Cluster {
     pub(super) fn new(opener: Opener) -> Self {
-        let metadata = Metadata::new(&opener.settings.bootstrap);
+        let (metadata, further) =
+            (Metadata::new(&opener.settings.bootstrap), Further::new(opener.settings.fetch.bytes_max));
         Self {
             opener,
             leaders: BTreeMap::new(),
             failed: BTreeMap::new(),
             brokers: BTreeMap::new(),
+            further,
             unrouted_reads: BTreeMap::new(),
             unrouted_writes: VecDeque::new(),
             metadata,
@@ -126,8 +131,8 @@ impl Cluster {
 
     pub(super) fn write(&mut self, request_id: RequestId, partition: &TopicPartition, batch: Stamped) {
         let write = Write { request_id, partition: partition.clone(), batch };
-        match self.leader(partition) {
-            Some((broker, _)) => broker.writes.push_back(write),
+        match self.leaders.get(partition) {
+            Some(leader) => self.for_bulk(leader.broker, partition).writes.push_back(write),
             None => {
                 self.unrouted_writes.push_back(write);
                 self.metadata.hurry();
@@ -153,7 +158,21 @@ impl Cluster {
 
     fn leader(&mut self, partition: &TopicPartition) -> Option<(&mut Broker, Leader)> {
         let leader = *self.leaders.get(partition)?;
-        Some((self.brokers.get_mut(&leader.broker)?, leader))
+        Some((self.brokers.get_mut(&(leader.broker, 0))?, leader))
+    }
+
+    fn channel(&mut self, channel: Channel) -> &mut Broker {
+        self.brokers.get_mut(&channel).expect("brokers are never forgotten")
+    }
+
+    /// The channel to a broker for much data of a partition.
+    fn for_bulk(&mut self, id: i32, partition: &TopicPartition) -> &mut Broker {
+        let channel = self.further.channel(id, partition);
+        if !self.brokers.contains_key(&channel) {
+            let broker = Broker::new(self.channel((id, 0)).address.clone());
+            self.brokers.insert(channel, broker);
+        }
+        self.channel(channel)
     }
 
     fn route_read(&mut self, request_id: RequestId, mut read: Read) {
@@ -173,7 +192,8 @@ impl Cluster {
         } else {
             let id = leader.replica.filter(|_| !read.from.or_end).unwrap_or(leader.broker);
             read.is_at_replica = id != leader.broker;
-            self.brokers.get_mut(&id).expect("brokers are never forgotten").reads.insert(request_id, read);
+            let broker = if read.has_backlog() { self.for_bulk(id, &read.partition) } else { self.channel((id, 0)) };
+            broker.reads.insert(request_id, read);
         }
     }
 
@@ -191,10 +211,10 @@ impl Cluster {
         due
     }
 
-    /// Until when answers may lie unread. A source with a backlog causes no rest.
+    /// Until when answers may lie unread. A backlog causes no rest.
     pub(super) fn rests_until(&self, now: Instant) -> Option<Instant> {
         let has_backlog = |broker: &Broker| broker.is_fetching && broker.flow == Flow::Bulk;
-        if self.opener.side == Side::Source && self.brokers.values().any(has_backlog) {
+        if self.brokers.values().any(has_backlog) {
             return None;
         }
         self.brokers.values().filter_map(|broker| broker.rests_until).filter(|until| *until > now).min()
@@ -241,7 +261,7 @@ impl Cluster {
         if self.metadata.connection.is(number) {
             return self.hear_metadata(happened, now, events);
         }
-        let Some((&id, broker)) = self.brokers.iter_mut().find(|(_, broker)| broker.connection.is(number)) else {
+        let Some((&channel, broker)) = self.brokers.iter_mut().find(|(_, broker)| broker.connection.is(number)) else {
             return;
         };
         match happened {
@@ -253,29 +273,37 @@ impl Cluster {
                 broker.connection.answered(now);
                 self.trouble = None;
                 let outcome = match broker.sent.remove(&correlation) {
-                    Some(Sent::Fetch(fetch)) => self.fetched(id, &fetch, answer, (began, now), events),
-                    Some(Sent::Produce(request_ids, _)) => self.written(id, request_ids, answer, now, events),
-                    Some(Sent::Query(request_id)) => self.queried(id, request_id, answer, now, events),
+                    Some(Sent::Fetch(fetch)) => self.fetched(channel, &fetch, answer, (began, now), events),
+                    Some(Sent::Produce(request_ids)) => self.written(channel, request_ids, answer, now, events),
+                    Some(Sent::Query(request_id)) => self.queried(channel, request_id, answer, now, events),
                     None => Ok(()),
                 };
                 if let Err(why) = outcome {
-                    self.closed(id, Error::new(ErrorKind::Protocol, why), now, events);
+                    self.closed(channel, Error::new(ErrorKind::Protocol, why), now, events);
                 }
             }
-            ConnectionEvent::Closed(error) => self.closed(id, error, now, events),
+            ConnectionEvent::Closed(error) => {
+                let was_refused = broker.connection.versions.is_none();
+                let mut of_broker = self.brokers.range((channel.0, 0)..=(channel.0, usize::MAX));
+                if was_refused && let Some((open, _)) = of_broker.find(|(_, other)| other.connection.versions.is_some())
+                {
+                    self.further.replace(channel, *open);
+                }
+                self.closed(channel, error, now, events);
+            }
         }
     }
 
     /// Forgets what a broker was asked, and which partitions it leads. Other brokers may lead them now.
-    fn closed(&mut self, id: i32, error: Error, now: Instant, events: &mut VecDeque<Event>) {
-        let Some(broker) = self.brokers.get_mut(&id) else { return };
+    fn closed(&mut self, channel @ (id, _): Channel, error: Error, now: Instant, events: &mut VecDeque<Event>) {
+        let Some(broker) = self.brokers.get_mut(&channel) else { return };
         broker.connection.closed(&self.opener, now);
         broker.is_fetching = false;
         tracing::debug!(side = %self.opener.side, broker = id, %error, "a connection has ended");
         let failed = |request_id| Event::Written { request_id, outcome: Err(error.clone()) };
         for sent in std::mem::take(&mut broker.sent).into_values() {
             match sent {
-                Sent::Produce(request_ids, _) => events.extend(request_ids.into_values().map(failed)),
+                Sent::Produce(request_ids) => events.extend(request_ids.into_values().map(failed)),
                 // The broker may have been reading from slow storage. Next time it gets longer.
                 Sent::Fetch(fetch) => {
                     let may_have_records = broker.reads.values_mut().filter(|read| read.may_have_lag());
@@ -307,7 +335,10 @@ impl Cluster {
 
     fn hear_metadata(&mut self, happened: ConnectionEvent, now: Instant, events: &mut VecDeque<Event>) {
         match happened {
-            ConnectionEvent::Opened { address, versions, .. } => self.metadata.opened(&address, versions, now),
+            ConnectionEvent::Opened { address, versions, round_trip } => {
+                self.further.connected(round_trip);
+                self.metadata.opened(&address, versions, now);
+            }
             ConnectionEvent::Answered { answer, .. } => {
                 match self.metadata.connection.answer::<MetadataRequest>(answer) {
                     Ok(found) => {
@@ -335,16 +366,20 @@ impl Cluster {
             let Ok(port) = u16::try_from(broker.port) else { continue };
             let address = Address { host: broker.host.to_string(), port };
             addresses.push(address.clone());
-            match self.brokers.get_mut(&broker.node_id.0) {
-                Some(known) if known.address == address => {}
-                Some(known) => {
-                    known.address = address;
-                    let moved = Error::new(ErrorKind::Unreachable, "the broker has another address now");
-                    self.closed(broker.node_id.0, moved, now, events);
-                }
-                None => drop(self.brokers.insert(broker.node_id.0, Broker::new(address))),
+            let id = broker.node_id.0;
+            self.brokers.entry((id, 0)).or_insert_with(|| Broker::new(address.clone()));
+            let moved = self.brokers.range((id, 0)..=(id, usize::MAX)).filter(|(_, known)| known.address != address);
+            for channel in Vec::from_iter(moved.map(|(channel, _)| *channel)) {
+                self.channel(channel).address = address.clone();
+                self.closed(
+                    channel,
+                    Error::new(ErrorKind::Unreachable, "the broker has another address now"),
+                    now,
+                    events,
+                );
             }
         }
+        self.further.set_brokers(addresses.len());
         self.metadata.set_addresses(addresses);
         let mut missing: BTreeMap<TopicPartition, Code> = BTreeMap::new();
         for topic in &found.topics {
@@ -361,7 +396,7 @@ impl Cluster {
                         continue;
                     }
                 }
-                if self.brokers.contains_key(&leader.broker) {
+                if self.brokers.contains_key(&(leader.broker, 0)) {
                     self.leaders.insert(place, leader);
                 } else {
                     missing.insert(place, Code::LEADER_NOT_AVAILABLE);
@@ -416,7 +451,7 @@ impl Cluster {
     /// Takes reads back from brokers that serve their partitions no longer.
     fn leave_earlier_leaders(&mut self) {
         let Self { brokers, leaders, unrouted_reads, .. } = self;
-        for (&id, broker) in brokers {
+        for (&(id, _), broker) in brokers {
             let has_moved = |read: &Read| {
                 let is_other = |leader: &Leader| leader.broker != id && leader.replica != Some(id);
                 leaders.get(&read.partition).is_some_and(|leader| read.epoch < leader.epoch || is_other(leader))
@@ -429,13 +464,13 @@ impl Cluster {
 
     fn fetched(
         &mut self,
-        id: i32,
+        channel @ (id, _): Channel,
         fetch: &Fetch,
         answer: Bytes,
         (began, now): (Instant, Instant),
         events: &mut VecDeque<Event>,
     ) -> Result<(), String> {
-        let Some(broker) = self.brokers.get_mut(&id) else { return Ok(()) };
+        let Some(broker) = self.brokers.get_mut(&channel) else { return Ok(()) };
         let ended = broker.fetched(fetch, answer, self.opener.side, (began, now))?;
         let is_copied = ended.iter().any(|(_, read, _)| !read.from.or_end);
         if is_copied && !broker.shows_truncation() && !std::mem::replace(&mut self.has_warned, true) {
@@ -446,7 +481,7 @@ impl Cluster {
         }
         self.trouble = broker.reads.values().find_map(|read| Some(read.delay.as_ref()?.1.clone()));
         for (request_id, mut read, outcome) in ended {
-            let is_known = |replica| replica != id && self.brokers.contains_key(&replica);
+            let is_known = |replica| replica != id && self.brokers.contains_key(&(replica, 0));
             let mut leader = self.leaders.get_mut(&read.partition);
             let is_replica = read.is_at_replica;
             match outcome {
@@ -464,7 +499,7 @@ impl Cluster {
                 }
                 Outcome::Moved(error) if !is_replica => self.refuse(request_id, read, error, now),
                 Outcome::Outside if !is_replica => {
-                    self.brokers.get_mut(&id).expect("it has answered").query(request_id, read, Question::Start);
+                    self.channel(channel).query(request_id, read, Question::Start);
                 }
                 Outcome::Is(outcome) if !is_replica => events.push_back(Event::Fetched { request_id, outcome }),
                 _ => {
@@ -490,13 +525,13 @@ impl Cluster {
 
     fn written(
         &mut self,
-        id: i32,
+        channel: Channel,
         mut request_ids: BTreeMap<TopicPartition, RequestId>,
         answer: Bytes,
         now: Instant,
         events: &mut VecDeque<Event>,
     ) -> Result<(), String> {
-        let connection = &mut self.brokers.get_mut(&id).expect("it has answered").connection;
+        let connection = &mut self.brokers.get_mut(&channel).expect("it has answered").connection;
         let answer = connection.answer::<ProduceRequest>(answer);
         if let Ok(answer) = &answer {
             connection.throttle(answer.throttle_time_ms, now);
@@ -524,13 +559,13 @@ impl Cluster {
     /// Handles the answer to the question of a read.
     fn queried(
         &mut self,
-        id: i32,
+        channel: Channel,
         request_id: RequestId,
         answer: Bytes,
         now: Instant,
         events: &mut VecDeque<Event>,
     ) -> Result<(), String> {
-        let broker = self.brokers.get_mut(&id).expect("it has answered");
+        let broker = self.brokers.get_mut(&channel).expect("it has answered");
         // A read that was taken back meanwhile may be here again, with another question.
         let is_last = !broker.sent.values().any(|sent| matches!(sent, Sent::Query(later) if *later == request_id));
         let Some(query) = broker.queries.get(&request_id).filter(|query| query.is_asked && is_last) else {

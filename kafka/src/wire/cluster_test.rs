@@ -45,7 +45,7 @@ fn a_read_leaves_a_leader_that_does_not_know_that_another_one_was_elected() {
     for (leader, epoch, reads_from) in [(1, 5, 1), (2, 6, 2), (1, 5, 2), (2, 7, 2), (1, 8, 1)] {
         client.source.learn(&metadata(leader, epoch), now, &mut events);
         let readers = client.source.brokers.iter().filter(|(_, broker)| broker.reads.contains_key(&RequestId(1)));
-        assert!(readers.map(|(id, _)| *id).eq([reads_from]), "broker {leader} leads since epoch {epoch}");
+        assert!(readers.map(|((id, _), _)| *id).eq([reads_from]), "broker {leader} leads since epoch {epoch}");
     }
     assert!(events.is_empty());
 
@@ -68,7 +68,7 @@ fn reading(fetch_version: i16, now: Instant) -> WireBatchClient {
     client.source.learn(&metadata(1, 5), now, &mut events);
     client.source.send(now, &mut events);
     let versions = Versions([(FetchRequest::KEY, 0..=fetch_version), (OffsetForLeaderEpochRequest::KEY, 0..=3)].into());
-    client.source.brokers.get_mut(&1).unwrap().connection.opened(versions, now);
+    client.source.brokers.get_mut(&(1, 0)).unwrap().connection.opened(versions, now);
     client.source.send(now, &mut events);
     client
 }
@@ -76,10 +76,10 @@ fn reading(fetch_version: i16, now: Instant) -> WireBatchClient {
 #[test]
 fn a_broker_that_checks_no_epoch_with_a_read_is_asked_where_the_epoch_ends() {
     let now = Instant::now();
-    assert!(reading(12, now).source.brokers[&1].is_fetching);
+    assert!(reading(12, now).source.brokers[&(1, 0)].is_fetching);
     for (epoch, end, is_truncated) in [(3, 100, false), (3, 99, true), (2, 200, true), (-1, -1, false)] {
         let (mut client, mut events, mut answer) = (reading(11, now), VecDeque::new(), Vec::new());
-        assert!(!client.source.brokers[&1].is_fetching);
+        assert!(!client.source.brokers[&(1, 0)].is_fetching);
         let found = EpochEndOffset::default().with_leader_epoch(epoch).with_end_offset(end);
         let topic = OffsetForLeaderTopicResult::default().with_partitions(vec![found]);
         OffsetForLeaderEpochResponse::default().with_topics(vec![topic]).encode(&mut answer, 3).unwrap();
@@ -87,7 +87,7 @@ fn a_broker_that_checks_no_epoch_with_a_read_is_asked_where_the_epoch_ends() {
         client.source.hear(client.source.connections, answered, now, &mut events);
         let is_reported = matches!(events.front(), Some(Event::Fetched { outcome: Err(error), .. }) if error.kind == ErrorKind::Truncated);
         assert_eq!(
-            (is_reported, client.source.brokers[&1].reads.is_empty()),
+            (is_reported, client.source.brokers[&(1, 0)].reads.is_empty()),
             (is_truncated, is_truncated),
             "{epoch} {end}"
         );
@@ -100,9 +100,9 @@ fn a_connection_without_open_requests_is_closed_after_the_idle_time() {
         let now = Instant::now();
         let mut client = reading(12, now);
         client.cancel(RequestId(1));
-        client.source.brokers.get_mut(&1).unwrap().sent.retain(|_, _| !is_answered);
+        client.source.brokers.get_mut(&(1, 0)).unwrap().sent.retain(|_, _| !is_answered);
         client.source.send(now + Duration::from_secs(seconds), &mut VecDeque::new());
-        assert_eq!(client.source.brokers[&1].connection.versions.is_some(), is_open, "{is_answered} {seconds}");
+        assert_eq!(client.source.brokers[&(1, 0)].connection.versions.is_some(), is_open, "{is_answered} {seconds}");
     }
 }
 

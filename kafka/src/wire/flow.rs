@@ -6,7 +6,7 @@
 //! partitions would cause requests without any result, each with a list of all partitions. So the broker waits longer.
 //!
 //! Waking up costs more than handling an answer, and brokers send an answer in several parts. So the client *rests* after a
-//! request if it expects more answers soon: it sleeps without watching its connections, and then reads all answers at once.
+//! request for a dense stream: it sleeps without watching its connections, and then reads all answers at once.
 
 use std::time::Duration;
 
@@ -18,10 +18,6 @@ const GATHER: Duration = Duration::from_millis(1);
 const GATHER_BYTES: i32 = 16 << 10;
 /// The rest after such a request: the gathering, and the time that the broker needs for its answer.
 const GATHER_REST: Duration = Duration::from_millis(2);
-/// A broker writes less than this. So it still has work when a rest ends.
-const WRITTEN_BYTES_PER_MICROSECOND: usize = 1_000;
-/// A shorter rest after a Produce request saves nothing, and a longer one delays other partitions.
-const WRITE_RESTS: (Duration, Duration) = (Duration::from_micros(500), Duration::from_millis(2));
 /// A stream is dense if the broker had records within this time.
 const DENSE_WITHIN: Duration = Duration::from_millis(4);
 /// After so many empty answers, the partitions of a broker count as idle.
@@ -133,15 +129,6 @@ pub(super) fn patience(effort: Duration) -> Duration {
     effort.saturating_mul(4).min(READ_WAITS.1)
 }
 
-/// The rest after a Produce request to a broker that has not acknowledged so many bytes. Bytes in transit are no work for the
-/// broker yet, and during a rest it gets no more than the send buffer holds.
-pub(super) fn rest_for_writes(bytes: usize, send_buffer: Option<u32>, round_trip: Duration) -> Option<Duration> {
-    let (shortest, longest) = WRITE_RESTS;
-    let bytes = send_buffer.map_or(bytes, |buffer| bytes.min(buffer as usize));
-    let rest = Duration::from_micros((bytes / WRITTEN_BYTES_PER_MICROSECOND) as u64).saturating_sub(round_trip);
-    (rest >= shortest).then_some(rest.min(longest))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -188,18 +175,6 @@ mod tests {
     fn neither_a_backlog_nor_a_single_record_waits_for_a_rest() {
         let rest = |bytes, ms| Flow::Sparse.after(bytes, Duration::from_millis(ms)).rest();
         assert_eq!([rest(100, 1), rest(100, 50), rest(64 << 10, 1), rest(0, 1)], [Some(GATHER_REST), None, None, None]);
-    }
-
-    #[test]
-    fn the_rest_after_writes_follows_the_work_that_the_broker_has() {
-        let micros = |bytes| rest_for_writes(bytes, None, Duration::ZERO).map(|rest| rest.as_micros());
-        assert_eq!([64_000, 1_000_000, 50_000_000].map(micros), [None, Some(1_000), Some(2_000)]);
-    }
-
-    #[test]
-    fn writes_to_a_distant_broker_or_through_a_small_buffer_cause_no_rest() {
-        assert_eq!(rest_for_writes(4_000_000, None, Duration::from_millis(10)), None);
-        assert_eq!(rest_for_writes(4_000_000, Some(128 << 10), Duration::ZERO), None);
     }
 
     #[test]

@@ -57,6 +57,8 @@ impl Link {
         let silent = |_| unreachable("the broker does not answer");
         let opening = async {
             let (socket, round_trip) = connect(address, TCP_MAX, deadline, settings).await?;
+            // Otherwise the system goes on sending a closed connection's requests, and a batch or an offset can arrive minutes late.
+            socket.set_zero_linger().map_err(|error| unreachable(describe(&error)))?;
             let greeting = greet(socket, address, deadline, settings);
             let greeting = timeout_at(deadline.min(Instant::now() + settings.greeting_timeout), greeting);
             let (stream, versions) = greeting.await.map_err(silent)??;

@@ -16,6 +16,7 @@ mod cluster;
 mod connection;
 mod fetch_answer;
 mod flow;
+mod further;
 #[cfg(feature = "fuzz")]
 pub mod fuzz;
 mod lengths;

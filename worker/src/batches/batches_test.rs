@@ -80,6 +80,15 @@ fn a_target_that_does_not_show_its_records_is_reported_after_a_while() {
 }
 
 #[test]
+fn a_record_that_the_target_accepts_is_copied_although_our_clock_would_refuse_its_timestamp() {
+    let mut world = copied();
+    world.target.set_config("t", "message.timestamp.difference.max.ms", "0");
+    world.start(1);
+    fill(&world, 0, 50..51);
+    finish(&mut world);
+}
+
+#[test]
 fn a_new_owner_skips_what_the_previous_one_wrote() {
     let mut world = copied();
     die_before_storing(&mut world);

@@ -53,7 +53,8 @@ impl<C: BatchClient> BatchLane<C> {
         let Some(partition) = self.partitions.get_mut(slot) else { return };
         let before = partition.usage(now);
         self.memory.observe(before, now);
-        partition.handle(event, &mut Context { slot, now, room: self.memory.room(now), requests: &mut self.requests });
+        let (room, is_target_far) = (self.memory.room(now), self.client.is_target_far());
+        partition.handle(event, &mut Context { slot, now, room, is_target_far, requests: &mut self.requests });
         self.memory.update(before, partition.usage(now));
         for request in self.requests.drain() {
             match request {

@@ -20,6 +20,7 @@ mod reader;
 mod recovery;
 mod search;
 mod transform;
+mod window;
 mod writer;
 
 pub use lane::BatchLane;

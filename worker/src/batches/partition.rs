@@ -111,6 +111,7 @@ pub(super) struct Context<'a> {
     pub slot: Slot,
     pub now: Now,
     pub room: Room,
+    pub is_target_far: bool,
     pub requests: &'a mut Requests,
 }
 
@@ -388,7 +389,8 @@ impl Partition {
             if piece.last_offset < self.floor.next_offset.0 {
                 self.floor = Position::at(from);
             }
-            // Of several records, the writer finds out which one is refused.
+            // Of several records, the writer finds out which one is refused. Timestamps are left to the target, because our clock
+            // may be wrong.
             if let Some(record) = piece.single_record()
                 && let Some(reason) = self.claim.limits().refusal(&record, now.wall_ms)
             {
@@ -415,7 +417,8 @@ impl Partition {
         if let Some(producer) = self.writer.take_successor() {
             self.recovery.succeeded_by(producer);
         }
-        while let Some(batch) = self.writer.next(cx.next_id(), cx.now.wall_ms) {
+        self.writer.is_far = cx.is_target_far;
+        while let Some(batch) = self.writer.next(cx.next_id(), cx.now) {
             if self.recovery.reads_back() {
                 self.writer.read_back.expect(cx.next_id(), &batch);
             }
@@ -459,7 +462,7 @@ impl Partition {
     /// Handles a batch whose result is certain.
     fn settle(&mut self, id: RequestId, result: WriteResult, cx: &mut Context<'_>) {
         self.writer.answered(id, result);
-        while let Some(acknowledged) = self.writer.take_acknowledged() {
+        while let Some(acknowledged) = self.writer.take_acknowledged(cx.now) {
             let leader_epoch = acknowledged.leader_epoch.or(self.floor.leader_epoch);
             self.floor = Position { next_offset: NextOffset(acknowledged.mark.source), leader_epoch };
             self.recovery.acknowledged(acknowledged.mark, self.writer.number().producer);
@@ -472,9 +475,15 @@ impl Partition {
         if failure.kind == ErrorKind::ProducerFatal {
             self.recovery.refused(failure.number);
         }
+        if failure.may_be_accepted_twice(cx.now) {
+            self.recovery.await_replicas();
+        }
         if failure.is_lasting() {
-            let reason = refusal(failure.kind, failure.last_offset, "refused when it was written");
-            self.claim.hold(reason, None, self.state(), cx.now);
+            let record = failure.record_with_refused_timestamp();
+            let explained = record.and_then(|record| self.claim.limits().refusal(&record, cx.now.wall_ms));
+            let reason =
+                explained.unwrap_or_else(|| refusal(failure.kind, failure.last_offset, "refused when it was written"));
+            self.claim.hold(reason, record, self.state(), cx.now);
         }
     }
 }

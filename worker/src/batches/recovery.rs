@@ -45,6 +45,8 @@ pub(super) struct Recovery {
     repetitions: u32,
     /// How often the target has refused which number since the last acknowledgement. Successors continue the count.
     refusals: Option<(u32, Number)>,
+    /// Whether a batch may wait for its replicas, and the target would not refuse its repetition.
+    awaits_replicas: bool,
     /// The number at which the producer id is used up.
     exhausted: Option<Number>,
 }
@@ -90,7 +92,8 @@ impl Recovery {
 
     /// A new search, and the first offset that it reads.
     pub(super) fn search(&self) -> (Search, i64) {
-        Search::new(self.trail, if self.refused_number().is_some() { Tail::Await } else { Tail::Ignore })
+        let awaits_replicas = self.awaits_replicas || self.refused_number().is_some();
+        Search::new(self.trail, if awaits_replicas { Tail::Await } else { Tail::Ignore })
     }
 
     pub(super) fn found(&mut self, found: Found, floor: Position, report: &mut Report, now: Now) -> Resume {
@@ -225,12 +228,16 @@ impl Recovery {
 
     pub(super) fn acknowledged(&mut self, mark: Mark, producer: i64) {
         self.reach(mark, producer);
-        (self.repetitions, self.refusals) = (0, None);
+        (self.repetitions, self.refusals, self.awaits_replicas) = (0, None, false);
     }
 
     pub(super) fn refused(&mut self, number: Number) {
         let earlier = self.refusals.filter(|(_, refused)| *refused == number || number.sequence == 0);
         self.refusals = Some((earlier.map_or(1, |(count, _)| count.saturating_add(1)), number));
+    }
+
+    pub(super) fn await_replicas(&mut self) {
+        self.awaits_replicas = true;
     }
 
     pub(super) fn exhausted(&mut self, number: Number) {

@@ -5,7 +5,7 @@
 //!                                                          └─> take_failure, when all are answered
 //! ```
 //!
-//! Up to five batches are in flight while the broker remembers our numbers: it then refuses every batch after a refused one. A
+//! Several batches are in flight while the broker remembers our numbers: it then refuses every batch after a refused one. A
 //! broker forgets a producer whose last record is a day old by its timestamp. It accepts any number then, so old records are sent
 //! one batch at a time.
 
@@ -18,12 +18,13 @@ use common::trail::{Mark, successor};
 use kafka::batch::{Batch, Builder, Codec, Header, Number, Stamped};
 use kafka::client::batches::RequestId;
 use kafka::error::ErrorKind;
+use tokio::time::Instant;
 
 use super::read_back::{ReadBack, WriteResult};
+use super::window::Window;
+use crate::clock::Now;
 use crate::offsets::limits::RecordShape;
 
-/// How many batches of a producer a broker remembers (`ProducerStateEntry.NUM_BATCHES_TO_RETAIN`).
-const IN_FLIGHT_MAX: usize = 5;
 /// How old a record may be so that the broker certainly remembers its producer. The default of `producer.id.expiration.ms` is a
 /// day.
 const REMEMBERED_MS: i64 = 3_600_000;
@@ -45,6 +46,8 @@ pub(super) struct Writer {
     /// What the target accepts. Refused batches are split until the refused record is alone.
     pub size: Size,
     pub read_back: ReadBack,
+    /// Whether a round trip to the target takes long.
+    pub is_far: bool,
     /// The number of the next record.
     number: Number,
     /// Whether the next batch gets the successor of the producer id.
@@ -52,6 +55,7 @@ pub(super) struct Writer {
     unsent: VecDeque<Piece>,
     unsent_bytes: usize,
     sent: VecDeque<Sent>,
+    window: Window,
     /// The greatest timestamp of the last batch that the target has accepted under these numbers.
     accepted_ms: Option<i64>,
 }
@@ -72,12 +76,12 @@ impl Piece {
         Some(self.batch.header.max_timestamp).filter(|time| *time >= 0)
     }
 
-    /// Its record, if it has only one.
+    /// Its record without the timestamp, if it has only one.
     pub(super) fn single_record(&self) -> Option<RecordShape> {
         (self.batch.header.records == 1).then(|| RecordShape {
             offset: self.last_offset,
             batch_bytes: self.batch.size() as u64,
-            timestamp_ms: self.timestamp_ms(),
+            timestamp_ms: None,
             has_key: self.has_key,
         })
     }
@@ -105,6 +109,7 @@ impl Size {
 #[derive(Debug)]
 struct Sent {
     id: RequestId,
+    at: Instant,
     number: Number,
     header: Header,
     bytes: usize,
@@ -131,12 +136,29 @@ pub(super) struct Failure {
     pub number: Number,
     pub last_offset: i64,
     records: u32,
+    timestamp_ms: i64,
 }
 
 impl Failure {
     pub(super) fn is_of_records(self) -> bool {
         use ErrorKind::{Corrupt, InvalidRecord, InvalidTimestamp, RecordTooLarge};
         matches!(self.kind, RecordTooLarge | InvalidTimestamp | InvalidRecord | Corrupt)
+    }
+
+    /// What the target has judged, if it has refused the timestamp.
+    pub(super) fn record_with_refused_timestamp(self) -> Option<RecordShape> {
+        let record = RecordShape {
+            offset: self.last_offset,
+            batch_bytes: 0,
+            timestamp_ms: Some(self.timestamp_ms),
+            has_key: true,
+        };
+        (self.kind == ErrorKind::InvalidTimestamp).then_some(record)
+    }
+
+    /// Whether the target may have the batch, and would accept it a second time.
+    pub(super) fn may_be_accepted_twice(self, now: Now) -> bool {
+        self.kind == ErrorKind::Unreachable && !is_recent(self.timestamp_ms, now)
     }
 
     /// Whether another attempt would fail in the same way.
@@ -153,7 +175,7 @@ impl Writer {
     /// If it has batches.
     pub(super) fn start(&mut self, number: Number, retires: bool) {
         assert!(self.is_empty(), "numbers change while batches are outstanding");
-        (self.number, self.retires, self.accepted_ms) = (number, retires, None);
+        (self.number, self.retires, self.accepted_ms, self.window) = (number, retires, None, Window::default());
     }
 
     pub(super) fn push(&mut self, piece: Piece) {
@@ -171,27 +193,41 @@ impl Writer {
     }
 
     /// The next batch to send with this id, if one may be sent.
-    pub(super) fn next(&mut self, id: RequestId, wall_ms: i64) -> Option<Stamped> {
+    pub(super) fn next(&mut self, id: RequestId, now: Now) -> Option<Stamped> {
         let first = self
             .unsent
             .front()
             .filter(|_| self.first_error().is_none() && !EXHAUSTED.contains(&self.number.sequence))?;
-        let is_recent = |timestamp: i64| timestamp >= 0 && wall_ms.saturating_sub(timestamp) < REMEMBERED_MS;
+        let is_recent = |timestamp_ms| is_recent(timestamp_ms, now);
         let is_remembered = self.accepted_ms.is_some_and(is_recent)
             && self.sent.iter().all(|sent| is_recent(sent.header.max_timestamp))
             && is_recent(first.batch.header.max_timestamp);
-        let in_flight_max = if is_remembered || bug::is(Bug::ForgottenFlight) { IN_FLIGHT_MAX } else { 1 };
+        let in_flight_max = if is_remembered || bug::is(Bug::ForgottenFlight) { self.window.batches() } else { 1 };
         let free = in_flight_max.checked_sub(self.sent.len()).filter(|free| *free > 0)?;
-        let merges = self.unsent.len() > free && first.batch.size() < SMALL_BYTES;
+        let (small_bytes, merged_bytes) = match self.is_far && !is_remembered {
+            // A round trip carries only this batch.
+            true => (UNPACKED_BYTES_MAX / 2, UNPACKED_BYTES_MAX),
+            false => (SMALL_BYTES, MERGED_BYTES),
+        };
+        let merges = self.unsent.len() > free && first.batch.size() < small_bytes;
         let merged =
-            merges.then(|| merge(&self.unsent, Size { bytes: self.size.bytes.min(MERGED_BYTES), ..self.size }));
+            merges.then(|| merge(&self.unsent, Size { bytes: self.size.bytes.min(merged_bytes), ..self.size }));
         let (batch, count) = merged.flatten().unwrap_or_else(|| (first.batch.clone(), 1));
         let last_offset = self.unsent[count - 1].last_offset;
         let source_bytes: usize = self.unsent.drain(..count).map(|piece| piece.batch.size()).sum();
         self.unsent_bytes -= source_bytes + count * PIECE_OVERHEAD_BYTES;
         let (number, header) = (self.number, batch.header);
         self.number.sequence += u64::from(header.records.unsigned_abs());
-        self.sent.push_back(Sent { id, number, header, bytes: batch.size(), last_offset, source_bytes, result: None });
+        self.sent.push_back(Sent {
+            id,
+            at: now.instant,
+            number,
+            header,
+            bytes: batch.size(),
+            last_offset,
+            source_bytes,
+            result: None,
+        });
         Some(batch.stamped(number))
     }
 
@@ -206,9 +242,11 @@ impl Writer {
     }
 
     /// Removes the first batch, if the target has accepted it.
-    pub(super) fn take_acknowledged(&mut self) -> Option<Acknowledged> {
+    pub(super) fn take_acknowledged(&mut self, now: Now) -> Option<Acknowledged> {
         let written = self.sent.front()?.result?.ok()?;
-        let Sent { number, header, last_offset, source_bytes, .. } = self.sent.pop_front()?;
+        let is_used = self.sent.len() > self.window.batches() / 2;
+        let Sent { at, number, header, last_offset, source_bytes, .. } = self.sent.pop_front()?;
+        self.window.acknowledged(now.instant - at, self.is_far && is_used && !self.unsent.is_empty());
         let records = header.records.unsigned_abs();
         self.accepted_ms = Some(header.max_timestamp);
         self.size.records = self.size.records.saturating_mul(2);
@@ -221,7 +259,13 @@ impl Writer {
     pub(super) fn take_failure(&mut self) -> Option<Failure> {
         let kind = self.first_error().filter(|_| self.sent.iter().all(|sent| sent.result.is_some()))?;
         let Sent { number, header, bytes, last_offset, .. } = self.sent.pop_front()?;
-        let failure = Failure { kind, number, last_offset, records: header.records.unsigned_abs() };
+        let failure = Failure {
+            kind,
+            number,
+            last_offset,
+            records: header.records.unsigned_abs(),
+            timestamp_ms: header.max_timestamp,
+        };
         if failure.is_of_records() && failure.records > 1 {
             self.size.records = failure.records / 2;
             if kind == ErrorKind::RecordTooLarge {
@@ -267,6 +311,11 @@ impl Writer {
     fn first_error(&self) -> Option<ErrorKind> {
         self.sent.front()?.result?.err()
     }
+}
+
+/// Whether a broker certainly remembers a producer whose last record has this timestamp.
+fn is_recent(timestamp_ms: i64, now: Now) -> bool {
+    timestamp_ms >= 0 && now.wall_ms.saturating_sub(timestamp_ms) < REMEMBERED_MS
 }
 
 /// Merges the first pieces into one batch, as many as fit into `size` and `UNPACKED_BYTES_MAX`. Returns how many that were. `None`

@@ -5,6 +5,10 @@ use super::*;
 
 const NOW_MS: i64 = 1_000_000_000_000;
 
+fn now() -> Now {
+    Now::at(Instant::now(), NOW_MS)
+}
+
 fn piece(offset: i64, timestamp_ms: i64) -> Piece {
     let mut builder = Builder::new(Codec::None);
     builder.push(&RawRecord { offset, timestamp_ms, body: &[1, 1, 0] });
@@ -19,19 +23,19 @@ fn in_flight(age_ms: i64) -> (usize, usize) {
     let mut send = |writer: &mut Writer| {
         let sent = offsets.by_ref().take_while(|offset| {
             writer.push(piece(*offset, NOW_MS - age_ms));
-            writer.next(RequestId(offset.unsigned_abs()), NOW_MS).is_some()
+            writer.next(RequestId(offset.unsigned_abs()), now()).is_some()
         });
         sent.count()
     };
     let before = send(&mut writer);
     writer.answered(RequestId(0), Ok(Written { offset: 0, is_repeated: false }));
-    assert_eq!(writer.take_acknowledged().expect("it was sent").mark.source, 1);
+    assert_eq!(writer.take_acknowledged(now()).expect("it was sent").mark.source, 1);
     (before, writer.sent.len() + send(&mut writer))
 }
 
 #[test]
 fn one_batch_is_in_flight_until_the_broker_knows_the_producer() {
-    assert_eq!(in_flight(0), (1, IN_FLIGHT_MAX));
+    assert_eq!(in_flight(0), (1, 5));
 }
 
 #[test]
@@ -45,11 +49,11 @@ fn no_batch_follows_an_old_one_that_is_in_flight() {
     let mut writer = Writer::default();
     let send = |writer: &mut Writer, offset: i64, timestamp_ms| {
         writer.push(piece(offset, timestamp_ms));
-        writer.next(RequestId(offset.unsigned_abs()), NOW_MS).is_some()
+        writer.next(RequestId(offset.unsigned_abs()), now()).is_some()
     };
     assert!(send(&mut writer, 0, NOW_MS));
     writer.answered(RequestId(0), Ok(Written { offset: 0, is_repeated: false }));
-    assert_eq!(writer.take_acknowledged().expect("it was sent").mark.source, 1);
+    assert_eq!(writer.take_acknowledged(now()).expect("it was sent").mark.source, 1);
     assert!(send(&mut writer, 1, 0));
     assert!(!send(&mut writer, 2, NOW_MS));
 }

@@ -116,6 +116,11 @@ impl BatchClient for ViewedBatchClient {
     fn trouble(&self, side: Side) -> Option<&str> {
         self.inner.trouble(side)
     }
+
+    /// For some of the workers, so that both ways of writing meet all faults.
+    fn is_target_far(&self) -> bool {
+        self.view.process.host.as_str().ends_with(['1', '3'])
+    }
 }
 
 impl Drop for ViewedBatchClient {

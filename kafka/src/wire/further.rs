@@ -1,0 +1,102 @@
+//! Which connection to a broker carries the writes and the backlog of a partition. Pure.
+//!
+//! A TCP connection carries only one socket buffer in a round trip. So the brokers of a far cluster get further connections. A
+//! partition keeps its connection, so that its batches stay in order.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use common::ids::TopicPartition;
+
+/// A cluster is far away if a TCP connection takes so long.
+const FAR: Duration = Duration::from_millis(10);
+/// The further connections to one broker, and to all.
+const OF_BROKER_MAX: usize = 8;
+const OF_CLUSTER_MAX: usize = 24;
+/// Each connection needs memory for its answer and its buffers.
+const CONNECTION_BYTES: usize = 1 << 20;
+
+/// The id of a broker, and the number of a connection to it. Everything else uses the number 0.
+pub(super) type Channel = (i32, usize);
+
+#[derive(Debug)]
+pub(super) struct Further {
+    /// Decided by the first connection, before any partition has a leader.
+    is_far: Option<bool>,
+    of_cluster: usize,
+    of_broker: usize,
+    /// For each broker, the connection of each partition that it has led.
+    numbers: BTreeMap<i32, BTreeMap<TopicPartition, usize>>,
+}
+
+impl Further {
+    /// For a client whose open answers may have so many bytes.
+    pub(super) fn new(answer_bytes_max: i32) -> Self {
+        let of_cluster = (answer_bytes_max.unsigned_abs() as usize / CONNECTION_BYTES).min(OF_CLUSTER_MAX);
+        Self { is_far: None, of_cluster, of_broker: 0, numbers: BTreeMap::new() }
+    }
+
+    pub(super) fn connected(&mut self, round_trip: Duration) {
+        self.is_far.get_or_insert(round_trip >= FAR);
+    }
+
+    pub(super) fn is_far(&self) -> bool {
+        self.is_far == Some(true)
+    }
+
+    pub(super) fn set_brokers(&mut self, brokers: usize) {
+        self.of_broker = (self.of_cluster / brokers.max(1)).min(OF_BROKER_MAX);
+    }
+
+    pub(super) fn channel(&mut self, broker: i32, partition: &TopicPartition) -> Channel {
+        if !self.is_far() {
+            return (broker, 0);
+        }
+        let numbers = self.numbers.entry(broker).or_default();
+        let next = numbers.len().checked_rem(self.of_broker).map_or(0, |index| index + 1);
+        (broker, *numbers.entry(partition.clone()).or_insert(next))
+    }
+
+    /// Moves the partitions of a connection that the broker has refused, for example because of `max.connections.per.ip`. It must
+    /// have no batch in flight.
+    pub(super) fn replace(&mut self, (broker, refused): Channel, (_, open): Channel) {
+        let numbers = self.numbers.get_mut(&broker).into_iter().flat_map(BTreeMap::values_mut);
+        numbers.filter(|number| **number == refused).for_each(|number| *number = open);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use common::ids::{Partition, TopicName};
+
+    use super::*;
+
+    fn further(round_trip_ms: u64, brokers: usize) -> Further {
+        let mut further = Further::new(24 << 20);
+        further.connected(Duration::from_millis(round_trip_ms));
+        further.set_brokers(brokers);
+        further
+    }
+
+    fn numbers(further: &mut Further) -> [usize; 4] {
+        [0, 1, 2, 3]
+            .map(|number| further.channel(7, &TopicPartition::new(TopicName::new("t").unwrap(), Partition(number))).1)
+    }
+
+    #[test]
+    fn only_far_brokers_get_further_connections_and_many_brokers_get_few() {
+        let found = [(1, 1), (50, 1), (50, 12), (50, 30)].map(|(ms, brokers)| numbers(&mut further(ms, brokers)));
+        assert_eq!(found, [[0; 4], [1, 2, 3, 4], [1, 2, 1, 2], [0; 4]]);
+    }
+
+    #[test]
+    fn a_partition_keeps_its_connection_unless_the_broker_refuses_it() {
+        let mut further = further(50, 12);
+        assert_eq!(numbers(&mut further), [1, 2, 1, 2]);
+        further.connected(Duration::ZERO);
+        further.set_brokers(1);
+        assert_eq!(numbers(&mut further), [1, 2, 1, 2]);
+        further.replace((7, 2), (7, 0));
+        assert_eq!(numbers(&mut further), [1, 0, 1, 0]);
+    }
+}
