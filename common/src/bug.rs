@@ -1,7 +1,7 @@
-//! Planted bugs. Each one disables a safeguard, to check that the simulation detects it. See
+//! Planted bugs. Each one disables a safeguard, to check that the simulation and the chaos tests detect it. See
 //! `docs/design/simulation.md`.
 //!
-//! Built only with the feature `bugs`, which only the simulation's binary uses. `REPLISOME_BUG=no-barrier` then plants
+//! Built only with the feature `bugs`, which only these tests use. `REPLISOME_BUG=no-barrier` then plants
 //! one bug in the process. Without the feature, the compiler removes all checks for bugs.
 
 macro_rules! bugs {
@@ -74,6 +74,10 @@ bugs! {
     EmptyIsEnd = "empty-is-end",
     /// A producer id that the target refuses is used for ever.
     KeepsRefusedId = "keeps-refused-id",
+    /// Records of aborted transactions are copied.
+    CopiesAborted = "copies-aborted",
+    /// A consumer group gets the offset after the right one. The simulation has no groups, so only the chaos tests find it.
+    GroupAhead = "group-ahead",
 }
 
 /// Whether a bug is planted.

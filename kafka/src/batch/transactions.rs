@@ -2,6 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use common::bug::{self, Bug};
+
 use super::{Batch, Records};
 
 /// An aborted transaction, as a Fetch response lists it.
@@ -41,7 +43,7 @@ impl Transactions {
             }
             return false;
         }
-        !(header.is_transactional() && self.aborted.contains(&header.producer))
+        !(header.is_transactional() && self.aborted.contains(&header.producer)) || bug::is(Bug::CopiesAborted)
     }
 }
 

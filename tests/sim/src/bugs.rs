@@ -23,7 +23,8 @@ struct Hunt {
 
 /// Searches for each bug whose name starts with `prefix` and prints a table. Fails if a search finds nothing.
 pub fn run(prefix: &str, jobs: usize) -> ExitCode {
-    let bugs: Vec<Bug> = Bug::ALL.iter().filter(|bug| bug.name().starts_with(prefix)).copied().collect();
+    let bugs: Vec<Bug> =
+        Bug::ALL.iter().filter(|bug| bug.name().starts_with(prefix) && **bug != Bug::GroupAhead).copied().collect();
     let next = AtomicUsize::new(0);
     let hunt = || {
         let mut hunts = Vec::new();

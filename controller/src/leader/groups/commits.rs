@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use common::bug::{self, Bug};
 use common::ids::TopicPartition;
 use common::offsets::NextOffset;
 use kafka::client::offsets::GroupOffset;
@@ -25,7 +26,8 @@ pub(super) struct AtTarget<'a> {
 pub(super) fn plan(positions: &[Position], target: &AtTarget<'_>) -> (Vec<(TopicPartition, GroupOffset)>, GroupState) {
     let (mut commits, mut is_ahead, mut is_in_use) = (Vec::new(), false, false);
     for position in positions {
-        let Some(next_offset) = position.next_at_target.map(NextOffset) else { continue };
+        let Some(next_offset) = position.next_at_target else { continue };
+        let next_offset = NextOffset(next_offset + i64::from(bug::is(Bug::GroupAhead)));
         let (current, ours) = (target.current.get(&position.target), target.ours.get(&position.target));
         // Metadata describes all records before the offset. With an earlier offset, Kafka Streams would drop records as late.
         let metadata = match current {
