@@ -52,9 +52,9 @@ test-one: ## run the tests whose names contain NAME=TEXT
 	@tools/setup.sh test
 	@tools/test.sh one "$(NAME)"
 
-chaos: ## inject faults, two minutes; hours with SCENARIOS=all
-	@tools/setup.sh test
-	@tools/chaos.sh $(SCENARIOS)
+chaos: ## inject faults; SCENARIOS=faults for all kinds, or random
+	@tools/setup.sh chaos
+	@tools/chaos.sh $(SCENARIOS) $(ARGS)
 
 bugs: ## plant known bugs, and count the simulations that find them
 	@tools/setup.sh build
@@ -73,11 +73,12 @@ bench-control: ## benchmark the controllers; ARGS=--json for scripts
 	@cargo build --release --locked -p replisome -p replisome-scale
 	@cd "$$(tools/target-directory.sh)/release" && ./replisome-scale --console ./replisome $(ARGS)
 
-bench: ## compare the CPU cost of both engines and MirrorMaker 2
-	@tools/setup.sh test
+bench: ## compare with both MirrorMakers and a TCP relay; an hour
+	@tools/setup.sh chaos
 	@cargo build --release --locked -p replisome
-	@target_directory=$$(tools/target-directory.sh) \
-	  && REPLISOME_BIN="$$target_directory/release/replisome" cargo run -q --locked -p replisome-bench -- $(ARGS)
+	@tools/cargo.sh build --config tools/optimized.toml --bin replisome-bench
+	@target=$$(tools/target-directory.sh) \
+	  && REPLISOME_BIN="$$target/release/replisome" "$$target/debug/replisome-bench" --output "$$target/bench" $(ARGS)
 
 check: ## check formatting and lints; change nothing
 	@tools/setup.sh check

@@ -1,10 +1,21 @@
 #!/usr/bin/env bash
-# Builds the binary under test and runs chaos scenarios against it. Takes scenario names. `make chaos` installs the
-# tools first.
+# Builds the binary under test and runs chaos scenarios against it. Takes the arguments of replisome-chaos. `make chaos`
+# installs the tools first.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
-tools/optimized.sh
-tools/cargo.sh build --bin replisome-chaos
 target=$(tools/target-directory.sh)
-REPLISOME_BIN="$target/optimized/replisome" exec "$target/debug/replisome-chaos" "$@"
+export REPLISOME_BIN=$target/optimized/replisome
+if [[ " $* " == *" bugs "* ]]; then
+  REPLISOME_BIN=$target/optimized/replisome-with-bugs
+  tools/cargo.sh build --config tools/optimized.toml --features replisome-sim/bugs --bin replisome
+  install -D "$target/debug/replisome" "$REPLISOME_BIN"
+else
+  tools/optimized.sh
+fi
+if [[ " $* " =~ \ (upgrade|faults|all)\  && " $* " != *" --previous"* && -z ${REPLISOME_PREVIOUS:-} ]]; then
+  tools/previous-release.sh "$target/optimized/replisome-previous"
+  set -- --previous "$target/optimized/replisome-previous" "$@"
+fi
+tools/cargo.sh build --bin replisome-chaos
+exec "$target/debug/replisome-chaos" "$@"

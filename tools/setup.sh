@@ -4,16 +4,17 @@ set -euo pipefail
 
 usage() {
   cat <<'TEXT'
-Usage: tools/setup.sh build|check|test|test-faults|test-long|dist|test-dist|path
+Usage: tools/setup.sh build|check|test|chaos|test-faults|test-long|dist|test-dist|path
 
   build   installs what a build needs: C and C++ compilers, make, the headers
           of OpenSSL, pkg-config, Rust
   test    installs the same, and for the tests git, Java 17 or later, Maven
+  chaos   installs the same as test, and iproute2 and util-linux
   check   installs what a build needs, and ShellCheck
   test-faults
           installs the same as test, and Chromium with its driver
   test-long
-          installs the same as test-faults, and Prometheus
+          installs the same as test-faults and chaos, and Prometheus
   dist    installs what a build needs, and for the packages Perl, Python, jq,
           readelf, dpkg-deb, rpmbuild
   test-dist
@@ -27,7 +28,7 @@ TEXT
 }
 
 case "$#:${1:-}" in
-  1:build | 1:check | 1:test | 1:test-faults | 1:test-long | 1:dist | 1:test-dist | 1:path) purpose=$1 ;;
+  1:build | 1:check | 1:test | 1:chaos | 1:test-faults | 1:test-long | 1:dist | 1:test-dist | 1:path) purpose=$1 ;;
   1:-h | 1:--help | 1:help) usage; exit 0 ;;
   *) usage >&2; exit 2 ;;
 esac
@@ -93,6 +94,9 @@ package_of() {
     chromedriver:pacman) echo chromium ;;
     chromedriver:*) echo chromium chromedriver ;;
     shellcheck:dnf | shellcheck:zypper) echo ShellCheck ;;
+    ip:dnf) echo iproute ;;
+    ip:*) echo iproute2 ;;
+    nsenter:*) echo util-linux ;;
     readelf:*) echo binutils ;;
     dpkg-deb:*) echo dpkg ;;
     rpmbuild:dnf | rpmbuild:zypper) echo rpm-build ;;
@@ -133,7 +137,10 @@ missing_tools() {
   if [ "$purpose" = test-long ]; then has prometheus && has promtool || echo prometheus; fi
   if [ "$purpose" = check ]; then has shellcheck || echo shellcheck; fi
   case $purpose in test-faults | test-long) has chromedriver || echo chromedriver ;; esac
-  if [[ $purpose =~ ^test(-faults|-long)?$ ]]; then
+  case $purpose in
+    chaos | test-long) for tool in ip nsenter; do PATH=$PATH:/usr/sbin:/sbin has "$tool" || echo "$tool"; done ;;
+  esac
+  if [[ $purpose =~ ^(test|test-faults|test-long|chaos)$ ]]; then
     has git || echo git
     has_java || echo java
     has mvn || echo maven

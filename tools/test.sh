@@ -61,6 +61,7 @@ long() {
   section "build" tools/cargo.sh test --no-run "${all[@]}"
   use_optimised_binary
   REPLISOME_PREVIOUS='' section "chaos with the engine records" tools/chaos.sh short --engine records
+  section "random faults on clusters of three brokers" tools/chaos.sh random --minutes 5
   provide_previous_release
   section "old brokers and MirrorMakers" run --test long -- --skip _timed
   REPLISOME_TIMED=1 section "limits on time, and the previous release" run "${all[@]}" -- _timed --test-threads 1

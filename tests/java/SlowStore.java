@@ -4,6 +4,7 @@ import java.io.InputStream;
 import java.nio.file.Files;
 import java.nio.file.NoSuchFileException;
 import java.nio.file.Path;
+import java.nio.file.StandardOpenOption;
 import java.util.Arrays;
 import java.util.Map;
 import java.util.Optional;
@@ -14,7 +15,10 @@ import org.apache.kafka.server.log.remote.storage.RemoteResourceNotFoundExceptio
 import org.apache.kafka.server.log.remote.storage.RemoteStorageException;
 import org.apache.kafka.server.log.remote.storage.RemoteStorageManager;
 
-/** Tiered storage in a folder. If its file "slow-each" has the number N, each Nth read of a segment is slow. */
+/**
+ * Tiered storage in a folder. If its file "slow-each" has the number N, each Nth read of a segment is slow. The file
+ * "slow-reads" gets one byte for each of them.
+ */
 public class SlowStore implements RemoteStorageManager {
     /** Longer than the default of remote.fetch.max.wait.ms. */
     private static final int SLOW_MS = 800;
@@ -58,8 +62,9 @@ public class SlowStore implements RemoteStorageManager {
         int slowEach = Integer.parseInt(new String(read(folder.resolve("slow-each"))));
         if (slowEach > 0 && reads.incrementAndGet() % slowEach == 0) {
             try {
+                Files.write(folder.resolve("slow-reads"), new byte[1], StandardOpenOption.APPEND);
                 Thread.sleep(SLOW_MS);
-            } catch (InterruptedException error) {
+            } catch (IOException | InterruptedException error) {
                 throw new RemoteStorageException(error);
             }
         }

@@ -90,6 +90,13 @@ impl Arrivals {
         log.iter().map(|(key, seen)| (key.clone(), gaps_over(&seen.times, from, to, over))).collect()
     }
 
+    /// For each partition seen, the times of the arrivals between `from` and `to`.
+    pub fn times(&self, from: Instant, to: Instant) -> BTreeMap<TopicPartition, Vec<Instant>> {
+        let log = self.log.lock().unwrap_or_else(PoisonError::into_inner);
+        let inside = |seen: &Seen| seen.times.iter().copied().filter(|time| (from..=to).contains(time)).collect();
+        log.iter().map(|(key, seen)| (key.clone(), inside(seen))).collect()
+    }
+
     /// The longest of [`Self::silences`] among the partitions that `counts` accepts.
     pub fn longest_silence(&self, from: Instant, to: Instant, counts: impl Fn(&TopicPartition) -> bool) -> Duration {
         let silences = self.silences(from, to);

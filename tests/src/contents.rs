@@ -60,6 +60,23 @@ pub fn hashes(bootstrap: &str, topic: &str) -> Hashes {
     each_partition(bootstrap, topic, |hashes: &mut Vec<u64>, message| hashes.push(hash(message)))
 }
 
+/// The offset of a record, its hash as in [`Hashes`], and the hash of its key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Entry {
+    pub offset: i64,
+    pub hash: u64,
+    pub key: u64,
+}
+
+/// The entries of the topic's records, by partition.
+pub fn entries(bootstrap: &str, topic: &str) -> BTreeMap<i32, Vec<Entry>> {
+    each_partition(bootstrap, topic, |entries: &mut Vec<Entry>, message| {
+        let mut key = FieldHasher(0);
+        key.field(message.key());
+        entries.push(Entry { offset: message.offset(), hash: hash(message), key: key.0 });
+    })
+}
+
 /// Number of records by partition.
 pub fn counts(hashes: &Hashes) -> BTreeMap<i32, usize> {
     hashes.iter().map(|(partition, hashes)| (*partition, hashes.len())).collect()
@@ -157,10 +174,8 @@ impl FieldHasher {
     fn field(&mut self, field: Option<&[u8]>) {
         let Some(bytes) = field else { return self.word(u64::MAX) };
         self.word(bytes.len() as u64);
-        for chunk in bytes.chunks(8) {
-            let mut word = [0; 8];
-            word[..chunk.len()].copy_from_slice(chunk);
-            self.word(u64::from_le_bytes(word));
-        }
+        let (words, rest) = bytes.as_chunks();
+        words.iter().for_each(|word| self.word(u64::from_le_bytes(*word)));
+        rest.iter().for_each(|byte| self.word((*byte).into()));
     }
 }

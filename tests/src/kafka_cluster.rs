@@ -2,6 +2,7 @@
 //! its own; see also [`crate::replicated_cluster`]. Owns its process, ports and data. Never creates topics. Starting returns only
 //! when the broker answers.
 
+use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
@@ -52,6 +53,8 @@ pub struct Options<'a> {
     pub users: &'a [(&'a str, &'a str)],
     /// More listeners with name, protocol and port. `properties` contains their keys and certificates.
     pub listeners: &'a [(&'a str, &'a str, u16)],
+    /// A listener that clients reach under this address of the [network](crate::network), and not under 127.0.0.1.
+    pub advertised: Option<(&'a str, Ipv4Addr)>,
     /// A directory with Java classes that the properties refer to, such as a policy.
     pub classes: Option<&'a Path>,
     /// Whether the JVM is set up for speed, and not for a quick start. In a timed run it always is.
@@ -132,19 +135,18 @@ impl KafkaCluster {
         let jars = options.release.jars();
         let mut properties =
             vec![("inter.broker.listener.name", "PLAINTEXT".to_owned()), ("log.dirs", data.display().to_string())];
-        let (for_clients, for_brokers) =
-            (format!("PLAINTEXT://127.0.0.1:{plain}"), format!("CONTROLLER://127.0.0.1:{controller}"));
+        let (for_clients, for_brokers) = (("PLAINTEXT", plain), ("CONTROLLER", controller));
         let (id, roles, mut listeners) = match role {
-            Role::BrokerAndController => (1, "broker,controller", format!("{for_clients},{for_brokers}")),
-            Role::Controller => (CONTROLLER_ID, "controller", for_brokers),
-            Role::Broker(id, _) => (id, "broker", for_clients.clone()),
+            Role::BrokerAndController => (1, "broker,controller", vec![for_clients, for_brokers]),
+            Role::Controller => (CONTROLLER_ID, "controller", vec![for_brokers]),
+            Role::Broker(id, _) => (id, "broker", vec![for_clients]),
         };
         let (cluster, voter) = match role {
             Role::Broker(_, first) => (first.port, first.voter.clone()),
             Role::BrokerAndController | Role::Controller => (plain, format!("{id}@127.0.0.1:{controller}")),
         };
         let zookeeper = if matches!(options.release, Release::V2_4 | Release::V2_8) {
-            listeners = for_clients;
+            listeners = vec![for_clients];
             properties.push(("broker.id", id.to_string()));
             properties.push(("zookeeper.connect", format!("127.0.0.1:{controller}")));
             properties.push(("zookeeper.connection.timeout.ms", START_DEADLINE.as_millis().to_string()));
@@ -158,7 +160,7 @@ impl KafkaCluster {
             None
         };
         if !options.users.is_empty() {
-            listeners += &format!(",SASL_PLAINTEXT://127.0.0.1:{sasl}");
+            listeners.extend((id != CONTROLLER_ID).then_some(("SASL_PLAINTEXT", sasl)));
             let users = options.users.iter().map(|(user, password)| format!(" user_{user}=\"{password}\""));
             let module = "org.apache.kafka.common.security.plain.PlainLoginModule required";
             let jaas = format!("{module}{};", users.collect::<String>());
@@ -170,11 +172,21 @@ impl KafkaCluster {
         }
         let mut protocols = PROTOCOLS.to_owned();
         for (name, protocol, port) in options.listeners {
-            listeners += &format!(",{name}://127.0.0.1:{port}");
+            listeners.push((name, *port));
             protocols += &format!(",{name}:{protocol}");
         }
         properties.push(("listener.security.protocol.map", protocols));
-        properties.push(("listeners", listeners));
+        let advertised = |name: &str| options.advertised.filter(|(own, _)| *own == name).map(|(_, host)| host);
+        let address = |name: &str, port: u16| format!("{}:{port}", advertised(name).unwrap_or(Ipv4Addr::LOCALHOST));
+        let bound = listeners.iter().map(|(name, port)| match advertised(name) {
+            Some(_) => format!("{name}://0.0.0.0:{port}"),
+            None => format!("{name}://127.0.0.1:{port}"),
+        });
+        properties.push(("listeners", Vec::from_iter(bound).join(",")));
+        if listeners.iter().any(|(name, _)| advertised(name).is_some()) {
+            let named = listeners.iter().map(|(name, port)| format!("{name}://{}", address(name, *port)));
+            properties.push(("advertised.listeners", Vec::from_iter(named).join(",")));
+        }
         properties.extend(QUICK_START.iter().map(|(key, value)| (*key, (*value).to_owned())));
         // The last value of a key wins in Java's properties files.
         properties.extend(options.properties.iter().map(|(key, value)| (*key, (*value).to_owned())));
@@ -184,7 +196,7 @@ impl KafkaCluster {
             port: plain,
             voter,
             bootstrap: format!("127.0.0.1:{plain}"),
-            sasl_bootstrap: format!("127.0.0.1:{sasl}"),
+            sasl_bootstrap: address("SASL_PLAINTEXT", sasl),
             scratch,
             jars,
             classes: options.classes.map(Path::to_owned),
@@ -281,12 +293,17 @@ impl KafkaCluster {
         log.set_len(size.checked_sub(bytes).expect("the log is larger")).expect("cut off the log");
     }
 
+    /// The files with a partition's batches.
+    pub fn segments(&self, topic: &str, partition: i32) -> Vec<PathBuf> {
+        let files = fs::read_dir(self.scratch.path().join(format!("data/{topic}-{partition}"))).expect("list the log");
+        let paths = files.flatten().map(|file| file.path());
+        paths.filter(|path| path.extension().is_some_and(|ending| ending == "log")).collect()
+    }
+
     /// The size of a partition's batches in bytes.
     pub fn stored_bytes(&self, topic: &str, partition: i32) -> u64 {
-        let files = fs::read_dir(self.scratch.path().join(format!("data/{topic}-{partition}"))).expect("list the log");
-        let segments = files.flatten().filter(|file| file.path().extension().is_some_and(|ending| ending == "log"));
         // The broker can delete a segment meanwhile.
-        segments.filter_map(|file| file.metadata().ok()).map(|metadata| metadata.len()).sum()
+        self.segments(topic, partition).iter().filter_map(|path| path.metadata().ok()).map(|file| file.len()).sum()
     }
 
     /// The last lines of the broker's log.

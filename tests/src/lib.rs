@@ -29,6 +29,7 @@ pub mod load;
 pub mod mirror;
 pub mod mirror_maker;
 pub mod mirror_maker_2;
+pub mod network;
 pub mod ports;
 pub mod probe;
 pub mod process;

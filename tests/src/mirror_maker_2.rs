@@ -49,13 +49,9 @@ const SETTINGS: &[(&str, &str)] = &[
     ("listeners", "http://127.0.0.1:0"),
 ];
 
-/// Starts to copy a topic from the first cluster to the second, with this codec. It does not know the offsets of earlier instances.
-pub fn start(source: &str, target: &str, topic: &str, codec: &str) -> MirrorMaker {
-    start_with(source, target, topic, &[("dst.producer.compression.type", codec)])
-}
-
-/// The same with other settings.
-pub fn start_with(source: &str, target: &str, topic: &str, settings: &[(&str, &str)]) -> MirrorMaker {
+/// Starts to copy a topic from the first cluster to the second. `settings` replace the usual ones. It does not know the offsets of
+/// earlier instances.
+pub fn start(source: &str, target: &str, topic: &str, settings: &[(&str, &str)]) -> MirrorMaker {
     static STARTED: AtomicU32 = AtomicU32::new(0);
     let offsets = format!("mm2-offsets-{}", STARTED.fetch_add(1, Ordering::Relaxed));
     let scratch = Scratch::new("mirror-maker-2");

@@ -5,7 +5,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use rdkafka::client::ClientContext;
-use rdkafka::error::{KafkaError, RDKafkaErrorCode};
+use rdkafka::error::{KafkaError, KafkaResult, RDKafkaErrorCode};
 use rdkafka::message::{DeliveryResult, Header, OwnedHeaders};
 use rdkafka::producer::{BaseProducer, BaseRecord, Producer as _, ProducerContext};
 
@@ -101,6 +101,10 @@ impl Producer {
 
     /// Queues one record; waits while the queue is full.
     pub fn send(&self, topic: &str, record: &NewRecord) {
+        self.try_send(topic, record).unwrap_or_else(|error| panic!("produce to {topic}: {error}"));
+    }
+
+    fn try_send(&self, topic: &str, record: &NewRecord) -> KafkaResult<()> {
         let headers = record
             .headers
             .iter()
@@ -111,11 +115,13 @@ impl Producer {
         message.payload = record.value.as_deref();
         message.headers = (!record.headers.is_empty()).then_some(headers);
         while let Err((error, unsent)) = self.inner.send(message) {
-            let full = matches!(error, KafkaError::MessageProduction(RDKafkaErrorCode::QueueFull));
-            assert!(full, "produce to {topic}: {error}");
+            if !matches!(error, KafkaError::MessageProduction(RDKafkaErrorCode::QueueFull)) {
+                return Err(error);
+            }
             self.inner.poll(Duration::from_millis(10));
             message = unsent;
         }
+        Ok(())
     }
 
     /// Sends all records, and waits until the broker has stored them.
@@ -132,6 +138,23 @@ impl Producer {
         self.inner.flush(CALL_DEADLINE).expect("flush the producer");
         let refused = self.inner.context().0.swap(0, Ordering::Relaxed);
         assert_eq!(refused, 0, "the broker refused records");
+    }
+
+    /// Like [`Self::transactional`], for a cluster that can fail.
+    pub fn try_transactional(bootstrap: &str, transactional_id: &str, codec: &str) -> KafkaResult<Self> {
+        let producer = Self::with(bootstrap, &[("transactional.id", transactional_id), ("compression.codec", codec)]);
+        producer.inner.init_transactions(CALL_DEADLINE).map(|()| producer)
+    }
+
+    /// Writes one transaction, and commits or aborts it. After an error, its outcome is unknown and this producer is useless.
+    pub fn try_transaction(&self, topic: &str, records: &[NewRecord], commits: bool) -> KafkaResult<()> {
+        self.inner.begin_transaction()?;
+        records.iter().try_for_each(|record| self.try_send(topic, record))?;
+        self.inner.flush(CALL_DEADLINE)?;
+        match commits {
+            true => self.inner.commit_transaction(CALL_DEADLINE),
+            false => self.inner.abort_transaction(CALL_DEADLINE),
+        }
     }
 
     /// Begins a transaction. To leave it open, flush and keep this producer, or drop it: a drop does not abort.

@@ -6,7 +6,7 @@ use std::thread;
 
 use serde_json::json;
 
-use crate::admin::Admin;
+use crate::admin::{Admin, Replicas};
 use crate::fleet::PATIENCE;
 use crate::kafka_cluster::{KafkaCluster, Options};
 use crate::scratch::Scratch;
@@ -38,17 +38,19 @@ pub struct ReplicatedCluster {
     controller: KafkaCluster,
 }
 
-fn options() -> Options<'static> {
-    Options { properties: PROPERTIES, ..Options::default() }
-}
-
 impl ReplicatedCluster {
     /// Starts a cluster, and waits until all brokers answer.
     pub fn start(name: &str) -> Self {
-        let controller = KafkaCluster::start_controller(name, options());
+        Self::start_with(name, Options::default())
+    }
+
+    /// The same with options for the first three brokers.
+    pub fn start_with(name: &str, options: Options<'_>) -> Self {
+        let options = Options { properties: &[PROPERTIES, options.properties].concat(), ..options };
+        let controller = KafkaCluster::start_controller(name, options);
         let brokers: BTreeMap<i32, KafkaCluster> = thread::scope(|scope| {
             let controller = &controller;
-            let starting = BROKERS.map(|id| (id, scope.spawn(move || controller.join(id, options()))));
+            let starting = BROKERS.map(|id| (id, scope.spawn(move || controller.join(id, options))));
             starting.into_iter().map(|(id, broker)| (id, broker.join().expect("start a broker"))).collect()
         });
         let bootstrap = brokers.values().map(KafkaCluster::bootstrap).collect::<Vec<_>>().join(",");
@@ -82,18 +84,24 @@ impl ReplicatedCluster {
         }
     }
 
-    /// Starts a broker, moves all replicas of another one to it, and removes that one for good.
-    pub fn replace_broker(&mut self, old: i32, new: i32) {
-        self.brokers.insert(new, self.controller.join(new, options()));
-        let moved = Admin::new(&self.bootstrap).replicas().into_iter().map(|partition| {
-            let replicas: Vec<i32> = partition.replicas.iter().map(|id| if *id == old { new } else { *id }).collect();
-            json!({"topic": partition.topic, "partition": partition.partition, "replicas": replicas})
+    /// Begins to move these partitions to other brokers. The first one of each is its preferred leader.
+    pub fn reassign(&self, partitions: Vec<Replicas>, change: impl Fn(&[i32]) -> Vec<i32>) {
+        let moved = partitions.into_iter().map(|Replicas { topic, partition, replicas, .. }| {
+            json!({"topic": topic, "partition": partition, "replicas": change(&replicas)})
         });
         let scratch = Scratch::new("reassignment");
         let plan = scratch.write("plan.json", &json!({"version": 1, "partitions": Vec::from_iter(moved)}).to_string());
         let plan = plan.display().to_string();
         let execute = ["--bootstrap-server", &self.bootstrap, "--execute", "--reassignment-json-file", &plan];
         kafka_tools::run("org.apache.kafka.tools.reassign.ReassignPartitionsCommand", &execute);
+    }
+
+    /// Starts a broker, moves all replicas of another one to it, and removes that one for good.
+    pub fn replace_broker(&mut self, old: i32, new: i32) {
+        self.brokers.insert(new, self.controller.join(new, Options { properties: PROPERTIES, ..Options::default() }));
+        self.reassign(Admin::new(&self.bootstrap).replicas(), |replicas| {
+            replicas.iter().map(|id| if *id == old { new } else { *id }).collect()
+        });
         let removed = self.brokers.remove(&old).expect("a broker of the cluster");
         self.wait_until_in_sync(&Vec::from_iter(self.brokers.keys().copied()));
         removed.stop();

@@ -1,6 +1,7 @@
 //! A broker with tiered storage that can be made slow. It then answers reads of old records with no records and no error.
 
 use std::fs;
+use std::path::Path;
 
 use crate::admin::Admin;
 use crate::fleet::PATIENCE;
@@ -9,7 +10,8 @@ use crate::kafka_cluster::{KafkaCluster, Options};
 use crate::scratch::Scratch;
 use crate::{kafka_tools, wait};
 
-const SEGMENT_BYTES: u64 = 1 << 20;
+/// As in [`TOPIC`].
+pub const SEGMENT_BYTES: u64 = 1 << 20;
 
 /// How the store behaves.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -22,46 +24,83 @@ pub enum Store {
     UnderQuota,
 }
 
+/// The settings of a topic of which only the newest segment stays on the brokers.
+pub const TOPIC: &[(&str, &str)] = &[
+    ("remote.storage.enable", "true"),
+    ("segment.bytes", "1048576"),
+    ("local.retention.ms", "1000"),
+    ("retention.ms", "-1"),
+    ("file.delete.delay.ms", "0"),
+];
+
+/// The folder of a store, which all brokers of a cluster share.
+#[derive(Debug)]
+pub struct StoreFolder {
+    folder: Scratch,
+    path: String,
+}
+
 /// A cluster of one broker.
 #[derive(Debug)]
 pub struct TieredCluster {
     pub kafka: KafkaCluster,
-    folder: Scratch,
+    folder: StoreFolder,
+}
+
+impl StoreFolder {
+    /// A fast store.
+    pub fn new(name: &str) -> Self {
+        let folder = Scratch::new(&format!("{name}-store"));
+        Jars::Kafka.compile("SlowStore", include_str!("../java/SlowStore.java"), folder.path());
+        folder.write("slow-each", "0");
+        folder.write("slow-reads", "");
+        Self { path: folder.path().display().to_string(), folder }
+    }
+
+    /// For [`Options::classes`].
+    pub fn classes(&self) -> &Path {
+        self.folder.path()
+    }
+
+    /// The server properties for a cluster with this number of replicas.
+    pub fn properties<'a>(&'a self, replicas: &'a str) -> Vec<(&'a str, &'a str)> {
+        vec![
+            ("remote.log.storage.system.enable", "true"),
+            ("remote.log.storage.manager.class.name", "SlowStore"),
+            ("rsm.config.folder", &self.path),
+            ("remote.log.metadata.manager.listener.name", "PLAINTEXT"),
+            ("rlmm.config.remote.log.metadata.topic.replication.factor", replicas),
+            ("rlmm.config.remote.log.metadata.topic.min.isr", "1"),
+            ("rlmm.config.remote.log.metadata.topic.num.partitions", "1"),
+            ("remote.log.manager.task.interval.ms", "500"),
+            ("log.initial.task.delay.ms", "1000"),
+        ]
+    }
+
+    /// Makes each Nth read take longer than a broker waits; none with 0.
+    pub fn slow_down_each(&self, reads: u32) {
+        let next = self.folder.write("next", &reads.to_string());
+        fs::rename(next, self.folder.path().join("slow-each")).expect("replace the file");
+    }
+
+    /// How many reads were slow so far.
+    pub fn slow_reads(&self) -> u64 {
+        self.folder.path().join("slow-reads").metadata().expect("the file exists").len()
+    }
 }
 
 impl TieredCluster {
     /// Starts a cluster with a fast store.
     pub fn start(name: &str) -> Self {
-        let folder = Scratch::new(&format!("{name}-store"));
-        Jars::Kafka.compile("SlowStore", include_str!("../java/SlowStore.java"), folder.path());
-        folder.write("slow-each", "0");
-        let path = folder.path().display().to_string();
-        let properties = [
-            ("remote.log.storage.system.enable", "true"),
-            ("remote.log.storage.manager.class.name", "SlowStore"),
-            ("rsm.config.folder", &path),
-            ("remote.log.metadata.manager.listener.name", "PLAINTEXT"),
-            ("rlmm.config.remote.log.metadata.topic.replication.factor", "1"),
-            ("rlmm.config.remote.log.metadata.topic.min.isr", "1"),
-            ("rlmm.config.remote.log.metadata.topic.num.partitions", "1"),
-            ("remote.log.manager.task.interval.ms", "500"),
-            ("log.initial.task.delay.ms", "1000"),
-            ("broker.session.timeout.ms", "60000"),
-        ];
-        let options = Options { properties: &properties, classes: Some(folder.path()), ..Options::default() };
+        let folder = StoreFolder::new(name);
+        let properties = [folder.properties("1"), vec![("broker.session.timeout.ms", "60000")]].concat();
+        let options = Options { properties: &properties, classes: Some(folder.classes()), ..Options::default() };
         Self { kafka: KafkaCluster::start(name, options), folder }
     }
 
-    /// Creates a topic with one partition, of which only the newest segment stays on the broker.
+    /// Creates a topic with one partition and the settings [`TOPIC`].
     pub fn create_topic(&self, topic: &str) {
-        let configs = [
-            ("remote.storage.enable", "true"),
-            ("segment.bytes", &SEGMENT_BYTES.to_string()),
-            ("local.retention.ms", "1000"),
-            ("retention.ms", "-1"),
-            ("file.delete.delay.ms", "0"),
-        ];
-        Admin::new(self.kafka.bootstrap()).create_topic(topic, 1, &configs);
+        Admin::new(self.kafka.bootstrap()).create_topic(topic, 1, TOPIC);
     }
 
     /// Waits until all but the newest records of a topic are only in the store.
@@ -71,13 +110,11 @@ impl TieredCluster {
     }
 
     pub fn set(&self, store: Store) {
-        let slow_each = match store {
-            Store::Fast | Store::UnderQuota => "0",
-            Store::AlwaysSlow => "1",
-            Store::SometimesSlow => "2",
-        };
-        fs::rename(self.folder.write("next", slow_each), self.folder.path().join("slow-each"))
-            .expect("replace the file");
+        self.folder.slow_down_each(match store {
+            Store::Fast | Store::UnderQuota => 0,
+            Store::AlwaysSlow => 1,
+            Store::SometimesSlow => 2,
+        });
         let rate = if store == Store::UnderQuota { 200_000 } else { i64::MAX };
         let quota = format!("remote.log.manager.fetch.max.bytes.per.second={rate}");
         kafka_tools::configs(self.kafka.bootstrap(), &["--alter", "--broker", "1", "--add-config", &quota]);

@@ -62,8 +62,13 @@ const GRPC_PLACES: &[&str] = &[
     "tests/sim/src/hosts/",
     "tests/sim/src/wire.rs",
 ];
-const UNSAFE_PLACES: &[&str] =
-    &["kafka/src/librdkafka/ffi/", "kafka/src/auth/tls/pkcs12.rs", "tests/src/child.rs", "common/src/allocator.rs"];
+const UNSAFE_PLACES: &[&str] = &[
+    "kafka/src/librdkafka/ffi/",
+    "kafka/src/auth/tls/pkcs12.rs",
+    "tests/src/child.rs",
+    "tests/src/network/tun.rs",
+    "common/src/allocator.rs",
+];
 /// This file contains the banned words itself.
 const OWN_PATH: &str = "tests/tests/tidy.rs";
 

@@ -107,8 +107,7 @@ fn groups_continue_exactly_after_a_switch_a_killed_worker_and_a_lost_source() {
     let mut apps = Applications::create(west, if is_full() { 100 } else { 4 });
     let mut fleet = Fleet::start(1, 2);
     fleet.add_route("apps", west, east, &["--include", "app-.*", "--groups", "app-.*"]);
-    let other =
-        is_full().then(|| mirror_maker_2::start_with(west.bootstrap(), east.bootstrap(), "app-.*", WITH_GROUPS));
+    let other = is_full().then(|| mirror_maker_2::start(west.bootstrap(), east.bootstrap(), "app-.*", WITH_GROUPS));
     apps.work(west);
     fleet.ok(&["route", "switch", "apps"]);
     let expected = apps.positions(west, "");

@@ -123,7 +123,7 @@ impl User<'_> {
         let (topic, there) = ("invoices", Admin::new(self.east));
         let settings = [("dst.offset.storage.topic", "positions"), ("dst.offset.storage.partitions", "1")];
         there.create_topic("positions", 1, &[("cleanup.policy", "compact")]);
-        let start = || mirror_maker_2::start_with(self.west, self.east, topic, &settings);
+        let start = || mirror_maker_2::start(self.west, self.east, topic, &settings);
         let killed = self.kills(topic, start, || self.copied("positions") > 0);
         let file = self.directory.path().join("mm2.properties");
         fs::copy(killed.file("mm2.properties"), &file).expect("copy its configuration");

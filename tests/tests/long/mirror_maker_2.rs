@@ -67,7 +67,7 @@ fn a_fleet_continues_what_mirror_maker_2_began() {
     at_target.create_topic(topic, 2, &[]);
     fill(source.bootstrap(), topic, 2, 1_000, 100);
     let copied = || (0..2).map(|partition| at_target.offsets(topic, partition, true).1).sum::<i64>();
-    let mut mirror_maker = mirror_maker_2::start(source.bootstrap(), target.bootstrap(), topic, "none");
+    let mut mirror_maker = mirror_maker_2::start(source.bootstrap(), target.bootstrap(), topic, &[]);
     wait::until_true("MirrorMaker 2 has copied all records", PATIENCE, || {
         mirror_maker.assert_runs();
         copied() == 2_000

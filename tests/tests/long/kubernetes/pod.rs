@@ -6,13 +6,14 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use replisome_tests::child::{self, Child};
+use replisome_tests::network::shell;
 use replisome_tests::process::binary;
 use replisome_tests::scratch::{self, Scratch};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
 use super::api::{self, items, text};
-use super::tools::{shell, tool};
+use super::tools::tool;
 
 /// The address of the bridge between all pods.
 pub const GATEWAY: &str = "10.74.0.1";

@@ -7,6 +7,7 @@ use std::{env, thread};
 
 use replisome_tests::child;
 use replisome_tests::jars::{self, Jars};
+use replisome_tests::network::shell;
 
 const PACKAGES: [&str; 5] =
     ["kubernetes-server=1.34", "kubernetes-client=1.34", "kubernetes-helm=4", "etcd=3", "bubblewrap"];
@@ -43,11 +44,4 @@ pub fn isolated(test: fn()) {
         Some(0),
         "the test needs user namespaces and iproute2; see its output above"
     );
-}
-
-/// Runs shell commands that must succeed.
-#[track_caller]
-pub fn shell(script: &str) {
-    let status = Command::new("sh").args(["-ec", &format!("PATH=$PATH:/usr/sbin:/sbin; {script}")]).status();
-    assert!(status.expect("run sh").success(), "{script}");
 }

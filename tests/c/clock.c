@@ -1,0 +1,38 @@
+/* A library for LD_PRELOAD that shifts the wall clock of a process. The file in CLOCK_SHIFT_FILE has two 64-bit numbers:
+ * the shift in seconds, and how often the process has read a shifted time. */
+#define _GNU_SOURCE
+#include <dlfcn.h>
+#include <fcntl.h>
+#include <stdint.h>
+#include <stdlib.h>
+#include <sys/mman.h>
+#include <sys/syscall.h>
+#include <time.h>
+#include <unistd.h>
+
+static volatile int64_t *numbers;
+static int (*original)(clockid_t, struct timespec *);
+
+__attribute__((constructor)) static void start(void) {
+    const char *path = getenv("CLOCK_SHIFT_FILE");
+    void *mapped = mmap(NULL, 2 * sizeof *numbers, PROT_READ | PROT_WRITE, MAP_SHARED, open(path ? path : "", O_RDWR), 0);
+    if (mapped == MAP_FAILED) {
+        abort();
+    }
+    numbers = mapped;
+    original = dlsym(RTLD_NEXT, "clock_gettime");
+}
+
+int clock_gettime(clockid_t clock, struct timespec *time) {
+    /* The allocator reads the clock before `start` has run. */
+    if (original == NULL) {
+        return (int)syscall(SYS_clock_gettime, clock, time);
+    }
+    int result = original(clock, time);
+    int64_t shift = numbers[0];
+    if (result == 0 && clock == CLOCK_REALTIME && shift != 0) {
+        time->tv_sec += shift;
+        __atomic_add_fetch(&numbers[1], 1, __ATOMIC_RELAXED);
+    }
+    return result;
+}
