@@ -1,31 +1,67 @@
-//! What copies the topics, and what it costs.
+//! Starts what copies a topic. Replisome has its default settings, and each MirrorMaker has the best ones that were found.
 
-use std::time::{Duration, Instant};
+use std::sync::atomic::{AtomicU32, Ordering};
+use std::time::Duration;
 
-use replisome_tests::admin::Admin;
+use replisome_tests::contents::{self, Hashes};
 use replisome_tests::mirror::Mirror;
-use replisome_tests::{compare, contents, mirror_maker_2, process, wait};
+use replisome_tests::mirror_maker::MirrorMaker;
+use replisome_tests::process::{self, Replisome};
+use replisome_tests::{compare, mirror_maker_2};
+use serde::{Serialize, Serializer};
 
-use crate::workloads::{Filled, Workload};
+use crate::brokers::Clients;
 
-const DEADLINE: Duration = Duration::from_secs(600);
+/// Java's clients set small socket buffers by default.
+const CONSUMER: &[(&str, &str)] = &[
+    ("auto.offset.reset", "earliest"),
+    ("isolation.level", "read_committed"),
+    ("max.poll.records", "5000"),
+    ("max.partition.fetch.bytes", "10485760"),
+    ("receive.buffer.bytes", "-1"),
+];
+const PRODUCER: &[(&str, &str)] = &[
+    ("enable.idempotence", "true"),
+    ("max.in.flight.requests.per.connection", "5"),
+    ("max.request.size", "10485760"),
+    ("send.buffer.bytes", "-1"),
+];
 
-#[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, clap::ValueEnum)]
 pub enum Copier {
     Batches,
-    Records,
     /// The engine `batches` of the binary that `REPLISOME_PREVIOUS` names.
     Previous,
+    Records,
     #[value(name = "mm2")]
     MirrorMaker2,
+    #[value(name = "mm1")]
+    MirrorMaker1,
+    /// Moves the same bytes between two sockets. No replicator can need less.
+    Relay,
 }
 
-/// What one copy cost.
-#[derive(Clone, Copy, Debug)]
-pub struct Cost {
-    pub cpu: Duration,
-    pub wall: Duration,
-    pub rss_peak_bytes: u64,
+/// What to copy.
+pub struct Job<'a> {
+    pub topic: &'a str,
+    pub clients: Clients,
+    pub tuning: Tuning<'a>,
+    /// Settings of MirrorMaker 2 that replace all others.
+    pub overrides: &'a [(String, String)],
+}
+
+/// The settings of both MirrorMakers that depend on the case.
+#[derive(Clone, Copy)]
+pub struct Tuning<'a> {
+    pub tasks: u32,
+    pub batch_bytes: u32,
+    pub linger_ms: u32,
+    pub codec: &'a str,
+}
+
+pub enum Running {
+    Replisome(Replisome),
+    MirrorMaker(MirrorMaker),
 }
 
 impl Copier {
@@ -35,12 +71,36 @@ impl Copier {
             Self::Records => "records",
             Self::Previous => "previous",
             Self::MirrorMaker2 => "MirrorMaker 2",
+            Self::MirrorMaker1 => "MirrorMaker 1",
+            Self::Relay => "TCP relay",
         }
     }
 
-    /// A mirror with this engine.
-    pub fn mirror(self, source: &str, target: &str, group: &str, topic: &str) -> Mirror {
-        let mirror = Mirror::new(source, target, group, topic);
+    /// Starts to copy from the first record.
+    pub fn start(self, job: &Job<'_>) -> Running {
+        static STARTED: AtomicU32 = AtomicU32::new(0);
+        let group = format!("copy-{}", STARTED.fetch_add(1, Ordering::Relaxed));
+        match self {
+            Self::Batches | Self::Records | Self::Previous => Running::Replisome(self.mirror(job, &group).start()),
+            Self::MirrorMaker2 => Running::MirrorMaker(start_mirror_maker_2(job, &group)),
+            Self::MirrorMaker1 => {
+                let (mut consumer, producer) = job.java_clients();
+                consumer.push(("group.id", group));
+                Running::MirrorMaker(MirrorMaker::start(
+                    &pairs(&consumer),
+                    &pairs(&producer),
+                    job.tuning.tasks,
+                    job.topic,
+                ))
+            }
+            Self::Relay => unreachable!("the relay knows no topics"),
+        }
+    }
+
+    fn mirror(self, job: &Job<'_>, group: &str) -> Mirror {
+        let mirror = Mirror::new("", "", group, job.topic);
+        let mirror = job.clients.source.iter().fold(mirror, |mirror, (key, value)| mirror.consumer(key, value));
+        let mirror = job.clients.target.iter().fold(mirror, |mirror, (key, value)| mirror.producer(key, value));
         match self {
             Self::Previous => mirror
                 .binary(process::previous_binary().expect("REPLISOME_PREVIOUS is set"))
@@ -49,44 +109,86 @@ impl Copier {
         }
     }
 
-    /// Copies the topic, and checks that both sides are equal.
-    pub fn copy(self, workload: &Workload, filled: &Filled, source: &str, target: &str, run: usize) -> Cost {
-        let topic = workload.topic();
-        let admin = Admin::new(target);
-        let partitions = Admin::new(source).partitions(&topic);
-        admin.create_topic(&topic, partitions, &[("retention.ms", "-1")]);
-        // Waits until each partition has a leader.
-        (0..partitions).for_each(|partition| _ = admin.offsets(&topic, partition, true));
-        let cost = match self {
-            Self::Batches | Self::Records | Self::Previous => {
-                let group = format!("bench-{}-{}-{run}", workload.name, self.name());
-                let mirror = self.mirror(source, target, &group, &topic);
-                let started = Instant::now();
-                let (_, exit) = mirror.run_until_end(DEADLINE);
-                Cost { cpu: exit.cpu, wall: started.elapsed(), rss_peak_bytes: exit.rss_peak_bytes }
-            }
-            Self::MirrorMaker2 => with_mirror_maker(&topic, filled, source, target, workload.codec),
+    /// Asserts that the target has exactly these records. MirrorMaker 1 chooses partitions by itself, so its order does not count.
+    pub fn assert_copied(self, expected: &Hashes, target: &str, topic: &str) {
+        let found = contents::hashes(target, topic);
+        let sorted = |hashes: &Hashes| {
+            let mut all: Vec<u64> = hashes.values().flatten().copied().collect();
+            all.sort_unstable();
+            Hashes::from([(0, all)])
         };
-        compare::assert_equal_hashes(&filled.hashes, &contents::hashes(target, &topic));
-        admin.delete_topic(&topic);
-        wait::until_true("the topic is deleted", DEADLINE, || !admin.topics().contains_key(&topic));
-        cost
+        match self {
+            Self::MirrorMaker1 => compare::assert_equal_hashes(&sorted(expected), &sorted(&found)),
+            _ => compare::assert_equal_hashes(expected, &found),
+        }
     }
 }
 
-/// The start of the JVM does not count: it ends with the first record.
-fn with_mirror_maker(topic: &str, filled: &Filled, source: &str, target: &str, codec: &str) -> Cost {
-    let admin = Admin::new(target);
-    let arrived = || admin.ends(&[topic]).values().sum::<i64>() as u64;
-    let mut running = mirror_maker_2::start(source, target, topic, codec);
-    wait::until_true("MirrorMaker 2 copies", DEADLINE, || {
-        running.assert_runs();
-        arrived() > 0
-    });
-    let (started, before) = (Instant::now(), running.cpu());
-    wait::until_true("MirrorMaker 2 has copied all", DEADLINE, || {
-        running.assert_runs();
-        arrived() >= filled.records
-    });
-    Cost { cpu: running.cpu() - before, wall: started.elapsed(), rss_peak_bytes: running.rss_peak_bytes() }
+impl Serialize for Copier {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_str(self.name())
+    }
+}
+
+/// Starts a process of MirrorMaker 2. Those with the same group share their work, and know nothing of others.
+pub fn start_mirror_maker_2(job: &Job<'_>, group: &str) -> MirrorMaker {
+    let (consumer, producer) = job.java_clients();
+    let mut settings =
+        vec![("tasks.max".to_owned(), job.tuning.tasks.to_string()), ("dst.group.id".to_owned(), group.to_owned())];
+    for kind in ["offset", "config", "status"] {
+        settings.push((format!("dst.{kind}.storage.topic"), format!("{group}-{kind}")));
+    }
+    settings.extend(["offset", "status"].map(|kind| (format!("dst.{kind}.storage.partitions"), "1".to_owned())));
+    let Clients { source, target } = &job.clients;
+    for (prefix, properties) in
+        [("src", source), ("dst", target), ("src.consumer", &consumer), ("dst.producer", &producer)]
+    {
+        settings.extend(properties.iter().map(|(key, value)| (format!("{prefix}.{key}"), value.clone())));
+    }
+    settings.extend_from_slice(job.overrides);
+    mirror_maker_2::start("", "", job.topic, &pairs(&settings))
+}
+
+type Properties = Vec<(&'static str, String)>;
+
+impl Job<'_> {
+    /// The properties of a consumer and of a producer.
+    fn java_clients(&self) -> (Properties, Properties) {
+        let Tuning { batch_bytes, linger_ms, codec, .. } = self.tuning;
+        let (batch_bytes, linger_ms) = (batch_bytes.to_string(), linger_ms.to_string());
+        let tuned = [("batch.size", &*batch_bytes), ("linger.ms", &linger_ms), ("compression.type", codec)];
+        let owned = |(key, value): &(&'static str, &str)| (*key, (*value).to_owned());
+        (
+            CONSUMER.iter().map(owned).chain(self.clients.source.clone()).collect(),
+            PRODUCER.iter().chain(&tuned).map(owned).chain(self.clients.target.clone()).collect(),
+        )
+    }
+}
+
+fn pairs(properties: &[(impl AsRef<str>, String)]) -> Vec<(&str, &str)> {
+    properties.iter().map(|(key, value)| (key.as_ref(), value.as_str())).collect()
+}
+
+impl Running {
+    /// User and system time so far.
+    pub fn cpu(&self) -> Duration {
+        match self {
+            Self::Replisome(running) => running.cpu(),
+            Self::MirrorMaker(running) => running.cpu(),
+        }
+    }
+
+    pub fn rss_peak_bytes(&mut self) -> u64 {
+        match self {
+            Self::Replisome(running) => running.rss_peak_bytes(),
+            Self::MirrorMaker(running) => running.rss_peak_bytes(),
+        }
+    }
+
+    pub fn assert_runs(&mut self) {
+        match self {
+            Self::Replisome(running) => assert!(running.try_wait().is_none(), "Replisome ended\n{}", running.tail()),
+            Self::MirrorMaker(running) => running.assert_runs(),
+        }
+    }
 }

@@ -1,81 +1,129 @@
-//! Measures what copying costs: both engines of `replisome mirror`, and MirrorMaker 2 with its best settings, copy the same topics
-//! between the same brokers in one run.
+//! Measures what copying costs. Both engines of Replisome, both MirrorMakers and a bare TCP relay copy the same bytes between the
+//! same brokers in one run.
 //!
 //! ```text
-//! workloads: fill a topic once ─> each copier, in turns ─> compare both topics record by record ─> CPU, memory, time
+//! backlog:  fill a topic once ─> each copier, in turns ─> compare each record ─> CPU time, wall time, memory ─┐
+//! steady:   1,000 records per second ─> compare each record ─> latency, CPU time ────────────────────────────┼─> report, plots
+//! failover: three processes, one is killed ─> compare each record ─> the silence of each partition ──────────┘
 //! ```
 //!
-//! The ratios are the result: the machine and the brokers are the same for all copiers. A result counts only if both topics are
-//! equal. `steady` then measures the latency of both engines, and what they cost while little is written.
+//! The ratios are the result, because the machine and the brokers are the same for all copiers.
 
+mod backlog;
+mod brokers;
+mod cases;
 mod copiers;
+mod failover;
+mod plots;
+mod relay;
 mod report;
 mod steady;
-mod workloads;
 
-use std::process::ExitCode;
+use std::fs;
+use std::path::PathBuf;
 
 use clap::Parser;
-use replisome_tests::kafka_cluster::{KafkaCluster, Options};
+use replisome_tests::jars::Jars;
+use replisome_tests::network;
 
+use brokers::Brokers;
+use cases::{CASES, Case};
 use copiers::Copier;
-use report::{Measured, Report};
-use workloads::WORKLOADS;
+use report::Report;
 
-/// Compares the CPU cost of copying.
+/// Compares the cost of copying between Replisome, both MirrorMakers and a bare TCP relay.
 #[derive(Parser)]
 struct Args {
     /// How often each copier copies each topic
-    #[arg(long, default_value_t = 5)]
-    runs: usize,
-    /// Only workloads whose name contains one of these texts; `steady` for latency and idle partitions
+    #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..))]
+    runs: u8,
+    /// Only cases whose name contains one of these texts, such as `tls`, `150ms`, `steady`, `idle` or `failover`
     #[arg(long, default_value = "", value_delimiter = ',')]
     only: Vec<String>,
     /// Thousandths of the usual number of records
-    #[arg(long, default_value_t = 1_000)]
+    #[arg(long, default_value_t = 1_000, value_parser = clap::value_parser!(u32).range(1..))]
     size: u32,
-    /// What copies the topics
-    #[arg(long, default_value = "batches,records,mm2", value_delimiter = ',')]
+    /// What copies the topics, instead of the usual copiers of each case
+    #[arg(long, value_delimiter = ',')]
     copiers: Vec<Copier>,
-    /// Print the results as JSON
+    /// Replaces a setting of MirrorMaker 2, such as tasks.max=2; repeatable
+    #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]
+    mm2: Vec<(String, String)>,
+    /// Writes the tables, their JSON and the plots into this folder
+    #[arg(long, value_name = "DIR")]
+    output: Option<PathBuf>,
+    /// Prints the results as JSON
     #[arg(long)]
     json: bool,
+    /// Runs as the relay
+    #[arg(long, hide = true)]
+    relay: Option<String>,
 }
 
-fn main() -> ExitCode {
+fn setting(text: &str) -> Result<(String, String), &'static str> {
+    text.split_once('=').map(|(key, value)| (key.to_owned(), value.to_owned())).ok_or("write KEY=VALUE")
+}
+
+impl Args {
+    fn chooses(&self, case: &str) -> bool {
+        self.only.iter().any(|text| case.contains(text))
+    }
+
+    fn copiers<'a>(&'a self, usual: &'a [Copier]) -> &'a [Copier] {
+        if self.copiers.is_empty() { usual } else { &self.copiers }
+    }
+}
+
+fn main() {
     let args = Args::parse();
-    // Brokers as they are used: the network buffers follow the connection.
-    let properties = [("socket.send.buffer.bytes", "-1"), ("socket.receive.buffer.bytes", "-1")];
-    let options = Options { properties: &properties, is_benchmarked: true, ..Options::default() };
-    let (source, target) = KafkaCluster::start_pair("bench", options);
-    let is_chosen = |name: &str| args.only.iter().any(|text| name.contains(text));
-    let mut report = Report::default();
-    for workload in WORKLOADS.iter().filter(|workload| is_chosen(workload.name)) {
-        let workload = workload.scaled(args.size);
-        eprintln!("{}: writing {} records", workload.name, workload.records);
-        let filled = workload.fill(&source);
-        for run in 0..args.runs {
-            // Forwards and backwards in turns, so that no copier always has the warmer machine.
-            let mut order = args.copiers.clone();
-            if run % 2 == 1 {
-                order.reverse();
-            }
-            for copier in order {
-                let cost = copier.copy(&workload, &filled, source.bootstrap(), target.bootstrap(), run);
-                eprintln!("{} {}: {cost:?}", workload.name, copier.name());
-                report.add(Measured { workload: workload.name, copier: copier.name(), cost }, &filled);
-            }
+    if let Some(job) = &args.relay {
+        return relay::run(job);
+    }
+    let cases: Vec<&Case> = CASES.iter().filter(|case| args.chooses(case.name)).collect();
+    if cases.is_empty() && !["steady", "idle", "failover"].into_iter().any(|case| args.chooses(case)) {
+        let names: Vec<&str> = CASES.iter().map(|case| case.name).collect();
+        let text = format!("no case matches --only; the cases are {}, steady, idle and failover\n", names.join(", "));
+        clap::Error::raw(clap::error::ErrorKind::InvalidValue, text).exit();
+    }
+    let has_far_links = cases.iter().any(|case| case.link.round_trip().is_some());
+    if has_far_links {
+        let _downloaded = [Jars::Kafka, Jars::Connect, Jars::MirrorMaker].map(Jars::directory);
+        network::isolate();
+    }
+    if let Some(folder) = &args.output {
+        fs::create_dir_all(folder).unwrap_or_else(|error| panic!("--output {}: {error}", folder.display()));
+    }
+    let report = measure(&args, &cases, &Brokers::start(has_far_links));
+    let json = serde_json::to_string_pretty(&report).expect("a report is plain");
+    println!("{}", if args.json { json.clone() } else { report.to_string() });
+    if let Some(folder) = &args.output {
+        let tables = [("results.json", json), ("results.md", report.to_string())];
+        for (name, text) in tables.into_iter().chain(plots::all(&report)) {
+            fs::write(folder.join(name), text + "\n").unwrap_or_else(|error| panic!("write {name}: {error}"));
         }
     }
-    let steady = match is_chosen("steady") {
-        true => steady::measure(&args.copiers, source.bootstrap(), target.bootstrap()),
-        false => Vec::new(),
-    };
-    if args.json {
-        let results = serde_json::json!({ "copies": report.rows(), "steady": steady });
-        println!("{}", serde_json::to_string_pretty(&results).expect("a report is plain"));
-    } else {
-        println!("{report}\n\n{}", steady::table(&steady));
+}
+
+fn measure(args: &Args, cases: &[&Case], brokers: &Brokers) -> Report {
+    let (mut report, runs) = (Report::of_this_machine(), usize::from(args.runs));
+    for same_topic in cases.chunk_by(|a, b| a.workload == b.workload) {
+        let filled = same_topic[0].workload.scaled(args.size).fill(&brokers.source);
+        for case in same_topic {
+            let costs = backlog::measure(case, &filled, brokers, args.copiers(case.copiers), runs, &args.mm2);
+            report.add_backlog(case.name, &filled, &costs);
+        }
+        filled.delete(&brokers.source);
     }
-    ExitCode::SUCCESS
+    let mirrors =
+        |usual| args.copiers(usual).iter().copied().filter(|copier| *copier != Copier::Relay).collect::<Vec<_>>();
+    if args.chooses("steady") {
+        report.steady = steady::under_load(&mirrors(steady::COPIERS), brokers, runs, &args.mm2);
+    }
+    if args.chooses("idle") {
+        report.idle = steady::idle(&mirrors(&[Copier::Batches, Copier::MirrorMaker2]), brokers, runs, &args.mm2);
+    }
+    if args.chooses("failover") {
+        report.failover = failover::measure(args.copiers(failover::COPIERS), brokers, runs);
+    }
+    report
 }

@@ -1,145 +1,134 @@
-//! What a mirror adds to the latency of records, and what it costs while little or nothing is written.
+//! Measures the latency of a steady stream, and what a copier costs while little or nothing is written.
+//!
+//! A JVM needs long to reach its speed. So each copier is started once, and its runs are consecutive periods after a warm-up.
 
-use std::thread::JoinHandle;
+use std::thread;
 use std::time::{Duration, Instant};
 
-use comfy_table::{Table, presets};
 use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::message::Message;
 use rdkafka::{Offset, TopicPartitionList};
 use replisome_tests::admin::{self, Admin};
 use replisome_tests::produce::{NewRecord, Producer};
-use replisome_tests::wait;
-use serde::Serialize;
+use replisome_tests::{contents, load, wait};
 
-use crate::copiers::Copier;
+use crate::brokers::Brokers;
+use crate::cases::Link;
+use crate::copiers::{Copier, Job, Running, Tuning};
+use crate::report::{Idle, Range, Steady};
+
+pub const COPIERS: &[Copier] = &[Copier::Batches, Copier::Records, Copier::MirrorMaker2];
 
 const DEADLINE: Duration = Duration::from_secs(120);
 /// The time between two records.
 const INTERVAL: Duration = Duration::from_millis(1);
 const PARTITIONS: i32 = 8;
-const RECORDS: usize = 30_000;
-/// The first records do not count: connections are opened, and brokers warm up.
-const WARM_UP: usize = 10_000;
 const IDLE_PARTITIONS: i32 = 1_000;
-const IDLE_TIME: Duration = Duration::from_secs(20);
+/// The length of a run, and the number of its records.
+const PERIOD: Duration = Duration::from_secs(10);
+const RECORDS: usize = 10_000;
 
-/// The results of one engine.
-#[derive(Debug, Serialize)]
-pub struct Steady {
-    engine: &'static str,
-    /// From the producer to a consumer of the source, without a mirror.
-    source_ms: Percentiles,
-    /// From the same producer to a consumer of the target.
-    target_ms: Percentiles,
-    /// With this load.
-    cores: f64,
-    /// With a thousand partitions that get no records.
-    idle_cores: f64,
-}
-
-#[derive(Debug, Serialize)]
-struct Percentiles {
-    median: f64,
-    p99: f64,
-}
-
-impl Percentiles {
-    fn of(mut delays: Vec<Duration>) -> Self {
-        delays.drain(..WARM_UP);
-        delays.sort_unstable();
-        let at = |percent: usize| delays[delays.len() * percent / 100].as_secs_f64() * 1e3;
-        Self { median: at(50), p99: at(99) }
-    }
-}
-
-/// Measures the engines among the copiers.
-pub fn measure(copiers: &[Copier], source: &str, target: &str) -> Vec<Steady> {
-    // Brokers are slow until Java has compiled their code. So the first results do not count.
-    under_load("warm-up", Copier::Batches, source, target);
-    let measure = |engine: Copier| {
-        let (source_ms, target_ms, cores) = under_load("steady", engine, source, target);
-        Steady { engine: engine.name(), source_ms, target_ms, cores, idle_cores: idle(engine, source, target) }
+/// The first result has no copier: its consumer reads the source.
+pub fn under_load(copiers: &[Copier], brokers: &Brokers, runs: usize, overrides: &[(String, String)]) -> Vec<Steady> {
+    let measure = |(number, copier): (usize, Option<Copier>)| {
+        let topic = &format!("steady-{number}");
+        let running = start(copier, topic, PARTITIONS, brokers, overrides);
+        let warm_up = if number == 0 || matches!(running, Some(Running::MirrorMaker(_))) { 4 } else { 1 };
+        let (source, target) = (brokers.source.bootstrap(), brokers.target.bootstrap());
+        let (begin, records) = (Instant::now() + PERIOD / 10, (warm_up + runs) * RECORDS);
+        let (cpu, mut delays) = thread::scope(|scope| {
+            let delays = scope.spawn(|| read(if copier.is_some() { target } else { source }, topic, begin, records));
+            let cpu = write(source, topic, begin, records, || running.as_ref().map_or(Duration::ZERO, Running::cpu));
+            (cpu, delays.join().expect("all records arrive"))
+        });
+        copier.iter().for_each(|copier| copier.assert_copied(&contents::hashes(source, topic), target, topic));
+        delays.chunks_mut(RECORDS).for_each(<[Duration]>::sort_unstable);
+        let percentile = |percent: usize| {
+            Range::of(delays.chunks(RECORDS).skip(warm_up).map(|run| run[RECORDS * percent / 100].as_secs_f64() * 1e3))
+        };
+        let steady =
+            Steady { copier, median_ms: percentile(50), p99_ms: percentile(99), cores: cores(&cpu[warm_up..]) };
+        eprintln!("{steady:.3?}");
+        steady
     };
-    copiers.iter().copied().filter(|copier| *copier != Copier::MirrorMaker2).map(measure).collect()
+    [None].into_iter().chain(copiers.iter().copied().map(Some)).enumerate().map(measure).collect()
 }
 
-/// The table for people.
-pub fn table(results: &[Steady]) -> Table {
-    let mut table = Table::new();
-    table.load_style(presets::ASCII_MARKDOWN);
-    table.set_header([
-        "engine",
-        "ms to a consumer of the source: median, p99",
-        "ms to a consumer of the target: median, p99",
-        "cores at 1,000 records/s",
-        "cores with 1,000 idle partitions",
-    ]);
-    let delays = |of: &Percentiles| format!("{:.2}, {:.2}", of.median, of.p99);
-    for Steady { engine, source_ms, target_ms, cores, idle_cores } in results {
-        let cores = [cores, idle_cores].map(|cores| format!("{cores:.4}"));
-        table.add_row([&[(*engine).to_owned(), delays(source_ms), delays(target_ms)], &cores[..]].concat());
-    }
-    table
+pub fn idle(copiers: &[Copier], brokers: &Brokers, runs: usize, overrides: &[(String, String)]) -> Vec<Idle> {
+    // The defaults of MirrorMaker 2, which make it ask less often.
+    let patient = [("src.consumer.fetch.max.wait.ms", "500"), ("refresh.topics.interval.seconds", "600")];
+    let overrides = &[&patient.map(|(key, value)| (key.to_owned(), value.to_owned())), overrides].concat();
+    let measure = |&copier: &Copier| {
+        let running = start(Some(copier), "idle", IDLE_PARTITIONS, brokers, overrides).expect("it has a copier");
+        let after_period = |_| {
+            wait::pass(PERIOD);
+            running.cpu()
+        };
+        let cores = cores(&Vec::from_iter((0..=runs).map(after_period)));
+        let clusters = [brokers.source.bootstrap(), brokers.target.bootstrap()];
+        copier.assert_copied(&contents::hashes(clusters[0], "idle"), clusters[1], "idle");
+        drop(running);
+        clusters.iter().for_each(|cluster| Admin::new(cluster).delete_topic("idle"));
+        Idle { copier, cores }
+    };
+    copiers.iter().map(measure).collect()
 }
 
-fn under_load(name: &str, engine: Copier, source: &str, target: &str) -> (Percentiles, Percentiles, f64) {
-    let topic = format!("{name}-{}", engine.name());
-    [source, target].iter().for_each(|cluster| Admin::new(cluster).create_topic(&topic, PARTITIONS, &[]));
-    let mirror = engine.mirror(source, target, &topic, &topic).start();
-    let begin = Instant::now();
-    let [at_source, at_target] = [source, target].map(|cluster| read_delays(cluster, &topic, begin));
-    let producer = Producer::with(source, &[("linger.ms", "0")]);
-    let mut measured = None;
-    for number in 0..RECORDS {
-        if number == WARM_UP {
-            measured = Some((Instant::now(), mirror.cpu()));
-        }
-        let due = INTERVAL * number as u32;
-        wait::pass(due.saturating_sub(begin.elapsed()));
-        let sent = begin.elapsed().as_nanos() as u64;
-        producer.send(&topic, &NewRecord::new(number as i32 % PARTITIONS, "key", sent.to_be_bytes()));
-    }
-    let (since, cpu) = measured.expect("more records than for the warm-up");
-    let cores = (mirror.cpu() - cpu).as_secs_f64() / since.elapsed().as_secs_f64();
-    producer.flush();
-    let delays = |reader: JoinHandle<Vec<Duration>>| Percentiles::of(reader.join().expect("all records arrive"));
-    (delays(at_source), delays(at_target), cores)
-}
-
-/// Reads all records, and how long each one took.
-fn read_delays(bootstrap: &str, topic: &str, begin: Instant) -> JoinHandle<Vec<Duration>> {
-    let mut config = admin::client_config(bootstrap);
-    config.set("group.id", "never-joined").set("enable.auto.commit", "false");
-    let consumer: BaseConsumer = config.create().expect("create a consumer");
-    let mut partitions = TopicPartitionList::new();
-    for partition in 0..PARTITIONS {
-        partitions.add_partition_offset(topic, partition, Offset::Beginning).expect("a valid offset");
-    }
-    consumer.assign(&partitions).expect("assign");
-    std::thread::spawn(move || {
-        let mut delays = Vec::with_capacity(RECORDS);
-        while delays.len() < RECORDS {
-            assert!(begin.elapsed() < DEADLINE, "{} of {RECORDS} records arrived", delays.len());
-            let Some(Ok(message)) = consumer.poll(Duration::from_millis(100)) else { continue };
-            let sent = message.payload().and_then(|value| value.try_into().ok()).expect("a time");
-            delays.push(begin.elapsed().saturating_sub(Duration::from_nanos(u64::from_be_bytes(sent))));
-        }
-        delays
-    })
-}
-
-fn idle(engine: Copier, source: &str, target: &str) -> f64 {
-    let topic = format!("idle-{}", engine.name());
-    [source, target].iter().for_each(|cluster| Admin::new(cluster).create_topic(&topic, IDLE_PARTITIONS, &[]));
-    let mirror = engine.mirror(source, target, &topic, &topic).start();
-    let admin = Admin::new(source);
-    wait::until_true("all partitions are copied", DEADLINE, || {
-        admin.committed(&topic, &topic).len() == IDLE_PARTITIONS as usize
+/// Creates a topic on both sides, and returns when the copier has copied one record of each partition.
+fn start(
+    copier: Option<Copier>,
+    topic: &str,
+    partitions: i32,
+    brokers: &Brokers,
+    overrides: &[(String, String)],
+) -> Option<Running> {
+    let (source, target) = (brokers.source.bootstrap(), brokers.target.bootstrap());
+    [source, target].iter().for_each(|cluster| Admin::new(cluster).create_topic(topic, partitions, &[]));
+    load::fill(source, topic, partitions, 1, 0);
+    let tuning = Tuning { tasks: 1, batch_bytes: 16 << 10, linger_ms: 0, codec: "none" };
+    let mut running = copier?.start(&Job { topic, clients: brokers.clients(Link::Plain), tuning, overrides });
+    wait::until_true("the first records are copied", DEADLINE, || {
+        running.assert_runs();
+        contents::read(target, topic).len() == partitions as usize
     });
-    // What follows the start is over by then.
-    wait::pass(IDLE_TIME / 4);
-    let (since, cpu) = (Instant::now(), mirror.cpu());
-    wait::pass(IDLE_TIME);
-    (mirror.cpu() - cpu).as_secs_f64() / since.elapsed().as_secs_f64()
+    Some(running)
+}
+
+/// The cores in the periods between these readings of the CPU time.
+fn cores(cpu: &[Duration]) -> Range {
+    Range::of(cpu.windows(2).map(|pair| (pair[1] - pair[0]).div_duration_f64(PERIOD)))
+}
+
+/// Sends each record at its time, or as soon as possible after it. Returns the CPU time before and after each period.
+fn write(bootstrap: &str, topic: &str, begin: Instant, records: usize, cpu: impl Fn() -> Duration) -> Vec<Duration> {
+    let (producer, mut readings) = (Producer::with(bootstrap, &[("linger.ms", "0")]), Vec::new());
+    for number in 0..records {
+        wait::pass((begin + INTERVAL * number as u32).saturating_duration_since(Instant::now()));
+        readings.extend((number % RECORDS == 0).then(&cpu));
+        producer.send(topic, &NewRecord::new(number as i32 % PARTITIONS, number.to_be_bytes(), [b'x'; 100]));
+    }
+    readings.push(cpu());
+    producer.flush();
+    readings
+}
+
+/// For each record, the time from when it should have been sent to its arrival.
+fn read(bootstrap: &str, topic: &str, begin: Instant, records: usize) -> Vec<Duration> {
+    let mut config = admin::client_config(bootstrap);
+    let consumer: BaseConsumer = config.set("group.id", "never-joined").create().expect("create a consumer");
+    let mut partitions = TopicPartitionList::new();
+    partitions.add_partition_range(topic, 0, PARTITIONS - 1);
+    partitions.set_all_offsets(Offset::Beginning).expect("a valid offset");
+    consumer.assign(&partitions).expect("assign");
+    let (mut delays, mut arrived) = (vec![Duration::ZERO; records], 0);
+    while arrived < records {
+        assert!(begin.elapsed() < INTERVAL * records as u32 + DEADLINE, "{arrived} of {records} records arrived");
+        let Some(Ok(message)) = consumer.poll(Duration::from_millis(100)) else { continue };
+        // The records of `start` have other keys.
+        let key = message.key().filter(|key| !key.starts_with(b"key")).and_then(|key| key.try_into().ok());
+        let Some(number) = key.map(usize::from_be_bytes) else { continue };
+        delays[number] = (begin + INTERVAL * number as u32).elapsed();
+        arrived += 1;
+    }
+    delays
 }

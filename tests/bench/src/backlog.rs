@@ -1,0 +1,105 @@
+//! Measures the copies of a filled topic.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use rdkafka::consumer::{BaseConsumer, Consumer};
+use rdkafka::{Offset, TopicPartitionList};
+use replisome_tests::admin::{self, Admin, CALL_DEADLINE};
+use replisome_tests::wait;
+
+use crate::brokers::{self, Brokers};
+use crate::cases::{Case, Filled, TOPIC};
+use crate::copiers::{Copier, Job, Running, Tuning};
+use crate::relay;
+
+const DEADLINE: Duration = Duration::from_secs(600);
+/// The pause between two questions for the ends of the target, for six partitions. It grows with their number.
+const PAUSE: Duration = Duration::from_millis(50);
+
+/// What one copy cost.
+#[derive(Clone, Copy, Debug)]
+pub struct Cost {
+    /// For a MirrorMaker, the time before its first record does not count.
+    pub cpu: Duration,
+    /// From the start of the process to the first record at the target, and from there to the last one.
+    pub start: Duration,
+    pub wall: Duration,
+    pub rss_peak_bytes: u64,
+}
+
+pub fn measure(
+    case: &Case,
+    filled: &Filled,
+    brokers: &Brokers,
+    copiers: &[Copier],
+    runs: usize,
+    overrides: &[(String, String)],
+) -> BTreeMap<Copier, Vec<Cost>> {
+    let codec = filled.workload.codec;
+    let tuning = match case.link.round_trip() {
+        // Each task has its own connections, and five batches of a partition are in flight.
+        Some(_) => Tuning { tasks: 6, batch_bytes: 1_000_000, linger_ms: 5, codec },
+        // The producer reserves a whole batch for each partition.
+        None if filled.workload.partitions > 100 => Tuning { tasks: 1, batch_bytes: 128 << 10, linger_ms: 5, codec },
+        None => Tuning { tasks: 1, batch_bytes: 320 << 10, linger_ms: 5, codec },
+    };
+    let job = Job { topic: TOPIC, clients: brokers.clients(case.link), tuning, overrides };
+    let _delay = brokers::delay(case.link);
+    // Brokers are slow until Java has compiled their code for a case. So the first copy does not count.
+    if case.link.round_trip().is_none() {
+        copy(Copier::Batches, &job, filled, brokers.target.bootstrap());
+    }
+    let (mut costs, mut order) = (BTreeMap::<Copier, Vec<Cost>>::new(), copiers.to_vec());
+    for _ in 0..runs {
+        for &copier in &order {
+            let cost = match copier {
+                Copier::Relay => relay::measure(filled, brokers, case.link),
+                _ => copy(copier, &job, filled, brokers.target.bootstrap()),
+            };
+            eprintln!("{} {}: {cost:.2?}", case.name, copier.name());
+            costs.entry(copier).or_default().push(cost);
+        }
+        // Forwards and backwards in turns, so that no copier always has the warmer machine.
+        order.reverse();
+    }
+    costs
+}
+
+/// Copies the topic, and checks that both sides are equal.
+fn copy(copier: Copier, job: &Job<'_>, filled: &Filled, target: &str) -> Cost {
+    let (admin, partitions) = (Admin::new(target), filled.workload.partitions);
+    admin.create_topic(TOPIC, partitions, &[]);
+    let client: BaseConsumer = admin::client_config(target).create().expect("create a consumer");
+    wait::until("each partition has a leader", DEADLINE, || arrived(&client, partitions));
+
+    let started = Instant::now();
+    let mut running = copier.start(job);
+    let mut wait_for = |records: u64| loop {
+        if let Some(arrived) = arrived(&client, partitions).filter(|arrived| *arrived >= records) {
+            return (started.elapsed(), running.cpu(), arrived);
+        }
+        running.assert_runs();
+        assert!(started.elapsed() < DEADLINE, "{} has not copied {records} records", copier.name());
+        wait::pass(PAUSE * (1 + partitions.unsigned_abs() / 300));
+    };
+    let ((start, cpu_of_start, early), (end, cpu, _)) = (wait_for(1), wait_for(filled.records));
+    assert!(early < filled.records / 2, "the copy is too short to be measured: raise --size");
+    // The first answer with records comes a little late.
+    let for_all_records = |time: Duration| time.mul_f64(filled.records as f64 / (filled.records - early) as f64);
+    let cpu = if let Running::MirrorMaker(_) = running { for_all_records(cpu - cpu_of_start) } else { cpu };
+    let cost = Cost { cpu, start, wall: for_all_records(end - start), rss_peak_bytes: running.rss_peak_bytes() };
+    drop(running);
+    copier.assert_copied(&filled.hashes, target, TOPIC);
+    admin.delete_topic(TOPIC);
+    cost
+}
+
+/// The number of records in the topic, from one request.
+fn arrived(client: &BaseConsumer, partitions: i32) -> Option<u64> {
+    let mut asked = TopicPartitionList::new();
+    asked.add_partition_range(TOPIC, 0, partitions - 1);
+    asked.set_all_offsets(Offset::End).expect("a valid offset");
+    let ends = client.offsets_for_times(asked, CALL_DEADLINE).ok()?;
+    ends.elements().iter().map(|end| u64::try_from(end.offset().to_raw()?).ok()).sum()
+}

@@ -1,0 +1,88 @@
+//! The two brokers of a run. Each has a listener for each kind of link.
+
+use std::path::PathBuf;
+use std::thread;
+
+use replisome_tests::certificates::{Certificate, VALID};
+use replisome_tests::kafka_cluster::{KafkaCluster, Options};
+use replisome_tests::network::{Applied, Effect, FAR, Network, OWN, Rule};
+use replisome_tests::ports;
+use replisome_tests::scratch::Scratch;
+
+use crate::cases::Link;
+
+/// The buffers of sockets follow the connection, as `docs/sizing.md` advises. Deleted topics free their memory at once.
+const PROPERTIES: &[(&str, &str)] = &[
+    ("socket.send.buffer.bytes", "-1"),
+    ("socket.receive.buffer.bytes", "-1"),
+    ("log.segment.delete.delay.ms", "0"),
+    ("broker.session.timeout.ms", "60000"),
+    ("ssl.keystore.type", "PEM"),
+];
+
+pub struct Brokers {
+    pub source: KafkaCluster,
+    pub target: KafkaCluster,
+    /// Of the source and of the target: the port with TLS, and the far one.
+    ports: [[u16; 2]; 2],
+    /// The key and the certificate of both brokers, and the certificate of their authority.
+    pub identity: PathBuf,
+    pub authority: PathBuf,
+    _files: Scratch,
+}
+
+/// The client properties for both clusters.
+pub struct Clients {
+    pub source: Vec<(&'static str, String)>,
+    pub target: Vec<(&'static str, String)>,
+}
+
+impl Brokers {
+    pub fn start(has_far_links: bool) -> Self {
+        let (files, root) = (Scratch::new("certificates"), Certificate::authority("Benchmark"));
+        let identity = files.write("broker.pem", &root.issue("broker", &["127.0.0.1"], VALID).identity());
+        let keys = identity.display().to_string();
+        let properties = [PROPERTIES, &[("ssl.keystore.location", &keys)]].concat();
+        let ports = [(); 2].map(|()| [ports::free(), ports::free()]);
+        let start = |name, [tls, far]: [u16; 2]| {
+            let options = Options {
+                properties: &properties,
+                listeners: &[("TLS", "SSL", tls), ("FAR", "PLAINTEXT", far)],
+                advertised: has_far_links.then_some(("FAR", FAR)),
+                is_benchmarked: true,
+                ..Options::default()
+            };
+            KafkaCluster::start(name, options)
+        };
+        let (source, target) = thread::scope(|scope| {
+            let source = scope.spawn(|| start("bench-source", ports[0]));
+            let target = start("bench-target", ports[1]);
+            (source.join().expect("start the source"), target)
+        });
+        Self { source, target, ports, identity, authority: files.write("authority.pem", &root.pem()), _files: files }
+    }
+
+    pub fn clients(&self, link: Link) -> Clients {
+        let side = |cluster: &KafkaCluster, [tls, far]: [u16; 2], is_far: bool| match link {
+            Link::Tls => vec![
+                ("bootstrap.servers", format!("127.0.0.1:{tls}")),
+                ("security.protocol", "SSL".to_owned()),
+                ("ssl.truststore.type", "PEM".to_owned()),
+                ("ssl.truststore.location", self.authority.display().to_string()),
+            ],
+            _ if is_far => vec![("bootstrap.servers", format!("{FAR}:{far}"))],
+            _ => vec![("bootstrap.servers", cluster.bootstrap().to_owned())],
+        };
+        Clients {
+            source: side(&self.source, self.ports[0], matches!(link, Link::FarSource(_))),
+            target: side(&self.target, self.ports[1], matches!(link, Link::FarTarget(_))),
+        }
+    }
+}
+
+/// Delays the packets of a far link, until the result is dropped.
+pub fn delay(link: Link) -> Option<Applied> {
+    let effect = Effect::Delay { time: link.round_trip()? / 2, jitter: std::time::Duration::ZERO };
+    // The packets of both directions go to `FAR`.
+    Some(Network::get().apply(Rule { from: vec![OWN], to: vec![FAR], both_ways: false, effect }))
+}

@@ -1,0 +1,149 @@
+//! The backlogs that are copied, and over which links.
+
+use std::path::PathBuf;
+use std::time::{Duration, UNIX_EPOCH};
+
+use replisome_tests::admin::Admin;
+use replisome_tests::contents::{self, Hashes};
+use replisome_tests::kafka_cluster::KafkaCluster;
+use replisome_tests::produce::{NewRecord, Producer};
+use replisome_tests::random::Random;
+
+use crate::copiers::Copier::{self, Batches, MirrorMaker1, MirrorMaker2, Records, Relay};
+
+pub const TOPIC: &str = "backlog";
+
+pub struct Case {
+    pub name: &'static str,
+    pub workload: Workload,
+    pub link: Link,
+    pub copiers: &'static [Copier],
+}
+
+/// How a copier reaches the brokers.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum Link {
+    Plain,
+    /// On both sides.
+    Tls,
+    /// With a round trip of so many milliseconds to one side.
+    FarSource(u64),
+    FarTarget(u64),
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Workload {
+    records: u64,
+    record_bytes: usize,
+    /// The maximum size of a batch in bytes, before compression.
+    batch_bytes: usize,
+    pub codec: &'static str,
+    pub partitions: i32,
+    /// The age of the timestamps. Replisome has only one batch of older records in flight for each partition.
+    age_hours: u32,
+}
+
+/// Two gigabytes, so that the JVMs compile their code during only a small part of a copy.
+const LARGE: Workload = Workload {
+    records: 2_000_000,
+    record_bytes: 1_000,
+    batch_bytes: 64 << 10,
+    codec: "none",
+    partitions: 6,
+    age_hours: 0,
+};
+/// The same amount in batches of Java's default size.
+const SMALL: Workload = Workload { records: 4_000_000, record_bytes: 500, batch_bytes: 16 << 10, ..LARGE };
+const HALF: Workload = Workload { records: 1_000_000, ..LARGE };
+
+const ALL: &[Copier] = &[Batches, Records, MirrorMaker2, MirrorMaker1, Relay];
+const MAIN: &[Copier] = &[Batches, MirrorMaker2, Relay];
+
+const fn case(name: &'static str, workload: Workload, link: Link, copiers: &'static [Copier]) -> Case {
+    Case { name, workload, link, copiers }
+}
+
+/// Neighbours with the same workload share one topic.
+pub const CASES: &[Case] = &[
+    case("plain-64k", LARGE, Link::Plain, ALL),
+    case("tls-64k", LARGE, Link::Tls, ALL),
+    case("plain-16k", SMALL, Link::Plain, &[Batches, Records, MirrorMaker2, Relay]),
+    case("tls-16k", SMALL, Link::Tls, MAIN),
+    case("lz4", Workload { codec: "lz4", ..LARGE }, Link::Plain, MAIN),
+    case("1000-partitions", Workload { partitions: 1_000, ..HALF }, Link::Plain, MAIN),
+    case("ten-per-batch", Workload { record_bytes: 100, batch_bytes: 1_150, ..HALF }, Link::Plain, MAIN),
+    case("read-50ms", HALF, Link::FarSource(50), MAIN),
+    case("read-150ms", HALF, Link::FarSource(150), MAIN),
+    case("write-50ms", HALF, Link::FarTarget(50), MAIN),
+    case("write-150ms", HALF, Link::FarTarget(150), MAIN),
+    case(
+        "write-150ms-old",
+        Workload { records: 400_000, age_hours: 2, ..LARGE },
+        Link::FarTarget(150),
+        &[Batches, MirrorMaker2],
+    ),
+];
+
+/// The topic with a workload.
+pub struct Filled {
+    pub workload: Workload,
+    pub hashes: Hashes,
+    pub records: u64,
+    /// The files with its batches, and their size in bytes. The batches are transferred as they are stored.
+    pub segments: Vec<PathBuf>,
+    pub bytes: u64,
+}
+
+impl Link {
+    pub fn round_trip(self) -> Option<Duration> {
+        match self {
+            Self::Plain | Self::Tls => None,
+            Self::FarSource(ms) | Self::FarTarget(ms) => Some(Duration::from_millis(ms)),
+        }
+    }
+}
+
+impl Workload {
+    /// The same with fewer records, in thousandths.
+    pub fn scaled(self, size: u32) -> Self {
+        Self { records: self.records * u64::from(size) / 1_000, ..self }
+    }
+
+    /// Creates and fills the topic.
+    pub fn fill(self, cluster: &KafkaCluster) -> Filled {
+        eprintln!("writing {self:?}");
+        let bootstrap = cluster.bootstrap();
+        Admin::new(bootstrap).create_topic(TOPIC, self.partitions, &[]);
+        let batch = self.batch_bytes.to_string();
+        let settings = [("batch.size", &*batch), ("linger.ms", "1000"), ("compression.codec", self.codec)];
+        let producer = Producer::with(bootstrap, &settings);
+        // Half of each value is random, so that it can be compressed to about a half.
+        let noise = Random::new(1).bytes(1 << 20);
+        let timestamp =
+            UNIX_EPOCH.elapsed().expect("it is after 1970").as_millis() as i64 - i64::from(self.age_hours) * 3_600_000;
+        for number in 0..self.records {
+            let key = number.to_be_bytes().to_vec();
+            let half = (self.record_bytes - key.len()) / 2;
+            let from = (number as usize * 7_919) % (noise.len() - half);
+            let mut value = noise[from..from + half].to_vec();
+            value.resize(self.record_bytes - key.len(), b'x');
+            let record = NewRecord::new((number % self.partitions as u64) as i32, key, value);
+            producer.send(TOPIC, &NewRecord { timestamp: Some(timestamp), ..record });
+        }
+        producer.flush();
+        let partitions = || 0..self.partitions;
+        Filled {
+            workload: self,
+            hashes: contents::hashes(bootstrap, TOPIC),
+            records: self.records,
+            segments: partitions().flat_map(|partition| cluster.segments(TOPIC, partition)).collect(),
+            bytes: partitions().map(|partition| cluster.stored_bytes(TOPIC, partition)).sum(),
+        }
+    }
+}
+
+impl Filled {
+    pub fn delete(self, cluster: &KafkaCluster) {
+        Admin::new(cluster.bootstrap()).delete_topic(TOPIC);
+    }
+}

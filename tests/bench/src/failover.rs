@@ -1,0 +1,92 @@
+//! Kills one of three processes that copy 48 partitions, and measures how long each partition is silent at the target.
+
+use std::time::{Duration, Instant};
+
+use replisome_tests::admin::Admin;
+use replisome_tests::arrivals::Arrivals;
+use replisome_tests::fleet::Fleet;
+use replisome_tests::load::{Load, Pace, STEADY};
+use replisome_tests::{compare, contents, wait};
+
+use crate::brokers::Brokers;
+use crate::cases::Link;
+use crate::copiers::{self, Copier, Job, Tuning};
+use crate::report::Failover;
+
+pub const COPIERS: &[Copier] = &[Copier::Batches, Copier::MirrorMaker2];
+/// How long the partitions are watched before and after the kill.
+pub const BEFORE: Duration = Duration::from_secs(2);
+pub const AFTER: Duration = Duration::from_secs(12);
+/// A longer time between two records counts as a silence.
+pub const SILENT: Duration = Duration::from_millis(500);
+
+const PARTITIONS: i32 = 48;
+const PACE: Pace = Pace { interval: Duration::from_millis(100), ..STEADY };
+const DEADLINE: Duration = Duration::from_secs(300);
+/// By default, MirrorMaker 2 notices a dead process after 10 s, and then waits five minutes for its return.
+const QUICKEST: [(&str, &str); 3] = [
+    ("dst.session.timeout.ms", "6000"),
+    ("dst.heartbeat.interval.ms", "1000"),
+    ("dst.scheduled.rebalance.max.delay.ms", "0"),
+];
+
+/// Measures the engines and MirrorMaker 2, if they are among the copiers.
+pub fn measure(copiers: &[Copier], brokers: &Brokers, runs: usize) -> Vec<Failover> {
+    let copiers =
+        copiers.iter().filter(|copier| matches!(copier, Copier::Batches | Copier::Records | Copier::MirrorMaker2));
+    let all = (0..runs).flat_map(|_| copiers.clone()).enumerate();
+    all.map(|(number, copier)| run(*copier, &format!("failover-{number}"), brokers)).collect()
+}
+
+fn run(copier: Copier, topic: &str, brokers: &Brokers) -> Failover {
+    let (source, target) = (brokers.source.bootstrap(), brokers.target.bootstrap());
+    [source, target].iter().for_each(|cluster| Admin::new(cluster).create_topic(topic, PARTITIONS, &[]));
+    let arrivals = Arrivals::watch(target, &[topic]);
+    let load = Load::start(source, &Vec::from_iter((0..PARTITIONS).map(|partition| (topic, partition))), PACE);
+    let mut kill_one = start(copier, topic, brokers);
+    wait::until_true("records flow in each partition", DEADLINE, || {
+        let now = Instant::now();
+        let silences = arrivals.silences(now - 3 * BEFORE, now);
+        silences.len() == PARTITIONS as usize && silences.values().all(|silence| *silence < SILENT)
+    });
+    let killed = Instant::now();
+    kill_one();
+    wait::pass(AFTER);
+    let sent = load.stop();
+    wait::until_true("all records are copied", DEADLINE, || {
+        let arrived: u64 = (0..PARTITIONS).map(|partition| arrivals.count(topic, partition)).sum();
+        arrived - arrivals.twice().values().sum::<u64>() >= sent
+    });
+    let twice = compare::assert_nothing_lost(&contents::hashes(source, topic), &contents::hashes(target, topic));
+    let (from, to) = (killed - BEFORE, killed + AFTER);
+    let seconds = |time: Instant| (time - from).as_secs_f64() - BEFORE.as_secs_f64();
+    let silences = arrivals.times(from, to).into_values().map(|times| {
+        let times = [&[from], &times[..], &[to]].concat();
+        times
+            .windows(2)
+            .filter(|pair| pair[1] - pair[0] > SILENT)
+            .map(|pair| [seconds(pair[0]), seconds(pair[1])])
+            .collect()
+    });
+    let failover = Failover { copier, silences: silences.collect(), twice: twice.values().sum() };
+    eprintln!("failover {}: {} partitions, {:.2} s", copier.name(), failover.silent(), failover.longest());
+    assert!(failover.silent() > 0, "the killed process copied nothing");
+    let has_ended = |[_, until]: &[f64; 2]| *until < seconds(to);
+    assert!(failover.silences.iter().flatten().all(has_ended), "a partition is still silent after {AFTER:?}");
+    failover
+}
+
+/// Starts three processes. Returns a function that owns them, and kills one.
+fn start(copier: Copier, topic: &str, brokers: &Brokers) -> Box<dyn FnMut()> {
+    if copier == Copier::MirrorMaker2 {
+        let overrides = &QUICKEST.map(|(key, value)| (key.to_owned(), value.to_owned()));
+        let tuning = Tuning { tasks: 3, batch_bytes: 16 << 10, linger_ms: 5, codec: "none" };
+        let job = Job { topic, clients: brokers.clients(Link::Plain), tuning, overrides };
+        let mut processes = [(); 3].map(|()| copiers::start_mirror_maker_2(&job, topic));
+        return Box::new(move || _ = processes[2].kill());
+    }
+    let mut fleet = Fleet::start(3, 3);
+    fleet.add_route(topic, &brokers.source, &brokers.target, &["--include", topic, "--engine", copier.name()]);
+    fleet.wait_for_counts(&["w1", "w2", "w3"].map(|worker| (worker, PARTITIONS as usize / 3)));
+    Box::new(move || _ = fleet.worker("w3").kill())
+}
