@@ -63,7 +63,8 @@ impl Drop for History {
     }
 }
 
-fn compare(known: &mut BTreeMap<Place, Owner>, table: &Table) -> Result<(), String> {
+/// Checks a table against the owners that are known so far.
+pub fn compare(known: &mut BTreeMap<Place, Owner>, table: &Table) -> Result<(), String> {
     for (place, row) in &table.rows {
         if let Some(before) = known.insert(place.clone(), row.owner.clone()) {
             let after = &row.owner;

@@ -1,82 +1,92 @@
-//! Chaos tests: run fleets of real processes on real Kafka, inject the same faults round after round, and check the
-//! records and the assignments independently.
+//! Chaos tests: run fleets of real processes on real Kafka, inject faults, and check the result independently.
 //!
 //! ```text
-//! scenarios/*.toml ─ scenario ─> scene: brokers, fleet behind relays, a steady load, a watcher of both clusters
-//!                                  ├─ step: act on victims ─> settled ─> caught up ─> silences, moves, duplicates
-//!                                  ├─ history: the assignment table, polled all the time
-//!                                  └─ report: the results of each step over all rounds
+//! scenarios/faults/*.toml ──> faults: any fault on clusters of three brokers. Are all records and group offsets right?
+//! scenarios/failover/*.toml ──> failover: faults of the fleet. Which partitions move, and how fast?
 //! ```
 //!
-//! Owns the choice of scenarios and the exit code: 0 if all checks passed, 1 if one failed, 2 for a wrong command line
-//! or file. It knows the nodes only through command output and the contents of Kafka.
+//! Owns the choice of scenarios and the exit code. It knows the product only through commands, signals and the contents of Kafka.
 
-mod act;
+mod failover;
+mod faults;
 mod history;
-mod report;
-mod scenario;
-mod scene;
-mod step;
-mod victims;
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
+use std::time::{Duration, UNIX_EPOCH};
 use std::{fs, thread};
 
 use clap::Parser;
+use replisome_tests::process::previous_binary;
+use serde_json::{Value, json};
 
-use report::Report;
-use scenario::Scenario;
+use faults::{Plan, Run};
 
 /// Injects faults into fleets of real processes on real Kafka, and checks the results.
 #[derive(Parser)]
 #[command(after_help = "Exit codes: 0 all checks passed; 1 a check failed; 2 wrong command line or scenario file.")]
 struct Args {
-    /// Names of scenarios, or paths of their files; `all` runs every one
+    /// Names of scenarios or paths of their files; `faults` or `failover` for a folder, `all` for both; `random` mixes faults;
+    /// `bugs` plants bugs that a scenario must find
     #[arg(default_value = "short")]
     scenarios: Vec<String>,
     /// Rounds per scenario, instead of the number in its file
     #[arg(long)]
     rounds: Option<usize>,
-    /// Seed for the choice of victims, instead of the one in its file
+    /// Seed for the victims, the load and the order of random faults
     #[arg(long)]
     seed: Option<u64>,
-    /// The engine of the route: auto, records or batches
-    #[arg(long, default_value = "auto")]
+    /// The engine of the route
+    #[arg(long, default_value = "auto", value_parser = ["auto", "records", "batches"])]
     engine: String,
+    /// How long `random` injects faults
+    #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..))]
+    minutes: u32,
+    /// The binary that the scenario `upgrade` starts with; default: REPLISOME_PREVIOUS
+    #[arg(long, value_name = "FILE")]
+    previous: Option<PathBuf>,
     /// Prints the results as JSON
     #[arg(long)]
     json: bool,
 }
 
+#[derive(Default)]
+struct Chosen {
+    failover: Vec<failover::Scenario>,
+    faults: Vec<Run>,
+}
+
 fn main() -> ExitCode {
     let args = Args::parse();
-    time_limit::enforce();
-    let scenarios = match chosen(&args) {
-        Ok(scenarios) => scenarios,
+    let chosen = match Chosen::by(&args) {
+        Ok(chosen) => chosen,
         Err(error) => {
             eprintln!("replisome-chaos: {error}");
             return ExitCode::from(2);
         }
     };
-    let mut reports: Vec<Report> = Vec::new();
-    let mut failed = Vec::new();
-    for scenario in scenarios {
+    let (mut reports, mut failed) = (Vec::<Value>::new(), Vec::new());
+    if !chosen.faults.is_empty() {
+        let outcomes = faults::run_all(&chosen.faults);
+        if !args.json {
+            println!("{}", faults::table(&outcomes));
+        }
+        failed.extend(outcomes.iter().filter(|outcome| !outcome.passed).map(|outcome| outcome.scenario.clone()));
+        reports.extend(outcomes.iter().map(|outcome| json!(outcome)));
+    }
+    time_limit::enforce();
+    for scenario in chosen.failover {
         let name = scenario.name.clone();
         eprintln!("=== {name}: {}", scenario.about);
         // A failed check ends its scenario with a panic that names the check. The other scenarios still run.
-        match thread::spawn(move || scene::run(&scenario)).join() {
-            Ok(report) => {
-                if !args.json {
-                    println!("{report}");
-                }
-                reports.push(report);
-            }
+        match thread::spawn(move || failover::run(&scenario)).join() {
+            Ok(report) if args.json => reports.push(json!(report)),
+            Ok(report) => println!("{report}"),
             Err(_) => failed.push(name),
         }
     }
     if args.json {
-        println!("{}", serde_json::to_string_pretty(&reports).expect("a report is plain"));
+        println!("{:#}", Value::from(reports));
     }
     if failed.is_empty() {
         return ExitCode::SUCCESS;
@@ -85,26 +95,77 @@ fn main() -> ExitCode {
     ExitCode::FAILURE
 }
 
-fn chosen(args: &Args) -> Result<Vec<Scenario>, String> {
-    let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios");
-    let mut files: Vec<PathBuf> = Vec::new();
-    for name in &args.scenarios {
-        if name == "all" {
-            let entries = fs::read_dir(&directory).map_err(|error| format!("{}: {error}", directory.display()))?;
-            files.extend(entries.flatten().map(|entry| entry.path()));
-            files.sort();
-        } else if name.ends_with(".toml") {
-            files.push(name.into());
-        } else {
-            files.push(directory.join(format!("{name}.toml")));
+impl Chosen {
+    fn by(args: &Args) -> Result<Self, String> {
+        let mut chosen = Self::default();
+        for name in &args.scenarios {
+            match name.as_str() {
+                "random" => {
+                    let mut all = files("faults")?
+                        .iter()
+                        .map(|file| faults::Scenario::read(file))
+                        .collect::<Result<Vec<_>, _>>()?;
+                    all.retain(faults::Scenario::mixes);
+                    let seed = args.seed.unwrap_or_else(|| UNIX_EPOCH.elapsed().map_or(1, |time| time.as_secs()));
+                    let plan = Plan::Random(all, Duration::from_secs(u64::from(args.minutes) * 60));
+                    chosen.faults.push(Run { seed, ..args.run(plan) });
+                }
+                "bugs" => {
+                    for bug in faults::BUGS {
+                        let plan = Plan::One(faults::Scenario::read(&files(bug.scenario)?[0])?);
+                        chosen.faults.push(Run { bug: Some(bug), engine: bug.engine.to_owned(), ..args.run(plan) });
+                    }
+                }
+                _ => files(name)?.iter().try_for_each(|file| chosen.add(file, args))?,
+            }
         }
+        Ok(chosen)
     }
-    let scenarios = files.iter().map(|file| {
-        let mut scenario = Scenario::read(file)?;
-        scenario.rounds = args.rounds.unwrap_or(scenario.rounds);
-        scenario.seed = args.seed.unwrap_or(scenario.seed);
-        scenario.engine.clone_from(&args.engine);
-        Ok(scenario)
-    });
-    scenarios.collect()
+
+    fn add(&mut self, file: &Path, args: &Args) -> Result<(), String> {
+        let text = fs::read_to_string(file).map_err(|error| format!("{}: {error}", file.display()))?;
+        if text.parse::<toml::Table>().is_ok_and(|table| table.contains_key("rounds")) {
+            let mut scenario = failover::Scenario::read(file)?;
+            scenario.rounds = args.rounds.unwrap_or(scenario.rounds);
+            scenario.seed = args.seed.unwrap_or(scenario.seed);
+            scenario.engine.clone_from(&args.engine);
+            self.failover.push(scenario);
+            return Ok(());
+        }
+        let scenario = faults::Scenario::read(file)?;
+        let previous = args.previous.clone().or_else(previous_binary);
+        if scenario.upgrades() && !previous.as_ref().is_some_and(|binary| binary.is_file()) {
+            return Err(format!("{}: name the binary of an earlier release with --previous", file.display()));
+        }
+        let first = Run { previous: previous.filter(|_| scenario.upgrades()), ..args.run(Plan::One(scenario)) };
+        let seeds = (0..args.rounds.unwrap_or(1) as u64).map(|round| first.seed.wrapping_add(round));
+        self.faults.extend(seeds.map(|seed| Run { seed, ..first.clone() }));
+        Ok(())
+    }
+}
+
+impl Args {
+    fn run(&self, plan: Plan) -> Run {
+        Run { plan, seed: self.seed.unwrap_or(1), engine: self.engine.clone(), bug: None, previous: None }
+    }
+}
+
+/// The scenario files that a word of the command line stands for; at least one.
+fn files(name: &str) -> Result<Vec<PathBuf>, String> {
+    if name.ends_with(".toml") {
+        return Ok(vec![name.into()]);
+    }
+    let (mut found, scenarios) = (Vec::new(), Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios"));
+    for folder in ["failover", "faults"] {
+        let entries =
+            fs::read_dir(scenarios.join(folder)).map_err(|error| format!("{}: {error}", scenarios.display()))?;
+        let is_named =
+            |file: &PathBuf| [folder, "all"].contains(&name) || file.file_stem().is_some_and(|stem| stem == name);
+        found.extend(entries.flatten().map(|entry| entry.path()).filter(is_named));
+    }
+    found.sort();
+    match found.is_empty() {
+        true => Err(format!("no scenario is named {name:?}; see the files in {}", scenarios.display())),
+        false => Ok(found),
+    }
 }

@@ -8,8 +8,8 @@ use comfy_table::presets::NOTHING;
 use replisome_tests::flow::Silences;
 use serde::Serialize;
 
-use crate::scenario::Scenario;
-use crate::scene::ROWS;
+use super::scenario::Scenario;
+use super::scene::ROWS;
 
 /// The result of one step in one round.
 #[derive(Debug)]

@@ -8,11 +8,11 @@ use replisome_tests::fleet::{Change, PATIENCE, Place, Table};
 use replisome_tests::random::Random;
 use replisome_tests::wait;
 
-use crate::act::act;
-use crate::report::Outcome;
-use crate::scenario::{Moves, Scenario, Step};
-use crate::scene::{ROWS, Scene};
-use crate::victims::Victims;
+use super::act::act;
+use super::report::Outcome;
+use super::scenario::{Moves, Scenario, Step};
+use super::scene::{ROWS, Scene};
+use super::victims::Victims;
 
 /// What one step passes on to the next.
 #[derive(Debug)]

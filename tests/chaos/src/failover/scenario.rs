@@ -1,4 +1,4 @@
-//! The scenarios in `scenarios/`: which faults to inject, and which result to expect. Owns the file format; never acts.
+//! The scenarios in `scenarios/failover/`: which faults to inject, and which result to expect. Owns the file format; never acts.
 
 use std::collections::BTreeMap;
 use std::fs;
@@ -198,7 +198,7 @@ mod tests {
 
     #[test]
     fn every_scenario_is_well_formed_and_ends_with_all_nodes_up() {
-        let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios");
+        let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios/failover");
         let files: Vec<_> = fs::read_dir(directory).unwrap().map(|entry| entry.unwrap().path()).collect();
         assert!(files.len() > 5, "{files:?}");
         for file in files {

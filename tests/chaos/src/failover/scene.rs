@@ -10,11 +10,11 @@ use replisome_tests::kafka_cluster::{KafkaCluster, Options};
 use replisome_tests::process::previous_binary;
 use replisome_tests::random::Random;
 
+use super::report::Report;
+use super::scenario::Scenario;
+use super::step::{self, Past};
+use super::victims::Victims;
 use crate::history::History;
-use crate::report::Report;
-use crate::scenario::Scenario;
-use crate::step::{self, Past};
-use crate::victims::Victims;
 
 const CONTROLLERS: usize = 3;
 const TOPICS: usize = 6;

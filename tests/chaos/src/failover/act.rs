@@ -6,9 +6,9 @@ use std::time::Duration;
 use replisome_tests::child::Signal;
 use replisome_tests::fleet::{Fleet, Node, Table};
 
-use crate::scenario::{Act, Whom};
-use crate::scene::clusters;
-use crate::victims::Victims;
+use super::scenario::{Act, Whom};
+use super::scene::clusters;
+use super::victims::Victims;
 
 /// A worker that gets SIGTERM hands over all its partitions before it exits.
 const STOP_DEADLINE: Duration = Duration::from_secs(60);

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use replisome_tests::fleet::{Fleet, Place, Table};
 use replisome_tests::random::Random;
 
-use crate::scenario::Whom;
+use super::scenario::Whom;
 
 /// Workers by id, controllers by index, or a partition.
 #[derive(Clone, Debug, Default)]

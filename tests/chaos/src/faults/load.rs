@@ -1,0 +1,155 @@
+//! The producers of an application: all codecs, values from nothing to almost a megabyte, nulls, headers, old timestamps, and
+//! transactions that commit or abort. Each record is unique. The producers continue through all faults of the brokers.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::thread::{self, JoinHandle};
+use std::time::{Duration, UNIX_EPOCH};
+
+use replisome_tests::admin::Admin;
+use replisome_tests::produce::{NewRecord, Producer};
+use replisome_tests::random::Random;
+use replisome_tests::wait;
+
+const CODECS: [&str; 5] = ["none", "gzip", "snappy", "lz4", "zstd"];
+/// The pause of a producer between two batches or transactions.
+const PAUSE: Duration = Duration::from_millis(300);
+const KEYS: u64 = 40;
+pub const PARTITIONS: i32 = 3;
+const WEEK_MS: i64 = 7 * 24 * 3_600_000;
+const COMPACTED: &[(&str, &str)] =
+    &[("cleanup.policy", "compact"), ("segment.ms", "4000"), ("min.cleanable.dirty.ratio", "0.01")];
+
+/// The names of the topics.
+#[derive(Clone)]
+pub struct Topics {
+    pub plain: String,
+    /// Has transactions between other records.
+    pub ledger: String,
+    /// Has timestamps that are a week old.
+    pub old: String,
+    pub compacted: String,
+    /// Gets the same records as `compacted`, and keeps all of them. The route does not copy it.
+    pub history: String,
+}
+
+/// Threads that run until they are stopped or dropped.
+pub struct Threads<T> {
+    is_over: Arc<AtomicBool>,
+    running: Vec<JoinHandle<T>>,
+}
+
+impl Topics {
+    pub fn new(prefix: &str) -> Self {
+        let [plain, ledger, old, compacted] =
+            ["plain", "ledger", "old", "compacted"].map(|name| format!("{prefix}.{name}"));
+        Self { plain, ledger, old, compacted, history: format!("{prefix}-history") }
+    }
+
+    pub fn copied(&self) -> [&str; 4] {
+        [&self.plain, &self.ledger, &self.old, &self.compacted]
+    }
+
+    pub fn create(&self, admin: &Admin) {
+        for topic in self.copied() {
+            admin.create_topic(topic, PARTITIONS, if topic == self.compacted { COMPACTED } else { &[] });
+        }
+    }
+}
+
+/// Starts eight producers.
+pub fn start(bootstrap: &str, topics: &Topics, random: &mut Random) -> Threads<()> {
+    Admin::new(bootstrap).create_topic(&topics.history, PARTITIONS, &[]);
+    let mut threads = Threads::default();
+    let mut spawn = |produce: fn(&str, &Topics, &str, &mut Random, &dyn Fn() -> bool), codec: &'static str| {
+        let (bootstrap, topics, mut random) = (bootstrap.to_owned(), topics.clone(), Random::new(random.next_u64()));
+        threads.spawn(move |goes_on| {
+            produce(&bootstrap, &topics, codec, &mut random, &|| {
+                wait::pass(PAUSE);
+                goes_on()
+            });
+        });
+    };
+    CODECS.into_iter().for_each(|codec| spawn(write_batches, codec));
+    ["none", "zstd"].into_iter().for_each(|codec| spawn(write_transactions, codec));
+    spawn(write_keys, "lz4");
+    threads
+}
+
+fn write_batches(bootstrap: &str, topics: &Topics, codec: &str, random: &mut Random, goes_on: &dyn Fn() -> bool) {
+    let producer = Producer::with(bootstrap, &[("compression.codec", codec)]);
+    let places = (0..PARTITIONS)
+        .flat_map(|partition| [&topics.plain, &topics.ledger, &topics.old].map(|topic| (topic, partition)));
+    for (topic, partition) in places.cycle().skip(random.below(9) as usize).take_while(|_| goes_on()) {
+        let age_ms = if *topic == topics.old { WEEK_MS } else { 0 };
+        batch(random, partition, age_ms).iter().for_each(|record| producer.send(topic, record));
+    }
+    producer.flush();
+}
+
+fn write_transactions(bootstrap: &str, topics: &Topics, codec: &str, random: &mut Random, goes_on: &dyn Fn() -> bool) {
+    // After an error, the next producer ends the open transaction. The checks take the source as it is.
+    let (id, mut producer) = (format!("{}-{codec}", topics.ledger), None);
+    for partition in (0..PARTITIONS).cycle() {
+        let is_last = !(goes_on() && goes_on());
+        producer = producer.or_else(|| Producer::try_transactional(bootstrap, &id, codec).ok());
+        if is_last {
+            return assert!(producer.is_some(), "the last transaction of {id} may still be open");
+        }
+        let records = [batch(random, partition, 0), batch(random, (partition + 1) % PARTITIONS, 0)].concat();
+        producer.take_if(|producer| producer.try_transaction(&topics.ledger, &records, !random.one_in(4)).is_err());
+    }
+}
+
+fn write_keys(bootstrap: &str, topics: &Topics, codec: &str, random: &mut Random, goes_on: &dyn Fn() -> bool) {
+    let producer = Producer::with(bootstrap, &[("compression.codec", codec)]);
+    for partition in (0..PARTITIONS).cycle().take_while(|_| goes_on()) {
+        for record in batch(random, partition, 0) {
+            // No later record replaces some of them, so the loss of a batch shows.
+            let key = if random.one_in(4) { random.next_u64() } else { random.below(KEYS) };
+            let record = NewRecord { key: Some(key.to_string().into()), ..record };
+            [&topics.compacted, &topics.history].into_iter().for_each(|topic| producer.send(topic, &record));
+        }
+    }
+    producer.flush();
+}
+
+fn batch(random: &mut Random, partition: i32, age_ms: i64) -> Vec<NewRecord> {
+    let now_ms = UNIX_EPOCH.elapsed().expect("it is after 1970").as_millis() as i64;
+    let record = |random: &mut Random| {
+        let value_bytes_max = match random.below(2_000) {
+            0 => 900_000,
+            1..100 => 10_000,
+            _ => 200,
+        };
+        let mut record = NewRecord::random(random, partition, value_bytes_max);
+        record.headers.push(("id".to_owned(), Some(random.bytes(12))));
+        NewRecord { timestamp: Some(now_ms - age_ms), ..record }
+    };
+    (0..=random.below(20)).map(|_| record(random)).collect()
+}
+
+impl<T: Send + 'static> Threads<T> {
+    /// Runs a function. Its argument tells whether to go on.
+    pub fn spawn(&mut self, work: impl FnOnce(&dyn Fn() -> bool) -> T + Send + 'static) {
+        let is_over = self.is_over.clone();
+        self.running.push(thread::spawn(move || work(&|| !is_over.load(Ordering::Relaxed))));
+    }
+
+    pub fn stop(mut self) -> Vec<T> {
+        self.is_over.store(true, Ordering::Relaxed);
+        self.running.drain(..).map(|thread| thread.join().expect("the application has failed")).collect()
+    }
+}
+
+impl<T> Default for Threads<T> {
+    fn default() -> Self {
+        Self { is_over: Arc::default(), running: Vec::new() }
+    }
+}
+
+impl<T> Drop for Threads<T> {
+    fn drop(&mut self) {
+        self.is_over.store(true, Ordering::Relaxed);
+    }
+}
