@@ -152,7 +152,11 @@ impl<'a> Topic<'a> {
         admin.delete_topic(name);
         admin.create_topic(name, 1, &[]);
         self.write(1, 2 * RECORDS);
-        cx.wait_until_held(name, "topic-recreated");
+        // The worker holds the partition before the leader has noticed.
+        let reported = format!("(topic-recreated): {ROUTE}:{name}: ");
+        until("status names the topic", || {
+            cx.world.fleet.ask(&["status"])?["problems"].to_string().contains(&reported).then_some(())
+        });
         self.resume(if side == Source { "--continue" } else { "--from-start" });
         if side == Source {
             self.expect([copied, self.records()].concat());
