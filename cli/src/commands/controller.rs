@@ -149,10 +149,23 @@ pub fn leader(controllers: &[Controller]) -> Option<String> {
     controllers.iter().find(|controller| controller.role == "leader").map(|leader| leader.address.clone())
 }
 
+/// Whether a list names the current leader. A former one that is cut off from the others still names itself.
+fn is_current(controllers: &[Controller]) -> bool {
+    let voters = controllers.iter().filter(|controller| controller.votes).count() as u64;
+    leader(controllers).is_some() && 2 * answering(controllers) > voters
+}
+
+/// How many voters have answered.
+fn answering(controllers: &[Controller]) -> u64 {
+    controllers.iter().filter(|controller| controller.votes && controller.role != UNREACHABLE).count() as u64
+}
+
 async fn list(fleet: Fleet) -> Result<(), Failure> {
     let call = async |mut admin: Admin| admin.list_controllers(ListControllersRequest {}).await;
-    // An answer that contains the leader is more recent.
-    let reply = fleet.client.survey(call, |reply| leader(&reply.controllers).is_some(), |_| 0, |_| None).await?;
+    let reply = fleet
+        .client
+        .survey(call, |reply| is_current(&reply.controllers), |reply| answering(&reply.controllers), |_| None)
+        .await?;
     let rows: Vec<_> = reply.controllers.into_iter().map(ControllerRow::from).collect();
     print::list(fleet.format, &rows, "no controllers are known yet: the fleet has not begun")
 }
@@ -181,4 +194,19 @@ async fn change(
 ) -> Result<(), Failure> {
     let reply = fleet.client.change_by_steps("replisome controller list", call, |text| output::note(text)).await?;
     print::change(fleet.format, &reply, done, exists)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_leader_without_a_majority_may_have_been_replaced() {
+        let check = |roles: [&str; 3]| {
+            is_current(&roles.map(|role| Controller { role: role.to_owned(), votes: true, ..Controller::default() }))
+        };
+        assert!(check([UNREACHABLE, "follower", "leader"]));
+        assert!(!check(["leader", UNREACHABLE, UNREACHABLE]));
+        assert!(!check([UNREACHABLE, "follower", "candidate"]));
+    }
 }
