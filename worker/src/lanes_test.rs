@@ -16,6 +16,7 @@ with_both_engines!(
     a_newer_owner_ends_an_older_one,
     a_suspended_lane_writes_nothing_after_another_owner_has_taken_over,
     a_paused_lane_continues_if_it_is_still_the_owner,
+    a_lane_that_is_suspended_during_each_check_says_so,
     a_release_completes_and_stores_in_flight_records,
     an_answer_for_an_older_floor_completes_no_release,
     a_stalled_target_partition_stops_neither_its_neighbours_nor_a_release,
@@ -178,6 +179,23 @@ fn a_paused_lane_continues_if_it_is_still_the_owner<L: Tested>() {
     world.run_until("it is copied", |world| world.is_copied(0));
     world.check_order(0);
     assert_eq!(world.target.records("t", 0).len(), 400, "nothing came twice");
+}
+
+fn a_lane_that_is_suspended_during_each_check_says_so<L: Tested>() {
+    let mut world = WorldOf::<L>::new(1);
+    fill(&world, 0, 0..10);
+    world.start(1);
+    world.run_until("it is stored", |world| world.stored(0) == Some(10));
+    for _ in 0..10 {
+        world.now += Duration::from_secs(5);
+        world.step();
+    }
+    assert!(
+        matches!(world.held(0), Some(Reason::Waiting { text }) if text.contains("CPU time")),
+        "{:?}",
+        world.held(0)
+    );
+    world.run_until("it is reported no longer", |world| world.held(0).is_none());
 }
 
 fn a_release_completes_and_stores_in_flight_records<L: Tested>() {

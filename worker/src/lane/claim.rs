@@ -43,6 +43,8 @@ pub const CHECK_EVERY: Duration = Duration::from_secs(1);
 const RETRY_AFTER: Duration = Duration::from_millis(500);
 /// How long to wait for the committer after the deadline of a release. The next owner overwrites a commit that arrives even later.
 const LAST_COMMIT_MAX: Duration = Duration::from_secs(5);
+const STARVED: &str =
+    "its process is stopped again and again, for longer than it may copy without a check; give it more CPU time";
 
 #[derive(Debug)]
 pub struct Claim {
@@ -316,8 +318,12 @@ impl Claim {
                 }
                 match self.is_drained(copy) {
                     true if is_stored => self.release(copy),
-                    false if !is_outdated => self.resume(request.sent, range, copy, now),
-                    _ => {}
+                    true => {}
+                    false if is_outdated => {
+                        self.unanswered =
+                            unanswered.or_else(|| Some((now.instant, Reason::Waiting { text: STARVED.to_owned() })));
+                    }
+                    false => self.resume(request.sent, range, copy, now),
                 }
             }
             Outcome::Blocked(reason) | Outcome::Unknown(reason) if !self.is_claimed() => self.wait(reason, copy, now),
