@@ -61,7 +61,7 @@ async fn what_is_added_is_copied_by_a_worker_and_listed() {
     assert_eq!((routes[0].lag, routes[0].pool.as_str()), (Some(3), "default"));
     let topics = admin.list_topics(v1::ListTopicsRequest::default()).await.unwrap().into_inner().topics;
     assert_eq!((topics[0].state.as_str(), topics[0].partitions, topics[0].lag), ("replicating", 1, Some(3)));
-    let status = admin.get_status(v1::GetStatusRequest {}).await.unwrap().into_inner();
+    let status = served.status().await;
     assert!(status.led && status.problems.is_empty(), "{status:?}");
     assert_eq!(status.partitions["assigned"], 1);
 }
@@ -69,7 +69,6 @@ async fn what_is_added_is_copied_by_a_worker_and_listed() {
 #[tokio::test(flavor = "multi_thread")]
 async fn what_stands_still_waits_or_has_failed_and_is_a_problem_with_a_remedy() {
     let (served, worker, snapshot) = Served::with_granted_topic().await;
-    let mut admin = served.admin().await;
     for (reason, state, remedy) in [
         (Reason::KeyMissing { offset: 4 }, "waiting", "by itself"),
         (
@@ -81,7 +80,7 @@ async fn what_stands_still_waits_or_has_failed_and_is_a_problem_with_a_remedy() 
         worker.run(&snapshot, Phase::held(reason.clone())).await;
         let row = served.assignment(|row| row.state == state).await;
         assert_eq!((row.worker.as_str(), row.reason.unwrap().kind.as_str()), ("w1", reason.kind()));
-        let status = admin.get_status(v1::GetStatusRequest {}).await.unwrap().into_inner();
+        let status = served.status().await;
         assert_eq!((status.partitions[state], status.problems.len()), (1, 1), "{status:?}");
         let problem = &status.problems[0];
         assert!(problem.what.contains("r:orders/0") && problem.what.contains(reason.kind()), "{problem:?}");

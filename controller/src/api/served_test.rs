@@ -178,6 +178,13 @@ impl Served {
         AdminClient::new(self.channel().await).max_decoding_message_size(proto::MESSAGE_BYTES_MAX)
     }
 
+    /// The status without the warning of a slow disk, which depends on the other work of the machine.
+    pub async fn status(&self) -> v1::GetStatusReply {
+        let mut status = self.admin().await.get_status(v1::GetStatusRequest {}).await.unwrap().into_inner();
+        status.problems.retain(|problem| !problem.what.contains("to sync a write"));
+        status
+    }
+
     pub async fn raw(&self) -> Channel {
         self.channel().await
     }
