@@ -145,7 +145,7 @@ impl Fleet {
     /// Waits until exactly one controller leads.
     pub fn leader(&self) -> &Member {
         until("a controller leads", || {
-            // An isolated controller answers late, so this needs the default time limit.
+            // A controller that is cut off answers late, so this needs the default time limit.
             let controllers =
                 Some(self.run(&["controller", "list", "-o", "json"])).filter(|output| output.code == 0)?.json();
             let leaders: Vec<&Value> = controllers.as_array()?.iter().filter(|one| one["role"] == "leader").collect();

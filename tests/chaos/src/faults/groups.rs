@@ -38,8 +38,10 @@ pub fn start(clusters: [&str; 2], prefix: &str, topics: [&str; 4], random: &mut 
                 let committed = group.processed.clone();
                 group.process(&consumer, &mut random);
                 for (place, offset) in group.stored(&other).unwrap_or_default() {
-                    let committed = committed.get(&place).copied().unwrap_or_default();
-                    group.seen.entry((place, offset)).or_insert(committed);
+                    // Before its first commit, the group can have an offset from before a switch.
+                    if let Some(committed) = committed.get(&place) {
+                        group.seen.entry((place, offset)).or_insert(*committed);
+                    }
                 }
                 // The next commit repeats one that has failed.
                 group.commit(&consumer);

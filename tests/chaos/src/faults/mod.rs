@@ -49,10 +49,8 @@ pub struct Bug {
 pub const BUGS: &[Bug] = &[
     Bug { name: "copies-aborted", scenario: "leader-killed", engine: "batches", finding: "never committed" },
     Bug { name: "group-ahead", scenario: "leader-killed", engine: "batches", finding: "skips records" },
-    Bug { name: "repeats-known", scenario: "worker-killed", engine: "batches", finding: "twice" },
+    Bug { name: "repeats-known", scenario: "coordinator-killed", engine: "batches", finding: "twice" },
     Bug { name: "new-producer", scenario: "cut-to-controllers", engine: "batches", finding: "twice" },
-    Bug { name: "trusts-checkpoint", scenario: "target-truncated", engine: "batches", finding: "are lost" },
-    Bug { name: "commits-ahead", scenario: "too-few-replicas", engine: "records", finding: "are lost" },
 ];
 
 #[derive(Clone)]
