@@ -274,8 +274,7 @@ impl Broker {
         fetch.reads.sort();
         self.sent.insert(correlation, Sent::Fetch(fetch));
         (self.is_fetching, self.fetches) = (true, self.fetches + 1);
-        // Reads of the target are searches, and something waits for each of them.
-        self.rests_until = self.flow.rest().filter(|_| opener.side == Side::Source).map(|rest| now + rest);
+        self.rests_until = self.flow.rest().map(|rest| now + rest);
         Ok(None)
     }
 

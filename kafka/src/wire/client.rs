@@ -78,6 +78,7 @@ impl WireBatchClient {
                 return Some(event);
             }
             let until = due.into_iter().flatten().min().map_or(end, |due| due.min(end));
+            // Reads of the target cause no rest: they are searches, and something waits for each of them.
             if let Some(rest_end) = self.source.rests_until(now) {
                 now = rest(now, rest_end.min(until)).await;
             }

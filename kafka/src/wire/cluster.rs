@@ -165,7 +165,12 @@ impl Cluster {
         self.brokers.get_mut(&channel).expect("brokers are never forgotten")
     }
 
-    /// The channel to a broker for much data of a partition.
+    /// All channels to a broker.
+    fn channels(&self, id: i32) -> impl Iterator<Item = (Channel, &Broker)> {
+        self.brokers.range((id, 0)..=(id, usize::MAX)).map(|(channel, broker)| (*channel, broker))
+    }
+
+    /// The channel to a broker that carries the writes and the backlog of a partition.
     fn for_bulk(&mut self, id: i32, partition: &TopicPartition) -> &mut Broker {
         let channel = self.further.channel(id, partition);
         if !self.brokers.contains_key(&channel) {
@@ -284,10 +289,9 @@ impl Cluster {
             }
             ConnectionEvent::Closed(error) => {
                 let was_refused = broker.connection.versions.is_none();
-                let mut of_broker = self.brokers.range((channel.0, 0)..=(channel.0, usize::MAX));
-                if was_refused && let Some((open, _)) = of_broker.find(|(_, other)| other.connection.versions.is_some())
-                {
-                    self.further.replace(channel, *open);
+                let open = self.channels(channel.0).find(|(_, other)| other.connection.versions.is_some());
+                if was_refused && let Some((open, _)) = open {
+                    self.further.replace(channel, open);
                 }
                 self.closed(channel, error, now, events);
             }
@@ -368,8 +372,8 @@ impl Cluster {
             addresses.push(address.clone());
             let id = broker.node_id.0;
             self.brokers.entry((id, 0)).or_insert_with(|| Broker::new(address.clone()));
-            let moved = self.brokers.range((id, 0)..=(id, usize::MAX)).filter(|(_, known)| known.address != address);
-            for channel in Vec::from_iter(moved.map(|(channel, _)| *channel)) {
+            let moved = self.channels(id).filter(|(_, known)| known.address != address);
+            for channel in Vec::from_iter(moved.map(|(channel, _)| channel)) {
                 self.channel(channel).address = address.clone();
                 self.closed(
                     channel,
@@ -531,7 +535,7 @@ impl Cluster {
         now: Instant,
         events: &mut VecDeque<Event>,
     ) -> Result<(), String> {
-        let connection = &mut self.brokers.get_mut(&channel).expect("it has answered").connection;
+        let connection = &mut self.channel(channel).connection;
         let answer = connection.answer::<ProduceRequest>(answer);
         if let Ok(answer) = &answer {
             connection.throttle(answer.throttle_time_ms, now);

@@ -417,8 +417,7 @@ impl Partition {
         if let Some(producer) = self.writer.take_successor() {
             self.recovery.succeeded_by(producer);
         }
-        self.writer.is_far = cx.is_target_far;
-        while let Some(batch) = self.writer.next(cx.next_id(), cx.now) {
+        while let Some(batch) = self.writer.next(cx.next_id(), cx.is_target_far, cx.now) {
             if self.recovery.reads_back() {
                 self.writer.read_back.expect(cx.next_id(), &batch);
             }
@@ -462,7 +461,7 @@ impl Partition {
     /// Handles a batch whose result is certain.
     fn settle(&mut self, id: RequestId, result: WriteResult, cx: &mut Context<'_>) {
         self.writer.answered(id, result);
-        while let Some(acknowledged) = self.writer.take_acknowledged(cx.now) {
+        while let Some(acknowledged) = self.writer.take_acknowledged(cx.is_target_far, cx.now) {
             let leader_epoch = acknowledged.leader_epoch.or(self.floor.leader_epoch);
             self.floor = Position { next_offset: NextOffset(acknowledged.mark.source), leader_epoch };
             self.recovery.acknowledged(acknowledged.mark, self.writer.number().producer);

@@ -46,8 +46,6 @@ pub(super) struct Writer {
     /// What the target accepts. Refused batches are split until the refused record is alone.
     pub size: Size,
     pub read_back: ReadBack,
-    /// Whether a round trip to the target takes long.
-    pub is_far: bool,
     /// The number of the next record.
     number: Number,
     /// Whether the next batch gets the successor of the producer id.
@@ -193,7 +191,7 @@ impl Writer {
     }
 
     /// The next batch to send with this id, if one may be sent.
-    pub(super) fn next(&mut self, id: RequestId, now: Now) -> Option<Stamped> {
+    pub(super) fn next(&mut self, id: RequestId, is_target_far: bool, now: Now) -> Option<Stamped> {
         let first = self
             .unsent
             .front()
@@ -204,7 +202,7 @@ impl Writer {
             && is_recent(first.batch.header.max_timestamp);
         let in_flight_max = if is_remembered || bug::is(Bug::ForgottenFlight) { self.window.batches() } else { 1 };
         let free = in_flight_max.checked_sub(self.sent.len()).filter(|free| *free > 0)?;
-        let (small_bytes, merged_bytes) = match self.is_far && !is_remembered {
+        let (small_bytes, merged_bytes) = match is_target_far && !is_remembered {
             // A round trip carries only this batch.
             true => (UNPACKED_BYTES_MAX / 2, UNPACKED_BYTES_MAX),
             false => (SMALL_BYTES, MERGED_BYTES),
@@ -242,11 +240,11 @@ impl Writer {
     }
 
     /// Removes the first batch, if the target has accepted it.
-    pub(super) fn take_acknowledged(&mut self, now: Now) -> Option<Acknowledged> {
+    pub(super) fn take_acknowledged(&mut self, is_target_far: bool, now: Now) -> Option<Acknowledged> {
         let written = self.sent.front()?.result?.ok()?;
         let is_used = self.sent.len() > self.window.batches() / 2;
         let Sent { at, number, header, last_offset, source_bytes, .. } = self.sent.pop_front()?;
-        self.window.acknowledged(now.instant - at, self.is_far && is_used && !self.unsent.is_empty());
+        self.window.acknowledged(now.instant - at, is_target_far && is_used && !self.unsent.is_empty());
         let records = header.records.unsigned_abs();
         self.accepted_ms = Some(header.max_timestamp);
         self.size.records = self.size.records.saturating_mul(2);

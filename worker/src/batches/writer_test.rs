@@ -23,13 +23,13 @@ fn in_flight(age_ms: i64) -> (usize, usize) {
     let mut send = |writer: &mut Writer| {
         let sent = offsets.by_ref().take_while(|offset| {
             writer.push(piece(*offset, NOW_MS - age_ms));
-            writer.next(RequestId(offset.unsigned_abs()), now()).is_some()
+            writer.next(RequestId(offset.unsigned_abs()), false, now()).is_some()
         });
         sent.count()
     };
     let before = send(&mut writer);
     writer.answered(RequestId(0), Ok(Written { offset: 0, is_repeated: false }));
-    assert_eq!(writer.take_acknowledged(now()).expect("it was sent").mark.source, 1);
+    assert_eq!(writer.take_acknowledged(false, now()).expect("it was sent").mark.source, 1);
     (before, writer.sent.len() + send(&mut writer))
 }
 
@@ -49,11 +49,11 @@ fn no_batch_follows_an_old_one_that_is_in_flight() {
     let mut writer = Writer::default();
     let send = |writer: &mut Writer, offset: i64, timestamp_ms| {
         writer.push(piece(offset, timestamp_ms));
-        writer.next(RequestId(offset.unsigned_abs()), now()).is_some()
+        writer.next(RequestId(offset.unsigned_abs()), false, now()).is_some()
     };
     assert!(send(&mut writer, 0, NOW_MS));
     writer.answered(RequestId(0), Ok(Written { offset: 0, is_repeated: false }));
-    assert_eq!(writer.take_acknowledged(now()).expect("it was sent").mark.source, 1);
+    assert_eq!(writer.take_acknowledged(false, now()).expect("it was sent").mark.source, 1);
     assert!(send(&mut writer, 1, 0));
     assert!(!send(&mut writer, 2, NOW_MS));
 }

@@ -148,8 +148,8 @@ impl Connector {
     }
 }
 
-/// A context with the trusted certificates and the client's own. `SslConnector` would parse all of the system's certificates first,
-/// which takes longer than copying 20 MB.
+/// A context with the trusted certificates and the client's own. `SslConnector` would parse all of the system's certificates,
+/// even if they are not used.
 fn builder(values: &BTreeMap<String, String>) -> Result<SslContextBuilder, ErrorStack> {
     let text = |name: &str| values.get(name).map(String::as_str).filter(|value| !value.is_empty());
     let mut builder = SslContext::builder(SslMethod::tls_client())?;
