@@ -31,7 +31,7 @@ struct Args {
     #[arg(default_value = "short")]
     scenarios: Vec<String>,
     /// Rounds per scenario, instead of the number in its file
-    #[arg(long)]
+    #[arg(long, value_parser = clap::builder::RangedU64ValueParser::<usize>::new().range(1..))]
     rounds: Option<usize>,
     /// Seed for the victims, the load and the order of random faults
     #[arg(long)]
@@ -113,7 +113,7 @@ impl Chosen {
                 "bugs" => {
                     for bug in faults::BUGS {
                         let plan = Plan::One(faults::Scenario::read(&files(bug.scenario)?[0])?);
-                        chosen.faults.push(Run { bug: Some(bug), engine: bug.engine.to_owned(), ..args.run(plan) });
+                        chosen.faults.push(Run { bug: Some(bug), engine: "batches".to_owned(), ..args.run(plan) });
                     }
                 }
                 _ => files(name)?.iter().try_for_each(|file| chosen.add(file, args))?,
