@@ -45,7 +45,7 @@ pub fn numbered(partition: i32, value_len: usize) -> NewRecord {
 }
 
 /// A timestamp of this age.
-fn millis_ago(age: Duration) -> i64 {
+pub fn millis_ago(age: Duration) -> i64 {
     let since_epoch = SystemTime::now().duration_since(UNIX_EPOCH).expect("the clock is right");
     (since_epoch - age).as_millis() as i64
 }

@@ -83,10 +83,11 @@ fn copy(copier: Copier, job: &Job<'_>, filled: &Filled, target: &str) -> Cost {
         assert!(started.elapsed() < DEADLINE, "{} has not copied {records} records", copier.name());
         wait::pass(PAUSE * (1 + partitions.unsigned_abs() / 300));
     };
-    let ((start, cpu_of_start, early), (end, cpu, _)) = (wait_for(1), wait_for(filled.records));
-    assert!(early < filled.records / 2, "the copy is too short to be measured: raise --size");
+    let ((start, cpu_of_start, early), (end, cpu, _)) = (wait_for(1), wait_for(filled.workload.records));
+    assert!(early < filled.workload.records / 2, "the copy is too short to be measured: raise --size");
     // The first answer with records comes a little late.
-    let for_all_records = |time: Duration| time.mul_f64(filled.records as f64 / (filled.records - early) as f64);
+    let for_all_records =
+        |time: Duration| time.mul_f64(filled.workload.records as f64 / (filled.workload.records - early) as f64);
     let cpu = if let Running::MirrorMaker(_) = running { for_all_records(cpu - cpu_of_start) } else { cpu };
     let cost = Cost { cpu, start, wall: for_all_records(end - start), rss_peak_bytes: running.rss_peak_bytes() };
     drop(running);

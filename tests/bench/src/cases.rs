@@ -1,11 +1,12 @@
 //! The backlogs that are copied, and over which links.
 
 use std::path::PathBuf;
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use replisome_tests::admin::Admin;
 use replisome_tests::contents::{self, Hashes};
 use replisome_tests::kafka_cluster::KafkaCluster;
+use replisome_tests::load::millis_ago;
 use replisome_tests::produce::{NewRecord, Producer};
 use replisome_tests::random::Random;
 
@@ -33,7 +34,7 @@ pub enum Link {
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Workload {
-    records: u64,
+    pub records: u64,
     record_bytes: usize,
     /// The maximum size of a batch in bytes, before compression.
     batch_bytes: usize,
@@ -88,7 +89,6 @@ pub const CASES: &[Case] = &[
 pub struct Filled {
     pub workload: Workload,
     pub hashes: Hashes,
-    pub records: u64,
     /// The files with its batches, and their size in bytes. The batches are transferred as they are stored.
     pub segments: Vec<PathBuf>,
     pub bytes: u64,
@@ -119,8 +119,7 @@ impl Workload {
         let producer = Producer::with(bootstrap, &settings);
         // Half of each value is random, so that it can be compressed to about a half.
         let noise = Random::new(1).bytes(1 << 20);
-        let timestamp =
-            UNIX_EPOCH.elapsed().expect("it is after 1970").as_millis() as i64 - i64::from(self.age_hours) * 3_600_000;
+        let timestamp = millis_ago(Duration::from_hours(self.age_hours.into()));
         for number in 0..self.records {
             let key = number.to_be_bytes().to_vec();
             let half = (self.record_bytes - key.len()) / 2;
@@ -135,7 +134,6 @@ impl Workload {
         Filled {
             workload: self,
             hashes: contents::hashes(bootstrap, TOPIC),
-            records: self.records,
             segments: partitions().flat_map(|partition| cluster.segments(TOPIC, partition)).collect(),
             bytes: partitions().map(|partition| cluster.stored_bytes(TOPIC, partition)).sum(),
         }

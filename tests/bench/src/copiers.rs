@@ -1,4 +1,4 @@
-//! Starts what copies a topic. Replisome has its default settings, and each MirrorMaker has the best ones that were found.
+//! Starts what copies a topic. Replisome has its default settings, and each MirrorMaker is tuned for the case.
 
 use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;

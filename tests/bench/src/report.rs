@@ -117,7 +117,7 @@ impl Report {
 
     pub fn add_backlog(&mut self, workload: &'static str, filled: &Filled, costs: &BTreeMap<Copier, Vec<Cost>>) {
         let cpu = |costs: &Vec<Cost>| Range::of(costs.iter().map(|cost| cost.cpu.as_secs_f64())).median;
-        let (bytes, records) = (filled.bytes as f64, filled.records as f64);
+        let (bytes, records) = (filled.bytes as f64, filled.workload.records as f64);
         self.copies.extend(costs.iter().map(|(&copier, own)| {
             let range = |value: &dyn Fn(&Cost) -> f64| Range::of(own.iter().map(value));
             Row {

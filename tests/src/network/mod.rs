@@ -44,13 +44,24 @@ const QUEUE_MAX: usize = 30_000;
 /// Replaces this process by the same program in user, mount and network namespaces of its own, and returns there. Download
 /// everything first.
 pub fn isolate() {
-    if env::var_os(IS_ISOLATED).is_some() {
+    if is_isolated() {
         return shell("ip link set lo up");
     }
-    let mut again = Command::new("unshare");
-    again.args(["--map-root-user", "--mount", "--net"]).arg(env::current_exe().expect("the path of this program"));
-    let error = again.args(env::args_os().skip(1)).env(IS_ISOLATED, "1").exec();
+    let error = isolated_command().args(env::args_os().skip(1)).exec();
     panic!("run unshare (is util-linux installed?): {error}");
+}
+
+/// Whether [`isolated_command`] has started this process.
+pub fn is_isolated() -> bool {
+    env::var_os(IS_ISOLATED).is_some()
+}
+
+/// A command that runs this program in user, mount and network namespaces of its own.
+pub fn isolated_command() -> Command {
+    let mut command = Command::new("unshare");
+    command.args(["--map-root-user", "--mount", "--net"]).arg(env::current_exe().expect("the path of this program"));
+    command.env(IS_ISOLATED, "1");
+    command
 }
 
 /// Runs shell commands that must succeed.
@@ -85,7 +96,7 @@ impl Network {
     pub fn get() -> &'static Self {
         static NETWORK: OnceLock<&Network> = OnceLock::new();
         NETWORK.get_or_init(|| {
-            assert!(env::var_os(IS_ISOLATED).is_some(), "the network exists only in namespaces of its own");
+            assert!(is_isolated(), "the network exists only in namespaces of its own");
             let (delayed, waiting) = sync_channel(QUEUE_MAX);
             let network: &Self =
                 Box::leak(Box::new(Self { devices: Mutex::default(), links: Mutex::default(), delayed }));

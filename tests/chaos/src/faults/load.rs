@@ -4,9 +4,10 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::{self, JoinHandle};
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use replisome_tests::admin::Admin;
+use replisome_tests::load::millis_ago;
 use replisome_tests::produce::{NewRecord, Producer};
 use replisome_tests::random::Random;
 use replisome_tests::wait;
@@ -16,7 +17,7 @@ const CODECS: [&str; 5] = ["none", "gzip", "snappy", "lz4", "zstd"];
 const PAUSE: Duration = Duration::from_millis(300);
 const KEYS: u64 = 40;
 pub const PARTITIONS: i32 = 3;
-const WEEK_MS: i64 = 7 * 24 * 3_600_000;
+const WEEK: Duration = Duration::from_hours(7 * 24);
 const COMPACTED: &[(&str, &str)] =
     &[("cleanup.policy", "compact"), ("segment.ms", "4000"), ("min.cleanable.dirty.ratio", "0.01")];
 
@@ -81,8 +82,8 @@ fn write_batches(bootstrap: &str, topics: &Topics, codec: &str, random: &mut Ran
     let places = (0..PARTITIONS)
         .flat_map(|partition| [&topics.plain, &topics.ledger, &topics.old].map(|topic| (topic, partition)));
     for (topic, partition) in places.cycle().skip(random.below(9) as usize).take_while(|_| goes_on()) {
-        let age_ms = if *topic == topics.old { WEEK_MS } else { 0 };
-        batch(random, partition, age_ms).iter().for_each(|record| producer.send(topic, record));
+        let age = if *topic == topics.old { WEEK } else { Duration::ZERO };
+        batch(random, partition, age).iter().for_each(|record| producer.send(topic, record));
     }
     producer.flush();
 }
@@ -96,7 +97,9 @@ fn write_transactions(bootstrap: &str, topics: &Topics, codec: &str, random: &mu
         if is_last {
             return assert!(producer.is_some(), "the last transaction of {id} may still be open");
         }
-        let records = [batch(random, partition, 0), batch(random, (partition + 1) % PARTITIONS, 0)].concat();
+        let records =
+            [batch(random, partition, Duration::ZERO), batch(random, (partition + 1) % PARTITIONS, Duration::ZERO)]
+                .concat();
         producer.take_if(|producer| producer.try_transaction(&topics.ledger, &records, !random.one_in(4)).is_err());
     }
 }
@@ -104,7 +107,7 @@ fn write_transactions(bootstrap: &str, topics: &Topics, codec: &str, random: &mu
 fn write_keys(bootstrap: &str, topics: &Topics, codec: &str, random: &mut Random, goes_on: &dyn Fn() -> bool) {
     let producer = Producer::with(bootstrap, &[("compression.codec", codec)]);
     for partition in (0..PARTITIONS).cycle().take_while(|_| goes_on()) {
-        for record in batch(random, partition, 0) {
+        for record in batch(random, partition, Duration::ZERO) {
             // No later record replaces some of them, so the loss of a batch shows.
             let key = if random.one_in(4) { random.next_u64() } else { random.below(KEYS) };
             let record = NewRecord { key: Some(key.to_string().into()), ..record };
@@ -114,8 +117,8 @@ fn write_keys(bootstrap: &str, topics: &Topics, codec: &str, random: &mut Random
     producer.flush();
 }
 
-fn batch(random: &mut Random, partition: i32, age_ms: i64) -> Vec<NewRecord> {
-    let now_ms = UNIX_EPOCH.elapsed().expect("it is after 1970").as_millis() as i64;
+fn batch(random: &mut Random, partition: i32, age: Duration) -> Vec<NewRecord> {
+    let timestamp = Some(millis_ago(age));
     let record = |random: &mut Random| {
         let value_bytes_max = match random.below(2_000) {
             0 => 900_000,
@@ -124,7 +127,7 @@ fn batch(random: &mut Random, partition: i32, age_ms: i64) -> Vec<NewRecord> {
         };
         let mut record = NewRecord::random(random, partition, value_bytes_max);
         record.headers.push(("id".to_owned(), Some(random.bytes(12))));
-        NewRecord { timestamp: Some(now_ms - age_ms), ..record }
+        NewRecord { timestamp, ..record }
     };
     (0..=random.below(20)).map(|_| record(random)).collect()
 }

@@ -29,7 +29,7 @@ impl ViewedBatchClient {
     }
 
     /// Reports a batch that the target has not stored.
-    fn report_refusal(&mut self, event: &Event) {
+    fn report_failure(&mut self, event: &Event) {
         if let Event::Written { request_id, outcome } = event
             && let Some(place) = self.in_flight.remove(request_id)
             && let Err(error) = outcome
@@ -106,7 +106,7 @@ impl BatchClient for ViewedBatchClient {
         } else {
             self.inner.poll_own()
         };
-        event.inspect(|event| self.report_refusal(event))
+        event.inspect(|event| self.report_failure(event))
     }
 
     fn limit_source(&mut self, bytes: Option<usize>) {

@@ -2,17 +2,15 @@
 
 use std::path::PathBuf;
 use std::process::Command;
+use std::thread;
 use std::time::Duration;
-use std::{env, thread};
 
 use replisome_tests::child;
 use replisome_tests::jars::{self, Jars};
-use replisome_tests::network::shell;
+use replisome_tests::network::{self, shell};
 
 const PACKAGES: [&str; 5] =
     ["kubernetes-server=1.34", "kubernetes-client=1.34", "kubernetes-helm=4", "etcd=3", "bubblewrap"];
-/// Set in the process that runs in the namespaces.
-const IS_ISOLATED: &str = "REPLISOME_TEST_IS_ISOLATED";
 const TEST_DEADLINE: Duration = Duration::from_secs(1_800);
 
 /// The path of a program. Installs all of them from conda-forge the first time.
@@ -29,15 +27,14 @@ pub fn tool(name: &str) -> PathBuf {
 /// Runs the current test again in user, mount and network namespaces of its own, and there calls `test`. Nothing that it starts
 /// can reach another network, or be reached from one.
 pub fn isolated(test: fn()) {
-    if env::var_os(IS_ISOLATED).is_some() {
+    if network::is_isolated() {
         shell("mount -t tmpfs tmpfs /run; ip link set lo up");
         return test();
     }
     // Downloads need the network.
     let _ = (tool("helm"), Jars::Kafka.directory());
-    let mut again = Command::new("unshare");
-    again.args(["--map-root-user", "--mount", "--net"]).arg(env::current_exe().expect("the path of this binary"));
-    again.args(["--exact", thread::current().name().expect("the test's name"), "--nocapture"]).env(IS_ISOLATED, "1");
+    let mut again = network::isolated_command();
+    again.args(["--exact", thread::current().name().expect("the test's name"), "--nocapture"]);
     let exit = child::spawn(again).expect("run unshare (is util-linux installed?)").wait(TEST_DEADLINE);
     assert_eq!(
         exit.and_then(|exit| exit.code),

@@ -14,8 +14,9 @@ use super::{Context, Fault, Part, Whom, counted, join};
 use crate::faults::site::Side;
 use crate::faults::world::{ROUTE, lock, until};
 
-/// A starved process runs for the first time, and then stands still for the second.
-const STARVED: (Duration, Duration) = (Duration::from_millis(20), Duration::from_millis(980));
+/// How long a starved process runs in each second, and how long it is stopped.
+const STARVED_RUNS: Duration = Duration::from_millis(20);
+const STARVED_STOPS: Duration = Duration::from_millis(980);
 /// Long enough for a worker to read its new certificate.
 const CERTIFICATE_LIFE: Duration = Duration::from_secs(12);
 
@@ -90,11 +91,11 @@ fn take_down(cx: &Context<'_>, whom: Whom, freezes: bool) -> Result<String, Stri
 
 fn starve(cx: &Context<'_>, whom: Whom) -> Result<String, String> {
     let (members, mut stops) = (cx.members(whom), 0);
-    cx.note(format_args!("{}: running for only {:?} of each second", cx.names(whom), STARVED.0));
+    cx.note(format_args!("{}: running for only {:?} of each second", cx.names(whom), STARVED_RUNS));
     thread::scope(|scope| {
         let holding = scope.spawn(|| cx.hold());
         while !holding.is_finished() {
-            for (signal, time) in [(Signal::Stop, STARVED.1), (Signal::Continue, STARVED.0)] {
+            for (signal, time) in [(Signal::Stop, STARVED_STOPS), (Signal::Continue, STARVED_RUNS)] {
                 members.iter().for_each(|member| member.signal(signal));
                 wait::pass(time);
             }
