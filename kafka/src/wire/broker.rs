@@ -177,6 +177,12 @@ impl Broker {
         })
     }
 
+    /// Whether a batch of the partition waits for this broker or for its answer.
+    pub(super) fn is_writing(&self, partition: &TopicPartition) -> bool {
+        self.sent.values().any(|sent| matches!(sent, Sent::Produce(batches) if batches.contains_key(partition)))
+            || self.writes.iter().any(|write| write.partition == *partition)
+    }
+
     pub(super) fn fail_writes(&mut self, error: &Error, events: &mut VecDeque<Event>) {
         let failed = |write: Write| Event::Written { request_id: write.request_id, outcome: Err(error.clone()) };
         events.extend(self.writes.drain(..).map(failed));

@@ -131,13 +131,13 @@ impl Cluster {
 
     pub(super) fn write(&mut self, request_id: RequestId, partition: &TopicPartition, batch: Stamped) {
         let write = Write { request_id, partition: partition.clone(), batch };
-        match self.leaders.get(partition) {
-            Some(leader) => self.for_bulk(leader.broker, partition).writes.push_back(write),
-            None => {
-                self.unrouted_writes.push_back(write);
-                self.metadata.hurry();
-            }
-        }
+        let Some(leader) = self.leaders.get(partition) else {
+            self.unrouted_writes.push_back(write);
+            return self.metadata.hurry();
+        };
+        let is_open_at = |channel| self.brokers.get(&channel).is_some_and(|broker| broker.is_writing(partition));
+        let channel = self.further.for_write(leader.broker, partition, write.batch.records.len(), is_open_at);
+        self.channel(channel).writes.push_back(write);
     }
 
     pub(super) fn trouble(&self) -> Option<&str> {
@@ -161,23 +161,17 @@ impl Cluster {
         Some((self.brokers.get_mut(&(leader.broker, 0))?, leader))
     }
 
-    fn channel(&mut self, channel: Channel) -> &mut Broker {
+    /// A further channel is added when it is first used.
+    fn channel(&mut self, channel @ (id, _): Channel) -> &mut Broker {
+        if !self.brokers.contains_key(&channel) {
+            self.brokers.insert(channel, Broker::new(self.brokers[&(id, 0)].address.clone()));
+        }
         self.brokers.get_mut(&channel).expect("brokers are never forgotten")
     }
 
     /// All channels to a broker.
     fn channels(&self, id: i32) -> impl Iterator<Item = (Channel, &Broker)> {
         self.brokers.range((id, 0)..=(id, usize::MAX)).map(|(channel, broker)| (*channel, broker))
-    }
-
-    /// The channel to a broker that carries the writes and the backlog of a partition.
-    fn for_bulk(&mut self, id: i32, partition: &TopicPartition) -> &mut Broker {
-        let channel = self.further.channel(id, partition);
-        if !self.brokers.contains_key(&channel) {
-            let broker = Broker::new(self.channel((id, 0)).address.clone());
-            self.brokers.insert(channel, broker);
-        }
-        self.channel(channel)
     }
 
     fn route_read(&mut self, request_id: RequestId, mut read: Read) {
@@ -197,8 +191,8 @@ impl Cluster {
         } else {
             let id = leader.replica.filter(|_| !read.from.or_end).unwrap_or(leader.broker);
             read.is_at_replica = id != leader.broker;
-            let broker = if read.has_backlog() { self.for_bulk(id, &read.partition) } else { self.channel((id, 0)) };
-            broker.reads.insert(request_id, read);
+            let channel = if read.has_backlog() { self.further.for_backlog(id, &read.partition) } else { (id, 0) };
+            self.channel(channel).reads.insert(request_id, read);
         }
     }
 

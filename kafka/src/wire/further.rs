@@ -2,6 +2,9 @@
 //!
 //! A TCP connection carries only one socket buffer in a round trip. So the brokers of a far cluster get further connections. A
 //! partition keeps its connection, so that its batches stay in order.
+//!
+//! A broker handles one request of a connection at a time. So a near broker gets the large batches of every second partition on a
+//! second connection: it then receives one batch while it stores another. Small batches stay together, because each request costs.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -15,6 +18,9 @@ const OF_BROKER_MAX: usize = 8;
 const OF_CLUSTER_MAX: usize = 24;
 /// Each connection needs memory for its answer and its buffers.
 const CONNECTION_BYTES: usize = 1 << 20;
+
+/// A batch of this size is worth a request of its own.
+const LARGE_BYTES: usize = 8 << 10;
 
 /// The id of a broker, and the number of a connection to it. Everything else uses the number 0.
 pub(super) type Channel = (i32, usize);
@@ -48,12 +54,35 @@ impl Further {
         self.of_broker = (self.of_cluster / brokers.max(1)).min(OF_BROKER_MAX);
     }
 
-    pub(super) fn channel(&mut self, broker: i32, partition: &TopicPartition) -> Channel {
-        if !self.is_far() {
-            return (broker, 0);
+    pub(super) fn for_backlog(&mut self, broker: i32, partition: &TopicPartition) -> Channel {
+        if self.is_far() { self.own(broker, partition) } else { (broker, 0) }
+    }
+
+    /// The connection for a batch of so many bytes. `is_open_at` tells where earlier batches of the partition have no answer yet.
+    pub(super) fn for_write(
+        &mut self,
+        broker: i32,
+        partition: &TopicPartition,
+        bytes: usize,
+        is_open_at: impl Fn(Channel) -> bool,
+    ) -> Channel {
+        let (first, own) = ((broker, 0), self.own(broker, partition));
+        let (wanted, other) = if bytes >= LARGE_BYTES { (own, first) } else { (first, own) };
+        match self.is_far() || own == first {
+            true => own,
+            false if is_open_at(other) => other,
+            false => wanted,
         }
+    }
+
+    fn own(&mut self, broker: i32, partition: &TopicPartition) -> Channel {
+        let is_far = self.is_far();
         let numbers = self.numbers.entry(broker).or_default();
-        let next = numbers.len().checked_rem(self.of_broker).map_or(0, |index| index + 1);
+        let next = match self.of_broker {
+            0 => 0,
+            further if is_far => numbers.len() % further + 1,
+            _ => numbers.len() % 2,
+        };
         (broker, *numbers.entry(partition.clone()).or_insert(next))
     }
 
@@ -78,13 +107,27 @@ mod tests {
         further
     }
 
+    fn partitions() -> [TopicPartition; 4] {
+        [0, 1, 2, 3].map(|number| TopicPartition::new(TopicName::new("t").unwrap(), Partition(number)))
+    }
+
     fn numbers(further: &mut Further) -> [usize; 4] {
-        [0, 1, 2, 3]
-            .map(|number| further.channel(7, &TopicPartition::new(TopicName::new("t").unwrap(), Partition(number))).1)
+        partitions().map(|partition| further.for_backlog(7, &partition).1)
     }
 
     #[test]
-    fn only_far_brokers_get_further_connections_and_many_brokers_get_few() {
+    fn a_near_broker_gets_large_batches_on_two_connections_and_none_overtakes_another() {
+        let writes = |round_trip_ms, bytes, open: Option<usize>| {
+            let mut further = further(round_trip_ms, 1);
+            partitions().map(|partition| further.for_write(7, &partition, bytes, |(_, number)| open == Some(number)).1)
+        };
+        assert_eq!([writes(1, 100, None), writes(1, 16_000, None)], [[0; 4], [0, 1, 0, 1]]);
+        assert_eq!([writes(1, 100, Some(1)), writes(1, 16_000, Some(0))], [[0, 1, 0, 1], [0; 4]]);
+        assert_eq!(writes(50, 100, None), [1, 2, 3, 4]);
+    }
+
+    #[test]
+    fn only_far_brokers_are_read_on_further_connections_and_many_brokers_get_few() {
         let found = [(1, 1), (50, 1), (50, 12), (50, 30)].map(|(ms, brokers)| numbers(&mut further(ms, brokers)));
         assert_eq!(found, [[0; 4], [1, 2, 3, 4], [1, 2, 1, 2], [0; 4]]);
     }
