@@ -57,7 +57,6 @@ const LARGE: Workload = Workload {
 const SMALL: Workload = Workload { records: 4_000_000, record_bytes: 500, batch_bytes: 16 << 10, ..LARGE };
 const HALF: Workload = Workload { records: 1_000_000, ..LARGE };
 
-const ALL: &[Copier] = &[Batches, Records, MirrorMaker2, MirrorMaker1, Relay];
 const MAIN: &[Copier] = &[Batches, MirrorMaker2, Relay];
 
 const fn case(name: &'static str, workload: Workload, link: Link, copiers: &'static [Copier]) -> Case {
@@ -66,9 +65,9 @@ const fn case(name: &'static str, workload: Workload, link: Link, copiers: &'sta
 
 /// Neighbours with the same workload share one topic.
 pub const CASES: &[Case] = &[
-    case("plain-64k", LARGE, Link::Plain, ALL),
-    case("tls-64k", LARGE, Link::Tls, ALL),
-    case("plain-16k", SMALL, Link::Plain, &[Batches, Records, MirrorMaker2, Relay]),
+    case("plain-64k", LARGE, Link::Plain, &[Batches, Records, MirrorMaker2, MirrorMaker1, Relay]),
+    case("tls-64k", LARGE, Link::Tls, &[Batches, Records, MirrorMaker2, Relay]),
+    case("plain-16k", SMALL, Link::Plain, MAIN),
     case("tls-16k", SMALL, Link::Tls, MAIN),
     case("lz4", Workload { codec: "lz4", ..LARGE }, Link::Plain, MAIN),
     case("1000-partitions", Workload { partitions: 1_000, ..HALF }, Link::Plain, MAIN),

@@ -94,6 +94,9 @@ fn main() {
         fs::create_dir_all(folder).unwrap_or_else(|error| panic!("--output {}: {error}", folder.display()));
     }
     let report = measure(&args, &cases, &Brokers::start(has_far_links));
+    if report.is_empty() {
+        clap::Error::raw(clap::error::ErrorKind::InvalidValue, "none of --copiers can run a case of --only\n").exit();
+    }
     let json = serde_json::to_string_pretty(&report).expect("a report is plain");
     println!("{}", if args.json { json.clone() } else { report.to_string() });
     if let Some(folder) = &args.output {

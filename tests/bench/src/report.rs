@@ -115,6 +115,11 @@ impl Report {
         }
     }
 
+    pub fn is_empty(&self) -> bool {
+        let has_steady = self.steady.iter().any(|steady| steady.copier.is_some());
+        self.copies.is_empty() && !has_steady && self.idle.is_empty() && self.failover.is_empty()
+    }
+
     pub fn add_backlog(&mut self, workload: &'static str, filled: &Filled, costs: &BTreeMap<Copier, Vec<Cost>>) {
         let cpu = |costs: &Vec<Cost>| Range::of(costs.iter().map(|cost| cost.cpu.as_secs_f64())).median;
         let (bytes, records) = (filled.bytes as f64, filled.workload.records as f64);

@@ -33,7 +33,8 @@ pub fn under_load(copiers: &[Copier], brokers: &Brokers, runs: usize, overrides:
     let measure = |(number, copier): (usize, Option<Copier>)| {
         let topic = &format!("steady-{number}");
         let running = start(copier, topic, PARTITIONS, brokers, overrides);
-        let warm_up = if number == 0 || matches!(running, Some(Running::MirrorMaker(_))) { 4 } else { 1 };
+        // The first copier warms up the target's broker.
+        let warm_up = if number <= 1 || matches!(running, Some(Running::MirrorMaker(_))) { 4 } else { 1 };
         let (source, target) = (brokers.source.bootstrap(), brokers.target.bootstrap());
         let (begin, records) = (Instant::now() + PERIOD / 10, (warm_up + runs) * RECORDS);
         let (cpu, mut delays) = thread::scope(|scope| {
