@@ -113,7 +113,7 @@ impl Chosen {
                 "bugs" => {
                     for bug in faults::BUGS {
                         let plan = Plan::One(faults::Scenario::read(&files(bug.scenario)?[0])?);
-                        chosen.faults.push(Run { bug: Some(bug), engine: "batches".to_owned(), ..args.run(plan) });
+                        chosen.faults.push(Run { bug: Some(bug), engine: bug.engine.to_owned(), ..args.run(plan) });
                     }
                 }
                 _ => files(name)?.iter().try_for_each(|file| chosen.add(file, args))?,

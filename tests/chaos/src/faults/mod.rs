@@ -38,18 +38,20 @@ pub use scenario::Scenario;
 use site::Site;
 use world::World;
 
-/// A bug of `common/src/bug.rs`, the scenario that must find it with the engine `batches`, and a part of the finding.
+/// A bug of `common/src/bug.rs`, the scenario and the engine that must show it, and a part of the finding.
 pub struct Bug {
     pub name: &'static str,
     pub scenario: &'static str,
+    pub engine: &'static str,
     finding: &'static str,
 }
 
 pub const BUGS: &[Bug] = &[
-    Bug { name: "copies-aborted", scenario: "leader-killed", finding: "never committed" },
-    Bug { name: "group-ahead", scenario: "leader-killed", finding: "skips records" },
-    Bug { name: "repeats-known", scenario: "coordinator-killed", finding: "twice" },
-    Bug { name: "new-producer", scenario: "cut-to-controllers", finding: "twice" },
+    Bug { name: "copies-aborted", scenario: "leader-killed", engine: "batches", finding: "never committed" },
+    Bug { name: "group-ahead", scenario: "leader-killed", engine: "batches", finding: "skips records" },
+    Bug { name: "repeats-known", scenario: "coordinator-killed", engine: "batches", finding: "twice" },
+    Bug { name: "new-producer", scenario: "cut-to-controllers", engine: "batches", finding: "twice" },
+    Bug { name: "no-rewind", scenario: "write-withdrawn", engine: "records", finding: "are lost" },
 ];
 
 #[derive(Clone)]
