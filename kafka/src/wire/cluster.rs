@@ -95,8 +95,9 @@ impl Leader {
 
 impl Cluster {
     pub(super) fn new(opener: Opener) -> Self {
-        let (metadata, further) =
-            (Metadata::new(&opener.settings.bootstrap), Further::new(opener.settings.fetch.bytes_max));
+        // The answers to writes are small.
+        let answer_bytes_max = if opener.side == Side::Source { opener.settings.fetch.bytes_max } else { i32::MAX };
+        let (metadata, further) = (Metadata::new(&opener.settings.bootstrap), Further::new(answer_bytes_max));
         Self {
             opener,
             leaders: BTreeMap::new(),
@@ -377,7 +378,7 @@ impl Cluster {
                 );
             }
         }
-        self.further.set_brokers(addresses.len());
+        self.further.set_brokers(found.brokers.len());
         self.metadata.set_addresses(addresses);
         let mut missing: BTreeMap<TopicPartition, Code> = BTreeMap::new();
         for topic in &found.topics {

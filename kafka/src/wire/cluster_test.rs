@@ -57,6 +57,16 @@ fn a_read_leaves_a_leader_that_does_not_know_that_another_one_was_elected() {
     assert_eq!(client.source.ask_for_leaders(now), None, "nothing is read");
 }
 
+#[test]
+fn a_far_broker_gets_all_further_connections_however_many_bootstrap_addresses_there_are() {
+    let values = BTreeMap::from([("bootstrap.servers".to_owned(), "127.0.0.1:1,127.0.0.1:2,127.0.0.1:3".to_owned())]);
+    let mut client = WireBatchClient::new(&values, &values).unwrap();
+    client.target.further.connected(Duration::from_millis(150));
+    client.target.learn(&metadata(1, 5), Instant::now(), &mut VecDeque::new());
+    let partitions = (0..8).map(|number| TopicPartition::new(TopicName::new("t").unwrap(), Partition(number)));
+    assert!(partitions.map(|partition| client.target.further.for_write(1, &partition, 1, |_| false).1).eq(1..=8));
+}
+
 /// A client that reads offset 100 of epoch 3 from a leader with epoch 5 and this version of Fetch. Its requests are sent.
 fn reading(fetch_version: i16, now: Instant) -> WireBatchClient {
     let values = [("bootstrap.servers", "127.0.0.1:1"), ("connections.max.idle.ms", "9000")];
