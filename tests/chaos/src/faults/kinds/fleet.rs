@@ -19,6 +19,8 @@ const STARVED_RUNS: Duration = Duration::from_millis(20);
 const STARVED_STOPS: Duration = Duration::from_millis(980);
 /// Long enough for a worker to read its new certificate.
 const CERTIFICATE_LIFE: Duration = Duration::from_secs(12);
+/// How long a controller gets changes while its disk is full. An older log reuses its space, and can need no more.
+const FULL_DISK_MAX: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Debug, Deserialize)]
 #[serde(tag = "fault", deny_unknown_fields, rename_all = "kebab-case")]
@@ -59,7 +61,7 @@ impl Fault for Kind {
             Self::Freeze { whom } => take_down(cx, whom, true),
             Self::Starve { whom } => starve(cx, whom),
             Self::ClockJump { whom, hours } => jump(cx, whom, hours.into()),
-            Self::FullDisk {} => Ok(fill_disk(cx)),
+            Self::FullDisk {} => fill_disk(cx),
             Self::ExpiredCertificate {} => expire(cx),
             Self::Upgrade {} => upgrade(cx),
             Self::Switch {} => Ok(switch(cx)),
@@ -121,12 +123,12 @@ fn jump(cx: &Context<'_>, whom: Whom, hours: i64) -> Result<String, String> {
     counted(readings() - before, "readings of a wrong time")
 }
 
-fn fill_disk(cx: &Context<'_>) -> String {
+fn fill_disk(cx: &Context<'_>) -> Result<String, String> {
     let (fleet, leader) = (&cx.world.fleet, cx.leader);
     let ballast = leader.disk.join("ballast");
     cx.note(format_args!("the disk of {} is full", cx.names(Whom::Leader)));
     let mut changes = ["freeze", "unfreeze"].into_iter().cycle();
-    let exit = until("the controller ends", || {
+    let exit = wait::until_or_none(FULL_DISK_MAX, || {
         let file = File::options().create(true).append(true).open(&ballast);
         let error = file.and_then(|mut file| io::copy(&mut io::repeat(0), &mut file)).expect_err("the disk is small");
         assert_eq!(error.kind(), ErrorKind::StorageFull, "{error}");
@@ -134,14 +136,15 @@ fn fill_disk(cx: &Context<'_>) -> String {
         fleet.run(&["rebalance", changes.next()?]);
         leader.exit()
     });
-    assert_eq!(exit.code, Some(1), "the exit code of {}", leader.name);
     fleet.ok(&["rebalance", "unfreeze"]);
     cx.hold();
-    cx.note(format_args!("the operator frees the disk, and starts {}", leader.name));
+    cx.note(format_args!("the operator frees the disk of {}", leader.name));
     fs::remove_file(ballast).expect("free the disk");
+    let exit = exit.or_else(|| leader.exit()).ok_or("all changes have fitted into the space that its log had")?;
+    assert_eq!(exit.code, Some(1), "the exit code of {}", leader.name);
     leader.start();
     fleet.wait_for(leader, true);
-    "the leader ended with exit code 1".to_owned()
+    Ok("the leader ended with exit code 1".to_owned())
 }
 
 fn expire(cx: &Context<'_>) -> Result<String, String> {
