@@ -2,6 +2,7 @@
 //! its observed state. Messages can be lost, repeated or delayed without harm: each one contains numbers that show
 //! whether it is outdated.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -9,12 +10,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::config::RouteConfig;
 use crate::ids::{
-    ControllerEpoch, Epoch, FleetId, FleetIncarnation, PoolName, Revision, RoutePartition, SessionId, TopicId,
-    TopicName, TopicPartition, WorkerId,
+    ControllerEpoch, Epoch, FleetId, FleetIncarnation, PoolName, Revision, RouteName, RoutePartition, SessionId,
+    TopicId, TopicName, TopicPartition, WorkerId,
 };
 use crate::lag::{Basis, Lag};
 use crate::offsets::{NextOffset, StartPosition};
 use crate::reason::{Reason, Side};
+use crate::route_options::{Provenance, RouteOptions};
+use crate::trail::Trail;
 use crate::weight::Weight;
 
 /// The right to copy one partition, under one epoch.
@@ -91,7 +94,7 @@ pub struct Running {
 }
 
 /// The progress of a partition. Kept in memory: the replicated table contains only the stored offset, with a delay.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Progress {
     pub partition: RoutePartition,
     pub epoch: Epoch,
@@ -127,6 +130,12 @@ pub struct Progress {
     pub foreign: Option<Incident>,
     /// Records that the target had acknowledged, has lost, and does not get again.
     pub lost: Option<Incident>,
+    /// Where the copies are at the target, if whole batches are copied.
+    pub trail: Option<Trail>,
+    /// With identical offsets: how many the target must still pass before the next record. Short gaps are left out.
+    pub offsets_to_fill: u64,
+    /// With identical offsets: what has recently happened to them.
+    pub offsets_event: Option<String>,
 }
 
 /// Records that a worker has noticed under one epoch.
@@ -171,6 +180,9 @@ impl Progress {
             repeated: 0,
             foreign: None,
             lost: None,
+            trail: None,
+            offsets_to_fill: 0,
+            offsets_event: None,
         }
     }
 
@@ -238,16 +250,28 @@ pub struct Hello {
 }
 
 /// What a worker can do that earlier releases cannot.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Abilities {
     pub copies_batches: bool,
     /// See `RouteOptions::provenance`.
     pub provenance: bool,
+    pub identical_offsets: bool,
+    pub rate_limits: bool,
 }
 
 impl Abilities {
     /// Those of this release.
-    pub const ALL: Self = Self { copies_batches: true, provenance: true };
+    pub const ALL: Self = Self { copies_batches: true, provenance: true, identical_offsets: true, rate_limits: true };
+
+    /// The flag of an option that such a worker would ignore.
+    pub fn lack_of(self, options: RouteOptions) -> Option<&'static str> {
+        let flags = [
+            (options.provenance == Provenance::Header && !self.provenance, "--provenance header"),
+            (options.keeps_offsets() && !self.identical_offsets, "--offsets identical"),
+            (options.rate_limit.is_some() && !self.rate_limits, "--rate-limit"),
+        ];
+        flags.into_iter().find_map(|(lacks, flag)| lacks.then_some(flag))
+    }
 }
 
 /// All partitions that a session runs, and the snapshot that it has applied. It confirms releases: a partition is
@@ -275,12 +299,25 @@ pub struct UncleanRelease {
 }
 
 /// Shows that the worker is alive.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Heartbeat {
     /// Grows with each heartbeat of a connection. The first one is 1.
     pub number: u64,
     /// The resident memory of the worker's process in bytes; 0 if unknown.
     pub rss_bytes: u64,
+    /// For each of its routes with a rate limit.
+    pub demands: BTreeMap<RouteName, Demand>,
+}
+
+/// What a worker has copied for a route with a rate limit since its last heartbeat.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Demand {
+    /// In bytes per second: all partitions, and those without a backlog.
+    pub used: u64,
+    pub live: u64,
+    /// Whether a partition had to wait, and whether one without a backlog had to.
+    pub has_waited: bool,
+    pub has_live_waited: bool,
 }
 
 /// A message from a leader to a worker.
@@ -305,6 +342,8 @@ pub struct Renewal {
     pub lease: Duration,
     /// The current addresses of the fleet's controllers, as `HOST:PORT`.
     pub controllers: Vec<String>,
+    /// The worker's share of the rate limit of each route in the heartbeat, in bytes per second.
+    pub shares: BTreeMap<RouteName, u64>,
 }
 
 /// Why the leader does not serve a session.

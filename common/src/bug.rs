@@ -76,6 +76,10 @@ bugs! {
     KeepsRefusedId = "keeps-refused-id",
     /// Records of aborted transactions are copied.
     CopiesAborted = "copies-aborted",
+    /// With identical offsets, markers are written before the batch before them is acknowledged.
+    EarlyMarkers = "early-markers",
+    /// With identical offsets, the offset in the answer to a batch is not checked.
+    UncheckedOffsets = "unchecked-offsets",
     /// A consumer group gets the offset after the right one. The simulation has no groups, so only the chaos tests find it.
     GroupAhead = "group-ahead",
 }

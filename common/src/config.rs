@@ -123,6 +123,22 @@ impl RouteSettings {
         self.options.provenance == Provenance::Header
     }
 
+    /// The flag of a setting that only whole batches support.
+    pub fn needs_batches(&self) -> Option<&'static str> {
+        let flags = [
+            (self.groups.is_some(), "--groups"),
+            (self.has_provenance(), "--provenance header"),
+            (self.options.keeps_offsets(), "--offsets identical"),
+            (self.options.rate_limit.is_some(), "--rate-limit"),
+        ];
+        flags.into_iter().find_map(|(is_set, flag)| is_set.then_some(flag))
+    }
+
+    /// Whether the partitions must restart for these new settings. Workers follow a rate limit while they copy.
+    pub fn restarts_for(&self, new: &Self) -> bool {
+        *new != Self { options: RouteOptions { rate_limit: new.options.rate_limit, ..self.options }, ..self.clone() }
+    }
+
     /// The name at the source of a topic that this route has renamed. `None` if it has not.
     pub fn source_of(&self, renamed: &TopicName) -> Option<TopicName> {
         let (start, end) = self.rename.as_ref()?.split_once(TOPIC)?;

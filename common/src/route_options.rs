@@ -10,6 +10,7 @@
 //! do not compile until they contain a new option.
 
 use std::fmt;
+use std::num::NonZeroU64;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -95,6 +96,16 @@ route_options! {
         label: Some("MM2 checkpoints"),
         help: "Also write the offsets of groups to the topics of MirrorMaker 2, for its RemoteClusterUtils"
     }
+    offsets: Offsets = Offsets::Translated, {
+        format: 11,
+        label: Some("Offsets"),
+        help: "identical: give each record the same offset at the target, for applications that keep offsets outside Kafka"
+    }
+    rate_limit: Option<Rate> = None, {
+        format: 11,
+        label: Some("Rate limit"),
+        help: "How much all workers together may copy per second, such as 50MiB. Partitions without a backlog go first"
+    }
 }
 
 /// Defines an enum whose variants users choose by name.
@@ -142,6 +153,39 @@ choice! {
     }
 }
 
+choice! {
+    /// Which offsets records get at the target.
+    Offsets {
+        /// The next free ones.
+        Translated = "translated",
+        /// Those that they have at the source.
+        Identical = "identical",
+    }
+}
+
+/// Bytes per second.
+#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
+pub struct Rate(NonZeroU64);
+
+impl Rate {
+    /// `None` for 0.
+    pub fn new(bytes: u64) -> Option<Self> {
+        NonZeroU64::new(bytes).map(Self)
+    }
+
+    pub fn bytes(self) -> u64 {
+        self.0.get()
+    }
+}
+
+impl fmt::Display for Rate {
+    /// In the greatest unit that loses nothing.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let steps = (self.0.trailing_zeros() / 10).min(3);
+        write!(f, "{}{}", self.bytes() >> (10 * steps), ["B", "KiB", "MiB", "GiB"][steps as usize])
+    }
+}
+
 /// The declaration of one option.
 pub struct RouteOption {
     /// The name of its field, and its key in JSON.
@@ -170,6 +214,10 @@ impl RouteOption {
 }
 
 impl RouteOptions {
+    pub fn keeps_offsets(self) -> bool {
+        self.offsets == Offsets::Identical
+    }
+
     /// Each option with its value.
     pub fn values(self) -> impl Iterator<Item = (&'static RouteOption, Value)> {
         OPTIONS.iter().map(move |option| (option, (option.get)(&self)))
@@ -187,6 +235,7 @@ pub enum Kind {
     Switch,
     Choice(&'static [&'static str]),
     Time,
+    Rate,
 }
 
 /// The value of any option.
@@ -196,6 +245,7 @@ pub enum Value {
     Switch(bool),
     Choice(&'static str),
     Time(Duration),
+    Rate(Option<Rate>),
 }
 
 impl fmt::Display for Value {
@@ -204,6 +254,8 @@ impl fmt::Display for Value {
             Self::Switch(is_on) => f.write_str(if *is_on { "on" } else { "off" }),
             Self::Choice(name) => f.write_str(name),
             Self::Time(time) => write!(f, "{time:?}"),
+            Self::Rate(Some(rate)) => rate.fmt(f),
+            Self::Rate(None) => f.write_str("none"),
         }
     }
 }
@@ -239,5 +291,17 @@ impl OptionType for Duration {
 
     fn from_value(value: Value) -> Option<Self> {
         if let Value::Time(time) = value { Some(time) } else { None }
+    }
+}
+
+impl OptionType for Option<Rate> {
+    const KIND: Kind = Kind::Rate;
+
+    fn to_value(self) -> Value {
+        Value::Rate(self)
+    }
+
+    fn from_value(value: Value) -> Option<Self> {
+        if let Value::Rate(rate) = value { Some(rate) } else { None }
     }
 }

@@ -11,6 +11,9 @@
 //! If the target refuses an id, or its numbers run out, a *successor* continues from 0. Its id is computed from the previous id and
 //! count. So the next owner recognises its batches at the target, even if no trail with that id was stored.
 
+use std::fmt;
+use std::ops::Range;
+
 use uuid::Uuid;
 
 /// The number of marks: the newest one, older ones in case the target loses its latest records, and the first one.
@@ -43,6 +46,38 @@ impl Mark {
     }
 }
 
+/// For a partition with identical offsets: outside of this range, both clusters have each copied record at the same offset.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Differing {
+    pub from: i64,
+    pub until: i64,
+}
+
+impl Differing {
+    pub fn is_empty(self) -> bool {
+        self.from >= self.until
+    }
+
+    /// The smallest range that also contains these offsets.
+    pub fn with(self, Range { start, end }: Range<i64>) -> Self {
+        match self.is_empty() {
+            true => Self { from: start, until: end },
+            false => Self { from: self.from.min(start), until: self.until.max(end) },
+        }
+    }
+
+    /// Where offsets are identical again, if they are. The source is copied up to `next_offset`.
+    pub fn end(self, next_offset: i64) -> Option<i64> {
+        (self.until <= next_offset).then_some(self.until)
+    }
+}
+
+impl fmt::Display for Differing {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}-{}", self.from, self.until)
+    }
+}
+
 /// The producer id of a partition, and marks on its way.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Trail {
@@ -52,6 +87,8 @@ pub struct Trail {
     marks: [Mark; MARKS],
     /// How often the newest mark was kept.
     kept: u32,
+    /// Set if offsets are kept identical.
+    pub differing: Option<Differing>,
 }
 
 impl Trail {
@@ -62,7 +99,7 @@ impl Trail {
 
     /// A trail with only this mark.
     pub fn at(producer: i64, mark: Mark) -> Self {
-        Self { producer, marks: [mark; MARKS], kept: 0 }
+        Self { producer, marks: [mark; MARKS], kept: 0, differing: None }
     }
 
     /// Starts to count anew at another place.
@@ -77,14 +114,39 @@ impl Trail {
 
     /// The mark at a target offset before the newest one, if no offset was left out since counting started.
     pub fn mark_at(&self, target: i64) -> Option<Mark> {
-        let (first, newest) = (self.marks[MARKS - 1], self.newest());
+        let (first, newest) = (self.first(), self.newest());
         let records = u64::try_from(target - first.target).ok()?;
         let place = Mark { source: first.source + (target - first.target), sequence: first.sequence + records, target };
         (first.is_gapless_to(newest) && target <= newest.target).then_some(place)
     }
 
+    /// Where counting started.
+    pub fn first(&self) -> Mark {
+        self.marks[MARKS - 1]
+    }
+
     pub fn newest(&self) -> Mark {
         self.marks[0]
+    }
+
+    /// The same trail for an owner that keeps offsets identical, or for one that does not.
+    pub fn keeping_offsets(self, keeps: bool) -> Self {
+        let (first, Mark { source, sequence, target }) = (self.first(), self.newest());
+        let so_far = match sequence {
+            0 if target <= source => Differing::default(),
+            1.. if target == source && first.is_gapless_to(self.newest()) => Differing::default(),
+            _ => Differing { from: 0, until: target.max(source + 1) },
+        };
+        Self { differing: keeps.then(|| self.differing.unwrap_or(so_far)), ..self }
+    }
+
+    /// Whether a consumer continues with the same record at this offset of both clusters. The source is copied up to `next_offset`.
+    pub fn is_identical_at(&self, offset: i64, next_offset: i64) -> bool {
+        let Mark { source, target, .. } = self.newest();
+        // Offsets without records are passed only when the target has them, too.
+        let reached = if source == target { next_offset.max(source) } else { source.min(target) };
+        (self.first().source..=reached).contains(&offset)
+            && self.differing.is_some_and(|differing| !(differing.from..differing.until).contains(&offset))
     }
 
     /// Moves the newest mark forward.
@@ -112,20 +174,28 @@ impl Trail {
         }
     }
 
-    /// The text form: the producer id, and the marks without repetitions.
-    pub(crate) fn to_text(self) -> String {
+    /// The text form: the producer id, the marks without repetitions, and the differing offsets.
+    pub fn to_text(self) -> String {
         let mut marks = self.marks.to_vec();
         marks.dedup();
         let mark = |Mark { source, sequence, target }: Mark| format!("{source}:{sequence}:{target}");
-        format!("{:x}/{}", self.producer, marks.into_iter().map(mark).collect::<Vec<_>>().join(","))
+        let differing = self.differing.map(|differing| format!("/{differing}")).unwrap_or_default();
+        format!("{:x}/{}{differing}", self.producer, marks.into_iter().map(mark).collect::<Vec<_>>().join(","))
     }
 
-    pub(crate) fn parse(text: &str) -> Option<Self> {
+    pub fn parse(text: &str) -> Option<Self> {
+        let number = |text: &str| text.parse::<u64>().ok().filter(|number| number >> 62 == 0);
         let (producer, marks) = text.split_once('/')?;
+        let (marks, differing) = match marks.split_once('/') {
+            Some((marks, differing)) => {
+                let (from, until) = differing.split_once('-')?;
+                (marks, Some(Differing { from: number(from)?.cast_signed(), until: number(until)?.cast_signed() }))
+            }
+            None => (marks, None),
+        };
         let producer = i64::from_str_radix(producer, 16).ok().filter(|id| *id >= COMPUTED.cast_signed())?;
         let mark = |text: &str| {
-            let mut numbers =
-                text.split(':').map(|number| number.parse::<u64>().ok().filter(|number| number >> 62 == 0));
+            let mut numbers = text.split(':').map(number);
             let mut next = || numbers.next().flatten();
             let (source, sequence, target) = (next()?.cast_signed(), next()?, next()?.cast_signed());
             numbers.next().is_none().then_some(Mark { source, sequence, target })
@@ -138,7 +208,7 @@ impl Trail {
         }
         let mut marks = [oldest; MARKS];
         marks[..found.len()].copy_from_slice(&found);
-        Some(Self { producer, marks, kept: 0 })
+        Some(Self { producer, marks, kept: 0, differing })
     }
 }
 
@@ -155,7 +225,8 @@ pub fn is_successor(other: i64, producer: i64, records: u64) -> bool {
     other >= COMPUTED.cast_signed() && (0..REFUSED_MAX).contains(&(other - successor(producer, records)))
 }
 
-fn computed(name: &str) -> i64 {
+/// The producer id with this name.
+pub fn computed(name: &str) -> i64 {
     let (high, _) = Uuid::new_v5(&NAMESPACE, name.as_bytes()).as_u64_pair();
     (high & (COMPUTED - 1) | COMPUTED).cast_signed()
 }
@@ -221,12 +292,41 @@ mod tests {
             text.replace('/', " "),
             format!("{text}:1"),
             format!("{text},1"),
+            format!("{text}/1"),
+            format!("{text}/1--2"),
             format!("5/{}", text.split_once('/').expect("two parts").1),
             format!("{text},9:99999999:9"),
             text.replace("1000", "-1"),
         ];
         for text in wrong {
             assert_eq!(Trail::parse(&text), None, "{text}");
+        }
+    }
+
+    #[test]
+    fn offsets_are_identical_from_the_start_to_the_last_filled_gap_except_those_that_differ() {
+        let mut trail = Trail::begin("a", 10, 0).keeping_offsets(true);
+        assert!(!trail.is_identical_at(10, 10), "the target is not prepared yet");
+        trail.reach(Mark { source: 50, sequence: 30, target: 50 });
+        trail.differing = Some(Differing::default().with(20..22).with(28..30));
+        let identical = Vec::from_iter((0..60).filter(|offset| trail.is_identical_at(*offset, 52)));
+        assert_eq!(identical, Vec::from_iter((10..20).chain(30..=52)));
+        assert_eq!(Trail::parse(&trail.to_text()).map(|read| read.differing), Some(trail.differing));
+        assert!(!trail.keeping_offsets(false).is_identical_at(10, 52));
+    }
+
+    #[test]
+    fn earlier_copies_differ_unless_the_marks_show_that_they_do_not() {
+        for (first, newest, until) in [
+            ((5, 0), (5, 0, 0), 0),
+            ((5, 9), (5, 0, 9), 9),
+            ((5, 5), (8, 3, 8), 0),
+            ((5, 0), (8, 3, 3), 9),
+            ((5, 5), (8, 2, 8), 9),
+        ] {
+            let mut trail = Trail::begin("a", first.0, first.1);
+            trail.reach(Mark { source: newest.0, sequence: newest.1, target: newest.2 });
+            assert_eq!(trail.keeping_offsets(true).differing, Some(Differing { from: 0, until }), "{trail:?}");
         }
     }
 

@@ -23,6 +23,7 @@ mod lease;
 mod log;
 pub mod metrics;
 mod offsets;
+mod rates;
 mod records;
 pub mod session;
 mod supervisor;
@@ -51,6 +52,7 @@ pub use crate::engine::Bounds;
 use crate::engine::{Environment, LaneEngine};
 use crate::host::Host;
 use crate::lease::Lease;
+use crate::rates::Rates;
 pub use crate::session::RunError;
 use crate::session::{End, Session};
 use crate::supervisor::Supervisor;
@@ -85,7 +87,14 @@ pub async fn run<C: Clients>(
     loop {
         let session = SessionId::generate();
         let lease = Arc::new(Lease::new(Moment::now()));
-        let env = Environment { clients: clients.clone(), host: host.clone(), session, lease: lease.clone() };
+        let rates = Arc::new(Rates::default());
+        let env = Environment {
+            clients: clients.clone(),
+            host: host.clone(),
+            session,
+            lease: lease.clone(),
+            rates: rates.clone(),
+        };
         let engine = Arc::new(LaneEngine::new(env, config.bounds));
         let hello = Hello {
             protocol: PROTOCOL,
@@ -105,6 +114,7 @@ pub async fn run<C: Clients>(
             supervisor,
             host: host.as_ref(),
             lease: &lease,
+            rates: &rates,
             readiness,
             shutdown: shutdown.clone(),
         };

@@ -41,6 +41,12 @@ common::families! {
     HELD = gauge("replisome_partition_held");
     /// 1 while the cluster on this side slows the partition down because of a quota
     THROTTLED = gauge("replisome_partition_throttled");
+    /// With identical offsets: 1 if all copied records have their source offsets, else 0
+    OFFSETS_IDENTICAL = gauge("replisome_partition_offsets_identical");
+    /// With identical offsets: the first offset that differs, if one does
+    OFFSETS_DIFFER_FROM = gauge("replisome_partition_offsets_differ_from");
+    /// With identical offsets: how many the target must still pass before the next record
+    OFFSETS_TO_FILL = gauge("replisome_partition_offsets_to_fill");
     /// Records that this worker has copied again, or has found a second time at the target
     REPEATED_RECORDS_TOTAL = counter("replisome_route_repeated_records_total");
 }
@@ -174,7 +180,11 @@ fn write_partition(scrape: &mut Scrape, Status { running, progress, .. }: &Statu
         scrape.add(THROTTLED, &[route, topic, partition, ("side", &side)], 1);
     }
     let (lag, behind_transaction) = (progress.lag(), progress.source_end.zip(progress.source_high_watermark));
+    let differing = progress.trail.and_then(|trail| trail.differing);
     let values = [
+        (OFFSETS_IDENTICAL, differing.map(|differing| f64::from(differing.is_empty()))),
+        (OFFSETS_DIFFER_FROM, differing.filter(|it| !it.is_empty()).map(|differing| differing.from as f64)),
+        (OFFSETS_TO_FILL, differing.map(|_| progress.offsets_to_fill as f64)),
         (NEXT_OFFSET, progress.next_offset.map(|offset| offset.0 as f64)),
         (STORED_OFFSET, progress.stored_offset.map(|offset| offset.0 as f64)),
         (LAG_RECORDS, Some(lag.gauge())),

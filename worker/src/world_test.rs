@@ -13,6 +13,7 @@ use common::ids::{
 pub(crate) use common::offsets::NextOffset;
 use common::offsets::StartPosition;
 pub(crate) use common::reason::{Reason, Side};
+use common::route_options::RouteOptions;
 use kafka::client::Clients;
 use kafka::client::admin::OffsetQuery;
 use kafka::client::source::SourceBounds;
@@ -28,6 +29,7 @@ use crate::lease::Lease;
 use crate::offsets::committer::Committer;
 use crate::offsets::ends::End;
 use crate::offsets::request::{Assignment, Response};
+use crate::rates::Rates;
 use crate::records::RecordLane;
 
 pub(super) const GROUP: &str = "g";
@@ -55,7 +57,7 @@ pub(super) use with_both_engines;
 pub(super) trait Tested: Lane + Sized {
     const ENGINE: Engine;
 
-    fn create(clients: &Arc<FakeClients>, memory_bytes: usize, now: Now) -> Self;
+    fn create(clients: &Arc<FakeClients>, memory_bytes: usize, rates: &Arc<Rates>, now: Now) -> Self;
 }
 
 pub(super) type Records = RecordLane<FakeClients>;
@@ -66,7 +68,7 @@ pub(super) type BatchWorld = WorldOf<Batches>;
 impl Tested for Records {
     const ENGINE: Engine = Engine::Records;
 
-    fn create(clients: &Arc<FakeClients>, memory_bytes: usize, now: Now) -> Self {
+    fn create(clients: &Arc<FakeClients>, memory_bytes: usize, _: &Arc<Rates>, now: Now) -> Self {
         Self::new(clients.clone(), &route(), memory_bytes, now).expect("known")
     }
 }
@@ -74,10 +76,10 @@ impl Tested for Records {
 impl Tested for Batches {
     const ENGINE: Engine = Engine::Batches;
 
-    fn create(clients: &Arc<FakeClients>, memory_bytes: usize, now: Now) -> Self {
+    fn create(clients: &Arc<FakeClients>, memory_bytes: usize, rates: &Arc<Rates>, now: Now) -> Self {
         let client =
             clients.batch_client(&cluster("source"), &cluster("target"), SourceBounds { queued_bytes: memory_bytes });
-        Self::new(client.expect("known"), memory_bytes, now)
+        Self::new(client.expect("known"), memory_bytes, rates.clone(), now)
     }
 }
 
@@ -117,6 +119,8 @@ pub(super) struct WorldOf<K: Tested> {
     /// For the next process.
     pub(super) memory_bytes: usize,
     pub(super) commit_interval: Duration,
+    pub(super) options: RouteOptions,
+    pub(super) rates: Arc<Rates>,
     pub(super) now: Instant,
     /// When the end offsets of source partitions are requested next.
     ends_due: Instant,
@@ -185,6 +189,8 @@ impl<K: Tested> WorldOf<K> {
             clients,
             memory_bytes,
             commit_interval,
+            options: RouteOptions::default(),
+            rates: Arc::default(),
             now,
             ends_due: now,
             session: 0,
@@ -200,9 +206,10 @@ impl<K: Tested> WorldOf<K> {
         let (lease, for_ever) = (Lease::new(Moment::at(self.now)), Duration::from_secs(1 << 30));
         lease.renew(&Renewal { every: for_ever, lease: for_ever, ..Renewal::default() }, Moment::at(self.now));
         let committer = committer(&self.clients, self.session, lease);
-        let lane = K::create(&self.clients, self.memory_bytes, self.clock());
+        let lane = K::create(&self.clients, self.memory_bytes, &self.rates, self.clock());
         self.process = Some(Process { lane, committer, responses: Vec::new(), is_committer_slow: false, requests: 0 });
-        let route = RouteConfig { commit_interval: self.commit_interval, ..route() };
+        let route = RouteConfig { commit_interval: self.commit_interval, options: self.options, ..route() };
+        self.rates.set_routes([&route].into_iter(), self.now);
         (0..partitions).for_each(|partition| self.assign(&route, partition, "t"));
     }
 

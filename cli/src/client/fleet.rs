@@ -1,6 +1,8 @@
 //! What a command works with, and the requests that several commands send.
 
-use proto::v1::{ChangeReply, ListGroupsRequest, ListRoutesRequest, RequestContext, Route};
+use proto::v1::{
+    ChangeReply, ListGroupsRequest, ListRoutesRequest, RequestContext, Route, RouteOptions, TranslateOffsetsRequest,
+};
 use tonic::{Response, Status};
 
 use super::attempt::Admin;
@@ -33,6 +35,26 @@ impl Fleet {
 pub async fn check_leader(fleet: &Fleet) -> Result<(), Failure> {
     let nothing = ListGroupsRequest { group: "-".to_owned(), ..Default::default() };
     fleet.client.read(async |mut admin| admin.list_groups(nothing.clone()).await).await.map(drop)
+}
+
+/// Checks that the leader knows identical offsets, rate limits, and switches of single topics.
+pub async fn check_recent_leader(fleet: &Fleet) -> Result<(), Failure> {
+    fleet
+        .client
+        .read(async |mut admin| admin.translate_offsets(TranslateOffsetsRequest::default()).await)
+        .await
+        .map(drop)
+}
+
+/// Checks that the leader would not ignore one of these options.
+pub async fn check_options(fleet: &Fleet, options: Option<RouteOptions>) -> Result<(), Failure> {
+    match options {
+        Some(options) if options.identical_offsets() || options.rate_limit_bytes() > 0 => {
+            check_recent_leader(fleet).await
+        }
+        Some(_) => check_leader(fleet).await,
+        None => Ok(()),
+    }
 }
 
 pub async fn routes(fleet: &Fleet) -> Result<Vec<Route>, Failure> {

@@ -12,6 +12,7 @@ use crate::client::{Admin, Fleet, FleetArgs};
 use crate::input::values::partition;
 use crate::output::failure::Failure;
 use crate::output::lag::LagFields;
+use crate::output::offsets::OffsetFields;
 use crate::output::print::{self, Row};
 use crate::output::reason::{self, ReasonRow};
 use crate::output::units;
@@ -119,10 +120,13 @@ pub struct AssignmentRow {
     pinned_to: Option<String>,
     bytes_per_second: Option<u64>,
     noted_offset: Option<i64>,
+    #[serde(flatten)]
+    offsets: OffsetFields,
 }
 
 impl From<Assignment> for AssignmentRow {
     fn from(assignment: Assignment) -> Self {
+        let offsets = OffsetFields::of(&assignment);
         let RoutePartition { route, topic, partition } = assignment.partition.unwrap_or_default();
         Self {
             route,
@@ -142,12 +146,13 @@ impl From<Assignment> for AssignmentRow {
             pinned_to: units::given(assignment.pinned_to),
             bytes_per_second: assignment.bytes_per_second,
             noted_offset: assignment.noted_offset,
+            offsets,
         }
     }
 }
 
 impl AssignmentRow {
-    /// The reason if the partition is stalled, and its pin if it has one.
+    /// The reason if the partition is stalled, whether its offsets are identical, and its pin if it has one.
     fn why(&self) -> String {
         let reason = reason::text(self.reason.as_ref(), self.pause_reason.as_deref());
         let pin = self.pinned_to.as_ref().map(|pin| match &self.worker {
@@ -156,7 +161,11 @@ impl AssignmentRow {
             }
             _ => format!("pinned to {pin}"),
         });
-        [reason, pin.unwrap_or_default()].into_iter().filter(|text| !text.is_empty()).collect::<Vec<_>>().join("; ")
+        [reason, self.offsets.text().unwrap_or_default(), pin.unwrap_or_default()]
+            .into_iter()
+            .filter(|text| !text.is_empty())
+            .collect::<Vec<_>>()
+            .join("; ")
     }
 }
 

@@ -16,6 +16,7 @@ pub mod event;
 pub mod group;
 pub mod import;
 pub mod man_pages;
+pub mod offset;
 pub mod rebalance;
 pub mod route;
 pub mod status;

@@ -126,6 +126,7 @@ pub struct TopicRow {
     lag: LagFields,
     reason: Option<ReasonRow>,
     pause_reason: Option<String>,
+    switched: bool,
 }
 
 impl From<Topic> for TopicRow {
@@ -139,6 +140,7 @@ impl From<Topic> for TopicRow {
             lag: LagFields::new(topic.lag, topic.lag_records, topic.lag_state),
             reason: topic.reason.map(ReasonRow::from),
             pause_reason: units::given(topic.pause_reason),
+            switched: topic.switched,
         }
     }
 }
@@ -233,7 +235,7 @@ async fn describe(fleet: Fleet, named: TopicArgs) -> Result<(), Failure> {
             ("Route", topic.route.clone()),
             ("Topic", topic.topic.clone()),
             ("Target topic", topic.target_topic.clone()),
-            ("State", topic.state.clone()),
+            ("State", format!("{}{}", topic.state, if topic.switched { ", after a switch" } else { "" })),
             ("Reason", reason::text(topic.reason.as_ref(), topic.pause_reason.as_deref())),
             ("Lag", topic.lag.cell()),
             ("Partitions", topic.partitions.to_string()),

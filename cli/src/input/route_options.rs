@@ -8,7 +8,7 @@ use proto::v1;
 use serde::Serializer;
 use serde::de::Error;
 
-use super::values::long_duration;
+use super::values::{long_duration, rate};
 
 /// The flags that `route add`, `route update` and `route plan` have in common.
 pub struct OptionArgs(GivenOptions);
@@ -56,6 +56,7 @@ fn flag(option: &RouteOption) -> Arg {
             (names.join("|"), PossibleValuesParser::new(names).try_map(move |text| choose(names, &text)).into())
         }
         Kind::Time => ("TIME".to_owned(), long_duration.map(Value::Time).into()),
+        Kind::Rate => ("SIZE|none".to_owned(), rate.map(Value::Rate).into()),
     };
     // Clap takes only static names.
     Arg::new(option.name)
@@ -68,15 +69,15 @@ fn flag(option: &RouteOption) -> Arg {
 
 /// Parses the value of an option's key in a file.
 pub fn from_toml(option: &RouteOption, value: toml::Value) -> Result<Value, toml::de::Error> {
+    let parse = |value: toml::Value, parse: fn(&str) -> Result<Value, String>| {
+        let text: String = value.try_into()?;
+        parse(&text).map_err(|why| Error::custom(format!("{} {text:?}: {why}", option.key())))
+    };
     match option.kind {
         Kind::Switch => value.try_into().map(Value::Switch),
         Kind::Choice(names) => choose(names, &value.try_into::<String>()?),
-        Kind::Time => {
-            let text: String = value.try_into()?;
-            long_duration(&text)
-                .map(Value::Time)
-                .map_err(|why| Error::custom(format!("{} {text:?}: {why}", option.key())))
-        }
+        Kind::Time => parse(value, |text| long_duration(text).map(Value::Time)),
+        Kind::Rate => parse(value, |text| rate(text).map(Value::Rate)),
     }
 }
 

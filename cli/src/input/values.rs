@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use clap::ValueEnum;
 use common::config::Engine;
+use common::route_options::Rate;
 use common::telemetry::LogFormat;
 use jiff::SignedDuration;
 use kafka::engines::Wanted;
@@ -112,6 +113,19 @@ pub fn bytes(text: &str) -> Result<usize, String> {
     }
 }
 
+/// Bytes per second, or `none`.
+pub fn rate(text: &str) -> Result<Option<Rate>, String> {
+    let size = text.strip_suffix("/s").unwrap_or(text);
+    let plain = size.strip_suffix('B').and_then(|number| number.parse().ok());
+    match (size, plain) {
+        ("none" | "0", _) => Ok(None),
+        (_, Some(number)) => Ok(Rate::new(number)),
+        _ => bytes(size)
+            .map(|number| Rate::new(number as u64))
+            .map_err(|_| "give a whole number with KiB, MiB or GiB, such as 50MiB, or none".to_owned()),
+    }
+}
+
 /// A positive duration with its unit.
 pub fn duration(text: &str) -> Result<Duration, String> {
     let span = text.trim().parse::<SignedDuration>().ok().and_then(|span| Duration::try_from(span).ok());
@@ -152,6 +166,15 @@ mod tests {
         for bad in ["96", "96MB", "MiB", "-1MiB", "1MiB", "99999999999999999999GiB", "99999999999GiB", ""] {
             assert!(memory_bytes(bad).is_err(), "{bad}");
         }
+    }
+
+    #[test]
+    fn a_rate_is_read_as_it_is_printed() {
+        for (text, bytes) in [("50MiB", 50 << 20), ("1KiB/s", 1 << 10), ("1000B", 1_000), ("none", 0), ("0", 0)] {
+            assert_eq!(rate(text), Ok(Rate::new(bytes)), "{text}");
+            assert!(Rate::new(bytes).is_none_or(|read| rate(&read.to_string()) == Ok(Some(read))), "{text}");
+        }
+        assert!(["50", "50MB", "-1MiB", "1.5MiB", ""].iter().all(|bad| rate(bad).is_err()));
     }
 
     #[test]

@@ -4,9 +4,19 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::ArgAction;
+use common::route_options::Rate;
 
-use crate::input::values::{EngineArg, LogFormatArg, Switch, host_and_port, memory_bytes};
+use crate::input::values::{EngineArg, LogFormatArg, Switch, host_and_port, memory_bytes, rate};
 use crate::output::failure::Failure;
+
+/// Clap would take an `Option` for a flag that can be absent.
+type RateLimit = Option<Rate>;
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
+pub enum OffsetsArg {
+    Translated,
+    Identical,
+}
 
 /// Copies topics from one cluster to another, with the flags, files and consumer group of MirrorMaker 1.
 #[derive(clap::Args, Clone, Debug)]
@@ -65,6 +75,20 @@ pub struct MirrorArgs {
     /// if both clusters support them
     #[arg(long, value_enum, value_name = "auto|records|batches", default_value = "auto", hide_possible_values = true)]
     pub engine: EngineArg,
+
+    /// identical: give each record the same offset at the target, for applications that keep offsets outside Kafka
+    #[arg(
+        long,
+        value_enum,
+        value_name = "translated|identical",
+        default_value = "translated",
+        hide_possible_values = true
+    )]
+    pub offsets: OffsetsArg,
+
+    /// How much to copy per second, such as 50MiB. Partitions without a backlog go first
+    #[arg(long, value_name = "SIZE|none", default_value = "none", value_parser = rate)]
+    pub rate_limit: RateLimit,
 
     /// Accept stored offsets even if the topic was recreated after they were stored, or if another fleet stored
     /// them; start at auto.offset.reset if the offsets have expired

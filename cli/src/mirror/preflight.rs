@@ -129,8 +129,14 @@ async fn choose_engine(
             }
         }
     }
-    engines::choose(wanted, &obstacles)
-        .map_err(|why| Failure::failed(format!("--engine batches: {why}; use --engine records")))
+    let chosen = engines::choose(wanted, &obstacles)
+        .map_err(|why| Failure::failed(format!("--engine batches: {why}; use --engine records")))?;
+    match (chosen, config.settings.needs_batches()) {
+        ((Engine::Records, why), Some(flag)) => {
+            Err(Failure::failed(format!("{flag} needs whole batches, which cannot be copied: {why}")))
+        }
+        (chosen, _) => Ok(chosen),
+    }
 }
 
 /// One of the topics that already have records at the target. With `must_know`, a partition without an answer is an error.

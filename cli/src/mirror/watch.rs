@@ -138,6 +138,9 @@ pub enum NextStep {
     Stop(Failure),
 }
 
+/// The stored offset of a partition, and how many offsets its target must still pass.
+type Reached = (Option<NextOffset>, u64);
+
 /// The state between decisions, and the flags of the user.
 pub struct Watch {
     until_end: Option<BTreeMap<TopicPartition, NextOffset>>,
@@ -146,7 +149,7 @@ pub struct Watch {
     /// Since when the group has members, if it has.
     members_since: Option<Instant>,
     /// The progress of the unfinished partitions at their last change, and its time.
-    remaining: (BTreeMap<TopicPartition, Option<NextOffset>>, Option<Instant>),
+    remaining: (BTreeMap<TopicPartition, Reached>, Option<Instant>),
     /// Partitions that were stalled since then. Retries of a stalled partition are no progress.
     stood: BTreeSet<TopicPartition>,
 }
@@ -219,13 +222,27 @@ impl Watch {
     fn end(&mut self, view: &View, now: Instant) -> NextStep {
         let Some(ends) = &self.until_end else { return NextStep::GoOn };
         let stored = |partition| view.partitions.get(partition).and_then(PartitionView::stored_offset);
+        let progress = |partition| view.partitions.get(partition)?.progress.as_ref();
+        let to_fill = |partition| progress(partition).map_or(0, |progress| progress.offsets_to_fill);
         let remaining: BTreeMap<_, _> = ends
             .iter()
             .map(|(partition, end)| (partition, stored(partition), end))
-            .filter(|(_, stored, end)| stored.is_none_or(|stored| stored < **end))
-            .map(|(partition, stored, _)| (partition.clone(), stored))
+            .filter(|(partition, stored, end)| stored.is_none_or(|stored| stored < **end) || to_fill(*partition) > 0)
+            .map(|(partition, stored, _)| (partition.clone(), (stored, to_fill(partition))))
             .collect();
         if remaining.is_empty() {
+            let differing =
+                |partition| Some((partition, progress(partition)?.trail?.differing.filter(|found| !found.is_empty())?));
+            let lines = ends
+                .keys()
+                .filter_map(differing)
+                .map(|(partition, found)| format!("{partition}: from offset {} on", found.from));
+            if let lines @ [_, ..] = &Vec::from_iter(lines)[..] {
+                return NextStep::Stop(
+                    Failure::failed("all records are copied, but some offsets are not identical:")
+                        .with_lines(lines.to_vec()),
+                );
+            }
             // Such as a topic that another mirror copies in the opposite direction.
             let waits = |partition: &TopicPartition| view.waiting.get_key_value(&partition.topic);
             let waiting =

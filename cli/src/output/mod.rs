@@ -9,6 +9,7 @@ pub mod failure;
 pub mod fit;
 pub mod lag;
 pub mod live;
+pub mod offsets;
 pub mod print;
 pub mod prose;
 pub mod reason;

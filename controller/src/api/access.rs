@@ -22,6 +22,7 @@ const CALLS: &[(&str, &[Role], &[&str])] = &[
             "RemoveRoute",
             "PauseRoute",
             "ResumeRoute",
+            "SwitchRoute",
             // It shows topics that no route copies.
             "PlanRoute",
             // It shows ACLs and users.
@@ -55,6 +56,7 @@ const CALLS: &[(&str, &[Role], &[&str])] = &[
             "ListClusters",
             "ListRoutes",
             "ReadPositions",
+            "TranslateOffsets",
             "ListTopics",
             "ListGroups",
             "ListAssignments",
@@ -148,7 +150,7 @@ pub mod tests {
     #[test]
     fn each_role_may_call_only_what_it_needs() {
         let count = |role| all_calls().iter().filter(|path| is_allowed(role, path)).count();
-        assert_eq!(Role::ALL.map(count), [4 + 2, 1 + 2, 42 + 2, 12 + 2]);
+        assert_eq!(Role::ALL.map(count), [4 + 2, 1 + 2, 44 + 2, 13 + 2]);
         assert!(!is_allowed(Role::Operator, "/replisome.v1.Raft/Append"));
         assert!(!is_allowed(Role::Worker, "/replisome.v1.Admin/GetStatus"));
         assert!(!is_allowed(Role::Viewer, "/replisome.v1.Admin/Backup"), "a backup contains the whole table");

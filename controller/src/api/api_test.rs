@@ -404,7 +404,11 @@ async fn a_worker_that_is_refused_while_it_talks_on_hears_why() {
         up.send(v1::WorkerMessage { message: Some(hello) }).await.unwrap();
         let talking = tokio::spawn(async move {
             for number in 1.. {
-                let heartbeat = v1::worker_message::Message::Heartbeat(v1::Heartbeat { number, rss_bytes: 0 });
+                let heartbeat = v1::worker_message::Message::Heartbeat(v1::Heartbeat {
+                    number,
+                    rss_bytes: 0,
+                    ..Default::default()
+                });
                 if up.send(v1::WorkerMessage { message: Some(heartbeat) }).await.is_err() {
                     return;
                 }
@@ -442,7 +446,11 @@ async fn drained_workers_give_all_back_and_say_so() {
     let mut admin = served.admin().await;
     let state = async |state: &'static str| {
         until(|| async {
-            let beat = common::assignment::Up::Heartbeat(common::assignment::Heartbeat { number: 1, rss_bytes: 5 });
+            let beat = common::assignment::Up::Heartbeat(common::assignment::Heartbeat {
+                number: 1,
+                rss_bytes: 5,
+                ..Default::default()
+            });
             worker.say(beat).await;
             let listed = served.admin().await.list_workers(v1::ListWorkersRequest::default()).await.unwrap();
             listed.into_inner().workers.into_iter().find(|worker| worker.state == state)

@@ -1,6 +1,6 @@
 //! The interface of a leader within its process: proposes commands, and reads the table and the leader's observations.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, RwLockReadGuard};
 use std::time::Duration;
 
@@ -21,6 +21,7 @@ use super::observed::Observations;
 use super::observed::incidents::Subject;
 use super::observed::registry::Liveness;
 use super::observed::throughput::Copied;
+use super::observed::trails::Reached;
 use super::topics;
 use super::topics::notes::Notes;
 use crate::state::{Command, Envelope, Outcome, RequestId, State, Topic};
@@ -71,7 +72,7 @@ impl LeaderHandle {
     }
 
     /// The workers that lack an ability.
-    pub fn workers_without(&self, ability: fn(Abilities) -> bool) -> Vec<WorkerId> {
+    pub fn workers_without(&self, ability: impl Fn(Abilities) -> bool) -> Vec<WorkerId> {
         let older = self.context.registry.without(ability);
         let state = self.state();
         older.iter().filter_map(|session| Some(state.sessions().get(session)?.worker.clone())).collect()
@@ -94,6 +95,21 @@ impl LeaderHandle {
     /// The phase and the progress of a partition, as its owner last reported them under this epoch.
     pub fn reported(&self, owner: (SessionId, Epoch), partition: &RoutePartition) -> (Option<Phase>, Option<Progress>) {
         self.context.registry.reported(owner, partition)
+    }
+
+    /// Where the copies of a partition are at the target, as its last owner has reported it.
+    pub fn reached(&self, partition: &RoutePartition) -> Option<Reached> {
+        self.observations.trails.of(partition)
+    }
+
+    /// Forgets that for partitions that are gone.
+    pub fn prune_reached(&self, state: &State) {
+        self.observations.trails.prune(state);
+    }
+
+    /// The routes whose partitions wait for their rate limit.
+    pub fn rate_limited(&self) -> BTreeSet<RouteName> {
+        self.observations.shares.exhausted(Instant::now())
     }
 
     /// The lag of a partition. `progress` is the last report of its owner, and `is_heard` says whether that owner is connected.

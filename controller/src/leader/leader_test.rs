@@ -117,7 +117,7 @@ async fn a_draining_worker_is_served_while_the_log_is_slow() {
     *log.takes.lock().unwrap() = Duration::from_secs(4);
     let drained = Instant::now();
     link.send(Up::Draining).await.unwrap();
-    link.send(Up::Heartbeat(Heartbeat { number: 9, rss_bytes: 0 })).await.unwrap();
+    link.send(Up::Heartbeat(Heartbeat { number: 9, rss_bytes: 0, ..Default::default() })).await.unwrap();
     while !matches!(link.receive().await.unwrap(), Down::Renewed(renewal) if renewal.heartbeat == 9) {}
     assert!(drained.elapsed() < Duration::from_secs(1), "{:?}", drained.elapsed());
     fleet.until(move |state| state.is_draining(session)).await;
@@ -430,7 +430,7 @@ async fn heartbeats_are_answered_with_their_number() {
     let mut link = fleet.dialer.dial().await.unwrap();
     let session = SessionId::from_number(5);
     link.send(Up::Hello(hello("w", session))).await.unwrap();
-    link.send(Up::Heartbeat(Heartbeat { number: 3, rss_bytes: 77 })).await.unwrap();
+    link.send(Up::Heartbeat(Heartbeat { number: 3, rss_bytes: 77, ..Default::default() })).await.unwrap();
     let renewal = loop {
         if let Down::Renewed(renewal) = link.receive().await.unwrap()
             && renewal.heartbeat > 0

@@ -19,6 +19,7 @@ mod batch_test;
 mod builder;
 mod checksum;
 mod codec;
+mod filler;
 #[cfg(any(test, feature = "fuzz"))]
 pub mod fuzz;
 mod header;
@@ -32,6 +33,7 @@ use bytes::Bytes;
 
 pub use builder::Builder;
 pub use codec::Codec;
+pub use filler::{FILLERS_MAX, fillers, marker_epoch};
 #[cfg(any(test, feature = "fake"))]
 pub(crate) use header::{APPEND_TIME, CONTROL, TRANSACTIONAL};
 pub use header::{HEADER_BYTES, Header};

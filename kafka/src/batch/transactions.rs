@@ -43,6 +43,10 @@ impl Transactions {
             }
             return false;
         }
+        // The partition is the target of another route, which prepares it.
+        if header.is_filler() {
+            return false;
+        }
         !(header.is_transactional() && self.aborted.contains(&header.producer)) || bug::is(Bug::CopiesAborted)
     }
 }

@@ -1,5 +1,6 @@
 //! Copies whole batches: reads them from one cluster, and writes them to another.
 
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -25,11 +26,20 @@ pub trait BatchClient: Send {
     /// client asks again, for as long as it takes; see `delay`.
     fn fetch(&mut self, request_id: RequestId, side: Side, partition: &TopicPartition, from: FetchPosition);
 
+    /// The same for the source, with about so many bytes in the answer, or one batch.
+    fn fetch_at_most(&mut self, request_id: RequestId, source: &TopicPartition, from: FetchPosition, _bytes: usize) {
+        self.fetch(request_id, Side::Source, source, from);
+    }
+
     /// Gives up a request for batches.
     fn cancel(&mut self, request_id: RequestId);
 
     /// Sends a batch to the target. One `Written` event follows. Batches of one partition arrive in the order of these calls.
     fn write(&mut self, request_id: RequestId, target: &TopicPartition, batch: Stamped);
+
+    /// Moves the start or the end of a target partition. One `Written` event follows, whose offset is the new start or end. No batch of
+    /// the partition may be in flight.
+    fn adjust(&mut self, request_id: RequestId, target: &TopicPartition, adjustment: Adjustment);
 
     /// The next event. Waits up to `wait` for it, and only then sends new requests.
     fn poll(&mut self, wait: Duration) -> Option<Event>;
@@ -64,6 +74,19 @@ pub fn only_empty_answers(partition: &TopicPartition, offset: i64) -> String {
          storage, raise remote.fetch.max.wait.ms or remote.log.manager.fetch.max.bytes.per.second of the brokers; if \
          compaction has removed the last records, write any record to the partition"
     )
+}
+
+/// The most markers in one adjustment. A broker needs about a tenth of a second for them.
+pub const MARKERS_MAX: i64 = 5_000;
+
+/// A change of a log without records.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Adjustment {
+    /// Deletes the records before this offset. A compacted topic refuses that with `InvalidRecord`.
+    Delete { before: i64 },
+    /// Appends one abort marker for each of these offsets, with its `marker_epoch`. A broker refuses them after markers with a greater
+    /// producer epoch.
+    Markers { producer: i64, producer_epoch: i16, offsets: Range<i64> },
 }
 
 /// Where to read.

@@ -7,8 +7,9 @@ use common::ids::TopicPartition;
 use common::reason::Side;
 
 use crate::batch::Stamped;
-use crate::client::batches::{BatchClient, Event, FetchPosition, Fetched, RequestId};
+use crate::client::batches::{Adjustment, BatchClient, Event, FetchPosition, Fetched, RequestId};
 use crate::error::{Error, ErrorKind};
+use crate::fake::batches::Write;
 use crate::fake::cluster::FakeCluster;
 use crate::fake::log::Found;
 use crate::fake::state::{State, error};
@@ -20,7 +21,7 @@ pub struct FakeBatchClient {
     target: FakeCluster,
     reads: BTreeMap<RequestId, (Side, TopicPartition, FetchPosition)>,
     /// Batches on their way, by partition.
-    writes: BTreeMap<TopicPartition, VecDeque<(RequestId, Stamped)>>,
+    writes: BTreeMap<TopicPartition, VecDeque<(RequestId, Write)>>,
     events: VecDeque<Event>,
     /// The last request_id that was read. The next one has the next turn.
     last: RequestId,
@@ -57,7 +58,7 @@ impl FakeBatchClient {
             && state.dice.hits(state.faults.late_write)
             && let Some((place, batch)) = state.late_batches.pop_front()
         {
-            let _ = state.write_batch(&place, &batch);
+            let _ = state.serve_write(&place, &batch);
         }
     }
 
@@ -93,7 +94,7 @@ impl FakeBatchClient {
                 && !state.dice.hits(state.faults.write_delay)
             {
                 let Some((request_id, batch)) = queue.pop_front() else { break };
-                let outcome = state.write_batch(place, &batch);
+                let outcome = state.serve_write(place, &batch);
                 is_lost = state.dice.hits(state.faults.connection_lost);
                 let outcome = if is_lost { Err(ErrorKind::Unreachable) } else { outcome };
                 let outcome = outcome.map_err(|kind| error(kind, "write a batch to", place));
@@ -128,7 +129,7 @@ impl FakeBatchClient {
 /// Ends the connection. Of each partition, some batches may be written now, others later, and the rest never.
 fn lose(
     state: &mut State,
-    writes: &mut BTreeMap<TopicPartition, VecDeque<(RequestId, Stamped)>>,
+    writes: &mut BTreeMap<TopicPartition, VecDeque<(RequestId, Write)>>,
     events: &mut VecDeque<Event>,
 ) {
     for (place, queue) in std::mem::take(writes) {
@@ -136,7 +137,7 @@ fn lose(
         for (request_id, batch) in queue {
             arrives &= state.dice.hits(state.faults.late_write);
             if arrives && state.dice.hits(500) && !state.is_stalled(&place) && state.late_batches.is_empty() {
-                let _ = state.write_batch(&place, &batch);
+                let _ = state.serve_write(&place, &batch);
             } else if arrives {
                 state.late_batches.push_back((place.clone(), batch));
             }
@@ -180,7 +181,11 @@ impl BatchClient for FakeBatchClient {
     }
 
     fn write(&mut self, request_id: RequestId, target: &TopicPartition, batch: Stamped) {
-        self.writes.entry(target.clone()).or_default().push_back((request_id, batch));
+        self.writes.entry(target.clone()).or_default().push_back((request_id, Write::Batch(batch)));
+    }
+
+    fn adjust(&mut self, request_id: RequestId, target: &TopicPartition, adjustment: Adjustment) {
+        self.writes.entry(target.clone()).or_default().push_back((request_id, Write::Adjustment(adjustment)));
     }
 
     fn poll(&mut self, _wait: Duration) -> Option<Event> {

@@ -8,9 +8,9 @@ use common::ids::TopicPartition;
 use common::offsets::LeaderEpoch;
 
 use crate::batch::{
-    APPEND_TIME, Aborted, Batch, Builder, CONTROL, Codec, Header, RawRecord, Stamped, TRANSACTIONAL, body,
+    APPEND_TIME, Aborted, Batch, Builder, CONTROL, Codec, Header, RawRecord, Stamped, TRANSACTIONAL, body, marker_epoch,
 };
-use crate::client::batches::{Fetched, Written};
+use crate::client::batches::{Adjustment, Fetched, Written};
 use crate::client::record::Record;
 use crate::error::ErrorKind;
 use crate::fake::log::{Log, StoredRecord};
@@ -30,6 +30,13 @@ pub struct Numbered {
     pub sequence: i32,
     /// Whether its batch has the timestamp type `LogAppendTime`. Readers then see one timestamp for the whole batch.
     pub has_append_time: bool,
+}
+
+/// What a client sends to a log.
+#[derive(Debug)]
+pub(super) enum Write {
+    Batch(Stamped),
+    Adjustment(Adjustment),
 }
 
 /// The last batches of a producer, the oldest first: their first and last sequence number, and their offset.
@@ -82,8 +89,40 @@ impl Producers {
 }
 
 impl State {
+    pub(super) fn serve_write(&mut self, target: &TopicPartition, write: &Write) -> Result<Written, ErrorKind> {
+        match write {
+            Write::Batch(batch) => self.write_batch(target, batch),
+            Write::Adjustment(it) => self.adjust(target, it).map(|offset| Written { offset, is_repeated: false }),
+        }
+    }
+
+    fn adjust(&mut self, target: &TopicPartition, adjustment: &Adjustment) -> Result<i64, ErrorKind> {
+        let topic = self.topics.get(&target.topic).ok_or(ErrorKind::UnknownTopic)?;
+        let deletes = self.config(topic, "cleanup.policy").is_some_and(|policy| policy.contains("delete"));
+        let is_denied = self.adjustments_denied;
+        let log = self.log_mut(target).ok_or(ErrorKind::UnknownTopic)?;
+        match *adjustment {
+            Adjustment::Delete { .. } if is_denied => Err(ErrorKind::TopicDenied),
+            Adjustment::Delete { .. } if !deletes => Err(ErrorKind::InvalidRecord),
+            Adjustment::Delete { before } if before > log.end => Err(ErrorKind::OffsetOutOfRange),
+            Adjustment::Delete { before } => {
+                log.delete_before(before);
+                Ok(log.start)
+            }
+            Adjustment::Markers { .. } if is_denied => Err(ErrorKind::ClusterDenied),
+            Adjustment::Markers { producer, producer_epoch, ref offsets } => {
+                // The answer has only the last result.
+                let mut is_accepted = true;
+                for offset in offsets.clone() {
+                    is_accepted = log.append_marker(producer, (producer_epoch, marker_epoch(offset)));
+                }
+                if is_accepted { Ok(log.end) } else { Err(ErrorKind::ProducerFatal) }
+            }
+        }
+    }
+
     /// Appends a batch, or returns where it is already.
-    pub(super) fn write_batch(&mut self, target: &TopicPartition, batch: &Stamped) -> Result<Written, ErrorKind> {
+    fn write_batch(&mut self, target: &TopicPartition, batch: &Stamped) -> Result<Written, ErrorKind> {
         if self.write_denied.contains(&target.topic) {
             return Err(ErrorKind::TopicDenied);
         }
@@ -169,15 +208,18 @@ impl Log {
         if let Some(producer) = self.controls.get(&from) {
             // The key of a control record: version 0, type 0 (abort) or 1 (commit).
             let is_abort = self.aborted.iter().any(|(range, aborted)| range.end == from && aborted == producer);
-            let key = [0, 0, 0, u8::from(!is_abort)];
-            let batch = build(&[(from, &key)], self.epoch_at(from), |header| {
+            let marker = self.markers.get(&from);
+            let key = [0, 0, 0, u8::from(!is_abort && marker.is_none())];
+            // Its value: version 0, and the coordinator epoch.
+            let value = [&[0, 0][..], &marker.map_or(-1, |(_, epoch)| *epoch).to_be_bytes()].concat();
+            let batch = build(from, (&key, Some(&value)), self.epoch_at(from), |header| {
                 header.attributes |= TRANSACTIONAL | CONTROL;
                 header.producer = *producer;
             });
             return (Some(batch), from + 1);
         }
         if let Some((range, producer)) = hidden(from) {
-            let batch = build(&[(from, b"aborted")], self.epoch_at(from), |header| {
+            let batch = build(from, (b"aborted", None), self.epoch_at(from), |header| {
                 header.attributes |= TRANSACTIONAL;
                 header.producer = *producer;
                 header.last_offset_delta = (range.end - from - 1) as i32;
@@ -191,7 +233,7 @@ impl Log {
         let Some(first) = first.filter(|first| special.is_none_or(|special| first.offset < special)) else {
             let end = special.unwrap_or(until).min(until);
             // Compaction leaves an empty batch at the end of a log.
-            let empty = build(&[(from, b"")], self.epoch_at(end - 1), |header| {
+            let empty = build(from, (b"", None), self.epoch_at(end - 1), |header| {
                 header.records = 0;
                 header.last_offset_delta = (end - from - 1) as i32;
             });
@@ -228,18 +270,15 @@ impl Log {
     }
 }
 
-fn build(records: &[(i64, &[u8])], epoch: LeaderEpoch, change: impl FnOnce(&mut Header)) -> Batch {
+/// A batch with one record.
+fn build(
+    offset: i64,
+    (key, value): (&[u8], Option<&[u8]>),
+    epoch: LeaderEpoch,
+    change: impl FnOnce(&mut Header),
+) -> Batch {
     let mut builder = Builder::new(Codec::None);
-    for (_, key) in records {
-        let record = crate::client::record::Record {
-            offset: 0,
-            leader_epoch: None,
-            timestamp_ms: None,
-            key: Some(key),
-            value: None,
-            headers: &[],
-        };
-        builder.push(&RawRecord { offset: 0, timestamp_ms: 0, body: &body(&record) });
-    }
-    builder.finish_as(records[0].0, epoch.0, change).expect("there is no codec")
+    let record = Record { offset: 0, leader_epoch: None, timestamp_ms: None, key: Some(key), value, headers: &[] };
+    builder.push(&RawRecord { offset: 0, timestamp_ms: 0, body: &body(&record) });
+    builder.finish_as(offset, epoch.0, change).expect("there is no codec")
 }

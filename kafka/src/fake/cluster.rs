@@ -192,6 +192,16 @@ impl FakeCluster {
         }
     }
 
+    /// Whether writing markers and deleting records is denied.
+    pub fn set_adjustments_denied(&self, denied: bool) {
+        self.state().adjustments_denied = denied;
+    }
+
+    /// Whether the partition has a marker that was meant for an earlier offset.
+    pub fn has_late_marker(&self, topic: &str, partition: u32) -> bool {
+        self.log(topic, partition, |log| log.markers.iter().any(|(offset, (_, epoch))| i64::from(*epoch) < *offset))
+    }
+
     /// Whether creating and changing topics is denied.
     pub fn set_create_denied(&self, denied: bool) {
         self.state().create_denied = denied;

@@ -80,6 +80,8 @@ pub(super) struct Log {
     records: BTreeMap<i64, Arc<StoredRecord>>,
     /// Control records, with their producers.
     pub(super) controls: BTreeMap<i64, i64>,
+    /// The producer epochs and the coordinator epochs of those that a client has written.
+    pub(super) markers: BTreeMap<i64, (i16, i32)>,
     /// The offsets of aborted transactions, with their producers.
     pub(super) aborted: Vec<(std::ops::Range<i64>, i64)>,
     /// What is known of the sequence numbers of producers.
@@ -105,6 +107,7 @@ impl Log {
             open_since: None,
             records,
             controls,
+            markers: BTreeMap::new(),
             aborted,
             producers,
             refused_producers: BTreeSet::new(),
@@ -142,6 +145,17 @@ impl Log {
         self.skip_to(self.end + 1)
     }
 
+    /// Appends a marker, unless its producer has one with a greater epoch. Returns whether it did.
+    pub(super) fn append_marker(&mut self, producer: i64, epochs: (i16, i32)) -> bool {
+        let last = self.markers.iter().rfind(|(offset, _)| self.controls[*offset] == producer);
+        let is_accepted = last.is_none_or(|(_, last)| last.0 <= epochs.0 && last.1 <= epochs.1);
+        if is_accepted {
+            let offset = self.append_control(producer);
+            self.markers.insert(offset, epochs);
+        }
+        is_accepted
+    }
+
     /// Removes records of a range, like compaction or an aborted transaction. Their offsets stay used.
     pub(super) fn hollow_out(&mut self, offsets: std::ops::Range<i64>) {
         self.records.retain(|offset, _| !offsets.contains(offset));
@@ -159,6 +173,7 @@ impl Log {
         assert!(self.start <= end && end <= self.end, "a log of {}..{} cannot end at {end}", self.start, self.end);
         self.records.split_off(&end);
         self.controls.split_off(&end);
+        self.markers.split_off(&end);
         self.aborted.retain(|(range, _)| range.end < end);
         self.producers = Producers::read(self.records.values().map(AsRef::as_ref));
         self.end = end;

@@ -4,11 +4,11 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use common::ids::{Partition, TopicId, TopicName, TopicPartition};
 
-use crate::batch::Stamped;
 use crate::client::admin::GroupMember;
 use crate::client::offsets::GroupOffset;
 use crate::client::record::Record;
 use crate::error::{Error, ErrorKind};
+use crate::fake::batches::Write;
 use crate::fake::faults::{CommitFault, Dice, Faults};
 use crate::fake::log::Log;
 
@@ -50,7 +50,9 @@ pub(super) struct State {
     /// Commits that are still on their way, by group.
     pub(super) late_commits: Vec<(String, TopicPartition, GroupOffset)>,
     /// Batches that ended connections have left on their way.
-    pub(super) late_batches: VecDeque<(TopicPartition, Stamped)>,
+    pub(super) late_batches: VecDeque<(TopicPartition, Write)>,
+    /// Whether markers and deletions are denied.
+    pub(super) adjustments_denied: bool,
     pub(super) faults: Faults,
     pub(super) dice: Dice,
 }
@@ -88,6 +90,7 @@ impl State {
             commit_faults: VecDeque::new(),
             late_commits: Vec::new(),
             late_batches: VecDeque::new(),
+            adjustments_denied: false,
             faults: Faults::none(),
             dice: Dice::new(0),
         }

@@ -12,6 +12,7 @@ use common::ids::TopicPartition;
 use common::reason::Side;
 use kafka_protocol::messages::{FetchRequest, OffsetForLeaderEpochRequest, ProduceRequest};
 
+use super::adjustments::{self, Adjustments};
 use super::connection::{Connection, OPEN_MAX, Opener};
 use super::fetch_answer::FetchAnswer;
 use super::flow::{self, Flow, Wanted};
@@ -22,7 +23,7 @@ use super::quota::Quota;
 use super::reads::{self, Answered, Outcome, Read};
 use super::settings::{Address, FetchSettings};
 use crate::batch::Stamped;
-use crate::client::batches::{Event, RequestId};
+use crate::client::batches::{Adjustment, Event, MARKERS_MAX, RequestId};
 use crate::code::Code;
 use crate::error::Error;
 
@@ -34,11 +35,20 @@ const OVER_QUOTA: &str =
     "the broker returns no records because of a quota; raise consumer_byte_rate of the user or client";
 
 #[derive(Debug)]
-pub(super) struct Write {
+pub(super) struct Write<T = Content> {
     pub request_id: RequestId,
     pub partition: TopicPartition,
-    pub batch: Stamped,
+    pub content: T,
 }
+
+#[derive(Debug)]
+pub(super) enum Content {
+    Batch(Stamped),
+    Adjustment(Adjustment),
+}
+
+/// The ids of the writes in a request.
+pub(super) type RequestIds = BTreeMap<TopicPartition, RequestId>;
 
 #[derive(Debug)]
 pub(super) struct Broker {
@@ -47,7 +57,8 @@ pub(super) struct Broker {
     pub reads: BTreeMap<RequestId, Read>,
     /// Reads that need to know something about their partition first.
     pub queries: BTreeMap<RequestId, Query>,
-    pub writes: VecDeque<Write>,
+    pub writes: VecDeque<Write<Stamped>>,
+    pub adjustments: VecDeque<Write<Adjustment>>,
     /// Whether a Fetch request is open.
     pub is_fetching: bool,
     /// The number of the last one.
@@ -82,8 +93,11 @@ pub(super) enum Question {
 #[derive(Debug)]
 pub(super) enum Sent {
     Fetch(Fetch),
-    /// The request_ids of its batches by partition.
-    Produce(BTreeMap<TopicPartition, RequestId>),
+    Produce(RequestIds),
+    Deletions(RequestIds),
+    /// The next request has the ids.
+    Markers,
+    EndsAfterMarkers(RequestIds),
     Query(RequestId),
 }
 
@@ -118,6 +132,7 @@ impl Broker {
             reads,
             queries,
             writes,
+            adjustments: VecDeque::new(),
             is_fetching: false,
             fetches: 0,
             flow: Flow::Sparse,
@@ -150,7 +165,8 @@ impl Broker {
             self.connection.close_if_idle(opener, now);
         }
         let wants_reads = !self.is_fetching && !self.reads.is_empty();
-        if !wants_reads && self.queries.values().all(|query| query.is_asked) && self.writes.is_empty() {
+        let wants_writes = !self.writes.is_empty() || !self.adjustments.is_empty();
+        if !wants_reads && !wants_writes && self.queries.values().all(|query| query.is_asked) {
             return None;
         }
         match self.connection.open(std::slice::from_ref(&self.address), numbers, opener, now) {
@@ -166,6 +182,7 @@ impl Broker {
             Ok(version) => self.send_writes(version, opener, events),
             Err(error) => self.fail_writes(&error, events),
         }
+        self.send_adjustments(opener, events);
         self.send_queries(opener, events);
         if self.is_fetching || self.reads.is_empty() {
             return None;
@@ -184,8 +201,8 @@ impl Broker {
     }
 
     pub(super) fn fail_writes(&mut self, error: &Error, events: &mut VecDeque<Event>) {
-        let failed = |write: Write| Event::Written { request_id: write.request_id, outcome: Err(error.clone()) };
-        events.extend(self.writes.drain(..).map(failed));
+        let batches = self.writes.drain(..).map(|write| write.request_id);
+        fail(batches.chain(self.adjustments.drain(..).map(|write| write.request_id)), error, events);
     }
 
     fn send_writes(&mut self, version: i16, opener: &Opener, events: &mut VecDeque<Event>) {
@@ -199,9 +216,9 @@ impl Broker {
                 if request_ids.contains_key(&write.partition) || bytes >= REQUEST_BYTES {
                     rest.push_back(write);
                 } else {
-                    bytes += write.batch.records.len();
+                    bytes += write.content.records.len();
                     request_ids.insert(write.partition.clone(), write.request_id);
-                    batches.push((write.partition, write.batch));
+                    batches.push((write.partition, write.content));
                 }
             }
             self.writes = rest;
@@ -210,12 +227,45 @@ impl Broker {
             let frame = |correlation| messages::produce(batches, version, correlation, &opener.settings.client_id);
             match self.connection.send(messages::REPLICATION, frame) {
                 Ok(correlation) => drop(self.sent.insert(correlation, Sent::Produce(request_ids))),
-                Err(error) => {
-                    let failed = |request_id| Event::Written { request_id, outcome: Err(error.clone()) };
-                    events.extend(request_ids.into_values().map(failed));
-                }
+                Err(error) => fail(request_ids.into_values(), &error, events),
             }
         }
+    }
+
+    /// A broker waits for the replicas in each request, so one request has many partitions.
+    fn send_adjustments(&mut self, opener: &Opener, events: &mut VecDeque<Event>) {
+        while !self.adjustments.is_empty() && self.sent.len() < OPEN_MAX - 2 {
+            let is_deletion = |write: &Write<Adjustment>| matches!(write.content, Adjustment::Delete { .. });
+            let deletes = is_deletion(&self.adjustments[0]);
+            let (mut chosen, mut request_ids, mut markers) = (Adjustments::new(), RequestIds::new(), 0);
+            for write in std::mem::take(&mut self.adjustments) {
+                if is_deletion(&write) != deletes || markers >= MARKERS_MAX || chosen.contains_key(&write.partition) {
+                    self.adjustments.push_back(write);
+                    continue;
+                }
+                if let Adjustment::Markers { offsets, .. } = &write.content {
+                    markers += offsets.end - offsets.start;
+                }
+                request_ids.insert(write.partition.clone(), write.request_id);
+                chosen.insert(write.partition, write.content);
+            }
+            let asked = match deletes {
+                true => self.connection.ask(&adjustments::deletions(&chosen), messages::REPLICATION, opener),
+                false => self.send_markers(&chosen, opener),
+            };
+            match asked {
+                Ok(correlation) if deletes => drop(self.sent.insert(correlation, Sent::Deletions(request_ids))),
+                Ok(correlation) => drop(self.sent.insert(correlation, Sent::EndsAfterMarkers(request_ids))),
+                Err(error) => fail(request_ids.into_values(), &error, events),
+            }
+        }
+    }
+
+    /// Returns the correlation id of the request for the ends.
+    fn send_markers(&mut self, chosen: &Adjustments, opener: &Opener) -> Result<i32, Error> {
+        let correlation = self.connection.ask(&adjustments::markers(chosen), messages::REPLICATION, opener)?;
+        self.sent.insert(correlation, Sent::Markers);
+        self.connection.ask(&messages::offsets(chosen.keys(), true, false), SOON, opener)
     }
 
     fn send_queries(&mut self, opener: &Opener, events: &mut VecDeque<Event>) {
@@ -229,7 +279,7 @@ impl Broker {
             if *is_asked || sent.len() >= OPEN_MAX - 1 {
                 return true;
             }
-            let offset = |end| messages::offset(&read.partition, end, opener.side == Side::Source);
+            let offset = |end| messages::offsets([&read.partition], end, opener.side == Side::Source);
             let asked = match *question {
                 Question::Start => connection.ask(&offset(false), SOON, opener),
                 Question::End { .. } => connection.ask(&offset(true), SOON, opener),
@@ -343,4 +393,9 @@ impl Broker {
         }
         Ok(ended)
     }
+}
+
+/// Ends writes with an error.
+pub(super) fn fail(request_ids: impl IntoIterator<Item = RequestId>, error: &Error, events: &mut VecDeque<Event>) {
+    events.extend(request_ids.into_iter().map(|request_id| Event::Written { request_id, outcome: Err(error.clone()) }));
 }

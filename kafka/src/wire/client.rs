@@ -10,12 +10,14 @@ use common::reason::Side;
 use tokio::runtime::Runtime;
 use tokio::sync::mpsc::{Receiver, channel};
 
+use super::broker::Content;
 use super::cluster::Cluster;
 use super::connection::{News, Opener};
 use super::link::runtime;
+use super::reads::Read;
 use super::settings::Settings;
 use crate::batch::Stamped;
-use crate::client::batches::{BatchClient, Event, FetchPosition, RequestId};
+use crate::client::batches::{Adjustment, BatchClient, Event, FetchPosition, RequestId};
 use crate::error::Error;
 use crate::settings::Settings as ClientSettings;
 
@@ -135,13 +137,21 @@ impl BatchClient for WireBatchClient {
         self.cluster(side).fetch(request_id, partition, from);
     }
 
+    fn fetch_at_most(&mut self, request_id: RequestId, source: &TopicPartition, from: FetchPosition, bytes: usize) {
+        self.source.read(request_id, Read::new(source.clone(), from).at_most(bytes));
+    }
+
     fn cancel(&mut self, request_id: RequestId) {
         self.source.cancel(request_id);
         self.target.cancel(request_id);
     }
 
     fn write(&mut self, request_id: RequestId, target: &TopicPartition, batch: Stamped) {
-        self.target.write(request_id, target, batch);
+        self.target.write(request_id, target, Content::Batch(batch));
+    }
+
+    fn adjust(&mut self, request_id: RequestId, target: &TopicPartition, adjustment: Adjustment) {
+        self.target.write(request_id, target, Content::Adjustment(adjustment));
     }
 
     fn limit_source(&mut self, bytes: Option<usize>) {

@@ -23,18 +23,18 @@ use common::ids::{TopicName, TopicPartition};
 use common::reason::Side;
 use kafka_protocol::messages::produce_response::PartitionProduceResponse;
 use kafka_protocol::messages::{
-    ListOffsetsRequest, MetadataRequest, MetadataResponse, OffsetForLeaderEpochRequest, ProduceRequest,
+    DeleteRecordsRequest, ListOffsetsRequest, MetadataRequest, MetadataResponse, OffsetForLeaderEpochRequest,
+    ProduceRequest, WriteTxnMarkersRequest,
 };
 
-use super::broker::{Broker, Fetch, Query, Question, Round, SOON, Sent, Write};
+use super::broker::{Broker, Content, Fetch, Query, Question, RequestIds, Round, SOON, Sent, Write, fail};
 use super::connection::{ConnectionEvent, Opener};
 use super::flow::Flow;
 use super::further::{Channel, Further};
 use super::metadata::Metadata;
 use super::reads::{Outcome, Read, Seen, passes, refused};
 use super::settings::Address;
-use super::{flow, messages};
-use crate::batch::Stamped;
+use super::{adjustments, flow, messages};
 use crate::client::batches::{Event, FetchPosition, Fetched, RequestId, Written};
 use crate::code::Code;
 use crate::error::{Error, ErrorKind};
@@ -116,7 +116,11 @@ impl Cluster {
     }
 
     pub(super) fn fetch(&mut self, request_id: RequestId, partition: &TopicPartition, from: FetchPosition) {
-        self.route_read(request_id, Read::new(partition.clone(), from));
+        self.read(request_id, Read::new(partition.clone(), from));
+    }
+
+    pub(super) fn read(&mut self, request_id: RequestId, read: Read) {
+        self.route_read(request_id, read);
         if self.unrouted_reads.contains_key(&request_id) {
             self.metadata.hurry();
         }
@@ -130,15 +134,26 @@ impl Cluster {
         }
     }
 
-    pub(super) fn write(&mut self, request_id: RequestId, partition: &TopicPartition, batch: Stamped) {
-        let write = Write { request_id, partition: partition.clone(), batch };
-        let Some(leader) = self.leaders.get(partition) else {
-            self.unrouted_writes.push_back(write);
+    pub(super) fn write(&mut self, request_id: RequestId, partition: &TopicPartition, content: Content) {
+        let Some(id) = self.leaders.get(partition).map(|leader| leader.broker) else {
+            self.unrouted_writes.push_back(Write { request_id, partition: partition.clone(), content });
             return self.metadata.hurry();
         };
-        let is_open_at = |channel| self.brokers.get(&channel).is_some_and(|broker| broker.is_writing(partition));
-        let channel = self.further.for_write(leader.broker, partition, write.batch.records.len(), is_open_at);
-        self.channel(channel).writes.push_back(write);
+        match content {
+            Content::Batch(content) => {
+                let is_open_at =
+                    |channel| self.brokers.get(&channel).is_some_and(|broker| broker.is_writing(partition));
+                let channel = self.further.for_write(id, partition, content.records.len(), is_open_at);
+                self.channel(channel).writes.push_back(Write { request_id, partition: partition.clone(), content });
+            }
+            Content::Adjustment(content) => {
+                self.channel((id, 0)).adjustments.push_back(Write {
+                    request_id,
+                    partition: partition.clone(),
+                    content,
+                });
+            }
+        }
     }
 
     pub(super) fn trouble(&self) -> Option<&str> {
@@ -276,6 +291,7 @@ impl Cluster {
                     Some(Sent::Fetch(fetch)) => self.fetched(channel, &fetch, answer, (began, now), events),
                     Some(Sent::Produce(request_ids)) => self.written(channel, request_ids, answer, now, events),
                     Some(Sent::Query(request_id)) => self.queried(channel, request_id, answer, now, events),
+                    Some(sent) => self.adjusted(channel, (correlation, sent), answer, events),
                     None => Ok(()),
                 };
                 if let Err(why) = outcome {
@@ -299,16 +315,17 @@ impl Cluster {
         broker.connection.closed(&self.opener, now);
         broker.is_fetching = false;
         tracing::debug!(side = %self.opener.side, broker = id, %error, "a connection has ended");
-        let failed = |request_id| Event::Written { request_id, outcome: Err(error.clone()) };
         for sent in std::mem::take(&mut broker.sent).into_values() {
             match sent {
-                Sent::Produce(request_ids) => events.extend(request_ids.into_values().map(failed)),
+                Sent::Produce(request_ids) | Sent::Deletions(request_ids) | Sent::EndsAfterMarkers(request_ids) => {
+                    fail(request_ids.into_values(), &error, events);
+                }
                 // The broker may have been reading from slow storage. Next time it gets longer.
                 Sent::Fetch(fetch) => {
                     let may_have_records = broker.reads.values_mut().filter(|read| read.may_have_lag());
                     may_have_records.for_each(|read| read.seen.effort = now - fetch.at);
                 }
-                Sent::Query(_) => {}
+                Sent::Query(_) | Sent::Markers => {}
             }
         }
         // A batch must not overtake those before it.
@@ -441,7 +458,7 @@ impl Cluster {
                     let outcome = Err(not_written(*code, &write.partition));
                     events.push_back(Event::Written { request_id: write.request_id, outcome });
                 }
-                None => self.write(write.request_id, &write.partition, write.batch),
+                None => self.write(write.request_id, &write.partition, write.content),
             }
         }
         is_old
@@ -525,7 +542,7 @@ impl Cluster {
     fn written(
         &mut self,
         channel: Channel,
-        mut request_ids: BTreeMap<TopicPartition, RequestId>,
+        mut request_ids: RequestIds,
         answer: Bytes,
         now: Instant,
         events: &mut VecDeque<Event>,
@@ -539,20 +556,64 @@ impl Cluster {
                     let Some(place) = messages::place(&topic.name, data.index) else { continue };
                     let Some(request_id) = request_ids.remove(&place) else { continue };
                     let outcome = write_outcome(data, &place);
-                    if outcome.is_ok() {
-                        self.failed.remove(&place);
-                    } else if outcome.as_ref().is_err_and(|error| error.kind == ErrorKind::Unreachable)
-                        && let Some(leader) = self.leaders.remove(&place)
-                    {
-                        self.failed.insert(place, leader.epoch);
-                    }
-                    events.push_back(Event::Written { request_id, outcome });
+                    self.end_write(request_id, place, outcome, events);
                 }
             }
         }
-        let unknown = || Err(Error::new(ErrorKind::Protocol, "the broker did not say what became of a batch"));
-        events.extend(request_ids.into_values().map(|request_id| Event::Written { request_id, outcome: unknown() }));
+        fail(request_ids.into_values(), &unanswered(), events);
         answer.map(drop)
+    }
+
+    /// Handles the answer to a request with adjustments.
+    fn adjusted(
+        &mut self,
+        channel: Channel,
+        (correlation, sent): (i32, Sent),
+        answer: Bytes,
+        events: &mut VecDeque<Event>,
+    ) -> Result<(), String> {
+        let Broker { connection, sent: open, .. } = self.channel(channel);
+        let (results, mut request_ids) = match sent {
+            Sent::Deletions(request_ids) => {
+                (connection.answer::<DeleteRecordsRequest>(answer).map(|it| adjustments::deleted(&it)), request_ids)
+            }
+            Sent::EndsAfterMarkers(request_ids) => {
+                (connection.answer::<ListOffsetsRequest>(answer).map(|it| adjustments::ends(&it)), request_ids)
+            }
+            _ => {
+                let refused = adjustments::refused_markers(&connection.answer::<WriteTxnMarkersRequest>(answer)?);
+                let Some(Sent::EndsAfterMarkers(all)) = open.get_mut(&correlation.wrapping_add(1)) else {
+                    return Ok(());
+                };
+                let request_ids = refused.iter().filter_map(|(place, _)| all.remove_entry(place)).collect();
+                (Ok(refused), request_ids)
+            }
+        };
+        for (place, result) in results.iter().flatten() {
+            let Some(request_id) = request_ids.remove(place) else { continue };
+            let outcome = result.map(|offset| Written { offset, is_repeated: false });
+            self.end_write(request_id, place.clone(), outcome.map_err(|code| not_written(code, place)), events);
+        }
+        fail(request_ids.into_values(), &unanswered(), events);
+        results.map(drop)
+    }
+
+    /// Reports the outcome of a write, and forgets a leader that has refused it.
+    fn end_write(
+        &mut self,
+        request_id: RequestId,
+        place: TopicPartition,
+        outcome: Result<Written, Error>,
+        events: &mut VecDeque<Event>,
+    ) {
+        if outcome.is_ok() {
+            self.failed.remove(&place);
+        } else if outcome.as_ref().is_err_and(|error| error.kind == ErrorKind::Unreachable)
+            && let Some(leader) = self.leaders.remove(&place)
+        {
+            self.failed.insert(place, leader.epoch);
+        }
+        events.push_back(Event::Written { request_id, outcome });
     }
 
     /// Handles the answer to the question of a read.
@@ -622,6 +683,10 @@ impl Cluster {
         }
         Ok(())
     }
+}
+
+fn unanswered() -> Error {
+    Error::new(ErrorKind::Protocol, "the broker did not say what became of a batch")
 }
 
 fn write_outcome(data: &PartitionProduceResponse, partition: &TopicPartition) -> Result<Written, Error> {

@@ -12,16 +12,17 @@ use kafka_protocol::messages::metadata_response::{
 };
 use kafka_protocol::messages::{
     ApiVersionsRequest, ConsumerGroupDescribeRequest, CreateAclsRequest, CreatePartitionsRequest, CreateTopicsRequest,
-    DeleteAclsRequest, DeleteGroupsRequest, DeleteTopicsRequest, DescribeAclsRequest, DescribeConfigsRequest,
-    DescribeGroupsRequest, DescribeUserScramCredentialsRequest, FetchRequest, FindCoordinatorRequest,
-    IncrementalAlterConfigsRequest, JoinGroupRequest, LeaveGroupRequest, ListGroupsRequest, ListOffsetsRequest,
-    MetadataRequest, MetadataResponse, OffsetCommitRequest, OffsetFetchRequest, OffsetForLeaderEpochRequest,
-    ProduceRequest, SaslAuthenticateRequest, SaslHandshakeRequest,
+    DeleteAclsRequest, DeleteGroupsRequest, DeleteRecordsRequest, DeleteTopicsRequest, DescribeAclsRequest,
+    DescribeConfigsRequest, DescribeGroupsRequest, DescribeUserScramCredentialsRequest, FetchRequest,
+    FindCoordinatorRequest, IncrementalAlterConfigsRequest, JoinGroupRequest, LeaveGroupRequest, ListGroupsRequest,
+    ListOffsetsRequest, MetadataRequest, MetadataResponse, OffsetCommitRequest, OffsetFetchRequest,
+    OffsetForLeaderEpochRequest, ProduceRequest, SaslAuthenticateRequest, SaslHandshakeRequest, WriteTxnMarkersRequest,
 };
 use kafka_protocol::protocol::Encodable;
 use openssl::hash::MessageDigest;
 
 use super::WireBatchClient;
+use super::broker::Content;
 use super::connection::{self, ConnectionEvent};
 use super::fetch_answer::FetchAnswer;
 use super::login::{Exchange, Login};
@@ -49,6 +50,7 @@ pub const DECODERS: &[fn(&[u8])] = &[
     decode::<CreateTopicsRequest>,
     decode::<DeleteAclsRequest>,
     decode::<DeleteGroupsRequest>,
+    decode::<DeleteRecordsRequest>,
     decode::<DeleteTopicsRequest>,
     decode::<DescribeAclsRequest>,
     decode::<DescribeConfigsRequest>,
@@ -67,6 +69,7 @@ pub const DECODERS: &[fn(&[u8])] = &[
     decode::<ProduceRequest>,
     decode::<SaslAuthenticateRequest>,
     decode::<SaslHandshakeRequest>,
+    decode::<WriteTxnMarkersRequest>,
     frame,
     scram,
     crate::auth::oauth::fuzz,
@@ -88,7 +91,11 @@ fn route(connection: u64, correlation: i32, bytes: &[u8]) {
     let partition = TopicPartition::new(TopicName::new("t").expect("a valid name"), Partition(0));
     cluster.fetch(RequestId(1), &partition, FetchPosition { offset: 0, leader_epoch: None, or_end: false });
     cluster.fetch(RequestId(2), &partition, FetchPosition { offset: 0, leader_epoch: None, or_end: true });
-    cluster.write(RequestId(3), &partition, Stamped { header: [0; HEADER_BYTES], records: Bytes::new() });
+    cluster.write(
+        RequestId(3),
+        &partition,
+        Content::Batch(Stamped { header: [0; HEADER_BYTES], records: Bytes::new() }),
+    );
     cluster.send(now, &mut events);
     let opened = || ConnectionEvent::Opened {
         address: Address { host: "127.0.0.1".to_owned(), port: 1 },

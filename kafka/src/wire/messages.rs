@@ -11,8 +11,9 @@ use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListO
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::offset_for_leader_epoch_request::{OffsetForLeaderPartition, OffsetForLeaderTopic};
 use kafka_protocol::messages::{
-    ApiKey, ApiVersionsRequest, BrokerId, FetchRequest, ListOffsetsRequest, MetadataRequest,
+    ApiKey, ApiVersionsRequest, BrokerId, DeleteRecordsRequest, FetchRequest, ListOffsetsRequest, MetadataRequest,
     OffsetForLeaderEpochRequest, ProduceRequest, RequestHeader, SaslAuthenticateRequest, SaslHandshakeRequest,
+    WriteTxnMarkersRequest,
 };
 use kafka_protocol::protocol::{Encodable, HeaderVersion, Request, StrBytes};
 
@@ -49,6 +50,12 @@ impl Versioned for MetadataRequest {
 impl Versioned for OffsetForLeaderEpochRequest {
     /// Earlier ones are only for brokers.
     const USED: RangeInclusive<i16> = 3..=4;
+}
+impl Versioned for DeleteRecordsRequest {
+    const USED: RangeInclusive<i16> = 0..=2;
+}
+impl Versioned for WriteTxnMarkersRequest {
+    const USED: RangeInclusive<i16> = 1..=1;
 }
 impl Versioned for ApiVersionsRequest {
     const USED: RangeInclusive<i16> = 0..=0;
@@ -203,7 +210,7 @@ pub(super) fn fetch<'a>(
             .with_fetch_offset(read.from.offset)
             .with_last_fetched_epoch(before.map_or(-1, |epoch| epoch.0))
             .with_current_leader_epoch(read.epoch)
-            .with_partition_max_bytes(settings.partition_bytes_max)
+            .with_partition_max_bytes(settings.partition_bytes_max.min(read.bytes_max()))
     };
     let topics = by_topic(reads.into_iter().map(|read| (&read.partition, read))).map(|(topic, partitions)| {
         FetchTopic::default()
@@ -233,18 +240,27 @@ pub(super) fn epoch_end(read: &Read, epoch: i32) -> OffsetForLeaderEpochRequest 
         .with_topics(vec![topic.with_partitions(vec![query])])
 }
 
-/// Asks for an offset of a partition: the first available one, or the one past the last.
-pub(super) fn offset(partition: &TopicPartition, end: bool, is_committed: bool) -> ListOffsetsRequest {
-    let query = ListOffsetsPartition::default()
-        .with_partition_index(partition.partition.0 as i32)
-        .with_current_leader_epoch(-1)
-        .with_timestamp(if end { LATEST } else { EARLIEST });
+/// Asks for an offset of each partition: the first available one, or the one past the last.
+pub(super) fn offsets<'a>(
+    partitions: impl IntoIterator<Item = &'a TopicPartition>,
+    end: bool,
+    is_committed: bool,
+) -> ListOffsetsRequest {
+    let query = |(index, ())| {
+        ListOffsetsPartition::default()
+            .with_partition_index(index)
+            .with_current_leader_epoch(-1)
+            .with_timestamp(if end { LATEST } else { EARLIEST })
+    };
+    let topics = by_topic(partitions.into_iter().map(|partition| (partition, ()))).map(|(topic, partitions)| {
+        ListOffsetsTopic::default()
+            .with_name(wire_name(topic))
+            .with_partitions(partitions.into_iter().map(query).collect())
+    });
     ListOffsetsRequest::default()
         .with_replica_id(BrokerId(-1))
         .with_isolation_level(if is_committed { READ_COMMITTED } else { READ_UNCOMMITTED })
-        .with_topics(vec![
-            ListOffsetsTopic::default().with_name(wire_name(&partition.topic)).with_partitions(vec![query]),
-        ])
+        .with_topics(topics.collect())
 }
 
 pub(super) fn metadata<'a>(topics: impl IntoIterator<Item = &'a TopicName>) -> MetadataRequest {

@@ -8,6 +8,7 @@
 //! They never look into batches, and never repeat a write. They use the properties of a cluster in librdkafka's words, so that all
 //! clients connect in the same way.
 
+mod adjustments;
 pub(crate) mod admin;
 mod broker;
 mod causes;

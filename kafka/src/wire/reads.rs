@@ -48,6 +48,8 @@ pub(super) struct Read {
     pub seen: Seen,
     /// The size of its next batch, if an answer had only a part of it.
     pub batch_bytes: usize,
+    /// How much the caller wants, if less than usual.
+    wanted_bytes: Option<usize>,
     /// Since when it gets nothing, and why.
     pub delay: Option<(Instant, Arc<str>)>,
     /// The request since which it waits for the first place.
@@ -162,11 +164,21 @@ impl Read {
             missing_since: None,
             seen: Seen::default(),
             batch_bytes: 0,
+            wanted_bytes: None,
             delay: None,
             passed_over: None,
             misses: 0,
             paused_until: None,
         }
+    }
+
+    pub(super) fn at_most(self, bytes: usize) -> Self {
+        Self { wanted_bytes: Some(bytes), ..self }
+    }
+
+    /// Its own limit for an answer. Its next batch always fits.
+    pub(super) fn bytes_max(&self) -> i32 {
+        self.wanted_bytes.and_then(|bytes| bytes.max(self.batch_bytes).try_into().ok()).unwrap_or(i32::MAX)
     }
 
     /// How many offsets are known to follow.

@@ -36,6 +36,8 @@ fn messages_of_a_worker_survive_the_round_trip() {
     let held = Phase::held(Reason::Denied { side: Side::Target });
     let phases = [Phase::Claiming, Phase::Copying, held, Phase::Draining];
     let running = phases.map(|phase| Running { partition: partition(), epoch: Epoch(9), phase });
+    let mut trail = common::trail::Trail::begin("t-0", 5, 3);
+    trail.differing = Some(common::trail::Differing { from: 3, until: 6 });
     let progress = Progress {
         partition: partition(),
         epoch: Epoch(9),
@@ -54,6 +56,9 @@ fn messages_of_a_worker_survive_the_round_trip() {
         foreign: Some(common::assignment::Incident { records: 12, at_ms: 13 }),
         repeated: 0,
         lost: Some(common::assignment::Incident { records: 14, at_ms: 15 }),
+        trail: Some(trail),
+        offsets_to_fill: 16,
+        offsets_event: Some("what happened".into()),
     };
     let hello = Hello {
         protocol: PROTOCOL,
@@ -64,13 +69,14 @@ fn messages_of_a_worker_survive_the_round_trip() {
         weight: Weight::try_from(3).unwrap(),
         pool: PoolName::new("near").unwrap(),
         fleet: Some(FleetId::new("f").unwrap()),
-        abilities: Abilities { copies_batches: true, provenance: false },
+        abilities: Abilities { copies_batches: true, provenance: false, identical_offsets: true, rate_limits: false },
     };
+    let demand = common::assignment::Demand { used: 7, live: 6, has_waited: true, has_live_waited: false };
     let unclean = vec![UncleanRelease { partition: partition(), epoch: Epoch(8) }];
     for up in [
         Up::Hello(hello),
         Up::Inventory(Inventory { applied: version(), running: running.to_vec(), unclean }),
-        Up::Heartbeat(Heartbeat { number: 4, rss_bytes: 5 }),
+        Up::Heartbeat(Heartbeat { number: 4, rss_bytes: 5, demands: [(partition().route, demand)].into() }),
         Up::Progress(vec![progress]),
         Up::Draining,
     ] {
@@ -120,6 +126,7 @@ fn messages_of_a_leader_survive_the_round_trip() {
         progress_every: Duration::from_secs(2),
         lease: Duration::from_secs(1),
         controllers,
+        shares: [(partition().route, 9)].into(),
     };
     let refusal = |kind| Down::Refused(Refusal { kind, lease: Duration::from_secs(5), text: "why".into() });
     for down in [
@@ -157,7 +164,7 @@ fn an_error_names_the_invalid_field() {
     assert_eq!(Up::try_from(v1::WorkerMessage { message: None }).unwrap_err().to_string(), "message: is missing");
     for every_ms in [0, u64::MAX] {
         let renewed =
-            v1::Renewed { heartbeat: 1, every_ms, progress_every_ms: 500, lease_ms: 5_000, controllers: Vec::new() };
+            v1::Renewed { heartbeat: 1, every_ms, progress_every_ms: 500, lease_ms: 5_000, ..Default::default() };
         let message = v1::LeaderMessage { message: Some(v1::leader_message::Message::Renewed(renewed)) };
         let error = Down::try_from(message).unwrap_err().to_string();
         assert!(error.starts_with(&format!("every_ms: {every_ms} ms")), "{error}");

@@ -1,15 +1,17 @@
 //! Converts the messages between a worker and its leader.
 
+use std::collections::BTreeMap;
 use std::str::FromStr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use common::assignment::{
-    Abilities, Down, Heartbeat, Hello, Incident, Inventory, Phase, Progress, Refusal, RefusalKind, Renewal, Running,
-    UncleanRelease, Up,
+    Abilities, Demand, Down, Heartbeat, Hello, Incident, Inventory, Phase, Progress, Refusal, RefusalKind, Renewal,
+    Running, UncleanRelease, Up,
 };
-use common::ids::{Epoch, InvalidName};
+use common::ids::{Epoch, InvalidName, RouteName};
 use common::offsets::NextOffset;
+use common::trail::Trail;
 use common::weight::Weight;
 
 use super::malformed::Malformed;
@@ -32,6 +34,8 @@ impl From<Up> for v1::WorkerMessage {
                 pool: hello.pool.into(),
                 copies_batches: hello.abilities.copies_batches,
                 marks_origin: hello.abilities.provenance,
+                keeps_offsets: hello.abilities.identical_offsets,
+                limits_rates: hello.abilities.rate_limits,
             }),
             Up::Inventory(inventory) => FromWorker::Inventory(v1::Inventory {
                 applied: Some(inventory.applied.into()),
@@ -39,8 +43,15 @@ impl From<Up> for v1::WorkerMessage {
                 unclean: inventory.unclean.into_iter().map(Into::into).collect(),
                 more: false,
             }),
-            Up::Heartbeat(Heartbeat { number, rss_bytes }) => {
-                FromWorker::Heartbeat(v1::Heartbeat { number, rss_bytes })
+            Up::Heartbeat(Heartbeat { number, rss_bytes, demands }) => {
+                let demand = |(route, Demand { used, live, has_waited, has_live_waited }): (RouteName, Demand)| {
+                    (route.into(), v1::Demand { used, live, has_waited, has_live_waited })
+                };
+                FromWorker::Heartbeat(v1::Heartbeat {
+                    number,
+                    rss_bytes,
+                    demands: demands.into_iter().map(demand).collect(),
+                })
             }
             Up::Progress(partitions) => FromWorker::Progress(v1::ProgressReport {
                 partitions: partitions.into_iter().map(Into::into).collect(),
@@ -65,15 +76,26 @@ impl TryFrom<v1::WorkerMessage> for Up {
                 weight: weight(hello.weight)?,
                 pool: given("pool", &hello.pool)?.unwrap_or_default(),
                 fleet: given("fleet", &hello.fleet)?,
-                abilities: Abilities { copies_batches: hello.copies_batches, provenance: hello.marks_origin },
+                abilities: Abilities {
+                    copies_batches: hello.copies_batches,
+                    provenance: hello.marks_origin,
+                    identical_offsets: hello.keeps_offsets,
+                    rate_limits: hello.limits_rates,
+                },
             }),
             FromWorker::Inventory(inventory) => Self::Inventory(Inventory {
                 applied: inventory.applied.ok_or_else(|| Malformed::missing("applied"))?.into(),
                 running: inventory.running.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
                 unclean: inventory.unclean.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?,
             }),
-            FromWorker::Heartbeat(v1::Heartbeat { number, rss_bytes }) => {
-                Self::Heartbeat(Heartbeat { number, rss_bytes })
+            FromWorker::Heartbeat(v1::Heartbeat { number, rss_bytes, demands }) => {
+                let demand = |v1::Demand { used, live, has_waited, has_live_waited }| Demand {
+                    used,
+                    live,
+                    has_waited,
+                    has_live_waited,
+                };
+                Self::Heartbeat(Heartbeat { number, rss_bytes, demands: by_route("demands", demands, demand)? })
             }
             FromWorker::Progress(report) => {
                 Self::Progress(report.partitions.into_iter().map(TryInto::try_into).collect::<Result<_, _>>()?)
@@ -87,13 +109,14 @@ impl From<Down> for v1::LeaderMessage {
     fn from(from: Down) -> Self {
         let message = match from {
             Down::Snapshot(snapshot) => FromLeader::Snapshot(snapshot.as_ref().into()),
-            Down::Renewed(Renewal { heartbeat, every, progress_every, lease, controllers }) => {
+            Down::Renewed(Renewal { heartbeat, every, progress_every, lease, controllers, shares }) => {
                 FromLeader::Renewed(v1::Renewed {
                     heartbeat,
                     every_ms: millis(every),
                     progress_every_ms: millis(progress_every),
                     lease_ms: millis(lease),
                     controllers,
+                    shares: shares.into_iter().map(|(route, share)| (route.into(), share)).collect(),
                 })
             }
             Down::Refused(Refusal { kind, lease, text }) => {
@@ -117,6 +140,7 @@ impl TryFrom<v1::LeaderMessage> for Down {
                 progress_every: span("progress_every_ms", renewed.progress_every_ms)?,
                 lease: span("lease_ms", renewed.lease_ms)?,
                 controllers: renewed.controllers,
+                shares: by_route("shares", renewed.shares, |share| share)?,
             }),
             FromLeader::Refused(refused) => Self::Refused(Refusal {
                 kind: refused.kind().into(),
@@ -212,6 +236,9 @@ impl From<Progress> for v1::Progress {
             copied_again: from.copied_again.unwrap_or_default(),
             foreign: from.foreign.map(incident),
             lost: from.lost.map(incident),
+            trail: from.trail.map(Trail::to_text).unwrap_or_default(),
+            offsets_to_fill: from.offsets_to_fill,
+            offsets_event: from.offsets_event.unwrap_or_default(),
         }
     }
 }
@@ -239,6 +266,9 @@ impl TryFrom<v1::Progress> for Progress {
             repeated: 0,
             foreign: from.foreign.map(incident),
             lost: from.lost.map(incident),
+            trail: Trail::parse(&from.trail),
+            offsets_to_fill: from.offsets_to_fill,
+            offsets_event: Some(from.offsets_event).filter(|text| !text.is_empty()),
         })
     }
 }
@@ -257,6 +287,14 @@ fn span(field: &'static str, millis: u64) -> Result<Duration, Malformed> {
 /// Parses an optional name.
 fn given<T: FromStr<Err = InvalidName>>(field: &'static str, value: &str) -> Result<Option<T>, Malformed> {
     if value.is_empty() { Ok(None) } else { name(field, value).map(Some) }
+}
+
+fn by_route<T, U>(
+    field: &'static str,
+    values: impl IntoIterator<Item = (String, T)>,
+    convert: impl Fn(T) -> U,
+) -> Result<BTreeMap<RouteName, U>, Malformed> {
+    values.into_iter().map(|(route, value)| Ok((name(field, &route)?, convert(value)))).collect()
 }
 
 fn weight(number: u32) -> Result<Weight, Malformed> {

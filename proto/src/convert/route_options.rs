@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use common::route_options::{GivenOptions, OnDelete, Provenance, RouteOptions};
+use common::route_options::{GivenOptions, Offsets, OnDelete, Provenance, Rate, RouteOptions};
 
 use crate::v1;
 
@@ -19,6 +19,8 @@ impl From<GivenOptions> for v1::RouteOptions {
             acls: from.acls,
             rewind_groups: from.rewind_groups,
             mm2_checkpoints: from.mm2_checkpoints,
+            identical_offsets: from.offsets.map(|offsets| offsets == Offsets::Identical),
+            rate_limit_bytes: from.rate_limit.map(|rate| rate.map_or(0, Rate::bytes)),
         }
     }
 }
@@ -36,6 +38,8 @@ impl From<v1::RouteOptions> for GivenOptions {
             acls: from.acls,
             rewind_groups: from.rewind_groups,
             mm2_checkpoints: from.mm2_checkpoints,
+            offsets: from.identical_offsets.map(|are| if are { Offsets::Identical } else { Offsets::Translated }),
+            rate_limit: from.rate_limit_bytes.map(Rate::new),
         }
     }
 }

@@ -116,7 +116,7 @@ impl Simulated {
                 },
                 _ = heartbeat.tick() => {
                     number += 1;
-                    link.send(Up::Heartbeat(Heartbeat { number, rss_bytes: 64 << 20 })).await?;
+                    link.send(Up::Heartbeat(Heartbeat { number, rss_bytes: 64 << 20, ..Default::default() })).await?;
                 }
                 _ = progress.tick() => link.send(Up::Progress(self.progress())).await?,
                 _ = inventory.tick() => link.send(Up::Inventory(self.inventory())).await?,

@@ -31,7 +31,7 @@ impl Orders {
         let clusters = clusters.into_iter().map(|name| Request::AddCluster { name });
         let route = |name, include| {
             let (pool, engine) = (pools.of_route(name), pools.engine_of(name));
-            Request::AddRoute { name, include, pool, engine }
+            Request::AddRoute { name, include, pool, engine, keeps_offsets: pools.keeps_offsets }
         };
         let routes = ROUTES.iter().map(|(name, include)| route(name, include));
         let flags = FLAGS.iter().map(|name| route(name, "nothing"));

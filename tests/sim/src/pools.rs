@@ -22,22 +22,30 @@ pub struct Pools {
     are_two: bool,
     /// Whether the first and the second route copy whole batches.
     batches: [bool; 2],
+    /// Whether all routes keep offsets identical. Such a fleet has no controller of the previous release.
+    pub keeps_offsets: bool,
 }
 
 /// How many of a thousand routes copy whole batches.
 const BATCHES: u64 = 500;
+/// How many of a thousand fleets keep offsets identical.
+const IDENTICAL: u64 = 333;
 
 impl Pools {
     /// Draws the number of pools.
     pub fn new(world: &World) -> Self {
         let mut dice = world.dice("pools");
-        Self { are_two: dice.hits(TWO), batches: [dice.hits(BATCHES), dice.hits(BATCHES)] }
+        Self {
+            are_two: dice.hits(TWO),
+            batches: [dice.hits(BATCHES), dice.hits(BATCHES)],
+            keeps_offsets: dice.hits(IDENTICAL),
+        }
     }
 
     pub fn engine_of(self, route: &str) -> Engine {
         let number = ROUTES.iter().position(|(name, _)| *name == route).unwrap_or_default();
         // While a controller has the previous release, records are copied one by one.
-        if self.batches[number] { Engine::Unspecified } else { Engine::Records }
+        if self.batches[number] || self.keeps_offsets { Engine::Unspecified } else { Engine::Records }
     }
 
     /// The pool of a worker's next process.

@@ -8,7 +8,7 @@ use ::controller::state::invariants::Violation;
 use turmoil::Sim;
 
 use crate::brokers::{Process, View};
-use crate::checks::Checks;
+use crate::checks::{Checks, identical};
 use crate::dice::Dice;
 use crate::faults::Faults;
 use crate::hosts::operator::{self, Operator};
@@ -66,7 +66,7 @@ impl Run {
             .build();
         let site = Site::new(&world);
         hosts(&mut sim, &site);
-        let (workload, faults) = (Workload::new(&site.brokers), Faults::new(&site));
+        let (workload, faults) = (Workload::new(&site.brokers, site.pools.keeps_offsets), Faults::new(&site));
         Self { seed, sim, site, workload, faults, checks: Checks::default() }
     }
 
@@ -120,6 +120,9 @@ impl Run {
         self.lasts(ELECTION, |_| ())?;
         self.workload.rate = 0;
         self.until(MOVES_MAX, ("C10", "after an election, everything is copied"), Self::is_finished)?;
+        if let Some(table) = self.checks.controllers.newest().filter(|_| self.site.pools.keeps_offsets) {
+            identical::check(&self.site, table);
+        }
         self.site.set_phase(Phase::Over);
         Ok(())
     }
@@ -179,7 +182,7 @@ impl Run {
         let rejected = [
             (world.now() < Duration::from_secs(60), "shorter than 60 s"),
             (
-                bites.keys().filter(|kind| **kind != "fast-clock").count() < 3,
+                bites.keys().filter(|kind| **kind != "fast-clock" && !kind.starts_with("offsets-")).count() < 3,
                 "fewer than 3 kinds of faults had an effect",
             ),
             (self.checks.moves.count == 0, "no owner changed"),

@@ -25,20 +25,27 @@ pub struct Workload {
     topics: Vec<(String, u32)>,
     due: Duration,
     has_grown: bool,
+    keeps_offsets: bool,
     /// How many of a thousand partitions get records at a time.
     pub rate: u64,
 }
 
 impl Workload {
-    /// Creates empty topics.
-    pub fn new(brokers: &Arc<Brokers>) -> Self {
+    /// Creates empty topics. For identical offsets, the second partition of each starts later.
+    pub fn new(brokers: &Arc<Brokers>, keeps_offsets: bool) -> Self {
         let mut dice = brokers.world.dice("workload");
         let topics: Vec<(String, u32)> =
             ["t0", "t1", "u0"].map(|name| (name.to_owned(), u32::try_from(dice.between(2, 4)).expect("small"))).into();
         for (name, partitions) in &topics {
             brokers.source.create_topic(name, *partitions);
+            if keeps_offsets {
+                let start = dice.between(1, 200).cast_signed();
+                brokers.source.skip_to(name, 1, start);
+                brokers.source.delete_records(name, 1, start);
+                lock(&brokers.copies).skipped(&place(name, 1), start);
+            }
         }
-        Self { brokers: brokers.clone(), dice, topics, due: Duration::ZERO, has_grown: false, rate: 80 }
+        Self { brokers: brokers.clone(), dice, topics, due: Duration::ZERO, has_grown: false, keeps_offsets, rate: 80 }
     }
 
     /// Writes records that are due.
@@ -89,6 +96,10 @@ impl Workload {
         }
         if dice.hits(10) {
             source.elect_leader(topic, partition);
+        }
+        if self.keeps_offsets && (topic, partition) == ("t1", 1) && copies.arrived_of(&place) > 0 && dice.hits(2) {
+            target.append_text(topic, partition, "foreign", "of another producer", 0);
+            copies.set_shared(&place);
         }
         if partition != 0 {
             return;

@@ -15,6 +15,7 @@ use tokio::time::Instant;
 
 use super::memory::Memory;
 use super::partition::{Context, Event, Partition, Request, Requests};
+use super::turns::{Gate, Turns};
 use crate::clock::Now;
 use crate::host::Turn;
 use crate::lane::claim::{Claim, ClaimEvent};
@@ -22,6 +23,7 @@ use crate::lane::partitions::Partitions;
 use crate::lane::report::Delays;
 use crate::lane::{Lane, WAIT_IDLE};
 use crate::offsets::request::Assignment;
+use crate::rates::Rates;
 
 /// The wait for the client after a turn with answers. Further ones follow soon.
 const WAIT_BUSY: Duration = Duration::from_millis(5);
@@ -30,6 +32,7 @@ pub struct BatchLane<C> {
     client: C,
     partitions: Partitions<Partition>,
     memory: Memory,
+    turns: Turns,
     requests: Requests,
     /// What the last poll has returned. It is handled in the next turn, because the process may have been suspended in the poll.
     answers: Vec<Answer>,
@@ -37,9 +40,10 @@ pub struct BatchLane<C> {
 }
 
 impl<C: BatchClient> BatchLane<C> {
-    pub fn new(client: C, memory_bytes: usize, now: Now) -> Self {
+    pub fn new(client: C, memory_bytes: usize, rates: Arc<Rates>, now: Now) -> Self {
         let (partitions, memory) = (Partitions::new(now), Memory::new(memory_bytes, now));
-        Self { client, partitions, memory, requests: Requests::default(), answers: Vec::new(), timers: BTreeSet::new() }
+        let (requests, answers, timers) = Default::default();
+        Self { client, partitions, memory, turns: Turns::new(rates), requests, answers, timers }
     }
 
     #[cfg(test)]
@@ -47,19 +51,35 @@ impl<C: BatchClient> BatchLane<C> {
         self.partitions.iter().map(|(_, partition)| partition.usage(now).bytes).sum()
     }
 
-    /// Gives an event to a partition, and sends its requests.
     fn apply(&mut self, slot: Slot, event: Event, now: Now) {
+        self.apply_in_turn(slot, event, None, now);
+    }
+
+    /// Gives an event to a partition, and sends its requests. `turn` is set if it has waited for its turn.
+    fn apply_in_turn(&mut self, slot: Slot, event: Event, turn: Option<Gate>, now: Now) {
         // The partition may have been released since.
         let Some(partition) = self.partitions.get_mut(slot) else { return };
         let before = partition.usage(now);
         self.memory.observe(before, now);
         let (room, is_target_far) = (self.memory.room(now), self.client.is_target_far());
-        partition.handle(event, &mut Context { slot, now, room, is_target_far, requests: &mut self.requests });
+        let gate = turn.unwrap_or_else(|| self.turns.gate(partition.route()));
+        let mut cx = Context { slot, now, room, is_target_far, gate, requests: &mut self.requests, read_bytes: None };
+        partition.handle(event, &mut cx);
+        if gate == Gate::Closed {
+            cx.read_bytes.inspect(|bytes| self.turns.read(partition.route(), slot, *bytes, now.instant));
+            partition
+                .wants_to_read(room)
+                .inspect(|has_lag| self.turns.enqueue(partition.route(), slot, *has_lag, now.instant));
+        }
         self.memory.update(before, partition.usage(now));
         for request in self.requests.drain() {
             match request {
                 Request::Fetch(id, side, from) => self.client.fetch(id, side, partition.at(side), from),
                 Request::Write(id, batch) => self.client.write(id, partition.at(Side::Target), batch),
+                Request::FetchAtMost(id, from, bytes) => {
+                    self.client.fetch_at_most(id, partition.at(Side::Source), from, bytes)
+                }
+                Request::Adjust(id, adjustment) => self.client.adjust(id, partition.at(Side::Target), adjustment),
                 Request::Cancel(id) => self.client.cancel(id),
             }
         }
@@ -86,7 +106,8 @@ impl<C: BatchClient + 'static> Lane for BatchLane<C> {
     }
 
     fn start(&mut self, assignment: Arc<Assignment>, now: Now) {
-        self.partitions.insert(Partition::new(Claim::new(assignment, self.partitions.started, now), now));
+        let slot = self.partitions.insert(Partition::new(Claim::new(assignment, self.partitions.started, now), now));
+        self.turns.forget(slot);
     }
 
     fn handle(&mut self, slot: Slot, event: ClaimEvent, now: Now) {
@@ -102,13 +123,16 @@ impl<C: BatchClient + 'static> Lane for BatchLane<C> {
             self.timers.pop_first();
             self.apply(slot, Event::Timer, now);
         }
+        while let Some((slot, gate)) = self.turns.next(now.instant) {
+            self.apply_in_turn(slot, Event::Timer, Some(gate), now);
+        }
         if self.memory.needs_room(now) {
             self.make_room(now);
         }
         self.client.limit_source(self.memory.fetch_bytes_max());
 
         let next_timer = self.timers.first().map_or(WAIT_IDLE, |(at, _)| *at - now.instant);
-        let longest = self.partitions.wait_max(now).min(next_timer);
+        let longest = self.partitions.wait_max(now).min(next_timer).min(self.turns.wait_max());
         let mut wait = patience.min(longest);
         answers.extend(std::iter::from_fn(|| self.client.poll(std::mem::take(&mut wait))));
         self.answers = answers;

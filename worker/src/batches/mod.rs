@@ -7,19 +7,22 @@
 //!                    target have?
 //! ```
 //!
-//! `lane` is the loop between the client and the partitions. All other modules are pure. `docs/design/batches.md` explains why each
-//! record arrives once.
+//! `lane` is the loop between the client and the partitions, and `turns` keeps it to rate limits. All other modules are pure. `gaps` and
+//! `placement` serve identical offsets. `docs/design/batches.md` explains why each record arrives once.
 
 mod digest;
+mod gaps;
 mod lane;
 mod memory;
 mod outage;
 mod partition;
+mod placement;
 mod read_back;
 mod reader;
 mod recovery;
 mod search;
 mod transform;
+mod turns;
 mod window;
 mod writer;
 
@@ -27,3 +30,7 @@ pub use lane::BatchLane;
 
 #[cfg(test)]
 mod batches_test;
+#[cfg(test)]
+mod offsets_test;
+#[cfg(test)]
+mod turns_test;

@@ -16,25 +16,28 @@
 
 use std::ops::Range;
 
+use common::assignment::Progress;
 use common::backoff::Backoff;
 use common::bug::{self, Bug};
-use common::ids::TopicPartition;
-use common::offsets::{NextOffset, Position};
+use common::ids::{RouteName, TopicPartition};
+use common::offsets::{NextOffset, Position, StartPosition};
 use common::reason::{Reason, Side};
 use common::trail::Trail;
 use kafka::batch::{Marker, Provenance, Stamped};
-use kafka::client::batches::{Event as Answer, FetchPosition, Fetched, RequestId, Written};
+use kafka::client::batches::{Adjustment, Event as Answer, FetchPosition, Fetched, RequestId, Written};
 use kafka::client::record::Slot;
 use kafka::error::{Error, ErrorKind};
 use tokio::time::Instant;
 use tracing::Level;
 
+use super::gaps::{Action, Gaps, Outcome};
 use super::memory::{Room, Usage};
 use super::outage::Outage;
 use super::read_back::WriteResult;
 use super::reader::{Read, ReadError, Reader};
 use super::recovery::{Recovery, Resume};
-use super::search::{Search, Step};
+use super::search::{Found, Search, Step};
+use super::turns::Gate;
 use super::writer::Writer;
 use crate::clock::Now;
 use crate::crash_point;
@@ -57,10 +60,14 @@ pub struct Partition {
     floor: Position,
     writer: Writer,
     recovery: Recovery,
+    /// Set if offsets are kept identical.
+    gaps: Option<Gaps>,
     outage: Outage,
     /// The open request of the stage, and when the last one was answered.
     fetch: Option<RequestId>,
     fetched_at: Instant,
+    /// Where the source ended in its last answer.
+    source_end: Option<i64>,
     /// Nothing is read before this time.
     retry_at: Option<Instant>,
     /// Nothing is read until the next acknowledgement.
@@ -102,7 +109,9 @@ pub(super) enum Event {
 #[derive(Debug)]
 pub(super) enum Request {
     Fetch(RequestId, Side, FetchPosition),
+    FetchAtMost(RequestId, FetchPosition, usize),
     Write(RequestId, Stamped),
+    Adjust(RequestId, Adjustment),
     Cancel(RequestId),
 }
 
@@ -112,7 +121,10 @@ pub(super) struct Context<'a> {
     pub now: Now,
     pub room: Room,
     pub is_target_far: bool,
+    pub gate: Gate,
     pub requests: &'a mut Requests,
+    /// Set to the size of the batches in an answer of the source.
+    pub read_bytes: Option<usize>,
 }
 
 /// The requests that a lane has not sent yet. Their ids grow, and end with the slot of their partition.
@@ -160,8 +172,10 @@ impl Partition {
             floor: Position::at(NextOffset::ZERO),
             writer: Writer::default(),
             recovery: Recovery::default(),
+            gaps: None,
             outage: Outage::default(),
             fetch: None,
+            source_end: None,
             fetched_at: now.instant,
             retry_at: None,
             is_paused: false,
@@ -169,6 +183,7 @@ impl Partition {
     }
 
     pub(super) fn handle(&mut self, event: Event, cx: &mut Context<'_>) {
+        let differed = self.differs_from().is_some();
         match event {
             Event::Client(Answer::Fetched { request_id, outcome }) if self.fetch == Some(request_id) => {
                 (self.fetch, self.fetched_at) = (None, cx.now.instant);
@@ -181,9 +196,10 @@ impl Partition {
             Event::Client(Answer::Written { request_id, outcome }) => self.written(request_id, outcome, cx),
             Event::Claim(event) => {
                 if let Some(start) = self.claim.handle(event, self.state(), cx.now) {
-                    self.floor = start.position;
-                    self.recovery =
-                        Recovery::new(start.trail.expect("a claim for whole batches finds or begins a trail"));
+                    let trail = start.trail.expect("a claim for whole batches finds or begins a trail");
+                    (self.floor, self.recovery) = (start.position, Recovery::new(trail));
+                    self.gaps = Gaps::new(&trail, cx.now);
+                    self.writer.size.keeps_gaps = self.gaps.is_some();
                 }
             }
             Event::Pause => self.is_paused = true,
@@ -191,6 +207,9 @@ impl Partition {
             Event::Timer => {}
         }
         self.advance(cx);
+        if let Some(from) = self.differs_from().filter(|_| !differed) {
+            self.claim.report.tell_of_offsets(format!("offsets are not identical from offset {from} on"), cx.now);
+        }
     }
 
     /// Does everything that is possible now.
@@ -201,9 +220,11 @@ impl Partition {
         if self.claim.is_overdue(cx.now) {
             // The next owner finds out what has arrived.
             self.writer.clear();
+            self.gaps.iter_mut().for_each(Gaps::clear);
         }
         self.write(cx);
-        if self.writer.is_empty() {
+        self.fill(cx);
+        if !self.is_writing() {
             self.all_written(cx);
         }
         self.claim.advance(self.state(), cx.now);
@@ -225,6 +246,7 @@ impl Partition {
         cx.cancel(self.writer.read_back.clear());
         if let Stage::Copying(reader) = &self.stage
             && !reader.is_skipping()
+            && self.gaps.as_ref().is_none_or(|gaps| gaps.admits(reader.position.next_offset.0))
         {
             // Offsets without records need no acknowledgement.
             let position = reader.position;
@@ -264,22 +286,35 @@ impl Partition {
             Stage::Copying(_) if self.is_paused => return cx.cancel(self.fetch.take()),
             _ if self.fetch.is_some() => return,
             Stage::Searching { next, .. } => (Side::Target, at_target(*next)),
-            Stage::Copying(reader) if self.writer.unsent_bytes() <= cx.room.free_bytes => (Side::Source, reader.next()),
+            Stage::Copying(reader) if self.may_read(cx.room) => (Side::Source, reader.next()),
             _ => return,
         };
-        self.fetch = Some(cx.next_id());
-        cx.send(Request::Fetch(cx.next_id(), side, from));
+        let id = cx.next_id();
+        cx.send(match (side, cx.gate) {
+            (Side::Target, _) | (_, Gate::Open) => Request::Fetch(id, side, from),
+            (_, Gate::Turn { bytes }) => Request::FetchAtMost(id, from, bytes),
+            (_, Gate::Closed) => return,
+        });
+        self.fetch = Some(id);
+    }
+
+    fn may_read(&self, room: Room) -> bool {
+        self.writer.unsent_bytes() <= room.free_bytes && !self.gaps.as_ref().is_some_and(Gaps::is_preparing)
     }
 }
 
 /// Searching.
 impl Partition {
     fn start_search(&mut self, cx: &mut Context<'_>) {
-        let (search, next) = self.recovery.search();
+        let (search, next) = match &self.gaps {
+            Some(gaps) => self.recovery.search_with_offsets(gaps.differing, self.claim.limits().compacted),
+            None => self.recovery.search(),
+        };
         self.stage = Stage::Searching { search: Box::new(search), next };
         self.outage.note(None, cx.now);
         if self.outage.failures > 1 {
-            self.retry_at = Some(cx.now.instant + BACKOFF.jittered(self.outage.failures, &self.target));
+            let pause = BACKOFF.jittered(self.outage.failures, &self.target);
+            self.retry_at = self.retry_at.max(Some(cx.now.instant + pause));
         }
     }
 
@@ -288,12 +323,13 @@ impl Partition {
         match outcome.map(|fetched| search.see(fetched)) {
             Ok(Step::Read(from)) => *next = from,
             Ok(Step::Again) => self.target_was_empty(now),
-            Ok(Step::Done(found)) => {
-                self.outage.search_ended(now);
-                let resume = self.recovery.found(found, self.floor, &mut self.claim.report, now);
-                self.resume(resume, now);
-            }
+            Ok(Step::Done(found)) => self.found(found, now),
             Err(error) if error.kind == ErrorKind::TopicDenied => {
+                let newest = self.recovery.trail().newest();
+                if self.gaps.as_mut().is_some_and(|gaps| !gaps.found_nothing(newest)) {
+                    let text = "identical offsets need Read on the target topic; grant it, or set --offsets translated";
+                    return self.claim.hold(Reason::Waiting { text: text.to_owned() }, None, self.state(), now);
+                }
                 let resume = self.recovery.denied(self.floor, &mut self.claim.report, now);
                 self.resume(resume, now);
             }
@@ -303,6 +339,15 @@ impl Partition {
                 self.retry_at = Some(now.instant + BACKOFF.max);
             }
         }
+    }
+
+    fn found(&mut self, found: Found, now: Now) {
+        self.outage.search_ended(now);
+        if let Some(gaps) = &mut self.gaps {
+            gaps.found(found.placed.clone(), found.mark, found.end);
+        }
+        let resume = self.recovery.found(found, self.floor, &mut self.claim.report, now);
+        self.resume(resume, now);
     }
 
     /// Handles an answer of the target that has no batch, although the partition goes on.
@@ -343,8 +388,14 @@ impl Partition {
             Err(error) => return self.stage = Stage::Finishing(Obstacle::Source(error)),
         };
         let (next, start, end) = (reader.position.next_offset.0, fetched.start, fetched.end);
+        self.source_end = Some(end);
         if self.recovery.were_copied(next..start) {
             return self.source_deleted(next..start, now);
+        }
+        let starts_first = self.claim.assignment.grant.start == StartPosition::Earliest;
+        if self.gaps.as_mut().is_some_and(|gaps| std::mem::take(&mut gaps.has_prepared)) && next < start && starts_first
+        {
+            return self.start_later(next..start, cx);
         }
         if fetched.batches.is_empty() && !(start..=end).contains(&next) {
             let text = format!("{} has offsets {start} to {end}, not {next}", self.source);
@@ -354,6 +405,7 @@ impl Partition {
             self.retry_at = Some(now.instant + BACKOFF.first);
         }
         let read = reader.read(fetched, self.writer.size, self.marker.as_ref(), cx.room.is_slow);
+        cx.read_bytes = Some(read.bytes);
         if self.recovery.source_lacks_too_long(next >= end && reader.is_skipping(), now) {
             let resume = self.recovery.repeat("the source lacks records that the target has", &mut self.claim.report);
             return self.resume(resume, now);
@@ -380,7 +432,11 @@ impl Partition {
     fn enqueue(&mut self, Read { skipped_to, pieces, error, .. }: Read, mut from: NextOffset, now: Now) {
         if let Some(position) = skipped_to {
             from = position.next_offset;
+            let before = self.recovery.trail().newest();
             self.recovery.skipped_to(from.0, self.writer.number());
+            if let Some(gaps) = &mut self.gaps {
+                gaps.compared(before, from.0, self.recovery.trail().newest().target);
+            }
             self.continue_at(position, now);
         }
         for piece in pieces {
@@ -417,7 +473,11 @@ impl Partition {
         if let Some(producer) = self.writer.take_successor() {
             self.recovery.succeeded_by(producer);
         }
-        while let Some(batch) = self.writer.next(cx.next_id(), cx.is_target_far, cx.now) {
+        while self.gaps.as_ref().is_none_or(|gaps| self.writer.next_offset().is_some_and(|at| gaps.admits(at)))
+            && let sequence = self.writer.number().sequence
+            && let Some(batch) = self.writer.next(cx.next_id(), cx.is_target_far, cx.now)
+        {
+            self.gaps.iter_mut().for_each(|gaps| gaps.sent(self.writer.number().sequence - sequence));
             if self.recovery.reads_back() {
                 self.writer.read_back.expect(cx.next_id(), &batch);
             }
@@ -432,6 +492,9 @@ impl Partition {
     }
 
     fn written(&mut self, id: RequestId, outcome: Result<Written, Error>, cx: &mut Context<'_>) {
+        if let Some(outcome) = self.gaps.as_mut().and_then(|gaps| gaps.answered(id, &outcome, cx.now)) {
+            return self.filled(outcome, cx);
+        }
         if !self.writer.awaits(id) {
             return;
         }
@@ -465,6 +528,9 @@ impl Partition {
             let leader_epoch = acknowledged.leader_epoch.or(self.floor.leader_epoch);
             self.floor = Position { next_offset: NextOffset(acknowledged.mark.source), leader_epoch };
             self.recovery.acknowledged(acknowledged.mark, self.writer.number().producer);
+            if let Some(gaps) = &mut self.gaps {
+                gaps.acknowledged(acknowledged.mark, acknowledged.records, self.writer.in_flight());
+            }
             self.claim.acknowledged(acknowledged.records, acknowledged.bytes, cx.now);
             (self.outage, self.is_paused) = (Outage::default(), false);
         }
@@ -487,8 +553,91 @@ impl Partition {
     }
 }
 
+/// Identical offsets.
+impl Partition {
+    /// Lets the target pass the offsets before the next record, or before the end of what was read.
+    fn fill(&mut self, cx: &mut Context<'_>) {
+        let Some(gaps) = &mut self.gaps else { return };
+        let goal = match &self.stage {
+            _ if self.writer.in_flight() > 0 && !bug::is(Bug::EarlyMarkers) => None,
+            Stage::Copying(reader) if !reader.is_skipping() || gaps.is_preparing() => {
+                self.writer.next_offset().or(Some(reader.position.next_offset.0))
+            }
+            Stage::Finishing(_) => self.writer.next_offset(),
+            _ => None,
+        };
+        let (id, owner) = (cx.next_id(), (&*self.claim.assignment, self.recovery.trail().producer));
+        match goal.and_then(|goal| gaps.next(goal, id, owner, cx.now)) {
+            Some(Action::Write(fillers)) => cx.send(Request::Write(id, fillers)),
+            Some(Action::Adjust(adjustment)) => cx.send(Request::Adjust(id, adjustment)),
+            Some(Action::Search(at)) => {
+                self.stop(cx);
+                self.retry_at = Some(at);
+            }
+            None => return,
+        }
+        self.claim.report.read(None, self.writer.is_empty(), cx.now);
+    }
+
+    fn filled(&mut self, outcome: Outcome, cx: &mut Context<'_>) {
+        match outcome {
+            Outcome::Done(mark) => {
+                mark.into_iter().for_each(|mark| self.recovery.acknowledged(mark, self.recovery.trail().producer));
+                (self.outage, self.claim.report.progressed_at) = (Outage::default(), cx.now.instant);
+            }
+            Outcome::Allowed => {}
+            Outcome::Failed(why) => {
+                self.claim.report.log(Level::DEBUG, format!("a gap was not filled: {why}"), None);
+                self.outage.note(Some(why), cx.now);
+                self.outage.failures += 1;
+                self.stop(cx);
+            }
+            Outcome::Denied(text) => self.claim.hold(Reason::Waiting { text }, None, self.state(), cx.now),
+            Outcome::GivenUp(why) => {
+                self.claim.report.tell_of_offsets(why, cx.now);
+                // The next owner must not take the offsets of the following records for those of the source.
+                self.writer.retire();
+            }
+        }
+    }
+
+    /// Called when the source has deleted its first records while the target was prepared for them.
+    fn start_later(&mut self, deleted: Range<i64>, cx: &mut Context<'_>) {
+        let text = format!(
+            "the source has deleted offsets {} to {} while the target was prepared",
+            deleted.start,
+            deleted.end - 1
+        );
+        self.claim.report.tell_of_offsets(text, cx.now);
+        self.recovery.start_at(deleted.end, deleted.start);
+        self.floor = Position::at(NextOffset(deleted.end));
+        self.stop(cx);
+    }
+
+    fn differs_from(&self) -> Option<i64> {
+        self.gaps.as_ref().filter(|gaps| !gaps.differing.is_empty()).map(|gaps| gaps.differing.from)
+    }
+
+    fn with_differing(&self, mut trail: Trail) -> Trail {
+        trail.differing = self.gaps.as_ref().map(|gaps| gaps.differing);
+        trail
+    }
+}
+
 /// What the lane asks.
 impl Partition {
+    /// Whether it would read the source now, and then whether the source is known to have more.
+    pub(super) fn wants_to_read(&self, room: Room) -> Option<bool> {
+        let Stage::Copying(reader) = &self.stage else { return None };
+        let is_ready = self.fetch.is_none() && self.retry_at.is_none() && !self.is_paused && self.may_read(room);
+        let end = self.source_end.max(self.claim.report.source_end.map(|end| end.last_stable.0))?;
+        is_ready.then_some(end > reader.position.next_offset.0)
+    }
+
+    pub(super) fn route(&self) -> &RouteName {
+        &self.claim.assignment.grant.partition.route
+    }
+
     pub(super) fn at(&self, side: Side) -> &TopicPartition {
         if side == Side::Source { &self.source } else { &self.target }
     }
@@ -516,8 +665,13 @@ impl Partition {
     /// Since when the target has accepted nothing, and why. `trouble` is what the client reports.
     pub(super) fn outage(&self, trouble: Option<&str>, now: Now) -> Option<(Instant, String)> {
         let is_searching = matches!(self.stage, Stage::Searching { .. });
-        let (since, why) = self.outage.current(is_searching || !self.writer.is_empty(), now)?;
+        let (since, why) = self.outage.current(is_searching || self.is_writing(), now)?;
         Some((since, format!("{}{}", trouble.filter(|_| is_searching).unwrap_or(why), self.recovery.remedy())))
+    }
+
+    /// Whether the target must still answer.
+    fn is_writing(&self) -> bool {
+        !self.writer.is_empty() || self.gaps.as_ref().is_some_and(Gaps::is_open)
     }
 
     fn state(&self) -> CopyState {
@@ -527,7 +681,7 @@ impl Partition {
         };
         let head = self.floor.next_offset.max(read.unwrap_or(NextOffset::ZERO));
         let floor = if bug::is(Bug::CommitsAhead) { Position { next_offset: head, ..self.floor } } else { self.floor };
-        CopyState { floor, head, is_writing: !self.writer.is_empty(), is_settled: true, is_counted: read.is_some() }
+        CopyState { floor, head, is_writing: self.is_writing(), is_settled: true, is_counted: read.is_some() }
     }
 }
 
@@ -541,6 +695,12 @@ impl crate::lane::Partition for Partition {
     }
 
     fn trail(&mut self) -> Option<Trail> {
-        self.claim.is_claimed().then(|| self.recovery.keep_trail())
+        let trail = self.claim.is_claimed().then(|| self.recovery.keep_trail())?;
+        Some(self.with_differing(trail))
+    }
+
+    fn describe(&self, progress: &mut Progress) {
+        progress.trail = self.claim.is_claimed().then(|| self.with_differing(self.recovery.trail()));
+        progress.offsets_to_fill = self.gaps.as_ref().map_or(0, Gaps::to_fill);
     }
 }

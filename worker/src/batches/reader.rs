@@ -32,6 +32,8 @@ pub(super) struct Read {
     pub pieces: Vec<Piece>,
     /// Why nothing after them can be read.
     pub error: Option<ReadError>,
+    /// The size of its whole batches.
+    pub bytes: usize,
     built_bytes: usize,
 }
 
@@ -89,6 +91,7 @@ impl Reader {
         read: &mut Read,
     ) -> Result<(), ReadError> {
         let (header, next) = (batch.header, self.position.next_offset.0);
+        read.bytes += batch.size();
         let is_shown = transactions.shows(&batch);
         let is_wanted = is_shown && header.records > 0 && header.next_offset() > next;
         let is_whole = self.skip.is_none() && header.base_offset >= next && marker.is_none();

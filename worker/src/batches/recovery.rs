@@ -8,13 +8,14 @@ use std::time::Duration;
 
 use common::bug::{self, Bug};
 use common::offsets::{NextOffset, Position};
-use common::trail::{Mark, Trail};
+use common::trail::{Differing, Mark, Trail};
 use kafka::batch::Number;
 use kafka::client::batches::Written;
 use tokio::time::Instant;
 use tracing::Level;
 
 use super::digest::Skip;
+use super::placement::Placement;
 use super::reader::Reader;
 use super::search::{Found, Search, Tail};
 use crate::clock::Now;
@@ -96,8 +97,13 @@ impl Recovery {
         Search::new(self.trail, if awaits_replicas { Tail::Await } else { Tail::Ignore })
     }
 
+    /// The same for a partition with identical offsets.
+    pub(super) fn search_with_offsets(&self, differing: Differing, is_compacted: bool) -> (Search, i64) {
+        Search::with_offsets(self.trail, Placement::new(&self.trail, differing, is_compacted))
+    }
+
     pub(super) fn found(&mut self, found: Found, floor: Position, report: &mut Report, now: Now) -> Resume {
-        let Found { mark, beyond, mut number, end, own_end, digest, is_complete, starts_again } = found;
+        let Found { mark, beyond, mut number, end, own_end, digest, is_complete, starts_again, .. } = found;
         let sets_timestamps = digest.has_append_time || self.on_repeat == OnRepeat::ReadBack;
         self.on_repeat = if sets_timestamps { OnRepeat::ReadBack } else { OnRepeat::Search };
         let newest = self.trail.newest();
@@ -117,6 +123,10 @@ impl Recovery {
             return self.repeat("the target does not show which records it has", report);
         }
         self.trail.go_back_to(mark);
+        // With identical offsets, a search can tell a later mark.
+        if (mark.sequence, mark.target) > (newest.sequence, newest.target) {
+            self.trail.reach(mark);
+        }
         if bug::is(Bug::NewProducer) {
             self.trail.producer = self.trail.begin_again(floor.next_offset.0, end).producer;
             number.producer = self.trail.producer;
@@ -167,6 +177,11 @@ impl Recovery {
         (self.trail, self.reason, self.lacks_since) = (self.trail.begin_again(source, target_end), reason, None);
         let reader = Reader::new(Position::at(NextOffset(source)), None);
         Resume { number: Number { producer: self.trail.producer, sequence: 0 }, retires: false, reader }
+    }
+
+    /// Starts to count at a later source offset. Nothing was written yet, and the target ends at `target`.
+    pub(super) fn start_at(&mut self, source: i64, target: i64) {
+        self.trail = self.trail.begin_again(source, target);
     }
 
     pub(super) fn take_reason(&mut self) -> Option<String> {
@@ -246,6 +261,10 @@ impl Recovery {
 
     pub(super) fn succeeded_by(&mut self, producer: i64) {
         self.trail = Trail::at(producer, Mark { sequence: 0, ..self.trail.newest() });
+    }
+
+    pub(super) fn trail(&self) -> Trail {
+        self.trail
     }
 
     /// The trail to store. Call this about once a second.

@@ -8,6 +8,8 @@
 //! Starts at the newest mark of the trail. If the target does not have the batch before a mark any more, it has lost its latest
 //! records, and an older mark is tried. Follows the producer id to its successors.
 
+use std::ops::Range;
+
 use bytes::Bytes;
 use common::bug::{self, Bug};
 use common::trail::{Mark, Trail, is_successor};
@@ -15,6 +17,10 @@ use kafka::batch::{Batch, Number};
 use kafka::client::batches::Fetched;
 
 use super::digest::Digest;
+use super::placement::{Placed, Placement};
+
+/// With identical offsets, how often the search reads behind an end that keeps moving.
+const AWAITS_MAX: u32 = 10;
 
 /// What is known so far.
 #[derive(Clone, Debug)]
@@ -35,6 +41,10 @@ pub(super) struct Search {
     digest: Digest,
     own_end: i64,
     tail: Tail,
+    /// With identical offsets: how often it reads behind the end again, and whether compaction has removed some of our records.
+    placement: Option<Placement>,
+    awaits_left: u32,
+    has_holes: bool,
 }
 
 /// What to do about batches that the partition's leader has, and its replicas not yet. No reader sees them, but the leader checks
@@ -80,6 +90,8 @@ pub(super) struct Found {
     pub is_complete: bool,
     /// Whether the numbers must start again.
     pub starts_again: bool,
+    /// Only with identical offsets.
+    pub placed: Placed,
 }
 
 impl Search {
@@ -96,9 +108,22 @@ impl Search {
             digest: Digest::default(),
             own_end: 0,
             tail,
+            placement: None,
+            awaits_left: 0,
+            has_holes: false,
         };
         search.try_mark(trail.newest());
         let next = search.next;
+        (search, next)
+    }
+
+    /// A search for a partition with identical offsets. A marker that waits for its replicas would be written twice, so it always reads
+    /// behind the end.
+    pub(super) fn with_offsets(trail: Trail, placement: Placement) -> (Self, i64) {
+        let (search, next) = Self::new(trail, Tail::Await);
+        let next = if placement.reads_fillers { placement.fillers_end() } else { next };
+        let mut search = Self { placement: Some(placement), awaits_left: AWAITS_MAX, ..search };
+        search.try_mark(trail.newest());
         (search, next)
     }
 
@@ -109,7 +134,8 @@ impl Search {
         self.number = Number { producer: self.trail.producer, sequence };
         self.is_confirmed = sequence == 0 || target == 0;
         self.next = if self.is_confirmed { target } else { target - 1 };
-        (self.beyond, self.digest, self.own_end) = (0, Digest::default(), target);
+        (self.beyond, self.digest, self.own_end, self.has_holes) = (0, Digest::default(), target, false);
+        self.placement.iter_mut().for_each(|placement| placement.begin(mark));
     }
 
     /// Goes on with the batches at the requested offset.
@@ -118,11 +144,22 @@ impl Search {
         if bug::is(Bug::TrustsCheckpoint) {
             return self.done(self.mark.target, false);
         }
+        if self.placement.as_ref().is_some_and(|placement| placement.reads_fillers) {
+            return self.see_start(batches, start..end);
+        }
         let end = if batches.is_empty() && bug::is(Bug::EmptyIsEnd) { end.min(self.next) } else { end };
         if self.tail == Tail::Awaiting {
             // If the end has moved, further batches can wait behind it.
-            self.tail = if end <= self.next { Tail::Empty } else { Tail::Ignore };
+            let later = if self.awaits_left > 0 { Tail::Await } else { Tail::Ignore };
+            self.tail = if end <= self.next { Tail::Empty } else { later };
+            self.awaits_left = self.awaits_left.saturating_sub(1);
             self.until = None;
+            // Further fillers may have arrived.
+            if let Some(placement) =
+                self.placement.as_mut().filter(|it| end > self.next && it.has_fillers_until(self.next))
+            {
+                placement.reads_fillers = true;
+            }
             return Step::Read(self.next);
         }
         let until = *self.until.insert(self.until.map_or(end, |until| until.min(end)));
@@ -151,6 +188,19 @@ impl Search {
             Verdict::Fine if self.next == before => Step::Again,
             Verdict::Fine => Step::Read(self.next),
         }
+    }
+
+    /// Passes the fillers at the start of the target, which are before the first record.
+    fn see_start(&mut self, batches: Bytes, offsets: Range<i64>) -> Step {
+        let Some(placement) = &mut self.placement else { return Step::Again };
+        let before = placement.fillers_end();
+        placement.see_start(batches, offsets);
+        let end = placement.fillers_end();
+        if placement.reads_fillers {
+            return if end == before { Step::Again } else { Step::Read(end) };
+        }
+        self.try_mark(Mark { target: self.mark.target.max(end.min(self.mark.source)), ..self.mark });
+        Step::Read(self.next)
     }
 
     fn read(&mut self, mut batches: Bytes) -> Verdict {
@@ -182,22 +232,25 @@ impl Search {
                 return Verdict::Lost;
             }
             if !is_ours || header.next_offset() <= target {
+                self.placement.iter_mut().for_each(|placement| placement.see_other(&batch));
                 continue;
             }
-            match self.number.wire_sequence().wrapping_sub(number) & i32::MAX {
-                0 => {
-                    if !header.is_gapless() || self.digest.add_batch(&batch, first..self.next).is_err() {
-                        return Verdict::Gap;
-                    }
-                    let records = (self.next - first).unsigned_abs();
-                    self.beyond += records;
-                    self.number.sequence += records;
-                    self.own_end = self.next;
-                }
-                // The number was used before: the target had forgotten its producer, and has the records twice.
-                behind if behind < 1 << 30 => {}
-                _ => return Verdict::Gap,
+            let removed = number.wrapping_sub(self.number.wire_sequence()) & i32::MAX;
+            // The number was used before: the target had forgotten its producer, and has the records twice.
+            if removed > 1 << 30 {
+                continue;
             }
+            if removed > 0 || !header.is_gapless() || self.digest.add_batch(&batch, first..self.next).is_err() {
+                if !self.placement.as_ref().is_some_and(|placement| placement.is_compacted) {
+                    return Verdict::Gap;
+                }
+                self.has_holes = true;
+            }
+            let records = (self.next - first).unsigned_abs() + u64::from(removed.unsigned_abs());
+            self.beyond += records;
+            self.number.sequence += records;
+            self.own_end = self.next;
+            self.placement.iter_mut().for_each(|placement| placement.see_own(first..self.next, removed.into()));
         }
         Verdict::Fine
     }
@@ -219,7 +272,15 @@ impl Search {
     }
 
     fn done(&self, end: i64, starts_again: bool) -> Step {
-        let Self { mark, beyond, number, own_end, digest, .. } = *self;
+        let Self { trail, mut mark, mut beyond, number, own_end, digest, .. } = *self;
+        let placed = self.placement.as_ref().map(|it| it.placed(trail.first(), mark, own_end)).unwrap_or_default();
+        // Compacted records cannot be compared, but their offsets tell where the source continues.
+        let is_told = self.placement.as_ref().is_some_and(|it| it.is_compacted && it.is_in_place())
+            && !starts_again
+            && number.producer == trail.producer;
+        if is_told && beyond > 0 {
+            (mark, beyond) = (Mark { source: own_end, sequence: number.sequence, target: own_end }, 0);
+        }
         Step::Done(Found {
             mark,
             beyond,
@@ -228,7 +289,8 @@ impl Search {
             own_end,
             digest,
             is_complete: self.tail == Tail::Empty,
-            starts_again,
+            starts_again: starts_again || self.has_holes && !is_told,
+            placed,
         })
     }
 }

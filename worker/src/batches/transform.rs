@@ -30,7 +30,8 @@ impl<'a> Splitter<'a> {
     pub(super) fn push(&mut self, record: &RawRecord<'_>) -> Result<(), Damaged> {
         let (count, bytes) = (self.builder.count(), self.builder.size());
         let is_large = bytes + record.body.len() > UNPACKED_BYTES_MAX;
-        if count > 0 && (count >= self.size.records || bytes >= self.size.bytes || is_large) {
+        let follows_gap = self.size.keeps_gaps && record.offset != self.last_offset + 1;
+        if count > 0 && (count >= self.size.records || bytes >= self.size.bytes || is_large || follows_gap) {
             self.finish()?;
             if *self.built_bytes > REBUILT_BYTES_MAX {
                 let why = format_args!("its parts have more than {REBUILT_BYTES_MAX} bytes");

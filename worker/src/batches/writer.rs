@@ -74,6 +74,11 @@ impl Piece {
         Some(self.batch.header.max_timestamp).filter(|time| *time >= 0)
     }
 
+    /// The source offset of the first record, if there is no gap after it.
+    fn first_offset(&self) -> i64 {
+        self.last_offset + 1 - i64::from(self.batch.header.records)
+    }
+
     /// Its record without the timestamp, if it has only one.
     pub(super) fn single_record(&self) -> Option<RecordShape> {
         (self.batch.header.records == 1).then(|| RecordShape {
@@ -90,11 +95,13 @@ impl Piece {
 pub(super) struct Size {
     pub records: u32,
     pub bytes: usize,
+    /// Whether a batch must end at each gap of the source's offsets.
+    pub keeps_gaps: bool,
 }
 
 impl Default for Size {
     fn default() -> Self {
-        Self { records: u32::MAX, bytes: usize::MAX }
+        Self { records: u32::MAX, bytes: usize::MAX, keeps_gaps: false }
     }
 }
 
@@ -179,6 +186,21 @@ impl Writer {
     pub(super) fn push(&mut self, piece: Piece) {
         self.unsent_bytes += piece.batch.size() + PIECE_OVERHEAD_BYTES;
         self.unsent.push_back(piece);
+    }
+
+    /// Gives the next batch the successor of the producer id.
+    pub(super) fn retire(&mut self) {
+        self.retires = true;
+    }
+
+    /// Where the next batch begins at the source, with `Size::keeps_gaps`.
+    pub(super) fn next_offset(&self) -> Option<i64> {
+        self.unsent.front().map(Piece::first_offset)
+    }
+
+    /// The number of records that were sent and are not acknowledged.
+    pub(super) fn in_flight(&self) -> u64 {
+        self.sent.front().map_or(0, |sent| self.number.sequence - sent.number.sequence)
     }
 
     /// Changes to the successor of a retired producer id, if there is something to send. Returns it.
@@ -322,7 +344,10 @@ pub(super) fn merge(pieces: &VecDeque<Piece>, size: Size) -> Option<(Batch, usiz
     let first = &pieces.front()?.batch.header;
     let mut builder = builder_like(first);
     let (mut count, mut bytes) = (0, 0);
-    for Piece { batch, .. } in pieces {
+    for piece @ Piece { batch, .. } in pieces {
+        if size.keeps_gaps && count > 0 && piece.first_offset() != pieces[count - 1].last_offset + 1 {
+            break;
+        }
         bytes += batch.size();
         let records = builder.count().saturating_add(batch.header.records.unsigned_abs());
         if bytes > size.bytes || records > size.records || batch.header.codec() != first.codec() {

@@ -62,6 +62,7 @@ impl<C> Drop for LaneEngine<C> {
 impl<C: Clients> Engine for LaneEngine<C> {
     fn prepare(&self, wanted: &[(&RouteConfig, &Grant)], by: Instant) {
         let State { layouts: needed, sets, ending } = &mut *self.state();
+        self.env.rates.set_routes(wanted.iter().map(|(route, _)| *route), Instant::now());
         *needed = layouts(wanted, self.bounds);
         for set in
             sets.iter().filter(|set| set.is_retired() || !needed.iter().any(|layout| set.layout.satisfies(layout)))

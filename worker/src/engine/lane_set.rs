@@ -27,6 +27,7 @@ use crate::offsets::committer::Committer;
 use crate::offsets::ends::Ends;
 use crate::offsets::queue::CommitQueue;
 use crate::offsets::request::Assignment;
+use crate::rates::Rates;
 use crate::records::RecordLane;
 
 /// What the threads of one session run on.
@@ -35,6 +36,7 @@ pub struct Environment<C> {
     pub host: Arc<dyn Host>,
     pub session: SessionId,
     pub lease: Arc<Lease>,
+    pub rates: Arc<Rates>,
 }
 
 /// Its threads end when it is dropped.
@@ -169,7 +171,11 @@ impl LaneSet {
             Engine::Batches => {
                 let client =
                     env.clients.batch_client(&route.source, &route.target, SourceBounds { queued_bytes: bytes / 2 })?;
-                self.spawn(&name, LaneThread::new(BatchLane::new(client, bytes, now), links, now), env);
+                self.spawn(
+                    &name,
+                    LaneThread::new(BatchLane::new(client, bytes, env.rates.clone(), now), links, now),
+                    env,
+                );
             }
             Engine::Records => {
                 let lane = RecordLane::new(env.clients.clone(), route, bytes, now)?;

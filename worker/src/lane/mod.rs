@@ -15,6 +15,7 @@ mod tally;
 use std::sync::Arc;
 use std::time::Duration;
 
+use common::assignment::Progress;
 use common::ids::RoutePartition;
 use common::trail::Trail;
 use kafka::client::record::Slot;
@@ -42,6 +43,9 @@ pub trait Partition {
     fn trail(&mut self) -> Option<Trail> {
         None
     }
+
+    /// Adds what only its engine knows.
+    fn describe(&self, _progress: &mut Progress) {}
 }
 
 /// The copy loop of an engine. It never reads a clock.

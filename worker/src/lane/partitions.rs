@@ -158,7 +158,8 @@ impl<P: Partition> Partitions<P> {
 
     pub fn status(&mut self, slot: Slot, delays: &Delays, now: Now) -> PartitionStatus {
         let state = self[slot].copy_state();
-        let status = self[slot].claim().status(state, delays, now);
+        let mut status = self[slot].claim().status(state, delays, now);
+        self[slot].describe(&mut status.progress);
         self.log(slot);
         status
     }

@@ -93,6 +93,8 @@ pub struct Report {
     last_timestamp_ms: Option<i64>,
     /// When and why records were last copied again.
     copied_again: Option<(Instant, String)>,
+    /// The same for what has happened to identical offsets.
+    offsets_event: Option<(Instant, String)>,
     /// Whether it was last reported as held, although nothing was refused.
     was_stalled: bool,
 }
@@ -109,6 +111,7 @@ impl Report {
             bytes: 0,
             last_timestamp_ms: None,
             copied_again: None,
+            offsets_event: None,
             was_stalled: false,
         }
     }
@@ -143,6 +146,13 @@ impl Report {
         self.log(Level::WARN, text.clone(), None);
         self.copied_again = Some((now.instant, text));
         self.tally.repeated += from.lag_to(floor);
+    }
+
+    /// Reports what has happened to identical offsets. An earlier text of the same moment is its cause.
+    pub fn tell_of_offsets(&mut self, text: String, now: Now) {
+        self.log(Level::WARN, text.clone(), None);
+        let cause = self.offsets_event.take().filter(|(at, _)| *at == now.instant);
+        self.offsets_event = Some((now.instant, cause.map_or(text.clone(), |(_, cause)| format!("{text}: {cause}"))));
     }
 
     pub(super) fn claimed(&mut self, position: Position, trail: Option<Trail>, has_rival: bool, now: Now) {
@@ -226,6 +236,7 @@ impl Report {
             records: self.records,
             bytes: self.bytes,
             copied_again: self.copied_again.as_ref().filter(is_recent).map(|(_, why)| why.clone()),
+            offsets_event: self.offsets_event.as_ref().filter(is_recent).map(|(_, text)| text.clone()),
             repeated: self.tally.repeated,
             foreign: self.tally.foreign,
             lost: self.tally.lost,

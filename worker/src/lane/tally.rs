@@ -33,8 +33,9 @@ const STRAYS_FOR: Duration = Duration::from_secs(600);
 pub struct Tally {
     /// Of the trail, if whole batches are copied.
     producer: Option<i64>,
-    /// How many records were acknowledged, or are in the trail's count.
+    /// How many records were acknowledged, or are in the trail's count. With identical offsets, gaps count too.
     written: i64,
+    keeps_offsets: bool,
     /// Where the last of them ends at the target, and how many offsets before it are not theirs.
     acknowledged: Option<(i64, i64)>,
     /// The end of the target partition, if it was requested after `since`.
@@ -68,6 +69,7 @@ impl Tally {
         Self {
             producer: None,
             written: 0,
+            keeps_offsets: false,
             acknowledged: None,
             target_end: None,
             since: now,
@@ -117,7 +119,9 @@ impl Tally {
     /// Takes the count from a trail.
     pub fn follow(&mut self, trail: &Trail, now: Instant) {
         let newest = trail.newest();
-        self.written = newest.sequence.cast_signed();
+        self.keeps_offsets = trail.differing.is_some();
+        self.written =
+            if self.keeps_offsets { newest.source.min(newest.target) } else { newest.sequence.cast_signed() };
         self.acknowledged = Some((newest.target, newest.target - self.written));
         let before = self.producer.replace(trail.producer);
         if before != self.producer {
@@ -153,7 +157,8 @@ impl Tally {
         if let Some(sample) = self.sample.take_if(|sample| Some(sample.at) <= self.owned && sample.at <= source.asked) {
             // If the source had nothing more even later, each copy that the target had then is counted.
             let is_counted = floor >= source.last_stable && (self.settled.is_some() || self.written == 0);
-            let at_end = sample.target_end.filter(|_| is_counted).map(|end| end - self.written);
+            let written = if self.keeps_offsets { floor.0 } else { self.written };
+            let at_end = sample.target_end.filter(|_| is_counted).map(|end| end - written);
             if let Some(others) = sample.others.max(at_end) {
                 self.settle(others, now.wall_ms);
             }

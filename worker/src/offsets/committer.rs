@@ -226,7 +226,8 @@ fn begin_trail(job: &mut Job) {
         let name = format!("{} {} {} {} {} {}", route.fleet, route.group, source.0, source.1, target.0, target.1);
         Trail::begin(&name, position(job).next_offset.0, end)
     };
-    job.request.trail = job.target_end.map(|end| job.request.trail.unwrap_or_else(|| begin(end.0)));
+    let trail = job.target_end.map(|end| job.request.trail.unwrap_or_else(|| begin(end.0)));
+    job.request.trail = trail.map(|trail| trail.keeping_offsets(route.options.keeps_offsets()));
 }
 
 fn position(job: &Job) -> Position {

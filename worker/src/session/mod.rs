@@ -29,6 +29,7 @@ use crate::dial::Dial;
 use crate::engine::Engine;
 use crate::host::Host;
 use crate::lease::Lease;
+use crate::rates::Rates;
 use crate::session::reported::{Reported, send};
 use crate::supervisor::Supervisor;
 
@@ -82,6 +83,7 @@ pub(crate) struct Session<'a, E> {
     pub supervisor: Supervisor<E>,
     pub host: &'a dyn Host,
     pub lease: &'a Lease,
+    pub rates: &'a Rates,
     /// The reason why the worker is not ready; `None` while it is attached.
     pub readiness: &'a watch::Sender<Option<String>>,
     pub shutdown: CancellationToken,
@@ -199,7 +201,7 @@ impl<E: Engine> Session<'_, E> {
 
     /// Handles one connection from the first to the last message.
     async fn attached(&mut self, link: &mut LeaderLink, dial: &mut impl Dial) -> Result<(), Detached> {
-        let Self { hello, engine, supervisor, host, lease, readiness, shutdown } = self;
+        let Self { hello, engine, supervisor, host, lease, rates, readiness, shutdown } = self;
         let mut reported = Reported::hello(Moment::now());
         send(link, Up::Hello(hello.clone())).await?;
         reported.inventory(supervisor, link, true).await?;
@@ -217,7 +219,7 @@ impl<E: Engine> Session<'_, E> {
                     supervisor.reconcile(Instant::now());
                     reported.progress(supervisor, link).await?;
                     reported.inventory(supervisor, link, false).await?;
-                    reported.heartbeat(link, host.rss_bytes(), Moment::now()).await?;
+                    reported.heartbeat(link, host.rss_bytes(), rates, Moment::now()).await?;
                 }
                 let farewell_by = *farewell_by.get_or_insert(Instant::now() + FAREWELL_MAX);
                 if supervisor.owes_nothing() && reported.is_heard() || Instant::now() >= farewell_by {
@@ -241,6 +243,7 @@ impl<E: Engine> Session<'_, E> {
                         if let Some(sent) = reported.sent(&renewal) {
                             lease.renew(&renewal, sent);
                         }
+                        rates.set_shares(&renewal.shares, Instant::now());
                         dial.learn(&renewal.controllers);
                         if readiness.send_replace(None).is_some() {
                             tracing::info!("attached to the leader");
@@ -268,7 +271,7 @@ impl<E: Engine> Session<'_, E> {
                         tracing::warn!("the controller no longer renews the lease; looking for another leader");
                         return Err(Detached::Lost);
                     }
-                    reported.heartbeat(link, host.rss_bytes(), Moment::now()).await?;
+                    reported.heartbeat(link, host.rss_bytes(), rates, Moment::now()).await?;
                     if supervisor.has_failed_starts() {
                         supervisor.reconcile(Instant::now());
                     }

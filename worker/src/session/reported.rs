@@ -6,10 +6,11 @@ use std::time::Duration;
 use common::assignment::{Heartbeat, Inventory, Progress, Renewal, Up};
 use common::ids::RoutePartition;
 use common::net::{Closed, LeaderLink};
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 
 use crate::clock::Moment;
 use crate::engine::Engine;
+use crate::rates::Rates;
 use crate::supervisor::Supervisor;
 
 /// The maximum number of unanswered heartbeats. More than a lease's worth means that the leader is gone.
@@ -71,13 +72,20 @@ impl Reported {
         send(link, Up::Progress(changed)).await
     }
 
-    pub(super) async fn heartbeat(&mut self, link: &LeaderLink, rss_bytes: u64, now: Moment) -> Result<(), Closed> {
+    pub(super) async fn heartbeat(
+        &mut self,
+        link: &LeaderLink,
+        rss_bytes: u64,
+        rates: &Rates,
+        now: Moment,
+    ) -> Result<(), Closed> {
         self.heartbeat += 1;
         self.awaited.push_back((self.heartbeat, now));
         if self.awaited.len() > AWAITED_MAX {
             self.awaited.pop_front();
         }
-        send(link, Up::Heartbeat(Heartbeat { number: self.heartbeat, rss_bytes })).await
+        let demands = rates.take_demands(Instant::now());
+        send(link, Up::Heartbeat(Heartbeat { number: self.heartbeat, rss_bytes, demands })).await
     }
 
     /// Whether the leader has answered the last heartbeat, so it has received everything before it.

@@ -170,9 +170,18 @@ fn rig(engine: Books) -> Rig {
     let session = tokio::spawn(async move {
         let supervisor = Supervisor::new(for_session.clone(), SESSION);
         let (engine, lease, readiness) = (for_session.as_ref(), its_lease.as_ref(), &its_readiness);
-        Session { hello, engine, supervisor, host: &ThisHost, lease, readiness, shutdown: stop }
-            .keep(&mut Leader { links: sender, learned: learns })
-            .await
+        Session {
+            hello,
+            engine,
+            supervisor,
+            host: &ThisHost,
+            lease,
+            readiness,
+            shutdown: stop,
+            rates: &Default::default(),
+        }
+        .keep(&mut Leader { links: sender, learned: learns })
+        .await
     });
     Rig { engine, links, shutdown, readiness, lease, learned, session }
 }
@@ -194,6 +203,7 @@ fn renewing(mut link: WorkerLink, count: u64) -> tokio::task::JoinHandle<WorkerL
 fn renewal(heartbeat: u64) -> Renewal {
     let controllers = vec!["added:7401".to_owned()];
     Renewal {
+        shares: Default::default(),
         heartbeat,
         every: Duration::from_secs(1),
         lease: Duration::from_secs(5),

@@ -25,7 +25,7 @@ use serde::Serialize;
 use tonic::{Response, Status};
 
 use super::cluster;
-use crate::client::{Admin, Fleet, FleetArgs, check_leader, routes};
+use crate::client::{Admin, Fleet, FleetArgs, check_leader, check_options, routes};
 use crate::input::start;
 use crate::output;
 use crate::output::failure::{Exit, Failure};
@@ -162,7 +162,15 @@ async fn current(fleet: &Fleet) -> Result<FleetFile, Failure> {
     for route in routes.into_iter().filter(|route| route.state != "leaving") {
         file.routes.insert(route.name.clone(), of_route(route)?);
     }
-    let is_named = |topic: &Topic| topic.by_name && topic.state != "leaving";
+    // Another fleet must not copy them from this side either.
+    for topic in topics.iter().filter(|topic| topic.switched) {
+        let pattern = regex::escape(&topic.topic);
+        if let Some(route) = file.routes.get_mut(&topic.route).filter(|route| !route.exclude.contains(&pattern)) {
+            route.exclude.push(pattern.clone());
+            route.removed.push(pattern);
+        }
+    }
+    let is_named = |topic: &Topic| topic.by_name && topic.state != "leaving" && !topic.switched;
     for Topic { route, topic, target_topic, start, .. } in topics.into_iter().filter(is_named) {
         let Some(route) = file.routes.get_mut(&route) else { continue };
         let target = Some(target_topic).filter(|target| *target != topic || !route.rename.is_empty());
@@ -241,6 +249,7 @@ pub async fn make(fleet: &Fleet, step: Change) -> Result<ChangeReply, Failure> {
                 rename: differs("rename").then_some(route.rename),
                 ..UpdateRouteRequest::default()
             };
+            check_options(fleet, request.options).await?;
             let call = async |mut admin: Admin, context| {
                 admin.update_route(UpdateRouteRequest { context: Some(context), ..request.clone() }).await
             };
@@ -284,6 +293,7 @@ pub async fn make(fleet: &Fleet, step: Change) -> Result<ChangeReply, Failure> {
 }
 
 pub async fn add_route(fleet: &Fleet, request: AddRouteRequest) -> Result<ChangeReply, Failure> {
+    check_options(fleet, request.options).await?;
     let call = async |mut admin: Admin, context| {
         admin.add_route(AddRouteRequest { context: Some(context), ..request.clone() }).await
     };

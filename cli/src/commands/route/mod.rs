@@ -15,7 +15,7 @@ use serde::Serialize;
 use super::apply;
 use super::switch::{SwitchArgs, switch};
 use super::topic::{TopicRow, topics};
-use crate::client::{Admin, Fleet, FleetArgs, check_leader, routes};
+use crate::client::{Admin, Fleet, FleetArgs, check_leader, check_options, routes};
 use crate::input::route_options::{self, OptionArgs};
 use crate::input::start;
 use crate::input::values::{EngineArg, Switch};
@@ -89,7 +89,8 @@ enum Verb {
     /// Move the work to the target cluster: wait until everything is copied, pause the route, and prepare the way back
     #[command(
         after_help = "Stop the producers and consumers at the source first, and start them at the target afterwards. The \
-        command can be repeated after an interruption.\n\nExample:\n  replisome route switch west-east"
+        command can be repeated after an interruption.\n\nExamples:\n  replisome route switch west-east\n  \
+        replisome route switch west-east --topic orders,payments"
     )]
     Switch(SwitchArgs),
     /// Remove a route, its topics and its stored offsets; target topics remain
@@ -441,13 +442,10 @@ async fn add(fleet: Fleet, args: AddArgs) -> Result<(), Failure> {
         options: args.options.given(),
         way_back_of: String::new(),
     };
-    if !(request.groups.is_empty()
-        && request.rename.is_empty()
-        && request.take_over_group.is_empty()
-        && request.options.is_none())
-    {
+    if !(request.groups.is_empty() && request.rename.is_empty() && request.take_over_group.is_empty()) {
         check_leader(&fleet).await?;
     }
+    check_options(&fleet, request.options).await?;
     let call = async |mut admin: Admin, context| {
         admin.add_route(AddRouteRequest { context: Some(context), ..request.clone() }).await
     };
@@ -482,13 +480,10 @@ fn request(args: UpdateArgs) -> UpdateRouteRequest {
 
 async fn update(fleet: Fleet, request: UpdateRouteRequest) -> Result<(), Failure> {
     let name = &request.name;
-    if request.groups.is_some()
-        || request.exclude_groups.is_some()
-        || request.rename.is_some()
-        || request.options.is_some()
-    {
+    if request.groups.is_some() || request.exclude_groups.is_some() || request.rename.is_some() {
         check_leader(&fleet).await?;
     }
+    check_options(&fleet, request.options).await?;
     let call = async |mut admin: Admin, context| {
         admin.update_route(UpdateRouteRequest { context: Some(context), ..request.clone() }).await
     };

@@ -3,7 +3,7 @@
 use proto::v1::{PlanRouteRequest, TopicChange, UpdateRouteRequest};
 use serde::Serialize;
 
-use crate::client::Fleet;
+use crate::client::{Fleet, check_options};
 use crate::output::failure::Failure;
 use crate::output::print::{self, Row};
 
@@ -25,6 +25,7 @@ impl Row for ChangeRow {
 }
 
 pub async fn plan(fleet: Fleet, route: UpdateRouteRequest) -> Result<(), Failure> {
+    check_options(&fleet, route.options).await?;
     let request = PlanRouteRequest { route: Some(route) };
     let reply = fleet.client.read(async |mut admin| admin.plan_route(request.clone()).await).await?;
     let row = |TopicChange { topic, target_topic, action, detail }| ChangeRow { topic, target_topic, action, detail };

@@ -16,7 +16,9 @@ use common::lag::{Basis, Lag};
 use common::pace::report_interval;
 use common::plural::counted;
 use jiff::SignedDuration;
-use proto::v1::{ListControllersRequest, ListRoutesRequest, ReadPositionsRequest, Route, SourcePosition};
+use proto::v1::{
+    ListAssignmentsRequest, ListControllersRequest, ListRoutesRequest, ReadPositionsRequest, Route, SourcePosition,
+};
 use serde::Serialize;
 use tokio::time::{sleep, timeout};
 
@@ -101,6 +103,14 @@ impl Wait<'_> {
         self.unanswered_since = None;
         let mut lag = Lag::read(route.lag_records, &route.lag_state).unwrap_or(Lag::UNKNOWN);
         let mut trouble = route.trouble;
+        if lag == Lag::ZERO && route.options.is_some_and(|options| options.identical_offsets()) {
+            let request = ListAssignmentsRequest { route: route.name.clone(), ..Default::default() };
+            let rows =
+                fleet.client.read(async |mut admin| admin.list_assignments(request.clone()).await).await?.assignments;
+            if rows.iter().any(|row| row.offsets_to_fill > 0 || row.offsets == "unknown" && !row.worker.is_empty()) {
+                (lag, trouble) = (Lag::UNKNOWN, "the target is still prepared for identical offsets".to_owned());
+            }
+        }
         if lag == Lag::ZERO {
             self.obstacle.get_or_insert_with(|| "the source has not confirmed that yet".to_owned());
             let request = ReadPositionsRequest { route: route.name };

@@ -22,6 +22,10 @@ pub enum Risk {
     LostRecords,
     /// A cluster does not have the topics that the route knew, or does not tell
     OtherCluster,
+    /// A group reads topics that move and topics that stay
+    SplitGroups,
+    /// The route has --offsets identical, but some offsets are not
+    OffsetsDiffer,
 }
 
 /// What the operator has accepted.
@@ -84,7 +88,8 @@ impl Check {
 
 /// All checks. `clusters` is empty if the leader is of a release that cannot check them.
 pub fn list(observed: &Observation, clusters: Vec<RouteCheck>, accepted: &Accepted<'_>) -> Vec<Check> {
-    let mut checks = [records(observed), groups(observed), vec![writers(observed)]].concat();
+    let mut checks =
+        [split(observed), records(observed), offsets(observed), groups(observed), vec![writers(observed)]].concat();
     if clusters.is_empty() {
         let detail = "unknown: clusters, permissions and users are checked after all controllers are upgraded";
         checks.push(Check::new("clusters", Verdict::Warning, detail));
@@ -139,6 +144,29 @@ fn records(observed: &Observation) -> Vec<Check> {
     }
     if checks.is_empty() {
         checks.push(Check::new("records", Verdict::Ok, "all records are at the target"));
+    }
+    checks
+}
+
+fn split(observed: &Observation) -> Vec<Check> {
+    let check = |(group, staying)| {
+        let detail = format!("also reads topics that stay: {}; add them to --topic", listed(staying));
+        Check::stop("groups", Risk::SplitGroups, detail).about([group])
+    };
+    observed.split.iter().map(check).collect()
+}
+
+/// A partition that is prepared counts as not copied.
+fn offsets(observed: &Observation) -> Vec<Check> {
+    let findings =
+        [("differ", "some offsets are not identical"), ("unknown", "unknown: no worker has reported the offsets")];
+    let check = |(state, finding): (&str, &str)| {
+        let detail = format!("{finding}; use `replisome offset translate` for offsets outside Kafka");
+        Some(Check::stop("offsets", Risk::OffsetsDiffer, detail).about(observed.offsets.get(state)?))
+    };
+    let mut checks: Vec<Check> = findings.into_iter().filter_map(check).collect();
+    if checks.is_empty() && observed.offsets.contains_key("identical") {
+        checks.push(Check::new("offsets", Verdict::Ok, "the copied records have identical offsets"));
     }
     checks
 }

@@ -17,6 +17,10 @@ pub struct Observation {
     /// How long ago the groups were read, and why they are not read now.
     pub groups_age: Option<Duration>,
     pub unread: Option<String>,
+    /// Groups that also read topics which stay, with these topics.
+    pub split: BTreeMap<String, BTreeSet<String>>,
+    /// With identical offsets: for each state of the offsets, the topics that have a partition in it.
+    pub offsets: BTreeMap<String, BTreeSet<String>>,
     /// Topics to whose copies other producers have written.
     pub shared: BTreeSet<String>,
     /// Topics whose copies have lost records for good.
@@ -46,11 +50,13 @@ pub struct Backlog {
 impl Backlog {
     pub fn new(partitions: Vec<Assignment>, groups: &[Group]) -> Self {
         let mut backlog = Self::default();
-        for Assignment { partition, next_offset, lag, lag_records, lag_state, worker, .. } in partitions {
+        for Assignment { partition, next_offset, lag, lag_records, lag_state, worker, offsets_to_fill, .. } in
+            partitions
+        {
             backlog.is_uncertain |= Lag::read(lag_records, &lag_state).and_then(Lag::current).is_none();
             backlog.has_workers |= !worker.is_empty();
             let partition = partition.unwrap_or_default();
-            if lag != Some(0) {
+            if lag != Some(0) || offsets_to_fill > 0 {
                 backlog.behind.insert(partition.topic.clone());
                 backlog.missing += lag_records;
             }

@@ -35,14 +35,15 @@ use crate::input::start;
 use crate::output::failure::{Exit, Failure};
 use crate::output::print::{self, Format, Row};
 use crate::output::{self, grouped, units};
-use compare::{Bounds, Compared, Difference, Feed, Kind, MayLack, compare};
+use compare::{Bounds, Compared, Difference, Feed, Kind, MayLack, compare, compare_by_offset};
 use progress::VerifyProgress;
 
 /// Compare the records of a route's topics on both clusters
 #[derive(clap::Args)]
 #[command(after_help = "\
 It runs while records are copied. This machine must reach both clusters, and have the files and variables that their \
-properties refer to. Compacted topics are left out, because compaction removes different records on each side.\n\n\
+properties refer to. Compacted topics are left out, because compaction removes different records on each side. With \
+--offsets identical, offsets are compared too, and of compacted topics the offsets that both sides have.\n\n\
 The exit code is 1 if there are differences, if records cannot be read, or if none can be compared.")]
 pub struct VerifyCommand {
     /// The route
@@ -75,6 +76,7 @@ struct Plan {
     /// Topics without partitions in the table, with the reason.
     waiting: BTreeMap<String, String>,
     provenance: Option<Provenance>,
+    keeps_offsets: bool,
 }
 
 /// The result in JSON output.
@@ -88,6 +90,8 @@ struct Report {
     lag: u64,
     /// Records of the source from before the first one of the target, which has deleted them or was not meant to get them.
     skipped: u64,
+    /// Records of compacted topics that only one side has.
+    unpaired: u64,
     differences: Vec<DifferenceRow>,
     /// Topics that were not compared, with the reason.
     left_out: BTreeMap<String, String>,
@@ -115,6 +119,7 @@ impl Row for DifferenceRow {
             Kind::Duplicate => "duplicate",
             Kind::Changed => "changed",
             Kind::Moved => "moved",
+            Kind::OtherOffset => "other offset",
             Kind::Unrelated => "unrelated from here on",
         };
         vec![
@@ -153,10 +158,16 @@ impl VerifyCommand {
                 records(report.skipped, ["was", "were"])
             ));
         }
+        if report.unpaired > 0 {
+            output::note(format!(
+                "note: {} on one side only, and not compared: compaction may have removed the others",
+                records(report.unpaired, ["is", "are"])
+            ));
+        }
         let is_left_out =
             |row: &Assignment| row.partition.as_ref().is_some_and(|at| report.left_out.contains_key(&at.topic));
-        let is_nothing =
-            !self.allow_empty && (plan.partitions.iter().all(is_left_out) || report.equal == 0 && report.skipped > 0);
+        let is_nothing = !self.allow_empty
+            && (plan.partitions.iter().all(is_left_out) || report.equal == 0 && report.skipped + report.unpaired > 0);
         match plan.format {
             Format::Json => print::json(&report)?,
             Format::Table if is_nothing && report.differences.is_empty() => {}
@@ -219,7 +230,8 @@ impl VerifyCommand {
             target: target.name.clone(),
             left_out: route.left_out.iter().filter_map(|cluster| cluster.parse().ok()).collect(),
         });
-        Ok(Plan { format: fleet.format, source, target, partitions, complete, waiting, provenance })
+        let keeps_offsets = route.options.is_some_and(|options| options.identical_offsets());
+        Ok(Plan { format: fleet.format, source, target, partitions, complete, waiting, provenance, keeps_offsets })
     }
 
     fn compare(&self, plan: &Plan) -> Result<Report, Failure> {
@@ -231,6 +243,7 @@ impl VerifyCommand {
         let mut report = Report { left_out: plan.waiting.clone(), ..Report::default() };
         let start = self.since.map_or(OffsetQuery::Earliest, |since| OffsetQuery::Time(since.as_millisecond()));
         let mut progress = VerifyProgress::start(&*admins.0, &plan.partitions, start);
+        let mut is_compacted = false;
         for assignment in &plan.partitions {
             let place = assignment.partition.clone().unwrap_or_default();
             if report.left_out.contains_key(&place.topic) {
@@ -241,12 +254,15 @@ impl VerifyCommand {
             let failed = |error: Error| Failure::failed(format!("{what}: {error}"));
             let name = |topic: &str| TopicName::new(topic).map_err(|error| Failure::failed(format!("{what}: {error}")));
             let topics = (name(&place.topic)?, name(&assignment.target_topic)?);
-            if place.partition == 0
-                && let Some(why) = obstacle(&admins, &topics).map_err(failed)?
-            {
-                report.left_out.insert(place.topic, why);
-                progress.skip();
-                continue;
+            if place.partition == 0 {
+                let state = state(&admins, &topics).map_err(failed)?;
+                is_compacted = state == State::Compacted;
+                if state == State::Deleted || is_compacted && !plan.keeps_offsets {
+                    let why = if is_compacted { "it is compacted" } else { "the source has deleted it" };
+                    report.left_out.insert(place.topic, why.to_owned());
+                    progress.skip();
+                    continue;
+                }
             }
             let partition = Partition(place.partition);
             let sides = (TopicPartition { topic: topics.0, partition }, TopicPartition { topic: topics.1, partition });
@@ -257,8 +273,8 @@ impl VerifyCommand {
                     &admins,
                     &mut throttled,
                     sides,
-                    (is_complete, copied_until),
-                    plan.provenance.as_ref(),
+                    Known { is_complete, is_compacted, copied_until },
+                    plan,
                     &mut progress,
                 )
                 .map_err(failed)?;
@@ -270,6 +286,7 @@ impl VerifyCommand {
             }
             report.equal += compared.equal;
             report.skipped += compared.skipped;
+            report.unpaired += compared.unpaired;
             report.lag += lag;
             if compared.is_cut {
                 output::note(format!(
@@ -293,8 +310,8 @@ impl VerifyCommand {
         admins: &(Arc<dyn ClusterAdmin>, Arc<dyn ClusterAdmin>),
         throttled: &mut Throttled,
         (source, target): (TopicPartition, TopicPartition),
-        (is_complete, copied_until): (bool, Option<i64>),
-        provenance: Option<&Provenance>,
+        Known { is_complete, is_compacted, copied_until }: Known,
+        plan: &Plan,
         progress: &mut VerifyProgress,
     ) -> Result<(Compared, u64), Error> {
         let offset = |side, query| {
@@ -313,7 +330,7 @@ impl VerifyCommand {
             // A target that sets timestamps begins earlier. One that has older records has deleted none of these.
             may_lack = MayLack { source: true, target: may_lack.target && there == starts.1 };
             (since(Side::Source, time)?, there)
-        } else if may_lack.source || may_lack.target {
+        } else if !is_compacted && (may_lack.source || may_lack.target) {
             // Retention may have removed more on one side. The other one begins at the same record or before it.
             let here = first_time(throttled, Span::new(Side::Source, source.clone(), (starts.0, source_end)))?;
             let there = first_time(throttled, Span::new(Side::Target, target.clone(), (starts.1, target_end)))?;
@@ -329,14 +346,24 @@ impl VerifyCommand {
         } else {
             starts
         };
-        let marker = provenance.map(|provenance| provenance.marker(&source.topic, &target.topic));
+        let marker = plan.provenance.as_ref().map(|provenance| provenance.marker(&source.topic, &target.topic));
         let source = Span::new(Side::Source, source, (starts.0, source_end));
         let target = Span::new(Side::Target, target, (starts.1, target_end));
-        let terms = Bounds { copied_until: copied_until.unwrap_or(0), starts, may_lack };
-        let compared = compare(&mut Sides { throttled, source, target, marker, progress }, terms)?;
+        let terms =
+            Bounds { copied_until: copied_until.unwrap_or(0), starts, may_lack, keeps_offsets: plan.keeps_offsets };
+        let mut sides = Sides { throttled, source, target, marker, progress };
+        let compared = if is_compacted { compare_by_offset(&mut sides, terms) } else { compare(&mut sides, terms) }?;
         let lag = compared.uncopied_from.map_or(0, |from| u64::try_from(source_end - from).unwrap_or(0));
         Ok((Compared { skipped: compared.skipped + skipped, ..compared }, lag))
     }
+}
+
+/// What is known about a partition before it is read.
+#[derive(Clone, Copy)]
+struct Known {
+    is_complete: bool,
+    is_compacted: bool,
+    copied_until: Option<i64>,
 }
 
 /// Both sides of a partition.
@@ -380,21 +407,28 @@ fn first_time(throttled: &mut Throttled, mut span: Span) -> Result<Option<i64>, 
     Ok(span.next(throttled)?.map(|batch| batch.header.base_timestamp))
 }
 
-/// Why a topic cannot be compared.
-fn obstacle(
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum State {
+    Plain,
+    Compacted,
+    Deleted,
+}
+
+/// The state of a topic and its copy.
+fn state(
     admins: &(Arc<dyn ClusterAdmin>, Arc<dyn ClusterAdmin>),
     topics: &(TopicName, TopicName),
-) -> Result<Option<String>, Error> {
+) -> Result<State, Error> {
     for (side, admin, topic) in [(Side::Source, &admins.0, &topics.0), (Side::Target, &admins.1, &topics.1)] {
         let configs = match admin.topic_configs(std::slice::from_ref(topic))?.remove(0) {
             Err(error) if error.kind == ErrorKind::UnknownTopic && side == Side::Source => {
-                return Ok(Some("the source has deleted it".to_owned()));
+                return Ok(State::Deleted);
             }
             configs => configs?,
         };
         if is_compacted(&configs) {
-            return Ok(Some("it is compacted".to_owned()));
+            return Ok(State::Compacted);
         }
     }
-    Ok(None)
+    Ok(State::Plain)
 }

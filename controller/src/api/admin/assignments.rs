@@ -4,7 +4,7 @@ use common::ids::{RouteName, RoutePartition, TopicName, WorkerId};
 use proto::{Malformed, v1};
 
 use super::pauses::Pauses;
-use super::routes;
+use super::{identical, routes};
 use crate::api::base::errors::ApiError;
 use crate::api::base::page::Page;
 use crate::api::base::view::{Observed, Row};
@@ -80,6 +80,8 @@ fn describe(state: &State, observed: &Observed, pauses: &Pauses<'_>, row: Row<'_
     let worker = owner.and_then(|session| state.sessions().get(&session)).map(|session| session.worker.to_string());
     let (lag, rate, progress) = (row.lag, observed.rate(&row), row.progress.as_ref());
     let is_heard = owner.is_some_and(|owner| observed.is_heard(owner));
+    let mut offsets = v1::Assignment::default();
+    identical::describe(&row, &mut offsets);
     v1::Assignment {
         partition: Some(row.id.clone().into()),
         target_topic: row.topic.target.to_string(),
@@ -98,5 +100,6 @@ fn describe(state: &State, observed: &Observed, pauses: &Pauses<'_>, row: Row<'_
         bytes_per_second: rate,
         noted_offset: row.slot.noted_offset.get().map(|noted| noted.0),
         pinned_to: row.slot.pin.as_ref().map(WorkerId::to_string).unwrap_or_default(),
+        ..offsets
     }
 }

@@ -90,7 +90,7 @@ pub async fn find(
         }
     }
     let (engine, why) = choose(wanted, &known).map_err(ApiError::Conflict)?;
-    match (engine, route_settings::needs_batches(settings)) {
+    match (engine, settings.needs_batches()) {
         (Engine::Records, Some(flag)) => {
             return Err(ApiError::Conflict(format!("{flag} needs whole batches, which cannot be copied: {why}")));
         }
@@ -197,7 +197,10 @@ async fn support(api: &Api, source: &ClusterConfig, target: &ClusterConfig, pati
 }
 
 /// Names the workers that lack an ability, if there are any.
-pub async fn older_workers(api: &Api, ability: fn(Abilities) -> bool) -> Result<Option<String>, ApiError> {
+pub async fn older_workers(
+    api: &Api,
+    ability: impl Fn(Abilities) -> bool + Send + 'static,
+) -> Result<Option<String>, ApiError> {
     let older = api.look(move |leading| leading.handle.workers_without(ability)).await?;
     let names: Vec<&str> = older.iter().map(|worker| worker.as_str()).collect();
     Ok((!names.is_empty())

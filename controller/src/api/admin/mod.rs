@@ -7,6 +7,8 @@ pub(super) mod controllers;
 mod engines;
 mod events;
 pub(super) mod groups;
+mod identical;
+mod offsets;
 mod pauses;
 mod problems;
 #[cfg(test)]
@@ -18,6 +20,7 @@ mod route_plan;
 mod route_positions;
 mod route_settings;
 mod route_start;
+mod route_switch;
 mod routes;
 mod same_cluster;
 pub(super) mod status;
@@ -95,6 +98,7 @@ service! {
         plan_route: PlanRouteRequest => PlanRouteReply by route_plan::plan;
         check_route: CheckRouteRequest => CheckRouteReply by route_check::check;
         read_positions: ReadPositionsRequest => ReadPositionsReply by route_positions::read;
+        translate_offsets: TranslateOffsetsRequest => TranslateOffsetsReply by offsets::translate;
         list_topics: ListTopicsRequest => ListTopicsReply by topics::list;
         list_groups: ListGroupsRequest => ListGroupsReply by groups::list;
         list_assignments: ListAssignmentsRequest => ListAssignmentsReply by assignments::list;
@@ -112,6 +116,7 @@ service! {
         remove_route: RemoveRouteRequest => ChangeReply by routes::remove;
         pause_route: PauseRouteRequest => ChangeReply by routes::pause;
         resume_route: ResumeRouteRequest => ChangeReply by routes::resume;
+        switch_route: SwitchRouteRequest => ChangeReply by route_switch::switch;
         add_topic: AddTopicRequest => ChangeReply by topics::add;
         remove_topic: RemoveTopicRequest => ChangeReply by topics::remove;
         pause_topic: PauseTopicRequest => ChangeReply by topics::pause;

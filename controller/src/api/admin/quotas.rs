@@ -1,4 +1,4 @@
-//! The routes that lag because a cluster enforces a quota. Pure.
+//! The routes that lag because a cluster enforces a quota, or because of their own rate limit. Pure.
 
 use std::collections::BTreeSet;
 
@@ -6,7 +6,8 @@ use common::assignment::Progress;
 use common::command;
 use common::ids::{ClusterName, RouteName};
 use common::reason::Side;
-use proto::v1::Problem;
+use common::route_options::RouteOptions;
+use proto::v1::{Problem, Route};
 
 use crate::state::State;
 
@@ -46,4 +47,20 @@ impl Quotas {
         };
         self.0.into_iter().filter_map(describe).collect()
     }
+}
+
+/// `limited` are the routes whose partitions wait for their limit.
+pub fn of_rate_limits(routes: &[Route], limited: &BTreeSet<RouteName>) -> Vec<Problem> {
+    let describe = |name: &RouteName| {
+        let route = routes.iter().find(|route| route.name == name.as_str() && route.lag_records > 0)?;
+        let limit = RouteOptions::from(route.options?).rate_limit?;
+        Some(Problem {
+            what: format!("route {name} lags because of its rate limit of {limit} per second"),
+            remedy: format!(
+                "wait, or raise the limit: {}",
+                command!("replisome route update {} --rate-limit SIZE", name)
+            ),
+        })
+    };
+    limited.iter().filter_map(describe).collect()
 }

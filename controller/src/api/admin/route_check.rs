@@ -65,7 +65,7 @@ impl RouteView {
         let clusters = (clusters::find(state, &settings.source)?, clusters::find(state, &settings.target)?);
         let originals = originals(state, &settings);
         let (mut topics, mut source_ids, mut target_ids) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
-        for (name, topic) in state.topics_of(route).filter(|(_, topic)| !topic.leaving) {
+        for (name, topic) in state.topics_of(route).filter(|(_, topic)| !topic.leaving && !topic.switched) {
             topics.insert(name.clone(), topic.target.clone());
             source_ids.extend(topic.facts.map(|facts| (name.clone(), facts.source_topic_id)));
             let id = topic.facts.map(|facts| facts.target_topic_id).or_else(|| originals.get(name).copied());

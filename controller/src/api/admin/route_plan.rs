@@ -34,11 +34,9 @@ pub async fn plan(api: &Api, asked: v1::PlanRouteRequest) -> Result<v1::PlanRout
     );
     let (changes, topics) =
         changes.map_err(|error| ApiError::Conflict(format!("a plan needs both clusters: {error}")))?;
-    let row = |Change { topic, target, action, detail }| v1::TopicChange {
-        topic: topic.into(),
-        target_topic: target.into(),
-        action: action.to_owned(),
-        detail,
+    let row = |Change { topics, action, detail }| {
+        let (topic, target_topic) = topics.map(|(topic, target)| (topic.into(), target.into())).unwrap_or_default();
+        v1::TopicChange { topic, target_topic, action: action.to_owned(), detail }
     };
     let of_access = compare(&settings, &topics, &access).into_iter().flat_map(rows);
     Ok(v1::PlanRouteReply { changes: changes.into_iter().map(row).chain(of_access).collect() })

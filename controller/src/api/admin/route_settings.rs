@@ -211,6 +211,14 @@ fn checked(settings: RouteSettings) -> Result<RouteSettings, ApiError> {
              would skip some; leave out one of the two",
         ),
         (
+            settings.has_provenance() && settings.options.keeps_offsets(),
+            "--offsets identical does not work with --provenance header: the target has records of its own; leave out one of the two",
+        ),
+        (
+            settings.options.rate_limit.is_some_and(|rate| rate.bytes() < 1 << 10),
+            "--rate-limit: give at least 1KiB, or none; to stop copying, pause the route",
+        ),
+        (
             settings.has_provenance() && settings.rename.is_some(),
             "--provenance header is for topics with equal names, and renamed topics do not return anyway; leave out --rename \
              or --provenance",
@@ -232,16 +240,11 @@ fn checked(settings: RouteSettings) -> Result<RouteSettings, ApiError> {
 
 /// Refuses settings that only the engine for whole batches supports.
 pub fn check_engine(route: &RouteName, settings: &RouteSettings) -> Result<(), ApiError> {
-    let Some(flag) = needs_batches(settings).filter(|_| settings.engine == Engine::Records) else { return Ok(()) };
+    let Some(flag) = settings.needs_batches().filter(|_| settings.engine == Engine::Records) else { return Ok(()) };
     Err(ApiError::Conflict(format!(
         "route {route}: {flag} needs whole batches, but the route copies one record at a time: add --engine batches to learn \
          why, or leave out {flag}"
     )))
-}
-
-/// The flag of a setting that only whole batches support.
-pub fn needs_batches(settings: &RouteSettings) -> Option<&'static str> {
-    settings.groups.as_ref().map(|_| "--groups").or(settings.has_provenance().then_some("--provenance header"))
 }
 
 /// Checks a new route as far as that is possible without a fleet.

@@ -76,6 +76,16 @@ pub async fn after_copies(
         }
         other.sources.keys().cloned().collect()
     };
+    at_ends(api, written, settings, source).await
+}
+
+/// Lets a route continue at the current ends of these source topics.
+pub async fn at_ends(
+    api: &Api,
+    written: BTreeSet<TopicName>,
+    settings: &RouteSettings,
+    source: ClusterConfig,
+) -> Result<(), ApiError> {
     let own = settings.group.clone();
     let question = move |admin: &dyn ClusterAdmin| store(admin, &own, &written, OffsetQuery::HighWatermark);
     let failed =

@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use common::assignment::Abilities;
 use common::config::{ClusterConfig, Engine, RouteSettings};
 use common::ids::{ClusterName, PoolName, RouteName, TopicId, TopicName};
 use common::plural::counted_with;
@@ -101,10 +102,11 @@ pub async fn check_new(
 /// Refuses settings that the route's engine or a worker does not support.
 async fn check_workers(api: &Api, route: &RouteName, settings: &RouteSettings) -> Result<(), ApiError> {
     route_settings::check_engine(route, settings)?;
-    if settings.has_provenance()
-        && let Some(older) = engines::older_workers(api, |worker| worker.provenance).await?
+    let options = settings.options;
+    if let Some(flag) = Abilities::default().lack_of(options)
+        && let Some(older) = engines::older_workers(api, move |worker| worker.lack_of(options).is_none()).await?
     {
-        return Err(ApiError::Conflict(format!("--provenance header: {older}")));
+        return Err(ApiError::Conflict(format!("{flag}: {older}")));
     }
     Ok(())
 }
@@ -187,7 +189,13 @@ pub async fn check_update(api: &Api, asked: v1::UpdateRouteRequest) -> Result<(C
             counted_with(count, "topic", ["is", "are"])
         ));
     }
-    if from != to {
+    if to.options.keeps_offsets() && !from.options.keeps_offsets() {
+        notes.push(format!(
+            "earlier copies keep their offsets, and partitions wait while their targets catch up; to see how long: {}",
+            common::command!("replisome route plan {}", route)
+        ));
+    }
+    if from.restarts_for(&to) {
         notes.push("its partitions restart at their stored offsets".to_owned());
     }
     let unmatched = unmatched.into_iter().chain(renamed).collect();

@@ -10,8 +10,8 @@ use proto::v1;
 use tls::Role;
 
 use super::problems::{self, Stall};
-use super::quotas::Quotas;
-use super::{clusters, controllers, rebalance, routes, workers};
+use super::quotas::{Quotas, of_rate_limits};
+use super::{clusters, controllers, identical, rebalance, routes, workers};
 use crate::api::base::view::{Condition, NEVER_SEEN, Observed, Sum};
 use crate::api::base::{Api, Caller, Leadership};
 use crate::state::DesiredState;
@@ -95,9 +95,11 @@ pub fn survey(leading: &Leadership) -> Survey {
     let mut unassigned = BTreeMap::<PoolName, u32>::new();
     let notes = leading.handle.topic_notes();
     let mut stalls: Vec<Stall> = problems::standing_topics(&state, &notes).collect();
-    let mut quotas = Quotas::default();
+    let (mut quotas, mut offsets) = (Quotas::default(), identical::Findings::default());
+    leading.handle.prune_reached(&state);
     let sums = observed.sums(&state, |row| {
         row.progress.iter().for_each(|progress| quotas.note(progress));
+        offsets.note(&row);
         if row.condition == Condition::Unassigned && state.desired_state_in(row.topic, row.id) == DesiredState::Run {
             *unassigned.entry(state.routes()[&row.id.route].settings.pool.clone()).or_default() += 1;
         }
@@ -120,7 +122,9 @@ pub fn survey(leading: &Leadership) -> Survey {
         (Kind::Routes, problems::of_routes(&state, &troubles)),
         (Kind::Partitions, problems::of_stalls(stalls)),
         (Kind::Topics, problems::of_incidents(&state, &leading.handle.incidents(&state))),
+        (Kind::Topics, offsets.problems()),
         (Kind::Quotas, quotas.problems(&state)),
+        (Kind::Quotas, of_rate_limits(&routes, &leading.handle.rate_limited())),
         (Kind::Topics, Vec::from_iter(problems::of_timestamps(&state, &notes))),
         (Kind::Topics, problems::of_acls(&notes).collect()),
         (Kind::Routes, problems::of_retired(&state, &troubles)),

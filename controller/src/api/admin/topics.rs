@@ -112,7 +112,15 @@ pub async fn resume(api: &Api, asked: v1::ResumeTopicRequest) -> Result<v1::Chan
     let (route, topic): (RouteName, TopicName) = (parse::name(&asked.route)?, parse::name(&asked.topic)?);
     let resumed = (route.clone(), topic.clone());
     let check = move |leading: &Leadership| {
-        routes::check_resumed(&leading.handle.state(), &resumed.0, std::iter::once(&resumed.1))
+        let state = leading.handle.state();
+        if state.topics().get(&resumed).is_some_and(|topic| topic.switched) {
+            return Err(ApiError::Conflict(format!(
+                "topic {} was switched, and would get its own records back; to return, switch it on the route in the opposite \
+                 direction: `replisome route switch ROUTE --topic TOPIC`",
+                resumed.1
+            )));
+        }
+        routes::check_resumed(&state, &resumed.0, std::iter::once(&resumed.1))
     };
     api.look(check).await??;
     let context = parse::asked(asked.context)?;
@@ -209,6 +217,7 @@ fn describe(
         lag_state: sum.lag.state().to_owned(),
         reason,
         by_name: topic.by_name,
+        switched: topic.switched,
         start: topic.start.map(Into::into),
         ..v1::Topic::default()
     }

@@ -10,6 +10,7 @@ use common::lag::Lag;
 use common::reason::Reason;
 
 use crate::leader::observed::throughput::Copied;
+use crate::leader::observed::trails::Reached;
 use crate::leader::{LeaderHandle, Liveness, now_ms};
 use crate::state::{Cause, DesiredState, Life, Slot, State, Topic};
 
@@ -77,6 +78,9 @@ pub struct Row<'a> {
     pub progress: Option<Progress>,
     /// Source records not yet at the target.
     pub lag: Lag,
+    /// Whether its route keeps offsets identical, and then the last report on them.
+    pub keeps_offsets: bool,
+    pub reached: Option<Reached>,
 }
 
 /// Lag and size of a topic or of a route.
@@ -235,8 +239,21 @@ impl Observed {
             _ => passing(slot, || self.unserved(state, id)),
         });
         let is_heard = slot.life.owner().is_some_and(|(owner, _)| self.is_heard(owner));
-        let lag = unless_switched(state, &id.route, self.handle.lag(id, progress.as_ref(), is_heard));
-        Row { id, slot, topic, condition, reason, progress, lag }
+        // The records that a switched topic gets are copies.
+        let lag = if topic.switched { Lag::ZERO } else { self.handle.lag(id, progress.as_ref(), is_heard) };
+        let keeps_offsets = state.routes()[&id.route].settings.options.keeps_offsets();
+        let reached = keeps_offsets.then(|| self.handle.reached(id)).flatten();
+        Row {
+            id,
+            slot,
+            topic,
+            condition,
+            reason,
+            progress,
+            lag: unless_switched(state, &id.route, lag),
+            keeps_offsets,
+            reached,
+        }
     }
 }
 

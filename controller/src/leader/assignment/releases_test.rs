@@ -36,7 +36,7 @@ impl Scene {
         for number in 0..beats {
             sleep(Duration::from_millis(500)).await;
             let number = number as u64;
-            self.link.send(Up::Heartbeat(Heartbeat { number, rss_bytes: 0 })).await.unwrap();
+            self.link.send(Up::Heartbeat(Heartbeat { number, rss_bytes: 0, ..Default::default() })).await.unwrap();
         }
     }
 

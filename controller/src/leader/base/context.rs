@@ -1,7 +1,7 @@
 //! What nearly every task of a leader needs: the log, the configuration and the connected workers. A task takes anything else as
 //! a parameter.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -59,7 +59,14 @@ impl Context {
         let progress_every = PROGRESS_EVERY * self.registry.registered().div_ceil(PROGRESS_SESSIONS).max(1);
         // Each measurement of rates needs a new report.
         let progress_every = progress_every.min(meters::INTERVAL);
-        Renewal { heartbeat, every, progress_every, lease, controllers: self.log.controllers() }
+        Renewal {
+            heartbeat,
+            every,
+            progress_every,
+            lease,
+            controllers: self.log.controllers(),
+            shares: BTreeMap::new(),
+        }
     }
 
     /// Proposes a command of the leader. The checks of such commands make them safe to repeat.

@@ -12,6 +12,7 @@
 //! - Nothing is stored in the table: a new leader finds out everything again.
 
 mod commits;
+pub(crate) mod lookup;
 mod offset_map;
 mod scan;
 mod status;

@@ -17,6 +17,8 @@ pub struct OffsetMap {
     /// The source offset up to which everything is copied.
     copied: i64,
     marks: Vec<Mark>,
+    /// The last trail, if it keeps offsets identical.
+    identical: Option<Trail>,
 }
 
 /// The target offset of a source offset.
@@ -38,7 +40,7 @@ impl OffsetMap {
         if !is_same_count {
             *self = Self { producer: trail.producer, ..Self::default() };
         }
-        self.copied = next_offset;
+        (self.copied, self.identical) = (next_offset, trail.differing.map(|_| *trail));
         // If the target has lost records, they were copied again to other places.
         let newest = trail.newest();
         let is_true = |known: &Mark| {
@@ -77,6 +79,9 @@ impl OffsetMap {
 
     /// Where the first record from this source offset on is.
     pub fn of(&self, source: i64) -> Mapping {
+        if self.identical.is_some_and(|trail| trail.is_identical_at(source, self.copied)) {
+            return Mapping::At(source);
+        }
         let after = self.marks.partition_point(|mark| mark.source <= source);
         let Some(before) = after.checked_sub(1).map(|at| self.marks[at]) else {
             return self.marks.first().map_or(Mapping::Unknown, |first| Mapping::Before(*first));
@@ -87,6 +92,19 @@ impl OffsetMap {
             Some(after) => Mapping::Between(before, *after),
             // The records in between are not copied yet.
             None => Mapping::At(before.target),
+        }
+    }
+
+    /// A target offset that is not after that record, without a look at any records. `None` if the marks tell nothing.
+    pub fn at_least(&self, source: i64) -> Option<i64> {
+        match self.of(source) {
+            Mapping::At(offset) => Some(offset),
+            Mapping::Between(before, after) => {
+                // At most each of the offsets up to the next mark had a record.
+                let records = (after.sequence - before.sequence).saturating_sub(after.source.abs_diff(source));
+                Some(before.target + records.cast_signed())
+            }
+            Mapping::Before(_) | Mapping::Unknown => None,
         }
     }
 
@@ -170,6 +188,13 @@ mod tests {
         trail.reach(mark(1_200, 1_200, 1_200));
         assert!(!places.learn(1_200, &trail));
         assert_eq!(places.of(1_000), Mapping::At(1_000));
+    }
+
+    #[test]
+    fn without_the_source_each_gap_counts_as_if_it_were_ahead() {
+        let places = places(&[mark(10, 0, 100), mark(130, 100, 200)]);
+        let found = [5, 10, 20, 70, 129, 130].map(|source| places.at_least(source));
+        assert_eq!(found, [None, Some(100), Some(100), Some(140), Some(199), Some(200)]);
     }
 
     #[test]

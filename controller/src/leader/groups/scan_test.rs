@@ -46,6 +46,10 @@ impl BatchClient for Logs {
         panic!("nothing is written");
     }
 
+    fn adjust(&mut self, _: RequestId, _: &TopicPartition, _: kafka::client::batches::Adjustment) {
+        panic!("nothing is written");
+    }
+
     fn poll(&mut self, _: Duration) -> Option<Event> {
         self.answers.pop_front()
     }

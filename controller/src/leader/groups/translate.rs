@@ -147,6 +147,25 @@ impl Translator {
         Ok(())
     }
 
+    /// Finds the offsets for which too many records had to be counted, by their timestamps and their content. Call it after `search`.
+    pub fn compare_rest(&mut self, questions: &BTreeSet<Question>, admin: &dyn ClusterAdmin, deadline: Instant) {
+        let Some(scanner) = self.scanner.take() else { return };
+        let mut search = Search { scanner, admin };
+        for question in questions.iter().take_while(|_| Instant::now() < deadline) {
+            let (Mapping::Between(_, after), Ok(None)) = (self.place(question), self.get(question)) else { continue };
+            let from = self.at_least(question).unwrap_or(question.target_start);
+            match search.compare_between(question, from, after) {
+                Ok(found) => drop(self.searched.insert(question.key(), Searched::compared(found))),
+                Err(error) => drop(self.failed.insert(question.source.clone(), (error, Instant::now()))),
+            }
+        }
+    }
+
+    /// See `OffsetMap::at_least`.
+    pub fn at_least(&self, question: &Question) -> Option<i64> {
+        self.places.get(&question.source)?.at_least(question.next)
+    }
+
     /// Searches in this order until the time is up. Returns the partition at which that happened.
     fn search_for(
         &mut self,

@@ -31,9 +31,14 @@ impl View {
             .get(name)
             .filter(|route| route.incarnation == *incarnation && !route.leaving && !route.switched)?;
         let cluster = |name| state.clusters().get(name).cloned();
-        let copied = state.topics_of(name).filter(|(_, topic)| topic.facts.is_some() && !topic.leaving);
-        let opposite = state.routes().values().filter(|other| {
+        let copied =
+            state.topics_of(name).filter(|(_, topic)| topic.facts.is_some() && !topic.leaving && !topic.switched);
+        // While topics move one at a time, each of both routes has groups of its own.
+        let has_switched = |route| state.topics_of(route).any(|(_, topic)| topic.switched);
+        let opposite = state.routes().iter().filter(|(other_name, other)| {
             (&other.settings.source, &other.settings.target) == (&route.settings.target, &route.settings.source)
+                && !has_switched(name)
+                && !has_switched(other_name)
         });
         Some(Self {
             source: cluster(&route.settings.source)?,
@@ -43,7 +48,7 @@ impl View {
             rewinds: route.settings.options.rewind_groups && !route.paused,
             mm2_checkpoints: route.settings.options.mm2_checkpoints,
             topics: copied.map(|(name, topic)| (name.clone(), topic.target.clone())).collect(),
-            copies_of_target: opposite.flat_map(|other| other.sources.keys().cloned()).collect(),
+            copies_of_target: opposite.flat_map(|(_, other)| other.sources.keys().cloned()).collect(),
         })
     }
 

@@ -76,7 +76,7 @@ impl LagQuery {
             owner.is_some_and(|owner| context.registry.has_begun(owner, id))
         };
         let mut partitions = Vec::new();
-        for (topic_name, topic) in state.topics_of(name).filter(|(_, topic)| !topic.leaving) {
+        for (topic_name, topic) in state.topics_of(name).filter(|(_, topic)| !topic.leaving && !topic.switched) {
             let ids = topic.facts.map(|facts| facts.ids()).unwrap_or_default();
             let identity = identity(ids.0, ids.1);
             let unreported = state.slots_of(name, topic_name).filter(|(id, slot)| !is_reported(id, slot));
@@ -122,5 +122,8 @@ impl LagQuery {
 /// Whether the source may have partitions of a topic that the table does not contain.
 pub fn has_more(topic: &Topic) -> bool {
     let is_missing = matches!(topic.waiting, Some(Reason::TopicMissing { side: Side::Source }));
-    !topic.leaving && !is_missing && (topic.facts.is_none() || topic.waiting.is_some() || topic.beyond.is_some())
+    !topic.leaving
+        && !topic.switched
+        && !is_missing
+        && (topic.facts.is_none() || topic.waiting.is_some() || topic.beyond.is_some())
 }

@@ -8,7 +8,9 @@ pub(crate) mod quick_returns;
 pub(crate) mod registry;
 pub(crate) mod releases;
 mod reports;
+pub(crate) mod shares;
 pub mod throughput;
+pub mod trails;
 
 /// The sums and histories that outlast a session. The sessions themselves are in the `registry`.
 #[derive(Default)]
@@ -19,5 +21,7 @@ pub(crate) struct Observations {
     pub previous_assignments: previous_assignments::PreviousAssignments,
     pub quick_returns: quick_returns::QuickReturns,
     pub releases: releases::Releases,
+    pub shares: shares::Shares,
     pub throughput: throughput::Throughput,
+    pub trails: trails::Trails,
 }

@@ -137,7 +137,7 @@ impl Registry {
     }
 
     /// The sessions whose workers lack an ability.
-    pub fn without(&self, ability: fn(Abilities) -> bool) -> BTreeSet<SessionId> {
+    pub fn without(&self, ability: impl Fn(Abilities) -> bool) -> BTreeSet<SessionId> {
         let lacks = |(_, live): &(&SessionId, &Live)| live.abilities.is_some_and(|abilities| !ability(abilities));
         self.live().iter().filter(lacks).map(|(session, _)| *session).collect()
     }
@@ -170,7 +170,7 @@ impl Registry {
     }
 
     /// Answers a heartbeat.
-    pub fn answer(&self, session: SessionId, heartbeat: Heartbeat, renewal: Renewal) {
+    pub fn answer(&self, session: SessionId, heartbeat: &Heartbeat, renewal: Renewal) {
         if let Some(live) = self.live().get_mut(&session) {
             live.rss_bytes = heartbeat.rss_bytes;
             if let Some(link) = &live.link {

@@ -3,7 +3,7 @@
 use std::pin::pin;
 use std::sync::Arc;
 
-use common::assignment::{Down, Hello, PROTOCOL, Refusal, RefusalKind, Running, Up};
+use common::assignment::{Down, Heartbeat, Hello, PROTOCOL, Refusal, RefusalKind, Renewal, Running, Up};
 use common::ids::{RouteName, SessionId, WorkerId};
 use common::net::WorkerLink;
 use futures_util::future::OptionFuture;
@@ -82,6 +82,7 @@ async fn serve(context: Context, server: Arc<Server>, link: WorkerLink) -> Optio
     context.registry.set_abilities(session, abilities);
     let (end, leaves) = listen(&context, &server, session, number, &mut up).await;
     context.registry.detach(session, number, Instant::now() + config.reconnect_grace);
+    server.observations.shares.forget(session);
     info!(%worker, %session, "a worker disconnected");
     if end.is_none() && leaves { leave(&context, &server.leaving, session).await.err() } else { end }
 }
@@ -120,7 +121,9 @@ async fn listen(
         }
         match message {
             Up::Hello(_) => {}
-            Up::Heartbeat(heartbeat) => registry.answer(session, heartbeat, context.renewal(heartbeat.number)),
+            Up::Heartbeat(heartbeat) => {
+                registry.answer(session, &heartbeat, renewal(context, server, session, &heartbeat))
+            }
             Up::Inventory(mut inventory) => {
                 if registry.is_news(session, &inventory) {
                     share_names(&context.log.read(), &mut inventory.running);
@@ -129,6 +132,7 @@ async fn listen(
             }
             Up::Progress(progress) => {
                 server.events.note(&progress);
+                server.observations.trails.note(&progress);
                 server.events.add(server.observations.incidents.note(&progress, || context.log.read(), now_ms()));
                 server.observations.throughput.add(registry.add_progress(session, progress), Instant::now());
             }
@@ -138,6 +142,15 @@ async fn listen(
             }
         }
     }
+}
+
+fn renewal(context: &Context, server: &Server, session: SessionId, heartbeat: &Heartbeat) -> Renewal {
+    let mut renewal = context.renewal(heartbeat.number);
+    if !heartbeat.demands.is_empty() {
+        let time = (Instant::now(), context.config.missing_after());
+        renewal.shares = server.observations.shares.grant(&context.log.read(), session, &heartbeat.demands, time);
+    }
+    renewal
 }
 
 /// Replaces received names by the shared ones of the table. In a large fleet, names are most of an inventory.
@@ -229,13 +242,14 @@ async fn register(context: &Context, server: &Server, hello: Hello) -> Result<()
         }
         return Err(Unregistered::Refused(RefusalKind::OtherFleet, text));
     }
-    // An earlier release would ignore the marks of records, and send them back.
-    let marking = |(_, route): &(&RouteName, &Route)| route.settings.has_provenance() && route.settings.pool == pool;
-    let needs_marks = context.log.read().routes().iter().find(marking).map(|(name, _)| name.clone());
-    if let Some(route) = needs_marks.filter(|_| !abilities.provenance) {
+    // An earlier release would ignore an option.
+    let lack = |(name, route): (&RouteName, &Route)| {
+        Some((name.clone(), abilities.lack_of(route.settings.options).filter(|_| route.settings.pool == pool)?))
+    };
+    let lacking = context.log.read().routes().iter().find_map(lack);
+    if let Some((route, flag)) = lacking {
         let text = format!(
-            "worker {worker} (version {software}) does not support --provenance header, which route {route} uses; upgrade the \
-             worker"
+            "worker {worker} (version {software}) does not support {flag}, which route {route} uses; upgrade the worker"
         );
         return Err(Unregistered::Refused(RefusalKind::Fatal, text));
     }

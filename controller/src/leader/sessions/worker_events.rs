@@ -1,5 +1,5 @@
-//! Records the events that workers report: records that are copied again although the target had acknowledged them, and
-//! incidents.
+//! Records the events that workers report: records that are copied again although the target had acknowledged them, offsets
+//! that are not identical, and incidents.
 //!
 //! Workers repeat their reports for some minutes, also to the next leader. So an event is recorded only if the table does not
 //! contain it.
@@ -31,7 +31,8 @@ pub(crate) struct WorkerEvents {
 
 #[derive(Debug, Default)]
 struct Reports {
-    latest: BTreeMap<RoutePartition, String>,
+    /// By partition and kind.
+    latest: BTreeMap<(RoutePartition, usize), String>,
     /// Not in the table yet, as far as known.
     pending: Vec<NewEvent>,
 }
@@ -39,13 +40,16 @@ struct Reports {
 impl WorkerEvents {
     /// Handles the reports in the progress of partitions.
     pub fn note(&self, progress: &[Progress]) {
-        for Progress { partition, copied_again, .. } in progress {
-            let Some(text) = copied_again else { continue };
-            let mut reports = self.reports();
-            if reports.latest.get(partition) == Some(text) || reports.pending.len() >= PENDING_MAX {
+        let texts = progress.iter().flat_map(|Progress { partition, copied_again, offsets_event, .. }| {
+            let texts = [copied_again, offsets_event].into_iter().enumerate();
+            texts.filter_map(move |(kind, text)| Some((partition, kind, text.as_ref()?)))
+        });
+        for (partition, kind, text) in texts {
+            let (mut reports, key) = (self.reports(), (partition.clone(), kind));
+            if reports.latest.get(&key) == Some(text) || reports.pending.len() >= PENDING_MAX {
                 continue;
             }
-            reports.latest.insert(partition.clone(), text.clone());
+            reports.latest.insert(key, text.clone());
             reports.pending.push(NewEvent::new(EventKind::Topic, text).on_partition(partition));
             self.changed.notify_one();
         }

@@ -150,10 +150,13 @@ impl Acls {
         let is_way_back = view.settings.way_back_of.is_some() && !has_rebuilt_target(view);
         let others = view.topics.iter().filter(|(name, _)| !topics.contains_key(name)).map(|(_, topic)| &topic.target);
         let new = topics.iter().filter(|(name, _)| !view.originals.is_empty() && !view.originals.contains_key(**name));
+        // The applications of switched topics run at the target, and any group can be one of theirs.
+        let switched = view.sources.iter().filter(|(_, source)| view.removed_topics.contains(*source));
+        let switched: Vec<&TopicName> = switched.map(|(target, _)| target).collect();
         let scope = Scope {
             topics: topics.values().map(ToString::to_string).collect(),
-            groups: names.groups().cloned().collect(),
-            other_topics: others.chain(&view.removed_topics).map(ToString::to_string).collect(),
+            groups: names.groups().filter(|_| switched.is_empty()).cloned().collect(),
+            other_topics: others.chain(&view.removed_topics).chain(switched).map(ToString::to_string).collect(),
             new_topics: new.map(|(_, target)| target.to_string()).collect(),
             target_withdraws: is_way_back || view.gets_acls_back,
         };

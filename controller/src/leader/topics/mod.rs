@@ -26,6 +26,7 @@ pub mod decide;
 #[cfg(test)]
 mod decide_test;
 mod deletions;
+mod fill_cost;
 mod filter;
 mod inspect;
 pub(crate) mod loops;

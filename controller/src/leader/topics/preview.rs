@@ -12,6 +12,7 @@ use super::config_sync::settings;
 use super::configs::{comparable, listed, select};
 use super::decide::{Decision, Observation, StoredIds, decide};
 use super::deletions::{Action, actions};
+use super::fill_cost;
 use super::selection::{Selected, describe};
 use super::view::RouteView;
 use crate::state::State;
@@ -25,8 +26,8 @@ pub(crate) struct Preview {
 
 /// What would happen to a topic: see `TopicChange` in `admin.proto`.
 pub(crate) struct Change {
-    pub topic: TopicName,
-    pub target: TopicName,
+    /// The source topic and the target topic. `None` if it concerns all.
+    pub topics: Option<(TopicName, TopicName)>,
     pub action: &'static str,
     pub detail: String,
 }
@@ -92,14 +93,18 @@ impl Preview {
             }
         };
         let all: BTreeMap<_, _> = self.before.iter().chain(&topics).collect();
-        let changes = all.into_iter().filter_map(|(topic, name)| {
-            let (action, detail) = match topics.contains_key(topic) {
-                true => action(topic, name)?,
-                false => ("remove", "no pattern matches it; the target topic remains".to_owned()),
+        let keeps_offsets = view.settings.options.keeps_offsets();
+        let mut costs = if keeps_offsets { fill_cost::rows(view, (source, target), &topics)? } else { BTreeMap::new() };
+        let changes = all.into_iter().flat_map(|(topic, name)| {
+            let change = match topics.contains_key(topic) {
+                true => action(topic, name),
+                false => Some(("remove", "no pattern matches it; the target topic remains".to_owned())),
             };
-            Some(Change { topic: topic.clone(), target: name.clone(), action, detail })
+            let rows = change.into_iter().chain(costs.remove(topic).unwrap_or_default());
+            rows.map(|(action, detail)| Change { topics: Some((topic.clone(), name.clone())), action, detail })
         });
-        let changes = changes.collect();
+        let needs = keeps_offsets.then(|| Change { topics: None, action: "needs", detail: fill_cost::needs(view) });
+        let changes = changes.chain(needs).collect();
         Ok((changes, topics))
     }
 }

@@ -26,6 +26,7 @@ pub(crate) struct RouteView {
     pub pending: PendingTopics,
     pub surveyed: bool,
     pub paused: bool,
+    /// Including the switched ones.
     pub removed_topics: BTreeSet<TopicName>,
     /// Which source topic writes each target topic.
     pub sources: BTreeMap<TopicName, TopicName>,
@@ -55,6 +56,7 @@ impl RouteView {
             .get(name)
             .filter(|route| route.incarnation == incarnation && !route.leaving && !route.switched)?;
         let cluster = |name| state.clusters().get(name).cloned();
+        let (switched, topics): (Vec<_>, Vec<_>) = state.topics_of(name).partition(|(_, topic)| topic.switched);
         Some(Self {
             route: name.clone(),
             incarnation,
@@ -63,11 +65,16 @@ impl RouteView {
             pending: Self::pending_topics(state, name),
             surveyed: route.surveyed,
             paused: route.paused,
-            removed_topics: route.removed_topics.clone(),
+            removed_topics: route
+                .removed_topics
+                .iter()
+                .chain(switched.iter().map(|(name, _)| *name))
+                .cloned()
+                .collect(),
             sources: route.sources.clone(),
             source: cluster(&route.settings.source)?,
             target: cluster(&route.settings.target)?,
-            topics: state.topics_of(name).map(|(name, topic)| (name.clone(), topic.clone())).collect(),
+            topics: topics.into_iter().map(|(name, topic)| (name.clone(), topic.clone())).collect(),
             sessions: state
                 .slots_of_route(name)
                 .filter_map(|(id, slot)| Some((id.topic.clone(), slot.life.owner()?.0)))
@@ -112,7 +119,7 @@ impl RouteView {
         let pending = |(name, topic): (&TopicName, &Topic)| {
             let is_unseen = topic.facts.is_none() && topic.waiting.is_none();
             let accepting = topic.accepting.as_ref().map(|accepting| accepting.asked);
-            (!topic.leaving && (is_unseen || accepting.is_some())).then(|| (name.clone(), accepting))
+            (!topic.leaving && !topic.switched && (is_unseen || accepting.is_some())).then(|| (name.clone(), accepting))
         };
         state.topics_of(route).filter_map(pending).collect()
     }
@@ -120,10 +127,10 @@ impl RouteView {
 
 /// By source topic of a way back: the id of the topic from which the switched route has copied it. Empty if that route is gone.
 pub(crate) fn originals(state: &State, settings: &RouteSettings) -> BTreeMap<TopicName, TopicId> {
-    let is_switched = |name: &&_| {
-        state.routes().get(*name).is_some_and(|other| other.switched && other.settings.target == settings.source)
-    };
-    let topics = settings.way_back_of.iter().filter(is_switched).flat_map(|name| state.topics_of(name));
+    let opposite = settings.way_back_of.iter().filter_map(|name| state.routes().get_key_value(name));
+    let topics = opposite
+        .filter(|(_, other)| other.settings.target == settings.source)
+        .flat_map(|(name, other)| state.topics_of(name).filter(|(_, topic)| other.switched || topic.switched));
     topics
         .map(|(_, topic)| (topic.target.clone(), topic.facts.map_or(TopicId::NONE, |facts| facts.source_topic_id)))
         .collect()

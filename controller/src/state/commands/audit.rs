@@ -49,6 +49,14 @@ impl State {
                 let event = event(format!("route {verb} {route}")).on_route(route);
                 (event, old.unwrap_or_default(), json!({ "paused": pauses }))
             }
+            Command::Switch { route, back, topics, is_whole, .. } => {
+                let topics = (!is_whole).then(|| Vec::from_iter(topics.iter().map(|topic| topic.as_str())));
+                (
+                    event(format!("route switch {route}")).on_route(route),
+                    none,
+                    json!({ "back": back.as_str(), "topics": topics }),
+                )
+            }
             Command::AddTopic { route, topic, target, .. } => {
                 (event(format!("topic add {topic}")).on_topic(route, topic), none, json!({ "target": target.as_str() }))
             }

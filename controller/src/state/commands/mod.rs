@@ -33,6 +33,9 @@ mod retired;
 mod route_options_test;
 mod routes;
 mod sessions;
+mod switch;
+#[cfg(test)]
+mod switch_test;
 mod tokens;
 #[cfg(test)]
 mod tokens_test;

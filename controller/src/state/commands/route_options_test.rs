@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use common::config::RouteSettings;
-use common::route_options::{GivenOptions, Kind, OPTIONS, RouteOption, RouteOptions, Value};
+use common::route_options::{GivenOptions, Kind, OPTIONS, Rate, RouteOption, RouteOptions, Value};
 
 use crate::state::state_test::{done, fleet, route, settings};
 use crate::state::stored::{OLDEST, format_of};
@@ -17,6 +17,7 @@ fn add_route(changed: &[RouteOption]) -> Command {
             Kind::Switch => vec![Value::Switch(true), Value::Switch(false)],
             Kind::Choice(names) => names.iter().copied().map(Value::Choice).collect(),
             Kind::Time => vec![Value::Time(Duration::from_secs(90))],
+            Kind::Rate => vec![Value::Rate(Rate::new(1_024))],
         };
         (option.set)(&mut given, values.into_iter().find(|value| *value != option.default_value()).unwrap());
     }
@@ -52,7 +53,22 @@ fn the_audit_event_has_the_options_that_are_set() {
         r#""acls":true"#,
         r#""rewind_groups":true"#,
         r#""mm2_checkpoints":true"#,
+        r#""offsets":"identical""#,
+        r#""rate_limit":1024"#,
     ] {
         assert!(all.contains(field), "{field}: {all}");
+    }
+}
+
+#[test]
+fn only_a_new_rate_limit_restarts_no_partition() {
+    for option in OPTIONS {
+        let (mut state, route) = (fleet(), route(1));
+        let Command::AddRoute { settings: from, .. } = add_route(&[]) else { unreachable!() };
+        let Command::AddRoute { settings: to, .. } = add_route(std::slice::from_ref(option)) else { unreachable!() };
+        done(&mut state, add_route(&[]));
+        let before = state.routes()[&route].incarnation;
+        done(&mut state, Command::UpdateRoute { route: route.clone(), from, to, unmatched: Default::default() });
+        assert_eq!(state.routes()[&route].incarnation == before, option.name == "rate_limit", "{}", option.name);
     }
 }

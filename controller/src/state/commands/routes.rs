@@ -69,7 +69,8 @@ impl State {
         }
         let is_other_pool = from.pool != to.pool;
         let before = self.left_out_by_route();
-        self.routes.update(name, to, stamp.revision);
+        let incarnation = if from.restarts_for(&to) { stamp.revision } else { route.incarnation };
+        self.routes.update(name, to, incarnation);
         self.restart_if_paths_changed(stamp, &before);
         let text = format!("route {name} updated");
         self.events.record(stamp, NewEvent::new(EventKind::Admin, text).on_route(name));

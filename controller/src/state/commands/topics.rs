@@ -23,7 +23,7 @@ impl State {
     }
 
     /// Adds a topic unless it is known. It becomes the writer of its target topic unless another one is.
-    fn ensure_topic(&mut self, route: &RouteName, name: &TopicName, target: TopicName) {
+    pub(super) fn ensure_topic(&mut self, route: &RouteName, name: &TopicName, target: TopicName) {
         let target = self.topics.add(route, name, target);
         self.routes.add_writer(route, target, name);
     }

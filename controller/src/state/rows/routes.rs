@@ -69,11 +69,11 @@ impl Rows<RouteName, Route> {
         self.0.insert(name, route);
     }
 
-    /// Changes the settings. Workers restart the route's partitions with them.
-    pub fn update(&mut self, name: &RouteName, settings: RouteSettings, revision: Revision) {
+    /// Changes the settings. Workers restart the route's partitions if the incarnation is a new one.
+    pub fn update(&mut self, name: &RouteName, settings: RouteSettings, incarnation: Revision) {
         let route = self.row(name);
         route.settings = settings;
-        route.incarnation = revision;
+        route.incarnation = incarnation;
     }
 
     /// Makes workers restart the partitions of the selected routes with the current settings and clusters. The stored
@@ -93,6 +93,12 @@ impl Rows<RouteName, Route> {
     pub fn set_switched(&mut self, name: &RouteName) {
         let route = self.row(name);
         (route.paused, route.switched) = (true, true);
+    }
+
+    /// Ends a pause, also that of a switch.
+    pub fn run_again(&mut self, name: &RouteName) {
+        let route = self.row(name);
+        (route.paused, route.switched) = (false, false);
     }
 
     /// Records that the table contains all topics from the first complete inspection.

@@ -29,6 +29,8 @@ pub struct Topic {
     /// Whether an operator paused the whole topic.
     pub paused: bool,
     pub paused_partitions: BTreeSet<Partition>,
+    /// Whether a route in the opposite direction has taken it over. It stays paused, and is not inspected.
+    pub switched: bool,
     /// The facts about both topics; `None` until both exist.
     pub facts: Option<TopicFacts>,
     /// Why its partitions get no new grants.
@@ -69,6 +71,7 @@ impl Topic {
             start: None,
             paused: false,
             paused_partitions: BTreeSet::new(),
+            switched: false,
             facts: None,
             waiting: None,
             beyond: None,
@@ -139,6 +142,18 @@ impl Rows<(RouteName, TopicName), Topic> {
             (Some(partition), true) => topic.paused_partitions.insert(partition),
             (Some(partition), false) => topic.paused_partitions.remove(&partition),
         }
+    }
+
+    /// Pauses a topic for good, or lets it run again.
+    pub fn set_switched(&mut self, route: &RouteName, name: &TopicName, switched: bool) {
+        self.set_paused(route, name, None, switched);
+        self.topic(route, name).switched = switched;
+    }
+
+    /// Lets a topic start again with the next report.
+    pub fn forget_facts(&mut self, route: &RouteName, name: &TopicName) {
+        let topic = self.topic(route, name);
+        (topic.facts, topic.waiting, topic.beyond, topic.accepting) = (None, None, None, None);
     }
 
     /// Records why a topic gets no new grants. Returns whether the reason is new.

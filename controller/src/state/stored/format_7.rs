@@ -127,7 +127,7 @@ frozen! {
         beyond: Option<Reason>,
         leaving: bool,
         accepting: Option<Accepting>,
-    } new { later };
+    } new { switched, later };
 
     struct Accepting { asked: Revision, partitions: Option<BTreeSet<Partition>> };
 
@@ -248,7 +248,7 @@ frozen! {
         RaiseEpoch { partition: RoutePartition, granted: Epoch, stored: Epoch },
         NoteOffsets(noted: Vec<NotedOffset>),
         RecordEvents(events: Vec<NewEvent>),
-    } new { UpdateCluster, UpdateRoute, AddToken, RemoveToken, ForgetTopic };
+    } new { UpdateCluster, UpdateRoute, AddToken, RemoveToken, ForgetTopic, Switch };
 
     struct Move { partition: RoutePartition, planned_on: Epoch, step: Step, cause: Cause };
 

@@ -2,11 +2,11 @@
 //!
 //! ```text
 //! State, [Envelope] ──> format 7, if it can express the value ──> bytes
-//!                  └──> format 8 to 10, otherwise ──────────────> bytes
+//!                  └──> format 8 to 11, otherwise ──────────────> bytes
 //! ```
 //!
 //! - `format_7`: what release 7017ef2 wrote. Copies of its types, serialised with postcard. It never changes.
-//! - `format_8`: protobuf messages, which only grow. Formats 8 to 10 differ in what they contain.
+//! - `format_8`: protobuf messages, which only grow. Formats 8 to 11 differ in what they contain.
 //!
 //! Each value is written in the oldest format that can express it. So an upgraded controller changes nothing in its data
 //! directory until a command needs the newer format, and controllers of both releases can run together. See
@@ -25,7 +25,7 @@ use super::rows::requests::Fingerprint;
 use super::types::command::{Command, Envelope};
 use super::types::event::EventKind;
 
-pub use super::types::format::{GROUPS, MESSAGES, NEWEST, OLDEST, TOKENS, Unreadable};
+pub use super::types::format::{GROUPS, MESSAGES, NEWEST, OLDEST, SWITCHES, TOKENS, Unreadable};
 
 /// The size of a stored item, for the size limit of log entries.
 pub use frozen::Item;
@@ -38,9 +38,10 @@ impl State {
             let of_routes = self
                 .routes
                 .values()
-                .map(|route| if route.switched { GROUPS } else { format_of_settings(&route.settings) })
+                .map(|route| format_of_settings(&route.settings).max(if route.switched { GROUPS } else { OLDEST }))
                 .max();
-            let format = of_routes.unwrap_or(OLDEST).max(if has_tokens { TOKENS } else { MESSAGES });
+            let of_topics = self.topics.values().any(|topic| topic.switched).then_some(SWITCHES);
+            let format = of_routes.max(of_topics).unwrap_or(OLDEST).max(if has_tokens { TOKENS } else { MESSAGES });
             format_8::encode_table(self, vec![format])
         })
     }
@@ -64,6 +65,7 @@ pub fn format_of(command: &Command, is_audited: bool) -> u8 {
     let of_command = match command {
         Command::AddToken { .. } | Command::RemoveToken { .. } => TOKENS,
         Command::ForgetTopic { .. } => GROUPS,
+        Command::Switch { .. } => SWITCHES,
         Command::AddRoute { settings, .. } => format_of_settings(settings),
         Command::UpdateRoute { from, to, .. } => format_of_settings(from).max(format_of_settings(to)),
         _ => OLDEST,

@@ -235,6 +235,18 @@ pub enum Command {
         route: RouteName,
         topic: TopicName,
     },
+    /// Hands topics over to the route in the opposite direction, which is added if it is missing. Its first offsets are stored already.
+    Switch {
+        route: RouteName,
+        back: RouteName,
+        /// Those of `back` from now on.
+        settings: RouteSettings,
+        /// Source topics of `route`, and those of them that the patterns of `back` do not bring back.
+        topics: BTreeSet<TopicName>,
+        named: BTreeSet<TopicName>,
+        /// Whether `route` also stops looking for new topics.
+        is_whole: bool,
+    },
 }
 
 impl Command {

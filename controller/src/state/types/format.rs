@@ -12,8 +12,10 @@ pub const MESSAGES: u8 = 8;
 pub const TOKENS: u8 = 9;
 /// Routes have settings for consumer groups, names, provenance, deleted topics or ACLs.
 pub const GROUPS: u8 = 10;
+/// Routes have identical offsets or rate limits, and single topics are switched.
+pub const SWITCHES: u8 = 11;
 /// The newest format that this release reads and writes.
-pub const NEWEST: u8 = GROUPS;
+pub const NEWEST: u8 = SWITCHES;
 
 const _: () = {
     let mut index = 0;

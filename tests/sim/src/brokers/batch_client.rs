@@ -6,7 +6,7 @@ use std::time::Duration;
 use common::ids::TopicPartition;
 use common::reason::Side;
 use kafka::batch::Stamped;
-use kafka::client::batches::{BatchClient, Event, FetchPosition, RequestId};
+use kafka::client::batches::{Adjustment, BatchClient, Event, FetchPosition, RequestId};
 use kafka::error::ErrorKind;
 use kafka::fake::FakeBatchClient;
 
@@ -56,7 +56,9 @@ impl ViewedBatchClient {
         let before: Vec<i64> = places.iter().map(end).collect();
         let result = work(&mut self.inner);
         for (place, before) in places.iter().zip(before) {
-            for record in target.records_from(place.topic.as_str(), place.partition.0, before) {
+            let records = target.records_from(place.topic.as_str(), place.partition.0, before);
+            // Only fillers have no value.
+            for record in records.into_iter().filter(|record| record.value.is_some()) {
                 lock(&self.view.brokers.copies).arrived(process, place, &record);
             }
         }
@@ -84,6 +86,11 @@ impl BatchClient for ViewedBatchClient {
         }
         self.in_flight.insert(request_id, target.clone());
         self.inner.write(request_id, target, batch);
+    }
+
+    fn adjust(&mut self, request_id: RequestId, target: &TopicPartition, adjustment: Adjustment) {
+        lock(&self.view.brokers.copies).produced(&self.view.process, target);
+        self.inner.adjust(request_id, target, adjustment);
     }
 
     fn poll(&mut self, _wait: Duration) -> Option<Event> {

@@ -55,6 +55,10 @@ pub struct Copied {
     /// How many records have arrived in order.
     arrived: usize,
     duplicates: u64,
+    /// The source offsets of the first and the last record that has arrived at another offset.
+    pub displaced: Option<(i64, i64)>,
+    /// Whether another producer has written to the target.
+    is_shared: bool,
     /// The target refused a record, and nothing has arrived since. The owner holds the partition, possibly before other
     /// processes know it.
     is_refused: bool,
@@ -118,6 +122,10 @@ impl Copies {
     /// Any record of a partition may arrive again.
     pub fn may_repeat(&mut self, place: &TopicPartition) {
         self.partitions.entry(place.clone()).or_default().untracked = usize::MAX;
+    }
+
+    pub fn set_shared(&mut self, place: &TopicPartition) {
+        self.partitions.entry(place.clone()).or_default().is_shared = true;
     }
 
     /// The source's offset of the latest record that has arrived.
@@ -298,6 +306,10 @@ impl Copies {
             self.world.violated("D1", "first arrivals are the source's records in order", found);
         } else if number == copied.arrived {
             copied.arrived += 1;
+            if record.offset != original.offset {
+                copied.displaced =
+                    Some((copied.displaced.map_or(original.offset, |(first, _)| first), original.offset));
+            }
         } else {
             copied.duplicates += 1;
             if record.number.is_some() && number >= copied.untracked {
@@ -413,6 +425,11 @@ impl Copied {
     /// The number of records that have arrived.
     pub fn arrived(&self) -> usize {
         self.arrived
+    }
+
+    /// Whether the target has, or may have, other records than the first copies.
+    pub fn has_surplus(&self) -> bool {
+        self.is_shared || self.untracked > 0
     }
 
     /// The number of source records.

@@ -3,6 +3,7 @@
 pub mod controllers;
 pub mod copies;
 pub mod history;
+pub mod identical;
 pub mod moves;
 pub mod offsets;
 

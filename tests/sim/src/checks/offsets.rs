@@ -60,7 +60,7 @@ fn owner_well_since(site: &Site, id: &RoutePartition, slot: &Slot) -> Option<Dur
     (site.worker(&owner.host) == Some(owner.clone())).then(|| copies.well_since(&owner.host))
 }
 
-fn stored(site: &Site, table: &State, id: &RoutePartition) -> Option<GroupOffset> {
+pub fn stored(site: &Site, table: &State, id: &RoutePartition) -> Option<GroupOffset> {
     let group = &table.routes().get(&id.route)?.settings.group;
     site.brokers.source.group_offset(group, id.topic.as_str(), id.partition.0)
 }

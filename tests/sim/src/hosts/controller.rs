@@ -28,7 +28,7 @@ pub async fn run(site: Arc<Site>, number: usize, clusters: Arc<dyn ClusterAccess
         initial_members: (1..).zip(site.addresses()).collect(),
     };
     let wire = SimWire::new(&site.links, name);
-    let mut tuning = tuning(&mut dice);
+    let mut tuning = tuning(&site, &mut dice);
     let open = async |tuning| {
         RaftNode::open_on(settings.clone(), site.disk(name).open(), Arc::new(wire.clone()), tuning).await
     };
@@ -63,7 +63,7 @@ const ACTS_FOR: Duration = Duration::from_millis(ELECTION_MS_MIN - 25);
 
 /// Short logs, which are purged often, and a single election timeout per start, because openraft draws it once at each
 /// start. Some nodes take part like the previous release.
-fn tuning(dice: &mut Dice) -> RaftTuning {
+fn tuning(site: &Site, dice: &mut Dice) -> RaftTuning {
     let election = dice.between(ELECTION_MS_MIN, 999);
     let (election_ms, acts_for): (Range<u64>, _) = (election..election + 1, ACTS_FOR);
     RaftTuning {
@@ -71,7 +71,7 @@ fn tuning(dice: &mut Dice) -> RaftTuning {
         keep_entries: dice.between(0, 20),
         election_ms,
         acts_for,
-        newest_format: if dice.hits(OLD_RELEASE) { OLDEST } else { NEWEST },
+        newest_format: if dice.hits(OLD_RELEASE) && !site.pools.keeps_offsets { OLDEST } else { NEWEST },
         checks_entries: true,
     }
 }

@@ -18,6 +18,7 @@ pub enum Request {
         include: &'static str,
         pool: PoolName,
         engine: v1::Engine,
+        keeps_offsets: bool,
     },
     /// Needs a newer data format than the previous release supports.
     UpdateCluster {
@@ -95,7 +96,7 @@ impl Request {
                 let cluster = Some(v1::Cluster { name: name.to_owned(), properties });
                 admin.add_cluster(v1::AddClusterRequest { context, cluster }).await
             }
-            Self::AddRoute { name, include, pool, engine } => {
+            Self::AddRoute { name, include, pool, engine, keeps_offsets } => {
                 let route = v1::AddRouteRequest {
                     context,
                     name: name.to_owned(),
@@ -104,6 +105,8 @@ impl Request {
                     include: vec![include.to_owned()],
                     pool: pool.into(),
                     engine: engine.into(),
+                    options: keeps_offsets
+                        .then(|| v1::RouteOptions { identical_offsets: Some(true), ..Default::default() }),
                     ..Default::default()
                 };
                 admin.add_route(route).await

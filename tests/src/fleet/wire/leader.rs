@@ -103,6 +103,7 @@ impl Shared {
             worker_message::Message::Inventory(inventory) => self.lock().inventories.push(inventory),
             worker_message::Message::Heartbeat(heartbeat) => {
                 let renewed = leader_message::Message::Renewed(v1::Renewed {
+                    shares: Default::default(),
                     heartbeat: heartbeat.number,
                     every_ms: 1_000,
                     progress_every_ms: 500,

@@ -103,7 +103,11 @@ impl FakeWorker {
                 let mut ticks = tokio::time::interval(HEARTBEAT_INTERVAL);
                 for number in 1.. {
                     ticks.tick().await;
-                    let heartbeat = worker_message::Message::Heartbeat(v1::Heartbeat { number, rss_bytes: 0 });
+                    let heartbeat = worker_message::Message::Heartbeat(v1::Heartbeat {
+                        number,
+                        rss_bytes: 0,
+                        ..Default::default()
+                    });
                     if up.send(v1::WorkerMessage { message: Some(heartbeat) }).await.is_err() {
                         return;
                     }

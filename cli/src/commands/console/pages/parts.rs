@@ -9,6 +9,7 @@ use super::View;
 use crate::commands::console::request::action::Action;
 use crate::commands::console::request::query::{Part, Window, link};
 use crate::output::lag::LagFields;
+use crate::output::offsets::OffsetFields;
 use crate::output::{grouped, units};
 
 /// The problems on one page. The most severe ones come first.
@@ -169,7 +170,7 @@ pub fn partitions(view: View<'_>, part: &Part<Assignment>) -> Markup {
             td { a href=(link("route", &[("route", &id.route)])) { (id.route) } }
             td { (state(&row.state)) }
             td { (worker(view, &row.worker)) @if !row.pinned_to.is_empty() { " " span .tag { "pinned to " (row.pinned_to) } } }
-            td .number { (units::offset(row.next_offset)) }
+            td .number { (units::offset(row.next_offset)) @if let Some(text) = OffsetFields::of(row).text() { " " span .tag { (text) } } }
             td .number { (lag(row.lag, row.lag_records, &row.lag_state)) }
             td .number { (units::behind(row.lag_seconds)) }
             td .number { (units::rate(row.bytes_per_second)) }

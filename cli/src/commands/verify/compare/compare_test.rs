@@ -2,8 +2,12 @@ use kafka::batch::{Builder, Codec, RawRecord};
 
 use super::*;
 
-const ALL: Bounds =
-    Bounds { copied_until: i64::MAX, starts: (0, 0), may_lack: MayLack { source: false, target: false } };
+const ALL: Bounds = Bounds {
+    copied_until: i64::MAX,
+    starts: (0, 0),
+    may_lack: MayLack { source: false, target: false },
+    keeps_offsets: false,
+};
 
 /// Batches of both sides.
 #[derive(Default)]
@@ -140,4 +144,23 @@ fn sides_with_nothing_in_common_end_the_comparison() {
     let compared = compare(&mut logs, ALL).expect("no damage");
     assert_eq!(compared.differences, [difference(Kind::Unrelated, 0, 0, 0)]);
     assert!(compared.is_cut);
+}
+
+#[test]
+fn with_identical_offsets_an_equal_record_at_another_offset_is_a_difference() {
+    for size in [10, 7] {
+        let target = log(0, size, 0..100).into_iter().chain(log(103, size, 100..300)).collect();
+        let found = differences(log(0, 10, 0..300), target, Bounds { keeps_offsets: true, ..ALL });
+        assert_eq!(found, (100, vec![difference(Kind::OtherOffset, 100, 103, 200)]));
+    }
+}
+
+#[test]
+fn of_a_compacted_partition_the_offsets_that_both_sides_have_are_compared() {
+    let source = [log(0, 5, 0..10), log(20, 5, 20..40)].into_iter().flatten().collect();
+    let target = [log(5, 3, 5..25), log(25, 3, [0, 0]), log(27, 3, 27..30)].into_iter().flatten().collect();
+    let found =
+        compare_by_offset(&mut Logs { source, target, has_gap: false }, Bounds { copied_until: 30, ..ALL }).unwrap();
+    assert_eq!((found.equal, found.unpaired, found.uncopied_from), (13, 15, Some(30)));
+    assert_eq!(found.differences, [difference(Kind::Changed, 25, 25, 2)]);
 }

@@ -10,6 +10,7 @@
 //! read ahead until both sides continue alike; describe what is in between
 //! ```
 
+mod by_offset;
 mod past;
 
 use std::collections::{HashMap, HashSet, VecDeque};
@@ -20,6 +21,7 @@ use kafka::error::{Error, ErrorKind};
 use serde::Serialize;
 use similar::{Algorithm, DiffOp};
 
+pub use by_offset::compare_by_offset;
 use past::Past;
 
 /// How many differences are described for each partition.
@@ -69,6 +71,8 @@ pub enum Kind {
     Changed,
     /// At another place among the other records.
     Moved,
+    /// Equal, but at another offset, although the route keeps offsets identical.
+    OtherOffset,
     /// Nothing is alike from these offsets on.
     Unrelated,
 }
@@ -92,6 +96,8 @@ pub struct Compared {
     pub is_cut: bool,
     /// How many records of the source were left out, because the target may lack them.
     pub skipped: u64,
+    /// How many records of a compacted topic only one side has.
+    pub unpaired: u64,
     /// The first source offset that is not copied yet, if there is one.
     pub uncopied_from: Option<i64>,
 }
@@ -104,6 +110,8 @@ pub struct Bounds {
     /// The first offsets to compare at the source and at the target. A batch can begin with deleted records.
     pub starts: (i64, i64),
     pub may_lack: MayLack,
+    /// Whether equal records must have the same offset.
+    pub keeps_offsets: bool,
 }
 
 /// Whether a side may lack the first records of the other one.
@@ -125,6 +133,7 @@ pub fn compare(feed: &mut impl Feed, terms: Bounds) -> Result<Compared, Error> {
         copied_until: terms.copied_until,
         starts: terms.starts,
         may_lack: terms.may_lack,
+        keeps_offsets: terms.keeps_offsets,
     };
     while comparer.step()? {}
     Ok(comparer.compared)
@@ -147,6 +156,7 @@ struct Comparer<'a, F> {
     starts: (i64, i64),
     /// Applies to the next difference.
     may_lack: MayLack,
+    keeps_offsets: bool,
 }
 
 impl<F: Feed> Comparer<'_, F> {
@@ -164,10 +174,9 @@ impl<F: Feed> Comparer<'_, F> {
             }
             (Some(here), Some(there)) if here.matches(there) => {
                 self.past.push(*there);
+                self.count((here.offset, there.offset), 1);
                 self.source.items.pop_front();
                 self.target.items.pop_front();
-                self.compared.equal += 1;
-                self.may_lack = MayLack::default();
                 Ok(true)
             }
             _ => self.differ(),
@@ -183,14 +192,33 @@ impl<F: Feed> Comparer<'_, F> {
             && there.header.base_offset >= self.starts.1
             && are_same(here, there)
         {
-            self.compared.equal += here.header.records.unsigned_abs() as u64;
-            self.may_lack = MayLack::default();
+            self.count((here.header.base_offset, there.header.base_offset), here.header.records.unsigned_abs().into());
             self.past.push_batch(there.clone());
             return Ok(true);
         }
         self.queue(Side::Source, batches.0)?;
         self.queue(Side::Target, batches.1)?;
         Ok(false)
+    }
+
+    /// Counts equal records that begin at these offsets.
+    fn count(&mut self, (here, there): (i64, i64), records: u64) {
+        self.may_lack = MayLack::default();
+        if !self.keeps_offsets || here == there {
+            self.compared.equal += records;
+            return;
+        }
+        // One line for all, because the distance changes with each gap.
+        let kind = Kind::OtherOffset;
+        match self.compared.differences.iter_mut().find(|known| known.kind == kind) {
+            Some(known) => known.records += records,
+            None => self.compared.differences.push(Difference {
+                kind,
+                source_offset: Some(here),
+                target_offset: Some(there),
+                records,
+            }),
+        }
     }
 
     fn queue(&mut self, side: Side, batch: Option<Batch>) -> Result<(), Error> {

@@ -64,6 +64,7 @@ choices! {
         AddToken as AddToken { name, role, hash, expires_ms },
         RemoveToken as RemoveToken { name },
         ForgetTopic as ForgetTopic { route, topic },
+        Switch as Switch { route, back, settings, topics, named, is_whole },
     }
 }
 

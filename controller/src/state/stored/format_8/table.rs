@@ -25,7 +25,7 @@ messages! {
         keep_offsets, switched,
     } + later;
     Topic as Topic {
-        target, by_name, start, paused, paused_partitions, facts, waiting, beyond, leaving, accepting,
+        target, by_name, start, paused, paused_partitions, facts, waiting, beyond, leaving, accepting, switched,
     } + later;
     Accepting as Accepting { asked, partitions };
     Slot as Slot { epoch, life, start, noted_offset, destination, pin, accept, leader_claim } + later;

@@ -4,7 +4,7 @@ use common::config::{ClusterConfig, Engine, NameFilter, RouteSettings};
 use common::ids::RoutePartition;
 use common::member::Role;
 use common::offsets::StartPosition;
-use common::route_options::{GivenOptions, OnDelete, Provenance, RouteOptions};
+use common::route_options::{GivenOptions, Offsets, OnDelete, Provenance, Rate, RouteOptions};
 use proto::store as m;
 
 use super::message::{Stored, choices, enumerations, messages, required};
@@ -54,7 +54,16 @@ impl Stored<Option<m::Settings>> for RouteSettings {
             options,
             way_back_of,
         } = self;
-        let RouteOptions { provenance, on_delete, on_delete_after, acls, rewind_groups, mm2_checkpoints } = *options;
+        let RouteOptions {
+            provenance,
+            on_delete,
+            on_delete_after,
+            acls,
+            rewind_groups,
+            mm2_checkpoints,
+            offsets,
+            rate_limit,
+        } = *options;
         Some(m::Settings {
             source: source.store(),
             target: target.store(),
@@ -77,6 +86,8 @@ impl Stored<Option<m::Settings>> for RouteSettings {
             acls,
             rewind_groups,
             mm2_checkpoints,
+            identical_offsets: offsets == Offsets::Identical,
+            rate_limit: rate_limit.map_or(0, Rate::bytes),
         })
     }
 
@@ -106,6 +117,8 @@ impl Stored<Option<m::Settings>> for RouteSettings {
                 acls: Some(message.acls),
                 rewind_groups: Some(message.rewind_groups),
                 mm2_checkpoints: Some(message.mm2_checkpoints),
+                offsets: message.identical_offsets.then_some(Offsets::Identical),
+                rate_limit: Some(Rate::new(message.rate_limit)),
             }),
         })
     }

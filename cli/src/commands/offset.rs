@@ -1,0 +1,214 @@
+//! `replisome offset translate`: the target offsets for offsets that an application keeps outside Kafka.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+use std::time::{Duration, Instant};
+
+use clap::Subcommand;
+use common::file::{SETTINGS_MIB_MAX, read_from};
+use common::ids::{RouteName, TopicName};
+use common::plural::counted_with;
+use proto::v1::{self, TargetOffset, TranslateOffsetsReply, TranslateOffsetsRequest};
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+use tokio::time::sleep;
+
+use crate::client::{Fleet, FleetArgs};
+use crate::input::values;
+use crate::output::failure::Failure;
+use crate::output::print::{self, Row};
+use crate::output::{self, units};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Translate offsets that applications keep outside Kafka
+#[derive(clap::Args)]
+pub struct OffsetCommand {
+    #[command(flatten)]
+    fleet: FleetArgs,
+    #[command(subcommand)]
+    verb: Verb,
+}
+
+#[derive(Subcommand)]
+enum Verb {
+    /// Find the target offsets of source offsets
+    #[command(after_help = "\
+An offset is that of the next record to read, as for a consumer group. An application that continues at the result skips no \
+record that the target has. If the result is not exact, a warning says so, and the application may read records again.\n\n\
+Examples:\n  replisome offset translate --route west-east orders:0:600 orders:1:598\n  \
+replisome offset translate --route west-east --file offsets.json -o json")]
+    Translate(TranslateArgs),
+}
+
+#[derive(clap::Args)]
+struct TranslateArgs {
+    /// The route
+    #[arg(long, short, value_name = "ROUTE")]
+    route: RouteName,
+    /// Offsets at the source
+    #[arg(value_name = "TOPIC:PARTITION:OFFSET", value_parser = parse, required_unless_present = "file")]
+    offsets: Vec<SourceOffset>,
+    /// JSON with offsets: [{"topic": "orders", "partition": 0, "offset": 600}] or {"orders": {"0": 600}}; - reads standard input
+    #[arg(long, short, value_name = "FILE")]
+    file: Option<PathBuf>,
+    /// How long to wait for exact results, while records are still copied or searched
+    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = values::duration)]
+    wait: Duration,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug, Deserialize)]
+pub struct SourceOffset {
+    topic: TopicName,
+    partition: u32,
+    offset: i64,
+}
+
+/// A result in JSON output.
+#[derive(Serialize)]
+struct OffsetRow {
+    topic: TopicName,
+    partition: u32,
+    source_offset: i64,
+    target_topic: String,
+    target_offset: i64,
+    exact: bool,
+    /// Why it is not exact.
+    reason: Option<String>,
+}
+
+impl Row for OffsetRow {
+    const COLUMNS: &'static [&'static str] =
+        &["TOPIC", "PARTITION>", "SOURCE OFFSET>", "TARGET TOPIC?", "TARGET OFFSET>", "EXACT", "REASON~"];
+
+    fn cells(&self) -> Vec<String> {
+        vec![
+            self.topic.to_string(),
+            self.partition.to_string(),
+            self.source_offset.to_string(),
+            self.target_topic.clone(),
+            self.target_offset.to_string(),
+            if self.exact { "yes" } else { "no" }.to_owned(),
+            self.reason.clone().unwrap_or_default(),
+        ]
+    }
+}
+
+impl OffsetCommand {
+    pub fn run(self) -> Result<(), Failure> {
+        let Verb::Translate(mut args) = self.verb;
+        if let Some(path) = &args.file {
+            let read = match path.to_str() {
+                Some("-") => read_from(std::io::stdin(), SETTINGS_MIB_MAX),
+                _ => common::file::read(path, SETTINGS_MIB_MAX),
+            };
+            let found =
+                read.map_err(|error| error.to_string()).and_then(|bytes| parse_json(&common::text::decode(&bytes)?));
+            args.offsets.extend(found.map_err(|why| Failure::usage(format!("--file {}: {why}", path.display())))?);
+        }
+        self.fleet.run(async |fleet| translate(fleet, args).await)
+    }
+}
+
+async fn translate(fleet: Fleet, args: TranslateArgs) -> Result<(), Failure> {
+    let asked = args.offsets.iter().cloned();
+    let asked = asked.map(|SourceOffset { topic, partition, offset }| v1::SourceOffset {
+        topic: topic.into(),
+        partition,
+        offset,
+    });
+    let (request, started) =
+        (TranslateOffsetsRequest { route: args.route.into(), offsets: asked.collect() }, Instant::now());
+    let TranslateOffsetsReply { offsets, source_trouble } = loop {
+        let reply = fleet.client.read(async |mut admin| admin.translate_offsets(request.clone()).await).await?;
+        if reply.offsets.iter().all(|found| !found.may_improve) || started.elapsed() >= args.wait {
+            break reply;
+        }
+        sleep(POLL_INTERVAL).await;
+    };
+    let row = |(asked, found): (SourceOffset, TargetOffset)| OffsetRow {
+        topic: asked.topic,
+        partition: asked.partition,
+        source_offset: asked.offset,
+        target_topic: found.topic,
+        target_offset: found.offset,
+        exact: found.inexact.is_empty(),
+        reason: units::given(found.inexact),
+    };
+    let rows: Vec<OffsetRow> = args.offsets.into_iter().zip(offsets).map(row).collect();
+    if !source_trouble.is_empty() {
+        output::note(format!("note: the results are from the fleet and the target alone: {source_trouble}"));
+    }
+    if let inexact @ 1.. = rows.iter().filter(|row| !row.exact).count() {
+        output::note(format!("warning: {} not exact", counted_with(inexact, "offset", ["is", "are"])));
+    }
+    print::list(fleet.format, &rows, "no offsets")
+}
+
+pub fn parse(text: &str) -> Result<SourceOffset, String> {
+    let [topic, partition, offset] = Vec::from_iter(text.split(':'))[..] else {
+        return Err("give a topic, a partition and an offset, such as orders:0:600".to_owned());
+    };
+    Ok(SourceOffset {
+        topic: TopicName::new(topic).map_err(|error| error.to_string())?,
+        partition: values::partition(partition)?,
+        offset: offset.parse().ok().filter(|offset| *offset >= 0).ok_or("an offset is a whole number from 0")?,
+    })
+}
+
+/// Reads a list of offsets, the same list under `partitions` as for `kafka-delete-records`, or Spark's map of topics.
+pub fn parse_json(text: &str) -> Result<Vec<SourceOffset>, String> {
+    let wrong = |error: serde_json::Error| {
+        format!(r#"{error}; give [{{"topic": "orders", "partition": 0, "offset": 600}}] or {{"orders": {{"0": 600}}}}"#)
+    };
+    let offsets: Vec<SourceOffset> = match serde_json::from_str(text).map_err(wrong)? {
+        list @ Value::Array(_) => serde_json::from_value(list).map_err(wrong)?,
+        mut object if object["partitions"].is_array() => {
+            serde_json::from_value(object["partitions"].take()).map_err(wrong)?
+        }
+        other => {
+            let topics: BTreeMap<TopicName, BTreeMap<u32, i64>> = serde_json::from_value(other).map_err(wrong)?;
+            let of_topic = |(topic, offsets): (TopicName, BTreeMap<u32, i64>)| {
+                offsets.into_iter().map(move |(partition, offset)| SourceOffset {
+                    topic: topic.clone(),
+                    partition,
+                    offset,
+                })
+            };
+            topics.into_iter().flat_map(of_topic).collect()
+        }
+    };
+    match offsets.iter().find(|found| found.offset < 0) {
+        Some(SourceOffset { topic, partition, offset }) => Err(format!(
+            "partition {partition} of topic {topic} has offset {offset}: an offset is a whole number from 0"
+        )),
+        None if offsets.is_empty() => Err("it has no offsets".to_owned()),
+        None => Ok(offsets),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_form_gives_the_same_offset() {
+        let entry = r#"{"topic": "a.b", "partition": 2, "offset": 600}"#;
+        for json in [
+            format!("[{entry}]"),
+            format!(r#"{{"partitions": [{entry}], "version": 1}}"#),
+            r#"{"a.b": {"2": 600}}"#.to_owned(),
+        ] {
+            assert_eq!(parse_json(&json), parse("a.b:2:600").map(|offset| vec![offset]), "{json}");
+        }
+        assert_eq!(parse("a.b:2:600").map(|found| (found.partition, found.offset)), Ok((2, 600)));
+    }
+
+    #[test]
+    fn what_is_no_offset_is_refused() {
+        assert!(["a:1", "a:1:-1", "a:x:1", "a b:1:1", "a:1:1:1", ""].iter().all(|text| parse(text).is_err()));
+        for json in ["", "[]", "{}", "7", r#"{"a": {"0": -2}}"#, r#"[{"topic": "a", "partition": 0}]"#] {
+            assert!(parse_json(json).is_err(), "{json}");
+        }
+    }
+}

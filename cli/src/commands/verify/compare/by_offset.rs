@@ -1,0 +1,53 @@
+//! Compares a compacted partition with a copy that has identical offsets. Pure.
+//!
+//! Compaction removes different records on each side, so only the offsets that both have are compared.
+
+use std::cmp::Ordering;
+use std::collections::VecDeque;
+
+use common::reason::Side;
+use kafka::error::Error;
+
+use super::{Bounds, Compared, DIFFERENCES_MAX, Difference, Feed, Item, Kind, items};
+
+pub fn compare_by_offset(feed: &mut impl Feed, bounds: Bounds) -> Result<Compared, Error> {
+    let (mut source, mut target, mut compared) = (VecDeque::new(), VecDeque::new(), Compared::default());
+    let start = bounds.starts.0.max(bounds.starts.1);
+    while let Some(here) = first(feed, Side::Source, &mut source, start)? {
+        let there = first(feed, Side::Target, &mut target, start)?;
+        if there.is_none() && here.offset >= bounds.copied_until {
+            compared.uncopied_from = Some(here.offset);
+            break;
+        }
+        let order = there.map_or(Ordering::Less, |there| here.offset.cmp(&there.offset));
+        source.pop_front_if(|_| order.is_le());
+        target.pop_front_if(|_| order.is_ge());
+        match there.filter(|_| order.is_eq()) {
+            None => compared.unpaired += 1,
+            Some(there) if here.matches(&there) => compared.equal += 1,
+            Some(_) => {
+                let offset = Some(here.offset);
+                compared.add(Difference {
+                    kind: Kind::Changed,
+                    source_offset: offset,
+                    target_offset: offset,
+                    records: 1,
+                });
+            }
+        }
+        if compared.differences.len() >= DIFFERENCES_MAX {
+            compared.is_cut = true;
+            break;
+        }
+    }
+    Ok(compared)
+}
+
+fn first(feed: &mut impl Feed, side: Side, queue: &mut VecDeque<Item>, start: i64) -> Result<Option<Item>, Error> {
+    while queue.is_empty()
+        && let Some(batch) = feed.next(side)?
+    {
+        queue.extend(items(&batch)?.into_iter().filter(|item| item.offset >= start));
+    }
+    Ok(queue.front().copied())
+}

@@ -1,0 +1,76 @@
+//! Whether the offsets of partitions are identical, for lists and for the status. Pure.
+
+use std::collections::BTreeMap;
+
+use common::command;
+use common::ids::{RouteName, RoutePartition};
+use common::plural::{counted, counted_with};
+use proto::v1::{self, Problem};
+
+use crate::api::base::view::Row;
+
+/// Adds the fields about identical offsets.
+pub fn describe(row: &Row<'_>, assignment: &mut v1::Assignment) {
+    let differing = row.reached.and_then(|reached| Some((reached, reached.trail.differing?)));
+    assignment.offsets = match differing {
+        _ if !row.keeps_offsets => return,
+        None => "unknown",
+        Some((reached, differing)) if !differing.is_empty() => {
+            assignment.offsets_differ_from = Some(differing.from);
+            assignment.offsets_differ_until = differing.end(reached.next_offset);
+            "differ"
+        }
+        Some((reached, _)) if reached.offsets_to_fill > 0 => "preparing",
+        Some(_) => "identical",
+    }
+    .to_owned();
+    assignment.offsets_to_fill = differing.map_or(0, |(reached, _)| reached.offsets_to_fill);
+}
+
+/// For each route: how many partitions are concerned, and the first one with its number.
+#[derive(Default)]
+pub struct Findings {
+    /// The number is the first offset that differs.
+    differing: BTreeMap<RouteName, (usize, RoutePartition, i64)>,
+    /// The number is the sum of the offsets to fill.
+    filling: BTreeMap<RouteName, (usize, RoutePartition, u64)>,
+}
+
+impl Findings {
+    /// Partitions without an owner are left out: the applications of a switched topic have moved already.
+    pub fn note(&mut self, row: &Row<'_>) {
+        let Some(reached) = row.reached.filter(|_| row.slot.life.owner().is_some()) else { return };
+        if let Some(differing) = reached.trail.differing.filter(|differing| !differing.is_empty()) {
+            self.differing.entry(row.id.route.clone()).or_insert_with(|| (0, row.id.clone(), differing.from)).0 += 1;
+        }
+        if reached.offsets_to_fill > 0 {
+            let (count, _, sum) = self.filling.entry(row.id.route.clone()).or_insert_with(|| (0, row.id.clone(), 0));
+            (*count, *sum) = (*count + 1, sum.saturating_add(reached.offsets_to_fill));
+        }
+    }
+
+    pub fn problems(self) -> Vec<Problem> {
+        let list = |id: &RoutePartition| command!("replisome topic describe --route {} {}", id.route, id.topic);
+        let differing = self.differing.into_iter().map(|(route, (count, example, from))| Problem {
+            what: format!(
+                "route {route}: the offsets of {} are not identical, such as those of {example} from offset {from} on",
+                counted(count, "partition")
+            ),
+            remedy: format!(
+                "all records are copied, and groups are translated; translate other offsets: {}; for each partition: {}; \
+                 for the cause: `replisome event list`",
+                command!("replisome offset translate --route {} TOPIC:PARTITION:OFFSET", route),
+                list(&example)
+            ),
+        });
+        let filling = self.filling.into_iter().map(|(route, (count, example, sum))| Problem {
+            what: format!(
+                "route {route}: {} prepared for identical offsets, with {} left to fill",
+                counted_with(count, "partition", ["is", "are"]),
+                counted(sum, "offset")
+            ),
+            remedy: format!("wait, and start no consumer at the target before; for each partition: {}", list(&example)),
+        });
+        differing.chain(filling).collect()
+    }
+}

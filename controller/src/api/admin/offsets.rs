@@ -1,0 +1,86 @@
+//! Translates source offsets of a route for an operator.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use common::ids::{Partition, RouteName, RoutePartition};
+use proto::v1;
+
+use super::{clusters, routes};
+use crate::api::base::errors::ApiError;
+use crate::api::base::{Api, Leadership, parse};
+use crate::leader::groups::lookup::{Answer, Inexact, Lookup};
+
+const OFFSETS_MAX: usize = 100_000;
+/// Shorter than the default timeout of commands.
+const PATIENCE: Duration = Duration::from_secs(8);
+
+pub async fn translate(api: &Api, asked: v1::TranslateOffsetsRequest) -> Result<v1::TranslateOffsetsReply, ApiError> {
+    if asked.offsets.len() > OFFSETS_MAX {
+        return Err(ApiError::Invalid(format!(
+            "offsets: the limit is {OFFSETS_MAX}; send the rest in another request"
+        )));
+    }
+    // With an empty request, a client finds out whether the leader knows this release's calls and options.
+    if asked == v1::TranslateOffsetsRequest::default() {
+        return api.look(|_| v1::TranslateOffsetsReply::default()).await;
+    }
+    let (lookup, is_running) = api.look(move |leading| lookup(leading, &asked)).await??;
+    let (lookup, access) = (Arc::new(lookup), api.probes.access());
+    let (to_search, to_estimate) = (lookup.clone(), lookup.clone());
+    // At the same time, because a lost source uses up the patience.
+    let (found, estimated) = tokio::join!(
+        api.probes.ask_both(lookup.clusters.clone(), PATIENCE, move |source, target| to_search
+            .search(&*access, source, target)),
+        api.probes.ask(lookup.clusters.1.clone(), PATIENCE, move |target| to_estimate.estimate(target))
+    );
+    let estimated =
+        estimated.map_err(|error| ApiError::Conflict(format!("cluster {}: {error}", lookup.clusters.1.name)));
+    let (answers, source_trouble) = match found {
+        Ok(answers) => (answers, String::new()),
+        Err(error) => (estimated?, error.to_string()),
+    };
+    let row = |Answer { target, offset, inexact }| v1::TargetOffset {
+        topic: target.into(),
+        offset,
+        may_improve: source_trouble.is_empty()
+            && (inexact == Some(Inexact::Searching) || is_running && inexact == Some(Inexact::NotCopied)),
+        inexact: inexact.map(|why| why.to_string()).unwrap_or_default(),
+    };
+    Ok(v1::TranslateOffsetsReply { offsets: answers.into_iter().map(row).collect(), source_trouble })
+}
+
+/// Also returns whether all the topics are still being copied.
+fn lookup(leading: &Leadership, asked: &v1::TranslateOffsetsRequest) -> Result<(Lookup, bool), ApiError> {
+    let (name, state): (RouteName, _) = (parse::name(&asked.route)?, leading.handle.state());
+    let route = routes::find(&state, &name)?;
+    if route.settings.has_provenance() {
+        return Err(ApiError::Conflict(format!(
+            "route {name} has --provenance header, so the clusters have the records in different orders, and no offset corresponds"
+        )));
+    }
+    leading.handle.prune_reached(&state);
+    let (mut offsets, mut topics, mut reported, mut is_running) =
+        (Vec::new(), BTreeMap::new(), BTreeMap::new(), !route.paused);
+    for &v1::SourceOffset { ref topic, partition, offset } in &asked.offsets {
+        let id = RoutePartition { route: name.clone(), topic: parse::name(topic)?, partition: Partition(partition) };
+        if offset < 0 {
+            return Err(ApiError::Invalid(format!(
+                "partition {partition} of topic {topic}: offset {offset} is negative"
+            )));
+        }
+        let row = state.topics().get(&(name.clone(), id.topic.clone())).filter(|_| state.slots().contains_key(&id));
+        let Some((row, facts)) = row.and_then(|row| Some((row, row.facts?))) else {
+            return Err(ApiError::NotFound(format!(
+                "route {name} does not copy partition {partition} of topic {topic}"
+            )));
+        };
+        is_running &= !row.paused;
+        reported.extend(leading.handle.reached(&id).map(|reached| (id.source(), (reached.next_offset, reached.trail))));
+        offsets.push((id.source(), offset));
+        topics.insert(id.topic, (row.target.clone(), facts));
+    }
+    let clusters = (clusters::find(&state, &route.settings.source)?, clusters::find(&state, &route.settings.target)?);
+    Ok((Lookup { clusters, group: route.settings.group.clone(), offsets, topics, reported }, is_running))
+}

@@ -1,0 +1,130 @@
+//! What identical offsets will cost and need, for `route plan`. Blocks.
+
+use std::collections::BTreeMap;
+
+use common::ids::{Partition, TopicName, TopicPartition};
+use common::offsets::StartPosition;
+use common::plural::counted;
+use kafka::client::admin::{ClusterAdmin, OffsetQuery};
+use kafka::error::Error;
+
+use super::config_sync::settings;
+use super::configs::is_compacted;
+use super::offsets::offsets;
+use super::selection::describe;
+use super::view::RouteView;
+
+/// Offsets per second of one broker (`docs/benchmarks.md`).
+const FILLERS_PER_SECOND: u64 = 10_000_000;
+const MARKERS_PER_SECOND: u64 = 40_000;
+
+/// Rows about a topic: an action and its detail.
+pub(super) type Rows = BTreeMap<TopicName, Vec<(&'static str, String)>>;
+
+/// The offsets of one topic, summed over its partitions.
+#[derive(Default)]
+struct Sums {
+    /// What the target lacks before the first record: in empty partitions, and in others.
+    empty: u64,
+    others: u64,
+    /// From there to the end.
+    rest: u64,
+    /// The first partition in which the target is too far: its end, and the next offset of the source.
+    ahead: Option<(Partition, i64, i64)>,
+}
+
+/// The rows for these topics with their target names.
+pub(super) fn rows(
+    view: &RouteView,
+    (source, target): (&dyn ClusterAdmin, &dyn ClusterAdmin),
+    topics: &BTreeMap<TopicName, TopicName>,
+) -> Result<Rows, Error> {
+    let places = |cluster, names| {
+        let found = describe(cluster, names)?.0.into_iter();
+        let counts = found.filter_map(|(topic, found)| Some((topic, found.ok()??.partitions)));
+        let all = counts
+            .flat_map(|(topic, count)| (0..count).map(move |at| TopicPartition::new(topic.clone(), Partition(at))));
+        Ok::<_, Error>(Vec::from_iter(all))
+    };
+    let here = places(source, Vec::from_iter(topics.keys()).into_iter())?;
+    let there = places(target, Vec::from_iter(topics.values()).into_iter())?;
+    let ask = |cluster, places: &[TopicPartition], query| offsets(cluster, places.iter().cloned(), query);
+    let first = match view.settings.start {
+        StartPosition::Latest if !view.surveyed => OffsetQuery::LastStable,
+        StartPosition::Time(time) if !view.surveyed => OffsetQuery::Time(time),
+        _ => OffsetQuery::Earliest,
+    };
+    // The target before the stored offsets, so that a running route seems to be at most a commit ahead.
+    let (target_starts, target_ends) =
+        (ask(target, &there, OffsetQuery::Earliest)?, ask(target, &there, OffsetQuery::HighWatermark)?);
+    let (firsts, ends) = (ask(source, &here, first)?, ask(source, &here, OffsetQuery::HighWatermark)?);
+    let stored = BTreeMap::from_iter(source.group_offsets(&view.settings.group)?);
+    let mut sums = BTreeMap::<&TopicName, Sums>::new();
+    for place in &here {
+        let copy = TopicPartition::new(topics[&place.topic].clone(), place.partition);
+        let of_copy = |all: &BTreeMap<_, Result<_, Error>>| all.get(&copy).cloned().transpose();
+        let (start, end) = (of_copy(&target_starts)?, of_copy(&target_ends)?);
+        let next = stored.get(place).map_or_else(|| firsts[place].clone(), |stored| Ok(stored.next_offset))?;
+        let (sum, source_end) = (sums.entry(&place.topic).or_default(), ends[place].clone()?);
+        *(if start == end { &mut sum.empty } else { &mut sum.others }) +=
+            end.map_or(next.0.unsigned_abs(), |end| end.lag_to(next));
+        sum.rest += next.lag_to(source_end);
+        let allowed = if stored.contains_key(place) { source_end } else { next };
+        sum.ahead = sum.ahead.or(end.filter(|end| *end > allowed).map(|end| (place.partition, end.0, next.0)));
+    }
+    let configs = (
+        settings(|names| source.topic_configs(names), topics.keys()),
+        settings(|names| target.topic_configs(names), topics.values()),
+    );
+    let rows = sums.into_iter().map(|(topic, sums)| {
+        let here = configs.0[topic].as_ref().ok();
+        let policy =
+            configs.1[&topics[topic]].as_ref().ok().or(here).and_then(|configs| configs.value("cleanup.policy"));
+        (
+            topic.clone(),
+            sums.rows(here.is_some_and(is_compacted), policy.is_none_or(|policy| policy.contains("delete"))),
+        )
+    });
+    Ok(rows.collect())
+}
+
+impl Sums {
+    fn rows(self, is_compacted: bool, deletes: bool) -> Vec<(&'static str, String)> {
+        let (fillers, markers) = if deletes { (self.empty, self.others) } else { (0, self.empty + self.others) };
+        let fill = |count: u64, what: &str, rate: u64| {
+            (count > 0)
+                .then(|| ("fill", format!("{} {what}: about {}", counted(count, "offset"), time(count.div_ceil(rate)))))
+        };
+        let ahead = self.ahead.map(|(partition, end, next)| {
+            ("differs", format!("partition {partition} ends at offset {end} at the target, and the source continues at {next}: its offsets cannot be identical"))
+        });
+        let rows = [
+            fill(fillers, "before the first records, with records that are deleted again", FILLERS_PER_SECOND),
+            fill(markers, "before the next records, with markers", MARKERS_PER_SECOND),
+            fill(
+                if is_compacted { self.rest } else { 0 },
+                "at most that compaction has removed, with markers",
+                MARKERS_PER_SECOND,
+            ),
+            ahead,
+        ];
+        rows.into_iter().flatten().collect()
+    }
+}
+
+/// The row about permissions.
+pub(super) fn needs(view: &RouteView) -> String {
+    format!(
+        "identical offsets need these permissions on cluster {}: Read and Delete on the topics, and Alter on the cluster for the gaps of \
+         transactions and compaction",
+        view.settings.target
+    )
+}
+
+fn time(seconds: u64) -> String {
+    match seconds {
+        0..120 => counted(seconds, "second"),
+        120..7_200 => counted(seconds.div_ceil(60), "minute"),
+        _ => counted(seconds.div_ceil(3_600), "hour"),
+    }
+}

@@ -1,0 +1,148 @@
+//! The command that hands topics over to the route in the opposite direction. One log entry changes both routes, so an interruption
+//! loses no setting.
+//!
+//! ```text
+//!   route   orders ──────────> west.orders     switched: paused for good
+//!   back    orders <────────── west.orders     added, or running again
+//! ```
+
+use std::collections::BTreeSet;
+
+use common::config::RouteSettings;
+use common::ids::{RouteName, TopicName};
+
+use crate::state::rows::State;
+use crate::state::types::event::{EventKind, NewEvent, Stamp};
+use crate::state::types::outcome::{Effect, Rejection};
+
+impl State {
+    pub(super) fn switch(
+        &mut self,
+        stamp: &Stamp,
+        (route, back): (&RouteName, &RouteName),
+        settings: RouteSettings,
+        (topics, named): (&BTreeSet<TopicName>, &BTreeSet<TopicName>),
+        is_whole: bool,
+    ) -> Result<Effect, Rejection> {
+        self.check_switch((route, back), &settings, topics, is_whole)?;
+        let reason = format!("switched to cluster {}", settings.source);
+        let was_switched = self.routes.get(back).is_some_and(|known| known.switched);
+        self.start_way_back(stamp, back, settings);
+        // The old source has copies in the other topics, which must not come back. A route that has not looked has made none.
+        if was_switched && self.routes[route].surveyed {
+            let all = Vec::from_iter(self.topics_of(back).map(|(name, _)| name.clone()));
+            all.iter().for_each(|name| self.topics.set_switched(back, name, true));
+            let copies = Vec::from_iter(self.topics_of(route).map(|(_, topic)| topic.target.clone()));
+            copies
+                .iter()
+                .filter(|copy| all.binary_search(copy).is_err())
+                .for_each(|copy| self.routes.exclude(back, copy));
+        }
+        for name in topics {
+            self.hand_over((route, back), name, named.contains(name), is_whole);
+            if !is_whole {
+                let text = format!("topic {name} paused: {reason}");
+                self.events.record(stamp, NewEvent::new(EventKind::Pause, text).on_topic(route, name));
+            }
+        }
+        if is_whole {
+            self.routes.set_switched(route);
+            self.pause_left_over(stamp, (route, back));
+        }
+        let text = format!("route {route} {reason}; route {back} copies new records back");
+        self.events.record(stamp, NewEvent::new(EventKind::Admin, text).on_route(route));
+        Ok(Effect::Done)
+    }
+
+    fn check_switch(
+        &self,
+        (route, back): (&RouteName, &RouteName),
+        settings: &RouteSettings,
+        topics: &BTreeSet<TopicName>,
+        is_whole: bool,
+    ) -> Result<(), Rejection> {
+        let ours = self.routes.get(route).ok_or_else(|| Rejection::UnknownRoute(route.clone()))?;
+        let known = self.routes.get(back);
+        let is_opposite =
+            |other: &RouteSettings| other.source == ours.settings.target && other.target == ours.settings.source;
+        if let Some(retired) = self.retired.get(back) {
+            return Err(retired.pending(back));
+        }
+        if !is_opposite(settings) || known.is_some_and(|known| !is_opposite(&known.settings)) {
+            return Err(Rejection::RouteDiffers(back.clone()));
+        }
+        if known.is_some_and(|known| known.leaving) {
+            return Err(Rejection::RouteLeaving(back.clone()));
+        }
+        // Its other topics would start too.
+        if !is_whole && known.is_some_and(|known| known.paused && !known.switched) {
+            return Err(Rejection::RouteChanged(back.clone()));
+        }
+        for name in topics {
+            let topic = self.topic(route, name)?;
+            if ours.switched || topic.switched || topic.leaving || !ours.paused && !topic.paused {
+                return Err(Rejection::RouteChanged(route.clone()));
+            }
+            let theirs = self.topics.get(&(back.clone(), topic.target.clone()));
+            if theirs.is_some_and(|theirs| theirs.target != *name || theirs.leaving) {
+                return Err(Rejection::TopicDiffers { route: back.clone(), topic: topic.target.clone() });
+            }
+            if let Some(other) = known.and_then(|known| known.sources.get(name)).filter(|other| **other != topic.target)
+            {
+                return Err(Rejection::TargetTaken { target: name.clone(), other: other.clone() });
+            }
+        }
+        Ok(())
+    }
+
+    fn start_way_back(&mut self, stamp: &Stamp, back: &RouteName, settings: RouteSettings) {
+        match self.routes.get(back) {
+            None => self.routes.add(back.clone(), settings, stamp.revision),
+            Some(known) if known.settings == settings && !known.paused => {}
+            Some(_) => {
+                self.routes.update(back, settings, stamp.revision);
+                self.routes.run_again(back);
+            }
+        }
+    }
+
+    /// Topics that the route no longer had cannot come back by a later switch. An operator must decide about them.
+    fn pause_left_over(&mut self, stamp: &Stamp, (route, back): (&RouteName, &RouteName)) {
+        let left = self.topics_of(back).filter(|(_, topic)| topic.switched).map(|(name, _)| name.clone());
+        for name in Vec::from_iter(left) {
+            self.topics.set_switched(back, &name, false);
+            self.topics.set_paused(back, &name, None, true);
+            let text = format!(
+                "topic {name} paused: route {route} did not copy it at the switch; if resumed, its copies return"
+            );
+            self.events.record(stamp, NewEvent::new(EventKind::Pause, text).on_topic(back, &name));
+        }
+    }
+
+    fn hand_over(&mut self, (route, back): (&RouteName, &RouteName), name: &TopicName, is_named: bool, is_whole: bool) {
+        let ours = &self.topics[&(route.clone(), name.clone())];
+        let (copy, ids) = (ours.target.clone(), ours.facts.map(|facts| facts.ids()));
+        if !is_whole {
+            self.topics.set_switched(route, name, true);
+        }
+        self.routes.include(back, &copy);
+        let Some(theirs) = self.topics.get(&(back.clone(), copy.clone())) else {
+            if is_named {
+                self.ensure_topic(back, &copy, name.clone());
+                self.topics.add_by_name(back, &copy, None);
+            }
+            return;
+        };
+        // One of the topics may have been created again since. The next inspection decides as for a new way back.
+        let is_same = theirs.facts.map(|facts| (facts.target_topic_id, facts.source_topic_id)) == ids;
+        self.topics.set_switched(back, &copy, false);
+        if is_whole || !is_same {
+            self.topics.forget_facts(back, &copy);
+            // Without its facts, a renamed topic would be taken for a copy.
+            if is_named {
+                self.topics.add_by_name(back, &copy, None);
+            }
+            self.drop_unwanted(back, &copy);
+        }
+    }
+}

@@ -1,0 +1,71 @@
+//! What takes up offsets of a log and is no record of an application: fillers and markers.
+//!
+//! A *filler* is an empty record. Consumers see it, so fillers only move the start of an empty log, and are deleted. A *marker* ends a
+//! transaction that never began. Consumers never see it, but it costs a broker two hundred times as much.
+
+use std::ops::Range;
+use std::sync::LazyLock;
+
+use super::{Batch, Builder, Codec, Header, Number, RawRecord, Stamped};
+
+/// The most fillers in a batch. They have about 350 KB with zstd.
+pub const FILLERS_MAX: u32 = 500_000;
+/// The producer ids of fillers. Brokers allocate lower ones, and those of copies are higher.
+const PRODUCERS: Range<i64> = 1 << 61..1 << 62;
+/// An empty key, because a compacted topic needs one; no value, and no headers.
+const BODY: [u8; 3] = [0, 1, 0];
+
+/// Fillers for these offsets, in a log that starts at `log_start` and has only fillers. Their numbers follow from the offsets, so a
+/// broker accepts them once, from whichever process.
+///
+/// # Panics
+/// If there are none, or more than `FILLERS_MAX`.
+pub fn fillers(log_start: i64, offsets: Range<i64>, timestamp_ms: i64) -> Stamped {
+    static FULL: LazyLock<Batch> = LazyLock::new(|| build(FILLERS_MAX));
+    let count = u32::try_from(offsets.end - offsets.start).ok().filter(|count| (1..=FILLERS_MAX).contains(count));
+    let mut batch = match count.unwrap_or_else(|| panic!("no batch of fillers has the offsets {offsets:?}")) {
+        FILLERS_MAX => FULL.clone(),
+        count => build(count),
+    };
+    (batch.header.base_timestamp, batch.header.max_timestamp) = (timestamp_ms, timestamp_ms);
+    let producer = PRODUCERS.start + log_start % PRODUCERS.start;
+    batch.stamped(Number { producer, sequence: offsets.start.abs_diff(log_start) })
+}
+
+fn build(count: u32) -> Batch {
+    let with = |codec| {
+        let mut builder = Builder::new(codec);
+        (0..count).for_each(|_| builder.push(&RawRecord { offset: 0, timestamp_ms: 0, body: &BODY }));
+        builder.finish(0, -1)
+    };
+    // A build for tests has no codecs.
+    with(Codec::Zstd).or_else(|_| with(Codec::None)).expect("without a codec nothing can fail")
+}
+
+/// The coordinator epoch of the marker for an offset. A broker refuses a lower one than the last of the same producer id.
+pub fn marker_epoch(offset: i64) -> i32 {
+    (offset & i64::from(i32::MAX)) as i32
+}
+
+impl Header {
+    /// Some brokers choose producer ids at random, so the id must also fit the offset.
+    pub fn is_filler(&self) -> bool {
+        PRODUCERS.contains(&self.producer)
+            && self.producer - PRODUCERS.start <= self.base_offset
+            && !self.is_transactional()
+    }
+}
+
+impl Batch {
+    /// Whether it is a marker that was meant for its offset. The value of a marker has a version and the coordinator epoch
+    /// (`EndTransactionMarker`).
+    pub fn is_marker_in_place(&self) -> bool {
+        let expected = marker_epoch(self.header.base_offset).to_be_bytes();
+        let has_epoch = || {
+            let records = self.records().ok()?;
+            let record = records.iter().next()?.ok()?;
+            record.read(|record| record.value.and_then(|value| value.get(2..6)) == Some(&expected[..]))
+        };
+        self.header.is_control() && has_epoch() == Some(true)
+    }
+}

@@ -1,0 +1,85 @@
+//! The requests that move the start or the end of target partitions, and their answers.
+//!
+//! The answer to markers has no offset, and only one result for all markers of a producer id. So a request for the ends of the
+//! partitions follows them at once: a broker handles the requests of a connection in order.
+
+use std::collections::BTreeMap;
+
+use common::ids::TopicPartition;
+use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
+use kafka_protocol::messages::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
+use kafka_protocol::messages::{
+    DeleteRecordsRequest, DeleteRecordsResponse, ListOffsetsResponse, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
+};
+
+use super::messages::{REPLICATION, by_topic, place, wire_name};
+use crate::batch::marker_epoch;
+use crate::client::batches::Adjustment;
+use crate::code::Code;
+
+/// One adjustment of each partition.
+pub(super) type Adjustments = BTreeMap<TopicPartition, Adjustment>;
+
+/// The offset of each partition in an answer, or the error.
+pub(super) type Results = Vec<(TopicPartition, Result<i64, Code>)>;
+
+pub(super) fn deletions(adjustments: &Adjustments) -> DeleteRecordsRequest {
+    let deletions = adjustments.iter().filter_map(|(partition, adjustment)| match adjustment {
+        Adjustment::Delete { before } => Some((partition, *before)),
+        Adjustment::Markers { .. } => None,
+    });
+    let partition = |(index, before)| DeleteRecordsPartition::default().with_partition_index(index).with_offset(before);
+    let topics = by_topic(deletions).map(|(topic, partitions)| {
+        DeleteRecordsTopic::default()
+            .with_name(wire_name(topic))
+            .with_partitions(partitions.into_iter().map(partition).collect())
+    });
+    DeleteRecordsRequest::default().with_topics(topics.collect()).with_timeout_ms(REPLICATION.as_millis() as i32)
+}
+
+pub(super) fn markers(adjustments: &Adjustments) -> WriteTxnMarkersRequest {
+    let mut markers = Vec::new();
+    for (partition, adjustment) in adjustments {
+        let Adjustment::Markers { producer, producer_epoch, offsets } = adjustment else { continue };
+        let topic = WritableTxnMarkerTopic::default()
+            .with_name(wire_name(&partition.topic))
+            .with_partition_indexes(vec![partition.partition.0 as i32]);
+        let abort = WritableTxnMarker::default()
+            .with_producer_id((*producer).into())
+            .with_producer_epoch(*producer_epoch)
+            .with_transaction_result(false)
+            .with_topics(vec![topic]);
+        markers.extend(offsets.clone().map(|offset| abort.clone().with_coordinator_epoch(marker_epoch(offset))));
+    }
+    WriteTxnMarkersRequest::default().with_markers(markers)
+}
+
+/// The new starts.
+pub(super) fn deleted(answer: &DeleteRecordsResponse) -> Results {
+    let results = answer.topics.iter().flat_map(|topic| {
+        topic.partitions.iter().map(|it| (place(&topic.name, it.partition_index), it.error_code, it.low_watermark))
+    });
+    collect(results)
+}
+
+/// Only the errors.
+pub(super) fn refused_markers(answer: &WriteTxnMarkersResponse) -> Results {
+    let results =
+        answer.markers.iter().flat_map(|marker| &marker.topics).flat_map(|topic| {
+            topic.partitions.iter().map(|it| (place(&topic.name, it.partition_index), it.error_code, 0))
+        });
+    collect(results.filter(|(_, code, _)| *code != 0))
+}
+
+/// The new ends.
+pub(super) fn ends(answer: &ListOffsetsResponse) -> Results {
+    let results = answer.topics.iter().flat_map(|topic| {
+        topic.partitions.iter().map(|it| (place(&topic.name, it.partition_index), it.error_code, it.offset))
+    });
+    collect(results)
+}
+
+fn collect(results: impl Iterator<Item = (Option<TopicPartition>, i16, i64)>) -> Results {
+    let result = |code: i16, offset| if code == 0 { Ok(offset) } else { Err(Code(code.into())) };
+    results.filter_map(|(place, code, offset)| Some((place?, result(code, offset)))).collect()
+}

@@ -1,0 +1,310 @@
+//! Keeps the offsets of a partition identical: decides how the target passes the offsets that have no record at the source. Pure.
+//!
+//! ```text
+//!   source                    start            [records] commit [aborted] abort [records]
+//!   target   [fillers, deleted when complete]  [records] marker [markers .....] [records]
+//! ```
+//!
+//! An offset that was passed cannot be taken back. So one step is open at a time, and only while no batch is in flight. After each
+//! failure or surprise, a search finds out where the target ends. Offsets that differ nevertheless are noted, and copying goes on.
+//! `docs/design/offsets.md` has the reasons.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use common::bug::{self, Bug};
+use common::trail::{Differing, Mark, Trail, computed};
+use kafka::batch::{FILLERS_MAX, Stamped, fillers};
+use kafka::client::batches::{Adjustment, MARKERS_MAX, RequestId, Written};
+use kafka::error::{Error, ErrorKind};
+use tokio::time::Instant;
+
+use super::placement::Placed;
+use crate::clock::Now;
+use crate::offsets::request::Assignment;
+
+/// An earlier owner writes for at most this long after a claim, because it reads the stored offset once a second.
+const RIVAL_WRITES_FOR: Duration = Duration::from_millis(2_500);
+/// How long a partition waits for the permission to write markers. Then its records matter more than their offsets.
+const DENIED_MAX: Duration = Duration::from_secs(30);
+/// Fillers are deleted after so many, because a new owner must read them all: about 50 MB.
+const UNDELETED_MAX: i64 = 1 << 26;
+const GRANT: &str = "grant Alter on the target cluster (ClusterAction on older brokers)";
+
+#[derive(Debug)]
+pub(super) struct Gaps {
+    pub differing: Differing,
+    /// Where the target ends when all that was sent is written, and where it should end before the next record.
+    end: i64,
+    goal: i64,
+    /// The source offset of the first record, if none was copied before this owner. Otherwise 0.
+    start: i64,
+    /// Whether gaps are filled. If that is denied, it is tried again after the next search.
+    fills: bool,
+    denied_since: Option<Instant>,
+    preparation: Option<Preparation>,
+    open: Option<(RequestId, Step)>,
+    /// Until the first markers: when an earlier owner has stopped.
+    rival_until: Option<Instant>,
+    /// Whether the target topic refuses to delete records, and how many fillers it accepts in a batch.
+    keeps_all: bool,
+    fillers_max: u32,
+    /// Whether this owner has moved the start of the target, and has not read the source since.
+    pub has_prepared: bool,
+}
+
+/// A target without records, which must start at `Gaps::goal`.
+#[derive(Debug)]
+struct Preparation {
+    /// The target has only fillers from its start up to their end.
+    fillers: Range<i64>,
+    /// Whether the target has shown that it deletes records. No filler is written before.
+    deletes: bool,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+enum Step {
+    Fillers(Range<i64>),
+    Delete { before: i64 },
+    Markers(Range<i64>),
+}
+
+/// What the partition must do before its next record.
+#[derive(Debug)]
+pub(super) enum Action {
+    Write(Stamped),
+    Adjust(Adjustment),
+    /// Search again, at this time.
+    Search(Instant),
+}
+
+/// What follows from the answer to a step.
+#[derive(Debug)]
+pub(super) enum Outcome {
+    /// The target has reached this mark, if it has no records yet.
+    Done(Option<Mark>),
+    /// The target would delete fillers. That is no progress.
+    Allowed,
+    /// Search again.
+    Failed(String),
+    /// Wait for a permission.
+    Denied(String),
+    /// Go on without filling gaps.
+    GivenUp(String),
+}
+
+impl Gaps {
+    /// `None` if the trail does not keep offsets identical.
+    pub(super) fn new(trail: &Trail, now: Now) -> Option<Self> {
+        let Mark { source, sequence, target } = trail.newest();
+        Some(Self {
+            differing: trail.differing?,
+            end: target,
+            goal: source,
+            start: if sequence == 0 { source } else { 0 },
+            fills: true,
+            denied_since: None,
+            preparation: None,
+            open: None,
+            rival_until: Some(now.instant + RIVAL_WRITES_FOR),
+            keeps_all: false,
+            fillers_max: FILLERS_MAX,
+            has_prepared: false,
+        })
+    }
+
+    /// Takes in the result of a search: the target ends at `end`, and copying continues at `mark`.
+    pub(super) fn found(&mut self, Placed { fillers, displaced }: Placed, mark: Mark, end: i64) {
+        (self.end, self.goal, self.fills) = (end, mark.source, true);
+        displaced.into_iter().for_each(|offsets| self.differ(offsets));
+        let has_work = |fillers: &Range<i64>| !fillers.is_empty() || fillers.end == end && end < mark.source;
+        // A deletion before a negative offset would remove everything.
+        let fillers = fillers.filter(|fillers| has_work(fillers) && !self.keeps_all && fillers.start >= 0);
+        self.preparation = fillers.map(|fillers| Preparation { fillers, deletes: false });
+    }
+
+    /// Called instead if the target denies reading. Returns whether copying may go on: not while only its start is missing.
+    pub(super) fn found_nothing(&mut self, mark: Mark) -> bool {
+        (self.end, self.goal, self.fills, self.preparation) = (mark.target, mark.source, false, None);
+        mark.sequence > 0 || mark.target >= mark.source
+    }
+
+    /// Whether a batch that begins at this source offset may be sent now.
+    pub(super) fn admits(&self, offset: i64) -> bool {
+        !self.is_busy() && (offset <= self.end || !self.fills)
+    }
+
+    pub(super) fn sent(&mut self, records: u64) {
+        self.end += records.cast_signed();
+    }
+
+    /// Called when the target has these records before this mark. `in_flight` more were sent.
+    pub(super) fn acknowledged(&mut self, Mark { source, target, .. }: Mark, records: u32, in_flight: u64) {
+        self.end = target + in_flight.cast_signed();
+        if source != target && !bug::is(Bug::UncheckedOffsets) {
+            self.differ(source.min(target) - i64::from(records)..target.max(source + 1));
+        }
+    }
+
+    /// The next step towards the record at this source offset, to be sent with this id. No batch may be in flight.
+    pub(super) fn next(&mut self, goal: i64, id: RequestId, owner: (&Assignment, i64), now: Now) -> Option<Action> {
+        self.goal = goal;
+        if self.open.is_some() {
+            return None;
+        }
+        if let Some(Preparation { fillers: Range { start, end }, deletes }) = self.preparation {
+            let goes_on = end == self.end && end < goal;
+            if goes_on && deletes && end - start < UNDELETED_MAX {
+                let offsets = end..goal.min(end + i64::from(self.fillers_max));
+                self.open = Some((id, Step::Fillers(offsets.clone())));
+                return Some(Action::Write(fillers(start, offsets, now.wall_ms)));
+            }
+            // The first deletion removes nothing. The start stays, so an earlier owner's fillers have the same numbers as ours.
+            let before = if deletes { end } else { start };
+            self.open = Some((id, Step::Delete { before }));
+            return Some(Action::Adjust(Adjustment::Delete { before }));
+        }
+        if goal <= self.end {
+            return None;
+        }
+        if !self.fills {
+            self.differ(self.end..goal + 1);
+            return None;
+        }
+        // Markers have no numbers that would show a rival. So only a search after its end counts.
+        if let Some(at) = self.rival_until.take() {
+            return Some(Action::Search(at));
+        }
+        // All markers of a request share the producer id, which changes where their epoch wraps.
+        let offsets = self.end..goal.min(self.end + MARKERS_MAX).min((self.end | i64::from(i32::MAX)) + 1);
+        self.open = Some((id, Step::Markers(offsets.clone())));
+        Some(Action::Adjust(markers(owner, offsets)))
+    }
+
+    /// Takes in the answer to a request. `None` if that is not the open step.
+    pub(super) fn answered(&mut self, id: RequestId, answer: &Result<Written, Error>, now: Now) -> Option<Outcome> {
+        let (_, step) = self.open.take_if(|(open, _)| *open == id)?;
+        let offset = match answer {
+            Ok(written) => written.offset,
+            Err(error) => return Some(self.failed(&step, error, now)),
+        };
+        let expected = match &step {
+            Step::Fillers(offsets) => offsets.start,
+            Step::Delete { before } => *before,
+            Step::Markers(offsets) => offsets.end,
+        };
+        if offset != expected {
+            return Some(Outcome::Failed(format!("the target is at offset {offset} instead of {expected}")));
+        }
+        if let Some(preparation) = self.preparation.as_mut().filter(|preparation| !preparation.deletes) {
+            preparation.deletes = true;
+            return Some(Outcome::Allowed);
+        }
+        self.denied_since = None;
+        Some(Outcome::Done(self.done(step)))
+    }
+
+    fn done(&mut self, step: Step) -> Option<Mark> {
+        match (step, &mut self.preparation) {
+            (Step::Fillers(offsets), Some(preparation)) => {
+                (preparation.fillers.end, self.end) = (offsets.end, offsets.end)
+            }
+            (Step::Delete { before }, Some(preparation)) => {
+                *preparation = Preparation { fillers: before..before, deletes: true };
+                if before != self.end || before >= self.goal {
+                    (self.preparation, self.has_prepared) = (None, before == self.end);
+                    return Some(Mark { source: self.goal, sequence: 0, target: before.min(self.goal) });
+                }
+            }
+            (Step::Markers(offsets), _) => self.end = offsets.end,
+            (_, None) => {}
+        }
+        None
+    }
+
+    fn failed(&mut self, step: &Step, error: &Error, now: Now) -> Outcome {
+        use ErrorKind::{ClusterDenied, InvalidRecord, RecordTooLarge, TopicDenied, Unsupported};
+        match (step, error.kind) {
+            (Step::Delete { .. }, InvalidRecord) => self.keeps_all = true,
+            (Step::Fillers(offsets), RecordTooLarge) => {
+                self.fillers_max = u32::try_from((offsets.end - offsets.start) / 2).unwrap_or(1).max(1);
+            }
+            (Step::Delete { .. }, TopicDenied | Unsupported) | (Step::Fillers(_), TopicDenied) => {
+                return Outcome::Denied(format!(
+                    "the target cannot be made to start at offset {}: {error}; grant Delete and Write on the target topic, or set --offsets \
+                     translated",
+                    self.goal
+                ));
+            }
+            (Step::Markers(offsets), ClusterDenied | Unsupported) => {
+                let why = format!("the gap at offset {} cannot be filled: {error}; {GRANT}", offsets.start);
+                let waited = now.instant - *self.denied_since.get_or_insert(now.instant);
+                if waited >= DENIED_MAX || self.differing.until > offsets.start {
+                    self.fills = false;
+                    self.differ(self.end..self.goal + 1);
+                    return Outcome::GivenUp(format!("{why}, then pause and resume the topic"));
+                }
+                return Outcome::Denied(format!(
+                    "{why}; otherwise copying continues with other offsets after {} s",
+                    DENIED_MAX.as_secs()
+                ));
+            }
+            _ => {}
+        }
+        Outcome::Failed(error.text.clone())
+    }
+
+    /// Called when the source has shown that the records up to its offset `source` end at `target`.
+    pub(super) fn compared(&mut self, from: Mark, source: i64, target: i64) {
+        if source != target && self.differing.until <= from.source {
+            self.differ(from.source.min(from.target)..target);
+        }
+        if source != target {
+            self.differ(source.min(target)..target.max(source + 1));
+        }
+    }
+
+    fn differ(&mut self, offsets: Range<i64>) {
+        self.differing = self.differing.with(offsets);
+    }
+
+    /// Gives up the open step. A later answer is ignored.
+    pub(super) fn clear(&mut self) {
+        self.open = None;
+    }
+
+    pub(super) fn is_open(&self) -> bool {
+        self.open.is_some()
+    }
+
+    /// Whether the source is not read yet, because the start of the target is being moved.
+    pub(super) fn is_preparing(&self) -> bool {
+        self.preparation.is_some()
+    }
+
+    fn is_busy(&self) -> bool {
+        self.is_open() || self.is_preparing()
+    }
+
+    /// How many offsets are missing before the next record, if that is the first one or takes more than one step.
+    pub(super) fn to_fill(&self) -> u64 {
+        let missing = u64::try_from(self.goal - self.end).unwrap_or(0);
+        match self.is_preparing() || self.end < self.start && self.differing.is_empty() {
+            true => missing.max(1),
+            false if self.fills && missing > MARKERS_MAX.unsigned_abs() => missing,
+            false => 0,
+        }
+    }
+}
+
+/// Markers of the owner of a grant, whose records have this producer id. The broker refuses them after those of a later owner, because
+/// the producer epoch is the epoch of the grant, and after those of later offsets.
+fn markers((Assignment { route, grant }, producer): (&Assignment, i64), offsets: Range<i64>) -> Adjustment {
+    const EPOCH_BITS: u32 = i16::BITS - 1;
+    let (epoch, wraps) = (grant.epoch.0, offsets.start >> (i32::BITS - 1));
+    Adjustment::Markers {
+        producer: computed(&format!("markers {producer} {} {} {wraps}", route.incarnation, epoch >> EPOCH_BITS)),
+        producer_epoch: (epoch % (1 << EPOCH_BITS)) as i16,
+        offsets,
+    }
+}

@@ -1,0 +1,146 @@
+//! Tests identical offsets on clusters in memory.
+
+use common::route_options::Offsets;
+use kafka::fake::Faults;
+
+use crate::world_test::*;
+
+/// The source starts at this offset.
+fn world(start: i64) -> BatchWorld {
+    let mut world = BatchWorld::new(1);
+    world.options.offsets = Offsets::Identical;
+    world.source.skip_to("t", 0, start);
+    world.source.delete_records("t", 0, start);
+    world
+}
+
+/// Ten records, with a committed and an aborted transaction.
+fn write_round(world: &BatchWorld, round: u32) {
+    fill(world, 0, round * 10..round * 10 + 5);
+    world.source.open_transaction("t", 0);
+    world.source.append_text("t", 0, "aborted", "never seen", 0);
+    world.source.end_transaction("t", 0, false);
+    fill(world, 0, round * 10 + 5..round * 10 + 10);
+    world.source.append_control("t", 0);
+}
+
+/// The first offset that is reported as different, when everything is copied.
+fn finish(world: &mut BatchWorld) -> Option<i64> {
+    world.run_until("everything is copied", |world| world.is_copied(0) && world.statuses()[0].progress.trail.is_some());
+    let differing = world.statuses().remove(0).progress.trail.unwrap().differing.unwrap();
+    (!differing.is_empty()).then_some(differing.from)
+}
+
+/// The source offsets of the records that the target does not have at the same offset.
+fn displaced(world: &BatchWorld) -> Vec<i64> {
+    let (mut source, target) = (world.source.records("t", 0), world.target.records("t", 0));
+    source.retain(|record| !target.iter().any(|copy| copy.offset == record.offset && copy.same_content(record)));
+    source.into_iter().map(|record| record.offset).collect()
+}
+
+#[track_caller]
+fn assert_identical(world: &mut BatchWorld) {
+    assert_eq!((finish(world), displaced(world)), (None, vec![]));
+    world.check_once(0);
+    assert_eq!(world.target.end("t", 0), world.source.end("t", 0));
+}
+
+#[test]
+fn a_late_start_and_gaps_of_each_kind_are_kept() {
+    for (start, policy) in [(0, "delete"), (700, "delete"), (700, "compact")] {
+        let mut world = world(start);
+        world.target.set_config("t", "cleanup.policy", policy);
+        (0..3).for_each(|round| write_round(&world, round));
+        world.source.compact_away("t", 0, start + 2);
+        world.source.skip_to("t", 0, start + 12_000);
+        write_round(&world, 3);
+        world.start(1);
+        assert_identical(&mut world);
+        assert_eq!(world.target.start("t", 0).0, if policy == "delete" { start } else { 0 });
+    }
+}
+
+#[test]
+fn a_crash_at_any_step_changes_no_offset() {
+    for steps in 0..400 {
+        let mut world = world(30);
+        (0..3).for_each(|round| write_round(&world, round));
+        world.start(1);
+        (0..steps).for_each(|_| world.step());
+        world.start(1);
+        assert_identical(&mut world);
+    }
+}
+
+#[test]
+fn with_lost_and_late_requests_each_displaced_record_is_reported() {
+    for seed in 0..50 {
+        let mut world = world(30);
+        world.target.set_faults(Faults { refused: 0, ..Faults::rough(seed) });
+        for round in 0..8 {
+            write_round(&world, round);
+            world.start(1);
+            world.run_for(Duration::from_millis(700 * u64::from(round)));
+        }
+        let (reported, displaced) = (finish(&mut world), displaced(&world));
+        assert!(
+            displaced.first().is_none_or(|first| reported.is_some_and(|from| from <= *first)),
+            "seed {seed}: {reported:?} {displaced:?}"
+        );
+        assert!(reported.is_none() || world.target.has_late_marker("t", 0), "seed {seed}: {reported:?}");
+        world.check_once(0);
+    }
+}
+
+#[test]
+fn a_foreign_record_is_reported_and_the_next_gap_restores_the_offsets() {
+    for restarts in [false, true] {
+        let mut world = world(0);
+        write_round(&world, 0);
+        world.start(1);
+        assert_identical(&mut world);
+        let end = world.target.append_text("t", 0, "foreign", "record", 900_000);
+        if restarts {
+            world.start(1);
+        }
+        write_round(&world, 1);
+        assert_eq!((finish(&mut world), displaced(&world)), (Some(end), Vec::from_iter(end..end + 5)), "{restarts}");
+        world.start(1);
+        write_round(&world, 2);
+        assert_eq!((finish(&mut world), displaced(&world).len()), (Some(end), 5));
+    }
+}
+
+#[test]
+fn without_the_permission_for_markers_records_wait_and_then_get_other_offsets() {
+    let mut world = world(0);
+    world.target.set_adjustments_denied(true);
+    write_round(&world, 0);
+    world.start(1);
+    world.run_until("it waits", |world| world.held(0).is_some_and(|reason| reason.to_string().contains("grant Alter")));
+    assert_eq!(finish(&mut world), Some(5));
+    assert_eq!(world.check_order(0), 10);
+}
+
+#[test]
+fn without_the_permission_to_delete_nothing_is_written() {
+    let mut world = world(500);
+    world.target.set_adjustments_denied(true);
+    write_round(&world, 0);
+    world.start(1);
+    world.run_for(5 * MINUTE);
+    world
+        .run_until("it waits", |world| world.held(0).is_some_and(|reason| reason.to_string().contains("grant Delete")));
+    assert_eq!(world.target.end("t", 0).0, 0);
+    world.target.set_adjustments_denied(false);
+    assert_identical(&mut world);
+}
+
+#[test]
+fn a_target_that_is_further_than_the_source_is_reported_and_gets_all_records() {
+    let mut world = world(0);
+    (0..3).for_each(|_| _ = world.target.append_text("t", 0, "earlier", "record", 900_000));
+    fill(&world, 0, 0..10);
+    world.start(1);
+    assert_eq!((finish(&mut world), world.target.end("t", 0).0), (Some(0), 13));
+}

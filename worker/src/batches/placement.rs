@@ -1,0 +1,99 @@
+//! What a search learns about a partition with identical offsets: whether the records beyond the mark have their source offsets. Pure.
+//!
+//! An owner sends a record only when the target has reached its offset. So a record can only be too late, and then something else takes
+//! up an offset before it. It is in place if each offset since the mark has one of our numbers or a marker that was meant for it.
+
+use std::ops::Range;
+
+use bytes::Bytes;
+use common::trail::{Differing, Mark, Trail};
+use kafka::batch::Batch;
+
+#[derive(Clone, Debug)]
+pub(super) struct Placement {
+    /// Whether compaction removes records on both sides, so that they cannot be compared.
+    pub is_compacted: bool,
+    differing: Differing,
+    /// Before the first record: where the target starts, and where the fillers there end.
+    fillers: Option<Range<i64>>,
+    /// Whether the batch at their end is still to be seen.
+    pub reads_fillers: bool,
+    /// The records before this offset are in place, and so many markers follow them.
+    reached: i64,
+    markers: i64,
+    is_displaced: bool,
+}
+
+/// The result of a search.
+#[derive(Clone, PartialEq, Debug, Default)]
+pub(super) struct Placed {
+    pub fillers: Option<Range<i64>>,
+    /// Offsets that differ, or may differ.
+    pub displaced: Vec<Range<i64>>,
+}
+
+impl Placement {
+    pub(super) fn new(trail: &Trail, differing: Differing, is_compacted: bool) -> Self {
+        let (first, newest) = (trail.first(), trail.newest());
+        let reads_fillers = newest.sequence == 0 && first.target < first.source;
+        Self { is_compacted, differing, fillers: None, reads_fillers, reached: 0, markers: 0, is_displaced: false }
+    }
+
+    /// The next offset to read while `reads_fillers` is set.
+    pub(super) fn fillers_end(&self) -> i64 {
+        self.fillers.as_ref().map_or(0, |fillers| fillers.end)
+    }
+
+    /// Whether the target has only fillers before this offset.
+    pub(super) fn has_fillers_until(&self, offset: i64) -> bool {
+        self.fillers.as_ref().is_some_and(|fillers| fillers.end == offset)
+    }
+
+    /// Takes in the batches from there on, in a target with these offsets.
+    pub(super) fn see_start(&mut self, mut batches: Bytes, offsets: Range<i64>) {
+        let end = self.fillers_end().clamp(offsets.start, offsets.end.max(offsets.start));
+        let fillers = self.fillers.insert(offsets.start..end);
+        while let Some(batch) = Batch::take(&mut batches) {
+            match batch.map(|batch| batch.header) {
+                Ok(header) if header.next_offset() <= fillers.end => {}
+                Ok(header) if header.is_filler() && header.base_offset <= fillers.end => {
+                    fillers.end = header.next_offset()
+                }
+                _ => return self.reads_fillers = false,
+            }
+        }
+        self.reads_fillers = fillers.end < offsets.end;
+    }
+
+    /// Starts at a mark.
+    pub(super) fn begin(&mut self, Mark { source, target, .. }: Mark) {
+        (self.reached, self.markers) = (target, 0);
+        self.is_displaced = target > source || self.differing.until > source;
+    }
+
+    /// Takes in a batch of another producer id.
+    pub(super) fn see_other(&mut self, batch: &Batch) {
+        self.markers += i64::from(batch.header.base_offset >= self.reached && batch.is_marker_in_place());
+    }
+
+    /// Takes in our records at these offsets. Compaction has removed so many since the last ones.
+    pub(super) fn see_own(&mut self, offsets: Range<i64>, removed: i64) {
+        self.is_displaced |= offsets.start != self.reached + self.markers + removed;
+        if !self.is_displaced {
+            (self.reached, self.markers) = (offsets.end, 0);
+        }
+    }
+
+    pub(super) fn is_in_place(&self) -> bool {
+        !self.is_displaced
+    }
+
+    /// The result for a search from `mark` on, in which our last record has ended at `own_end`. `first` is where counting started.
+    pub(super) fn placed(&self, first: Mark, mark: Mark, own_end: i64) -> Placed {
+        let beyond = (self.is_displaced && own_end > mark.target).then_some(self.reached..own_end);
+        // Another tool or route has copied them, and has not reached the offset of the source.
+        let has_earlier = self.fillers.as_ref().is_some_and(|fillers| fillers.end < first.target);
+        let earlier = has_earlier.then_some(0..first.source);
+        Placed { fillers: self.fillers.clone(), displaced: beyond.into_iter().chain(earlier).collect() }
+    }
+}

@@ -1,0 +1,82 @@
+//! A token bucket for one route. Pure.
+//!
+//! The size of an answer is known only afterwards, so the balance can be negative. A backlog is read only while it is positive. Live
+//! partitions may run up a debt, so they go first, and a backlog gets what they leave.
+
+use std::time::Duration;
+
+use common::assignment::Demand;
+use tokio::time::Instant;
+
+/// An unused share is saved for this long.
+const SAVED: Duration = Duration::from_millis(100);
+/// The debt of live partitions, and the size of one answer, as a time at the share's rate.
+const DEBT_MAX: Duration = Duration::from_millis(500);
+const ANSWER: Duration = Duration::from_millis(250);
+/// A broker cuts the last batch of an answer off, and sends it again. With smaller answers, that would waste too much.
+const ANSWER_BYTES_MIN: usize = 64 << 10;
+
+#[derive(Debug)]
+pub struct Bucket {
+    /// In bytes per second.
+    share: u64,
+    /// In bytes, at that time.
+    balance: f64,
+    at: Instant,
+    /// In bytes since that time, instead of per second.
+    demand: Demand,
+    since: Instant,
+}
+
+impl Bucket {
+    pub(super) fn new(now: Instant) -> Self {
+        Self { share: 0, balance: 0.0, at: now, demand: Demand::default(), since: now }
+    }
+
+    /// How much a partition may request now. `None` if it must wait.
+    pub fn admit(&mut self, is_live: bool, now: Instant) -> Option<usize> {
+        self.refill(now);
+        let least = if is_live { -self.bytes_in(DEBT_MAX) } else { 0.0 };
+        if self.share > 0 && self.balance > least {
+            return Some((self.bytes_in(ANSWER) as usize).max(ANSWER_BYTES_MIN));
+        }
+        self.demand.has_waited = true;
+        self.demand.has_live_waited |= is_live;
+        None
+    }
+
+    /// Takes the expected size of an answer.
+    pub fn reserve(&mut self, bytes: usize) {
+        self.balance -= bytes as f64;
+    }
+
+    /// Takes the size of an answer instead of what was reserved for it.
+    pub fn charge(&mut self, bytes: usize, reserved: usize, is_live: bool) {
+        self.balance += reserved as f64 - bytes as f64;
+        self.demand.used += bytes as u64;
+        self.demand.live += if is_live { bytes as u64 } else { 0 };
+    }
+
+    pub(super) fn set_share(&mut self, share: u64, now: Instant) {
+        self.refill(now);
+        self.share = share;
+    }
+
+    pub(super) fn take_demand(&mut self, now: Instant) -> Demand {
+        let seconds = now.saturating_duration_since(std::mem::replace(&mut self.since, now)).max(SAVED).as_secs_f64();
+        let demand = std::mem::take(&mut self.demand);
+        Demand { used: (demand.used as f64 / seconds) as u64, live: (demand.live as f64 / seconds) as u64, ..demand }
+    }
+
+    fn refill(&mut self, now: Instant) {
+        // Each lane has read the clock on its own.
+        let passed = now.saturating_duration_since(self.at);
+        self.at += passed;
+        let full = self.bytes_in(SAVED).max(self.balance.min(self.bytes_in(DEBT_MAX)));
+        self.balance = (self.balance + self.bytes_in(passed)).min(full);
+    }
+
+    fn bytes_in(&self, time: Duration) -> f64 {
+        self.share as f64 * time.as_secs_f64()
+    }
+}

@@ -1,0 +1,64 @@
+//! The worker's shares of the rate limits of routes. All its lanes take from them.
+//!
+//! ```text
+//!   snapshot ── which routes have a limit ──> Rates <── admit, charge ── lanes
+//!   leader <── demands, with each heartbeat ──┘ ^
+//!          └── shares, with each renewal ───────┘
+//! ```
+//!
+//! A route has the share 0 until the leader has sent one, and keeps its last share without a leader.
+
+mod bucket;
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use common::assignment::Demand;
+use common::config::RouteConfig;
+use common::ids::RouteName;
+use tokio::time::Instant;
+
+pub use bucket::Bucket;
+
+#[derive(Debug, Default)]
+pub struct Rates {
+    /// Whether there are any buckets. Without them, lanes take no lock.
+    has_limits: AtomicBool,
+    buckets: Mutex<BTreeMap<RouteName, Bucket>>,
+}
+
+impl Rates {
+    /// Tells all routes that should run.
+    pub fn set_routes<'a>(&self, routes: impl Iterator<Item = &'a RouteConfig>, now: Instant) {
+        let mut buckets = self.buckets();
+        let mut before = std::mem::take(&mut *buckets);
+        for RouteConfig { name, .. } in routes.filter(|route| route.options.rate_limit.is_some()) {
+            if !buckets.contains_key(name) {
+                buckets.insert(name.clone(), before.remove(name).unwrap_or_else(|| Bucket::new(now)));
+            }
+        }
+        self.has_limits.store(!buckets.is_empty(), Ordering::Relaxed);
+    }
+
+    /// Calls `with` if the route has a limit.
+    pub fn with<T>(&self, route: &RouteName, with: impl FnOnce(&mut Bucket) -> T) -> Option<T> {
+        self.has_limits.load(Ordering::Relaxed).then(|| self.buckets().get_mut(route).map(with))?
+    }
+
+    /// What was wanted since the last call.
+    pub fn take_demands(&self, now: Instant) -> BTreeMap<RouteName, Demand> {
+        self.buckets().iter_mut().map(|(route, bucket)| (route.clone(), bucket.take_demand(now))).collect()
+    }
+
+    pub fn set_shares(&self, shares: &BTreeMap<RouteName, u64>, now: Instant) {
+        for (route, share) in shares {
+            self.with(route, |bucket| bucket.set_share(*share, now));
+        }
+    }
+
+    fn buckets(&self) -> MutexGuard<'_, BTreeMap<RouteName, Bucket>> {
+        // Each write leaves the map consistent.
+        self.buckets.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
