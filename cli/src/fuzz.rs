@@ -1,12 +1,12 @@
 //! Handles bytes as the files and values that users give to commands, for fuzzing. Follows no references.
 
 use std::collections::BTreeSet;
-use std::path::Path;
 
 use kafka::properties::{PropertiesFile, check_for_table, shown_bootstrap};
 
 use crate::commands::apply::FleetFile;
-use crate::commands::import;
+use crate::commands::import::files::Files;
+use crate::commands::{import, offset};
 use crate::config_file;
 use crate::input::{other_tools, start, values};
 use crate::mirror::whitelist;
@@ -19,8 +19,9 @@ pub fn file(bytes: &[u8]) {
     let _ = other_tools::recognize(bytes);
     if let Ok(PropertiesFile { properties, .. }) = PropertiesFile::parse(bytes) {
         let _ = (check_for_table(&properties), shown_bootstrap(&properties));
-        let setup = other_tools::mirror_maker_2::read(&properties.0);
-        let _ = setup.map(|read| import::converted(&read.setup, Path::new("file")).map(|fleet| fleet.to_text()));
+    }
+    if let Ok(files) = Files::parse(&[("file".to_owned(), bytes.to_vec())], "secrets") {
+        let _ = files.read().and_then(|read| import::converted(&read.setup, &files)).map(|fleet| fleet.to_text());
     }
     let Ok(text) = common::text::decode(bytes) else { return };
     config_file::fuzz(&text);
@@ -32,7 +33,9 @@ pub fn file(bytes: &[u8]) {
         );
     }
     let (line, rest) = text.split_once('\n').unwrap_or((&text, ""));
-    let _ = import::positions::Positions::default().note(line.as_bytes(), rest.as_bytes(), "west");
+    let _ =
+        import::positions::Positions::default().note(line.as_bytes(), rest.as_bytes(), "MirrorSourceConnector", "west");
+    let _ = (offset::parse(line), offset::parse_json(&text), values::rate(line));
     let _ =
         (values::host_and_port(line), values::memory_bytes(line), values::duration(line), values::long_duration(line));
     let _ = (start::parse(line), whitelist::pattern("--whitelist", line));

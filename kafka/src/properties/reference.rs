@@ -2,7 +2,8 @@
 //! is used, so that fleets store and send the reference, not the value.
 //!
 //! The format is Kafka's (KIP-297, KIP-421, KIP-887). Its three providers are available under their usual names;
-//! `config.providers` is only needed for other names. In addition, `${file:PATH}` stands for a whole file.
+//! `config.providers` is only needed for other names. In addition, `${file:PATH}` stands for a whole file, and
+//! `${file:PATH:/POINTER}` for a text in a JSON file (RFC 6901).
 
 use std::env;
 use std::path::{Component, Path};
@@ -131,7 +132,14 @@ fn read_key(path: &Path, key: &str, allowed_paths: Option<&str>) -> Result<Strin
     if key.is_empty() {
         return read_whole(path, allowed_paths);
     }
-    let file = PropertiesFile::parse(&read(path, allowed_paths)?).map_err(|wrong| wrong.join("; "))?;
+    let bytes = read(path, allowed_paths)?;
+    if key.starts_with('/')
+        && let Ok(json) = serde_json::from_str::<serde_json::Value>(&text::decode(&bytes)?)
+    {
+        let text = |value: &serde_json::Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+        return json.pointer(key).map(text).ok_or_else(|| format!("the file has no value at {key:?}"));
+    }
+    let file = PropertiesFile::parse(&bytes).map_err(|wrong| wrong.join("; "))?;
     file.properties.0.get(key).cloned().ok_or_else(|| format!("the file has no property {key:?}"))
 }
 

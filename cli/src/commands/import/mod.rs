@@ -1,15 +1,16 @@
 //! `replisome import`: takes over what another tool copies. Each key of its file is taken over, named in a note, or refused.
 //!
 //! ```text
-//! mm2.properties ──> other_tools: clusters and routes ──> file for `replisome apply`
+//!          files ──> other_tools: clusters and routes ──> file for `replisome apply`
 //!                                                            │ take-over-group
 //! offsets of MirrorMaker 2 ──> positions ──> consumer group ─┘
 //! ```
 
+pub mod files;
 pub mod positions;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use clap::Subcommand;
 use common::config::{ClientProperties, ClusterConfig, NameFilter};
@@ -22,6 +23,7 @@ use crate::input::other_tools::{self, MirrorMaker2, PositionStore, Route, Setup}
 use crate::input::properties_file;
 use crate::output;
 use crate::output::failure::Failure;
+use files::Files;
 
 /// How many topics a note names.
 const NAMED_MAX: usize = 5;
@@ -42,9 +44,13 @@ enum Tool {
     #[command(after_help = "\
 Example:\n  1. Stop MirrorMaker 2.\n  2. replisome import mm2 mm2.properties > fleet.toml\n  3. replisome apply -f fleet.toml")]
     Mm2 {
-        /// The file that MirrorMaker 2 was started with
-        #[arg(value_name = "FILE")]
-        file: PathBuf,
+        /// mm2.properties; or a KafkaMirrorMaker2 resource of Strimzi; or the JSON of the connectors in Kafka Connect, best with the
+        /// properties file of its workers
+        #[arg(value_name = "FILE", required = true)]
+        files: Vec<PathBuf>,
+        /// For Strimzi: the directory that has each key of a Secret as a file SECRET/KEY
+        #[arg(long, value_name = "DIR", default_value = "/etc/replisome/secrets")]
+        secrets_dir: String,
         /// Write only the file. Its routes do not continue at the positions of MirrorMaker 2
         #[arg(long)]
         no_offsets: bool,
@@ -56,24 +62,25 @@ Example:\n  1. Stop MirrorMaker 2.\n  2. replisome import mm2 mm2.properties > f
 
 impl ImportCommand {
     pub fn run(self) -> Result<(), Failure> {
-        let Tool::Mm2 { file, no_offsets, ignore } = self.tool;
-        let wrong =
-            |wrong: Vec<String>| Failure::all(wrong.into_iter().map(|text| format!("{}: {text}", file.display())));
-        let bytes = properties_file::read(&file).map_err(|why| wrong(vec![why]))?;
-        let path = file
-            .canonicalize()
-            .or_else(|_| std::path::absolute(&file))
-            .map_err(|error| wrong(vec![error.to_string()]))?;
-        let mut properties = other_tools::parse_properties(&bytes).map_err(wrong)?.properties.0;
-        let ignored: Vec<String> = ignore.into_iter().filter(|key| properties.remove(key).is_some()).collect();
-        let none = || vec!["is no configuration of MirrorMaker 2: it needs `clusters` and their addresses".to_owned()];
-        let MirrorMaker2 { setup, positions, mut notes } =
-            other_tools::mirror_maker_2::read(&properties).ok_or_else(|| wrong(none()))?;
-        let mut fleet = converted(&setup, &path).map_err(wrong)?;
+        let Tool::Mm2 { files: paths, secrets_dir, no_offsets, ignore } = self.tool;
+        let names = Vec::from_iter(paths.iter().map(|path| path.display().to_string())).join(", ");
+        let wrong = |wrong: Vec<String>| Failure::all(wrong.into_iter().map(|text| format!("{names}: {text}")));
+        let contents = paths.iter().map(|path| {
+            let wrong = |why: String| Failure::usage(format!("{}: {why}", path.display()));
+            let bytes = properties_file::read(path).map_err(wrong)?;
+            let path =
+                path.canonicalize().or_else(|_| std::path::absolute(path)).map_err(|error| wrong(error.to_string()))?;
+            Ok((path.display().to_string(), bytes))
+        });
+        let contents = contents.collect::<Result<Vec<_>, Failure>>()?;
+        let mut files = Files::parse(&contents, &secrets_dir).map_err(wrong)?;
+        let ignored: Vec<String> = ignore.into_iter().filter(|key| files.ignore(key)).collect();
+        let MirrorMaker2 { setup, positions, mut notes } = files.read().map_err(wrong)?;
+        let mut fleet = converted(&setup, &files).map_err(wrong)?;
         if !ignored.is_empty() {
             notes.insert(0, format!("not taken over: {}: because of --ignore", ignored.join(", ")));
         }
-        notes.extend(notes_on(&fleet, &path));
+        notes.extend(notes_on(&fleet, contents.iter().map(|(path, _)| path), &secrets_dir));
         notes.iter().for_each(|note| output::note(format!("note: {note}")));
         for (flow, store) in setup.routes.iter().zip(&positions) {
             let what = format!("{} to {}", flow.source, flow.target);
@@ -107,6 +114,11 @@ fn take_positions(
     };
     let group = format!("mm2.{}-{}", route.source, route.target);
     let found = positions::take(&cluster(&route.source)?, &cluster(&route.target)?, store, &group)?;
+    if found.may_run {
+        output::note(format!(
+            "note: {what}: it is not known whether the connector has stopped; if it runs, records arrive twice"
+        ));
+    }
     if let Some(example) = found.not_at_source.first() {
         output::note(format!(
             "note: {what}: left out: the positions of {}, such as {example}, that the source does not have or does not show to this \
@@ -123,7 +135,7 @@ fn take_positions(
         output::note(format!(
             "note: {what}: MirrorMaker 2 has stored no positions for the alias {:?} in topic {}{}: {}",
             store.policy.source_alias,
-            store.topics.join(" or "),
+            found.topics.join(" or "),
             others.collect::<String>(),
             if route.start.is_none() { "everything is copied again" } else { "the route starts at the end" }
         ));
@@ -149,11 +161,11 @@ fn take_positions(
     Ok(())
 }
 
-/// The file for `replisome apply`. Secrets remain in the file at `path`.
+/// The file for `replisome apply`. Secrets remain in the files.
 ///
 /// # Errors
 /// Why the routes would not copy what the tool copies.
-pub fn converted(setup: &Setup, path: &Path) -> Result<FleetFile, Vec<String>> {
+pub fn converted(setup: &Setup, files: &Files) -> Result<FleetFile, Vec<String>> {
     let (mut fleet, mut wrong) = (FleetFile::default(), setup.refusals.clone());
     for (name, connection) in &setup.clusters {
         let properties = other_tools::without_secrets(connection, |entry| {
@@ -163,7 +175,7 @@ pub fn converted(setup: &Setup, path: &Path) -> Result<FleetFile, Vec<String>> {
                     entry.key
                 ));
             }
-            format!("${{file:{}:{}}}", path.display(), entry.key)
+            files.reference(entry)
         });
         fleet.clusters.insert(name.clone(), Properties(properties));
     }
@@ -188,7 +200,7 @@ pub fn converted(setup: &Setup, path: &Path) -> Result<FleetFile, Vec<String>> {
 }
 
 /// What the user must know or do before the file is applied.
-fn notes_on(fleet: &FleetFile, path: &Path) -> Vec<String> {
+fn notes_on<'a>(fleet: &FleetFile, paths: impl Iterator<Item = &'a String>, secrets_dir: &str) -> Vec<String> {
     let text = fleet.to_text();
     let mistakes = FleetFile::parse(&text, &BTreeSet::new()).err().into_iter().flatten();
     let mut notes: Vec<String> =
@@ -196,10 +208,12 @@ fn notes_on(fleet: &FleetFile, path: &Path) -> Vec<String> {
     if fleet.routes.is_empty() {
         notes.push("MirrorMaker 2 copies nothing with this file: no SOURCE->TARGET.enabled is true".to_owned());
     }
-    if text.contains(&format!("${{file:{}:", path.display())) {
+    for path in paths.filter(|path| text.contains(&format!("${{file:{path}:"))) {
+        notes.push(format!("secrets stay in {path}: each controller and worker needs this file, or other references"));
+    }
+    if text.contains(&format!("${{file:{secrets_dir}/")) {
         notes.push(format!(
-            "secrets stay in {}: each controller and worker needs this file, or other references",
-            path.display()
+            "this command, and each controller and worker, needs the files in {secrets_dir} that the clusters refer to"
         ));
     }
     notes
@@ -213,9 +227,8 @@ mod tests {
         let given = format!(
             "clusters = west, east\nwest.bootstrap.servers = w:1\neast.bootstrap.servers = e:1\nwest->east.enabled = true\n{more}"
         );
-        let properties = other_tools::parse_properties(given.as_bytes()).expect("a file").properties.0;
-        let setup = other_tools::mirror_maker_2::read(&properties).expect("of MirrorMaker 2").setup;
-        let text = converted(&setup, Path::new("/etc/mm2.properties"))?.to_text();
+        let files = Files::parse(&[("/etc/mm2.properties".to_owned(), given.into_bytes())], "")?;
+        let text = converted(&files.read()?.setup, &files)?.to_text();
         assert!(!text.contains("c4nary"), "{text}");
         FleetFile::parse(&text, &BTreeSet::new())
     }

@@ -2,7 +2,7 @@
 //!
 //! Kafka Connect keeps them in a compacted topic of the target cluster. A record's key is
 //! `["MirrorSourceConnector",{"cluster":"west","partition":0,"topic":"orders"}]`, its value `{"offset":41}`: the offset of the
-//! last copied record (`MirrorUtils.wrapPartition`, `wrapOffset`).
+//! last copied record (`MirrorUtils.wrapPartition`, `wrapOffset`). The first part of the key is the name of the connector.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,6 +10,7 @@ use common::config::ClusterConfig;
 use common::ids::{Partition, TopicName, TopicPartition};
 use common::offsets::NextOffset;
 use common::reason::Side;
+use controller::leader::topics::configs::is_compacted;
 use kafka::client::Clients;
 use kafka::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka::clients::KafkaClients;
@@ -18,11 +19,9 @@ use serde::Deserialize;
 use serde_json::Value;
 
 use crate::commands::batch_reader::{Span, Throttled};
-use crate::input::other_tools::PositionStore;
+use crate::input::other_tools::{Connect, PositionStore};
 use crate::output::failure::Failure;
 
-/// The connector that copies records.
-const CONNECTOR: &str = "MirrorSourceConnector";
 /// How many other aliases a note names.
 const ALIASES_MAX: usize = 3;
 
@@ -37,6 +36,10 @@ pub struct Positions {
     pub topics_without: BTreeSet<TopicName>,
     /// Some other sources that have positions in the same topics.
     pub other_aliases: BTreeSet<String>,
+    /// The topics that were read.
+    pub topics: Vec<String>,
+    /// Whether nothing shows that the connector has stopped.
+    pub may_run: bool,
 }
 
 /// Reads the positions, and stores them for the group.
@@ -50,18 +53,41 @@ pub fn take(
         ErrorKind::Config => Failure::usage(error),
         _ => Failure::failed(format!("{error}; to write only the file, add --no-offsets")),
     };
-    let at_target = KafkaClients.admin(target).map_err(failed)?;
-    if !at_target.group_members(&store.workers).map_err(failed)?.is_empty() {
-        return Err(Failure::conflict(
-            "MirrorMaker 2 still runs: stop it first, so that it stores its last positions, or add --no-offsets to write only \
-             the file",
-        ));
+    let target = Target { source, target, admin: &*KafkaClients.admin(target).map_err(failed)? };
+    let runs = target.runs(store).map_err(failed)?;
+    if runs == Some(true) {
+        let how = match store.connect {
+            Some(_) => " (stop or delete its connector; if its workers were killed, also give their properties file)",
+            None => "",
+        };
+        return Err(Failure::conflict(format!(
+            "MirrorMaker 2 still runs: stop it first{how}, so that it stores its last positions, or add --no-offsets to write only \
+             the file"
+        )));
     }
-    let mut positions = Positions::default();
-    for topic in &store.topics {
-        let topic = TopicName::new(topic).map_err(|error| Failure::usage(format!("offset.storage.topic: {error}")))?;
-        let mut note = |key: &[u8], value: &[u8]| positions.note(key, value, &store.policy.source_alias);
-        read(source, target, &*at_target, &topic, &mut note).map_err(failed)?;
+    let mut positions = Positions { may_run: runs.is_none(), topics: store.topics.clone(), ..Positions::default() };
+    if store.connect.as_ref().is_some_and(|connect| connect.lacks_topic) {
+        let found = target.topics_with_positions(store).map_err(failed)?;
+        if found.len() > 1 || found.is_empty() && store.topics.is_empty() {
+            let topics = if found.is_empty() { "no topic".to_owned() } else { found.join(" and ") };
+            return Err(Failure::conflict(format!(
+                "positions of connector {} were found in {topics} of the target: also give the properties file of the workers, \
+                 with offset.storage.topic, or add --no-offsets to write only the file",
+                store.connector
+            )));
+        }
+        positions.topics.splice(..0, found);
+    }
+    for topic in positions.topics.clone() {
+        let topic = TopicName::new(&topic).map_err(|error| Failure::usage(format!("offset.storage.topic: {error}")))?;
+        let mut note =
+            |key: &[u8], value: &[u8]| positions.note(key, value, &store.connector, &store.policy.source_alias);
+        if !target.read(&topic, &mut note).map_err(failed)? && store.connect.is_some() {
+            return Err(Failure::conflict(format!(
+                "the target has no topic {topic}, in which Kafka Connect stores positions: correct offset.storage.topic, or add \
+                 --no-offsets to write only the file"
+            )));
+        }
     }
     let at_source = KafkaClients.admin(source).map_err(failed)?;
     let topics = at_source.topics().map_err(failed)?;
@@ -78,49 +104,129 @@ pub fn take(
     Ok(positions)
 }
 
-/// Reads the keys and values of a topic with positions. There are none if it does not exist. It is an error if it is denied.
-fn read(
-    source: &ClusterConfig,
-    target: &ClusterConfig,
-    admin: &dyn ClusterAdmin,
-    topic: &TopicName,
-    note: &mut impl FnMut(&[u8], &[u8]) -> Result<(), String>,
-) -> Result<(), Error> {
-    let partitions = match admin.describe_topics(std::slice::from_ref(topic))?.remove(0) {
-        Err(error) if error.kind == ErrorKind::UnknownTopic => return Ok(()),
-        described => described?.partitions,
-    };
-    let mut throttled = Throttled::new(source, target, None)?;
-    for partition in (0..partitions).map(Partition) {
-        let place = TopicPartition { topic: topic.clone(), partition };
-        let offset = |query| Ok::<_, Error>(admin.offsets(&[(place.clone(), query)])?.remove(0)?.0);
-        let range = (offset(OffsetQuery::Earliest)?, offset(OffsetQuery::LastStable)?);
-        let mut span = Span::new(Side::Target, place, range);
-        while let Some(batch) = span.next(&mut throttled)? {
-            let damaged = |error| Error::new(ErrorKind::Corrupt, error);
-            for record in batch.records().map_err(damaged)?.iter() {
-                let noted = record
-                    .map_err(damaged)?
-                    .read(|record| note(record.key.unwrap_or_default(), record.value.unwrap_or_default()));
-                let noted = noted.unwrap_or_else(|| Err("a record is damaged".to_owned()));
-                noted.map_err(|why| Error::new(ErrorKind::Corrupt, format!("topic {topic}: {why}")))?;
+/// The cluster with the topics of Kafka Connect.
+struct Target<'a> {
+    source: &'a ClusterConfig,
+    target: &'a ClusterConfig,
+    admin: &'a dyn ClusterAdmin,
+}
+
+impl Target<'_> {
+    /// Whether the connector runs. `None` if nothing tells.
+    fn runs(&self, store: &PositionStore) -> Result<Option<bool>, Error> {
+        let has_workers = (!store.workers.is_empty()).then(|| self.admin.group_members(&store.workers)).transpose()?;
+        let has_workers = has_workers.map(|members| !members.is_empty());
+        let Some(Connect { status_topic, .. }) = store.connect.as_ref().filter(|_| has_workers != Some(false)) else {
+            return Ok(has_workers);
+        };
+        let topics = match status_topic {
+            Some(topic) => vec![
+                TopicName::new(topic)
+                    .map_err(|error| Error::new(ErrorKind::Config, format!("status.storage.topic: {error}")))?,
+            ],
+            None => self.compacted_topics("status")?,
+        };
+        let mut tasks = BTreeMap::new();
+        for topic in &topics {
+            self.read(topic, &mut |key, value| {
+                tasks.extend(task_state(key, value, &store.connector).map(|(task, runs)| ((topic, task), runs)));
+                Ok(())
+            })?;
+        }
+        Ok(tasks.into_values().max())
+    }
+
+    /// The topics that may be those of the workers, and have positions of the connector.
+    fn topics_with_positions(&self, store: &PositionStore) -> Result<Vec<String>, Error> {
+        let mut found = Vec::new();
+        for topic in self
+            .compacted_topics("offset")?
+            .into_iter()
+            .filter(|topic| store.topics.iter().all(|own| own != topic.as_str()))
+        {
+            let mut positions = Positions::default();
+            self.read(&topic, &mut |key, value| {
+                positions.note(key, value, &store.connector, &store.policy.source_alias)
+            })?;
+            found.extend((!positions.next.is_empty()).then(|| topic.into()));
+        }
+        Ok(found)
+    }
+
+    /// The compacted topics with a word in their names, except those of Kafka and of MirrorMaker's connectors.
+    fn compacted_topics(&self, word: &str) -> Result<Vec<TopicName>, Error> {
+        let is_meant = |name: &str| {
+            name.to_lowercase().contains(word) && name != "__consumer_offsets" && !name.starts_with("mm2-offset-syncs")
+        };
+        let named: Vec<TopicName> = self.admin.topics()?.into_keys().filter(|topic| is_meant(topic.as_str())).collect();
+        let configs = if named.is_empty() { Vec::new() } else { self.admin.topic_configs(&named)? };
+        Ok(named
+            .into_iter()
+            .zip(configs)
+            .filter(|(_, configs)| configs.as_ref().is_ok_and(is_compacted))
+            .map(|(topic, _)| topic)
+            .collect())
+    }
+
+    /// Reads the keys and values of a topic. Returns whether it exists. It is an error if it is denied.
+    fn read(
+        &self,
+        topic: &TopicName,
+        note: &mut impl FnMut(&[u8], &[u8]) -> Result<(), String>,
+    ) -> Result<bool, Error> {
+        let Self { source, target, admin } = *self;
+        let partitions = match admin.describe_topics(std::slice::from_ref(topic))?.remove(0) {
+            Err(error) if error.kind == ErrorKind::UnknownTopic => return Ok(false),
+            described => described?.partitions,
+        };
+        let mut throttled = Throttled::new(source, target, None)?;
+        for partition in (0..partitions).map(Partition) {
+            let place = TopicPartition { topic: topic.clone(), partition };
+            let offset = |query| Ok::<_, Error>(admin.offsets(&[(place.clone(), query)])?.remove(0)?.0);
+            let range = (offset(OffsetQuery::Earliest)?, offset(OffsetQuery::LastStable)?);
+            let mut span = Span::new(Side::Target, place, range);
+            while let Some(batch) = span.next(&mut throttled)? {
+                let damaged = |error| Error::new(ErrorKind::Corrupt, error);
+                for record in batch.records().map_err(damaged)?.iter() {
+                    let noted = record
+                        .map_err(damaged)?
+                        .read(|record| note(record.key.unwrap_or_default(), record.value.unwrap_or_default()));
+                    let noted = noted.unwrap_or_else(|| Err("a record is damaged".to_owned()));
+                    noted.map_err(|why| Error::new(ErrorKind::Corrupt, format!("topic {topic}: {why}")))?;
+                }
             }
         }
+        Ok(true)
     }
-    Ok(())
+}
+
+/// For a record of the status topic about a task of this connector: its number, and whether it can still store positions.
+fn task_state(key: &[u8], value: &[u8], connector: &str) -> Option<(u32, bool)> {
+    let task = str::from_utf8(key)
+        .ok()?
+        .strip_prefix("status-task-")?
+        .strip_prefix(connector)?
+        .strip_prefix('-')?
+        .parse()
+        .ok()?;
+    let status: Value = serde_json::from_slice(value).unwrap_or_default();
+    Some((task, matches!(status["state"].as_str(), Some("RUNNING" | "PAUSED" | "RESTARTING"))))
 }
 
 impl Positions {
-    /// Notes a position, if the record has one of the source with this alias. A record without a value removes it.
+    /// Notes a position, if the record has one of this connector and of the source with this alias. A record without a value removes it.
     ///
     /// # Errors
     /// If the record may have such a position in an unknown format.
-    pub fn note(&mut self, key: &[u8], value: &[u8], alias: &str) -> Result<(), String> {
-        if !String::from_utf8_lossy(key).contains(CONNECTOR) {
-            return Ok(());
-        }
-        let unknown = || format!("a record of {CONNECTOR} has an unknown format");
-        let (_, place): (String, SourcePartition) = serde_json::from_slice(key).map_err(|_| unknown())?;
+    pub fn note(&mut self, key: &[u8], value: &[u8], connector: &str, alias: &str) -> Result<(), String> {
+        let unknown = || format!("a record of {connector} has an unknown format");
+        let place: SourcePartition = match serde_json::from_slice::<(String, Value)>(key) {
+            Ok((name, place)) if name == connector => serde_json::from_value(place).map_err(|_| unknown())?,
+            Err(_) if String::from_utf8_lossy(key).contains(&Value::from(connector).to_string()) => {
+                return Err(unknown());
+            }
+            _ => return Ok(()),
+        };
         if place.cluster != alias {
             if self.other_aliases.len() < ALIASES_MAX {
                 self.other_aliases.insert(place.cluster);
@@ -172,7 +278,7 @@ mod tests {
             (key("MirrorCheckpointConnector", "", 3), r#"{"offset":5}"#),
             ("no JSON".to_owned(), r#"{"offset":5}"#),
         ] {
-            positions.note(key.as_bytes(), value.as_bytes(), "").unwrap();
+            positions.note(key.as_bytes(), value.as_bytes(), "MirrorSourceConnector", "").unwrap();
         }
         let place = TopicPartition { topic: TopicName::new("orders").unwrap(), partition: Partition(0) };
         assert_eq!(positions.next, BTreeMap::from([(place, NextOffset(42))]));
@@ -185,7 +291,10 @@ mod tests {
         let wrapped = format!(r#"{{"schema":null,"payload":{ours}}}"#);
         for (key, value) in [(&wrapped, r#"{"offset":7}"#), (&ours, "7"), (&ours, r#"{"offset":9223372036854775807}"#)]
         {
-            assert!(Positions::default().note(key.as_bytes(), value.as_bytes(), "west").is_err(), "{key} {value}");
+            assert!(
+                Positions::default().note(key.as_bytes(), value.as_bytes(), "MirrorSourceConnector", "west").is_err(),
+                "{key} {value}"
+            );
         }
     }
 }

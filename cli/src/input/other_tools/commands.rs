@@ -81,7 +81,7 @@ pub fn without_secrets(connection: &Connection, mut refer: impl FnMut(&Entry) ->
     let property = |(name, entry): (&String, &Entry)| {
         let value = entry.value.trim();
         let is_open = match name.as_str() {
-            "bootstrap.servers" | "config.providers" => true,
+            "bootstrap.servers" | "config.providers" | "sasl.username" => true,
             "sasl.mechanism" if MECHANISMS.contains(&value) => true,
             _ if name.starts_with("config.providers.") => {
                 [".class", ".paths", ".pattern"].iter().any(|end| name.ends_with(end))

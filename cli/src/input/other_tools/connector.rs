@@ -5,6 +5,7 @@ use serde_json::Value;
 
 use super::Properties;
 use super::commands::{Route, Setup};
+use super::connect::text;
 use super::flow::{Flow, list};
 use super::keys::Keys;
 
@@ -51,8 +52,7 @@ pub fn flattened(json: Value) -> Properties {
         Some(Value::Object(inner)) => inner,
         _ => outer,
     };
-    let text = |value: Value| value.as_str().map_or_else(|| value.to_string(), str::to_owned);
-    inner.into_iter().map(|(key, value)| (key, text(value))).collect()
+    inner.into_iter().map(|(key, value)| (key, text(&value))).collect()
 }
 
 #[cfg(test)]

@@ -1,4 +1,4 @@
-//! Names each key of `mm2.properties` that was not taken over, with the reason and what to do instead.
+//! Names each key of MirrorMaker 2 that was not taken over, with the reason and what to do instead.
 
 use std::collections::BTreeMap;
 
@@ -9,7 +9,7 @@ use super::keys::Keys;
 /// The maximum edit distance of a suggestion.
 const DISTANCE_MAX: usize = 2;
 
-pub const ACLS: &str = "MirrorMaker 2 copies the ACLs of topics, except for Write; a route copies them, with Write, only if you set \
+const ACLS: &str = "MirrorMaker 2 copies the ACLs of topics, except for Write; a route copies them, with Write, only if you set \
                         acls = true";
 
 /// Settings whose value describes what a route does anyway.
@@ -43,7 +43,7 @@ const REASONS: &[(&[&str], &str)] = &[
         "the routes copy records as they are"),
     (&["*.interval.seconds", "*.topic.replication.factor", "offset.storage.*", "config.storage.*", "status.storage.*", "offset.flush.*",
        "offset-syncs.*", "offset.lag.max", "emit.offset-syncs.enabled", "tasks.max", "tasks.max.enforce", "task.*", "worker.*",
-       "errors.*", "name", "connector.class", "group.id", "listeners", "rest.*", "dedicated.mode.enable.internal.rest", "plugin.*",
+       "errors.*", "name", "clusters", "connector.class", "group.id", "listeners", "rest.*", "dedicated.mode.enable.internal.rest", "plugin.*",
        "scheduled.rebalance.max.delay.ms", "connector.client.config.override.policy", "topic.creation.*", "admin.timeout.ms",
        "consumer.poll.timeout.ms", "forwarding.admin.class", "add.source.alias.to.metrics", "use.incremental.alter.configs",
        "replication.policy.internal.topic.separator.enabled"],
@@ -59,11 +59,11 @@ const REASONS: &[(&[&str], &str)] = &[
 
 const CLIENT: &str = "Replisome has its own settings for clients; if you need one, add it to its cluster in the file";
 
-/// One note for each reason. `enabled` are the prefixes of the enabled flows.
-pub fn notes(keys: &Keys<'_>, clusters: &[String], enabled: &[String]) -> Vec<String> {
+/// One note for each reason. `setting` gives the name of the setting in a key, or the reason why the key does not count.
+pub fn notes<'a>(keys: &Keys<'a>, setting: impl Fn(&'a str) -> Result<&'a str, &'static str>) -> Vec<String> {
     let mut by_reason = BTreeMap::<String, Vec<&str>>::new();
     for (key, value, passed) in keys.left() {
-        let why = match (passed, setting(key, clusters, enabled)) {
+        let why = match (passed, setting(key)) {
             (Some(why), _) | (None, Err(why)) => why.to_owned(),
             (None, Ok(name)) => reason(name, value),
         };
@@ -72,14 +72,8 @@ pub fn notes(keys: &Keys<'_>, clusters: &[String], enabled: &[String]) -> Vec<St
     by_reason.into_iter().map(|(why, keys)| format!("not taken over: {}: {why}", keys.join(", "))).collect()
 }
 
-/// A key without its flow or cluster, or why its flow does not count.
-fn setting<'a>(key: &'a str, clusters: &[String], enabled: &[String]) -> Result<&'a str, &'static str> {
-    let behind = |key: &'a str| clusters.iter().find_map(|cluster| key.strip_prefix(cluster)?.strip_prefix('.'));
-    let Some((source, rest)) = key.split_once("->") else { return Ok(behind(key).unwrap_or(key)) };
-    if !clusters.iter().any(|cluster| cluster == source) || behind(rest).is_none() {
-        return Err("its flow is not between two of the aliases in clusters");
-    }
-    enabled.iter().find_map(|flow| key.strip_prefix(flow)).ok_or("its flow is not enabled")
+pub fn default_acls() -> String {
+    format!("not taken over: the default of sync.topic.acls.enabled: {ACLS}")
 }
 
 fn reason(name: &str, value: &str) -> String {

@@ -31,11 +31,22 @@ pub struct MirrorMaker2 {
 /// Where the target cluster has the positions of a flow.
 #[derive(Debug)]
 pub struct PositionStore {
+    /// The name of the connector that copies records.
+    pub connector: String,
     /// Positions in a later topic override those in an earlier one.
     pub topics: Vec<String>,
-    /// The group of MirrorMaker's processes.
+    /// The group of MirrorMaker's processes. Empty if it is not known.
     pub workers: String,
+    pub connect: Option<Connect>,
     pub policy: Policy,
+}
+
+/// A cluster of Kafka Connect. Its workers can go on after the connector has stopped.
+#[derive(Debug)]
+pub struct Connect {
+    /// Whether no file names the topic in which the workers store positions.
+    pub lacks_topic: bool,
+    pub status_topic: Option<String>,
 }
 
 /// Converts a MirrorMaker 2 configuration. `None` if the file is not one.
@@ -69,6 +80,8 @@ pub fn read(properties: &Properties) -> Option<MirrorMaker2> {
         let of_workers = text(&["offset.storage.topic".to_owned(), format!("{target}.offset.storage.topic")]);
         let of_workers = of_workers.unwrap_or_else(|| format!("mm2-offsets.{source}.internal"));
         positions.push(PositionStore {
+            connector: "MirrorSourceConnector".to_owned(),
+            connect: None,
             topics: [of_workers].into_iter().chain(text(&[format!("{own}offsets.storage.topic")])).collect(),
             workers: text(&[format!("{target}.group.id")]).unwrap_or_else(|| format!("{source}-mm2")),
             policy,
@@ -87,12 +100,20 @@ pub fn read(properties: &Properties) -> Option<MirrorMaker2> {
         (alias.clone(), keys.connection(&prefixes))
     };
     let clusters = prefixes.into_iter().map(connection).collect();
-    let mut notes = left_over::notes(&keys, &aliases, &enabled);
-    notes.extend(
-        copies_acls.then(|| format!("not taken over: the default of sync.topic.acls.enabled: {}", left_over::ACLS)),
-    );
+    let mut notes = left_over::notes(&keys, |key| setting(key, &aliases, &enabled));
+    notes.extend(copies_acls.then(left_over::default_acls));
     let setup = Setup { tool: "MirrorMaker 2", clusters, routes, refusals: keys.refusals.into_iter().collect() };
     Some(MirrorMaker2 { setup, positions, notes })
+}
+
+/// A key without its flow or cluster, or why its flow does not count. `enabled` are the prefixes of the enabled flows.
+fn setting<'a>(key: &'a str, clusters: &[String], enabled: &[String]) -> Result<&'a str, &'static str> {
+    let behind = |key: &'a str| clusters.iter().find_map(|cluster| key.strip_prefix(cluster)?.strip_prefix('.'));
+    let Some((source, rest)) = key.split_once("->") else { return Ok(behind(key).unwrap_or(key)) };
+    if !clusters.iter().any(|cluster| cluster == source) || behind(rest).is_none() {
+        return Err("its flow is not between two of the aliases in clusters");
+    }
+    enabled.iter().find_map(|flow| key.strip_prefix(flow)).ok_or("its flow is not enabled")
 }
 
 /// The keys that can give a setting to the connectors of a flow. The first one counts.

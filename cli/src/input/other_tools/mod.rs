@@ -2,26 +2,29 @@
 //! equivalent `replisome` commands.
 //!
 //! ```text
-//! a file ──> mirror_maker_2 | connector | …: clusters and routes ──> commands: the text for the user
+//! a file ──> mirror_maker_2 | connect | strimzi | connector: clusters and routes ──> commands: the text for the user
 //! ```
 //!
 //! This module runs no command and shows no secret of the file.
 
 mod commands;
+pub mod connect;
 mod connector;
 mod flow;
 mod keys;
 mod left_over;
 mod limits;
 pub mod mirror_maker_2;
+pub mod strimzi;
 
 use std::collections::BTreeMap;
 
 use common::text;
 
 pub use commands::{Route, Setup, without_secrets};
-pub use limits::parse_properties;
-pub use mirror_maker_2::{MirrorMaker2, PositionStore};
+pub use keys::Entry;
+pub use limits::{check_size, parse_properties};
+pub use mirror_maker_2::{Connect, MirrorMaker2, PositionStore};
 
 /// Properties of a file, by name.
 pub type Properties = BTreeMap<String, String>;
