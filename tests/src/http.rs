@@ -20,9 +20,10 @@ pub fn request(address: &str, method: &str, path: &str, headers: &[(&str, &str)]
 
     let mut answer = BufReader::new(stream);
     let head: Vec<String> = answer.by_ref().lines().map_while(Result::ok).take_while(|line| !line.is_empty()).collect();
-    let length =
-        head.iter().find_map(|line| line.to_lowercase().strip_prefix("content-length:")?.trim().parse().ok())?;
+    let status = head.first()?.split(' ').nth(1)?.parse().ok()?;
+    let length = head.iter().find_map(|line| line.to_lowercase().strip_prefix("content-length:")?.trim().parse().ok());
+    let length = length.or((status == 204).then_some(0))?;
     let mut body = vec![0; length];
     answer.read_exact(&mut body).ok()?;
-    Some((head.first()?.split(' ').nth(1)?.parse().ok()?, String::from_utf8(body).ok()?))
+    Some((status, String::from_utf8(body).ok()?))
 }

@@ -300,6 +300,14 @@ impl KafkaCluster {
         paths.filter(|path| path.extension().is_some_and(|ending| ending == "log")).collect()
     }
 
+    /// Lets a partition that is created later start at this offset: its log begins with an empty segment.
+    pub fn start_log_at(&self, topic: &str, partition: i32, offset: i64) {
+        let log = self.scratch.path().join(format!("data/{topic}-{partition}"));
+        fs::create_dir(&log)
+            .and_then(|()| fs::write(log.join(format!("{offset:020}.log")), ""))
+            .expect("create the log");
+    }
+
     /// The size of a partition's batches in bytes.
     pub fn stored_bytes(&self, topic: &str, partition: i32) -> u64 {
         // The broker can delete a segment meanwhile.

@@ -21,6 +21,7 @@ pub mod fleet;
 pub mod flow;
 pub mod groups;
 pub mod http;
+pub mod identical;
 pub mod identity_provider;
 pub mod jars;
 pub mod kafka_cluster;

@@ -30,6 +30,8 @@ const PRODUCER: &[(&str, &str)] = &[
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, clap::ValueEnum)]
 pub enum Copier {
     Batches,
+    /// The same with `--offsets identical`.
+    Identical,
     /// The engine `batches` of the binary that `REPLISOME_PREVIOUS` names.
     Previous,
     Records,
@@ -68,6 +70,7 @@ impl Copier {
     pub fn name(self) -> &'static str {
         match self {
             Self::Batches => "batches",
+            Self::Identical => "identical",
             Self::Records => "records",
             Self::Previous => "previous",
             Self::MirrorMaker2 => "MirrorMaker 2",
@@ -81,7 +84,9 @@ impl Copier {
         static STARTED: AtomicU32 = AtomicU32::new(0);
         let group = format!("copy-{}", STARTED.fetch_add(1, Ordering::Relaxed));
         match self {
-            Self::Batches | Self::Records | Self::Previous => Running::Replisome(self.mirror(job, &group).start()),
+            Self::Batches | Self::Identical | Self::Records | Self::Previous => {
+                Running::Replisome(self.mirror(job, &group).start())
+            }
             Self::MirrorMaker2 => Running::MirrorMaker(start_mirror_maker_2(job, &group)),
             Self::MirrorMaker1 => {
                 let (mut consumer, producer) = job.java_clients();
@@ -105,6 +110,7 @@ impl Copier {
             Self::Previous => mirror
                 .binary(process::previous_binary().expect("REPLISOME_PREVIOUS is set"))
                 .flags(["--engine", "batches"]),
+            Self::Identical => mirror.flags(["--offsets", "identical"]),
             _ => mirror.flags(["--engine", self.name()]),
         }
     }

@@ -2,6 +2,8 @@
 //! previous release.
 
 mod backlogs;
+mod identical_offsets;
+mod kafka_connect;
 mod kafka_streams;
 mod kubernetes;
 mod many_groups;

@@ -8,6 +8,7 @@ use replisome_tests::admin::Admin;
 use replisome_tests::compare::{assert_equal, assert_nothing_lost};
 use replisome_tests::fleet::{Fleet, PATIENCE, run_cli};
 use replisome_tests::groups::wait_for_state;
+use replisome_tests::identical::assert_identical;
 use replisome_tests::kafka_cluster::{KafkaCluster, Options};
 use replisome_tests::kafka_tools::consumer_groups;
 use replisome_tests::load::{Load, fill, usual_pace};
@@ -22,6 +23,7 @@ struct User<'a> {
     fleet: Fleet,
     directory: Scratch,
     commands: VecDeque<&'static str>,
+    source: &'a KafkaCluster,
     west: &'a str,
     east: &'a str,
 }
@@ -60,6 +62,59 @@ impl User<'_> {
         assert_eq!(here.committed("billing", "orders")[&0].offset, 1_050);
         self.run("route switch west-east --now");
         assert_equal(&contents::read(self.west, "orders"), &contents::read(self.east, "orders"));
+    }
+
+    fn moves_one_service(&mut self) {
+        let (here, there) = (Admin::new(self.west), Admin::new(self.east));
+        for topic in ["carts", "stock"] {
+            self.creates(topic, &[]);
+            here.commit(&format!("shop-{topic}"), topic, 0, 600, "");
+        }
+        self.run("route add");
+        self.run("route switch shop --topic");
+        assert_eq!(there.committed("shop-carts", "carts")[&0].offset, 300);
+        there.commit("shop-carts", "carts", 0, 400, "");
+        self.run("route switch shop-back --topic");
+        assert_eq!(here.committed("shop-carts", "carts")[&0].offset, 700);
+    }
+
+    /// A topic at the source with the offsets 300 to 999.
+    fn creates(&self, topic: &str, configs: &[(&str, &str)]) {
+        self.source.start_log_at(topic, 0, 300);
+        Admin::new(self.west).create_topic(topic, 1, configs);
+        fill(self.west, topic, 1, 700, 0);
+    }
+
+    fn follows_the_recipes(&mut self) {
+        self.creates("events", &[]);
+        assert!(self.run("route plan").contains("300 offsets"));
+        self.run("route add");
+        self.run("route switch");
+        assert_eq!(assert_identical(self.west, self.east, "events"), 700);
+        assert!(self.run("offset translate").contains("300  yes"));
+
+        // Each has a compacted topic, and all but the last a group in another topic.
+        let recipes = [
+            ("counts-store-changelog", Some(("words", "counts"))),
+            ("connect-offsets", Some(("logs", "connect-sink"))),
+            ("_schemas", None),
+        ];
+        let there = Admin::new(self.east);
+        for (compacted, read) in recipes {
+            self.creates(compacted, &[("cleanup.policy", "compact")]);
+            if let Some((topic, group)) = read {
+                self.creates(topic, &[]);
+                Admin::new(self.west).commit(group, topic, 0, 600, "");
+            }
+            self.run("route add");
+            self.fleet.wait_until_caught_up(self.west, &[compacted]);
+            assert_equal(&contents::read(self.west, compacted), &contents::read(self.east, compacted));
+            assert_eq!(there.topic_configs(compacted)["cleanup.policy"], "compact");
+            if let Some((topic, group)) = read {
+                wait_for_state(&self.fleet, &[group.to_owned()], "synced");
+                assert_eq!(there.committed(group, topic)[&0].offset, 300);
+            }
+        }
     }
 
     fn uses_both_clusters(&mut self) {
@@ -139,13 +194,15 @@ impl User<'_> {
 #[test]
 fn each_command_of_the_manual_works() {
     // On shared clusters, this MirrorMaker 2 would join that of another test.
-    let (west, east) = KafkaCluster::start_pair("migration", Options::default());
+    let (source, target) = KafkaCluster::start_pair("migration", Options::default());
     let commands = MANUAL.lines().map(str::trim).filter(|line| line.starts_with("replisome ")).collect();
-    let (fleet, west, east) = (Fleet::start(1, 1), west.bootstrap(), east.bootstrap());
+    let (fleet, west, east) = (Fleet::start(1, 1), source.bootstrap(), target.bootstrap());
     fleet.ok(&["cluster", "add", "west", "--bootstrap", west]);
     fleet.ok(&["cluster", "add", "east", "--bootstrap", east]);
-    let mut user = User { fleet, directory: Scratch::new("migration"), commands, west, east };
+    let mut user = User { fleet, directory: Scratch::new("migration"), commands, source: &source, west, east };
     user.moves_an_application();
+    user.moves_one_service();
+    user.follows_the_recipes();
     user.uses_both_clusters();
     user.replaces_mirror_maker_1();
     user.replaces_mirror_maker_2();

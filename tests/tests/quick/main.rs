@@ -6,6 +6,7 @@ mod demo;
 mod failover;
 mod fleet_tls;
 mod group_offsets;
+mod identical_offsets;
 mod import;
 mod kafka_tls;
 mod switch;

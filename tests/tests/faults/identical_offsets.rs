@@ -1,0 +1,160 @@
+//! Identical offsets with a foreign producer, a worker that wakes up, missing permissions, and compaction.
+
+use std::slice::from_ref;
+
+use replisome_tests::admin::Admin;
+use replisome_tests::child::Signal;
+use replisome_tests::compare::assert_equal;
+use replisome_tests::fleet::{Fleet, PATIENCE};
+use replisome_tests::groups::{self, FROZEN, records, write_ledger};
+use replisome_tests::identical::{assert_identical, wait_for_offsets};
+use replisome_tests::kafka_cluster::{KafkaCluster, Options, shared};
+use replisome_tests::kafka_tools::acls;
+use replisome_tests::produce::{Producer, compacted_topic};
+use replisome_tests::{contents, wait};
+
+fn start(topic: &str, workers: usize, flags: &[&str]) -> Fleet {
+    let ((west, east), fleet) = (shared(), Fleet::start(1, workers));
+    fleet.add_route("r", west, east, &[&["--include", topic, "--offsets", "identical"], flags].concat());
+    fleet.wait_until_caught_up(west.bootstrap(), &[topic]);
+    fleet
+}
+
+#[test]
+fn a_foreign_record_is_reported_with_its_offset_and_groups_are_translated() {
+    let ((west, east), topic) = (shared(), "identical-foreign");
+    let (here, producer) = (Admin::new(west.bootstrap()), Producer::new(west.bootstrap()));
+    here.create_topic(topic, 1, &[]);
+    producer.send_all(topic, &records("first", 100));
+    let fleet = start(topic, 1, &["--groups", topic]);
+    Producer::new(east.bootstrap()).send_all(topic, &records("foreign", 3));
+    producer.send_all(topic, &records("second", 100));
+    fleet.wait_until_caught_up(west.bootstrap(), &[topic]);
+
+    assert_eq!(wait_for_offsets(&fleet, "r", topic, "differ")["offsets_differ_from"], 100);
+    assert!(fleet.cli(&["status"]).stdout.contains("from offset 100 on"));
+    wait::until_true("an event has the offset", PATIENCE, || {
+        fleet.ok(&["event", "list"]).stdout.contains("from offset 100 on")
+    });
+    assert_eq!(fleet.workers[0].probe().metric("replisome_partition_offsets_differ_from", topic, 0, ""), Some(100.0));
+    let found = fleet.cli(&["verify", "--route", "r", "-o", "json"]).json();
+    let kinds = Vec::from_iter(
+        found["differences"]
+            .as_array()
+            .expect("a list")
+            .iter()
+            .map(|row| (row["kind"].as_str(), row["records"].as_u64())),
+    );
+    assert_eq!(kinds, [(Some("extra"), Some(3)), (Some("other-offset"), Some(100))]);
+    here.commit(topic, topic, 0, 150, "");
+    groups::wait_for_offsets(&fleet, [west.bootstrap(), east.bootstrap()], &[topic], from_ref(&topic.to_owned()));
+    assert_eq!(
+        fleet.json(&["offset", "translate", "--route", "r", &format!("{topic}:0:150")])[0]["target_offset"],
+        153
+    );
+    fleet.cli(&["route", "switch", "r"]).expect(4, &["--accept offsets-differ"]);
+}
+
+#[test]
+fn a_worker_that_wakes_up_writes_no_marker_twice() {
+    let ((west, east), topic) = (shared(), "identical-paused");
+    Admin::new(west.bootstrap()).create_topic(topic, 1, &[]);
+    write_ledger(west.bootstrap(), topic, 2);
+    let mut fleet = start(topic, 2, &[]);
+    for _ in 0..2 {
+        let owner = fleet.wait_until_copying(1).rows.into_values().next().expect("a row").owner.worker;
+        fleet.worker(&owner).signal(Signal::Stop);
+        // Its open request gets these records.
+        write_ledger(west.bootstrap(), topic, 3);
+        fleet.wait_until_caught_up(west.bootstrap(), &[topic]);
+        fleet.worker(&owner).signal(Signal::Continue);
+        fleet.wait_for_worker(&owner, "live");
+        write_ledger(west.bootstrap(), topic, 1);
+        fleet.wait_until_caught_up(west.bootstrap(), &[topic]);
+    }
+    wait_for_offsets(&fleet, "r", topic, "identical");
+    assert_eq!(assert_identical(west.bootstrap(), east.bootstrap(), topic), 70);
+}
+
+#[test]
+fn a_compacted_topic_keeps_its_offsets_and_can_be_verified() {
+    let ((west, east), topic) = (shared(), "identical-compacted");
+    west.start_log_at(topic, 0, 20_000);
+    compacted_topic(west.bootstrap(), topic, 2, 50, 3);
+    Admin::new(west.bootstrap()).replace_topic_configs(topic, &FROZEN);
+    let mut seen = Vec::new();
+    wait::until_true("compaction has ended", PATIENCE, || {
+        std::mem::replace(&mut seen, contents::read(west.bootstrap(), topic)) == seen
+    });
+    let fleet = start(topic, 1, &[]);
+    assert_eq!(
+        fleet.json(&["verify", "--route", "r"])["equal"],
+        assert_identical(west.bootstrap(), east.bootstrap(), topic)
+    );
+}
+
+#[test]
+fn a_missing_permission_is_named_and_loses_no_record() {
+    let (west, east) = (
+        shared().0,
+        KafkaCluster::start("identical", Options { users: &[("copier", "secret")], ..Options::default() }),
+    );
+    let grant = |flags: &str| {
+        acls(
+            east.bootstrap(),
+            &Vec::from_iter(["--add", "--allow-principal", "User:copier"].into_iter().chain(flags.split(' '))),
+        )
+    };
+    grant(
+        "--topic * --operation Read --operation Write --operation Create --operation DescribeConfigs --operation AlterConfigs",
+    );
+    let [cut, ledger] = ["identical-denied-cut", "identical-denied-ledger"];
+    west.start_log_at(cut, 0, 1_000);
+    for topic in [cut, ledger] {
+        Admin::new(west.bootstrap()).create_topic(topic, 1, &[]);
+        write_ledger(west.bootstrap(), topic, 2);
+    }
+    let mut fleet = Fleet::prepare(1, 1);
+    fleet.controllers.iter_mut().chain(&mut fleet.workers).for_each(|node| node.set_environment("PASSWORD", "secret"));
+    fleet.start_all();
+    fleet.ok(&["cluster", "add", "west", "--bootstrap", west.bootstrap()]);
+    let login = [
+        "security.protocol=SASL_PLAINTEXT",
+        "sasl.mechanism=PLAIN",
+        "sasl.username=copier",
+        "sasl.password=${env:PASSWORD}",
+    ];
+    fleet.ok(&[
+        &["cluster", "add", "east", "--bootstrap", east.sasl_bootstrap()],
+        login.map(|it| ["--property", it]).as_flattened(),
+    ]
+    .concat());
+    fleet.ok(&[
+        "route",
+        "add",
+        "r",
+        "--source",
+        "west",
+        "--target",
+        "east",
+        "--include",
+        "identical-denied-.*",
+        "--offsets",
+        "identical",
+    ]);
+    for (topic, remedy) in [(cut, "grant Delete"), (ledger, "grant Alter")] {
+        fleet.wait_for_table(remedy, PATIENCE, |table| {
+            table.rows.get(&(topic.to_owned(), 0)).is_some_and(|row| row.reason.to_string().contains(remedy))
+        });
+    }
+    // The records of the ledger matter more than their offsets. The other topic has none at the target yet.
+    fleet.wait_until_caught_up(west.bootstrap(), &[ledger]);
+    assert_eq!(wait_for_offsets(&fleet, "r", ledger, "differ")["offsets_differ_from"], 5);
+    assert_equal(&contents::read(west.bootstrap(), ledger), &contents::read(east.bootstrap(), ledger));
+    assert_eq!(Admin::new(east.bootstrap()).offsets(cut, 0, true), (0, 0));
+
+    grant("--cluster --operation Alter");
+    grant("--topic * --operation Delete");
+    fleet.wait_until_caught_up(west.bootstrap(), &[cut]);
+    assert_identical(west.bootstrap(), east.bootstrap(), cut);
+}

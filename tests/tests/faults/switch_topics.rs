@@ -1,0 +1,105 @@
+//! `route switch --topic`: services move one at a time, while the others run.
+
+use std::collections::BTreeMap;
+
+use replisome_tests::admin::Admin;
+use replisome_tests::compare::assert_equal;
+use replisome_tests::contents::{self, Record};
+use replisome_tests::fleet::{Fleet, PATIENCE};
+use replisome_tests::groups::wait_for_state;
+use replisome_tests::kafka_cluster::shared;
+use replisome_tests::load::{Load, fill, usual_pace};
+use replisome_tests::wait;
+
+/// A producer and a consumer group on a topic, all with one name.
+struct Service {
+    name: &'static str,
+    cluster: &'static str,
+    producer: Option<Load>,
+    consumed: Vec<Record>,
+}
+
+impl Service {
+    fn start(&mut self, cluster: &'static str) {
+        (self.cluster, self.producer) = (cluster, Some(Load::start(cluster, &[(self.name, 0)], usual_pace())));
+    }
+
+    /// Continues at the offset of its group, and leaves so many records unread.
+    fn consume(&mut self, unread: usize) {
+        let admin = Admin::new(self.cluster);
+        let from = admin.committed(self.name, self.name)[&0].offset;
+        let mut records = contents::read(self.cluster, self.name);
+        records.retain(|record| record.offset >= from);
+        records.truncate(records.len().saturating_sub(unread));
+        admin.commit(self.name, self.name, 0, records.last().map_or(from, |last| last.offset + 1), "");
+        self.consumed.extend(records);
+    }
+
+    fn switch(&mut self, fleet: &Fleet, route: &str, cluster: &'static str) {
+        self.producer.take().map(Load::stop);
+        self.consume(5);
+        fleet.ok(&["route", "switch", route, "--topic", self.name]);
+        assert!(fleet.ok(&["route", "switch", route, "--topic", self.name]).stdout.contains("switched before"));
+        self.start(cluster);
+    }
+}
+
+#[test]
+fn three_services_move_one_by_one_and_one_moves_back() {
+    let (west, east) = shared();
+    let (here, at_west, at_east) = (Admin::new(west.bootstrap()), west.bootstrap(), east.bootstrap());
+    let mut services = ["service-a", "service-b", "service-c"].map(|name| {
+        here.create_topic(name, 1, &[]);
+        fill(at_west, name, 1, 50, 0);
+        here.delete_records(name, 0, 20);
+        here.commit(name, name, 0, 20, "");
+        let mut service = Service { name, cluster: at_west, producer: None, consumed: Vec::new() };
+        service.start(at_west);
+        service
+    });
+    ["service-a", "service-b"].iter().for_each(|topic| here.commit("service-audit", topic, 0, 30, ""));
+    let fleet = Fleet::start(1, 1);
+    fleet.add_route("move", west, east, &["--include", "service-.*", "--groups", "service-.*", "--on-delete", "keep"]);
+    wait_for_state(&fleet, &["service-audit".to_owned()], "synced");
+    let settings = || {
+        let route = fleet.json(&["route", "describe", "move"]);
+        BTreeMap::from(["include", "groups", "on_delete", "start"].map(|key| (key, route[key].clone())))
+    };
+    let before = settings();
+
+    let refused = fleet.cli(&["route", "switch", "move", "--topic", "service-a"]);
+    refused.expect(4, &["service-audit: also reads topics that stay: service-b", "--accept split-groups"]);
+    fleet.cli(&["route", "switch", "move", "--topic", "nothing"]).expect(3, &["does not copy topic nothing"]);
+    here.delete_group("service-audit");
+    let has_audit = || fleet.ok(&["group", "list"]).stdout.contains("service-audit");
+    wait::until_true("the group is gone", PATIENCE, || !has_audit());
+    Admin::new(at_east).delete_group("service-audit");
+
+    for (moved, route, cluster) in
+        [(0, "move", at_east), (1, "move", at_east), (0, "move-back", at_west), (2, "move", at_east)]
+    {
+        services[moved].switch(&fleet, route, cluster);
+        services.iter_mut().for_each(|service| service.consume(3));
+    }
+    fleet.cli(&["topic", "resume", "--route", "move", "service-b"]).expect(4, &["was switched"]);
+
+    // The last service moves with the rest of the route, and then all return.
+    services.iter_mut().for_each(|service| _ = service.producer.take().map(Load::stop));
+    for (route, cluster) in [("move", at_east), ("move-back", at_west)] {
+        fleet.ok(&["route", "switch", route]);
+        for service in &mut services {
+            fill(cluster, service.name, 1, 10, 0);
+            service.cluster = cluster;
+            service.consume(3);
+        }
+    }
+    fleet.ok(&["route", "wait", "move"]);
+    for service in &mut services {
+        service.consume(0);
+        let all = contents::read(at_west, service.name);
+        eprintln!("{}: {} records written, {} consumed", service.name, all.len(), service.consumed.len());
+        assert_equal(&all, &service.consumed);
+        assert_equal(&all, &contents::read(at_east, service.name));
+    }
+    assert_eq!(settings(), before);
+}
