@@ -28,8 +28,9 @@ pub struct Pools {
 
 /// How many of a thousand routes copy whole batches.
 const BATCHES: u64 = 500;
-/// How many of a thousand fleets keep offsets identical.
+/// How many of a thousand fleets keep offsets identical, and the seed from which all do.
 const IDENTICAL: u64 = 333;
+const ALL_IDENTICAL_FROM: u64 = 1_000_000;
 
 impl Pools {
     /// Draws the number of pools.
@@ -38,7 +39,7 @@ impl Pools {
         Self {
             are_two: dice.hits(TWO),
             batches: [dice.hits(BATCHES), dice.hits(BATCHES)],
-            keeps_offsets: dice.hits(IDENTICAL),
+            keeps_offsets: dice.hits(IDENTICAL) || world.seed >= ALL_IDENTICAL_FROM,
         }
     }
 

@@ -13,7 +13,7 @@ use crate::trace::Trace;
 
 #[derive(Debug)]
 pub struct World {
-    seed: u64,
+    pub seed: u64,
     /// Microseconds since the start of the run.
     clock: AtomicU64,
     trace: Mutex<Trace>,
