@@ -126,10 +126,14 @@ impl Fleet {
     /// Runs a command that must succeed as soon as a controller leads.
     #[track_caller]
     pub fn ok(&self, args: &[&str]) -> Output {
-        let output =
-            until("a leader answers", || Some(self.run(args)).filter(|output| !REPEATABLE.contains(&output.code)));
+        let output = self.answer(args);
         output.expect(0, &[]);
         output
+    }
+
+    /// Runs a command until a leader answers.
+    pub fn answer(&self, args: &[&str]) -> Output {
+        until("a leader answers", || Some(self.run(args)).filter(|output| !REPEATABLE.contains(&output.code)))
     }
 
     /// The JSON of a command, if it succeeds.

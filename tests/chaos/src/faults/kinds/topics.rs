@@ -220,7 +220,16 @@ impl<'a> Topic<'a> {
 
     fn resume(&self, flag: &str) {
         self.cx.note(format_args!("the operator resumes {} with {flag}", self.name));
-        self.cx.world.fleet.ok(&["topic", "resume", "--route", ROUTE, &self.name, flag]);
+        // The command needs both clusters, which another scenario can disturb.
+        until("the topic is resumed", || {
+            let output = self.cx.world.fleet.answer(&["topic", "resume", "--route", ROUTE, &self.name, flag]);
+            if output.code == 4 && !self.cx.is_alone {
+                self.cx.note(format_args!("the operator repeats that after: {}", output.stderr.trim()));
+                return None;
+            }
+            output.expect(0, &[]);
+            Some(())
+        });
         self.cx.world.wait_until_copied(Source, &[&self.name]);
     }
 }
