@@ -197,6 +197,17 @@ impl FakeCluster {
         self.state().adjustments_denied = denied;
     }
 
+    /// Appends markers as if the request of the first one had had more, and were still in progress.
+    pub fn continue_first_markers(&self, topic: &str, partition: u32, count: usize) {
+        self.log(topic, partition, |log| {
+            let Some((&first, &(epoch, _))) = log.markers.first_key_value() else { return };
+            for _ in 0..count {
+                let next = log.markers.values().rfind(|(own, _)| *own == epoch).map_or(0, |(_, last)| last + 1);
+                log.append_marker(log.controls[&first], (epoch, next));
+            }
+        });
+    }
+
     /// Whether the partition has a marker that was meant for an earlier offset.
     pub fn has_late_marker(&self, topic: &str, partition: u32) -> bool {
         self.log(topic, partition, |log| log.markers.iter().any(|(offset, (_, epoch))| i64::from(*epoch) < *offset))

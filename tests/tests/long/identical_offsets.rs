@@ -90,6 +90,9 @@ fn offsets_stay_identical_with_ten_killed_workers_and_a_killed_broker_on_each_si
         outcome.expect("all faults were injected");
     });
     load.stop();
+    fleet.wait_for_table("the target is prepared", 10 * PATIENCE, |table| {
+        table.rows[&(TOPICS[1].to_owned(), 0)].next_offset > Some(CUT)
+    });
     fleet.ok(&["route", "wait", "r"]);
     let counts = TOPICS.map(|topic| {
         wait_for_offsets(&fleet, "r", topic, "identical");

@@ -20,6 +20,7 @@ use kafka::error::{Error, ErrorKind};
 use tokio::time::Instant;
 
 use super::placement::Placed;
+use super::search::Found;
 use crate::clock::Now;
 use crate::offsets::request::Assignment;
 
@@ -44,8 +45,11 @@ pub(super) struct Gaps {
     denied_since: Option<Instant>,
     preparation: Option<Preparation>,
     open: Option<(RequestId, Step)>,
-    /// Until the first markers: when an earlier owner has stopped.
-    rival_until: Option<Instant>,
+    /// Set while other markers may be on their way: when to search again before the next ones.
+    search_at: Option<Instant>,
+    /// How many requests with markers have failed, and whether one has succeeded since the last search.
+    failures: u8,
+    has_fenced: bool,
     /// Whether the target topic refuses to delete records, and how many fillers it accepts in a batch.
     keeps_all: bool,
     fillers_max: u32,
@@ -106,16 +110,22 @@ impl Gaps {
             denied_since: None,
             preparation: None,
             open: None,
-            rival_until: Some(now.instant + RIVAL_WRITES_FOR),
+            search_at: Some(now.instant + RIVAL_WRITES_FOR),
+            failures: 0,
+            has_fenced: false,
             keeps_all: false,
             fillers_max: FILLERS_MAX,
             has_prepared: false,
         })
     }
 
-    /// Takes in the result of a search: the target ends at `end`, and copying continues at `mark`.
-    pub(super) fn found(&mut self, Placed { fillers, displaced }: Placed, mark: Mark, end: i64) {
-        (self.end, self.goal, self.fills) = (end, mark.source, true);
+    /// Takes in the result of a search.
+    pub(super) fn found(&mut self, found: &Found, now: Now) {
+        let (Placed { fillers, displaced }, mark, end) = (found.placed.clone(), found.mark, found.end);
+        (self.end, self.goal, self.fills, self.has_fenced) = (end, mark.source, true, false);
+        if !found.is_complete {
+            self.search_at = Some(now.instant + RIVAL_WRITES_FOR);
+        }
         displaced.into_iter().for_each(|offsets| self.differ(offsets));
         let has_work = |fillers: &Range<i64>| !fillers.is_empty() || fillers.end == end && end < mark.source;
         // A deletion before a negative offset would remove everything.
@@ -172,13 +182,15 @@ impl Gaps {
             return None;
         }
         // Markers have no numbers that would show a rival. So only a search after its end counts.
-        if let Some(at) = self.rival_until.take() {
+        if let Some(at) = self.search_at.take() {
             return Some(Action::Search(at));
         }
+        // A slow broker can still work on an earlier request. One marker ends that, and its answer shows where.
+        let count = if self.has_fenced { MARKERS_MAX } else { 1 };
         // All markers of a request share the producer id, which changes where their epoch wraps.
-        let offsets = self.end..goal.min(self.end + MARKERS_MAX).min((self.end | i64::from(i32::MAX)) + 1);
+        let offsets = self.end..goal.min(self.end + count).min((self.end | i64::from(i32::MAX)) + 1);
         self.open = Some((id, Step::Markers(offsets.clone())));
-        Some(Action::Adjust(markers(owner, offsets)))
+        Some(Action::Adjust(markers(owner, self.failures, offsets)))
     }
 
     /// Takes in the answer to a request. `None` if that is not the open step.
@@ -216,7 +228,7 @@ impl Gaps {
                     return Some(Mark { source: self.goal, sequence: 0, target: before.min(self.goal) });
                 }
             }
-            (Step::Markers(offsets), _) => self.end = offsets.end,
+            (Step::Markers(offsets), _) => (self.end, self.has_fenced) = (offsets.end, true),
             (_, None) => {}
         }
         None
@@ -249,6 +261,7 @@ impl Gaps {
                     DENIED_MAX.as_secs()
                 ));
             }
+            (Step::Markers(_), _) => self.failures = self.failures.saturating_add(1),
             _ => {}
         }
         Outcome::Failed(error.text.clone())
@@ -297,14 +310,20 @@ impl Gaps {
     }
 }
 
-/// Markers of the owner of a grant, whose records have this producer id. The broker refuses them after those of a later owner, because
-/// the producer epoch is the epoch of the grant, and after those of later offsets.
-fn markers((Assignment { route, grant }, producer): (&Assignment, i64), offsets: Range<i64>) -> Adjustment {
-    const EPOCH_BITS: u32 = i16::BITS - 1;
+/// Markers of the owner of a grant, whose records have this producer id. Their producer epoch grows with each grant and each failure, so
+/// the broker refuses the rest of an earlier request after them. It also refuses them after those for later offsets.
+fn markers(
+    (Assignment { route, grant }, producer): (&Assignment, i64),
+    failures: u8,
+    offsets: Range<i64>,
+) -> Adjustment {
+    const GRANT_BITS: u32 = 9;
+    const FAILURE_BITS: u32 = i16::BITS - 1 - GRANT_BITS;
     let (epoch, wraps) = (grant.epoch.0, offsets.start >> (i32::BITS - 1));
     Adjustment::Markers {
-        producer: computed(&format!("markers {producer} {} {} {wraps}", route.incarnation, epoch >> EPOCH_BITS)),
-        producer_epoch: (epoch % (1 << EPOCH_BITS)) as i16,
+        producer: computed(&format!("markers {producer} {} {} {wraps}", route.incarnation, epoch >> GRANT_BITS)),
+        producer_epoch: ((epoch % (1 << GRANT_BITS)) as i16) << FAILURE_BITS
+            | i16::from(failures.min((1 << FAILURE_BITS) - 1)),
         offsets,
     }
 }

@@ -93,6 +93,24 @@ fn with_lost_and_late_requests_each_displaced_record_is_reported() {
 }
 
 #[test]
+fn markers_that_a_slow_broker_writes_after_the_search_do_not_overfill_a_gap() {
+    // In each step, the broker writes the next markers of a request from an earlier owner.
+    for per_step in [1, 2, 7] {
+        let mut world = world(0);
+        world.source.skip_to("t", 0, 5_000);
+        fill(&world, 0, 0..10);
+        world.start(1);
+        world.run_until("the first marker is written", |world| world.target.end("t", 0).0 > 0);
+        world.start(1);
+        for _ in 0..500 {
+            world.target.continue_first_markers("t", 0, per_step);
+            world.step();
+        }
+        assert_identical(&mut world);
+    }
+}
+
+#[test]
 fn a_foreign_record_is_reported_and_the_next_gap_restores_the_offsets() {
     for restarts in [false, true] {
         let mut world = world(0);

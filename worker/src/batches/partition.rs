@@ -344,7 +344,7 @@ impl Partition {
     fn found(&mut self, found: Found, now: Now) {
         self.outage.search_ended(now);
         if let Some(gaps) = &mut self.gaps {
-            gaps.found(found.placed.clone(), found.mark, found.end);
+            gaps.found(&found, now);
         }
         let resume = self.recovery.found(found, self.floor, &mut self.claim.report, now);
         self.resume(resume, now);

@@ -1,7 +1,8 @@
 //! What a search learns about a partition with identical offsets: whether the records beyond the mark have their source offsets. Pure.
 //!
 //! An owner sends a record only when the target has reached its offset. So a record can only be too late, and then something else takes
-//! up an offset before it. It is in place if each offset since the mark has one of our numbers or a marker that was meant for it.
+//! up an offset before it. It is in place if each offset since the mark has one of our numbers or a marker that was meant for it, or if
+//! it directly follows such a marker.
 
 use std::ops::Range;
 
@@ -21,6 +22,8 @@ pub(super) struct Placement {
     /// The records before this offset are in place, and so many markers follow them.
     reached: i64,
     markers: i64,
+    /// The offset after the last of these markers.
+    marked: i64,
     is_displaced: bool,
 }
 
@@ -36,7 +39,16 @@ impl Placement {
     pub(super) fn new(trail: &Trail, differing: Differing, is_compacted: bool) -> Self {
         let (first, newest) = (trail.first(), trail.newest());
         let reads_fillers = newest.sequence == 0 && first.target < first.source;
-        Self { is_compacted, differing, fillers: None, reads_fillers, reached: 0, markers: 0, is_displaced: false }
+        Self {
+            is_compacted,
+            differing,
+            fillers: None,
+            reads_fillers,
+            reached: 0,
+            markers: 0,
+            marked: 0,
+            is_displaced: false,
+        }
     }
 
     /// The next offset to read while `reads_fillers` is set.
@@ -67,18 +79,21 @@ impl Placement {
 
     /// Starts at a mark.
     pub(super) fn begin(&mut self, Mark { source, target, .. }: Mark) {
-        (self.reached, self.markers) = (target, 0);
+        (self.reached, self.markers, self.marked) = (target, 0, target);
         self.is_displaced = target > source || self.differing.until > source;
     }
 
     /// Takes in a batch of another producer id.
     pub(super) fn see_other(&mut self, batch: &Batch) {
-        self.markers += i64::from(batch.header.base_offset >= self.reached && batch.is_marker_in_place());
+        if batch.header.base_offset >= self.reached && batch.is_marker_in_place() {
+            (self.markers, self.marked) = (self.markers + 1, batch.header.next_offset());
+        }
     }
 
     /// Takes in our records at these offsets. Compaction has removed so many since the last ones.
     pub(super) fn see_own(&mut self, offsets: Range<i64>, removed: i64) {
-        self.is_displaced |= offsets.start != self.reached + self.markers + removed;
+        let follows_marker = removed == 0 && offsets.start == self.marked;
+        self.is_displaced |= !follows_marker && offsets.start != self.reached + self.markers + removed;
         if !self.is_displaced {
             (self.reached, self.markers) = (offsets.end, 0);
         }
