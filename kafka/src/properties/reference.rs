@@ -178,6 +178,15 @@ mod tests {
     }
 
     #[test]
+    fn a_pointer_selects_a_value_of_a_json_file() {
+        let file = tempfile::NamedTempFile::new().unwrap();
+        fs::write(&file, r#"[{"config": {"a.password": "s3cret"}}]"#).unwrap();
+        let at = |pointer| followed(&format!("${{file:{}:{pointer}}}", file.path().display()), &[]);
+        assert_eq!(at("/0/config/a.password").as_deref(), Ok("s3cret"));
+        assert!(at("/0/other").is_err_and(|error| error.contains("no value") && !error.contains("s3cret")));
+    }
+
+    #[test]
     fn files_are_read_whole_or_by_key_as_kafkas_providers_read_them() {
         let directory = tempfile::tempdir().unwrap();
         let path = |name: &str| directory.path().join(name).display().to_string();

@@ -136,7 +136,15 @@ pub async fn switch(fleet: Fleet, args: SwitchArgs) -> Result<(), Failure> {
 async fn prepare(fleet: &Fleet, args: &SwitchArgs) -> Result<(Scope, WayBack, bool), Failure> {
     let name = args.name.as_str();
     let back = args.back.as_ref().map_or_else(|| WayBack::default_name(name), ToString::to_string);
-    let routes = routes(fleet).await?;
+    let (started, is_starting) = (Instant::now(), |route: &Route| route.name == name && route.state == "starting");
+    let routes = loop {
+        // A new route does not know its topics yet.
+        let routes = routes(fleet).await?;
+        if args.topic.is_empty() || !routes.iter().any(is_starting) || started.elapsed() > args.wait {
+            break routes;
+        }
+        sleep(POLL_INTERVAL).await;
+    };
     let find = |name: &str| routes.iter().find(|route| route.name == name && route.state != "leaving").cloned();
     let route = find(name).ok_or_else(|| Failure::new(Exit::NotFound, format!("route {name} does not exist")))?;
     if RouteOptions::from(route.options.unwrap_or_default()).provenance == Provenance::Header {

@@ -142,7 +142,7 @@ impl Parts {
             };
             let (of_workers, own) = (text("offset.storage.topic"), text("offsets.storage.topic"));
             let store = PositionStore {
-                connector: part.name.clone(),
+                connector: text("name").unwrap_or_else(|| part.name.clone()),
                 workers: text("group.id").unwrap_or_default(),
                 connect: Some(Connect {
                     lacks_topic: of_workers.is_none(),

@@ -26,6 +26,8 @@ pub use keys::Entry;
 pub use limits::{check_size, parse_properties};
 pub use mirror_maker_2::{Connect, MirrorMaker2, PositionStore};
 
+const IMPORT: &str = "To check each key, and to continue at its positions: `replisome import mm2 FILE`";
+
 /// Properties of a file, by name.
 pub type Properties = BTreeMap<String, String>;
 
@@ -38,13 +40,15 @@ pub fn recognize(bytes: &[u8]) -> Option<String> {
         return Some(connector::setup(&properties).map_or_else(|| no_properties.to_owned(), |setup| setup.to_string()));
     }
     let has_line = |start: &str| text.lines().any(|line| line.starts_with(start));
+    if has_line("kind: KafkaMirrorMaker2") {
+        return Some(format!("is a Kubernetes manifest of MirrorMaker 2. {IMPORT}"));
+    }
     if has_line("apiVersion:") && has_line("kind:") {
         return Some("is a Kubernetes manifest, not a properties file: write each line as NAME=VALUE".to_owned());
     }
     let properties = parse_properties(bytes).ok()?.properties.0;
-    let mirror_maker_2 = mirror_maker_2::read(&properties).map(|MirrorMaker2 { setup, .. }| {
-        format!("{setup} To check each key, and to continue at its positions: `replisome import mm2 FILE`")
-    });
+    let mirror_maker_2 =
+        mirror_maker_2::read(&properties).map(|MirrorMaker2 { setup, .. }| format!("{setup} {IMPORT}"));
     let connector = || connector::setup(&properties).map(|setup| setup.to_string());
     mirror_maker_2.or_else(connector).or_else(|| service(&properties))
 }
