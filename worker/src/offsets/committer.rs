@@ -227,7 +227,15 @@ fn begin_trail(job: &mut Job) {
         Trail::begin(&name, position(job).next_offset.0, end)
     };
     let trail = job.target_end.map(|end| job.request.trail.unwrap_or_else(|| begin(end.0)));
-    job.request.trail = trail.map(|trail| trail.keeping_offsets(route.options.keeps_offsets()));
+    let mut trail = trail.map(|trail| trail.keeping_offsets(route.options.keeps_offsets()));
+    // Only the stored offset knew whether the earlier copies are in place.
+    if job.stored.is_none()
+        && grant.noted_offset.is_some()
+        && let Some(differing) = trail.as_mut().and_then(|trail| trail.differing.as_mut())
+    {
+        *differing = differing.with(0..position(job).next_offset.0);
+    }
+    job.request.trail = trail;
 }
 
 fn position(job: &Job) -> Position {

@@ -57,8 +57,9 @@ pub struct Copied {
     duplicates: u64,
     /// The source offsets of the first and the last record that has arrived at another offset.
     pub displaced: Option<(i64, i64)>,
-    /// Whether another producer has written to the target.
+    /// Whether another producer has written to the target, and whether the stored offset was lost.
     is_shared: bool,
+    has_started_anew: bool,
     /// The target refused a record, and nothing has arrived since. The owner holds the partition, possibly before other
     /// processes know it.
     is_refused: bool,
@@ -420,6 +421,7 @@ impl Copied {
     /// Without a stored offset, a process may repeat all records that have arrived.
     fn starts_anew(&mut self) {
         self.untracked = self.untracked.max(self.arrived);
+        self.has_started_anew |= self.greatest.is_some();
     }
 
     /// The number of records that have arrived.
@@ -429,7 +431,7 @@ impl Copied {
 
     /// Whether the target has, or may have, other records than the first copies.
     pub fn has_surplus(&self) -> bool {
-        self.is_shared || self.untracked > 0
+        self.is_shared || self.has_started_anew || self.untracked > 0
     }
 
     /// The number of source records.
