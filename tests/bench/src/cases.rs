@@ -10,7 +10,7 @@ use replisome_tests::load::millis_ago;
 use replisome_tests::produce::{NewRecord, Producer};
 use replisome_tests::random::Random;
 
-use crate::copiers::Copier::{self, Batches, MirrorMaker1, MirrorMaker2, Records, Relay};
+use crate::copiers::Copier::{self, Batches, Identical, MirrorMaker1, MirrorMaker2, Records, Relay};
 
 pub const TOPIC: &str = "backlog";
 
@@ -65,7 +65,7 @@ const fn case(name: &'static str, workload: Workload, link: Link, copiers: &'sta
 
 /// Neighbours with the same workload share one topic.
 pub const CASES: &[Case] = &[
-    case("plain-64k", LARGE, Link::Plain, &[Batches, Records, MirrorMaker2, MirrorMaker1, Relay]),
+    case("plain-64k", LARGE, Link::Plain, &[Batches, Identical, Records, MirrorMaker2, MirrorMaker1, Relay]),
     case("tls-64k", LARGE, Link::Tls, &[Batches, Records, MirrorMaker2, Relay]),
     case("plain-16k", SMALL, Link::Plain, MAIN),
     case("tls-16k", SMALL, Link::Tls, MAIN),

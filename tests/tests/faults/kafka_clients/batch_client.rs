@@ -2,7 +2,7 @@
 
 use common::reason::Side;
 use kafka::batch::{Batch, Number};
-use kafka::client::batches::{BatchClient, Event, FetchPosition, Fetched, RequestId, Written};
+use kafka::client::batches::{Adjustment, BatchClient, Event, FetchPosition, Fetched, RequestId, Written};
 use kafka::wire::WireBatchClient;
 use replisome_tests::admin::Admin;
 use replisome_tests::child::Signal;
@@ -68,6 +68,16 @@ impl Line {
     fn write_as(&mut self, topic: &str, batch: &Batch, number: Number) -> Result<Written, ErrorKind> {
         self.request_id += 1;
         self.client.write(RequestId(self.request_id), &place(topic, 0), batch.stamped(number));
+        self.written()
+    }
+
+    fn adjust(&mut self, topic: &str, adjustment: Adjustment) -> Result<i64, ErrorKind> {
+        self.request_id += 1;
+        self.client.adjust(RequestId(self.request_id), &place(topic, 0), adjustment);
+        self.written().map(|written| written.offset)
+    }
+
+    fn written(&mut self) -> Result<Written, ErrorKind> {
         match self.answer() {
             Event::Written { request_id, outcome } if request_id == RequestId(self.request_id) => {
                 outcome.map_err(|error| error.kind)
@@ -235,4 +245,26 @@ fn a_broker_that_leads_a_partition_no_longer_is_not_asked_what_the_partition_con
     second.signal(Signal::Continue);
     assert!(answer.is_none(), "{answer:?}");
     assert!(matches!(line.answer(), Event::Fetched { outcome: Ok(_), .. }));
+}
+
+/// What `docs/design/offsets.md` relies on.
+#[test]
+fn a_broker_refuses_markers_with_lower_epochs_and_a_compacted_topic_deletes_nothing() {
+    let ((source, target), topic) = (shared(), "wire-markers");
+    let (mut line, admin) = (Line::new(source, target), Admin::new(target.bootstrap()));
+    admin.create_topic(topic, 1, &[("cleanup.policy", "compact")]);
+    let began = load::millis_ago(Duration::ZERO);
+    let mut mark = |producer_epoch, offsets| {
+        line.adjust(topic, Adjustment::Markers { producer: PRODUCER, producer_epoch, offsets }).ok()
+    };
+    assert_eq!(mark(5, 0..10), Some(10));
+    assert_eq!([mark(4, 10..11), mark(6, 8..9)], [None, None], "a lower producer epoch, and a lower coordinator epoch");
+    assert_eq!([mark(5, 9..10), mark(6, 11..12)], [Some(11), Some(12)], "equal epochs, and greater ones");
+    assert_eq!(target.stored_bytes(topic, 0), 12 * 78);
+
+    let mut bytes = line.fetch(Side::Target, topic, 0).expect("the topic is there").batches;
+    let markers = Vec::from_iter(std::iter::from_fn(|| Batch::take(&mut bytes)).flatten());
+    assert!(markers.iter().all(|marker| marker.header.max_timestamp >= began));
+    assert_eq!(markers.iter().position(|marker| !marker.is_marker_in_place()), Some(10));
+    assert_eq!(line.adjust(topic, Adjustment::Delete { before: 0 }), Err(ErrorKind::InvalidRecord));
 }
