@@ -117,7 +117,7 @@ fn topics_that_cannot_be_copied_wait_and_show_the_reason_and_the_fix() {
     fleet.wait_until_copying(4);
 
     fleet.ok(&["topic", "add", "--route", "waits", "not-there-yet"]);
-    let row = fleet.wait_for_topic("waits", "not-there-yet", "waiting", None);
+    let row = fleet.wait_for_topic("waits", "not-there-yet", "waiting", Some("topic-missing"));
     eprintln!("not-there-yet: {}", row["reason"]["text"]);
     assert_eq!((&row["reason"]["kind"], &row["reason"]["heals"]), (&"topic-missing".into(), &true.into()), "{row}");
 }
