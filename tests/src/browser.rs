@@ -97,8 +97,15 @@ impl Browser {
             let path =
                 format!("{}/element/{}/value", self.session, element[ELEMENT].as_str().expect("an element has an id"));
             match call(&self.address, &path, &json!({"text": keys.replace('\n', "\u{e007}")})) {
-                // A live page has replaced the element meanwhile.
-                Err(error) if error["error"] == "stale element reference" => false,
+                // A live page has replaced the element meanwhile. The error depends on how far the driver was.
+                Err(error)
+                    if matches!(
+                        error["error"].as_str(),
+                        Some("stale element reference" | "element not interactable")
+                    ) =>
+                {
+                    false
+                }
                 typed => typed.map(|_| true).unwrap_or_else(|error| panic!("{selector}: {error}")),
             }
         });

@@ -142,9 +142,10 @@ fn fillers_and_markers_are_as_fast_as_the_plan_says_timed() {
         time_limit::check(what, copy(topic, start, what), Duration::from_secs(20));
     }
     admin.create_topic("rate-transactions", 1, &[]);
-    let producer = Producer::transactional(west.bootstrap(), "rate");
-    for _ in 0..3_000 {
+    // A producer waits some time between its transactions, so several take turns.
+    let producers = [0, 1, 2, 3].map(|number| Producer::transactional(west.bootstrap(), &format!("rate-{number}")));
+    for producer in producers.iter().cycle().take(1_000) {
         producer.try_transaction("rate-transactions", &[numbered(0, 100)], true).expect("commit");
     }
-    copy("rate-transactions", 3_000, "transactions");
+    copy("rate-transactions", 1_000, "transactions");
 }
