@@ -247,6 +247,21 @@ fn a_target_that_deleted_all_old_records_shows_the_new_ones() {
 }
 
 #[test]
+fn the_stored_offset_stays_behind_a_marker_when_the_numbers_start_again() {
+    let mut world = copied();
+    world.source.append_control("t", 0);
+    world.run_until("the marker is passed", |world| world.is_copied(0));
+    world.target.append_text("t", 0, "foreign", "record", 900_000);
+    world.target.delete_records("t", 0, 51);
+    world.commit_interval = Duration::from_micros(1);
+    world.start(1);
+    for _ in 0..100 {
+        world.step();
+        assert_eq!(world.stored(0), Some(51));
+    }
+}
+
+#[test]
 fn a_target_that_sets_timestamps_and_cannot_be_read_gets_each_record() {
     let mut world = BatchWorld::new(1);
     world.target.set_config("t", "message.timestamp.type", "LogAppendTime");

@@ -366,15 +366,15 @@ impl Partition {
 
     /// Called when it is known that the target lacks the records from `position` on.
     fn continue_at(&mut self, position: Position, now: Now) {
-        match self.recovery.take_reason() {
-            Some(why) => {
-                self.claim.report.copies_again(&why, position.next_offset, self.floor.next_offset, now);
-                if self.writer.is_empty() {
-                    self.floor = Position::at(position.next_offset);
-                }
-            }
-            None if self.writer.is_empty() => self.pass_to(position),
-            None => {}
+        let reason = self.recovery.take_reason();
+        if let Some(why) = &reason {
+            self.claim.report.copies_again(why, position.next_offset, self.floor.next_offset, now);
+        }
+        match self.writer.is_empty() {
+            true if reason.is_some() && self.recovery.has_lost() => self.floor = Position::at(position.next_offset),
+            // The floor can be further, behind offsets without records.
+            true => self.pass_to(position),
+            false => {}
         }
     }
 }

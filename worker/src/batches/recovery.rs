@@ -187,6 +187,11 @@ impl Recovery {
     pub(super) fn take_reason(&mut self) -> Option<String> {
         self.reason.take()
     }
+
+    /// Whether the last search has missed records that the target had acknowledged.
+    pub(super) fn has_lost(&self) -> bool {
+        self.last_search.lost > 0
+    }
 }
 
 /// While the source is read.
