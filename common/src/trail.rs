@@ -129,6 +129,11 @@ impl Trail {
         self.marks[0]
     }
 
+    /// Whether both are equal apart from their older marks.
+    pub fn ends_like(&self, other: &Self) -> bool {
+        (self.producer, self.newest(), self.differing) == (other.producer, other.newest(), other.differing)
+    }
+
     /// The same trail for an owner that keeps offsets identical, or for one that does not.
     pub fn keeping_offsets(self, keeps: bool) -> Self {
         let (first, Mark { source, sequence, target }) = (self.first(), self.newest());

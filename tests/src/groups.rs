@@ -1,6 +1,7 @@
 //! Consumer groups of applications: writes their records, moves their offsets, and checks where they continue at the target.
 
 use std::collections::BTreeMap;
+use std::panic::resume_unwind;
 use std::thread;
 
 use crate::admin::Admin;
@@ -94,6 +95,6 @@ pub fn each<I: Sync, T: Send>(items: &[I], work: impl Fn(&I) -> T + Sync) -> Vec
     thread::scope(|scope| {
         let parts = items.chunks(items.len().div_ceil(8));
         let threads: Vec<_> = parts.map(|part| scope.spawn(|| part.iter().map(&work).collect::<Vec<T>>())).collect();
-        threads.into_iter().flat_map(|thread| thread.join().expect("it succeeds")).collect()
+        threads.into_iter().flat_map(|thread| thread.join().unwrap_or_else(|panic| resume_unwind(panic))).collect()
     })
 }

@@ -110,6 +110,21 @@ fn an_offset_that_is_stored_again_between_two_commits_keeps_its_trail() {
 }
 
 #[test]
+fn an_idle_partition_stores_its_trail_after_an_owner_without_one() {
+    let mut world = copied();
+    let stored = |world: &BatchWorld| {
+        let offset = world.source.group_offset(GROUP, "t", 0).expect("it is stored");
+        StoredOffset::parse(offset.next_offset, offset.leader_epoch, &offset.metadata)
+    };
+    world.source.set_group_offset(GROUP, "t", 0, StoredOffset { trail: None, ..stored(&world) }.into());
+    world.start(1);
+    world.run_for(Duration::from_secs(2));
+    assert_eq!(stored(&world).trail, None, "an earlier release can read it");
+    world.run_for(Duration::from_secs(3));
+    assert_eq!(stored(&world).trail.map(|trail| trail.newest()), Some(Mark { source: 50, sequence: 0, target: 50 }));
+}
+
+#[test]
 fn records_are_copied_although_another_writer_used_their_numbers() {
     // The source's next batch has six records. With as many, the target takes it for a repeated one.
     for (timestamp_type, records) in [("CreateTime", 3), ("CreateTime", 6), ("LogAppendTime", 3), ("LogAppendTime", 6)]

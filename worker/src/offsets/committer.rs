@@ -211,7 +211,11 @@ fn decide(job: &mut Job, is_detached: bool, now: Instant) -> Result<(), Reason> 
         }
     };
     let expires = history.committed_at.is_none_or(|at| now.saturating_duration_since(at) >= STORE_AGAIN_AFTER);
-    match rules::keep(&job.identity, stored, position, (commits, expires), is_detached)? {
+    // The floor of an idle partition does not move, and the offsets of groups cannot be translated without its current trail.
+    let is_outdated = stored.zip(history.trail_to_store(*trail, now)).is_some_and(|(stored, trail)| {
+        stored.position.next_offset == position.next_offset && !stored.trail.is_some_and(|it| it.ends_like(&trail))
+    });
+    match rules::keep(&job.identity, stored, position, (commits, expires || is_outdated), is_detached)? {
         Keep::Store => job.position = Some(position),
         Keep::Leave(offset) => job.outcome = Some(Outcome::Stored(offset)),
     }
@@ -243,8 +247,7 @@ fn position(job: &Job) -> Position {
 }
 
 fn to_store(job: &Job, now: Instant) -> StoredOffset {
-    let is_plain = job.request.history.plain_until.is_some_and(|until| now < until);
-    let trail = job.request.trail.filter(|_| !is_plain);
+    let trail = job.request.history.trail_to_store(job.request.trail, now);
     StoredOffset { position: position(job), trail, stored_by: StoredBy::Us(job.identity.clone()) }
 }
 

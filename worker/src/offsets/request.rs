@@ -60,6 +60,12 @@ pub struct History {
     pub was_unreachable: bool,
 }
 
+impl History {
+    pub fn trail_to_store(&self, trail: Option<Trail>, now: Instant) -> Option<Trail> {
+        trail.filter(|_| self.plain_until.is_none_or(|until| now >= until))
+    }
+}
+
 #[derive(Clone, PartialEq, Debug)]
 pub struct Response {
     /// The request, with its history and its trail brought up to date.

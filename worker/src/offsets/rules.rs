@@ -80,8 +80,8 @@ pub(super) enum Keep {
 }
 
 /// Decides whether an owner must store its floor, or why it must not. With `again`, the floor is stored even if it is
-/// unchanged, so that the offset does not expire. A missing offset tells a detached owner that the route may have been
-/// removed, so it stops. An attached owner stores the offset again.
+/// unchanged. A missing offset tells a detached owner that the route may have been removed, so it stops. An attached owner
+/// stores the offset again.
 pub(super) fn keep(
     mine: &Identity,
     stored: Option<&StoredOffset>,
