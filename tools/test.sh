@@ -38,6 +38,10 @@ provide_previous_release() {
   section "build the previous release" tools/previous-release.sh "$REPLISOME_PREVIOUS"
 }
 
+three_brokers() {
+  section "three brokers" run --test "$1" -- three_brokers:: --test-threads $(((RUST_TEST_THREADS + 3) / 4))
+}
+
 quick() {
   section "build" tools/cargo.sh test --no-run "${without_kafka[@]}" --test seeds --test quick
   section "unit, property and CLI tests" run -q "${without_kafka[@]}"
@@ -52,7 +56,7 @@ faults() {
   section "faults on real Kafka" run --test faults -- --skip broker_outages:: --skip three_brokers::
   # These tests start many JVMs. If more of them run at once, they starve each other.
   section "broker outages" run --test faults -- broker_outages:: --test-threads $(((RUST_TEST_THREADS + 1) / 2))
-  section "three brokers" run --test faults -- three_brokers:: --test-threads $(((RUST_TEST_THREADS + 3) / 4))
+  three_brokers faults
   section "chaos" tools/chaos.sh short
 }
 
@@ -63,7 +67,8 @@ long() {
   REPLISOME_PREVIOUS='' section "chaos with the engine records" tools/chaos.sh short --engine records
   section "random faults on clusters of three brokers" tools/chaos.sh random --minutes 5
   provide_previous_release
-  section "old brokers and MirrorMakers" run --test long -- --skip _timed
+  section "old brokers and MirrorMakers" run --test long -- --skip _timed --skip three_brokers::
+  three_brokers long
   REPLISOME_TIMED=1 section "limits on time, and the previous release" run "${all[@]}" -- _timed --test-threads 1
   section "planted bugs" tools/bugs.sh
   # That build is optimised, and plants no bug unless it is told to.

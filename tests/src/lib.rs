@@ -42,5 +42,6 @@ pub mod raw_produce;
 pub mod replicated_cluster;
 pub mod rolling;
 pub mod scratch;
+pub mod three_brokers;
 pub mod tiered_storage;
 pub mod wait;

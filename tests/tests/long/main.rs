@@ -20,4 +20,5 @@ mod old_brokers;
 mod previous_release;
 mod rebuilt_cluster;
 mod stalls;
+mod three_brokers;
 mod tiered_storage;

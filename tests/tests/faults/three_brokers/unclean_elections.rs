@@ -6,9 +6,8 @@ use replisome_tests::contents;
 use replisome_tests::engine::Engine;
 use replisome_tests::fleet::PATIENCE;
 use replisome_tests::replicated_cluster::BROKERS;
+use replisome_tests::three_brokers::{PARTITIONS, Route, Scene};
 use replisome_tests::wait;
-
-use super::scene::{PARTITIONS, Route, Scene};
 
 /// Copies records while broker 3 is down. Then that broker leads these topics, and the other brokers delete those records.
 fn lose_latest_records(scene: &mut Scene, topics: &[&str]) {

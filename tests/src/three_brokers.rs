@@ -3,16 +3,16 @@
 
 use std::time::Duration;
 
-use replisome_tests::admin::Admin;
-use replisome_tests::compare::{assert_equal_hashes, assert_nothing_lost};
-use replisome_tests::engine::Engine;
-use replisome_tests::fleet::{Fleet, PATIENCE};
-use replisome_tests::groups::{each, wait_for_offsets};
-use replisome_tests::kafka_cluster::shared;
-use replisome_tests::load::{Load, Pace, STEADY, fill};
-use replisome_tests::random::Random;
-use replisome_tests::replicated_cluster::{BROKERS, ReplicatedCluster};
-use replisome_tests::{contents, groups};
+use crate::admin::Admin;
+use crate::compare::{assert_equal_hashes, assert_nothing_lost};
+use crate::engine::Engine;
+use crate::fleet::{Fleet, PATIENCE};
+use crate::groups::{each, wait_for_offsets};
+use crate::kafka_cluster::shared;
+use crate::load::{Load, Pace, STEADY, fill};
+use crate::random::Random;
+use crate::replicated_cluster::{BROKERS, ReplicatedCluster};
+use crate::{contents, groups};
 
 /// One for each broker to lead.
 pub const PARTITIONS: i32 = 3;
