@@ -8,7 +8,7 @@ use replisome_tests::wait;
 use serde::Serialize;
 
 use super::groups::Group;
-use super::rules::{self, Continues, Offsets};
+use super::rules::{self, Continues, Expected, Offsets};
 use super::site::Side;
 use super::world::{PATIENCE, Stay, World, lock};
 
@@ -29,6 +29,8 @@ pub enum Repeats {
     None,
     Compacted,
     CompactedAndOld,
+    /// Also where a cluster has lost records, because a worker can fail at the same time.
+    Mixed,
     All,
 }
 
@@ -52,38 +54,56 @@ pub fn all(world: &World<'_>, repeats: Repeats) -> Result<Totals, String> {
     let logs = [Side::Source, Side::Target].map(|side| read(side, &topics));
     let histories: Vec<Logs> = stays.iter().map(|stay| read(stay.side, &[&world.topics.history])).collect();
 
-    let mut totals = Totals::default();
+    let (mut totals, mut findings) = (Totals::default(), Vec::new());
     for (place @ (topic, partition), original) in &logs[from as usize] {
         let copy = logs[from.other() as usize].get(place).ok_or(format!("{topic}-{partition} is missing"))?;
         let hashes = |entries: &[Entry]| Vec::from_iter(entries.iter().map(|entry| entry.hash));
-        let is_compacted = *topic == world.topics.compacted;
-        let twice = if is_compacted {
-            let parts = histories.iter().flat_map(|history| &history[&(world.topics.history.clone(), *partition)]);
-            // After a switch, the original begins with a copy too.
-            let history = Vec::from_iter(parts.copied());
-            rules::compacted_copy(&history, original).and_then(|_| rules::compacted_copy(&history, copy))
-        } else {
-            rules::copy(&other_topics.get(topic).cloned().flatten().unwrap_or_else(|| hashes(original)), &hashes(copy))
+        let (source, copied) = (hashes(original), hashes(copy));
+        // How many records have arrived twice, and what allows that.
+        let (twice, needed) = match other_topics.get(topic) {
+            None if *topic == world.topics.compacted => {
+                let parts = histories.iter().flat_map(|history| &history[&(world.topics.history.clone(), *partition)]);
+                // After a switch, the original begins with a copy too.
+                let history = Vec::from_iter(parts.copied());
+                let twice =
+                    rules::compacted_copy(&history, original).and_then(|_| rules::compacted_copy(&history, copy));
+                (twice, Repeats::Compacted)
+            }
+            None if *topic == world.topics.old => (rules::copy(&source, &copied), Repeats::CompactedAndOld),
+            None | Some(Expected::Source) => (rules::copy(&source, &copied), Repeats::All),
+            Some(Expected::Records(records)) => (rules::copy(records, &copied), Repeats::Mixed),
+            Some(Expected::FromStart) => match rules::copy(&source, rules::last_pass(&source, &copied)) {
+                Ok(0) => (Ok(copied.len() - source.len()), Repeats::None),
+                twice => (twice, Repeats::All),
+            },
         };
-        let twice = twice.map_err(|why| format!("{topic}-{partition}: {why}"))?;
-        let needed = match is_compacted {
-            true => Repeats::Compacted,
-            false if *topic == world.topics.old => Repeats::CompactedAndOld,
-            false => Repeats::All,
-        };
-        if twice > 0 && repeats < needed {
-            return Err(format!("{topic}-{partition}: {twice} records have arrived twice"));
+        match twice {
+            Err(why) => findings.push(format!("{topic}-{partition}: {why}")),
+            Ok(twice @ 1..) if repeats < needed => {
+                findings.push(format!("{topic}-{partition}: {twice} records have arrived twice"));
+            }
+            Ok(twice) => {
+                if twice > 0 {
+                    world.timeline.effect(&format!("{twice} repeated in {topic}-{partition}"));
+                }
+                totals.records += copy.len() - twice;
+                totals.twice += twice;
+            }
         }
-        totals.records += copy.len() - twice;
-        totals.twice += twice;
     }
     for stay in stays.iter() {
-        totals.group_offsets += groups(world, stay, &logs)?;
+        match groups(world, stay, &logs) {
+            Ok(offsets) => totals.group_offsets += offsets,
+            Err(why) => findings.push(why),
+        }
     }
     for member in world.fleet.members() {
         if member.output().contains("panicked") || member.exit().is_some() {
-            return Err(format!("{} has panicked or ended: see its log", member.name));
+            findings.push(format!("{} has panicked or ended: see its log", member.name));
         }
+    }
+    if !findings.is_empty() {
+        return Err(findings.join("; "));
     }
     assert!(totals.records >= RECORDS_MIN, "only {} records were copied", totals.records);
     Ok(totals)

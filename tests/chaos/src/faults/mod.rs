@@ -117,7 +117,8 @@ impl Run {
             Plan::One(scenario) if scenario.planned => Repeats::None,
             _ if !world.has_batches => Repeats::All,
             Plan::One(scenario) if !scenario.two_owners => Repeats::Compacted,
-            _ => Repeats::CompactedAndOld,
+            Plan::One(_) => Repeats::CompactedAndOld,
+            Plan::Random(..) => Repeats::Mixed,
         };
         let totals = check::all(&world, repeats).map_err(Failure::Violation);
         world.delete_topics();

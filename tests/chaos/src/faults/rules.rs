@@ -4,6 +4,21 @@ use std::collections::{HashMap, HashSet};
 
 use replisome_tests::contents::Entry;
 
+/// What the target must have of a topic.
+pub enum Expected {
+    Source,
+    /// These hashes, because one cluster has lost records.
+    Records(Vec<u64>),
+    /// The records of the source. Some can be before them: a worker writes to a new target topic until it checks its id.
+    FromStart,
+}
+
+/// The part of a copy from its last start on, if all records before it are from the original too.
+pub fn last_pass<'a>(original: &[u64], copy: &'a [u64]) -> &'a [u64] {
+    let (before, pass) = copy.split_at(copy.iter().rposition(|hash| Some(hash) == original.first()).unwrap_or(0));
+    if before.iter().all(|hash| original.contains(hash)) { pass } else { copy }
+}
+
 /// Checks that the copy has each record unchanged, no others, and the first arrivals in order. Returns the number of duplicates.
 pub fn copy(original: &[u64], copy: &[u64]) -> Result<usize, String> {
     if original == copy {
@@ -95,6 +110,13 @@ mod tests {
         ] {
             assert!(check(found).unwrap_err().contains(text), "{found:?}");
         }
+    }
+
+    #[test]
+    fn a_copy_from_the_start_may_follow_only_records_of_the_source() {
+        let check = |found: &[u64]| copy(&[1, 2, 3], last_pass(&[1, 2, 3], found)).is_ok();
+        assert_eq!([check(&[1, 2, 3]), check(&[3, 1, 2, 1, 2, 3])], [true, true]);
+        assert_eq!([check(&[9, 1, 2, 3]), check(&[1, 2, 3, 1, 2]), check(&[2, 3])], [false, false, false]);
     }
 
     #[test]

@@ -14,6 +14,7 @@ use super::fleet::Fleet;
 use super::groups::{self, Group};
 use super::load::{self, PARTITIONS, Threads, Topics};
 use super::report::Timeline;
+use super::rules::Expected;
 use super::site::{Side, Site, USER};
 
 pub const ROUTE: &str = "west-east";
@@ -29,8 +30,8 @@ pub struct World<'a> {
     pub topics: Topics,
     /// Whether the engine copies whole batches. Only then does it keep groups, and repeat no records.
     pub has_batches: bool,
-    /// The topics of single faults. Each has the hashes of the records that the target must have, if the source has others.
-    pub other_topics: Mutex<BTreeMap<String, Option<Vec<u64>>>>,
+    /// The topics of single faults.
+    pub other_topics: Mutex<BTreeMap<String, Expected>>,
     /// What the application has done in each cluster, in order.
     pub stays: Mutex<Vec<Stay>>,
     application: Mutex<Option<Application>>,

@@ -9,6 +9,7 @@ use serde::Deserialize;
 
 use super::brokers::Cluster;
 use super::{Context, Fault, Part, counted};
+use crate::faults::rules::Expected;
 use crate::faults::site::Side::{self, Source, Target};
 use crate::faults::site::USER;
 use crate::faults::world::{ROUTE, lock, until};
@@ -71,7 +72,7 @@ impl<'a> Topic<'a> {
     fn new(cx: &'a Context<'a>, suffix: &str) -> Self {
         let mut topics = lock(&cx.world.other_topics);
         let name = format!("{}{suffix}-{}", cx.world.prefix, topics.len());
-        topics.insert(name.clone(), None);
+        topics.insert(name.clone(), Expected::Source);
         Self { cx, name }
     }
 
@@ -158,8 +159,9 @@ impl<'a> Topic<'a> {
             cx.world.fleet.ask(&["status"])?["problems"].to_string().contains(&reported).then_some(())
         });
         self.resume(if side == Source { "--continue" } else { "--from-start" });
-        if side == Source {
-            self.expect([copied, self.records()].concat());
+        match side {
+            Source => self.expect([copied, self.records()].concat()),
+            Target => drop(lock(&cx.world.other_topics).insert(name.clone(), Expected::FromStart)),
         }
         "held as `topic-recreated`".to_owned()
     }
@@ -202,7 +204,7 @@ impl<'a> Topic<'a> {
     }
 
     fn expect(&self, records: Vec<u64>) {
-        lock(&self.cx.world.other_topics).insert(self.name.clone(), Some(records));
+        lock(&self.cx.world.other_topics).insert(self.name.clone(), Expected::Records(records));
     }
 
     fn continue_at(&self, offset: usize) {
