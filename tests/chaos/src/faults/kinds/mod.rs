@@ -129,12 +129,14 @@ impl Context<'_> {
         if whom == Whom::Leader { format!("the leader {names}") } else { names }
     }
 
-    /// Waits until a partition of a topic is held for this reason.
-    pub fn wait_until_held(&self, topic: &str, reason: &str) {
-        until(&format!("{topic} is held as {reason}"), || {
+    /// Waits until a partition of a topic is held for one of these reasons, and returns that.
+    pub fn wait_until_held(&self, topic: &str, reasons: &[&'static str]) -> &'static str {
+        until(&format!("{topic} is held as {}", reasons.join(" or ")), || {
             let table = self.world.fleet.table_of(ROUTE)?;
-            table.rows.iter().any(|((own, _), row)| own == topic && row.reason["kind"] == reason).then_some(())
-        });
+            let is_held =
+                |reason: &&str| table.rows.iter().any(|((own, _), row)| own == topic && row.reason["kind"] == *reason);
+            reasons.iter().copied().find(is_held)
+        })
     }
 
     fn named(&self, text: impl Display) -> String {

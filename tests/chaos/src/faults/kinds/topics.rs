@@ -112,10 +112,12 @@ impl<'a> Topic<'a> {
         let kept = self.records().len();
         // The new records get the offsets of the lost ones, and further ones.
         self.write(1, 2 * RECORDS);
-        cx.wait_until_held(name, "truncated");
+        // A new owner can find the source still shorter than the stored offset.
+        let reason =
+            cx.wait_until_held(name, if cx.is_alone { &["truncated"] } else { &["truncated", "out-of-range"] });
         self.continue_at(kept);
         self.expect([&copied, &self.records()[kept..]].concat());
-        counted(copied.len() - kept, "copied records lost; held as `truncated`")
+        counted(copied.len() - kept, format!("copied records lost; held as `{reason}`"))
     }
 
     fn delete_records(&self) -> Result<String, String> {
@@ -128,7 +130,7 @@ impl<'a> Topic<'a> {
         cx.note(format_args!("the source deletes records of {name} that are not copied yet"));
         cx.world.site.admin(Source).delete_records(name, 0, 2 * RECORDS as i64);
         cx.world.fleet.ok(&["topic", "resume", "--route", ROUTE, name]);
-        cx.wait_until_held(name, "out-of-range");
+        cx.wait_until_held(name, &["out-of-range"]);
         self.continue_at(2 * RECORDS);
         self.expect([copied, self.records()].concat());
         Ok("held as `out-of-range`".to_owned())
@@ -267,7 +269,7 @@ fn withdraw_permission(cx: &Context<'_>, side: Side) -> String {
     let change = |verb| kafka_tools::acls(cx.world.site.bootstrap(side), &[&[verb], &denial[..]].concat());
     change("--add");
     cx.note(format_args!("the {side} denies {operation} on {topic}"));
-    cx.wait_until_held(topic, "denied");
+    cx.wait_until_held(topic, &["denied"]);
     cx.hold();
     change("--remove");
     cx.note(format_args!("the {side} allows {operation} again"));
