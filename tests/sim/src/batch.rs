@@ -205,7 +205,10 @@ impl Found {
         }
         if all >= ALL_KINDS_FROM {
             let bites = self.bites();
-            let missed = BITES.iter().filter(|kind| !bites.contains_key(*kind));
+            // Only the engine `records` counts denied topics, and it cannot keep offsets identical.
+            let has_records = self.reports.iter().any(|report| report.seed < crate::pools::ALL_IDENTICAL_FROM);
+            let expected = BITES.iter().filter(|kind| has_records || **kind != "topic-denied");
+            let missed = expected.filter(|kind| !bites.contains_key(*kind));
             let missed: Vec<String> = missed.map(|kind| format!("{kind} never had an effect")).collect();
             self.wrong.extend(missed);
         }

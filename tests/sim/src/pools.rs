@@ -30,7 +30,7 @@ pub struct Pools {
 const BATCHES: u64 = 500;
 /// How many of a thousand fleets keep offsets identical, and the seed from which all do.
 const IDENTICAL: u64 = 333;
-const ALL_IDENTICAL_FROM: u64 = 1_000_000;
+pub const ALL_IDENTICAL_FROM: u64 = 1_000_000;
 
 impl Pools {
     /// Draws the number of pools.
