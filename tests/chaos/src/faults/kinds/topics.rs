@@ -105,7 +105,7 @@ impl<'a> Topic<'a> {
             };
             until("an event reports the loss", || is_reported().then_some(()));
             if !cx.world.has_batches {
-                self.expect([&copied[..RECORDS], &self.records()[copied.len()..]].concat());
+                self.expect(Expected::Records([&copied[..RECORDS], &self.records()[copied.len()..]].concat()));
             }
             return Ok("an event reports the loss".to_owned());
         }
@@ -116,7 +116,7 @@ impl<'a> Topic<'a> {
         let reason =
             cx.wait_until_held(name, if cx.is_alone { &["truncated"] } else { &["truncated", "out-of-range"] });
         self.continue_at(kept);
-        self.expect([&copied, &self.records()[kept..]].concat());
+        self.expect(Expected::Records([&copied, &self.records()[kept..]].concat()));
         counted(copied.len() - kept, format!("copied records lost; held as `{reason}`"))
     }
 
@@ -132,7 +132,7 @@ impl<'a> Topic<'a> {
         cx.world.fleet.ok(&["topic", "resume", "--route", ROUTE, name]);
         cx.wait_until_held(name, &["out-of-range"]);
         self.continue_at(2 * RECORDS);
-        self.expect([copied, self.records()].concat());
+        self.expect(Expected::Records([copied, self.records()].concat()));
         Ok("held as `out-of-range`".to_owned())
     }
 
@@ -161,10 +161,10 @@ impl<'a> Topic<'a> {
             cx.world.fleet.ask(&["status"])?["problems"].to_string().contains(&reported).then_some(())
         });
         self.resume(if side == Source { "--continue" } else { "--from-start" });
-        match side {
-            Source => self.expect([copied, self.records()].concat()),
-            Target => drop(lock(&cx.world.other_topics).insert(name.clone(), Expected::FromStart)),
-        }
+        self.expect(match side {
+            Source => Expected::Records([copied, self.records()].concat()),
+            Target => Expected::FromStart,
+        });
         "held as `topic-recreated`".to_owned()
     }
 
@@ -177,7 +177,7 @@ impl<'a> Topic<'a> {
             let leader = site.cluster(Source).broker(*admin.leaders(name).first().filter(|id| **id > 0)?);
             (leader.stored_bytes(name, 0) <= SEGMENT_BYTES).then_some(())
         });
-        self.expect(self.records());
+        self.expect(Expected::Records(self.records()));
         let before = site.store.slow_reads();
         site.store.slow_down_each(2);
         cx.note(format_args!("the route gets {name}, which is in slow tiered storage"));
@@ -205,8 +205,8 @@ impl<'a> Topic<'a> {
         contents::hashes(self.cx.world.site.bootstrap(Source), &self.name).remove(&0).expect("a partition")
     }
 
-    fn expect(&self, records: Vec<u64>) {
-        lock(&self.cx.world.other_topics).insert(self.name.clone(), Expected::Records(records));
+    fn expect(&self, expected: Expected) {
+        lock(&self.cx.world.other_topics).insert(self.name.clone(), expected);
     }
 
     fn continue_at(&self, offset: usize) {
