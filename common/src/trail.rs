@@ -156,6 +156,12 @@ impl Trail {
 
     /// Moves the newest mark forward.
     pub fn reach(&mut self, mark: Mark) {
+        // With identical offsets, the target was filled before the first record, and no longer has the offsets of older marks.
+        if let Mark { sequence: 0, target, .. } = self.newest()
+            && mark.sequence > 0
+        {
+            self.marks.iter_mut().for_each(|older| older.target = older.target.max(target.min(older.source)));
+        }
         self.marks[0] = mark;
     }
 

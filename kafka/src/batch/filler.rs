@@ -14,20 +14,22 @@ pub const FILLERS_MAX: u32 = 500_000;
 const PRODUCERS: Range<i64> = 1 << 61..1 << 62;
 /// An empty key, because a compacted topic needs one; no value, and no headers.
 const BODY: [u8; 3] = [0, 1, 0];
+/// Deleted fillers stay in the segment of the first records. A broker searches for a time only in the first segment with a later
+/// timestamp, so a current one would hide the records of all further segments.
+const NO_TIMESTAMP: i64 = -1;
 
 /// Fillers for these offsets, in a log that starts at `log_start` and has only fillers. Their numbers follow from the offsets, so a
 /// broker accepts them once, from whichever process.
 ///
 /// # Panics
 /// If there are none, or more than `FILLERS_MAX`.
-pub fn fillers(log_start: i64, offsets: Range<i64>, timestamp_ms: i64) -> Stamped {
+pub fn fillers(log_start: i64, offsets: Range<i64>) -> Stamped {
     static FULL: LazyLock<Batch> = LazyLock::new(|| build(FILLERS_MAX));
     let count = u32::try_from(offsets.end - offsets.start).ok().filter(|count| (1..=FILLERS_MAX).contains(count));
-    let mut batch = match count.unwrap_or_else(|| panic!("no batch of fillers has the offsets {offsets:?}")) {
+    let batch = match count.unwrap_or_else(|| panic!("no batch of fillers has the offsets {offsets:?}")) {
         FILLERS_MAX => FULL.clone(),
         count => build(count),
     };
-    (batch.header.base_timestamp, batch.header.max_timestamp) = (timestamp_ms, timestamp_ms);
     let producer = PRODUCERS.start + log_start % PRODUCERS.start;
     batch.stamped(Number { producer, sequence: offsets.start.abs_diff(log_start) })
 }
@@ -35,7 +37,7 @@ pub fn fillers(log_start: i64, offsets: Range<i64>, timestamp_ms: i64) -> Stampe
 fn build(count: u32) -> Batch {
     let with = |codec| {
         let mut builder = Builder::new(codec);
-        (0..count).for_each(|_| builder.push(&RawRecord { offset: 0, timestamp_ms: 0, body: &BODY }));
+        (0..count).for_each(|_| builder.push(&RawRecord { offset: 0, timestamp_ms: NO_TIMESTAMP, body: &BODY }));
         builder.finish(0, -1)
     };
     // A build for tests has no codecs.

@@ -1,8 +1,11 @@
 //! Identical offsets with a foreign producer, a worker that wakes up, missing permissions, and compaction.
 
 use std::slice::from_ref;
+use std::time::Duration;
 
-use replisome_tests::admin::Admin;
+use rdkafka::consumer::{BaseConsumer, Consumer};
+use rdkafka::{Offset, TopicPartitionList};
+use replisome_tests::admin::{Admin, CALL_DEADLINE, client_config};
 use replisome_tests::child::Signal;
 use replisome_tests::compare::assert_equal;
 use replisome_tests::fleet::{Fleet, PATIENCE};
@@ -10,7 +13,8 @@ use replisome_tests::groups::{self, FROZEN, records, write_ledger};
 use replisome_tests::identical::{assert_identical, wait_for_offsets};
 use replisome_tests::kafka_cluster::{KafkaCluster, Options, shared};
 use replisome_tests::kafka_tools::acls;
-use replisome_tests::produce::{Producer, compacted_topic};
+use replisome_tests::load::{millis_ago, numbered};
+use replisome_tests::produce::{NewRecord, Producer, compacted_topic};
 use replisome_tests::{contents, wait};
 
 fn start(topic: &str, workers: usize, flags: &[&str]) -> Fleet {
@@ -91,6 +95,40 @@ fn a_compacted_topic_keeps_its_offsets_and_can_be_verified() {
         fleet.json(&["verify", "--route", "r"])["equal"],
         assert_identical(west.bootstrap(), east.bootstrap(), topic)
     );
+}
+
+#[test]
+fn a_search_by_time_finds_the_same_offset_behind_deleted_fillers() {
+    let ((west, east), topic) = (shared(), "identical-times");
+    west.start_log_at(topic, 0, 1_000);
+    Admin::new(west.bootstrap()).create_topic(topic, 1, &[]);
+    Admin::new(east.bootstrap()).create_topic(topic, 1, &[("segment.bytes", "1048576")]);
+    let first = millis_ago(Duration::from_hours(2));
+    let record = |number| NewRecord { timestamp: Some(first + number), ..numbered(0, 100_000) };
+    Producer::new(west.bootstrap()).send_all(topic, &Vec::from_iter((0..40).map(record)));
+    let _fleet = start(topic, 1, &["--manage-topics", "off"]);
+
+    assert!(east.segments(topic, 0).len() > 1);
+    let consumer: BaseConsumer = client_config(east.bootstrap()).create().expect("create a consumer");
+    for number in [0, 20, 39] {
+        let mut asked = TopicPartitionList::new();
+        asked.add_partition_offset(topic, 0, Offset::Offset(first + number)).expect("a valid time");
+        let found = consumer.offsets_for_times(asked, CALL_DEADLINE).expect("search");
+        assert_eq!(found.elements()[0].offset(), Offset::Offset(1_000 + number));
+    }
+}
+
+#[test]
+fn the_plan_says_that_copies_without_the_option_have_other_offsets() {
+    let ((west, east), topic) = (shared(), "identical-too-late");
+    west.start_log_at(topic, 0, 1_000);
+    Admin::new(west.bootstrap()).create_topic(topic, 1, &[]);
+    write_ledger(west.bootstrap(), topic, 1);
+    let fleet = Fleet::start(1, 1);
+    fleet.add_route("r", west, east, &["--include", topic]);
+    fleet.wait_until_caught_up(west.bootstrap(), &[topic]);
+    let plan = fleet.json(&["route", "plan", "r", "--offsets", "identical"]).to_string();
+    assert!(plan.contains("with other offsets"), "{plan}");
 }
 
 #[test]

@@ -85,8 +85,8 @@ pub(super) enum Action {
 /// What follows from the answer to a step.
 #[derive(Debug)]
 pub(super) enum Outcome {
-    /// The target has reached this mark, if it has no records yet.
-    Done(Option<Mark>),
+    /// A search can begin at this target offset from now on, if there is one.
+    Done(Option<i64>),
     /// The target would delete fillers. That is no progress.
     Allowed,
     /// Search again.
@@ -157,7 +157,7 @@ impl Gaps {
     }
 
     /// The next step towards the record at this source offset, to be sent with this id. No batch may be in flight.
-    pub(super) fn next(&mut self, goal: i64, id: RequestId, owner: (&Assignment, i64), now: Now) -> Option<Action> {
+    pub(super) fn next(&mut self, goal: i64, id: RequestId, owner: (&Assignment, i64)) -> Option<Action> {
         self.goal = goal;
         if self.open.is_some() {
             return None;
@@ -167,7 +167,7 @@ impl Gaps {
             if goes_on && deletes && end - start < UNDELETED_MAX {
                 let offsets = end..goal.min(end + i64::from(self.fillers_max));
                 self.open = Some((id, Step::Fillers(offsets.clone())));
-                return Some(Action::Write(fillers(start, offsets, now.wall_ms)));
+                return Some(Action::Write(fillers(start, offsets)));
             }
             // The first deletion removes nothing. The start stays, so an earlier owner's fillers have the same numbers as ours.
             let before = if deletes { end } else { start };
@@ -216,7 +216,7 @@ impl Gaps {
         Some(Outcome::Done(self.done(step)))
     }
 
-    fn done(&mut self, step: Step) -> Option<Mark> {
+    fn done(&mut self, step: Step) -> Option<i64> {
         match (step, &mut self.preparation) {
             (Step::Fillers(offsets), Some(preparation)) => {
                 (preparation.fillers.end, self.end) = (offsets.end, offsets.end)
@@ -225,10 +225,13 @@ impl Gaps {
                 *preparation = Preparation { fillers: before..before, deletes: true };
                 if before != self.end || before >= self.goal {
                     (self.preparation, self.has_prepared) = (None, before == self.end);
-                    return Some(Mark { source: self.goal, sequence: 0, target: before.min(self.goal) });
+                    return Some(before.min(self.goal));
                 }
             }
-            (Step::Markers(offsets), _) => (self.end, self.has_fenced) = (offsets.end, true),
+            (Step::Markers(offsets), _) => {
+                (self.end, self.has_fenced) = (offsets.end, true);
+                return Some(offsets.end);
+            }
             (_, None) => {}
         }
         None

@@ -162,3 +162,88 @@ fn a_target_that_is_further_than_the_source_is_reported_and_gets_all_records() {
     world.start(1);
     assert_eq!((finish(&mut world), world.target.end("t", 0).0), (Some(0), 13));
 }
+
+#[test]
+fn a_foreign_record_among_fillers_or_markers_is_reported() {
+    for policy in ["delete", "compact"] {
+        let mut world = world(6_000);
+        world.target.set_config("t", "max.message.bytes", "1000");
+        world.target.set_config("t", "cleanup.policy", policy);
+        fill(&world, 0, 0..10);
+        world.start(1);
+        world.run_until("filling has begun", |world| world.target.end("t", 0).0 > 0);
+        let offset = world.target.append_text("t", 0, "foreign", "record", 900_000);
+        assert_eq!((finish(&mut world), displaced(&world)), (Some(offset), vec![]), "{policy}");
+    }
+}
+
+#[test]
+fn after_a_late_start_only_the_records_that_the_target_has_lost_are_copied_again() {
+    let mut world = world(700);
+    fill(&world, 0, 0..50);
+    world.start(1);
+    assert_identical(&mut world);
+    world.target.truncate("t", 0, 740);
+    world.start(1);
+    world.run_until("they are copied again", |world| world.target.end("t", 0).0 >= 750);
+    assert_identical(&mut world);
+}
+
+#[test]
+fn markers_that_the_target_has_lost_are_written_again() {
+    for end in [13, 6] {
+        let mut world = world(0);
+        write_round(&world, 0);
+        world.source.skip_to("t", 0, 20);
+        world.source.append_control("t", 0);
+        world.start(1);
+        assert_identical(&mut world);
+        world.target.truncate("t", 0, end);
+        write_round(&world, 1);
+        world.start(1);
+        assert_identical(&mut world);
+    }
+}
+
+#[test]
+fn a_partition_that_ends_with_a_marker_stays_identical_when_all_its_records_expire() {
+    let mut world = world(0);
+    write_round(&world, 0);
+    world.start(1);
+    assert_identical(&mut world);
+    world.run_for(Duration::from_secs(3));
+    for cluster in [&world.source, &world.target] {
+        cluster.delete_records("t", 0, cluster.end("t", 0).0);
+    }
+    for round in 1..3 {
+        world.start(1);
+        write_round(&world, round);
+        assert_eq!((finish(&mut world), displaced(&world), world.repeated()), (None, vec![], 0));
+    }
+}
+
+#[test]
+fn the_start_follows_a_source_that_deletes_records_while_the_target_is_prepared() {
+    let mut world = world(700);
+    fill(&world, 0, 0..50);
+    world.start(1);
+    world.run_until("filling has begun", |world| world.target.end("t", 0).0 > 0);
+    world.source.delete_records("t", 0, 720);
+    assert_eq!((finish(&mut world), displaced(&world), world.target.start("t", 0).0), (None, vec![], 720));
+}
+
+#[test]
+fn compacted_copies_of_an_owner_without_the_option_are_reported() {
+    for start in [0, 500] {
+        let mut world = world(start);
+        world.options.offsets = Offsets::Translated;
+        world.target.set_config("t", "cleanup.policy", "compact");
+        world.source.skip_to("t", 0, 500);
+        fill(&world, 0, 0..2);
+        world.start(1);
+        world.run_until("the copies have arrived", |world| world.target.end("t", 0).0 > 0);
+        world.options.offsets = Offsets::Identical;
+        world.start(1);
+        assert_eq!((finish(&mut world), world.target.records("t", 0).len()), (Some(0), 2), "{start}");
+    }
+}

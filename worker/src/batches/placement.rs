@@ -25,6 +25,8 @@ pub(super) struct Placement {
     /// The offset after the last of these markers.
     marked: i64,
     is_displaced: bool,
+    /// From the first record of another producer to the last one, or to the last filler behind it.
+    foreign: Option<Range<i64>>,
 }
 
 /// The result of a search.
@@ -48,6 +50,7 @@ impl Placement {
             markers: 0,
             marked: 0,
             is_displaced: false,
+            foreign: None,
         }
     }
 
@@ -79,14 +82,21 @@ impl Placement {
 
     /// Starts at a mark.
     pub(super) fn begin(&mut self, Mark { source, target, .. }: Mark) {
-        (self.reached, self.markers, self.marked) = (target, 0, target);
+        (self.reached, self.markers, self.marked, self.foreign) = (target, 0, target, None);
         self.is_displaced = target > source || self.differing.until > source;
     }
 
     /// Takes in a batch of another producer id.
     pub(super) fn see_other(&mut self, batch: &Batch) {
-        if batch.header.base_offset >= self.reached && batch.is_marker_in_place() {
-            (self.markers, self.marked) = (self.markers + 1, batch.header.next_offset());
+        let header = &batch.header;
+        if header.base_offset < self.reached {
+            return;
+        }
+        if batch.is_marker_in_place() {
+            (self.markers, self.marked) = (self.markers + 1, header.next_offset());
+        } else if !header.is_control() && (self.foreign.is_some() || !header.is_filler()) {
+            // In a gap they displace no record, but consumers read them.
+            self.foreign.get_or_insert(header.base_offset..0).end = header.next_offset();
         }
     }
 
@@ -109,6 +119,7 @@ impl Placement {
         // Another tool or route has copied them, and has not reached the offset of the source.
         let has_earlier = self.fillers.as_ref().is_some_and(|fillers| fillers.end < first.target);
         let earlier = has_earlier.then_some(0..first.source);
-        Placed { fillers: self.fillers.clone(), displaced: beyond.into_iter().chain(earlier).collect() }
+        let displaced = [beyond, earlier, self.foreign.clone()].into_iter().flatten().collect();
+        Placed { fillers: self.fillers.clone(), displaced }
     }
 }

@@ -141,8 +141,13 @@ impl Recovery {
         self.reason = (lost > 0).then(|| format!("the target has lost {lost} records that it had acknowledged"));
         // The floor's epoch belongs to the record before it.
         let leader_epoch = floor.leader_epoch.filter(|_| (newest.source..=floor.next_offset.0).contains(&mark.source));
+        // Markers move a mark beyond the floor. Only the floor has the epoch that shows a truncated source.
+        let position = match mark.sequence == newest.sequence && mark.source > floor.next_offset.0 {
+            true => floor,
+            false => Position { next_offset: NextOffset(mark.source), leader_epoch },
+        };
         let skip = (beyond > 0 && !bug::is(Bug::RepeatsKnown)).then(|| Skip::new(beyond, digest));
-        let reader = Reader::new(Position { next_offset: NextOffset(mark.source), leader_epoch }, skip);
+        let reader = Reader::new(position, skip);
         Resume { number, retires: is_exhausted || is_refused, reader }
     }
 
@@ -249,6 +254,12 @@ impl Recovery {
     pub(super) fn acknowledged(&mut self, mark: Mark, producer: i64) {
         self.reach(mark, producer);
         (self.repetitions, self.refusals, self.awaits_replicas) = (0, None, false);
+    }
+
+    /// Moves the newest mark past a gap, or a part of one. Otherwise each search would read its markers again.
+    pub(super) fn filled_until(&mut self, target: i64) {
+        let mark = self.trail.newest();
+        self.acknowledged(Mark { source: mark.source.max(target), target, ..mark }, self.trail.producer);
     }
 
     pub(super) fn refused(&mut self, number: Number) {

@@ -127,7 +127,7 @@ impl Search {
         (search, next)
     }
 
-    /// Starts at a mark. The batch before it must be ours, unless nothing was written yet.
+    /// Starts at a mark. The batch before it must have our records or our marker, unless no record was written yet.
     fn try_mark(&mut self, mark: Mark) {
         let Mark { sequence, target, .. } = mark;
         self.mark = mark;
@@ -228,6 +228,7 @@ impl Search {
             if !std::mem::replace(&mut self.is_confirmed, true)
                 && header.base_offset < target
                 && !(is_ours && number == wire(sequence))
+                && !batch.is_marker_in_place()
             {
                 return Verdict::Lost;
             }

@@ -232,14 +232,24 @@ fn begin_trail(job: &mut Job) {
     };
     let trail = job.target_end.map(|end| job.request.trail.unwrap_or_else(|| begin(end.0)));
     let mut trail = trail.map(|trail| trail.keeping_offsets(route.options.keeps_offsets()));
-    // Only the stored offset knew whether the earlier copies are in place.
-    if job.stored.is_none()
-        && grant.noted_offset.is_some()
-        && let Some(differing) = trail.as_mut().and_then(|trail| trail.differing.as_mut())
+    if let Some(differing) = trail.as_mut().and_then(|trail| trail.differing.as_mut())
+        && let Some(until) = unknown_offsets_until(job)
     {
-        *differing = differing.with(0..position(job).next_offset.0);
+        *differing = differing.with(0..until);
     }
     job.request.trail = trail;
+}
+
+/// Up to where nothing can tell whether copies have their source offsets.
+fn unknown_offsets_until(job: &Job) -> Option<i64> {
+    let Request { assignment, trail, history, .. } = &job.request;
+    if job.stored.is_none() && assignment.grant.noted_offset.is_some() {
+        // Only the stored offset knew.
+        return Some(position(job).next_offset.0);
+    }
+    // An owner without the option has written beyond its trail, and compacted records cannot be compared.
+    let (mark, end) = (trail.filter(|trail| trail.differing.is_none())?.newest(), job.target_end?.0);
+    (history.limits?.1.compacted && end > mark.target).then_some(end.max(mark.source + 1))
 }
 
 fn position(job: &Job) -> Position {

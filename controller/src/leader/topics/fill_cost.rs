@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use common::identity::StoredOffset;
 use common::ids::{Partition, TopicName, TopicPartition};
 use common::offsets::StartPosition;
 use common::plural::counted;
@@ -31,6 +32,8 @@ struct Sums {
     rest: u64,
     /// The first partition in which the target is too far: its end, and the next offset of the source.
     ahead: Option<(Partition, i64, i64)>,
+    /// The first partition whose copies so far have other offsets.
+    displaced: Option<Partition>,
 }
 
 /// The rows for these topics with their target names.
@@ -69,6 +72,13 @@ pub(super) fn rows(
         *(if start == end { &mut sum.empty } else { &mut sum.others }) +=
             end.map_or(next.0.unsigned_abs(), |end| end.lag_to(next));
         sum.rest += next.lag_to(source_end);
+        let trail =
+            stored.get(place).and_then(|it| StoredOffset::parse(it.next_offset, it.leader_epoch, &it.metadata).trail);
+        let differs = match trail.and_then(|trail| trail.keeping_offsets(true).differing) {
+            Some(differing) => !differing.is_empty(),
+            None => start != end && end < Some(next),
+        };
+        sum.displaced = sum.displaced.or(differs.then_some(place.partition));
         let allowed = if stored.contains_key(place) { source_end } else { next };
         sum.ahead = sum.ahead.or(end.filter(|end| *end > allowed).map(|end| (place.partition, end.0, next.0)));
     }
@@ -98,6 +108,9 @@ impl Sums {
         let ahead = self.ahead.map(|(partition, end, next)| {
             ("differs", format!("partition {partition} ends at offset {end} at the target, and the source continues at {next}: its offsets cannot be identical"))
         });
+        let displaced = self.displaced.map(|partition| {
+            ("differs", format!("partition {partition} has records with other offsets at the target: only later ones can be identical"))
+        });
         let rows = [
             fill(fillers, "before the first records, with records that are deleted again", FILLERS_PER_SECOND),
             fill(markers, "before the next records, with markers", MARKERS_PER_SECOND),
@@ -106,7 +119,7 @@ impl Sums {
                 "at most that compaction has removed, with markers",
                 MARKERS_PER_SECOND,
             ),
-            ahead,
+            ahead.or(displaced),
         ];
         rows.into_iter().flatten().collect()
     }
