@@ -1,4 +1,4 @@
-//! `--rate-limit` for a route with three workers.
+//! `--rate-limit` for a route with three workers, and for a mirror.
 
 use std::time::{Duration, Instant};
 
@@ -6,6 +6,7 @@ use replisome_tests::admin::Admin;
 use replisome_tests::fleet::{Fleet, PATIENCE};
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::load::fill;
+use replisome_tests::mirror::Mirror;
 use replisome_tests::wait;
 
 const TOPIC: &str = "limited";
@@ -55,7 +56,38 @@ fn a_limit_holds_over_three_workers_and_after_one_dies_timed() {
         fleet.cli(&["status"]).stdout.contains("because of its rate limit")
     });
     let before = fleet.table();
+    fleet.ok(&["route", "update", "r", "--rate-limit", "2MiB"]);
+    let is_slower = || {
+        let (started, before) = (Instant::now(), copied());
+        wait::pass(WINDOW / 2);
+        let mib = (copied() - before) as f64 / started.elapsed().as_secs_f64() / f64::from(1 << 20);
+        (1.0..3.0).contains(&mib)
+    };
+    wait::until_true("the lower limit holds", PATIENCE, || is_slower() && is_slower());
     fleet.ok(&["route", "update", "r", "--rate-limit", "none"]);
     fleet.wait_until_caught_up(west.bootstrap(), &[TOPIC]);
     before.assert_unmoved(&fleet.table());
+}
+
+#[test]
+fn a_mirror_keeps_its_limit_when_many_idle_partitions_get_records_at_once() {
+    const PARTITIONS: i32 = 100;
+    let ((west, east), topic) = (shared(), "burst-limited");
+    Admin::new(west.bootstrap()).create_topic(topic, PARTITIONS, &[]);
+    fill(west.bootstrap(), topic, PARTITIONS, 1, 0);
+    let _mirror = Mirror::new(west.bootstrap(), east.bootstrap(), topic, topic).flags(["--rate-limit", "1MiB"]).start();
+    let there = Admin::new(east.bootstrap());
+    wait::until_true("all partitions are idle", PATIENCE, || {
+        there.partitions(topic) == PARTITIONS && there.ends(&[topic]).values().all(|end| *end == 1)
+    });
+
+    let started = Instant::now();
+    fill(west.bootstrap(), topic, PARTITIONS, 20, 10_000);
+    wait::until_true("a quarter is copied", PATIENCE, || {
+        let bytes: u64 = (0..PARTITIONS).map(|partition| east.stored_bytes(topic, partition)).sum();
+        // Each lane can be one answer ahead, and live partitions half a second.
+        let (mib, seconds) = (bytes as f64 / f64::from(1 << 20), started.elapsed().as_secs_f64());
+        assert!(mib <= seconds + 3.0, "{mib:.1} MiB after {seconds:.1} s");
+        mib >= 5.0
+    });
 }

@@ -126,6 +126,11 @@ impl<C: BatchClient + 'static> Lane for BatchLane<C> {
         while let Some((slot, gate)) = self.turns.next(now.instant) {
             self.apply_in_turn(slot, Event::Timer, Some(gate), now);
         }
+        let read_of = |slot| self.partitions.get(slot)?.open_fetch(Side::Source);
+        let is_delayed = |slot| read_of(slot).is_some_and(|id| self.client.delay(id).is_some());
+        for slot in self.turns.take_recalled(is_delayed) {
+            self.apply(slot, Event::Recall, now);
+        }
         if self.memory.needs_room(now) {
             self.make_room(now);
         }

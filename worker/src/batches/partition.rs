@@ -104,6 +104,8 @@ pub(super) enum Event {
     Pause,
     /// That was not enough: give up the batches that were not sent.
     Evict,
+    /// The rate limit is used up: cancel the open read of the source.
+    Recall,
 }
 
 #[derive(Debug)]
@@ -204,7 +206,8 @@ impl Partition {
             }
             Event::Pause => self.is_paused = true,
             Event::Evict => self.stop(cx),
-            Event::Timer => {}
+            Event::Recall if matches!(self.stage, Stage::Copying(_)) => cx.cancel(self.fetch.take()),
+            Event::Recall | Event::Timer => {}
         }
         self.advance(cx);
         if let Some(from) = self.differs_from().filter(|_| !differed) {
@@ -567,7 +570,7 @@ impl Partition {
             _ => None,
         };
         let (id, owner) = (cx.next_id(), (&*self.claim.assignment, self.recovery.trail().producer));
-        match goal.and_then(|goal| gaps.next(goal, id, owner, cx.now)) {
+        match goal.and_then(|goal| gaps.next(goal, id, owner)) {
             Some(Action::Write(fillers)) => cx.send(Request::Write(id, fillers)),
             Some(Action::Adjust(adjustment)) => cx.send(Request::Adjust(id, adjustment)),
             Some(Action::Search(at)) => {
@@ -581,8 +584,8 @@ impl Partition {
 
     fn filled(&mut self, outcome: Outcome, cx: &mut Context<'_>) {
         match outcome {
-            Outcome::Done(mark) => {
-                mark.into_iter().for_each(|mark| self.recovery.acknowledged(mark, self.recovery.trail().producer));
+            Outcome::Done(reached) => {
+                reached.into_iter().for_each(|offset| self.recovery.filled_until(offset));
                 (self.outage, self.claim.report.progressed_at) = (Outage::default(), cx.now.instant);
             }
             Outcome::Allowed => {}

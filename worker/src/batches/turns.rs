@@ -2,8 +2,11 @@
 //!
 //! The limit applies before a read. So waiting partitions hold no memory, and the link to the source is limited too. They wait in
 //! two queues for each route: *live* partitions, which were at the end of the source a moment ago, and those with a backlog.
+//!
+//! Nothing is reserved for a read at the end of the source, because it may never be answered. If many such reads get records at once,
+//! the rest is cancelled and waits again. An answer that was on its way then crosses the link to the source twice.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -37,6 +40,8 @@ pub(super) struct Turns {
     /// The live partitions of a route come first, by the key `false`.
     queues: BTreeMap<(bool, RouteName), VecDeque<Slot>>,
     readers: BTreeMap<Slot, Reader>,
+    /// The partitions whose open read has no reservation.
+    unreserved: BTreeMap<RouteName, BTreeSet<Slot>>,
 }
 
 #[derive(Debug, Default)]
@@ -57,7 +62,7 @@ impl Reader {
 
 impl Turns {
     pub(super) fn new(rates: Arc<Rates>) -> Self {
-        Self { rates, queues: BTreeMap::new(), readers: BTreeMap::new() }
+        Self { rates, queues: BTreeMap::new(), readers: BTreeMap::new(), unreserved: BTreeMap::new() }
     }
 
     /// The gate of a partition that does not have its turn.
@@ -67,6 +72,7 @@ impl Turns {
 
     /// Forgets the previous partition of a slot.
     pub(super) fn forget(&mut self, slot: Slot) {
+        self.unreserved.values_mut().for_each(|slots| _ = slots.remove(&slot));
         if self.readers.remove(&slot).is_some_and(|reader| reader.is_waiting) {
             self.queues.values_mut().for_each(|queue| queue.retain(|other| *other != slot));
         }
@@ -94,13 +100,31 @@ impl Turns {
                 Some(Gate::Turn { bytes })
             });
             let gate = admitted.unwrap_or(Some(Gate::Open))?;
+            let slot = queue.pop_front()?;
             reader.is_waiting = false;
-            Some((queue.pop_front()?, gate))
+            if reader.reserved == 0 && gate != Gate::Open {
+                self.unreserved.entry(route.clone()).or_default().insert(slot);
+            }
+            Some((slot, gate))
         })
+    }
+
+    /// The partitions that must cancel their read, because their route has used up its share. A delayed read stays open, so that an
+    /// outage of the source is reported.
+    pub(super) fn take_recalled(&mut self, is_delayed: impl Fn(Slot) -> bool) -> Vec<Slot> {
+        let mut recalled = Vec::new();
+        self.unreserved.retain(|route, slots| {
+            if self.rates.with(route, |bucket| bucket.is_used_up()) != Some(false) {
+                recalled.extend(slots.extract_if(.., |slot| !is_delayed(*slot)));
+            }
+            !slots.is_empty()
+        });
+        recalled
     }
 
     /// Counts an answer of the source.
     pub(super) fn read(&mut self, route: &RouteName, slot: Slot, bytes: usize, now: Instant) {
+        self.unreserved.get_mut(route).map(|slots| slots.remove(&slot));
         let reader = self.readers.entry(slot).or_default();
         if !reader.has_lag {
             reader.live_until = Some(now + LIVE_FOR);

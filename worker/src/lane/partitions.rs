@@ -201,6 +201,10 @@ impl<P> Partitions<P> {
         self.slots.get(partition).copied()
     }
 
+    pub fn get(&self, slot: Slot) -> Option<&P> {
+        self.entries.get(usize::from(slot.0))?.as_ref()
+    }
+
     pub fn get_mut(&mut self, slot: Slot) -> Option<&mut P> {
         self.entries.get_mut(usize::from(slot.0))?.as_mut()
     }

@@ -36,13 +36,17 @@ impl Bucket {
     /// How much a partition may request now. `None` if it must wait.
     pub fn admit(&mut self, is_live: bool, now: Instant) -> Option<usize> {
         self.refill(now);
-        let least = if is_live { -self.bytes_in(DEBT_MAX) } else { 0.0 };
-        if self.share > 0 && self.balance > least {
+        if !self.is_used_up() && (is_live || self.balance > 0.0) {
             return Some((self.bytes_in(ANSWER) as usize).max(ANSWER_BYTES_MIN));
         }
         self.demand.has_waited = true;
         self.demand.has_live_waited |= is_live;
         None
+    }
+
+    /// Whether even live partitions must wait.
+    pub fn is_used_up(&self) -> bool {
+        self.share == 0 || self.balance <= -self.bytes_in(DEBT_MAX)
     }
 
     /// Takes the expected size of an answer.
