@@ -52,7 +52,7 @@ struct TranslateArgs {
     /// JSON with offsets: [{"topic": "orders", "partition": 0, "offset": 600}] or {"orders": {"0": 600}}; - reads standard input
     #[arg(long, short, value_name = "FILE")]
     file: Option<PathBuf>,
-    /// How long to wait for exact results, while records are still copied or searched
+    /// How long to wait for exact results, while records are copied or searched, or the source does not answer
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = values::duration)]
     wait: Duration,
 }
@@ -111,21 +111,7 @@ impl OffsetCommand {
 }
 
 async fn translate(fleet: Fleet, args: TranslateArgs) -> Result<(), Failure> {
-    let asked = args.offsets.iter().cloned();
-    let asked = asked.map(|SourceOffset { topic, partition, offset }| v1::SourceOffset {
-        topic: topic.into(),
-        partition,
-        offset,
-    });
-    let (request, started) =
-        (TranslateOffsetsRequest { route: args.route.into(), offsets: asked.collect() }, Instant::now());
-    let TranslateOffsetsReply { offsets, source_trouble } = loop {
-        let reply = fleet.client.read(async |mut admin| admin.translate_offsets(request.clone()).await).await?;
-        if reply.offsets.iter().all(|found| !found.may_improve) || started.elapsed() >= args.wait {
-            break reply;
-        }
-        sleep(POLL_INTERVAL).await;
-    };
+    let TranslateOffsetsReply { offsets, source_trouble } = ask(&fleet, &args).await?;
     let row = |(asked, found): (SourceOffset, TargetOffset)| OffsetRow {
         topic: asked.topic,
         partition: asked.partition,
@@ -137,12 +123,45 @@ async fn translate(fleet: Fleet, args: TranslateArgs) -> Result<(), Failure> {
     };
     let rows: Vec<OffsetRow> = args.offsets.into_iter().zip(offsets).map(row).collect();
     if !source_trouble.is_empty() {
-        output::note(format!("note: the results are from the fleet and the target alone: {source_trouble}"));
+        output::note(format!("note: results are from the fleet and the target alone: {source_trouble}"));
     }
     if let inexact @ 1.. = rows.iter().filter(|row| !row.exact).count() {
         output::note(format!("warning: {} not exact", counted_with(inexact, "offset", ["is", "are"])));
     }
     print::list(fleet.format, &rows, "no offsets")
+}
+
+/// Asks until no result can improve, or the wait is over. A search has limited time, so a repeated one gets only the open offsets.
+async fn ask(fleet: &Fleet, args: &TranslateArgs) -> Result<TranslateOffsetsReply, Failure> {
+    let mut offsets = vec![TargetOffset::default(); args.offsets.len()];
+    let (mut open, started) = (Vec::from_iter(0..offsets.len()), Instant::now());
+    loop {
+        let asked = open.iter().map(|at| {
+            let SourceOffset { topic, partition, offset } = args.offsets[*at].clone();
+            v1::SourceOffset { topic: topic.into(), partition, offset }
+        });
+        let request = TranslateOffsetsRequest { route: args.route.to_string(), offsets: asked.collect() };
+        let reply = fleet.client.read(async |mut admin| admin.translate_offsets(request.clone()).await).await?;
+        if reply.offsets.len() != open.len() {
+            return Err(Failure::failed(format!(
+                "the leader has answered {} of {} offsets",
+                reply.offsets.len(),
+                open.len()
+            )));
+        }
+        for (&at, mut found) in open.iter().zip(reply.offsets) {
+            // No result is too far. An earlier one can be nearer, if the source has failed since.
+            if !found.inexact.is_empty() {
+                found.offset = found.offset.max(offsets[at].offset);
+            }
+            offsets[at] = found;
+        }
+        open.retain(|at| offsets[*at].may_improve);
+        if open.is_empty() || started.elapsed() >= args.wait {
+            return Ok(TranslateOffsetsReply { offsets, source_trouble: reply.source_trouble });
+        }
+        sleep(POLL_INTERVAL).await;
+    }
 }
 
 pub fn parse(text: &str) -> Result<SourceOffset, String> {

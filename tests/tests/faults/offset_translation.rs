@@ -1,5 +1,7 @@
 //! `offset translate`, with the source and after its loss.
 
+use std::thread;
+
 use replisome_tests::admin::Admin;
 use replisome_tests::contents;
 use replisome_tests::fleet::Fleet;
@@ -26,20 +28,22 @@ fn each_offset_is_exact_and_without_the_source_none_is_too_far() {
         .map(|offset| json!({"topic": ledger, "partition": 0, "offset": offset}));
     let files = Scratch::new("translate");
     let file = files.write("offsets.json", &json!(Vec::from_iter(asked)).to_string());
-    let translate = || {
+    let translate = |wait| {
         let rows = fleet.json(&[
             "offset",
             "translate",
             "--route",
             "r",
             "translate-plain:0:600",
+            "--wait",
+            wait,
             "--file",
             file.to_str().expect("a path"),
         ]);
         let row = |row: &serde_json::Value| (row["target_offset"].as_i64().expect("an offset"), row["exact"] == true);
         Vec::from_iter(rows.as_array().expect("a list").iter().map(row))
     };
-    let exact = translate();
+    let exact = translate("30s");
     assert_eq!(exact[0], (300, true));
     for (offset, &(found, is_exact)) in (0..).zip(&exact[1..]) {
         assert!(
@@ -53,14 +57,19 @@ fn each_offset_is_exact_and_without_the_source_none_is_too_far() {
         .expect(3, &["does not copy partition 7"]);
 
     admin.delete_records(plain, 0, 900);
-    assert_eq!(translate()[0], exact[0], "the target still has the records that the source has deleted");
+    assert_eq!(translate("30s")[0], exact[0], "the target still has the records that the source has deleted");
 
     west.kill();
-    let estimated = translate();
+    let estimated = translate("1s");
     assert_eq!((estimated[0], estimated.last()), (exact[0], exact.last()));
     for (&(found, is_exact), &(right, _)) in estimated.iter().zip(&exact) {
         assert!(found <= right && (found == right || !is_exact), "{estimated:?}");
     }
+    let after_return = thread::scope(|scope| {
+        scope.spawn(|| west.start_again());
+        translate("2m")
+    });
+    assert_eq!(after_return, exact, "the command waits for the source");
 }
 
 #[test]

@@ -37,17 +37,21 @@ pub async fn translate(api: &Api, asked: v1::TranslateOffsetsRequest) -> Result<
     );
     let estimated =
         estimated.map_err(|error| ApiError::Conflict(format!("cluster {}: {error}", lookup.clusters.1.name)));
-    let (answers, source_trouble) = match found {
-        Ok(answers) => (answers, String::new()),
-        Err(error) => (estimated?, error.to_string()),
+    let (answers, trouble) = match found {
+        Ok(answers) => (answers, None),
+        Err(error) => (estimated?, Some(error)),
+    };
+    let may_improve = |inexact: &Inexact| match &trouble {
+        Some(error) => error.is_retryable(),
+        None => *inexact == Inexact::Searching || is_running && *inexact == Inexact::NotCopied,
     };
     let row = |Answer { target, offset, inexact }| v1::TargetOffset {
         topic: target.into(),
         offset,
-        may_improve: source_trouble.is_empty()
-            && (inexact == Some(Inexact::Searching) || is_running && inexact == Some(Inexact::NotCopied)),
+        may_improve: inexact.as_ref().is_some_and(may_improve),
         inexact: inexact.map(|why| why.to_string()).unwrap_or_default(),
     };
+    let source_trouble = trouble.as_ref().map(ToString::to_string).unwrap_or_default();
     Ok(v1::TranslateOffsetsReply { offsets: answers.into_iter().map(row).collect(), source_trouble })
 }
 
