@@ -52,6 +52,16 @@ fn connectors_and_their_workers_become_a_route_and_each_other_key_is_named() {
 }
 
 #[test]
+fn connectors_between_the_same_clusters_become_routes_with_their_names() {
+    let [orders, logs] =
+        ["orders", "all logs"].map(|name| connector(name, "Source", &format!(r#""topics": "{name}""#)));
+    let (fleet, read) = imported(&[&format!("[{orders}, {logs}]")], &[]).unwrap();
+    assert_eq!(Vec::from_iter(fleet.routes.keys()), ["west-east-all-logs", "west-east-orders"]);
+    assert_eq!(fleet.routes["west-east-orders"].include, ["orders"]);
+    assert_eq!(Vec::from_iter(read.positions.iter().map(|store| &store.connector)), ["all logs", "orders"]);
+}
+
+#[test]
 fn what_a_route_would_do_in_another_way_is_refused() {
     let custom = connector("copy", "Source", r#""replication.policy.class": "com.example.Policy""#);
     let plain = connector("copy", "Source", r#""topics": "a""#);

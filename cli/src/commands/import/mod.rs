@@ -8,6 +8,7 @@
 
 pub mod files;
 pub mod positions;
+mod states;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
@@ -86,7 +87,7 @@ impl ImportCommand {
             let what = format!("{} to {}", flow.source, flow.target);
             let route = fleet.routes.get_mut(&flow.name()).expect("each flow is a route");
             if !no_offsets {
-                let taken = take_positions(route, &fleet.clusters, store, &what);
+                let taken = take_positions((&flow.name(), route), &fleet.clusters, store, &what);
                 taken.map_err(|error| Failure::new(error.exit, format!("{what}: {error}")))?;
             }
             if flow.starts_at_end {
@@ -102,7 +103,7 @@ impl ImportCommand {
 
 /// Lets a route continue at the positions of MirrorMaker 2, and says what was found.
 fn take_positions(
-    route: &mut RouteFile,
+    (name, route): (&str, &mut RouteFile),
     clusters: &BTreeMap<String, Properties>,
     store: &PositionStore,
     what: &str,
@@ -112,7 +113,7 @@ fn take_positions(
         let name = name.parse().map_err(|error| Failure::usage(format!("clusters: {error}")))?;
         Ok::<_, Failure>(ClusterConfig { name, properties })
     };
-    let group = format!("mm2.{}-{}", route.source, route.target);
+    let group = format!("mm2.{name}");
     let found = positions::take(&cluster(&route.source)?, &cluster(&route.target)?, store, &group)?;
     if found.may_run {
         output::note(format!(
@@ -180,7 +181,7 @@ pub fn converted(setup: &Setup, files: &Files) -> Result<FleetFile, Vec<String>>
         fleet.clusters.insert(name.clone(), Properties(properties));
     }
     for flow in &setup.routes {
-        let Route { source, target, include, exclude, groups, exclude_groups, rename, starts_at_end } = flow;
+        let Route { source, target, include, exclude, groups, exclude_groups, rename, starts_at_end, .. } = flow;
         // The groups with the positions. At the target, a copy would be taken for those of another flow.
         let own_groups = (!groups.is_empty()).then(|| format!(r"mm2\.{}-.*", regex::escape(source)));
         let route = RouteFile {
@@ -193,7 +194,10 @@ pub fn converted(setup: &Setup, files: &Files) -> Result<FleetFile, Vec<String>>
             ..RouteFile::between(source.clone(), target.clone())
         };
         if fleet.routes.insert(flow.name(), route).is_some() {
-            wrong.push(format!("two flows would become route {}: import one at a time, with --ignore", flow.name()));
+            wrong.push(format!(
+                "two flows would become route {}: import them from separate files, and rename one route",
+                flow.name()
+            ));
         }
     }
     if wrong.is_empty() { Ok(fleet) } else { Err(wrong) }

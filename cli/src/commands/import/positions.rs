@@ -18,6 +18,7 @@ use kafka::error::{Error, ErrorKind};
 use serde::Deserialize;
 use serde_json::Value;
 
+use super::states::{Activity, States};
 use crate::commands::batch_reader::{Span, Throttled};
 use crate::input::other_tools::{Connect, PositionStore};
 use crate::output::failure::Failure;
@@ -126,14 +127,19 @@ impl Target<'_> {
             ],
             None => self.compacted_topics("status")?,
         };
-        let mut tasks = BTreeMap::new();
+        let mut found = Vec::new();
         for topic in &topics {
+            let mut states = States::default();
             self.read(topic, &mut |key, value| {
-                tasks.extend(task_state(key, value, &store.connector).map(|(task, runs)| ((topic, task), runs)));
+                states.note(key, value, &store.connector);
                 Ok(())
             })?;
+            found.extend(states.activity());
         }
-        Ok(tasks.into_values().max())
+        Ok(match found.into_iter().max() {
+            Some(Activity::Unassigned) => has_workers,
+            activity => activity.map(|activity| activity == Activity::Running),
+        })
     }
 
     /// The topics that may be those of the workers, and have positions of the connector.
@@ -198,19 +204,6 @@ impl Target<'_> {
         }
         Ok(true)
     }
-}
-
-/// For a record of the status topic about a task of this connector: its number, and whether it can still store positions.
-fn task_state(key: &[u8], value: &[u8], connector: &str) -> Option<(u32, bool)> {
-    let task = str::from_utf8(key)
-        .ok()?
-        .strip_prefix("status-task-")?
-        .strip_prefix(connector)?
-        .strip_prefix('-')?
-        .parse()
-        .ok()?;
-    let status: Value = serde_json::from_slice(value).unwrap_or_default();
-    Some((task, matches!(status["state"].as_str(), Some("RUNNING" | "PAUSED" | "RESTARTING"))))
 }
 
 impl Positions {

@@ -47,6 +47,8 @@ pub struct Route {
     pub rename: Option<String>,
     /// Whether partitions without a position skip their existing records.
     pub starts_at_end: bool,
+    /// The name of its connector, if several copy between the same clusters.
+    pub connector: Option<String>,
 }
 
 /// Example commands, for files that name no clusters and topics.
@@ -103,7 +105,9 @@ fn cluster(name: &str, connection: &Connection) -> Command {
 
 impl Route {
     pub fn name(&self) -> String {
-        format!("{}-{}", self.source, self.target)
+        let is_legal = |letter: char| letter.is_ascii_alphanumeric() || "-_.".contains(letter);
+        let connector = self.connector.as_ref().map(|name| format!("-{}", name.replace(|it| !is_legal(it), "-")));
+        format!("{}-{}{}", self.source, self.target, connector.unwrap_or_default())
     }
 
     fn command(&self) -> Command {

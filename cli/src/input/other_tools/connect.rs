@@ -151,7 +151,9 @@ impl Parts {
                 topics: of_workers.into_iter().chain(own).collect(),
                 policy,
             };
-            found.flows.push((route, store));
+            let is_twin = |other: &Part| other.is("MirrorSourceConnector") && other.aliases() == part.aliases();
+            let has_twin = self.parts.iter().filter(|(_, other)| is_twin(other)).count() > 1;
+            found.flows.push((Route { connector: has_twin.then(|| part.name.clone()), ..route }, store));
         }
         found.finish(keys, |key| self.setting(key))
     }

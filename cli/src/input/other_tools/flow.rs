@@ -73,6 +73,7 @@ impl Flow<'_> {
             exclude_groups,
             rename: (!policy.is_identity && !prefix.is_empty()).then(|| format!("{prefix}{{topic}}")),
             starts_at_end: self.starts_at_end(keys),
+            connector: None,
         };
         (route, policy)
     }
