@@ -59,13 +59,12 @@ fn three_services_move_one_by_one_and_one_moves_back() {
     });
     ["service-a", "service-b"].iter().for_each(|topic| here.commit("service-audit", topic, 0, 30, ""));
     let fleet = Fleet::start(1, 1);
-    fleet.add_route("move", west, east, &["--include", "service-.*", "--groups", "service-.*", "--on-delete", "keep"]);
+    fleet.add_route("move", west, east, &["--include", "service-.*", "--groups", "service-a.*", "--on-delete", "keep"]);
     wait_for_state(&fleet, &["service-audit".to_owned()], "synced");
     let settings = || {
         let route = fleet.json(&["route", "describe", "move"]);
         BTreeMap::from(["include", "groups", "on_delete", "start"].map(|key| (key, route[key].clone())))
     };
-    let before = settings();
 
     let refused = fleet.cli(&["route", "switch", "move", "--topic", "service-a"]);
     refused.expect(4, &["service-audit: also reads topics that stay: service-b", "--accept split-groups"]);
@@ -75,13 +74,28 @@ fn three_services_move_one_by_one_and_one_moves_back() {
     wait::until_true("the group is gone", PATIENCE, || !has_audit());
     Admin::new(at_east).delete_group("service-audit");
 
-    for (moved, route, cluster) in
-        [(0, "move", at_east), (1, "move", at_east), (0, "move-back", at_west), (2, "move", at_east)]
-    {
+    services[0].switch(&fleet, "move", at_east);
+    // The way back exists already, and must get these groups too.
+    fleet.ok(&[
+        "route",
+        "update",
+        "move",
+        "--groups",
+        "service-a.*",
+        "--groups",
+        "service-.*",
+        "--exclude-groups",
+        "service-x",
+    ]);
+    let before = settings();
+    for (moved, route, cluster) in [(1, "move", at_east), (0, "move-back", at_west), (2, "move", at_east)] {
         services[moved].switch(&fleet, route, cluster);
         services.iter_mut().for_each(|service| service.consume(3));
     }
+    assert!(fleet.json(&["route", "describe", "move-back"])["exclude_groups"].to_string().contains("service-x"));
     fleet.cli(&["topic", "resume", "--route", "move", "service-b"]).expect(4, &["was switched"]);
+    let left_out = &fleet.json(&["verify", "--route", "move"])["left_out"];
+    assert!(left_out["service-b"].to_string().contains("it was switched"), "{left_out}");
 
     // The last service moves with the rest of the route, and then all return.
     services.iter_mut().for_each(|service| _ = service.producer.take().map(Load::stop));

@@ -70,4 +70,8 @@ fn renamed_topics_switch_and_come_back_under_their_first_names() {
     Producer::new(west.bootstrap()).send_all(topic, &records("third", 100));
     fleet.wait_until_caught_up(west.bootstrap(), &[topic]);
     assert_equal(&contents::read(west.bootstrap(), topic), &contents::read(east.bootstrap(), renamed));
+    assert!(
+        !fleet.ok(&["route", "export"]).stdout.contains("routes.sales.topics"),
+        "its pattern selects the topic, as before"
+    );
 }

@@ -181,7 +181,7 @@ async fn prepare(fleet: &Fleet, args: &SwitchArgs) -> Result<(Scope, WayBack, bo
     }
 }
 
-/// The checks of a switch, from the sums of the topics instead of all partitions. The clusters are checked only with `may_ask_clusters`,
+/// The checks of a switch, if possible from the sums of the topics instead of all partitions. The clusters are checked only with `may_ask_clusters`,
 /// because that needs the role operator.
 pub async fn dry_run(fleet: &Fleet, route: &Route, may_ask_clusters: bool) -> Result<Vec<Check>, Failure> {
     let clusters = async {
@@ -196,9 +196,14 @@ pub async fn dry_run(fleet: &Fleet, route: &Route, may_ask_clusters: bool) -> Re
     };
     let (topics, clusters) = tokio::try_join!(topics(fleet, &route.name), clusters)?;
     let scope = Scope::whole(route.clone());
-    let mut observed = observe_topics(fleet, &scope, &topics, Vec::new()).await?;
+    // Only partitions tell whether their offsets are identical.
+    let keeps_offsets = route.options.is_some_and(|options| options.identical_offsets());
+    let mut observed = match keeps_offsets {
+        true => observe(fleet, &scope).await?,
+        false => observe_topics(fleet, &scope, &topics, Vec::new()).await?,
+    };
     observed.may_lack_topics = may_lack_topics(route);
-    for topic in topics.into_iter().filter(|topic| scope.moves(topic) && topic.lag != Some(0)) {
+    for topic in topics.into_iter().filter(|topic| !keeps_offsets && scope.moves(topic) && topic.lag != Some(0)) {
         observed.backlog.missing += topic.lag_records;
         observed.backlog.behind.insert(topic.topic);
     }

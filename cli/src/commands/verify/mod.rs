@@ -73,8 +73,8 @@ struct Plan {
     partitions: Vec<Assignment>,
     /// Topics that are copied from their first record on.
     complete: BTreeSet<String>,
-    /// Topics without partitions in the table, with the reason.
-    waiting: BTreeMap<String, String>,
+    /// Topics that were switched or have no partitions in the table, with the reason.
+    left_out: BTreeMap<String, String>,
     provenance: Option<Provenance>,
     keeps_offsets: bool,
 }
@@ -216,8 +216,12 @@ impl VerifyCommand {
         let request = ListAssignmentsRequest { route: name.clone(), topic: topic.clone(), ..Default::default() };
         let partitions =
             fleet.client.read(async |mut admin| admin.list_assignments(request.clone()).await).await?.assignments;
-        let waiting = topics.into_iter().filter(|row| row.partitions == 0 && (topic.is_empty() || row.topic == topic));
-        let waiting = waiting.map(|row| (row.topic, row.reason.unwrap_or_default().text)).collect();
+        let chosen = topics.into_iter().filter(|row| topic.is_empty() || row.topic == topic);
+        let left_out = chosen.filter_map(|row| match row.switched {
+            true => Some((row.topic, "it was switched; verify its way back".to_owned())),
+            false => (row.partitions == 0).then(|| (row.topic, row.reason.unwrap_or_default().text)),
+        });
+        let left_out = left_out.collect();
         if partitions.is_empty() {
             let what = if topic.is_empty() { "no topic".to_owned() } else { format!("no topic {topic}") };
             return Err(Failure {
@@ -231,7 +235,7 @@ impl VerifyCommand {
             left_out: route.left_out.iter().filter_map(|cluster| cluster.parse().ok()).collect(),
         });
         let keeps_offsets = route.options.is_some_and(|options| options.identical_offsets());
-        Ok(Plan { format: fleet.format, source, target, partitions, complete, waiting, provenance, keeps_offsets })
+        Ok(Plan { format: fleet.format, source, target, partitions, complete, left_out, provenance, keeps_offsets })
     }
 
     fn compare(&self, plan: &Plan) -> Result<Report, Failure> {
@@ -240,7 +244,7 @@ impl VerifyCommand {
         let admins = (admin(&plan.source)?, admin(&plan.target)?);
         let throttled = Throttled::new(&plan.source, &plan.target, self.rate);
         let mut throttled = throttled.map_err(|error| on(&plan.source, error))?;
-        let mut report = Report { left_out: plan.waiting.clone(), ..Report::default() };
+        let mut report = Report { left_out: plan.left_out.clone(), ..Report::default() };
         let start = self.since.map_or(OffsetQuery::Earliest, |since| OffsetQuery::Time(since.as_millisecond()));
         let mut progress = VerifyProgress::start(&*admins.0, &plan.partitions, start);
         let mut is_compacted = false;
@@ -352,7 +356,8 @@ impl VerifyCommand {
         let terms =
             Bounds { copied_until: copied_until.unwrap_or(0), starts, may_lack, keeps_offsets: plan.keeps_offsets };
         let mut sides = Sides { throttled, source, target, marker, progress };
-        let compared = if is_compacted { compare_by_offset(&mut sides, terms) } else { compare(&mut sides, terms) }?;
+        let compared =
+            if is_compacted { compare_by_offset(&mut sides, terms, target_end) } else { compare(&mut sides, terms) }?;
         let lag = compared.uncopied_from.map_or(0, |from| u64::try_from(source_end - from).unwrap_or(0));
         Ok((Compared { skipped: compared.skipped + skipped, ..compared }, lag))
     }

@@ -122,6 +122,19 @@ impl<'a> Flows<'a> {
         ))
     }
 
+    /// Describes what would go wrong if a way back started a topic that the opposite route has copied and not switched. Only a switch
+    /// stores where the copies end, so a pause of that route does not suffice.
+    fn not_switched(&self, flow: &Flow) -> Option<String> {
+        let Flow { route, source, target, rank: (is_new, _), .. } = flow;
+        let other = self.state.routes().get(route)?.settings.way_back_of.as_ref().filter(|_| *is_new)?;
+        let row = self.state.topics().get(&(other.clone(), target.topic.clone()))?;
+        let copies = self.flow_of(other, &target.topic).filter(|it| it.source.is(target) && it.target.is(source))?;
+        let is_switched = row.switched || self.state.routes()[other].switched;
+        (!is_switched && !copies.rank.0).then(|| {
+            format!("route {other} has copied topic {} and not switched it, so its copies would return", target.topic)
+        })
+    }
+
     /// The routes that bring a record back from a flow's target to its source.
     fn way_back(&self, flow: &Flow) -> Option<Vec<RouteName>> {
         let mut seen = BTreeSet::new();
@@ -216,7 +229,8 @@ fn waits(flows: &Flows<'_>, flow: &Flow) -> Option<Finding> {
     let with_fix = |conflict| {
         format!("{conflict}; remove the topic from one of the routes: `replisome topic remove --route {route} {topic}`")
     };
-    let text = flows.conflict(flow).map(with_fix).or_else(|| flows.wrong_way(flow))?;
+    let text =
+        flows.conflict(flow).or_else(|| flows.not_switched(flow)).map(with_fix).or_else(|| flows.wrong_way(flow))?;
     Some(Finding::Waiting(Reason::Waiting { text }))
 }
 

@@ -119,6 +119,27 @@ fn what_is_paused_removed_or_left_out_leads_nowhere() {
 }
 
 #[test]
+fn a_way_back_gets_a_topic_of_the_opposite_route_by_a_switch_and_not_by_a_pause() {
+    let mut state = table(&[("ab", "a", "b", ".*"), ("ba", "b", "a", ".*")]);
+    let settings = RouteSettings { way_back_of: Some(name("ab")), ..state.routes()[&name("ba")].settings.clone() };
+    let switch = |source| Command::Switch {
+        route: name("ab"),
+        back: name("ba"),
+        settings: settings.clone(),
+        topics: [topic(source)].into(),
+        named: [].into(),
+        is_whole: false,
+    };
+    inspect(&mut state, "ab", "moved", "moved", (3, 4));
+    inspect(&mut state, "ab", "t", "t", (1, 2));
+    apply(&mut state, Command::PauseRoute { route: name("ab"), reason: String::new() });
+    apply(&mut state, switch("moved"));
+    assert!(inspect(&mut state, "ba", "t", "t", (2, 1)).is_some_and(|reason| reason.contains("not switched it")));
+    apply(&mut state, switch("t"));
+    assert_eq!(inspect(&mut state, "ba", "t", "t", (2, 1)), None);
+}
+
+#[test]
 fn a_topic_is_copied_to_one_target_topic_by_one_route() {
     let mut state = table(&[("one", "a", "b", "t"), ("two", "a", "b", ".*"), ("three", "c", "b", ".*")]);
     assert_eq!(inspect(&mut state, "one", "t", "t", (1, 2)), None);

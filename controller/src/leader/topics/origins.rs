@@ -47,6 +47,14 @@ impl Origins {
             || self.leads_to(&route.target, &route.source, topic, is_renamed, &mut BTreeSet::new())
     }
 
+    /// Whether a way back has this topic with this target name from a switch: the opposite route has the same pair.
+    pub fn is_handed_over(&self, route: &RouteSettings, topic: &TopicName, target: &TopicName) -> bool {
+        let has_pair = |Writer { settings, sources, .. }: &Writer| {
+            (&settings.source, &settings.target) == (&route.target, &route.source) && sources.get(topic) == Some(target)
+        };
+        route.way_back_of.is_some() && self.0.iter().any(has_pair)
+    }
+
     /// Whether a topic of a cluster is a copy of one of the cluster `origin`.
     fn leads_to(
         &self,

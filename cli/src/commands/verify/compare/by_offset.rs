@@ -1,6 +1,7 @@
 //! Compares a compacted partition with a copy that has identical offsets. Pure.
 //!
-//! Compaction removes different records on each side, so only the offsets that both have are compared.
+//! Compaction removes different records on each side, so only the offsets that both have are compared. It never lowers the end of a
+//! partition, so copies behind the end of the target are missing.
 
 use std::cmp::Ordering;
 use std::collections::VecDeque;
@@ -10,7 +11,7 @@ use kafka::error::Error;
 
 use super::{Bounds, Compared, DIFFERENCES_MAX, Difference, Feed, Item, Kind, items};
 
-pub fn compare_by_offset(feed: &mut impl Feed, bounds: Bounds) -> Result<Compared, Error> {
+pub fn compare_by_offset(feed: &mut impl Feed, bounds: Bounds, target_end: i64) -> Result<Compared, Error> {
     let (mut source, mut target, mut compared) = (VecDeque::new(), VecDeque::new(), Compared::default());
     let start = bounds.starts.0.max(bounds.starts.1);
     while let Some(here) = first(feed, Side::Source, &mut source, start)? {
@@ -23,6 +24,10 @@ pub fn compare_by_offset(feed: &mut impl Feed, bounds: Bounds) -> Result<Compare
         source.pop_front_if(|_| order.is_le());
         target.pop_front_if(|_| order.is_ge());
         match there.filter(|_| order.is_eq()) {
+            None if here.offset >= target_end && there.is_none() => {
+                let source_offset = Some(here.offset);
+                compared.add(Difference { kind: Kind::Missing, source_offset, target_offset: None, records: 1 });
+            }
             None => compared.unpaired += 1,
             Some(there) if here.matches(&there) => compared.equal += 1,
             Some(_) => {

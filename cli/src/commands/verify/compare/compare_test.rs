@@ -159,8 +159,16 @@ fn with_identical_offsets_an_equal_record_at_another_offset_is_a_difference() {
 fn of_a_compacted_partition_the_offsets_that_both_sides_have_are_compared() {
     let source = [log(0, 5, 0..10), log(20, 5, 20..40)].into_iter().flatten().collect();
     let target = [log(5, 3, 5..25), log(25, 3, [0, 0]), log(27, 3, 27..30)].into_iter().flatten().collect();
-    let found =
-        compare_by_offset(&mut Logs { source, target, has_gap: false }, Bounds { copied_until: 30, ..ALL }).unwrap();
+    let found = compare_by_offset(&mut Logs { source, target, has_gap: false }, Bounds { copied_until: 30, ..ALL }, 30)
+        .unwrap();
     assert_eq!((found.equal, found.unpaired, found.uncopied_from), (13, 15, Some(30)));
     assert_eq!(found.differences, [difference(Kind::Changed, 25, 25, 2)]);
+}
+
+#[test]
+fn a_compacted_copy_that_has_lost_its_end_lacks_records() {
+    let logs = &mut Logs { source: log(0, 5, 0..20), target: log(0, 5, 0..10), has_gap: false };
+    let found = compare_by_offset(logs, ALL, 15).unwrap();
+    let lost = Difference { kind: Kind::Missing, source_offset: Some(15), target_offset: None, records: 5 };
+    assert_eq!((found.equal, found.unpaired, found.differences), (10, 5, vec![lost]));
 }
