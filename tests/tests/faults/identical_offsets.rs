@@ -40,7 +40,9 @@ fn a_foreign_record_is_reported_with_its_offset_and_groups_are_translated() {
     wait::until_true("an event has the offset", PATIENCE, || {
         fleet.ok(&["event", "list"]).stdout.contains("from offset 100 on")
     });
-    assert_eq!(fleet.workers[0].probe().metric("replisome_partition_offsets_differ_from", topic, 0, ""), Some(100.0));
+    wait::until_true("the metric has the offset", PATIENCE, || {
+        fleet.workers[0].probe().metric("replisome_partition_offsets_differ_from", topic, 0, "") == Some(100.0)
+    });
     let found = fleet.cli(&["verify", "--route", "r", "-o", "json"]).json();
     let kinds = Vec::from_iter(
         found["differences"]
@@ -127,8 +129,10 @@ fn the_plan_says_that_copies_without_the_option_have_other_offsets() {
     let fleet = Fleet::start(1, 1);
     fleet.add_route("r", west, east, &["--include", topic]);
     fleet.wait_until_caught_up(west.bootstrap(), &[topic]);
-    let plan = fleet.json(&["route", "plan", "r", "--offsets", "identical"]).to_string();
-    assert!(plan.contains("with other offsets"), "{plan}");
+    // The plan reads the stored offset, which follows the copies.
+    wait::until_true("the plan names the copies", PATIENCE, || {
+        fleet.json(&["route", "plan", "r", "--offsets", "identical"]).to_string().contains("with other offsets")
+    });
 }
 
 #[test]
