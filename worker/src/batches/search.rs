@@ -225,11 +225,8 @@ impl Search {
             let first = header.base_offset.max(target);
             let number = header.base_sequence.wrapping_add((first - header.base_offset) as i32) & i32::MAX;
             // If compaction has removed the batch before the mark, nothing can be compared.
-            if !std::mem::replace(&mut self.is_confirmed, true)
-                && header.base_offset < target
-                && !(is_ours && number == wire(sequence))
-                && !batch.is_marker_in_place()
-            {
+            let confirms = || is_ours && number == wire(sequence) || batch.is_marker_in_place();
+            if !std::mem::replace(&mut self.is_confirmed, true) && header.base_offset < target && !confirms() {
                 return Verdict::Lost;
             }
             if !is_ours || header.next_offset() <= target {
