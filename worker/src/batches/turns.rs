@@ -82,7 +82,8 @@ impl Turns {
     pub(super) fn enqueue(&mut self, route: &RouteName, slot: Slot, has_lag: bool, now: Instant) {
         let reader = self.readers.entry(slot).or_default();
         if !std::mem::replace(&mut reader.is_waiting, true) {
-            reader.has_lag = has_lag;
+            // Answers from before the end of the source say nothing about the next backlog.
+            (reader.has_lag, reader.last_bytes) = (has_lag, reader.last_bytes.filter(|_| has_lag));
             self.queues.entry((!reader.is_live(now), route.clone())).or_default().push_back(slot);
         }
     }
@@ -131,7 +132,6 @@ impl Turns {
         }
         let (reserved, is_live) = (std::mem::take(&mut reader.reserved), reader.is_live(now));
         self.rates.with(route, |bucket| bucket.charge(bytes, reserved, is_live));
-        // An answer at the end of the source says nothing about the size of a backlog.
         reader.last_bytes = reader.has_lag.then_some(bytes);
     }
 
