@@ -197,16 +197,17 @@ pub async fn dry_run(fleet: &Fleet, route: &Route, may_ask_clusters: bool) -> Re
     let (topics, clusters) = tokio::try_join!(topics(fleet, &route.name), clusters)?;
     let scope = Scope::whole(route.clone());
     // Only partitions tell whether their offsets are identical.
-    let keeps_offsets = route.options.is_some_and(|options| options.identical_offsets());
-    let mut observed = match keeps_offsets {
-        true => observe(fleet, &scope).await?,
-        false => observe_topics(fleet, &scope, &topics, Vec::new()).await?,
+    let mut observed = if route.options.is_some_and(|options| options.identical_offsets()) {
+        observe(fleet, &scope).await?
+    } else {
+        let mut observed = observe_topics(fleet, &scope, &topics, Vec::new()).await?;
+        for topic in topics.into_iter().filter(|topic| scope.moves(topic) && topic.lag != Some(0)) {
+            observed.backlog.missing += topic.lag_records;
+            observed.backlog.behind.insert(topic.topic);
+        }
+        observed
     };
     observed.may_lack_topics = may_lack_topics(route);
-    for topic in topics.into_iter().filter(|topic| !keeps_offsets && scope.moves(topic) && topic.lag != Some(0)) {
-        observed.backlog.missing += topic.lag_records;
-        observed.backlog.behind.insert(topic.topic);
-    }
     Ok(checks::list(&observed, clusters, &Accepted { risks: &[], now: false }))
 }
 
