@@ -19,6 +19,10 @@ use crate::output::failure::{Exit, Failure};
 /// The pause between two rounds over all controllers. An election takes a few rounds.
 const ROUND_PAUSE: Duration = Duration::from_millis(200);
 
+/// The least time for an attempt that begins shortly before the timeout. With less, a controller could not even say that
+/// it does not lead, and the outcome of a change would be unknown.
+const ATTEMPT_MIN: Duration = Duration::from_secs(1);
+
 /// After this time, a note says what the command is waiting for.
 const SILENCE_MAX: Duration = Duration::from_secs(1);
 
@@ -153,7 +157,8 @@ impl Client {
         let mut search = Search::new(&self.controllers);
         loop {
             while let Some(address) = search.next() {
-                match self.once(&address, deadline, &call).await {
+                let limit = deadline.max(Instant::now() + ATTEMPT_MIN.min(self.timeout));
+                match self.once(&address, limit, &call).await {
                     Ok(reply) => return Ok(reply),
                     Err(AttemptError::Final(failure)) => return Err(NoAnswer::Rejected(failure)),
                     Err(trouble) => search.saw(&address, trouble),

@@ -27,6 +27,11 @@ struct Fake {
 impl Fake {
     /// A controller that answers with these statuses in order.
     async fn start(answer: impl Fn(usize) -> Status + Clone + Send + Sync + 'static) -> Self {
+        Self::slow(Duration::ZERO, answer).await
+    }
+
+    /// The same with a delay before each answer.
+    async fn slow(delay: Duration, answer: impl Fn(usize) -> Status + Clone + Send + Sync + 'static) -> Self {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap().to_string();
         let asked = Arc::new(Mutex::new(Vec::new()));
@@ -38,6 +43,7 @@ impl Fake {
                 seen.push(body.to_vec());
                 seen.len()
             };
+            tokio::time::sleep(delay).await;
             answer(number).into_http::<Body>()
         });
         let server = Server::builder().add_routes(Routes::from(router));
@@ -107,6 +113,19 @@ async fn without_a_leader_a_request_times_out_and_names_each_controller() {
         assert!(failure.text.contains(text), "{text:?} is not in: {failure}");
     }
     assert!(started.elapsed() >= Duration::from_secs(1));
+}
+
+#[tokio::test]
+async fn a_timeout_during_the_last_refusal_leaves_no_outcome_unknown() {
+    // One round takes longer than the timeout.
+    let mut controllers = Vec::new();
+    for _ in 0..15 {
+        controllers.push(Fake::slow(Duration::from_millis(150), |_| not_leader("")).await);
+    }
+    let addresses: Vec<&str> = controllers.iter().map(|controller| controller.address.as_str()).collect();
+    let failure = change(&client(&addresses)).await;
+    assert_eq!(failure.exit, Exit::NoController, "{failure}");
+    assert_eq!(controllers[14].times_asked(), 0);
 }
 
 #[tokio::test]
