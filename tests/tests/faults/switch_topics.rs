@@ -35,6 +35,13 @@ impl Service {
         self.consumed.extend(records);
     }
 
+    /// Leaves what a switch leaves if it is interrupted between its two changes.
+    fn begin_switch(&mut self, fleet: &Fleet, route: &str) {
+        self.producer.take().map(Load::stop);
+        fleet.ok(&["route", "wait", route]);
+        fleet.ok(&["topic", "pause", "--route", route, self.name]);
+    }
+
     fn switch(&mut self, fleet: &Fleet, route: &str, cluster: &'static str) {
         self.producer.take().map(Load::stop);
         self.consume(5);
@@ -88,6 +95,7 @@ fn three_services_move_one_by_one_and_one_moves_back() {
         "service-x",
     ]);
     let before = settings();
+    services[1].begin_switch(&fleet, "move");
     for (moved, route, cluster) in [(1, "move", at_east), (0, "move-back", at_west), (2, "move", at_east)] {
         services[moved].switch(&fleet, route, cluster);
         services.iter_mut().for_each(|service| service.consume(3));
