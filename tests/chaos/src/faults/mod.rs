@@ -50,7 +50,7 @@ pub const BUGS: &[Bug] = &[
     Bug { name: "copies-aborted", scenario: "leader-killed", engine: "batches", finding: "never committed" },
     Bug { name: "group-ahead", scenario: "leader-killed", engine: "batches", finding: "skips records" },
     Bug { name: "repeats-known", scenario: "coordinator-killed", engine: "batches", finding: "twice" },
-    Bug { name: "new-producer", scenario: "cut-to-controllers", engine: "batches", finding: "twice" },
+    Bug { name: "new-producer", scenario: "late-batches", engine: "batches", finding: "twice" },
     Bug { name: "no-rewind", scenario: "write-withdrawn", engine: "records", finding: "are lost" },
 ];
 
