@@ -132,7 +132,7 @@ impl Turns {
         }
         let (reserved, is_live) = (std::mem::take(&mut reader.reserved), reader.is_live(now));
         self.rates.with(route, |bucket| bucket.charge(bytes, reserved, is_live));
-        reader.last_bytes = Some(bytes);
+        reader.last_bytes = reader.has_lag.then_some(bytes);
     }
 
     /// How long the lane may wait before it calls `next` again.
