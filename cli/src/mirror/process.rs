@@ -84,7 +84,8 @@ impl Process {
             let (phase, progress) = reported.unwrap_or_default();
             let lag = view.lags.entry(partition.topic.clone()).or_insert(Lag::ZERO);
             *lag = *lag + self.handle.lag(partition, progress.as_ref(), true);
-            view.partitions.insert(partition.source(), PartitionView { phase, progress });
+            let differing = self.handle.reached(partition).and_then(|it| it.trail.differing).unwrap_or_default();
+            view.partitions.insert(partition.source(), PartitionView { phase, progress, differing });
         }
         for route in state.routes().keys() {
             let (new_topics, basis) = self.handle.new_topics(&state, route);

@@ -113,7 +113,7 @@ mod tests {
         let partition = RoutePartition { route, topic, partition: Partition(0) };
         let source = partition.source();
         let progress = Progress { records, bytes: records * 10, ..Progress::unknown(partition, Epoch(epoch)) };
-        let state = PartitionView { phase: None, progress: Some(progress) };
+        let state = PartitionView { progress: Some(progress), ..PartitionView::default() };
         View { looked: true, partitions: [(source, state)].into(), ..View::default() }
     }
 

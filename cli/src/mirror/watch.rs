@@ -9,6 +9,7 @@ use common::ids::{TopicName, TopicPartition};
 use common::lag::{Basis, Lag};
 use common::offsets::NextOffset;
 use common::reason::Reason;
+use common::trail::Differing;
 use tokio::time::Instant;
 
 use crate::output::failure::Failure;
@@ -55,6 +56,8 @@ pub struct PartitionView {
     pub phase: Option<Phase>,
     /// Its progress, if known.
     pub progress: Option<Progress>,
+    /// With identical offsets: those that are not. At least as new as the progress.
+    pub differing: Differing,
 }
 
 impl PartitionView {
@@ -231,12 +234,9 @@ impl Watch {
             .map(|(partition, stored, _)| (partition.clone(), (stored, to_fill(partition))))
             .collect();
         if remaining.is_empty() {
-            let differing =
-                |partition| Some((partition, progress(partition)?.trail?.differing.filter(|found| !found.is_empty())?));
-            let lines = ends
-                .keys()
-                .filter_map(differing)
-                .map(|(partition, found)| format!("{partition}: from offset {} on", found.from));
+            let differing = view.partitions.iter().filter(|(_, state)| !state.differing.is_empty());
+            let lines =
+                differing.map(|(partition, state)| format!("{partition}: from offset {} on", state.differing.from));
             if let lines @ [_, ..] = &Vec::from_iter(lines)[..] {
                 return NextStep::Stop(
                     Failure::failed("all records are copied, but some offsets are not identical:")

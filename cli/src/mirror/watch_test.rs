@@ -18,7 +18,7 @@ fn at(stored: i64, phase: Phase) -> PartitionView {
         stored_offset: Some(NextOffset(stored)),
         ..Progress::unknown(partition, Epoch(1))
     };
-    PartitionView { phase: Some(phase), progress: Some(progress) }
+    PartitionView { phase: Some(phase), progress: Some(progress), ..PartitionView::default() }
 }
 
 fn view(states: Vec<PartitionView>) -> View {

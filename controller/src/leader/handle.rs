@@ -92,7 +92,8 @@ impl LeaderHandle {
         self.context.log.read()
     }
 
-    /// The phase and the progress of a partition, as its owner last reported them under this epoch.
+    /// The phase and the progress of a partition, as its owner last reported them under this epoch. The progress has no trail (see
+    /// `reached`) and no incidents.
     pub fn reported(&self, owner: (SessionId, Epoch), partition: &RoutePartition) -> (Option<Phase>, Option<Progress>) {
         self.context.registry.reported(owner, partition)
     }

@@ -14,6 +14,7 @@ use replisome_tests::identical::{assert_identical, wait_for_offsets};
 use replisome_tests::kafka_cluster::{KafkaCluster, Options, shared};
 use replisome_tests::kafka_tools::acls;
 use replisome_tests::load::{millis_ago, numbered};
+use replisome_tests::mirror::Mirror;
 use replisome_tests::produce::{NewRecord, Producer, compacted_topic};
 use replisome_tests::{contents, wait};
 
@@ -59,6 +60,25 @@ fn a_foreign_record_is_reported_with_its_offset_and_groups_are_translated() {
         153
     );
     fleet.cli(&["route", "switch", "r"]).expect(4, &["--accept offsets-differ"]);
+}
+
+#[test]
+fn a_mirror_that_ends_with_other_offsets_fails_and_names_the_first_one() {
+    let ((west, east), topic) = (shared(), "identical-mirror-foreign");
+    Admin::new(west.bootstrap()).create_topic(topic, 1, &[]);
+    let producer = Producer::new(west.bootstrap());
+    producer.send_all(topic, &records("first", 10));
+    let mirror = Mirror::new(west.bootstrap(), east.bootstrap(), topic, topic).flags(["--offsets", "identical"]);
+    mirror.run_until_end(PATIENCE);
+    Producer::new(east.bootstrap()).send_all(topic, &records("foreign", 1));
+    producer.send_all(topic, &records("second", 3));
+    // The second run has nothing to copy.
+    for _ in 0..2 {
+        let mut running = mirror.clone().flags(["--until-end"]).start();
+        running.wait_for_code(1, PATIENCE);
+        assert!(running.stderr().contains(&format!("{topic}/0: from offset 10 on")), "{}", running.tail());
+        assert_eq!(contents::read(east.bootstrap(), topic).len(), 14);
+    }
 }
 
 #[test]
