@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use replisome_tests::admin::Admin;
 use replisome_tests::engine::Engine;
+use replisome_tests::fleet::Fleet;
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::mirror::Mirror;
 use replisome_tests::{load, wait, with_both_engines};
@@ -22,4 +23,21 @@ fn a_mirror_warns_of_another_producer_while_it_has_nothing_to_copy(engine: Engin
     });
     load::fill(target.bootstrap(), topic, 1, 1, 10);
     mirror.wait_for_output("another producer has written 1 record to the target topic", DEADLINE);
+}
+
+#[test]
+fn the_status_names_each_route_with_another_producer() {
+    let ((source, target), fleet) = (shared(), Fleet::start(1, 1));
+    let names = ["two-writers-a", "two-writers-b"];
+    for name in names {
+        Admin::new(source.bootstrap()).create_topic(name, 1, &[]);
+        load::fill(source.bootstrap(), name, 1, 10, 10);
+        fleet.add_route(name, source, target, &["--include", name]);
+    }
+    fleet.wait_until_caught_up(source.bootstrap(), &names);
+    names.iter().for_each(|name| load::fill(target.bootstrap(), name, 1, 1, 10));
+    wait::until_true("each route has its command", DEADLINE, || {
+        let status = fleet.cli(&["status"]).stdout;
+        names.iter().all(|name| status.contains(&format!("replisome verify --route {name}")))
+    });
 }

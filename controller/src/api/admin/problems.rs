@@ -329,13 +329,12 @@ pub fn standing_topics(state: &State, notes: &BTreeMap<RouteName, Notes>) -> imp
     })
 }
 
-/// Target topics that have lost records, and those that other producers write to.
+/// Target topics that have lost records, and those that other producers write to. Each route has its own problems.
 pub fn of_incidents(state: &State, incidents: &BTreeMap<Subject, u64>) -> Vec<Problem> {
-    let describe = |kind| {
-        let mut alike = incidents.iter().filter(|((other, ..), _)| *other == kind);
-        let ((_, route, topic), records) = alike.next()?;
+    let describe = |alike: &[(&Subject, &u64)]| {
+        let ((kind, route, topic), records) = alike[0];
         let target = &state.topics().get(&(route.clone(), topic.clone()))?.target;
-        let others = match alike.count() {
+        let others = match alike.len() - 1 {
             0 => String::new(),
             count => format!(" (and {} too)", common::plural::counted(count, "other topic")),
         };
@@ -358,7 +357,8 @@ pub fn of_incidents(state: &State, incidents: &BTreeMap<Subject, u64>) -> Vec<Pr
             ),
         })
     };
-    [Kind::Lost, Kind::Foreign].into_iter().filter_map(describe).collect()
+    let incidents = Vec::from_iter(incidents);
+    incidents.chunk_by(|(one, _), (other, _)| (one.0, &one.1) == (other.0, &other.1)).filter_map(describe).collect()
 }
 
 /// Target topics that replace the timestamps of the records.
