@@ -1,7 +1,8 @@
 //! What a command works with, and the requests that several commands send.
 
 use proto::v1::{
-    ChangeReply, ListGroupsRequest, ListRoutesRequest, RequestContext, Route, RouteOptions, TranslateOffsetsRequest,
+    ChangeReply, ListGroupsRequest, ListRoutesRequest, ListTopicsRequest, RequestContext, Route, RouteOptions, Topic,
+    TranslateOffsetsRequest,
 };
 use tonic::{Response, Status};
 
@@ -59,4 +60,11 @@ pub async fn check_options(fleet: &Fleet, options: Option<RouteOptions>) -> Resu
 
 pub async fn routes(fleet: &Fleet) -> Result<Vec<Route>, Failure> {
     Ok(fleet.client.read(async |mut admin| admin.list_routes(ListRoutesRequest::default()).await).await?.routes)
+}
+
+/// The topics of a route, without those that are being removed.
+pub async fn topics(fleet: &Fleet, route: &str) -> Result<Vec<Topic>, Failure> {
+    let request = ListTopicsRequest { route: route.to_owned(), ..Default::default() };
+    let reply = fleet.client.read(async |mut admin| admin.list_topics(request.clone()).await).await?;
+    Ok(reply.topics.into_iter().filter(|topic| topic.state != "leaving").collect())
 }

@@ -125,3 +125,23 @@ fn three_services_move_one_by_one_and_one_moves_back() {
     }
     assert_eq!(settings(), before);
 }
+
+#[test]
+fn a_repeated_switch_names_its_pause_if_records_have_arrived_since() {
+    let ((west, east), topic) = (shared(), "switched-late");
+    Admin::new(west.bootstrap()).create_topic(topic, 1, &[]);
+    fill(west.bootstrap(), topic, 1, 10, 0);
+    let fleet = Fleet::start(1, 1);
+    fleet.add_route("late", west, east, &["--include", topic]);
+    fleet.wait_until_caught_up(west.bootstrap(), &[topic]);
+    fleet.ok(&["topic", "pause", "--route", "late", topic]);
+    fleet.wait_for_table("no worker copies it", PATIENCE, |table| table.counts().is_empty());
+    fill(west.bootstrap(), topic, 1, 3, 0);
+
+    let switch = ["route", "switch", "late", "--topic", topic];
+    fleet.cli(&switch).expect(4, &["replisome topic resume --route late switched-late"]);
+    fleet.ok(&["topic", "resume", "--route", "late", topic]);
+    fleet.ok(&switch);
+    assert_equal(&contents::read(west.bootstrap(), topic), &contents::read(east.bootstrap(), topic));
+    fleet.cli(&["route", "wait", "late"]).expect(4, &["all topics of route late are switched"]);
+}

@@ -22,7 +22,7 @@ use proto::v1::{
 use serde::Serialize;
 use tokio::time::{sleep, timeout};
 
-use crate::client::{Admin, Fleet, FleetArgs};
+use crate::client::{Admin, Fleet, FleetArgs, topics};
 use crate::output::estimate::Estimate;
 use crate::output::failure::{Exit, Failure};
 use crate::output::fit::{Part, Rank};
@@ -118,6 +118,10 @@ impl Wait<'_> {
             trouble = reply.trouble;
             // A source also hides the topics that the route may not see, so an empty list proves nothing.
             if trouble.is_empty() && reply.positions.is_empty() {
+                let topics = topics(fleet, self.route).await?;
+                if !topics.is_empty() && topics.iter().all(|topic| topic.switched) {
+                    return Err(Failure::conflict(format!("all topics of route {} are switched", self.route)));
+                }
                 trouble = "the source shows no topic of the route: check its patterns and its permissions".to_owned();
             }
             lag = if trouble.is_empty() { self.goal.lag(&reply.positions) } else { Lag::UNKNOWN };

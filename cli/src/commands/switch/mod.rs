@@ -26,12 +26,12 @@ use serde::Serialize;
 use tokio::time::sleep;
 use tonic::{Code, Response};
 
-use crate::client::{Admin, Fleet, check_leader, check_recent_leader, routes};
+use crate::client::{Admin, Fleet, check_leader, check_recent_leader, routes, topics};
 use crate::output::failure::{Exit, Failure};
 use crate::output::print::Format;
 use crate::output::{self, print, prose};
 use checks::{Accepted, Check, Risk};
-use observe::{POLL_INTERVAL, observe, observe_topics, paused_behind, topics, wait_until_quiet};
+use observe::{POLL_INTERVAL, observe, observe_topics, paused_behind, wait_until_quiet};
 use readiness::{Backlog, Observation, listed};
 use scope::Scope;
 use way_back::{WayBack, report};

@@ -3,13 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use common::command;
 use common::lag::{Basis, Lag};
-use proto::v1::{Assignment, ListAssignmentsRequest, ListGroupsRequest, ListTopicsRequest, Route, Topic};
+use proto::v1::{Assignment, ListAssignmentsRequest, ListGroupsRequest, Route, Topic};
 use tokio::time::sleep;
 
 use super::readiness::{Backlog, Observation, listed};
 use super::scope::Scope;
-use crate::client::{Fleet, routes};
+use crate::client::{Fleet, routes, topics};
 use crate::output::estimate::Estimate;
 use crate::output::failure::Failure;
 use crate::output::fit::{Part, Rank};
@@ -19,12 +20,6 @@ use crate::output::{self, grouped};
 /// For how long nothing may change before the producers count as stopped. Offsets are stored and read every few seconds.
 const QUIET: Duration = Duration::from_secs(6);
 pub const POLL_INTERVAL: Duration = Duration::from_millis(500);
-
-pub async fn topics(fleet: &Fleet, route: &str) -> Result<Vec<Topic>, Failure> {
-    let request = ListTopicsRequest { route: route.to_owned(), ..Default::default() };
-    let reply = fleet.client.read(async |mut admin| admin.list_topics(request.clone()).await).await?;
-    Ok(reply.topics.into_iter().filter(|topic| topic.state != "leaving").collect())
-}
 
 pub async fn observe(fleet: &Fleet, scope: &Scope) -> Result<Observation, Failure> {
     let name = &scope.route.name;
@@ -57,6 +52,7 @@ pub async fn observe_topics(
     let mut backlog = Backlog::new(partitions, &groups.groups);
     // A topic that waits can have records without having partitions in the table.
     backlog.waiting = moving(|topic| (topic.reason.is_some() || topic.state == "paused") && topic.lag != Some(0));
+    backlog.paused = moving(|topic| topic.state == "paused" && topic.lag_records > 0);
     backlog.behind.extend(backlog.waiting.clone());
     Ok(Observation {
         backlog,
@@ -89,6 +85,13 @@ pub async fn wait_until_quiet(
         progress.show(|| progress_line(&now.backlog, &estimate, (now.backlog == last).then(|| since.elapsed())));
         let late = if route.state == "paused" && now.backlog.missing > 0 {
             let text = paused_behind(name, &now.backlog);
+            return Ok((now, Some(text)));
+        } else if let Some(topic) = now.backlog.paused.first() {
+            let resume = command!("replisome topic resume --route {} {}", name, topic);
+            let text = format!(
+                "these topics are paused, and their records are not all at the target: {}; add --now, or resume each first: {resume}",
+                listed(&now.backlog.paused)
+            );
             return Ok((now, Some(text)));
         } else if !now.backlog.is_copied() || now.backlog != last {
             let obstacles = now.backlog.obstacles(&last);

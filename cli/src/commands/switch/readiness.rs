@@ -36,6 +36,8 @@ pub struct Backlog {
     pub behind: BTreeSet<String>,
     /// Topics that do not continue by themselves.
     pub waiting: BTreeSet<String>,
+    /// Those of them that are paused, perhaps by an interrupted switch, and are known to lack records.
+    pub paused: BTreeSet<String>,
     /// How many records are known to be missing.
     pub missing: u64,
     /// Whether the lag of a partition is old or unknown, so that more can be missing.
@@ -88,7 +90,7 @@ impl Backlog {
         }
         if !self.waiting.is_empty() {
             let topics = listed(&self.waiting);
-            texts.push(format!("these topics wait or are paused (resume or remove them): {topics}"));
+            texts.push(format!("these topics wait or are paused, and can lack records: {topics}"));
         }
         if !self.groups.is_empty() {
             texts

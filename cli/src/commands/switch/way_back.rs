@@ -6,9 +6,8 @@ use common::command;
 use common::route_options::RouteOptions;
 use proto::v1::{AddRouteRequest, ChangeReply, SwitchRouteRequest, Topic};
 
-use super::observe::topics;
 use super::scope::Scope;
-use crate::client::{Admin, Fleet};
+use crate::client::{Admin, Fleet, topics};
 use crate::commands::apply::{self, Change, RouteFile, TopicFile};
 use crate::output::failure::Failure;
 use crate::output::{self, print};
