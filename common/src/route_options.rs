@@ -104,7 +104,7 @@ route_options! {
     rate_limit: Option<Rate> = None, {
         format: 11,
         label: Some("Rate limit"),
-        help: "How much all workers together may copy per second, such as 50MiB. Partitions without a backlog go first"
+        help: "How much all workers together may copy per second, such as 50MiB; none or 0 for no limit. Partitions without a backlog go first"
     }
 }
 

@@ -86,7 +86,7 @@ pub struct MirrorArgs {
     )]
     pub offsets: OffsetsArg,
 
-    /// How much to copy per second, such as 50MiB. Partitions without a backlog go first
+    /// How much to copy per second, such as 50MiB; none or 0 for no limit. Partitions without a backlog go first
     #[arg(long, value_name = "SIZE|none", default_value = "none", value_parser = rate)]
     pub rate_limit: RateLimit,
 

@@ -86,7 +86,11 @@ impl ImportCommand {
         for (flow, store) in setup.routes.iter().zip(&positions) {
             let what = format!("{} to {}", flow.source, flow.target);
             let route = fleet.routes.get_mut(&flow.name()).expect("each flow is a route");
-            if !no_offsets {
+            if no_offsets {
+                output::note(format!(
+                    "note: {what}: because of --no-offsets, the route does not continue where MirrorMaker 2 has stopped"
+                ));
+            } else {
                 let taken = take_positions((&flow.name(), route), &fleet.clusters, store, &what);
                 taken.map_err(|error| Failure::new(error.exit, format!("{what}: {error}")))?;
             }

@@ -16,7 +16,7 @@ use std::sync::Arc;
 
 use common::config::{ClientProperties, ClusterConfig};
 use common::ids::{Partition, RouteName, TopicName, TopicPartition};
-use common::plural::counted_with;
+use common::plural::{counted, counted_with};
 use common::reason::Side;
 use controller::leader::topics::configs::is_compacted;
 use jiff::Timestamp;
@@ -184,7 +184,8 @@ impl VerifyCommand {
             }
             0 => Ok(()),
             count => Err(Failure::failed(format!(
-                "the clusters differ in {count} places; {} equal",
+                "the clusters differ in {}; {} equal",
+                counted(count, "place"),
                 records(report.equal, ["is", "are"])
             ))),
         }

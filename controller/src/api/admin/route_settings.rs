@@ -242,8 +242,8 @@ fn checked(settings: RouteSettings) -> Result<RouteSettings, ApiError> {
 pub fn check_engine(route: &RouteName, settings: &RouteSettings) -> Result<(), ApiError> {
     let Some(flag) = settings.needs_batches().filter(|_| settings.engine == Engine::Records) else { return Ok(()) };
     Err(ApiError::Conflict(format!(
-        "route {route}: {flag} needs whole batches, but the route copies one record at a time: add --engine batches to learn \
-         why, or leave out {flag}"
+        "route {route}: {flag} needs whole batches, but the route copies one record at a time: give --engine batches, which \
+         tells if the clusters prevent it, or leave out {flag}"
     )))
 }
 
