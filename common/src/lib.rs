@@ -24,6 +24,7 @@ pub mod reason;
 pub mod route_options;
 pub mod scrape;
 pub mod shell;
+pub mod states;
 pub mod telemetry;
 pub mod text;
 pub mod trail;

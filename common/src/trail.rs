@@ -102,6 +102,13 @@ impl Trail {
         Self { producer, marks: [mark; MARKS], kept: 0, differing: None }
     }
 
+    /// A trail without the marks between its first and its newest one.
+    pub fn between(producer: i64, first: Mark, newest: Mark, differing: Option<Differing>) -> Self {
+        let mut trail = Self { differing, ..Self::at(producer, first) };
+        trail.marks[0] = newest;
+        trail
+    }
+
     /// Starts to count anew at another place.
     pub fn begin_again(&self, source: i64, target: i64) -> Self {
         Self::begin(&self.producer.to_string(), source, target)
@@ -234,6 +241,11 @@ pub fn successor(producer: i64, records: u64) -> i64 {
 /// Whether `other` is that successor, or follows successors that have written nothing.
 pub fn is_successor(other: i64, producer: i64, records: u64) -> bool {
     other >= COMPUTED.cast_signed() && (0..REFUSED_MAX).contains(&(other - successor(producer, records)))
+}
+
+/// Whether a producer id is one of Replisome's, and not one that Kafka has allocated.
+pub fn is_computed(producer: i64) -> bool {
+    producer >= COMPUTED.cast_signed()
 }
 
 /// The producer id with this name.

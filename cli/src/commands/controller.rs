@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Subcommand;
 use proto::v1::{
     AddControllerRequest, Controller, ControllerChangeReply, ListControllersRequest, RemoveControllerRequest,
-    RequestContext,
+    RequestContext, UpgradeFormatRequest,
 };
 use serde::Serialize;
 use tonic::{Response, Status};
@@ -54,6 +54,12 @@ enum Verb {
         #[arg(value_parser = clap::value_parser!(u64).range(1..))]
         id: u64,
     },
+    /// Let an upgraded fleet use the newest data format, which keeps what a failover needs
+    #[command(
+        after_help = "Upgrade all controllers and workers first. Afterwards, earlier releases cannot open the data \
+        directories; each controller keeps a backup for them. A new fleet has the newest format already."
+    )]
+    UpgradeFormat,
     /// Save the fleet's table to a file; the file contains references to secrets, never the secrets
     #[command(
         after_help = "The command replaces an older backup with this name. It refuses to replace any other file, a \
@@ -81,6 +87,7 @@ impl ControllerCommand {
             Verb::List => self.fleet.run(list),
             Verb::Add { id, address } => self.fleet.run(async |fleet| add(fleet, id, &address).await),
             Verb::Remove { id } => self.fleet.run(async |fleet| remove(fleet, id).await),
+            Verb::UpgradeFormat => self.fleet.run(upgrade_format),
             Verb::Backup { file } => self.fleet.run(async |fleet| backup(fleet, &file).await),
             Verb::Restore(args) => {
                 self.fleet.check_absent("controller restore", None)?;
@@ -92,6 +99,12 @@ impl ControllerCommand {
             }
         }
     }
+}
+
+async fn upgrade_format(fleet: Fleet) -> Result<(), Failure> {
+    let call =
+        async |mut admin: Admin, context| admin.upgrade_format(UpgradeFormatRequest { context: Some(context) }).await;
+    fleet.change("replisome status", "data format upgraded", "the fleet has the newest data format already", call).await
 }
 
 /// A controller in JSON output.

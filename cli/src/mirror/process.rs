@@ -83,8 +83,8 @@ impl Process {
             let reported = slot.life.owner().map(|owner| self.handle.reported(owner, partition));
             let (phase, progress) = reported.unwrap_or_default();
             let lag = view.lags.entry(partition.topic.clone()).or_insert(Lag::ZERO);
-            *lag = *lag + self.handle.lag(partition, progress.as_ref(), true);
-            let differing = self.handle.reached(partition).and_then(|it| it.trail.differing).unwrap_or_default();
+            *lag = *lag + self.handle.lag(partition, slot, progress.as_ref(), true);
+            let differing = self.handle.reached(partition, slot).and_then(|it| it.trail?.differing).unwrap_or_default();
             view.partitions.insert(partition.source(), PartitionView { phase, progress, differing });
         }
         for route in state.routes().keys() {

@@ -43,6 +43,7 @@ const CALLS: &[(&str, &[Role], &[&str])] = &[
             "ReleaseHold",
             "AddController",
             "RemoveController",
+            "UpgradeFormat",
             "Backup",
             "CreateToken",
             "ListTokens",

@@ -64,7 +64,8 @@ async fn a_paused_partition_lags_behind_what_is_stored() {
     fleet.source.set_group_offset(GROUP, "a", 0, stored(ids[0], ids[1], 1)); // at 7
     until(&fleet, exactly(2)).await;
     drop(worker);
-    assert_eq!(fleet.handle.lag(&id("a", 0), None, false), exactly(2));
+    let slot = fleet.handle.state().slots()[&id("a", 0)].clone();
+    assert_eq!(fleet.handle.lag(&id("a", 0), &slot, None, false), exactly(2));
 }
 
 #[tokio::test(start_paused = true)]

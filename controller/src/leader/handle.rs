@@ -19,12 +19,12 @@ use super::groups::{self, SyncResult};
 use super::lag::{self, Lags};
 use super::observed::Observations;
 use super::observed::incidents::Subject;
+use super::observed::positions::Reached;
 use super::observed::registry::Liveness;
 use super::observed::throughput::Copied;
-use super::observed::trails::Reached;
 use super::topics;
 use super::topics::notes::Notes;
-use crate::state::{Command, Envelope, Outcome, RequestId, State, Topic};
+use crate::state::{Command, Envelope, Outcome, RequestId, Slot, State, Topic};
 
 /// The origin of a request.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -98,14 +98,22 @@ impl LeaderHandle {
         self.context.registry.reported(owner, partition)
     }
 
-    /// Where the copies of a partition are at the target, as its last owner has reported it.
-    pub fn reached(&self, partition: &RoutePartition) -> Option<Reached> {
-        self.observations.trails.of(partition)
+    /// How far a partition is copied and where its copies are, also if it has no owner or its source is lost.
+    pub fn reached(&self, partition: &RoutePartition, slot: &Slot) -> Option<Reached> {
+        self.observations.positions.of(partition, slot)
     }
 
     /// Forgets that for partitions that are gone.
     pub fn prune_reached(&self, state: &State) {
-        self.observations.trails.prune(state);
+        self.observations.positions.prune(state);
+    }
+
+    /// When the source of a route last responded to this leader or an earlier one, in milliseconds since the Unix epoch.
+    /// For a switched route, the last time before the switch.
+    pub fn source_seen_ms(&self, state: &State, name: &RouteName) -> Option<i64> {
+        let route = state.routes().get(name)?;
+        let observed = self.observations.positions.source_seen_ms(name).filter(|_| !route.switched);
+        observed.max(route.source_seen.map(|seen| seen.at_ms))
     }
 
     /// The routes whose partitions wait for their rate limit.
@@ -114,13 +122,12 @@ impl LeaderHandle {
     }
 
     /// The lag of a partition. `progress` is the last report of its owner, and `is_heard` says whether that owner is connected.
-    pub fn lag(&self, partition: &RoutePartition, progress: Option<&Progress>, is_heard: bool) -> Lag {
+    pub fn lag(&self, partition: &RoutePartition, slot: &Slot, progress: Option<&Progress>, is_heard: bool) -> Lag {
         match progress.filter(|progress| progress.next_offset.is_some()) {
             Some(progress) if is_heard => progress.lag(),
-            reported => {
-                let last_known =
-                    || reported.map_or(Lag::UNKNOWN, |reported| reported.lag() + Lag::new(0, Basis::LastKnown));
-                self.lags.of(partition).unwrap_or_else(last_known)
+            _ => {
+                let last_known = || Some(self.reached(partition, slot)?.checkpoint().lag());
+                self.lags.of(partition).or_else(last_known).unwrap_or(Lag::UNKNOWN)
             }
         }
     }

@@ -8,10 +8,11 @@
 //!                |                            +------------ Moves -------------+
 //!                +--> observed: inventories and progress, in memory -----------^
 //!
-//!  claims   fences lost workers of partitions that nobody may copy
-//!  groups   keeps the offsets of consumer groups at the target
-//!  lag      reads the lag of partitions that no worker reports
-//!  retire   deletes the offsets of removed routes
+//!  checkpoints  keeps the progress of partitions in the table, for a failover
+//!  claims       fences lost workers of partitions that nobody may copy
+//!  groups       keeps the offsets of consumer groups at the target
+//!  lag          reads the lag of partitions that no worker reports
+//!  retire       deletes the offsets of removed routes
 //! ```
 //!
 //! All of them build on `base/`, and reach Kafka through `clusters/`.
@@ -22,6 +23,7 @@
 
 mod assignment;
 mod base;
+mod checkpoints;
 mod claims;
 pub mod clusters;
 #[cfg(test)]
@@ -54,6 +56,7 @@ use net::Net;
 
 pub use base::config::LeaderConfig;
 pub use base::context::now_ms;
+pub(crate) use base::context::own_envelope;
 pub use base::tasks::End;
 pub use base::{command_log, net};
 pub use handle::{Asked, LeaderHandle};
@@ -83,14 +86,21 @@ impl Leader {
         let mut tasks = Tasks::default();
         tasks.spawn(sessions::serve::accept(context.clone(), handle.observations.clone(), net));
         tasks.spawn(sessions::leases::watch(context.clone()));
-        tasks.spawn(topics::run(context.clone(), kafka.pools(), handle.topics.clone()));
+        tasks.spawn(topics::run(context.clone(), kafka.pools(), handle.topics.clone(), handle.observations.clone()));
         tasks.spawn(claims::run(context.clone(), kafka.pools(), handle.claim_errors.clone()));
-        tasks.spawn(lag::run(context.clone(), kafka.pools(), handle.topics.errors.clone(), handle.lags.clone()));
+        tasks.spawn(lag::run(
+            context.clone(),
+            kafka.pools(),
+            handle.topics.errors.clone(),
+            handle.lags.clone(),
+            handle.observations.clone(),
+        ));
         tasks.spawn(groups::run(context.clone(), kafka.pools(), handle.groups.clone()));
         tasks.spawn(retire::run(context.clone(), kafka.pools(), handle.topics.errors.clone()));
         tasks.spawn(reconcile::run(context.clone(), handle.observations.clone()));
         tasks.spawn(traffic::run(context.clone(), handle.observations.clone()));
         tasks.spawn(push::run(context.clone()));
+        tasks.spawn(checkpoints::run(handle.clone()));
         tasks.spawn(offsets::run(context));
         Ok(Self { tasks, handle })
     }

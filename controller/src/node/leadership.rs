@@ -12,9 +12,12 @@ use tracing::{info, warn};
 
 use crate::api::CurrentLeader;
 use crate::leader::clusters::ClusterAccess;
+use crate::leader::command_log::ProposeError;
 use crate::leader::net::in_process;
-use crate::leader::{Leader, LeaderConfig};
+use crate::leader::{Leader, LeaderConfig, own_envelope};
 use crate::raft::{RaftNode, RaftStatus};
+use crate::state::Command;
+use crate::state::stored::NEWEST;
 
 /// The pause before a leadership that ended by itself is started again.
 const RETRY_INTERVAL: Duration = Duration::from_millis(200);
@@ -61,8 +64,12 @@ async fn lead(
 ) {
     tokio::pin!(over);
     let (dialer, net) = in_process();
+    let start = async {
+        enable_newest_format_if_new(raft).await?;
+        Leader::start(raft.log(), Box::new(net), clusters, config).await
+    };
     let started = tokio::select! {
-        started = Leader::start(raft.log(), Box::new(net), clusters, config) => started,
+        started = start => started,
         () = &mut over => return,
     };
     let mut leader = match started {
@@ -87,6 +94,20 @@ async fn lead(
         }
         None => info!(term, "the leadership ended"),
     }
+}
+
+/// A new fleet has no earlier release to return to, unless one of its controllers runs such a release.
+async fn enable_newest_format_if_new(raft: &RaftNode) -> Result<(), ProposeError> {
+    let log = raft.log();
+    if !log.read().is_new() {
+        return Ok(());
+    }
+    // After a restart, the table is empty until the log is applied.
+    raft.linearize().await.map_err(|_| ProposeError::NotLeader)?;
+    if !log.read().is_new() || raft.controllers().await.iter().any(|controller| controller.lacks_format(NEWEST)) {
+        return Ok(());
+    }
+    log.propose(own_envelope(Command::EnableFormat { format: NEWEST })).await.map(drop)
 }
 
 /// Waits before the next attempt, but not longer than the term.

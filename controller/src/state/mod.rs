@@ -1,8 +1,8 @@
 //! ISLAND. The replicated table: operator intent, inspected Kafka facts, and the owner of each partition.
 //!
-//! Stores all durable facts of a fleet except offsets. Kafka stores those; the table keeps only a copy that can be a
-//! minute old (`commands/offsets.rs`). This module never reads a clock, draws a random number, does I/O or waits. The `Envelope`
-//! carries times and ids as data, so every controller computes the same table from the same log.
+//! Stores all durable facts of a fleet except offsets. Kafka stores those; the table keeps only delayed copies
+//! (`commands/offsets.rs`, `commands/checkpoints.rs`). This module never reads a clock, draws a random number, does I/O or
+//! waits. The `Envelope` carries times and ids as data, so every controller computes the same table from the same log.
 //!
 //! ```text
 //! Envelope {request, actor, time, command} --State::apply(revision)--> Outcome, or a Rejection and no change at all
@@ -48,8 +48,9 @@ pub use queries::topic_state::TopicState;
 pub use queries::{invariants, provenance_paths};
 pub use rows::{
     Accept, Accepting, Balance, Destination, Hold, LeaderClaim, Life, Presence, Retired, Route, Run, Session, Slot,
-    State, Token, Topic, Vacancy, Worker,
+    State, Switch, SwitchPause, Token, Topic, Vacancy, Worker,
 };
+pub use types::checkpoint::{Checkpoint, NotedCheckpoint, NotedSource, ShortTrail, SourceSeen};
 pub use types::command::{
     self, Cause, ClaimBegin, ClaimEnd, ClaimOutcome, Command, Envelope, Exchange, Given, Move, NotedOffset,
     PartitionFacts, Step, TopicFacts,
@@ -57,3 +58,4 @@ pub use types::command::{
 pub use types::event::{Change, Event, EventKind, NewEvent};
 pub use types::outcome::{Effect, Outcome, Rejection};
 pub use types::request_id::RequestId;
+pub use types::switch::{Cutover, Risk, SwitchChange, SwitchPlan};

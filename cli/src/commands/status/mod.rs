@@ -49,6 +49,7 @@ struct Status {
     partitions: BTreeMap<String, u32>,
     rebalance: Option<Rebalance>,
     problems: Vec<Problem>,
+    notes: Vec<String>,
 }
 
 /// The state of the rebalance.
@@ -80,6 +81,7 @@ impl From<GetStatusReply> for Status {
             partitions: reply.partitions.into_iter().collect(),
             rebalance: reply.rebalance.map(Rebalance::from),
             problems: reply.problems.into_iter().map(problem).collect(),
+            notes: reply.notes,
         }
     }
 }
@@ -147,11 +149,17 @@ impl Status {
             section(&mut page, "Workers", &self.workers, "none");
             section(&mut page, "Routes", &self.routes, "none");
         }
+        let width = prose::terminal_width();
+        if !self.notes.is_empty() {
+            page.push_str("\nNotes\n");
+        }
+        for note in &self.notes {
+            page.push_str(&format!("{}\n", prose::wrap(note, "  ", width)));
+        }
         page.push_str("\nProblems\n");
         if self.problems.is_empty() {
             page.push_str("  none\n");
         }
-        let width = prose::terminal_width();
         for (index, Problem { what, remedy }) in self.problems.iter().enumerate() {
             let (what, remedy) = (prose::wrap(what, "     ", width), prose::wrap(remedy, "     ", width));
             page.push_str(&format!("{:>3}. {}\n{remedy}\n", index + 1, what.trim_start()));

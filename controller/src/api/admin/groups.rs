@@ -2,6 +2,7 @@
 
 use common::ids::RouteName;
 use common::plural::counted_with;
+use common::states;
 use kafka::error::Error;
 use proto::v1;
 
@@ -48,15 +49,16 @@ pub fn keepers(state: &State) -> impl Iterator<Item = &RouteName> {
 
 /// The state of a group. `failure` tells why it could not be read again.
 pub fn state(group: &GroupStatus, failure: Option<&Error>) -> &'static str {
-    match group.state {
-        _ if failure.is_some() => "failing",
-        GroupState::Failing(_) => "failing",
-        GroupState::Synced => "synced",
-        GroupState::Incomplete => "incomplete",
-        GroupState::Copying => "copying",
-        GroupState::InUse => "in-use",
-        GroupState::Ahead => "ahead",
-    }
+    let state = match group.state {
+        _ if failure.is_some() => states::GroupState::Failing,
+        GroupState::Failing(_) => states::GroupState::Failing,
+        GroupState::Synced => states::GroupState::Synced,
+        GroupState::Incomplete => states::GroupState::Incomplete,
+        GroupState::Copying => states::GroupState::Copying,
+        GroupState::InUse => states::GroupState::InUse,
+        GroupState::Ahead => states::GroupState::Ahead,
+    };
+    state.name()
 }
 
 fn row(route: &RouteName, group: &GroupStatus, failure: Option<&Error>, without_offsets: bool) -> v1::Group {

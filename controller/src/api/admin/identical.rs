@@ -5,25 +5,26 @@ use std::collections::BTreeMap;
 use common::command;
 use common::ids::{RouteName, RoutePartition};
 use common::plural::{counted, counted_with};
+use common::states::OffsetsState;
 use proto::v1::{self, Problem};
 
 use crate::api::base::view::Row;
 
 /// Adds the fields about identical offsets.
 pub fn describe(row: &Row<'_>, assignment: &mut v1::Assignment) {
-    let differing = row.reached.and_then(|reached| Some((reached, reached.trail.differing?)));
+    let differing = row.reached.and_then(|reached| Some((reached, reached.trail?.differing?)));
     assignment.offsets = match differing {
         _ if !row.keeps_offsets => return,
-        None => "unknown",
+        None => OffsetsState::Unknown,
         Some((reached, differing)) if !differing.is_empty() => {
             assignment.offsets_differ_from = Some(differing.from);
-            assignment.offsets_differ_until = differing.end(reached.next_offset);
-            "differ"
+            assignment.offsets_differ_until = differing.end(reached.next_offset.0);
+            OffsetsState::Differ
         }
-        Some((reached, _)) if reached.offsets_to_fill > 0 => "preparing",
-        Some(_) => "identical",
+        Some((reached, _)) if reached.offsets_to_fill > 0 => OffsetsState::Preparing,
+        Some(_) => OffsetsState::Identical,
     }
-    .to_owned();
+    .to_string();
     assignment.offsets_to_fill = differing.map_or(0, |(reached, _)| reached.offsets_to_fill);
 }
 
@@ -40,7 +41,9 @@ impl Findings {
     /// Partitions without an owner are left out: the applications of a switched topic have moved already.
     pub fn note(&mut self, row: &Row<'_>) {
         let Some(reached) = row.reached.filter(|_| row.slot.life.owner().is_some()) else { return };
-        if let Some(differing) = reached.trail.differing.filter(|differing| !differing.is_empty()) {
+        if let Some(differing) =
+            reached.trail.and_then(|trail| trail.differing).filter(|differing| !differing.is_empty())
+        {
             self.differing.entry(row.id.route.clone()).or_insert_with(|| (0, row.id.clone(), differing.from)).0 += 1;
         }
         if reached.offsets_to_fill > 0 {

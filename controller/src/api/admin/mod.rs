@@ -6,6 +6,7 @@ pub(super) mod clusters;
 pub(super) mod controllers;
 mod engines;
 mod events;
+mod format;
 pub(super) mod groups;
 mod identical;
 mod offsets;
@@ -133,6 +134,7 @@ service! {
         release_hold: ReleaseHoldRequest => ChangeReply by workers::release_hold;
         add_controller: AddControllerRequest => ControllerChangeReply by controllers::add;
         remove_controller: RemoveControllerRequest => ControllerChangeReply by controllers::remove;
+        upgrade_format: UpgradeFormatRequest => ChangeReply by format::upgrade;
         create_token: CreateTokenRequest => ChangeReply by tokens::create;
         revoke_token: RevokeTokenRequest => ChangeReply by tokens::revoke;
     }

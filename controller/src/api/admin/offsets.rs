@@ -81,7 +81,9 @@ fn lookup(leading: &Leadership, asked: &v1::TranslateOffsetsRequest) -> Result<(
             )));
         };
         is_running &= !row.paused;
-        reported.extend(leading.handle.reached(&id).map(|reached| (id.source(), (reached.next_offset, reached.trail))));
+        if let Some(reached) = leading.handle.reached(&id, &state.slots()[&id]) {
+            reported.extend(reached.trail.map(|trail| (id.source(), (reached.next_offset.0, trail))));
+        }
         offsets.push((id.source(), offset));
         topics.insert(id.topic, (row.target.clone(), facts));
     }

@@ -6,6 +6,7 @@ use common::assignment::Abilities;
 use common::config::{ClusterConfig, Engine, RouteSettings};
 use common::ids::{ClusterName, PoolName, RouteName, TopicId, TopicName};
 use common::plural::counted_with;
+use common::states::RouteState;
 use kafka::error::Error;
 use proto::v1;
 
@@ -18,7 +19,7 @@ use crate::api::base::errors::ApiError;
 use crate::api::base::view::{Observed, Sum};
 use crate::api::base::{Api, parse};
 use crate::leader::topics::loops::{ASKED_FOR, Flow, Flows, Place};
-use crate::state::{Command, Route, State, Topic};
+use crate::state::{Command, Route, State, Switch, Topic};
 
 /// Why the last inspection of each route failed.
 pub type Troubles = BTreeMap<RouteName, Error>;
@@ -411,6 +412,7 @@ pub fn all(
             records_per_second: copied.map(|copied| copied.records),
             lag_seconds: observed.lag_time(name, sum).map(|time| time.as_secs_f64()),
             pause_reason: pauses.reason(name, None, None),
+            source_seen_ms: observed.source_seen_ms(state, name),
             ..row(name, route, topics, sum, troubles.get(name))
         }
     };
@@ -420,11 +422,11 @@ pub fn all(
 fn row(name: &RouteName, route: &Route, topics: u32, sum: Sum, trouble: Option<&Error>) -> v1::Route {
     let settings = route.settings.clone();
     let state = match trouble {
-        _ if route.leaving => "leaving",
-        _ if route.paused => "paused",
-        Some(_) => "failing",
-        None if !route.surveyed => "starting",
-        None => "running",
+        _ if route.leaving => RouteState::Leaving,
+        _ if route.paused => RouteState::Paused,
+        Some(_) => RouteState::Failing,
+        None if !route.surveyed => RouteState::Starting,
+        None => RouteState::Running,
     };
     v1::Route {
         name: name.to_string(),
@@ -435,7 +437,7 @@ fn row(name: &RouteName, route: &Route, topics: u32, sum: Sum, trouble: Option<&
             Engine::Batches => v1::Delivery::ExactlyOnce.into(),
         },
         engine: v1::Engine::from(settings.engine).into(),
-        state: state.to_owned(),
+        state: state.to_string(),
         topics,
         partitions: sum.partitions,
         lag: sum.lag.certain(),
@@ -456,6 +458,19 @@ fn row(name: &RouteName, route: &Route, topics: u32, sum: Sum, trouble: Option<&
         removed_topics: route.removed_topics.iter().map(ToString::to_string).collect(),
         options: Some(settings.options.into()),
         switched: route.switched,
+        switches: route.switches.iter().map(switch_row).collect(),
+        way_back_of: settings.way_back_of.map(String::from).unwrap_or_default(),
         ..v1::Route::default()
+    }
+}
+
+fn switch_row(switch: &Switch) -> v1::SwitchInProgress {
+    v1::SwitchInProgress {
+        state: switch.state().to_string(),
+        topics: switch.plan.topics.iter().map(ToString::to_string).collect(),
+        back: switch.plan.back.to_string(),
+        started_ms: switch.started_ms,
+        started_by: switch.started_by.clone(),
+        detached: switch.plan.detached,
     }
 }

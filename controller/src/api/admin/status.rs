@@ -11,7 +11,7 @@ use tls::Role;
 
 use super::problems::{self, Stall};
 use super::quotas::{Quotas, of_rate_limits};
-use super::{clusters, controllers, identical, rebalance, routes, workers};
+use super::{clusters, controllers, format, identical, rebalance, routes, workers};
 use crate::api::base::view::{Condition, NEVER_SEEN, Observed, Sum};
 use crate::api::base::{Api, Caller, Leadership};
 use crate::state::DesiredState;
@@ -143,6 +143,7 @@ pub fn survey(leading: &Leadership) -> Survey {
         routes,
         partitions: Condition::ALL.map(count).into_iter().chain([(NEVER_SEEN.to_owned(), 0)]).collect(),
         rebalance: Some(rebalance::state(&state)),
+        notes: Vec::from_iter(format::note(&state)),
         ..v1::GetStatusReply::default()
     };
     Survey { page, problems, topics: sums, throttled, unused: clusters::unused(&state) }

@@ -2,6 +2,7 @@
 
 use common::ids::{Partition, RouteName, TopicName};
 use common::reason::Reason;
+use common::states;
 use kafka::client::admin::ClusterAdmin;
 use kafka::error::ErrorKind;
 use proto::v1;
@@ -199,19 +200,20 @@ fn describe(
     standing: &[(Partition, Reason)],
 ) -> v1::Topic {
     let (word, reason) = match state.topic_state(route, name) {
-        Some(TopicState::Waiting(reason)) => ("waiting", Some(reason.into())),
-        Some(TopicState::Paused) => ("paused", None),
-        Some(TopicState::Leaving) => ("leaving", None),
-        Some(TopicState::Active) | None => {
-            ("replicating", of_partitions(standing).or_else(|| topic.beyond.clone().map(v1::Reason::from)))
-        }
+        Some(TopicState::Waiting(reason)) => (states::TopicState::Waiting, Some(reason.into())),
+        Some(TopicState::Paused) => (states::TopicState::Paused, None),
+        Some(TopicState::Leaving) => (states::TopicState::Leaving, None),
+        Some(TopicState::Active) | None => (
+            states::TopicState::Replicating,
+            of_partitions(standing).or_else(|| topic.beyond.clone().map(v1::Reason::from)),
+        ),
     };
     v1::Topic {
         route: route.to_string(),
         topic: name.to_string(),
         target_topic: topic.target.to_string(),
         partitions: sum.partitions,
-        state: word.to_owned(),
+        state: word.to_string(),
         lag: sum.lag.certain(),
         lag_records: sum.lag.records(),
         lag_state: sum.lag.state().to_owned(),

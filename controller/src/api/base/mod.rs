@@ -216,7 +216,7 @@ impl Api {
             return Vec::new();
         }
         let controllers = self.raft.controllers().await;
-        let behind = controllers.iter().filter(|one| one.role != "unreachable" && one.format < u32::from(format));
+        let behind = controllers.iter().filter(|one| one.lacks_format(format));
         behind.map(|one| format!("{} (version {})", one.id, one.software)).collect()
     }
 

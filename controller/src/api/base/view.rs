@@ -9,8 +9,8 @@ use common::ids::{PoolName, RouteName, RoutePartition, SessionId, TopicName};
 use common::lag::Lag;
 use common::reason::Reason;
 
+use crate::leader::observed::positions::Reached;
 use crate::leader::observed::throughput::Copied;
-use crate::leader::observed::trails::Reached;
 use crate::leader::{LeaderHandle, Liveness, now_ms};
 use crate::state::{Cause, DesiredState, Life, Slot, State, Topic};
 
@@ -181,6 +181,11 @@ impl Observed {
         unless_switched(state, route, topics.into_values().sum::<Lag>() + Lag::new(0, basis))
     }
 
+    /// See `LeaderHandle::source_seen_ms`.
+    pub fn source_seen_ms(&self, state: &State, route: &RouteName) -> Option<i64> {
+        self.handle.source_seen_ms(state, route)
+    }
+
     /// What a route with this sum copies per second. Unknown if none of its workers is heard: they may still copy.
     pub fn throughput(&self, route: &RouteName, sum: Sum) -> Option<Copied> {
         match (sum.is_owned, sum.is_heard) {
@@ -240,9 +245,9 @@ impl Observed {
         });
         let is_heard = slot.life.owner().is_some_and(|(owner, _)| self.is_heard(owner));
         // The records that a switched topic gets are copies.
-        let lag = if topic.switched { Lag::ZERO } else { self.handle.lag(id, progress.as_ref(), is_heard) };
+        let lag = if topic.switched { Lag::ZERO } else { self.handle.lag(id, slot, progress.as_ref(), is_heard) };
         let keeps_offsets = state.routes()[&id.route].settings.options.keeps_offsets();
-        let reached = keeps_offsets.then(|| self.handle.reached(id)).flatten();
+        let reached = keeps_offsets.then(|| self.handle.reached(id, slot)).flatten();
         Row {
             id,
             slot,

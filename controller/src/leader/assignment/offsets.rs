@@ -23,11 +23,11 @@ const AT_ONCE: usize = 5_000;
 /// The pause per noted offset.
 const REST_FOR_EACH: Duration = Duration::from_millis(3);
 
-/// Notes offsets until the leadership ends.
+/// Notes offsets until the leadership ends, or until checkpoints carry them.
 pub(crate) async fn run(context: Context) -> Option<End> {
     let mut work = context.table_work();
     sleep(FIRST_AFTER.min(context.config.offsets_interval)).await;
-    loop {
+    while !context.log.read().keeps_failover_state() {
         let next_round = Instant::now() + context.config.offsets_interval;
         let mut sessions = context.registry.sessions();
         while !sessions.is_empty() {
@@ -44,6 +44,7 @@ pub(crate) async fn run(context: Context) -> Option<End> {
         }
         sleep_until(next_round).await;
     }
+    None
 }
 
 /// Returns the changed offsets of enough sessions for one batch, and the remaining sessions.

@@ -71,7 +71,7 @@ impl Context {
 
     /// Proposes a command of the leader. The checks of such commands make them safe to repeat.
     pub async fn propose(&self, command: Command) -> Result<Outcome, ProposeError> {
-        self.log.propose(envelope(None, ACTOR, command)).await
+        self.log.propose(own_envelope(command)).await
     }
 
     /// Like `propose`, but only logs a failure, because the next round proposes again. `Err` if the leadership has ended.
@@ -85,6 +85,11 @@ impl Context {
             }
         }
     }
+}
+
+/// Wraps a command of the leader itself.
+pub(crate) fn own_envelope(command: Command) -> Envelope {
+    envelope(None, ACTOR, command)
 }
 
 /// Wraps a command.

@@ -7,7 +7,7 @@
 //! ```
 //!
 //! - If workers report all partitions, the leader sends no requests and has no connections for this.
-//! - The results are only kept in memory. After each read the task rests several times as long as the read took.
+//! - The offsets also become checkpoints. After each read the task rests several times as long as the read took.
 
 mod read;
 mod results;
@@ -16,15 +16,17 @@ mod unreported;
 use std::sync::Arc;
 use std::time::Duration;
 
+use common::ids::{RoutePartition, TopicPartition};
 use tokio::time::{Instant, sleep, sleep_until};
 use tracing::debug;
 
-use crate::leader::base::context::Context;
+use crate::leader::base::context::{Context, now_ms};
 use crate::leader::base::each_route::{self, Incarnation, each_route};
 use crate::leader::base::route_errors::RouteErrors;
 use crate::leader::base::table_work::TableWork;
 use crate::leader::base::tasks::End;
 use crate::leader::clusters::Pools;
+use crate::leader::observed::Observations;
 use unreported::LagQuery;
 
 pub(super) use results::Lags;
@@ -45,10 +47,19 @@ pub(crate) async fn run(
     pools: Pools<1>,
     topic_errors: Arc<RouteErrors>,
     lags: Arc<Lags>,
+    observations: Arc<Observations>,
 ) -> Option<End> {
     let work = context.table_work();
     each_route(&context, each_route::all, |route| {
-        watch(context.clone(), work.clone(), pools.clone(), topic_errors.clone(), lags.clone(), route)
+        watch(
+            context.clone(),
+            work.clone(),
+            pools.clone(),
+            topic_errors.clone(),
+            lags.clone(),
+            observations.clone(),
+            route,
+        )
     })
     .await
 }
@@ -60,6 +71,7 @@ async fn watch(
     mut pools: Pools<1>,
     topic_errors: Arc<RouteErrors>,
     lags: Arc<Lags>,
+    observations: Arc<Observations>,
     incarnation: Incarnation,
 ) -> Option<End> {
     let route = &incarnation.0;
@@ -81,13 +93,24 @@ async fn watch(
             continue;
         } else {
             let (to_expect, to_read, begun) = (query.clone(), query.clone(), Instant::now());
+            let begun_ms = now_ms();
             let found = pools.run(
                 [&query.source],
                 move |[source]| read::expect(&to_expect, source),
                 move |[source]| read::read(&to_read, source),
             );
             match found.await {
-                Ok(found) => lags.set(route, found),
+                Ok(found) => {
+                    if !found.positions.is_empty() {
+                        observations.positions.note_source_seen(route, begun_ms);
+                    }
+                    for (TopicPartition { topic, partition }, reached) in found.positions {
+                        observations
+                            .positions
+                            .note_read(RoutePartition { route: route.clone(), topic, partition }, reached);
+                    }
+                    lags.set(route, found.lags);
+                }
                 Err(error) => {
                     debug!(%route, %error, "could not read the lag of partitions that no worker reports");
                     lags.set_silent(route);

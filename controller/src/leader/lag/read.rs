@@ -8,6 +8,7 @@ use common::ids::{Partition, TopicName, TopicPartition};
 use common::lag::{Basis, Lag};
 use common::offsets::{NextOffset, StartPosition};
 use common::reason::{Reason, Side};
+use common::trail::Trail;
 use kafka::client::admin::OffsetQuery;
 use kafka::client::offsets::GroupOffset;
 use kafka::error::{Error, ErrorKind};
@@ -15,10 +16,25 @@ use kafka::error::{Error, ErrorKind};
 use super::results::RouteLags;
 use super::unreported::{LagQuery, Listing, Unreported};
 use crate::leader::clusters::{Cluster, Expected};
+use crate::leader::observed::positions::Reached;
 use crate::leader::topics::NameMatcher;
 
 /// The number of partitions in one request.
 const PARTITIONS_MAX: usize = 1_000;
+
+/// The result of one read.
+pub(super) struct Found {
+    pub lags: RouteLags,
+    pub positions: Vec<(TopicPartition, Reached)>,
+}
+
+/// The offsets of one partition.
+#[derive(Clone, Copy)]
+struct Offsets {
+    next: NextOffset,
+    end: NextOffset,
+    trail: Option<Trail>,
+}
 
 /// What `read` will ask.
 pub(super) fn expect(query: &LagQuery, source: &mut Expected) {
@@ -29,14 +45,24 @@ pub(super) fn expect(query: &LagQuery, source: &mut Expected) {
 }
 
 /// Reads the lag once. An error means that nothing was read.
-pub(super) fn read(query: &LagQuery, source: &Cluster) -> Result<RouteLags, Error> {
+pub(super) fn read(query: &LagQuery, source: &Cluster) -> Result<Found, Error> {
     let beyond = match &query.listing {
         Some(listing) => Some(topics_beyond(listing, query, source)?),
         None => None,
     };
-    let lags = lags(&query.partitions, query, source)?;
-    let partitions = query.partitions.iter().map(|unreported| unreported.partition.clone()).zip(lags).collect();
-    Ok(RouteLags { partitions, beyond, ..RouteLags::default() })
+    let mut found = Found { lags: RouteLags { beyond, ..RouteLags::default() }, positions: Vec::new() };
+    for (unreported, offsets) in query.partitions.iter().zip(offsets(&query.partitions, query, source)?) {
+        found.lags.partitions.insert(unreported.partition.clone(), lag(offsets));
+        if let Some((epoch, Offsets { next, end, trail })) = unreported.checkpoint_epoch.zip(offsets) {
+            let reached = Reached { epoch, next_offset: next, source_end: Some(end).into(), trail, offsets_to_fill: 0 };
+            found.positions.push((unreported.partition.clone(), reached));
+        }
+    }
+    Ok(found)
+}
+
+fn lag(offsets: Option<Offsets>) -> Lag {
+    offsets.map_or(Lag::UNKNOWN, |offsets| Lag::new(offsets.next.lag_to(offsets.end), Basis::Current))
 }
 
 /// The lag of the partitions that the source has and the table does not, by topic.
@@ -51,21 +77,22 @@ fn topics_beyond(listing: &Listing, query: &LagQuery, source: &Cluster) -> Resul
         let (first, start) = known.copied().unwrap_or_default();
         partitions.extend((first..count).map(|partition| Unreported {
             partition: TopicPartition::new(topic.clone(), Partition(partition)),
+            checkpoint_epoch: None,
             identity: listing.identity.clone(),
             noted: None,
             start: start.or(listing.start),
         }));
     }
     let mut topics = BTreeMap::new();
-    for (Unreported { partition, .. }, lag) in partitions.iter().zip(lags(&partitions, query, source)?) {
+    for (Unreported { partition, .. }, offsets) in partitions.iter().zip(offsets(&partitions, query, source)?) {
         let sum = topics.entry(partition.topic.clone()).or_insert(Lag::ZERO);
-        *sum = *sum + lag;
+        *sum = *sum + lag(offsets);
     }
     Ok(topics)
 }
 
-/// The lag of each partition, in the same order.
-fn lags(unreported: &[Unreported], query: &LagQuery, source: &Cluster) -> Result<Vec<Lag>, Error> {
+/// The offsets of each partition, in the same order. `None` if they are unknown.
+fn offsets(unreported: &[Unreported], query: &LagQuery, source: &Cluster) -> Result<Vec<Option<Offsets>>, Error> {
     let partitions: Vec<TopicPartition> = unreported.iter().map(|one| one.partition.clone()).collect();
     let keys: Vec<_> = partitions.iter().map(|partition| (query.group.clone(), partition.clone())).collect();
     let parse = |offset: GroupOffset| StoredOffset::parse(offset.next_offset, offset.leader_epoch, &offset.metadata);
@@ -81,21 +108,21 @@ fn lags(unreported: &[Unreported], query: &LagQuery, source: &Cluster) -> Result
     for lookups in lookups.chunks(PARTITIONS_MAX) {
         looked_up.extend(source.admin().offsets(lookups)?);
     }
-    let lag = |(next, end): (Next, Result<NextOffset, Error>)| {
-        let next = match next {
-            Next::At(next) => Some(next),
-            Next::Ask(_) => looked_up.pop_front().and_then(Result::ok),
-            Next::Unknown => None,
+    let offsets = |(next, end): (Next, Result<NextOffset, Error>)| {
+        let (next, trail) = match next {
+            Next::At(next, trail) => (next, trail),
+            Next::Ask(_) => (looked_up.pop_front()?.ok()?, None),
+            Next::Unknown => return None,
         };
-        next.zip(end.ok()).map_or(Lag::UNKNOWN, |(next, end)| Lag::new(next.lag_to(end), Basis::Current))
+        Some(Offsets { next, end: end.ok()?, trail })
     };
-    Ok(nexts.into_iter().zip(source.ends(&partitions)?).map(lag).collect())
+    Ok(nexts.into_iter().zip(source.ends(&partitions)?).map(offsets).collect())
 }
 
 /// The first record of a partition that is not at the target.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Next {
-    At(NextOffset),
+    At(NextOffset, Option<Trail>),
     Ask(OffsetQuery),
     Unknown,
 }
@@ -103,9 +130,9 @@ enum Next {
 /// Where a worker would continue. Decides as a claim does, except for cases that need an operator.
 fn next(unreported: &Unreported, query: &LagQuery, stored: Option<StoredOffset>) -> Next {
     let Unreported { identity, noted, start, .. } = unreported;
-    let Some(StoredOffset { position, stored_by, .. }) = stored else {
+    let Some(StoredOffset { position, stored_by, trail }) = stored else {
         return match noted.map(StartPosition::Offset).or(*start) {
-            Some(StartPosition::Offset(offset)) => Next::At(offset),
+            Some(StartPosition::Offset(offset)) => Next::At(offset, None),
             Some(StartPosition::Earliest) => Next::Ask(OffsetQuery::Earliest),
             Some(StartPosition::Time(ms)) => Next::Ask(OffsetQuery::Time(ms)),
             // The end of the partition when a worker claims it.
@@ -116,6 +143,6 @@ fn next(unreported: &Unreported, query: &LagQuery, stored: Option<StoredOffset>)
         // Nothing of the topic that has the name now was copied.
         Some(Reason::TopicRecreated { side: Side::Source, .. }) => Next::Ask(OffsetQuery::Earliest),
         Some(_) if !query.accept_foreign => Next::Unknown,
-        _ => Next::At(position.next_offset),
+        _ => Next::At(position.next_offset, trail),
     }
 }

@@ -33,6 +33,8 @@ pub(super) struct LagQuery {
 pub(super) struct Unreported {
     /// The source partition.
     pub partition: TopicPartition,
+    /// The epoch for its checkpoint. `None` if it gets none: it is switched, or the table does not contain it.
+    pub checkpoint_epoch: Option<Epoch>,
     /// The identity under which it would be copied.
     pub identity: Arc<Identity>,
     /// The stored offset that the leader last recorded.
@@ -82,6 +84,7 @@ impl LagQuery {
             let unreported = state.slots_of(name, topic_name).filter(|(id, slot)| !is_reported(id, slot));
             partitions.extend(unreported.map(|(id, slot)| Unreported {
                 partition: id.source(),
+                checkpoint_epoch: (!route.switched).then(|| slot.checkpoint_epoch()),
                 identity: identity.clone(),
                 noted: slot.noted_offset.get(),
                 start: Some(slot.start),

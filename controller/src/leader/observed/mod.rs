@@ -3,6 +3,7 @@
 pub(crate) mod foreign_workers;
 pub mod incidents;
 pub(crate) mod meters;
+pub mod positions;
 pub(crate) mod previous_assignments;
 pub(crate) mod quick_returns;
 pub(crate) mod registry;
@@ -10,7 +11,6 @@ pub(crate) mod releases;
 mod reports;
 pub(crate) mod shares;
 pub mod throughput;
-pub mod trails;
 
 /// The sums and histories that outlast a session. The sessions themselves are in the `registry`.
 #[derive(Default)]
@@ -18,10 +18,10 @@ pub(crate) struct Observations {
     pub foreign_workers: foreign_workers::ForeignWorkers,
     pub incidents: incidents::Incidents,
     pub meters: meters::Meters,
+    pub positions: positions::Positions,
     pub previous_assignments: previous_assignments::PreviousAssignments,
     pub quick_returns: quick_returns::QuickReturns,
     pub releases: releases::Releases,
     pub shares: shares::Shares,
     pub throughput: throughput::Throughput,
-    pub trails: trails::Trails,
 }

@@ -219,7 +219,7 @@ impl CompactProgress {
             foreign: None,
             lost: None,
             offsets_event: None,
-            // See `Trails`.
+            // See `Positions`.
             trail: None,
         }
     }

@@ -132,7 +132,7 @@ async fn listen(
             }
             Up::Progress(progress) => {
                 server.events.note(&progress);
-                server.observations.trails.note(&progress);
+                server.observations.positions.note_report(&progress, now_ms());
                 server.events.add(server.observations.incidents.note(&progress, || context.log.read(), now_ms()));
                 server.observations.throughput.add(registry.add_progress(session, progress), Instant::now());
             }

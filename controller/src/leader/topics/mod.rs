@@ -57,12 +57,13 @@ use common::ids::{Revision, RouteName};
 use kafka::error::Error;
 use tokio::time::{Instant, sleep, timeout_at};
 
-use crate::leader::base::context::Context;
+use crate::leader::base::context::{Context, now_ms};
 use crate::leader::base::each_route::{self, Incarnation, each_route};
 use crate::leader::base::route_errors::RouteErrors;
 use crate::leader::base::table_work::TableWork;
 use crate::leader::base::tasks::End;
 use crate::leader::clusters::{Cluster, Pools, REUSE_MAX};
+use crate::leader::observed::Observations;
 use inspect::{Inspector, Memory};
 use notes::TopicNotes;
 use outcome::Inspection;
@@ -93,7 +94,12 @@ pub(crate) struct Results {
 }
 
 /// Watches each route of the table.
-pub(crate) async fn run(context: Context, pools: Pools<2>, results: Arc<Results>) -> Option<End> {
+pub(crate) async fn run(
+    context: Context,
+    pools: Pools<2>,
+    results: Arc<Results>,
+    observations: Arc<Observations>,
+) -> Option<End> {
     let work = context.table_work();
     let mut memories = BTreeMap::<(RouteName, Option<Revision>), Arc<Mutex<Memory>>>::new();
     each_route(&context, each_route::all, |route| {
@@ -103,7 +109,8 @@ pub(crate) async fn run(context: Context, pools: Pools<2>, results: Arc<Results>
         let memory = memories.entry((route.0.clone(), added(&route.0))).or_default().clone();
         let inspector = Arc::new(Mutex::new(Inspector::new(context.config.may_have_rival, memory)));
         let (context, pools, work) = (context.clone(), pools.clone(), work.clone());
-        RouteTask { context, pools, work, route, inspector, inspections: 0, compared: None }.run(results.clone())
+        RouteTask { context, pools, work, route, inspector, inspections: 0, compared: None }
+            .run(results.clone(), observations.clone())
     })
     .await
 }
@@ -122,15 +129,17 @@ struct RouteTask {
 }
 
 impl RouteTask {
-    async fn run(mut self, results: Arc<Results>) -> Option<End> {
+    async fn run(mut self, results: Arc<Results>, observations: Arc<Observations>) -> Option<End> {
         let ((route, incarnation), interval) = (self.route.clone(), self.context.config.topics_interval);
         let (mut last_view, mut failures) = (None, 0_u32);
         while let Some(view) = self.view(last_view).await {
             let begun = Instant::now();
+            let begun_ms = now_ms();
             let next = match self.inspect(&view).await {
                 Ok(None) => Instant::now(),
                 Ok(Some(mut inspection)) => {
                     failures = 0;
+                    observations.positions.note_source_seen(&route, begun_ms);
                     results.errors.clear(&route);
                     results.notes.set(&route, std::mem::take(&mut inspection.notes));
                     let inspection = self.compare(inspection).await;

@@ -66,6 +66,13 @@ pub struct ControllerView {
     pub format: u32,
 }
 
+impl ControllerView {
+    /// Whether it responds, and cannot read this data format.
+    pub fn lacks_format(&self, format: u8) -> bool {
+        self.role != "unreachable" && self.format < u32::from(format)
+    }
+}
+
 /// The role of this node according to openraft.
 pub(crate) fn role(metrics: &Metrics) -> &'static str {
     match metrics.state {

@@ -59,6 +59,8 @@ impl State {
                 | Command::BeginClaims(_)
                 | Command::EndClaims(_)
                 | Command::NoteOffsets(_)
+                | Command::NoteCheckpoints(_)
+                | Command::NoteSources(_)
         );
         let stamp = Stamp { revision, time_ms, actor };
         let effect = self.dispatch(&stamp, command)?;
@@ -94,7 +96,11 @@ impl State {
             Command::RemoveRoute { route, keep_offsets } => self.remove_route(stamp, &route, keep_offsets),
             Command::OffsetsDeleted { route, incarnation } => self.offsets_deleted(stamp, &route, incarnation),
             Command::PauseRoute { route, reason } => self.set_route_paused(stamp, &route, true, &reason),
-            Command::ResumeRoute { route } => self.set_route_paused(stamp, &route, false, ""),
+            Command::ResumeRoute { route } => {
+                let resumed = self.set_route_paused(stamp, &route, false, "")?;
+                self.cancel_resumed_switches(stamp, &route);
+                Ok(resumed)
+            }
             Command::AddTopic { route, topic, target, start } => self.add_topic(stamp, route, topic, target, start),
             Command::RemoveTopic { route, topic } => self.remove_topic(stamp, &route, &topic),
             Command::PauseTopic { route, topic, partition, reason } => {
@@ -102,6 +108,7 @@ impl State {
             }
             Command::ResumeTopic { route, topic, partition, accept_foreign_offsets } => {
                 let resumed = self.set_topic_paused(stamp, (&route, &topic), partition, None)?;
+                self.cancel_resumed_switches(stamp, &route);
                 if accept_foreign_offsets {
                     self.accept_foreign_offsets(stamp, &route, &topic, partition);
                     return Ok(Effect::Done);
@@ -161,6 +168,12 @@ impl State {
             Command::Switch { route, back, settings, topics, named, is_whole } => {
                 self.switch(stamp, (&route, &back), settings, (&topics, &named), is_whole)
             }
+            Command::EnableFormat { format } => Ok(self.enable_format(stamp, format)),
+            Command::NoteCheckpoints(all) => Ok(batch(all, |noted| self.note_checkpoint(noted))),
+            Command::NoteSources(all) => Ok(batch(all, |noted| self.note_source(&noted))),
+            Command::StartSwitch { route, plan } => self.start_switch(stamp, &route, plan),
+            Command::ChangeSwitch { route, id, change } => self.change_switch(stamp, &route, id, change),
+            Command::CancelSwitch { route, topics } => self.cancel_switch(stamp, &route, &topics),
         }
     }
 }

@@ -57,6 +57,23 @@ impl State {
                     json!({ "back": back.as_str(), "topics": topics }),
                 )
             }
+            Command::StartSwitch { route, plan } => {
+                let accepted: Vec<&str> = plan.accepted.iter().map(|risk| risk.name()).collect();
+                let new = json!({
+                    "back": plan.back,
+                    "topics": (!plan.is_whole()).then_some(&plan.topics),
+                    "now": plan.now,
+                    "accept": accepted,
+                    "detach": plan.detached,
+                });
+                (event(format!("route switch {route}: started")).on_route(route), none, new)
+            }
+            Command::CancelSwitch { route, .. } => {
+                (event(format!("route switch {route} --cancel")).on_route(route), none.clone(), none)
+            }
+            Command::EnableFormat { format } => {
+                (event("controller upgrade-format".to_owned()), none, json!({ "format": format }))
+            }
             Command::AddTopic { route, topic, target, .. } => {
                 (event(format!("topic add {topic}")).on_topic(route, topic), none, json!({ "target": target.as_str() }))
             }

@@ -8,6 +8,9 @@ mod audit;
 mod balance;
 #[cfg(test)]
 mod balance_test;
+mod checkpoints;
+#[cfg(test)]
+mod checkpoints_test;
 mod claims;
 #[cfg(test)]
 mod claims_test;
@@ -15,6 +18,7 @@ mod clusters;
 mod exchanges;
 #[cfg(test)]
 mod exchanges_test;
+mod format;
 mod holds;
 #[cfg(test)]
 mod holds_test;
@@ -34,6 +38,9 @@ mod route_options_test;
 mod routes;
 mod sessions;
 mod switch;
+mod switch_progress;
+#[cfg(test)]
+mod switch_progress_test;
 #[cfg(test)]
 mod switch_test;
 mod tokens;

@@ -40,6 +40,7 @@ impl State {
         self.events.record(stamp, NewEvent::new(EventKind::Admin, text).on_route(&name));
         if let Some(other) = settings.way_back_of.as_ref().filter(|other| self.routes.contains_key(*other)) {
             self.routes.set_switched(other);
+            self.drop_finished_switches(other);
         }
         let before = self.left_out_by_route();
         self.routes.add(name, settings, stamp.revision);
@@ -115,6 +116,7 @@ impl State {
         }
         let before = self.left_out_by_route();
         self.routes.leave(name, keep_offsets);
+        self.drop_finished_switches(name);
         self.restart_if_paths_changed(stamp, &before);
         let text = format!("route {name} removed, its offsets are {}", if keep_offsets { "kept" } else { "deleted" });
         self.events.record(stamp, NewEvent::new(EventKind::Admin, text).on_route(name));

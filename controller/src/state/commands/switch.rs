@@ -49,6 +49,8 @@ impl State {
             self.routes.set_switched(route);
             self.pause_left_over(stamp, (route, back));
         }
+        self.record_failover_loss(stamp, route, topics);
+        self.drop_finished_switches(route);
         let text = format!("route {route} {reason}; route {back} copies new records back");
         self.events.record(stamp, NewEvent::new(EventKind::Admin, text).on_route(route));
         Ok(Effect::Done)
@@ -136,6 +138,7 @@ impl State {
         // One of the topics may have been created again since. The next inspection decides as for a new way back.
         let is_same = theirs.facts.map(|facts| (facts.target_topic_id, facts.source_topic_id)) == ids;
         self.topics.set_switched(back, &copy, false);
+        self.clear_checkpoints(back, &copy);
         if is_whole || !is_same {
             self.topics.forget_facts(back, &copy);
             // Without its facts, a renamed topic would be taken for a copy.

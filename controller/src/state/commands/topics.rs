@@ -160,6 +160,9 @@ impl State {
                 self.add_slots(&route, &name, facts.partitions, &new_partitions);
                 self.drop_unwanted(&route, &name);
                 let is_other = before.facts.is_none_or(|before| before.ids() != facts.ids());
+                if is_other {
+                    self.clear_checkpoints(&route, &name);
+                }
                 if let Some(accepted) = before.accepted.filter(|_| is_other) {
                     // The grants since the operator's command were for the previous topics.
                     self.accept_next(&route, &name, accepted.partitions.as_ref());

@@ -5,7 +5,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use common::config::RouteSettings;
 use common::ids::{ClusterName, Epoch, Revision, RouteName, TopicName};
 
-use super::{Later, Retired, Rows};
+use super::{Later, Retired, Rows, Switch};
+use crate::state::types::checkpoint::SourceSeen;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Route {
@@ -33,6 +34,9 @@ pub struct Route {
     pub leaving: bool,
     /// Whether the offsets on the source are kept after the removal.
     pub keep_offsets: bool,
+    pub source_seen: Option<SourceSeen>,
+    /// The switches in progress. No two cover the same topic.
+    pub switches: Vec<Switch>,
     pub later: Later,
 }
 
@@ -64,6 +68,8 @@ impl Rows<RouteName, Route> {
             epoch_floor: Epoch::default(),
             leaving: false,
             keep_offsets: false,
+            source_seen: None,
+            switches: Vec::new(),
             later: Later::default(),
         };
         self.0.insert(name, route);
@@ -93,6 +99,15 @@ impl Rows<RouteName, Route> {
     pub fn set_switched(&mut self, name: &RouteName) {
         let route = self.row(name);
         (route.paused, route.switched) = (true, true);
+    }
+
+    pub fn set_source_seen(&mut self, name: &RouteName, seen: SourceSeen) {
+        self.row(name).source_seen = Some(seen);
+    }
+
+    /// For `commands/switch_progress.rs`, which has their state machine.
+    pub fn switches_mut(&mut self, name: &RouteName) -> &mut Vec<Switch> {
+        &mut self.row(name).switches
     }
 
     /// Ends a pause, also that of a switch.

@@ -16,6 +16,7 @@ use common::ids::{Epoch, Revision, RoutePartition, SessionId, WorkerId};
 use common::offsets::{NextOffset, OptionalOffset, StartPosition};
 
 use super::{Later, Rows};
+use crate::state::types::checkpoint::Checkpoint;
 use crate::state::types::command::{Cause, PartitionFacts, Release};
 use crate::state::types::outcome::Rejection;
 
@@ -37,6 +38,10 @@ pub struct Slot {
     pub accept: Option<Accept>,
     /// The progress of the leader's claim, while a lost partition has no owner.
     pub leader_claim: Option<LeaderClaim>,
+    /// Frozen while the partition is switched.
+    pub checkpoint: Option<Box<Checkpoint>>,
+    /// Checkpoints of earlier epochs are of other topics with the same names, or from before a switch.
+    pub checkpoint_epoch_min: Epoch,
     pub later: Later,
 }
 
@@ -113,8 +118,20 @@ impl Slot {
             pin: None,
             accept: None,
             leader_claim: None,
+            checkpoint: None,
+            checkpoint_epoch_min: Epoch::default(),
             later: Later::default(),
         }
+    }
+
+    /// The epoch of a checkpoint that is taken now.
+    pub fn checkpoint_epoch(&self) -> Epoch {
+        self.epoch.max(self.checkpoint_epoch_min)
+    }
+
+    /// Whether a checkpoint of this epoch describes the current topics.
+    pub fn is_checkpoint_epoch(&self, epoch: Epoch) -> bool {
+        (self.checkpoint_epoch_min..=self.checkpoint_epoch()).contains(&epoch)
     }
 
     /// Whether the grant under this epoch accepts any stored offset.
@@ -286,6 +303,17 @@ impl Rows<RoutePartition, Slot> {
     /// Notes an offset that the owner has stored.
     pub fn note_offset(&mut self, id: &RoutePartition, stored: NextOffset) {
         self.row(id).noted_offset = Some(stored).into();
+    }
+
+    pub fn set_checkpoint(&mut self, id: &RoutePartition, checkpoint: Checkpoint) {
+        self.row(id).checkpoint = Some(Box::new(checkpoint));
+    }
+
+    /// Deletes the checkpoint, and refuses those of all owners so far.
+    pub fn clear_checkpoint(&mut self, id: &RoutePartition) {
+        let slot = self.row(id);
+        slot.checkpoint = None;
+        slot.checkpoint_epoch_min = slot.epoch.next();
     }
 
     /// Deletes the noted offset of a partition that now belongs to another source topic, and sets where that starts.

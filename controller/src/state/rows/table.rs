@@ -11,6 +11,7 @@ use common::ids::{
 use super::requests::Requests;
 use super::{Balance, Events, Hold, Retired, Route, Rows, Session, Slot, Token, Topic, UnknownRows, Worker};
 use crate::state::types::event::Event;
+use crate::state::types::format::FAILOVER;
 use crate::state::types::request_id::RequestId;
 
 /// The fleet id of a table before the fleet is created.
@@ -23,6 +24,8 @@ pub struct State {
     pub(in crate::state) incarnation: FleetIncarnation,
     pub(in crate::state) controller_epoch: ControllerEpoch,
     pub(in crate::state) revision: Revision,
+    /// The data format that the leader may write by itself. 0 if it may write none that an operator has not used.
+    pub(in crate::state) enabled_format: u8,
     pub(in crate::state) clusters: BTreeMap<ClusterName, ClusterConfig>,
     pub(in crate::state) routes: Rows<RouteName, Route>,
     pub(in crate::state) topics: Rows<(RouteName, TopicName), Topic>,
@@ -47,6 +50,7 @@ impl State {
             incarnation,
             controller_epoch: ControllerEpoch::default(),
             revision: Revision::default(),
+            enabled_format: 0,
             clusters: BTreeMap::new(),
             routes: Rows::default(),
             topics: Rows::default(),
@@ -95,6 +99,16 @@ impl State {
     /// The revision of the last change.
     pub fn revision(&self) -> Revision {
         self.revision
+    }
+
+    /// Whether no command was applied yet.
+    pub fn is_new(&self) -> bool {
+        self.revision == Revision::default()
+    }
+
+    /// Whether the table keeps checkpoints and switches. In an upgraded fleet, an operator must allow that first.
+    pub fn keeps_failover_state(&self) -> bool {
+        self.enabled_format >= FAILOVER
     }
 
     pub fn clusters(&self) -> &BTreeMap<ClusterName, ClusterConfig> {

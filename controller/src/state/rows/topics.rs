@@ -144,6 +144,11 @@ impl Rows<(RouteName, TopicName), Topic> {
         }
     }
 
+    /// Ends the pause of a topic, but not those of its single partitions.
+    pub fn end_own_pause(&mut self, route: &RouteName, name: &TopicName) {
+        self.topic(route, name).paused = false;
+    }
+
     /// Pauses a topic for good, or lets it run again.
     pub fn set_switched(&mut self, route: &RouteName, name: &TopicName, switched: bool) {
         self.set_paused(route, name, None, switched);

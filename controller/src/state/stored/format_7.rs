@@ -114,7 +114,7 @@ frozen! {
         epoch_floor: Epoch,
         leaving: bool,
         keep_offsets: bool,
-    } new { switched, later };
+    } new { switched, source_seen, switches, later };
 
     struct Topic {
         target: TopicName,
@@ -142,7 +142,7 @@ frozen! {
         pin: Option<WorkerId>,
         accept: Option<Accept>,
         leader_claim: Option<LeaderClaim>,
-    } new { later };
+    } new { checkpoint, checkpoint_epoch_min, later };
 
     struct Destination { session: SessionId, cause: Cause, why: String };
 
@@ -248,7 +248,10 @@ frozen! {
         RaiseEpoch { partition: RoutePartition, granted: Epoch, stored: Epoch },
         NoteOffsets(noted: Vec<NotedOffset>),
         RecordEvents(events: Vec<NewEvent>),
-    } new { UpdateCluster, UpdateRoute, AddToken, RemoveToken, ForgetTopic, Switch };
+    } new {
+        UpdateCluster, UpdateRoute, AddToken, RemoveToken, ForgetTopic, Switch,
+        EnableFormat, NoteCheckpoints, NoteSources, StartSwitch, ChangeSwitch, CancelSwitch
+    };
 
     struct Move { partition: RoutePartition, planned_on: Epoch, step: Step, cause: Cause };
 
@@ -495,6 +498,9 @@ pub fn encode_table(state: &State, out: Vec<u8>) -> Result<Vec<u8>, Newer> {
     if state.later != Default::default() {
         return Err(Newer("fields of a later release"));
     }
+    if state.enabled_format != 0 {
+        return Err(Newer("an enabled format"));
+    }
     if !state.tokens.is_empty() {
         return Err(Newer("tokens"));
     }
@@ -537,6 +543,7 @@ pub fn decode_table(bytes: &[u8]) -> Result<State, Unreadable> {
         workers: table.workers.into_map().into(),
         holds: table.holds.into_map(),
         balance: table.balance.thaw(),
+        enabled_format: 0,
         tokens: BTreeMap::new(),
         requests: table.requests.into(),
         events: thaw_events(table.events),

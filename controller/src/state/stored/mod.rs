@@ -2,11 +2,11 @@
 //!
 //! ```text
 //! State, [Envelope] ──> format 7, if it can express the value ──> bytes
-//!                  └──> format 8 to 11, otherwise ──────────────> bytes
+//!                  └──> format 8 to 12, otherwise ──────────────> bytes
 //! ```
 //!
 //! - `format_7`: what release 7017ef2 wrote. Copies of its types, serialised with postcard. It never changes.
-//! - `format_8`: protobuf messages, which only grow. Formats 8 to 11 differ in what they contain.
+//! - `format_8`: protobuf messages, which only grow. Formats 8 to 12 differ in what they contain.
 //!
 //! Each value is written in the oldest format that can express it. So an upgraded controller changes nothing in its data
 //! directory until a command needs the newer format, and controllers of both releases can run together. See
@@ -25,7 +25,7 @@ use super::rows::requests::Fingerprint;
 use super::types::command::{Command, Envelope};
 use super::types::event::EventKind;
 
-pub use super::types::format::{GROUPS, MESSAGES, NEWEST, OLDEST, SWITCHES, TOKENS, Unreadable};
+pub use super::types::format::{FAILOVER, GROUPS, MESSAGES, NEWEST, OLDEST, SWITCHES, TOKENS, Unreadable};
 
 /// The size of a stored item, for the size limit of log entries.
 pub use frozen::Item;
@@ -42,7 +42,7 @@ impl State {
                 .max();
             let of_topics = self.topics.values().any(|topic| topic.switched).then_some(SWITCHES);
             let format = of_routes.max(of_topics).unwrap_or(OLDEST).max(if has_tokens { TOKENS } else { MESSAGES });
-            format_8::encode_table(self, vec![format])
+            format_8::encode_table(self, vec![format.max(self.enabled_format)])
         })
     }
 
@@ -66,6 +66,9 @@ pub fn format_of(command: &Command, is_audited: bool) -> u8 {
         Command::AddToken { .. } | Command::RemoveToken { .. } => TOKENS,
         Command::ForgetTopic { .. } => GROUPS,
         Command::Switch { .. } => SWITCHES,
+        Command::EnableFormat { format } => FAILOVER.max(*format),
+        Command::NoteCheckpoints(_) | Command::NoteSources(_) => FAILOVER,
+        Command::StartSwitch { .. } | Command::ChangeSwitch { .. } | Command::CancelSwitch { .. } => FAILOVER,
         Command::AddRoute { settings, .. } => format_of_settings(settings),
         Command::UpdateRoute { from, to, .. } => format_of_settings(from).max(format_of_settings(to)),
         _ => OLDEST,

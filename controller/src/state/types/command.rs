@@ -14,8 +14,10 @@ use common::offsets::{NextOffset, StartPosition};
 use common::reason::Reason;
 use common::weight::Weight;
 
+use super::checkpoint::{NotedCheckpoint, NotedSource};
 use super::event::NewEvent;
 use super::request_id::RequestId;
+use super::switch::{SwitchChange, SwitchPlan};
 
 /// A command with its origin. `apply` reads no clock, so the time is part of the data.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -247,12 +249,35 @@ pub enum Command {
         /// Whether `route` also stops looking for new topics.
         is_whole: bool,
     },
+    /// Allows the leader to write a data format by itself.
+    EnableFormat {
+        format: u8,
+    },
+    NoteCheckpoints(Vec<NotedCheckpoint>),
+    NoteSources(Vec<NotedSource>),
+    /// Starts a switch, or gives a new plan to the one in progress for the same topics. `Switch` completes it.
+    StartSwitch {
+        route: RouteName,
+        plan: SwitchPlan,
+    },
+    ChangeSwitch {
+        route: RouteName,
+        /// The revision that started the switch.
+        id: Revision,
+        change: SwitchChange,
+    },
+    /// Ends switches, and resumes what they have paused.
+    CancelSwitch {
+        route: RouteName,
+        /// Empty for all switches of the route.
+        topics: BTreeSet<TopicName>,
+    },
 }
 
 impl Command {
-    /// Whether the leader's tasks must wake up. Noted offsets matter only for a later grant.
+    /// Whether the leader's tasks must wake up. Noted progress matters only for a later grant or a failover.
     pub fn is_news(&self) -> bool {
-        !matches!(self, Self::NoteOffsets(_))
+        !matches!(self, Self::NoteOffsets(_) | Self::NoteCheckpoints(_) | Self::NoteSources(_))
     }
 }
 

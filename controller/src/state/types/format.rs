@@ -14,8 +14,10 @@ pub const TOKENS: u8 = 9;
 pub const GROUPS: u8 = 10;
 /// Routes have identical offsets or rate limits, and single topics are switched.
 pub const SWITCHES: u8 = 11;
+/// The table keeps what a failover needs, and switches in progress. The leader uses it only after `EnableFormat`.
+pub const FAILOVER: u8 = 12;
 /// The newest format that this release reads and writes.
-pub const NEWEST: u8 = SWITCHES;
+pub const NEWEST: u8 = FAILOVER;
 
 const _: () = {
     let mut index = 0;

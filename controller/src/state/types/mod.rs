@@ -1,7 +1,9 @@
 //! The input and the output of the table, as plain data.
 
+pub mod checkpoint;
 pub mod command;
 pub mod event;
 pub mod format;
 pub mod outcome;
 pub mod request_id;
+pub mod switch;

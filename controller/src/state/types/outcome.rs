@@ -191,4 +191,13 @@ pub enum Rejection {
     /// The partition must not be copied now.
     #[error("{partition} cannot be assigned: {reason}")]
     NotWanted { partition: RoutePartition, reason: String },
+    #[error("the fleet has not enabled data format {0}; to enable it: `replisome controller upgrade-format`")]
+    FormatNotEnabled(u8),
+    #[error("the checkpoint of {0} is outdated")]
+    StaleCheckpoint(RoutePartition),
+    #[error(
+        "another switch of route {0} is in progress: see `replisome status`; finish it, or cancel it: `replisome route \
+         switch {0} --cancel`"
+    )]
+    SwitchInProgress(RouteName),
 }

@@ -8,12 +8,15 @@ use proto::store as m;
 
 use super::message::{Stored, choices, messages, required};
 use super::read_known;
+use crate::state::stored::frozen::Item;
+use crate::state::types::checkpoint::{NotedCheckpoint, NotedSource};
 use crate::state::types::command::{
     ClaimBegin, ClaimEnd, ClaimOutcome, Command, Envelope, Exchange, Finding, Given, Move, NotedOffset, PartitionFacts,
     Release, Step, TopicReport,
 };
 use crate::state::types::event::NewEvent;
 use crate::state::types::format::Unreadable;
+use crate::state::types::switch::{Cutover, SwitchChange};
 
 messages! {
     Envelope as Envelope { request, actor, time_ms, command, address };
@@ -25,6 +28,9 @@ messages! {
     ClaimBegin as ClaimBegin { partition, planned_on };
     ClaimEnd as ClaimEnd { partition, epoch, outcome };
     NotedOffset as NotedOffset { partition, epoch, stored };
+    NotedCheckpoint as NotedCheckpoint { partition, epoch, checkpoint, stored };
+    NotedSource as NotedSource { route, seen };
+    Cutover as Cutover { partition, start_offset, checkpoint };
 }
 
 choices! {
@@ -32,6 +38,7 @@ choices! {
     flags { BeginLeadership, Freeze, Unfreeze }
     values {
         AddCluster, ReportTopics, Moves, Exchange, Released, BeginClaims, EndClaims, NoteOffsets, RecordEvents,
+        NoteCheckpoints, NoteSources,
     }
     fields {
         RemoveCluster as RemoveCluster { cluster },
@@ -65,7 +72,18 @@ choices! {
         RemoveToken as RemoveToken { name },
         ForgetTopic as ForgetTopic { route, topic },
         Switch as Switch { route, back, settings, topics, named, is_whole },
+        EnableFormat as EnableFormat { format },
+        StartSwitch as StartSwitch { route, plan },
+        ChangeSwitch as ChangeSwitch { route, id, change },
+        CancelSwitch as CancelSwitch { route, topics },
     }
+}
+
+choices! {
+    SwitchChange as SwitchChange { change: switch_change::Change }
+    flags { Pause, Drain }
+    values { NoteCutovers }
+    fields {}
 }
 
 choices! {
@@ -152,7 +170,24 @@ lists! {
     ClaimEnd as ClaimEnds,
     NotedOffset as NotedOffsets,
     NewEvent as NewEvents,
+    NotedCheckpoint as NotedCheckpoints,
+    NotedSource as NotedSources,
+    Cutover as Cutovers,
 }
+
+/// Items that exist only as messages.
+macro_rules! items {
+    ($($item:ident),+) => {$(
+        impl Item for $item {
+            fn stored_len(&self) -> usize {
+                let message: m::$item = self.store();
+                prost::encoding::message::encoded_len(1, &message)
+            }
+        }
+    )+};
+}
+
+items!(NotedCheckpoint, NotedSource, Cutover);
 
 /// The encoded command.
 pub fn encode_command(command: &Command) -> Vec<u8> {

@@ -6,7 +6,7 @@ use std::time::Duration;
 use common::config::ClientProperties;
 use common::ids::{
     ClusterName, ControllerEpoch, Epoch, FleetId, FleetIncarnation, MemberName, Partition, PoolName, Revision,
-    RouteName, SessionId, TopicId, TopicName, WorkerId,
+    RouteName, RoutePartition, SessionId, TopicId, TopicName, WorkerId,
 };
 use common::offsets::{NextOffset, OptionalOffset};
 use common::reason::Reason;
@@ -97,6 +97,16 @@ impl Stored<u64> for usize {
     }
 
     fn load(number: u64) -> Result<Self, Unreadable> {
+        Self::try_from(number).map_err(damaged)
+    }
+}
+
+impl Stored<u32> for u8 {
+    fn store(&self) -> u32 {
+        u32::from(*self)
+    }
+
+    fn load(number: u32) -> Result<Self, Unreadable> {
         Self::try_from(number).map_err(damaged)
     }
 }
@@ -248,6 +258,7 @@ macro_rules! maps {
 maps! {
     BTreeMap<TopicName, TopicName> as Writer { target, source },
     BTreeMap<String, String> as Property { key, value },
+    BTreeMap<RoutePartition, NextOffset> as PartitionOffset { partition, offset },
 }
 
 impl Stored<Vec<m::Property>> for ClientProperties {

@@ -14,7 +14,7 @@ use super::{read, read_known};
 use crate::state::rows::requests::Answer;
 use crate::state::rows::{
     Accept, Accepting, Balance, Destination, Hold, Later, LeaderClaim, Life, Presence, Retired, Route, Run, Session,
-    Slot, State, Token, Topic, UnknownRows, Vacancy, Worker,
+    Slot, State, Switch, SwitchPause, Token, Topic, UnknownRows, Vacancy, Worker,
 };
 use crate::state::types::event::Event;
 use crate::state::types::format::Unreadable;
@@ -22,13 +22,17 @@ use crate::state::types::format::Unreadable;
 messages! {
     Route as Route {
         settings, incarnation, offsets_since, paused, surveyed, removed_topics, sources, slots, epoch_floor, leaving,
-        keep_offsets, switched,
+        keep_offsets, switched, source_seen, switches,
     } + later;
+    Switch as SwitchInProgress { id, plan, started_ms, started_by, pause };
+    SwitchPause as SwitchPause { route, topics, start_offsets };
     Topic as Topic {
         target, by_name, start, paused, paused_partitions, facts, waiting, beyond, leaving, accepting, switched,
     } + later;
     Accepting as Accepting { asked, partitions };
-    Slot as Slot { epoch, life, start, noted_offset, destination, pin, accept, leader_claim } + later;
+    Slot as Slot {
+        epoch, life, start, noted_offset, destination, pin, accept, leader_claim, checkpoint, checkpoint_epoch_min,
+    } + later;
     Destination as Destination { session, cause, why };
     Retired as RetiredRoute { incarnation, source, group };
     Session as Session { worker, address, software, weight, pool, draining, registered, owed } + later;
@@ -123,6 +127,7 @@ pub fn encode_table(state: &State, out: Vec<u8>) -> Vec<u8> {
         controller_epoch: state.controller_epoch.store(),
         revision: state.revision.store(),
         balance: state.balance.store(),
+        enabled_format: state.enabled_format.store(),
     };
     out.row_with(field::FLEET, &fleet, &state.later.fleet);
     for cluster in state.clusters.values() {
@@ -209,6 +214,7 @@ fn load_row(state: &mut State, field: u32, row: &[u8]) -> Result<(), Unreadable>
             state.controller_epoch = Stored::load(fleet.controller_epoch)?;
             state.revision = Stored::load(fleet.revision)?;
             state.balance = Stored::load(fleet.balance)?;
+            state.enabled_format = Stored::load(fleet.enabled_format)?;
             state.later.fleet = later;
         }
         field::CLUSTER => {

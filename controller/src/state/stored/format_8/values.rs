@@ -5,12 +5,15 @@ use common::ids::RoutePartition;
 use common::member::Role;
 use common::offsets::StartPosition;
 use common::route_options::{GivenOptions, Offsets, OnDelete, Provenance, Rate, RouteOptions};
+use common::trail::{Differing, Mark};
 use proto::store as m;
 
 use super::message::{Stored, choices, enumerations, messages, required};
+use crate::state::types::checkpoint::{Checkpoint, ShortTrail, SourceSeen};
 use crate::state::types::command::{Cause, TopicFacts};
 use crate::state::types::event::{Change, EventKind, NewEvent};
 use crate::state::types::format::Unreadable;
+use crate::state::types::switch::{Risk, SwitchPlan};
 
 messages! {
     RoutePartition as Partition { route, topic, partition };
@@ -19,6 +22,12 @@ messages! {
     TopicFacts as TopicFacts { source_topic_id, target_topic_id, partitions };
     NewEvent as NewEvent { kind, route, topic, partition, text, detail, change };
     Change as Change { address, request, old, new };
+    Checkpoint as Checkpoint { next_offset, source_end, trail, records_beyond };
+    ShortTrail as ShortTrail { producer, first, newest, differing };
+    Mark as Mark { source, sequence, target };
+    Differing as Differing { from, until };
+    SourceSeen as SourceSeen { at_ms, lag_time };
+    SwitchPlan as SwitchPlan { topics, back, now, accepted, detached };
 }
 
 enumerations! {
@@ -27,6 +36,7 @@ enumerations! {
     Cause { New, Released, SessionLost, Returned, Drain, Balance, Load, Paused, Removed, Operator, Pinned }
     EventKind { Topic, Pause, Move, Session, Fence, Admin, Audit }
     Role { Controller, Worker, Operator, Viewer }
+    Risk { GroupsAhead, UnreadRecords, LostRecords, OtherCluster, SplitGroups, OffsetsDiffer, StrandedRecords }
 }
 
 choices! {

@@ -1,0 +1,81 @@
+//! The states that the admin API sends as text. Decisions use these enums; the names never change, because scripts
+//! compare them.
+
+/// Defines enums whose variants have stable names.
+#[macro_export]
+macro_rules! named_enums {
+    ($($(#[$doc:meta])* $enum:ident { $($(#[$variant_doc:meta])* $variant:ident = $name:literal,)+ })+) => {$(
+        $(#[$doc])*
+        #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+        pub enum $enum {
+            $($(#[$variant_doc])* $variant,)+
+        }
+
+        impl $enum {
+            pub const ALL: &[Self] = &[$(Self::$variant),+];
+
+            pub const fn name(self) -> &'static str {
+                match self {
+                    $(Self::$variant => $name,)+
+                }
+            }
+
+            /// `None` for a name that this release does not know.
+            pub fn parse(name: &str) -> Option<Self> {
+                Self::ALL.iter().copied().find(|variant| variant.name() == name)
+            }
+        }
+
+        impl ::std::fmt::Display for $enum {
+            fn fmt(&self, f: &mut ::std::fmt::Formatter<'_>) -> ::std::fmt::Result {
+                f.write_str(self.name())
+            }
+        }
+    )+};
+}
+
+named_enums! {
+    RouteState {
+        /// The source is not inspected yet.
+        Starting = "starting",
+        Running = "running",
+        /// The last inspection has failed.
+        Failing = "failing",
+        Paused = "paused",
+        Leaving = "leaving",
+    }
+
+    TopicState {
+        Replicating = "replicating",
+        Waiting = "waiting",
+        Paused = "paused",
+        Leaving = "leaving",
+    }
+
+    /// Whether a consumer group could continue at the target.
+    GroupState {
+        Synced = "synced",
+        Copying = "copying",
+        InUse = "in-use",
+        Ahead = "ahead",
+        Incomplete = "incomplete",
+        Failing = "failing",
+    }
+
+    /// The offsets of a partition whose route keeps them identical.
+    OffsetsState {
+        Identical = "identical",
+        Preparing = "preparing",
+        Differ = "differ",
+        Unknown = "unknown",
+    }
+
+    SwitchState {
+        /// The route copies until the target has everything, and the source is quiet.
+        Draining = "draining",
+        /// The route has stopped copying, and the reverse route has not started.
+        Paused = "paused",
+        Done = "done",
+        Cancelled = "cancelled",
+    }
+}

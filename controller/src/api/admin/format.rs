@@ -1,0 +1,22 @@
+//! Enables the newest data format in an upgraded fleet, and suggests that.
+
+use proto::v1;
+
+use crate::api::base::errors::ApiError;
+use crate::api::base::{Api, parse};
+use crate::state::stored::{FAILOVER, NEWEST};
+use crate::state::{Command, State};
+
+pub async fn upgrade(api: &Api, request: v1::UpgradeFormatRequest) -> Result<v1::ChangeReply, ApiError> {
+    api.change(parse::asked(request.context)?, Command::EnableFormat { format: NEWEST }, Vec::new()).await
+}
+
+/// The note for `status`.
+pub fn note(state: &State) -> Option<String> {
+    (!state.keeps_failover_state()).then(|| {
+        format!(
+            "without data format {FAILOVER}, the fleet cannot account for records after the loss of a site; when all members \
+             are upgraded and you no longer need a downgrade, enable it: `replisome controller upgrade-format`"
+        )
+    })
+}

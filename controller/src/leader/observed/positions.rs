@@ -1,0 +1,111 @@
+//! How far each partition is copied, as its last owner has reported it or the leader has read it from the source.
+//!
+//! This outlasts the owner and the source. What must also outlast the leadership goes to the table, as checkpoints.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use common::assignment::Progress;
+use common::ids::{Epoch, RouteName, RoutePartition};
+use common::offsets::{NextOffset, OptionalOffset};
+use common::trail::Trail;
+
+use crate::state::{Checkpoint, Slot, State};
+
+#[derive(Debug, Default)]
+pub(crate) struct Positions(Mutex<Known>);
+
+#[derive(Debug, Default)]
+struct Known {
+    partitions: BTreeMap<RoutePartition, Reached>,
+    /// When the source of each route last responded, in milliseconds since the Unix epoch.
+    sources_seen_ms: BTreeMap<RouteName, i64>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct Reached {
+    pub epoch: Epoch,
+    /// The source is copied up to here.
+    pub next_offset: NextOffset,
+    /// The high watermark of the source.
+    pub source_end: OptionalOffset,
+    /// `None` with the engine `records`.
+    pub trail: Option<Trail>,
+    pub offsets_to_fill: u64,
+}
+
+impl Reached {
+    pub fn checkpoint(&self) -> Checkpoint {
+        let trail = self.trail.map(Into::into);
+        Checkpoint { next_offset: self.next_offset, source_end: self.source_end, trail, records_beyond: 0 }
+    }
+}
+
+impl Positions {
+    /// Takes in the report of a worker.
+    pub fn note_report(&self, report: &[Progress], now_ms: i64) {
+        let mut known = self.lock();
+        for progress in report {
+            let &Progress { ref partition, epoch, trail, offsets_to_fill, .. } = progress;
+            let Some(next_offset) = progress.next_offset else { continue };
+            let source_end = progress.source_high_watermark.or(progress.source_end);
+            let reached = Reached { epoch, next_offset, source_end: source_end.into(), trail, offsets_to_fill };
+            let before = known.partitions.insert(partition.clone(), reached);
+            // An end that has not moved can be old: workers notice a lost source only after a timeout.
+            if before.and_then(|before| before.source_end.get()).is_some_and(|before| source_end > Some(before)) {
+                known.sources_seen_ms.insert(partition.route.clone(), now_ms);
+            }
+        }
+    }
+
+    /// Takes in a committed offset and an end offset that the leader has read.
+    pub fn note_read(&self, partition: RoutePartition, read: Reached) {
+        let mut known = self.lock();
+        let reached = known.partitions.entry(partition).or_insert(read);
+        if reached.epoch <= read.epoch {
+            *reached = Reached { offsets_to_fill: reached.offsets_to_fill, ..read };
+        }
+    }
+
+    /// The source of a route has responded to a request that was sent at this time.
+    pub fn note_source_seen(&self, route: &RouteName, at_ms: i64) {
+        let mut known = self.lock();
+        let seen_ms = known.sources_seen_ms.entry(route.clone()).or_default();
+        *seen_ms = at_ms.max(*seen_ms);
+    }
+
+    pub fn source_seen_ms(&self, route: &RouteName) -> Option<i64> {
+        self.lock().sources_seen_ms.get(route).copied()
+    }
+
+    /// What this leader has observed, or else the checkpoint of an earlier one.
+    pub fn of(&self, partition: &RoutePartition, slot: &Slot) -> Option<Reached> {
+        let observed = self.lock().partitions.get(partition).copied();
+        let observed = observed.filter(|observed| slot.is_checkpoint_epoch(observed.epoch));
+        let Some(checkpoint) = slot.checkpoint.as_deref() else { return observed };
+        Some(match observed {
+            Some(observed) if observed.source_end.get().is_some() => observed,
+            Some(observed) => Reached { source_end: checkpoint.source_end, ..observed },
+            None => Reached {
+                epoch: slot.checkpoint_epoch(),
+                next_offset: checkpoint.copied_until(),
+                source_end: checkpoint.source_end,
+                trail: checkpoint.trail.map(Into::into),
+                offsets_to_fill: 0,
+            },
+        })
+    }
+
+    /// Forgets what the table no longer contains, or contains anew.
+    pub fn prune(&self, state: &State) {
+        let mut known = self.lock();
+        known
+            .partitions
+            .retain(|id, reached| state.slots().get(id).is_some_and(|slot| slot.is_checkpoint_epoch(reached.epoch)));
+        known.sources_seen_ms.retain(|route, _| state.routes().contains_key(route));
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Known> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

@@ -1,0 +1,66 @@
+//! Commands that keep the checkpoints of partitions, and the time as of which they hold.
+
+use common::ids::{Epoch, RouteName, RoutePartition, TopicName};
+use common::lag::Lag;
+
+use crate::state::rows::State;
+use crate::state::types::checkpoint::{Checkpoint, NotedCheckpoint, NotedSource};
+use crate::state::types::command::NotedOffset;
+use crate::state::types::outcome::Rejection;
+
+impl State {
+    pub(super) fn note_checkpoint(&mut self, noted: NotedCheckpoint) -> Result<(), Rejection> {
+        let NotedCheckpoint { partition, epoch, checkpoint, stored } = noted;
+        self.check_checkpoint(&partition, epoch)?;
+        self.slots.set_checkpoint(&partition, checkpoint);
+        let offset = stored.map(|stored| NotedOffset { partition, epoch, stored });
+        if let Some(offset) = offset.filter(|offset| self.check_noted(offset).is_ok()) {
+            self.slots.note_offset(&offset.partition, offset.stored);
+        }
+        Ok(())
+    }
+
+    fn check_checkpoint(&self, id: &RoutePartition, epoch: Epoch) -> Result<(), Rejection> {
+        self.check_failover_format()?;
+        let slot = self.slots.get(id).ok_or_else(|| Rejection::UnknownPartition(id.clone()))?;
+        if !slot.is_checkpoint_epoch(epoch) || self.is_cut_over(id) {
+            return Err(Rejection::StaleCheckpoint(id.clone()));
+        }
+        Ok(())
+    }
+
+    /// Whether a switch has made the checkpoint of a partition final. Its source then grows by the copies that come back.
+    pub fn is_cut_over(&self, id: &RoutePartition) -> bool {
+        let Some(route) = self.routes.get(&id.route) else { return false };
+        route.switched
+            || route.switches.iter().any(|switch| switch.start_offset(id).is_some())
+            || self.topic(&id.route, &id.topic).is_ok_and(|topic| topic.switched)
+    }
+
+    /// What the target lacked of a topic at its checkpoints.
+    pub fn checkpoint_lag(&self, route: &RouteName, topic: &TopicName) -> Lag {
+        let checkpoints = self.slots_of(route, topic).map(|(_, slot)| slot.checkpoint.as_deref());
+        checkpoints.map(|checkpoint| checkpoint.map_or(Lag::UNKNOWN, Checkpoint::lag)).sum()
+    }
+
+    pub(super) fn note_source(&mut self, noted: &NotedSource) -> Result<(), Rejection> {
+        self.check_failover_format()?;
+        let route = self.routes.get(&noted.route).ok_or_else(|| Rejection::UnknownRoute(noted.route.clone()))?;
+        if route.switched {
+            return Err(Rejection::RouteChanged(noted.route.clone()));
+        }
+        self.routes.set_source_seen(&noted.route, noted.seen);
+        Ok(())
+    }
+
+    /// Deletes the checkpoints of a topic that is copied from another position, or between other topics, from now on.
+    pub(super) fn clear_checkpoints(&mut self, route: &RouteName, topic: &TopicName) {
+        if !self.keeps_failover_state() {
+            return;
+        }
+        let ids: Vec<RoutePartition> = self.slots_of(route, topic).map(|(id, _)| id.clone()).collect();
+        for id in &ids {
+            self.slots.clear_checkpoint(id);
+        }
+    }
+}

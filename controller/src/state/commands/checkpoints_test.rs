@@ -1,0 +1,69 @@
+use common::ids::Epoch;
+use common::offsets::NextOffset;
+use common::trail::{Differing, Mark};
+
+use crate::state::state_test::{done, fleet, id, ready, refused, route, session, step, topic};
+use crate::state::stored::{FAILOVER, OLDEST};
+use crate::state::{Checkpoint, Command, NotedCheckpoint, Rejection, ShortTrail, State, Step};
+
+/// The source ends at offset 500.
+pub(super) fn checkpoint(next: i64) -> Checkpoint {
+    let newest = Mark { source: next, sequence: next.unsigned_abs(), target: next };
+    let trail = ShortTrail { producer: 1 << 62, first: Mark::default(), newest, differing: Some(Differing::default()) };
+    Checkpoint {
+        next_offset: NextOffset(next),
+        source_end: Some(NextOffset(500)).into(),
+        trail: Some(trail),
+        records_beyond: 0,
+    }
+}
+
+pub(super) fn note(next: i64) -> Command {
+    let stored = Some(NextOffset(next - 1));
+    Command::NoteCheckpoints(vec![NotedCheckpoint {
+        partition: id(0),
+        epoch: Epoch(5),
+        checkpoint: checkpoint(next),
+        stored,
+    }])
+}
+
+/// Partition 0 has an owner under epoch 5.
+pub(super) fn copying_fleet() -> State {
+    let mut state = fleet();
+    done(&mut state, Command::EnableFormat { format: FAILOVER });
+    let assign = step(&state, 0, Step::Assign { to: session(0) });
+    done(&mut state, assign);
+    state
+}
+
+#[test]
+fn a_fleet_that_has_not_enabled_the_format_keeps_its_old_one() {
+    let mut state = fleet();
+    assert_eq!(refused(&mut state, note(250)), Rejection::FormatNotEnabled(FAILOVER));
+    assert_eq!(state.to_bytes()[0], OLDEST);
+    assert_eq!(copying_fleet().to_bytes()[0], FAILOVER);
+}
+
+#[test]
+fn a_checkpoint_outlasts_a_backup_and_a_restore() {
+    let mut state = copying_fleet();
+    done(&mut state, note(250));
+    let mut restored = State::from_bytes(&state.to_bytes()).unwrap();
+    assert_eq!(restored, state);
+    restored.restore(1, "test");
+    let slot = &restored.slots()[&id(0)];
+    assert_eq!(slot.checkpoint.as_deref(), Some(&checkpoint(250)));
+    assert_eq!(slot.noted_offset.get(), Some(NextOffset(249)));
+    assert!(restored.keeps_failover_state());
+}
+
+#[test]
+fn a_recreated_topic_has_no_checkpoint_of_the_deleted_one() {
+    let mut state = copying_fleet();
+    done(&mut state, note(250));
+    let recreated = ready(&state, route(0), topic(0), 2, 2, 0);
+    done(&mut state, recreated);
+    assert_eq!(refused(&mut state, note(260)), Rejection::StaleCheckpoint(id(0)));
+    assert_eq!(state.slots()[&id(0)].checkpoint, None);
+}

@@ -1,0 +1,70 @@
+//! What the commands of a switch contain.
+
+use std::collections::BTreeSet;
+
+use common::ids::{RouteName, RoutePartition, TopicName};
+use common::offsets::NextOffset;
+
+use super::checkpoint::Checkpoint;
+
+/// What an operator has requested of a switch.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct SwitchPlan {
+    /// The source topics. Empty for the whole route.
+    pub topics: BTreeSet<TopicName>,
+    /// The reverse route.
+    pub back: RouteName,
+    /// The source is lost, so nothing is waited for. Only the target must pass its check.
+    pub now: bool,
+    pub accepted: BTreeSet<Risk>,
+    /// Whether the leader advances the switch without further requests.
+    pub detached: bool,
+}
+
+common::named_enums! {
+    /// What can lose or skip records, and does not pass with time.
+    Risk {
+        GroupsAhead = "groups-ahead",
+        UnreadRecords = "unread-records",
+        LostRecords = "lost-records",
+        OtherCluster = "other-cluster",
+        SplitGroups = "split-groups",
+        OffsetsDiffer = "offsets-differ",
+        StrandedRecords = "stranded-records",
+    }
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum SwitchChange {
+    Pause,
+    /// Resumes copying, because records arrived before the pause took effect.
+    Drain,
+    /// The first cutover of a partition is final.
+    NoteCutovers(Vec<Cutover>),
+}
+
+/// Where the route ends in one partition, and the reverse route starts.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Cutover {
+    /// By the name of the source topic. It has no row if only the target has it.
+    pub partition: RoutePartition,
+    /// An offset of the target.
+    pub start_offset: NextOffset,
+    /// As the target has confirmed it.
+    pub checkpoint: Option<Checkpoint>,
+}
+
+impl SwitchPlan {
+    pub fn is_whole(&self) -> bool {
+        self.topics.is_empty()
+    }
+
+    pub fn covers(&self, topic: &TopicName) -> bool {
+        self.is_whole() || self.topics.contains(topic)
+    }
+
+    /// Whether it covers one of these topics. An empty set stands for the whole route.
+    pub fn overlaps(&self, topics: &BTreeSet<TopicName>) -> bool {
+        topics.is_empty() || topics.iter().any(|topic| self.covers(topic))
+    }
+}
