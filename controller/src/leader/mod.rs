@@ -31,6 +31,7 @@ pub(crate) mod fleet_test;
 pub mod groups;
 mod handle;
 mod lag;
+pub(crate) mod last_copy;
 #[cfg(test)]
 mod leader_test;
 pub mod observed;

@@ -77,6 +77,12 @@ impl Number {
     pub fn wire_sequence(self) -> i32 {
         (self.sequence & i32::MAX as u64) as i32
     }
+
+    /// How many records it is behind a nearby sequence number of a broker. Negative if it is before that one.
+    pub fn distance_from(self, wire_sequence: i32) -> i32 {
+        // Extends the sign of a difference of 31 bits.
+        self.wire_sequence().wrapping_sub(wire_sequence) << 1 >> 1
+    }
 }
 
 /// A batch that can be sent.

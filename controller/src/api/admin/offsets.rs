@@ -29,11 +29,13 @@ pub async fn translate(api: &Api, asked: v1::TranslateOffsetsRequest) -> Result<
     let (lookup, is_running) = api.look(move |leading| lookup(leading, &asked)).await??;
     let (lookup, access) = (Arc::new(lookup), api.probes.access());
     let (to_search, to_estimate) = (lookup.clone(), lookup.clone());
+    let target_access = access.clone();
     // At the same time, because a lost source uses up the patience.
     let (found, estimated) = tokio::join!(
         api.probes.ask_both(lookup.clusters.clone(), PATIENCE, move |source, target| to_search
             .search(&*access, source, target)),
-        api.probes.ask(lookup.clusters.1.clone(), PATIENCE, move |target| to_estimate.estimate(target))
+        api.probes
+            .ask(lookup.clusters.1.clone(), PATIENCE, move |target| to_estimate.estimate(&*target_access, target))
     );
     let estimated =
         estimated.map_err(|error| ApiError::Conflict(format!("cluster {}: {error}", lookup.clusters.1.name)));
@@ -65,7 +67,7 @@ fn lookup(leading: &Leadership, asked: &v1::TranslateOffsetsRequest) -> Result<(
         )));
     }
     leading.handle.prune_reached(&state);
-    let (mut offsets, mut topics, mut reported, mut is_running) =
+    let (mut offsets, mut topics, mut reached, mut is_running) =
         (Vec::new(), BTreeMap::new(), BTreeMap::new(), !route.paused);
     for &v1::SourceOffset { ref topic, partition, offset } in &asked.offsets {
         let id = RoutePartition { route: name.clone(), topic: parse::name(topic)?, partition: Partition(partition) };
@@ -81,12 +83,10 @@ fn lookup(leading: &Leadership, asked: &v1::TranslateOffsetsRequest) -> Result<(
             )));
         };
         is_running &= !row.paused;
-        if let Some(reached) = leading.handle.reached(&id, &state.slots()[&id]) {
-            reported.extend(reached.trail.map(|trail| (id.source(), (reached.next_offset.0, trail))));
-        }
+        reached.extend(leading.handle.reached(&id, &state.slots()[&id]).map(|reached| (id.source(), reached)));
         offsets.push((id.source(), offset));
         topics.insert(id.topic, (row.target.clone(), facts));
     }
     let clusters = (clusters::find(&state, &route.settings.source)?, clusters::find(&state, &route.settings.target)?);
-    Ok((Lookup { clusters, group: route.settings.group.clone(), offsets, topics, reported }, is_running))
+    Ok((Lookup { clusters, group: route.settings.group.clone(), offsets, topics, reached }, is_running))
 }

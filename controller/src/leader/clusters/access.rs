@@ -19,6 +19,11 @@ pub trait ClusterAccess: Blocking + 'static {
 
     /// Reads batches of both clusters.
     fn batch_client(&self, source: &ClusterConfig, target: &ClusterConfig) -> Result<Box<dyn BatchClient>, Error>;
+
+    /// Reads batches of a target whose source may be lost, together with the files that its properties name.
+    fn target_reader(&self, target: &ClusterConfig) -> Result<Box<dyn BatchClient>, Error> {
+        self.batch_client(target, target)
+    }
 }
 
 /// The size of an answer with batches.

@@ -2,7 +2,7 @@
 //!
 //! ```text
 //!   source answers ──> stored offsets of the route ──> marks, counted and compared records ──> exact
-//!   source is lost ──> last reports of the workers ──> marks ────────────────────────────────> exact, or earlier
+//!   source is lost ──> reports, or checkpoints ──────> marks that the target confirms ─────> exact, or earlier
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -19,6 +19,8 @@ use kafka::error::{Error, ErrorKind};
 use super::scan::Scanner;
 use super::translate::{Question, Translator};
 use crate::leader::clusters::ClusterAccess;
+use crate::leader::last_copy::{self, Search, Searches};
+use crate::leader::observed::positions::Reached;
 use crate::leader::topics::selection::describe;
 use crate::state::TopicFacts;
 
@@ -37,7 +39,7 @@ pub(crate) struct Lookup {
     pub offsets: Vec<(TopicPartition, i64)>,
     /// Their topics, with the names at the target.
     pub topics: BTreeMap<TopicName, (TopicName, TopicFacts)>,
-    pub reported: Copied,
+    pub reached: BTreeMap<TopicPartition, Reached>,
 }
 
 pub(crate) struct Answer {
@@ -121,14 +123,43 @@ impl Lookup {
     }
 
     /// The answers without the source.
-    pub fn estimate(&self, target: &dyn ClusterAdmin) -> Result<Vec<Answer>, Error> {
-        let mut translator = Translator::default();
-        translator.learn(&self.reported);
+    pub fn estimate(&self, access: &dyn ClusterAccess, target: &dyn ClusterAdmin) -> Result<Vec<Answer>, Error> {
         let questions = self.questions(target)?;
         let ends = offsets(target, &questions, |it| &it.target, OffsetQuery::HighWatermark)?;
+        let mut searches = Searches::new();
+        for (question, &end) in questions.iter().zip(&ends) {
+            let reached = self.reached.get(&question.source);
+            let search = reached.and_then(|reached| Search::new(reached.checkpoint(), question.target_start..end));
+            searches.extend(search.map(|search| (question.target.clone(), search)));
+        }
+        let mut client = access.target_reader(&self.clusters.1)?;
+        let last_copies = last_copy::find(&mut *client, &mut searches, SEARCHING_MAX);
+        let confirmed = |question: &Question| {
+            let checkpoint = last_copies.get(&question.target)?.as_ref().ok()?.checkpoint;
+            let mark = checkpoint.trail?.newest;
+            let mut trail = self.reached[&question.source].trail?;
+            trail.go_back_to(mark);
+            trail.reach(mark);
+            Some((question.source.clone(), (checkpoint.next_offset.0, trail)))
+        };
+        let mut translator = Translator::default();
+        translator.learn(&questions.iter().filter_map(confirmed).collect());
         let estimate = |(question, end): (&Question, i64)| {
-            answer(&translator, question, Inexact::Earlier("only the source has its exact place".to_owned()))
-                .within(end)
+            let last_copy = last_copies.get(&question.target);
+            let unknown = match last_copy {
+                Some(Ok(_)) => Inexact::Earlier("only the source has its exact place".to_owned()),
+                Some(Err(error)) => Inexact::Earlier(format!("the target does not confirm its copies: {error}")),
+                None if searches.contains_key(&question.target) => Inexact::Searching,
+                None => Inexact::Earlier(
+                    "only the source has its exact place: the fleet has no checkpoint of the engine batches".to_owned(),
+                ),
+            };
+            let mut found = answer(&translator, question, unknown.clone()).within(end);
+            let has_later_copies = matches!(last_copy, Some(Ok(last)) if last.checkpoint.records_beyond > 0);
+            if has_later_copies && found.inexact == Some(Inexact::NotCopied) {
+                found.inexact = Some(unknown);
+            }
+            found
         };
         Ok(questions.iter().zip(ends).map(estimate).collect())
     }

@@ -256,8 +256,7 @@ fn place_by_batch(batch: &Batch, number: Number) -> Option<i64> {
     if header.producer != number.producer || header.is_control() {
         return None;
     }
-    // Sequence numbers have 31 bits, and start again at 0.
-    let distance = number.wire_sequence().wrapping_sub(header.base_sequence) << 1 >> 1;
+    let distance = number.distance_from(header.base_sequence);
     (distance <= header.last_offset_delta).then(|| header.base_offset + i64::from(distance))
 }
 

@@ -88,7 +88,7 @@ impl Positions {
             Some(observed) => Reached { source_end: checkpoint.source_end, ..observed },
             None => Reached {
                 epoch: slot.checkpoint_epoch(),
-                next_offset: checkpoint.copied_until(),
+                next_offset: checkpoint.next_offset,
                 source_end: checkpoint.source_end,
                 trail: checkpoint.trail.map(Into::into),
                 offsets_to_fill: 0,

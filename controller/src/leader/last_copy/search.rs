@@ -1,0 +1,235 @@
+//! Finds the last copy in a target partition by the headers of its batches. Pure.
+//!
+//! ```text
+//!   LastBatch ── it continues the mark without a gap ───────────────> Done
+//!       v
+//!   FromMark ─── the batch before the mark is there, or a copy is ──> Done
+//!       v
+//!   Earlier ──── windows of doubling size, until one has a copy ────> Done
+//! ```
+//!
+//! A worker's search reads and hashes every record behind the mark, to compare it with the source. This one has no source,
+//! starts from a mark that can be minutes old, and usually reads one batch.
+
+use std::ops::Range;
+
+use common::offsets::NextOffset;
+use common::trail::{Differing, Mark, is_computed};
+use kafka::batch::{Batch, Number};
+use kafka::client::batches::Fetched;
+use kafka::error::{Error, ErrorKind};
+
+use crate::state::{Checkpoint, ShortTrail};
+
+/// After so many bytes of other producers in a row, the applications are taken to have moved to the target.
+const FOREIGN_BYTES_MAX: usize = 4 << 20;
+/// The number of offsets in the first window before a mark.
+const WINDOW_MIN: i64 = 1_024;
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct LastCopy {
+    /// The checkpoint, corrected by what the target has.
+    pub checkpoint: Checkpoint,
+    /// The target offset behind the last copy. Later records were written by applications.
+    pub end: NextOffset,
+}
+
+#[derive(Clone, Debug)]
+pub struct Search {
+    checkpoint: Checkpoint,
+    trail: ShortTrail,
+    /// The offsets of the target that can have copies of this trail.
+    log: Range<i64>,
+    stage: Stage,
+    /// The offsets that this stage reads, and the next one.
+    window: Range<i64>,
+    next: i64,
+    /// Whether the target is known to have everything before the newest mark.
+    is_confirmed: bool,
+    last_own: Option<BatchEnd>,
+    /// The end of the last batch that any route has written. The producer id can have changed since the checkpoint.
+    copies_end: Option<i64>,
+    /// The first offset behind the mark that this trail has not written.
+    first_foreign: Option<i64>,
+    foreign_bytes: usize,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+enum Stage {
+    LastBatch,
+    FromMark,
+    Earlier,
+    Done,
+}
+
+/// The offset and the sequence number of the record behind a batch.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+struct BatchEnd {
+    offset: i64,
+    sequence: u64,
+}
+
+impl Search {
+    /// `log` has the offsets of the target partition. `None` if the checkpoint has no trail.
+    pub fn new(checkpoint: Checkpoint, log: Range<i64>) -> Option<Self> {
+        let trail = checkpoint.trail?;
+        let log = log.start.max(trail.first.target).min(log.end)..log.end;
+        let last = (log.end - 1).max(log.start);
+        Some(Self {
+            checkpoint,
+            trail,
+            stage: if log.is_empty() { Stage::Done } else { Stage::LastBatch },
+            window: last..log.end,
+            next: last,
+            // There is no batch before the mark, or retention has deleted it.
+            is_confirmed: trail.newest.sequence == 0 || trail.newest.target <= log.start,
+            log,
+            last_own: None,
+            copies_end: None,
+            first_foreign: None,
+            foreign_bytes: 0,
+        })
+    }
+
+    /// The offset to fetch. `None` when the result is known.
+    pub fn next_read(&self) -> Option<i64> {
+        (self.stage != Stage::Done).then_some(self.next)
+    }
+
+    pub fn on_fetched(&mut self, mut fetched: Fetched) -> Result<(), Error> {
+        let requested = self.next;
+        self.next = self.next.max(fetched.start);
+        while self.next < self.window.end
+            && let Some(batch) = Batch::take(&mut fetched.batches)
+        {
+            let batch = batch.map_err(|damaged| Error::new(ErrorKind::Corrupt, damaged))?;
+            if batch.header.next_offset() > self.next {
+                self.on_batch(&batch);
+                self.next = batch.header.next_offset();
+            }
+        }
+        if self.next == requested {
+            return Err(Error::new(
+                ErrorKind::Unreachable,
+                format_args!("the target has no batch at offset {requested}"),
+            ));
+        }
+        if self.next >= self.window.end || self.foreign_bytes > FOREIGN_BYTES_MAX {
+            self.next_stage();
+        }
+        Ok(())
+    }
+
+    fn on_batch(&mut self, batch: &Batch) {
+        let header = &batch.header;
+        let mark = self.trail.newest;
+        let own = self.own_end(batch);
+        let is_marker = batch.is_marker_in_place();
+        let fits_mark = own.is_some_and(|own| {
+            own.offset >= mark.target
+                && own.offset - mark.target == own.sequence.cast_signed() - mark.sequence.cast_signed()
+        });
+        let is_before_mark = self.next == mark.target - 1;
+        let is_compacted_away = header.base_offset >= mark.target;
+        self.is_confirmed |= fits_mark || is_before_mark && (is_marker || is_compacted_away);
+        self.last_own = self.last_own.max(own);
+        if is_marker || is_computed(header.producer) || header.is_filler() {
+            self.copies_end = self.copies_end.max(Some(header.next_offset()));
+        }
+        if own.is_some() || is_marker {
+            self.foreign_bytes = 0;
+        } else if self.stage != Stage::LastBatch {
+            self.foreign_bytes += batch.size();
+            self.first_foreign.get_or_insert(header.base_offset);
+        }
+        if fits_mark && self.stage == Stage::LastBatch {
+            self.stage = Stage::Done;
+        }
+    }
+
+    fn own_end(&self, batch: &Batch) -> Option<BatchEnd> {
+        let header = &batch.header;
+        if header.producer != self.trail.producer || header.is_control() {
+            return None;
+        }
+        let at_mark = Number { producer: self.trail.producer, sequence: self.trail.newest.sequence };
+        let records = i64::from(header.last_offset_delta) + 1 - i64::from(at_mark.distance_from(header.base_sequence));
+        Some(BatchEnd { offset: header.next_offset(), sequence: at_mark.sequence.saturating_add_signed(records) })
+    }
+
+    fn next_stage(&mut self) {
+        let before_mark = (self.trail.newest.target - 1).clamp(self.log.start, self.log.end - 1);
+        let has_result = self.is_confirmed || self.last_own.is_some();
+        let is_exhausted = self.window.start == self.log.start
+            || self.stage == Stage::Earlier && self.foreign_bytes > FOREIGN_BYTES_MAX;
+        match self.stage {
+            Stage::LastBatch => self.read(Stage::FromMark, before_mark..self.log.end),
+            Stage::FromMark | Stage::Earlier if !has_result && !is_exhausted => {
+                let size = (before_mark - self.window.start).max(WINDOW_MIN);
+                self.read(Stage::Earlier, (self.window.start - size).max(self.log.start)..self.window.start);
+            }
+            _ => self.stage = Stage::Done,
+        }
+    }
+
+    fn read(&mut self, stage: Stage, window: Range<i64>) {
+        self.stage = stage;
+        self.next = window.start;
+        self.window = window;
+        self.foreign_bytes = 0;
+    }
+
+    pub fn result(&self) -> LastCopy {
+        let ShortTrail { first, newest, .. } = self.trail;
+        // What holds without any batch that was read.
+        let (least_end, least_sequence) = if self.is_confirmed {
+            (newest.target.clamp(self.log.start, self.log.end), newest.sequence)
+        } else {
+            (self.window.start, first.sequence)
+        };
+        let end = self.copies_end.map_or(least_end, |end| end.max(least_end));
+        let sequence = self.last_own.map_or(least_sequence, |own| own.sequence.max(least_sequence));
+        let mark = if self.is_confirmed { self.advanced_mark(end, sequence) } else { self.rewound_mark() };
+        let acknowledged = if self.is_confirmed { self.checkpoint.next_offset.0 } else { 0 };
+        let checkpoint = Checkpoint {
+            next_offset: NextOffset(acknowledged.max(mark.source)),
+            source_end: self.checkpoint.source_end,
+            trail: Some(ShortTrail { newest: mark, ..self.trail }),
+            records_beyond: sequence.saturating_sub(mark.sequence),
+        };
+        LastCopy { checkpoint, end: NextOffset(end) }
+    }
+
+    /// Only identical offsets tell where later copies are at the source: it can have had offsets without records.
+    fn advanced_mark(&self, end: i64, sequence: u64) -> Mark {
+        let newest = self.trail.newest;
+        let is_undisturbed = self.first_foreign.is_none_or(|foreign| foreign >= end);
+        if self.has_identical_offsets() && is_undisturbed && sequence > newest.sequence {
+            Mark { source: end, sequence, target: end }
+        } else {
+            newest
+        }
+    }
+
+    /// The latest mark that holds although the target has lost records. Never counts back in target offsets, because those
+    /// of other producers would make it skip records.
+    fn rewound_mark(&self) -> Mark {
+        let ShortTrail { first, newest, .. } = self.trail;
+        let Some(own) = self.last_own.filter(|own| (first.sequence..=newest.sequence).contains(&own.sequence)) else {
+            return first;
+        };
+        let lost = (newest.sequence - own.sequence).cast_signed();
+        let is_source_gapless = newest.source - first.source == (newest.sequence - first.sequence).cast_signed();
+        if self.has_identical_offsets() && own.offset + lost <= newest.target {
+            Mark { source: own.offset, sequence: own.sequence, target: own.offset }
+        } else if is_source_gapless || lost == 0 {
+            Mark { source: newest.source - lost, sequence: own.sequence, target: own.offset }
+        } else {
+            first
+        }
+    }
+
+    fn has_identical_offsets(&self) -> bool {
+        self.trail.differing.is_some_and(Differing::is_empty)
+    }
+}
