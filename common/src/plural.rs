@@ -13,3 +13,28 @@ pub fn counted_with(count: impl Display, noun: &str, [one, several]: [&str; 2]) 
     let count = count.to_string();
     format!("{} {}", counted(&count, noun), if count == "1" { one } else { several })
 }
+
+/// A number with commas as thousands separators.
+pub fn grouped(number: u64) -> String {
+    let digits = number.to_string();
+    let mut text = String::with_capacity(digits.len() + digits.len() / 3);
+    for (index, digit) in digits.chars().enumerate() {
+        if index > 0 && (digits.len() - index).is_multiple_of(3) {
+            text.push(',');
+        }
+        text.push(digit);
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use super::grouped;
+
+    #[test]
+    fn numbers_have_thousands_separators() {
+        for (number, text) in [(0, "0"), (999, "999"), (1_000, "1,000"), (5_000_000, "5,000,000")] {
+            assert_eq!(grouped(number), text);
+        }
+    }
+}

@@ -26,3 +26,4 @@ pub mod raft;
 #[cfg(test)]
 mod seeded_test;
 pub mod state;
+pub mod switch;

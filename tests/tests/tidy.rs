@@ -34,6 +34,8 @@ const NOT_IN_ISLANDS: &[&str] = &[
 ];
 /// Further pure modules. They get the time as a value, and return what to send and to log.
 const PURE: &[&str] = &[
+    "controller/src/leader/last_copy/search.rs",
+    "controller/src/switch/",
     "worker/src/batches/",
     "worker/src/engine/layout.rs",
     "worker/src/lane/claim.rs",

@@ -2,7 +2,7 @@
 //! attempts, so it is applied only once. If a change was sent but never answered, its outcome is unknown: neither
 //! success nor failure.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::time::Duration;
 
 use proto::v1::{ChangeReply, Controller, ControllerChangeReply, RequestContext};
@@ -32,6 +32,8 @@ pub struct Client {
     timeout: Duration,
     /// Whether the note about waiting for a leader was already printed.
     is_wait_told: Cell<bool>,
+    /// The last controller that responded. It gets the next request first, because each lost one costs a timeout.
+    leader: RefCell<Option<String>>,
 }
 
 /// Why a request has no answer.
@@ -45,7 +47,7 @@ enum NoAnswer {
 impl Client {
     /// Creates a client for these controllers. `timeout` limits each request, including all attempts.
     pub fn new(access: Access, controllers: Vec<String>, timeout: Duration) -> Self {
-        Self { access, controllers, timeout, is_wait_told: Cell::new(false) }
+        Self { access, controllers, timeout, is_wait_told: Cell::new(false), leader: RefCell::default() }
     }
 
     /// Also asks these controllers from now on, so that a long command outlasts those that the user has named.
@@ -66,11 +68,11 @@ impl Client {
     }
 
     /// Sends a change to the leader. `find_out` is the command that shows whether it was applied.
-    pub async fn change(
+    pub async fn change<R>(
         &self,
         find_out: &str,
-        call: impl AsyncFn(Admin, RequestContext) -> Result<Response<ChangeReply>, Status>,
-    ) -> Result<ChangeReply, Failure> {
+        call: impl AsyncFn(Admin, RequestContext) -> Result<Response<R>, Status>,
+    ) -> Result<R, Failure> {
         let context = context();
         let asked = self.ask(async |admin| call(admin, context.clone()).await).await;
         asked.map_err(|lost| self.unchanged(lost, find_out))
@@ -155,11 +157,15 @@ impl Client {
         let started = Instant::now();
         let deadline = started + self.timeout;
         let mut search = Search::new(&self.controllers);
+        search.ask_next(self.leader.borrow().clone());
         loop {
             while let Some(address) = search.next() {
                 let limit = deadline.max(Instant::now() + ATTEMPT_MIN.min(self.timeout));
                 match self.once(&address, limit, &call).await {
-                    Ok(reply) => return Ok(reply),
+                    Ok(reply) => {
+                        self.leader.replace(Some(address));
+                        return Ok(reply);
+                    }
                     Err(AttemptError::Final(failure)) => return Err(NoAnswer::Rejected(failure)),
                     Err(trouble) => search.saw(&address, trouble),
                 }

@@ -22,6 +22,8 @@ use common::printable;
 
 use failure::Failure;
 
+pub use common::plural::grouped;
+
 /// Writes a result to stdout: a line, or a table or page that is laid out.
 pub fn result(text: impl fmt::Display) -> Result<(), Failure> {
     streamed(text).map(|_is_read| ())
@@ -87,29 +89,4 @@ fn can_rewrite(stream: &impl IsTerminal) -> bool {
 /// Whether to use colours on stdout: only on a terminal, and not with `NO_COLOR`.
 pub fn stdout_takes_colour() -> bool {
     io::stdout().is_terminal() && std::env::var_os("NO_COLOR").is_none_or(|value| value.is_empty())
-}
-
-/// A number with commas as thousands separators.
-pub fn grouped(number: u64) -> String {
-    let digits = number.to_string();
-    let mut text = String::with_capacity(digits.len() + digits.len() / 3);
-    for (index, digit) in digits.chars().enumerate() {
-        if index > 0 && (digits.len() - index).is_multiple_of(3) {
-            text.push(',');
-        }
-        text.push(digit);
-    }
-    text
-}
-
-#[cfg(test)]
-mod tests {
-    use super::grouped;
-
-    #[test]
-    fn numbers_have_thousands_separators() {
-        for (number, text) in [(0, "0"), (999, "999"), (1_000, "1,000"), (5_000_000, "5,000,000")] {
-            assert_eq!(grouped(number), text);
-        }
-    }
 }

@@ -23,6 +23,9 @@ const CALLS: &[(&str, &[Role], &[&str])] = &[
             "PauseRoute",
             "ResumeRoute",
             "SwitchRoute",
+            "StartSwitch",
+            "AdvanceSwitch",
+            "CancelSwitch",
             // It shows topics that no route copies.
             "PlanRoute",
             // It shows ACLs and users.

@@ -58,6 +58,7 @@ use net::Net;
 pub use base::config::LeaderConfig;
 pub use base::context::now_ms;
 pub(crate) use base::context::own_envelope;
+pub(crate) use base::entries::entries;
 pub use base::tasks::End;
 pub use base::{command_log, net};
 pub use handle::{Asked, LeaderHandle};

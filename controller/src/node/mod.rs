@@ -141,6 +141,7 @@ impl<I: Incoming> Node<I> {
             let (raft, stop) = (raft.clone(), stop.clone());
             async move { raft.run(stop).await }
         });
+        background.spawn(crate::api::advance_detached(api.clone()));
         background.spawn(gauges::publish(raft.clone(), current_leader.clone(), api));
 
         let broken = |what: String| Err(RunError::Broken(what));

@@ -1,139 +1,85 @@
-//! Asks the leader how far the topics of a switch and their groups are copied, and waits until nothing changes any more.
+//! Judges a switch by the leader's lists, and changes nothing.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use common::command;
-use common::lag::{Basis, Lag};
-use proto::v1::{Assignment, ListAssignmentsRequest, ListGroupsRequest, Route, Topic};
-use tokio::time::sleep;
+use common::states::SwitchState;
+use controller::state::SwitchPlan;
+use controller::switch::{Check, Listing, Machine, Observation, readiness, refusal};
+use proto::v1::{
+    AdvanceSwitchReply, Assignment, CheckRouteReply, CheckRouteRequest, ListAssignmentsRequest, ListGroupsRequest,
+    ListRoutesRequest, Route, RouteCheck,
+};
+use tonic::{Code, Response};
 
-use super::readiness::{Backlog, Observation, listed};
-use super::scope::Scope;
-use crate::client::{Fleet, routes, topics};
-use crate::output::estimate::Estimate;
+use crate::client::{Admin, Fleet, topics};
 use crate::output::failure::Failure;
-use crate::output::fit::{Part, Rank};
-use crate::output::live::Progress;
-use crate::output::{self, grouped};
+use crate::output::print;
 
-/// For how long nothing may change before the producers count as stopped. Offsets are stored and read every few seconds.
-const QUIET: Duration = Duration::from_secs(6);
 pub const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-pub async fn observe(fleet: &Fleet, scope: &Scope) -> Result<Observation, Failure> {
-    let name = &scope.route.name;
-    let partitions = ListAssignmentsRequest { route: name.clone(), ..ListAssignmentsRequest::default() };
-    let partitions = fleet.client.read(async |mut admin| admin.list_assignments(partitions.clone()).await).await?;
-    observe_topics(fleet, scope, &topics(fleet, name).await?, partitions.assignments).await
+/// What a switch would report now, and why it would wait or stop.
+pub async fn judge(
+    fleet: &Fleet,
+    route: &str,
+    plan: &SwitchPlan,
+) -> Result<(AdvanceSwitchReply, Option<String>), Failure> {
+    let observed = Observation::of(&listing(fleet, route).await?, plan);
+    let clusters = check_clusters(fleet, route).await?;
+    let refusal = refusal(&readiness(&observed, &clusters, plan));
+    let mut machine = Machine::default();
+    machine.on_cluster_checks(clusters, Instant::now());
+    Ok((machine.report(SwitchState::Done, None, plan, observed), refusal))
 }
 
-/// `topics` and `partitions` are those of the whole route.
-pub async fn observe_topics(
-    fleet: &Fleet,
-    scope: &Scope,
-    topics: &[Topic],
-    mut partitions: Vec<Assignment>,
-) -> Result<Observation, Failure> {
-    let route = &scope.route;
-    let groups = ListGroupsRequest { route: route.name.clone(), ..Default::default() };
-    let mut groups = fleet.client.read(async |mut admin| admin.list_groups(groups.clone()).await).await?;
-    let names = |is_meant: &dyn Fn(&Topic) -> bool| -> BTreeSet<String> {
-        topics.iter().filter(|topic| is_meant(topic)).map(|topic| topic.topic.clone()).collect()
+/// The checks for the console. The clusters are checked only with `may_ask_clusters`, because that needs the role operator.
+pub async fn dry_run(fleet: &Fleet, route: &Route, may_ask_clusters: bool) -> Result<Vec<Check>, Failure> {
+    let name = &route.name;
+    // Only partitions tell whether their offsets are identical. Otherwise the sums of the topics suffice.
+    let needs_partitions = route.options.is_some_and(|options| options.identical_offsets());
+    let partitions = if needs_partitions { partitions(fleet, name).await? } else { Vec::new() };
+    let listing = listing_with(fleet, route.clone(), partitions).await?;
+    let clusters = if may_ask_clusters {
+        check_clusters(fleet, name).await?
+    } else {
+        unchecked("only for an operator who may switch")
     };
-    let moving = |is_meant: fn(&Topic) -> bool| names(&|topic| scope.moves(topic) && is_meant(topic));
-    let staying = names(&|topic| !scope.moves(topic));
-    partitions.retain(|row| row.partition.as_ref().is_none_or(|place| !staying.contains(&place.topic)));
-    let split = scope.narrow(&mut groups.groups, topics);
-    let mut offsets = BTreeMap::<String, BTreeSet<String>>::new();
-    for row in partitions.iter().filter(|row| !row.offsets.is_empty()) {
-        offsets.entry(row.offsets.clone()).or_default().extend(row.partition.iter().map(|place| place.topic.clone()));
-    }
-    let mut backlog = Backlog::new(partitions, &groups.groups);
-    // A topic that waits can have records without having partitions in the table.
-    backlog.waiting = moving(|topic| (topic.reason.is_some() || topic.state == "paused") && topic.lag != Some(0));
-    backlog.paused = moving(|topic| topic.state == "paused" && topic.lag_records > 0);
-    backlog.behind.extend(backlog.waiting.clone());
-    Ok(Observation {
-        backlog,
-        may_lack_topics: false,
-        keeps_groups: !route.groups.is_empty(),
-        groups_age: groups.age_ms.map(Duration::from_millis),
-        unread: groups.unread.remove(&route.name),
-        groups: groups.groups,
-        split,
-        offsets,
-        shared: moving(|topic| topic.foreign_records > 0),
-        damaged: moving(|topic| topic.lost_records > 0),
-    })
+    // The checks do not depend on the name of the reverse route.
+    let back = name.parse().map_err(Failure::failed)?;
+    let plan = SwitchPlan { topics: BTreeSet::new(), back, now: false, accepted: BTreeSet::new(), detached: false };
+    Ok(readiness(&Observation::of(&listing, &plan), &clusters, &plan))
 }
 
-/// Waits until everything is copied and nothing has changed for a while. Returns the last observation, and why the wait failed.
-pub async fn wait_until_quiet(
-    fleet: &Fleet,
-    scope: &Scope,
-    wait: Duration,
-) -> Result<(Observation, Option<String>), Failure> {
-    let route = &scope.route;
-    let (name, deadline) = (&route.name, Instant::now() + wait.max(QUIET));
-    let (mut last, mut since, mut told) = (observe(fleet, scope).await?.backlog, Instant::now(), String::new());
-    let (mut estimate, mut progress) = (Estimate::default(), Progress::start());
-    loop {
-        sleep(POLL_INTERVAL).await;
-        let now = observe(fleet, scope).await?;
-        estimate.observe((!now.backlog.is_uncertain).then_some(now.backlog.missing), Instant::now());
-        progress.show(|| progress_line(&now.backlog, &estimate, (now.backlog == last).then(|| since.elapsed())));
-        let late = if route.state == "paused" && now.backlog.missing > 0 {
-            let text = paused_behind(name, &now.backlog);
-            return Ok((now, Some(text)));
-        } else if let Some(topic) = now.backlog.paused.first() {
-            let resume = command!("replisome topic resume --route {} {}", name, topic);
-            let text = format!(
-                "these topics are paused, and their records are not all at the target: {}; add --now, or resume each first: {resume}",
-                listed(&now.backlog.paused)
-            );
-            return Ok((now, Some(text)));
-        } else if !now.backlog.is_copied() || now.backlog != last {
-            let obstacles = now.backlog.obstacles(&last);
-            if !obstacles.is_empty() && told != obstacles {
-                output::note(format!("waiting: {obstacles}"));
-                told.clone_from(&obstacles);
-            }
-            (last, since) = (now.backlog.clone(), Instant::now());
-            format!("{obstacles}; stop all producers and consumers, then repeat the command")
-        } else if since.elapsed() < QUIET {
-            continue;
-        } else {
-            // Nothing changes either while the leader cannot read the clusters.
-            let is_read = |found: &Route| found.name == *name && ["running", "paused"].contains(&found.state.as_str());
-            let are_groups_read = now.unread.is_none() && now.groups_age.is_some_and(|age| age < since.elapsed());
-            if routes(fleet).await?.iter().any(is_read) && (!now.keeps_groups || are_groups_read) {
-                return Ok((now, None));
-            }
-            format!("the topics or groups of route {name} were not read in time; if the source is lost, add --now")
-        };
-        if Instant::now() > deadline {
-            return Ok((now, Some(late)));
+pub async fn listing(fleet: &Fleet, name: &str) -> Result<Listing, Failure> {
+    let request = ListRoutesRequest { name: name.to_owned(), ..Default::default() };
+    let routes = fleet.client.read(async |mut admin| admin.list_routes(request.clone()).await).await?.routes;
+    let route = print::only(routes, &format!("route {name}"))?;
+    listing_with(fleet, route, partitions(fleet, name).await?).await
+}
+
+async fn partitions(fleet: &Fleet, route: &str) -> Result<Vec<Assignment>, Failure> {
+    let request = ListAssignmentsRequest { route: route.to_owned(), ..Default::default() };
+    Ok(fleet.client.read(async |mut admin| admin.list_assignments(request.clone()).await).await?.assignments)
+}
+
+async fn listing_with(fleet: &Fleet, route: Route, partitions: Vec<Assignment>) -> Result<Listing, Failure> {
+    let request = ListGroupsRequest { route: route.name.clone(), ..Default::default() };
+    let groups = fleet.client.read(async |mut admin| admin.list_groups(request.clone()).await);
+    let (topics, groups) = tokio::try_join!(topics(fleet, &route.name), groups)?;
+    Ok(Listing { route, topics, partitions, groups })
+}
+
+pub async fn check_clusters(fleet: &Fleet, route: &str) -> Result<Vec<RouteCheck>, Failure> {
+    let call = async |mut admin: Admin| match admin.check_route(CheckRouteRequest { name: route.to_owned() }).await {
+        Err(status) if status.code() == Code::Unimplemented => {
+            Ok(Response::new(CheckRouteReply { checks: unchecked("after all controllers are upgraded") }))
         }
-    }
+        reply => reply,
+    };
+    Ok(fleet.client.read(call).await?.checks)
 }
 
-/// The progress of the wait. `unchanged` is for how long the backlog has been the same.
-fn progress_line(backlog: &Backlog, estimate: &Estimate, unchanged: Option<Duration>) -> Vec<Part> {
-    if backlog.is_copied() {
-        let left = QUIET.saturating_sub(unchanged.unwrap_or_default()).as_secs_f64().ceil();
-        let what = Part::new(Rank::Important, "all copied; checking that nothing changes");
-        return vec![what, Part::new(Rank::Essential, format!("{left} s left"))];
-    }
-    let lag = Lag::new(backlog.missing, if backlog.is_uncertain { Basis::Partial } else { Basis::Current });
-    estimate.around(
-        estimate.rate_part().into_iter().chain([Part::new(Rank::Important, format!("lag {}", lag.text(grouped)))]),
-    )
-}
-
-pub fn paused_behind(route: &str, backlog: &Backlog) -> String {
-    let topics = listed(&backlog.behind);
-    format!(
-        "route {route} is paused, and records of these topics are not at the target: {topics}; resume it first, or add --now"
-    )
+fn unchecked(condition: &str) -> Vec<RouteCheck> {
+    let summary = format!("clusters, permissions and users are checked {condition}");
+    vec![RouteCheck { subject: "clusters".to_owned(), summary, ..RouteCheck::default() }]
 }

@@ -11,7 +11,7 @@ use tls::Role;
 
 use super::problems::{self, Stall};
 use super::quotas::{Quotas, of_rate_limits};
-use super::{clusters, controllers, format, identical, rebalance, routes, workers};
+use super::{clusters, controllers, format, identical, rebalance, routes, switch, workers};
 use crate::api::base::view::{Condition, NEVER_SEEN, Observed, Sum};
 use crate::api::base::{Api, Caller, Leadership};
 use crate::state::DesiredState;
@@ -119,6 +119,7 @@ pub fn survey(leading: &Leadership) -> Survey {
         (Kind::Workers, problems::of_releases(&state, is_there, leading.handle.overdue_releases())),
         (Kind::Workers, problems::of_flapping(leading.handle.flapping()).collect()),
         (Kind::Workers, Vec::from_iter(problems::of_foreign_workers(&state, &leading.handle.foreign_workers()))),
+        (Kind::Routes, switch::problems(&state, &leading.switches)),
         (Kind::Routes, problems::of_routes(&state, &troubles)),
         (Kind::Partitions, problems::of_stalls(stalls)),
         (Kind::Topics, problems::of_incidents(&state, &leading.handle.incidents(&state))),

@@ -7,6 +7,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::history::History;
+use super::switches::SwitchRuns;
 use crate::leader::LeaderHandle;
 use crate::leader::net::Dialer;
 
@@ -22,6 +23,7 @@ pub struct Leadership {
     /// The entry point for workers' connections.
     pub dialer: Dialer,
     pub(crate) history: History,
+    pub(crate) switches: SwitchRuns,
     /// Cancelled when the leadership ends.
     pub over: CancellationToken,
 }
@@ -36,7 +38,7 @@ impl CurrentLeader {
     /// Sets the current leadership. Its barrier entry must be committed.
     pub fn set(&self, term: u64, handle: LeaderHandle, dialer: Dialer) {
         let (history, over) = (History::default(), CancellationToken::new());
-        self.0.send_replace(Some(Leadership { term, handle, dialer, history, over }));
+        self.0.send_replace(Some(Leadership { term, handle, dialer, history, switches: SwitchRuns::default(), over }));
     }
 
     /// Ends the current leadership, if any, and all its streams.

@@ -19,6 +19,9 @@ pub enum ApiError {
     /// The request conflicts with the current state.
     #[error("{0}")]
     Conflict(String),
+    /// The call needs a data format that the fleet has not enabled. To a client, that is like an earlier release.
+    #[error("{0}")]
+    NotEnabled(String),
     /// This node does not lead, or cannot confirm it.
     #[error("{0}")]
     NotLeading(String),
@@ -37,6 +40,7 @@ impl ApiError {
             Self::Invalid(_) => Code::InvalidArgument,
             Self::NotFound(_) => Code::NotFound,
             Self::Conflict(_) => Code::FailedPrecondition,
+            Self::NotEnabled(_) => Code::Unimplemented,
             Self::NotLeading(_) => Code::Unavailable,
             Self::Unknown(_) => Code::DeadlineExceeded,
         };

@@ -8,6 +8,7 @@ pub mod page;
 pub mod parse;
 pub mod probes;
 pub mod releases;
+pub mod switches;
 pub mod view;
 
 use std::future::Future;
@@ -223,6 +224,10 @@ impl Api {
     /// Refuses a command that one of the answering controllers does not know. It could not apply any later change.
     pub(super) async fn check_support(&self, command: &Command, is_audited: bool) -> Result<(), ApiError> {
         let format = format_of(command, is_audited);
+        // That was checked when the format was enabled, and a failover must not wait for a lost controller.
+        if format <= self.raft.log().read().enabled_format() {
+            return Ok(());
+        }
         let behind = self.controllers_before(format).await;
         match behind.is_empty() {
             true => Ok(()),

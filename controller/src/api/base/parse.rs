@@ -1,5 +1,6 @@
 //! Validates the fields of requests. The rest of the code trusts names and numbers.
 
+use std::collections::BTreeSet;
 use std::str::FromStr;
 
 use common::ids::InvalidName;
@@ -44,6 +45,10 @@ pub fn node(field: &str, value: u64) -> Result<u64, ApiError> {
 /// Validates a name.
 pub fn name<T: FromStr<Err = InvalidName>>(value: &str) -> Result<T, ApiError> {
     Ok(value.parse()?)
+}
+
+pub fn names<T: FromStr<Err = InvalidName> + Ord>(values: &[String]) -> Result<BTreeSet<T>, ApiError> {
+    values.iter().map(|value| name(value)).collect()
 }
 
 /// Validates an optional name. An empty one means `None`.

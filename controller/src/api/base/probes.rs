@@ -1,11 +1,12 @@
-//! Sends requests to Kafka clusters while an operator waits, with short timeouts. The results become notes or columns,
-//! never facts in the table.
+//! Sends requests to Kafka clusters while an operator waits, with short timeouts.
 
-use std::sync::Arc;
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use common::blocking::call;
 use common::config::ClusterConfig;
+use common::ids::ClusterName;
 use kafka::client::admin::ClusterAdmin;
 use kafka::error::{Error, ErrorKind};
 use tokio::sync::Semaphore;
@@ -19,18 +20,32 @@ pub const PATIENCE: Duration = Duration::from_secs(4);
 /// The timeout for optional information.
 pub const BRIEFLY: Duration = Duration::from_secs(1);
 
-/// The maximum number of concurrent requests. After a timeout, the thread continues until its client times out.
+/// The maximum number of concurrent requests to one cluster. After a timeout, the thread continues until its client times
+/// out, so a limit for all clusters would let a lost one block the others.
 const QUESTIONS_MAX: usize = 16;
 
 #[derive(Clone)]
 pub struct Probes {
     clusters: Arc<dyn ClusterAccess>,
-    threads: Arc<Semaphore>,
+    threads: Arc<Mutex<BTreeMap<ClusterName, Arc<Semaphore>>>>,
+    /// A cluster that is waited for only briefly.
+    lost: Option<ClusterName>,
 }
 
 impl Probes {
     pub fn new(clusters: Arc<dyn ClusterAccess>) -> Self {
-        Self { clusters, threads: Arc::new(Semaphore::new(QUESTIONS_MAX)) }
+        Self { clusters, threads: Arc::default(), lost: None }
+    }
+
+    /// The same probes for an operator who has declared a cluster lost.
+    pub fn without_waiting_for(&self, cluster: ClusterName) -> Self {
+        Self { lost: Some(cluster), ..self.clone() }
+    }
+
+    fn threads_of(&self, cluster: &ClusterName) -> Arc<Semaphore> {
+        let mut threads = self.threads.lock().unwrap_or_else(PoisonError::into_inner);
+        threads.retain(|_, semaphore| Arc::strong_count(semaphore) > 1);
+        threads.entry(cluster.clone()).or_insert_with(|| Arc::new(Semaphore::new(QUESTIONS_MAX))).clone()
     }
 
     /// For questions that need further clients.
@@ -56,7 +71,9 @@ impl Probes {
         patience: Duration,
         question: impl FnOnce(&dyn ClusterAdmin) -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Error> {
-        let Self { clusters, threads } = self.clone();
+        let clusters = self.clusters.clone();
+        let threads = self.threads_of(&cluster.name);
+        let patience = if self.lost.as_ref() == Some(&cluster.name) { patience.min(BRIEFLY) } else { patience };
         let answer = async move {
             let permit = threads.acquire_owned().await.expect("it is never closed");
             let access = clusters.clone();

@@ -45,6 +45,11 @@ impl Route {
         [&self.settings.source, &self.settings.target].contains(&cluster)
     }
 
+    /// The switch in progress for exactly these topics. An empty set stands for the whole route.
+    pub fn switch_of(&self, topics: &BTreeSet<TopicName>) -> Option<&Switch> {
+        self.switches.iter().find(|switch| switch.plan.topics == *topics)
+    }
+
     /// The record of the route's offsets after its removal.
     pub fn retired(&self) -> Retired {
         let RouteSettings { source, group, .. } = &self.settings;

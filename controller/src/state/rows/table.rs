@@ -101,6 +101,10 @@ impl State {
         self.revision
     }
 
+    pub fn enabled_format(&self) -> u8 {
+        self.enabled_format
+    }
+
     /// Whether no command was applied yet.
     pub fn is_new(&self) -> bool {
         self.revision == Revision::default()

@@ -1,12 +1,11 @@
 //! Whether a switch would be safe, as `replisome route switch --dry-run` prints it.
 
+use controller::switch::{Check, Verdict};
 use maud::html;
 use proto::v1::Route;
 
 use super::{Page, parts};
 use crate::commands::console::request::query::link;
-use crate::commands::switch::checks::{Check, Verdict};
-use crate::output::print::Row;
 
 /// The checks on the page. Groups with different findings have a line each.
 const CHECKS_MAX: usize = 100;
@@ -32,7 +31,7 @@ pub fn page(route: &Route, checks: &[Check]) -> Page {
                         thead { tr { th { "Check" } th { "Result" } th { "Detail" } } }
                         tbody {
                             @for check in checks.iter().take(CHECKS_MAX) {
-                                tr { td { (check.check) } td { (parts::state(&check.cells()[1])) } td .prose { (parts::message(&check.text())) } }
+                                tr { td { (check.check) } td { (parts::state(check.result.name())) } td .prose { (parts::message(&check.text())) } }
                             }
                         }
                     }

@@ -1,0 +1,247 @@
+//! Advances switches until each is done or has failed, and shows the progress.
+//!
+//! Planned switches of several routes pause only when all are ready, and are cancelled together before that. In a
+//! failover, no route waits for another one.
+
+use std::time::{Duration, Instant};
+
+use common::ids::TopicName;
+use common::lag::Lag;
+use common::states::SwitchState;
+use controller::switch::QUIET;
+use controller::switch::request::Validity;
+use futures_util::future::join_all;
+use proto::v1::advance_switch_reply::Obstacle;
+use proto::v1::{AdvanceSwitchReply, AdvanceSwitchRequest, CancelSwitchRequest, ChangeReply, StartSwitchRequest};
+use tokio::time::sleep;
+use tonic::{Code, Response};
+
+use super::observe::POLL_INTERVAL;
+use super::older_fleet::{self, OlderFleet};
+use super::report::{Ending, Report, lag_of};
+use super::select::Selected;
+use crate::client::{Admin, Fleet};
+use crate::output::estimate::Estimate;
+use crate::output::failure::Failure;
+use crate::output::fit::{Part, Rank};
+use crate::output::live::Progress;
+use crate::output::{self, grouped};
+
+/// How long a switch may wait while its topics are paused.
+const PAUSED_TIMEOUT: Duration = Duration::from_secs(60);
+const FIND_OUT: &str = "replisome status";
+
+pub async fn run(fleet: &Fleet, selected: Vec<Selected>, wait: Duration) -> Vec<Report> {
+    let mut waits_for_all = selected.len() > 1 && selected.iter().all(|selected| !selected.plan.now);
+    let mut switches = join_all(selected.into_iter().map(|selected| Switch::start(fleet, selected, wait))).await;
+    let mut estimate = Estimate::default();
+    let mut progress = Progress::start();
+    loop {
+        let has_failure = switches.iter().any(|switch| matches!(switch.ending, Some(Ending::Failed(_))));
+        let mut open: Vec<&mut Switch> = switches.iter_mut().filter(|switch| switch.ending.is_none()).collect();
+        if open.is_empty() {
+            return switches.into_iter().map(Switch::into_report).collect();
+        }
+        if waits_for_all && has_failure {
+            join_all(open.iter_mut().map(|switch| switch.give_up("another route cannot switch"))).await;
+            continue;
+        }
+        join_all(open.iter_mut().map(|switch| switch.advance(waits_for_all))).await;
+        if open.iter().all(|switch| switch.ending.is_none() && matches!(switch.obstacle(), Some(Obstacle::Ready(_)))) {
+            waits_for_all = false;
+        } else if open.iter().all(|switch| switch.ending.is_none() && switch.obstacle().is_some()) {
+            let lag: Lag = open.iter().filter_map(|switch| switch.reply.as_ref()).map(lag_of).sum();
+            estimate.observe(lag.current(), Instant::now());
+            progress.show(|| progress_line(&open, lag, &estimate));
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+}
+
+pub async fn cancel(
+    fleet: &Fleet,
+    route: &str,
+    topics: impl IntoIterator<Item = &TopicName>,
+) -> Result<ChangeReply, Failure> {
+    let topics = names(topics);
+    let call = async |mut admin: Admin, context| {
+        admin
+            .cancel_switch(CancelSwitchRequest {
+                context: Some(context),
+                name: route.to_owned(),
+                topics: topics.clone(),
+            })
+            .await
+    };
+    fleet.client.change(FIND_OUT, call).await
+}
+
+/// The switch of one route.
+struct Switch<'a> {
+    fleet: &'a Fleet,
+    selected: Selected,
+    /// Set if the leader cannot execute the steps.
+    older_fleet: Option<OlderFleet>,
+    /// Whether a failure cancels the switch. Not if an earlier command has paused it: producers may use the target by now.
+    cancels_on_failure: bool,
+    draining_deadline: Instant,
+    paused_since: Option<Instant>,
+    reply: Option<AdvanceSwitchReply>,
+    /// The last note on what it waits for.
+    told: String,
+    ending: Option<Ending>,
+}
+
+impl<'a> Switch<'a> {
+    async fn start(fleet: &'a Fleet, selected: Selected, wait: Duration) -> Self {
+        let mut switch = Self {
+            fleet,
+            selected,
+            older_fleet: None,
+            cancels_on_failure: true,
+            draining_deadline: Instant::now() + wait.max(QUIET),
+            paused_since: None,
+            reply: None,
+            told: String::new(),
+            ending: None,
+        };
+        switch.ending = switch.try_start().await.unwrap_or_else(|failure| Some(Ending::Failed(failure)));
+        switch
+    }
+
+    /// `None` if steps must follow.
+    async fn try_start(&mut self) -> Result<Option<Ending>, Failure> {
+        let Selected { route, plan, validity, .. } = &self.selected;
+        if validity.clone()? == Validity::Done {
+            older_fleet::complete_earlier_switch(self.fleet, &self.selected).await?;
+            return Ok(Some(Ending::SwitchedBefore));
+        }
+        let request = StartSwitchRequest {
+            context: None,
+            name: route.name.clone(),
+            topics: names(&plan.topics),
+            back: plan.back.to_string(),
+            now: plan.now,
+            accept: names(&plan.accepted),
+            detach: plan.detached,
+        };
+        let call = async |mut admin: Admin, context| match admin
+            .start_switch(StartSwitchRequest { context: Some(context), ..request.clone() })
+            .await
+        {
+            Err(status) if status.code() == Code::Unimplemented => Ok(Response::new(None)),
+            response => Ok(response?.map(Some)),
+        };
+        let Some(reply) = self.fleet.client.change(FIND_OUT, call).await? else {
+            self.older_fleet = Some(OlderFleet::start(self.fleet, &self.selected).await?);
+            return Ok(None);
+        };
+        let state = SwitchState::parse(&reply.state);
+        if state == Some(SwitchState::Done) {
+            return Ok(Some(Ending::SwitchedBefore));
+        }
+        self.cancels_on_failure = state == Some(SwitchState::Draining);
+        Ok(plan.detached.then_some(Ending::Detached))
+    }
+
+    async fn advance(&mut self, keep_draining: bool) {
+        let reply = match self.step(keep_draining).await {
+            Ok(reply) => reply,
+            Err(failure) => {
+                self.ending = Some(self.interrupted(failure));
+                return;
+            }
+        };
+        let state = SwitchState::parse(&reply.state);
+        let is_paused = state == Some(SwitchState::Paused);
+        self.paused_since = is_paused.then(|| self.paused_since.unwrap_or_else(Instant::now));
+        let deadline = self.paused_since.map_or(self.draining_deadline, |since| since + PAUSED_TIMEOUT);
+        let obstacle = reply.obstacle.clone();
+        self.reply = Some(reply);
+        match (state, obstacle) {
+            (Some(SwitchState::Done), _) => self.ending = Some(Ending::Switched),
+            (Some(SwitchState::Cancelled), _) => {
+                let text = "another command has cancelled the switch: see `replisome event list`";
+                self.ending = Some(Ending::Failed(Failure::conflict(text)));
+            }
+            (_, Some(Obstacle::Refusal(why))) => self.give_up(&why).await,
+            (_, Some(Obstacle::WaitingFor(what))) if Instant::now() > deadline => {
+                let remedy = if is_paused || self.selected.plan.now {
+                    "repeat the command after a look at `replisome status`"
+                } else {
+                    "stop all producers and consumers, then repeat the command; if the source is lost, add --now"
+                };
+                self.give_up(&format!("{what}; {remedy}")).await;
+            }
+            (_, Some(Obstacle::WaitingFor(what))) if what != self.told => {
+                output::note(format!("waiting: {what}"));
+                self.told = what;
+            }
+            _ => {}
+        }
+    }
+
+    async fn step(&mut self, keep_draining: bool) -> Result<AdvanceSwitchReply, Failure> {
+        if let Some(older_fleet) = &mut self.older_fleet {
+            return older_fleet.step(self.fleet, &self.selected, keep_draining).await;
+        }
+        let Selected { route, plan, .. } = &self.selected;
+        let call = async |mut admin: Admin, context| {
+            let request = AdvanceSwitchRequest {
+                context: Some(context),
+                name: route.name.clone(),
+                topics: names(&plan.topics),
+                keep_draining,
+            };
+            admin.advance_switch(request).await
+        };
+        self.fleet.client.change(FIND_OUT, call).await
+    }
+
+    async fn give_up(&mut self, why: &str) {
+        let Selected { route, plan, .. } = &self.selected;
+        let cancelled = match &mut self.older_fleet {
+            Some(older_fleet) => older_fleet.resume(self.fleet, route).await,
+            None if self.cancels_on_failure => cancel(self.fleet, &route.name, &plan.topics).await.map(drop),
+            None => Err(Failure::conflict(why)),
+        };
+        self.ending = Some(match cancelled {
+            Ok(()) => Ending::Failed(Failure::conflict(format!("{why}; nothing was changed"))),
+            Err(failure) => self.interrupted(failure),
+        });
+    }
+
+    fn interrupted(&self, failure: Failure) -> Ending {
+        let to_end = if self.older_fleet.is_some() { "resume it" } else { "end the switch with --cancel" };
+        Ending::Failed(failure.with_lines([format!(
+            "what was paused stays paused: correct the cause and repeat the command, or {to_end}"
+        )]))
+    }
+
+    fn obstacle(&self) -> Option<&Obstacle> {
+        self.reply.as_ref()?.obstacle.as_ref()
+    }
+
+    fn into_report(self) -> Report {
+        Report { selected: self.selected, reply: self.reply, ending: self.ending.expect("all switches have ended") }
+    }
+}
+
+fn progress_line(open: &[&mut Switch], lag: Lag, estimate: &Estimate) -> Vec<Part> {
+    let quiet_left_ms = open.iter().try_fold(0, |longest, switch| match switch.obstacle()? {
+        Obstacle::QuietLeftMs(left_ms) => Some(longest.max(*left_ms)),
+        Obstacle::Ready(_) => Some(longest),
+        Obstacle::WaitingFor(_) | Obstacle::Refusal(_) => None,
+    });
+    if let Some(left_ms) = quiet_left_ms {
+        let what = Part::new(Rank::Important, "all copied; checking that nothing changes");
+        return vec![what, Part::new(Rank::Essential, format!("{} s left", u64::div_ceil(left_ms, 1_000)))];
+    }
+    estimate.around(
+        estimate.rate_part().into_iter().chain([Part::new(Rank::Important, format!("lag {}", lag.text(grouped)))]),
+    )
+}
+
+fn names(values: impl IntoIterator<Item = impl ToString>) -> Vec<String> {
+    values.into_iter().map(|value| value.to_string()).collect()
+}

@@ -1,0 +1,222 @@
+//! Prints how switches have ended.
+
+use common::command;
+use common::lag::Lag;
+use common::plural::counted_with;
+use controller::switch::{Check, listed};
+use proto::v1::{AdvanceSwitchReply, SourcePosition};
+use serde::Serialize;
+
+use super::args::SwitchArgs;
+use super::select::Selected;
+use crate::output::failure::Failure;
+use crate::output::print::{self, Format, Row};
+use crate::output::{self, grouped, prose, units};
+
+pub struct Report {
+    pub selected: Selected,
+    /// The last response. `None` if nothing was checked.
+    pub reply: Option<AdvanceSwitchReply>,
+    pub ending: Ending,
+}
+
+pub enum Ending {
+    Switched,
+    SwitchedBefore,
+    /// The leader continues.
+    Detached,
+    /// A dry run has found no obstacle.
+    Ready,
+    Failed(Failure),
+}
+
+/// Prints all results, and returns the failures as one.
+pub fn print(format: Format, args: &SwitchArgs, reports: Vec<Report>) -> Result<(), Failure> {
+    let is_site = args.name.is_none();
+    for report in &reports {
+        let prefix = if is_site { format!("route {}: ", report.selected.route.name) } else { String::new() };
+        report.print_text(format, args.dry_run, &prefix)?;
+    }
+    if format == Format::Json {
+        if is_site {
+            print::json(&Vec::from_iter(reports.iter().map(Report::json)))?;
+        } else if let Some(report) =
+            reports.iter().find(|report| report.failure().is_none() || args.dry_run && report.reply.is_some())
+        {
+            print::json(&report.json())?;
+        }
+    }
+    let failures: Vec<_> =
+        reports.iter().filter_map(|report| Some((&report.selected.route.name, report.failure()?))).collect();
+    match failures.first() {
+        None => Ok(()),
+        Some((_, only)) if !is_site => Err((*only).clone()),
+        Some((_, first)) => {
+            let verb = if args.dry_run { "would not switch" } else { "did not switch" };
+            let lines = failures.iter().flat_map(|(route, failure)| {
+                failure.text.lines().map(move |line| format!("route {route}: {}", line.trim()))
+            });
+            Err(Failure::new(first.exit, format!("{} of {} routes {verb}:", failures.len(), reports.len()))
+                .with_lines(lines))
+        }
+    }
+}
+
+pub fn lag_of(reply: &AdvanceSwitchReply) -> Lag {
+    Lag::read(reply.lag_records, &reply.lag_state).unwrap_or(Lag::UNKNOWN)
+}
+
+impl Report {
+    pub fn without_checks(selected: Selected, ending: Ending) -> Self {
+        Self { selected, reply: None, ending }
+    }
+
+    fn failure(&self) -> Option<&Failure> {
+        if let Ending::Failed(failure) = &self.ending { Some(failure) } else { None }
+    }
+
+    /// The checks are the result of a dry run, and otherwise a note.
+    fn print_text(&self, format: Format, is_dry_run: bool, prefix: &str) -> Result<(), Failure> {
+        let checks = self.checks();
+        if !checks.is_empty() {
+            let heading = if prefix.is_empty() { String::new() } else { format!("{}\n", prefix.trim_end()) };
+            let table = format!("{heading}{}", print::table(&checks, 0));
+            if !is_dry_run {
+                table.lines().for_each(output::note);
+            } else if format == Format::Table {
+                output::result(table)?;
+            }
+        }
+        for note in self.reply.iter().flat_map(|reply| &reply.notes) {
+            output::note(format!("note: {note}"));
+        }
+        for line in [self.ending_text(), self.loss_text()].into_iter().flatten().filter(|_| format == Format::Table) {
+            output::result(prose::wrap(&format!("{prefix}{line}"), "", prose::terminal_width()))?;
+        }
+        Ok(())
+    }
+
+    fn ending_text(&self) -> Option<String> {
+        let Selected { route, plan, .. } = &self.selected;
+        let cluster = &route.target;
+        let topics = if plan.is_whole() { String::new() } else { format!(" for {}", listed(&plan.topics)) };
+        let what = match self.ending {
+            Ending::Switched => "switched",
+            Ending::SwitchedBefore => "switched before",
+            Ending::Detached => {
+                let describe = command!("replisome route describe {}", route.name);
+                return Some(format!(
+                    "switch started: use cluster {cluster}{topics} only when it is done; see {describe}"
+                ));
+            }
+            Ending::Ready | Ending::Failed(_) => return None,
+        };
+        Some(format!(
+            "{what}: use cluster {cluster}{topics} now; route {} copies new records to the other cluster",
+            plan.back
+        ))
+    }
+
+    /// What a failover has left behind, or would.
+    fn loss_text(&self) -> Option<String> {
+        let Selected { route, plan, .. } = &self.selected;
+        let reply = self.reply.as_ref().filter(|_| plan.now && self.failure().is_none())?;
+        let as_of = self.source_seen_at().map(|time| format!(", as of {time}")).unwrap_or_default();
+        let target = &route.target;
+        let loss = match lag_of(reply) {
+            Lag::UNKNOWN => format!("it is not known how many records are missing at cluster {target}"),
+            lag if lag.records() == 0 => format!("no record is known to be missing at cluster {target}{as_of}"),
+            lag => format!(
+                "at least {} missing at cluster {target}{as_of}",
+                counted_with(grouped(lag.records()), "record", ["is", "are"])
+            ),
+        };
+        let recover = command!("replisome route recover {}", route.name);
+        Some(match self.ending {
+            Ending::Switched => format!("{loss}; when cluster {} is back, list what it has: {recover}", route.source),
+            _ => loss,
+        })
+    }
+
+    fn source_seen_at(&self) -> Option<String> {
+        self.reply.as_ref()?.source_seen_ms.map(units::time)
+    }
+
+    fn checks(&self) -> Vec<CheckRow> {
+        let row = |check: Check| CheckRow {
+            text: check.text(),
+            check: check.check,
+            result: check.result.name(),
+            detail: check.detail,
+            names: check.names,
+        };
+        self.reply.iter().flat_map(|reply| &reply.checks).cloned().map(Check::from).map(row).collect()
+    }
+
+    fn json(&self) -> Switched<'_> {
+        let copied = |position: &SourcePosition| Copied {
+            topic: position.topic.clone(),
+            partition: position.partition,
+            next_offset: position.next_offset,
+            source_end_offset: position.end_offset,
+        };
+        Switched {
+            route: &self.selected.route.name,
+            result: match self.ending {
+                Ending::Switched => "switched",
+                Ending::SwitchedBefore => "switched-before",
+                Ending::Detached => "started",
+                Ending::Ready => "ready",
+                Ending::Failed(_) => "failed",
+            },
+            cluster: &self.selected.route.target,
+            back: self.selected.plan.back.as_str(),
+            missing_records: self.reply.as_ref().map(lag_of).filter(|lag| *lag != Lag::UNKNOWN).map(Lag::records),
+            source_seen_at: self.source_seen_at(),
+            partitions: self.reply.iter().flat_map(|reply| &reply.partitions).map(copied).collect(),
+            checks: self.checks(),
+        }
+    }
+}
+
+/// The result in JSON output.
+#[derive(Serialize)]
+struct Switched<'a> {
+    route: &'a str,
+    result: &'static str,
+    cluster: &'a str,
+    back: &'a str,
+    /// As of `source_seen_at`. `None` if that is unknown, or an earlier command has switched.
+    missing_records: Option<u64>,
+    source_seen_at: Option<String>,
+    /// Empty if an earlier command has switched.
+    partitions: Vec<Copied>,
+    checks: Vec<CheckRow>,
+}
+
+/// How far a partition was copied at least.
+#[derive(Serialize)]
+struct Copied {
+    topic: String,
+    partition: u32,
+    next_offset: Option<i64>,
+    source_end_offset: Option<i64>,
+}
+
+#[derive(Serialize)]
+struct CheckRow {
+    check: String,
+    result: &'static str,
+    detail: String,
+    names: Vec<String>,
+    #[serde(skip)]
+    text: String,
+}
+
+impl Row for CheckRow {
+    const COLUMNS: &'static [&'static str] = &["CHECK", "RESULT", "DETAIL~"];
+
+    fn cells(&self) -> Vec<String> {
+        vec![self.check.clone(), self.result.to_owned(), self.text.clone()]
+    }
+}

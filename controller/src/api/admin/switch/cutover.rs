@@ -1,0 +1,212 @@
+//! Finds where the reverse route starts in each target partition, and commits those offsets. Needs no source.
+//!
+//! It starts behind the last copy, so it also copies what producers have written to the target before the switch was done.
+//! It starts at the end of the partition in two cases:
+//!
+//! - Copies cannot be recognised: the engine is `records`, the route has not written the partition, or may not read it.
+//! - The topic returns to an earlier source. What producers have written there meanwhile are stranded records.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use common::config::{ClusterConfig, Engine};
+use common::ids::{Partition, RouteName, RoutePartition, TopicId, TopicName, TopicPartition};
+use common::offsets::NextOffset;
+use common::plural::counted;
+use kafka::client::admin::{ClusterAdmin, OffsetQuery};
+use kafka::error::Error;
+
+use super::handover::Handover;
+use crate::api::admin::{clusters, routes};
+use crate::api::base::Api;
+use crate::api::base::errors::ApiError;
+use crate::api::base::probes::PATIENCE;
+use crate::leader::clusters::ClusterAccess;
+use crate::leader::last_copy::{self, Search, Searches};
+use crate::leader::topics::selection::describe;
+use crate::leader::{LeaderHandle, entries};
+use crate::state::{Checkpoint, Cutover, Switch};
+
+/// How long one step searches. The next one continues.
+const SEARCH_TIMEOUT: Duration = Duration::from_secs(3);
+
+pub struct Found {
+    /// The cutovers that the table lacks, split into log entries.
+    pub entries: Vec<Vec<Cutover>>,
+    /// Why further ones are still unknown.
+    pub waiting_for: Option<String>,
+}
+
+/// `searches` has those that an earlier call has not finished.
+pub async fn find(
+    api: &Api,
+    handle: &LeaderHandle,
+    route: &RouteName,
+    switch: &Switch,
+    searches: &mut Searches,
+) -> Result<Found, ApiError> {
+    let query = Query::of(handle, route, switch)?;
+    let target = query.target.clone();
+    let access = api.probes.access();
+    let mut open = std::mem::take(searches);
+    let request = move |admin: &dyn ClusterAdmin| Ok((query.run(&*access, admin, &mut open)?, open));
+    let failed = |error: &Error| format!("reading the last copies from cluster {}: {error}", target.name);
+    match api.probes.ask(target.clone(), PATIENCE + SEARCH_TIMEOUT, request).await {
+        Ok((found, open)) => {
+            *searches = open;
+            Ok(found)
+        }
+        Err(error) if error.is_retryable() => Ok(Found { entries: Vec::new(), waiting_for: Some(failed(&error)) }),
+        Err(error) => Err(ApiError::Conflict(failed(&error))),
+    }
+}
+
+/// Commits the start offsets of the table for the reverse route. Repeating it commits the same offsets.
+pub async fn commit(api: &Api, switch: &Switch, handover: &Handover) -> Result<(), ApiError> {
+    let at_target = |(id, offset): (&RoutePartition, &NextOffset)| {
+        Some((TopicPartition::new(handover.topics.get(&id.topic)?.clone(), id.partition), *offset))
+    };
+    let offsets: Vec<_> = switch.pause.iter().flat_map(|pause| &pause.start_offsets).filter_map(at_target).collect();
+    if offsets.is_empty() {
+        return Ok(());
+    }
+    let group = handover.settings.group.clone();
+    let response =
+        api.probes.ask(handover.source.clone(), PATIENCE, move |admin| admin.set_group_offsets(&group, &offsets));
+    let cluster = &handover.source.name;
+    response
+        .await
+        .map_err(|error| ApiError::Conflict(format!("committing the start offsets on cluster {cluster}: {error}")))
+}
+
+/// What the leader knows of the topics of a switch.
+struct Query {
+    route: RouteName,
+    target: ClusterConfig,
+    /// By target name.
+    topics: BTreeMap<TopicName, QueriedTopic>,
+    /// The partitions whose cutovers the table has.
+    known: BTreeSet<RoutePartition>,
+}
+
+struct QueriedTopic {
+    source_name: TopicName,
+    target_id: TopicId,
+    /// Whether the reverse route has copied it before.
+    returns: bool,
+    checkpoints: BTreeMap<Partition, Checkpoint>,
+}
+
+impl Query {
+    fn of(handle: &LeaderHandle, route: &RouteName, switch: &Switch) -> Result<Self, ApiError> {
+        let state = handle.state();
+        let row = routes::find(&state, route)?;
+        let mut topics = BTreeMap::new();
+        for (name, topic) in state.topics_of(route) {
+            if !switch.plan.covers(name)
+                || topic.leaving
+                || topic.switched
+                || row.sources.get(&topic.target) != Some(name)
+            {
+                continue;
+            }
+            let mut checkpoints = BTreeMap::new();
+            for (id, slot) in state.slots_of(route, name) {
+                let Some(mut reached) = handle.reached(id, slot) else { continue };
+                // A trail from before a change of the engine does not know the later copies.
+                reached.trail = reached.trail.filter(|_| row.settings.engine == Engine::Batches);
+                checkpoints.insert(id.partition, reached.checkpoint());
+            }
+            let queried = QueriedTopic {
+                source_name: name.clone(),
+                target_id: topic.facts.map_or(TopicId::NONE, |facts| facts.target_topic_id),
+                returns: state.topics().contains_key(&(switch.plan.back.clone(), topic.target.clone())),
+                checkpoints,
+            };
+            topics.insert(topic.target.clone(), queried);
+        }
+        let known = switch.pause.iter().flat_map(|pause| pause.start_offsets.keys().cloned()).collect();
+        Ok(Self { route: route.clone(), target: clusters::find(&state, &row.settings.target)?, topics, known })
+    }
+
+    /// Blocks.
+    fn run(
+        &self,
+        access: &dyn ClusterAccess,
+        admin: &dyn ClusterAdmin,
+        searches: &mut Searches,
+    ) -> Result<Found, Error> {
+        let mut cutovers = self.cutovers_at_ends(admin, searches)?;
+        let open = cutovers.len();
+        let mut last_error = None;
+        if !searches.is_empty() {
+            let mut client = access.target_reader(&self.target)?;
+            for (partition, result) in last_copy::find(&mut *client, searches, SEARCH_TIMEOUT) {
+                let Some(cutover) = cutovers.get_mut(&partition) else { continue };
+                match result {
+                    Ok(last_copy) => {
+                        cutover.checkpoint = Some(last_copy.checkpoint);
+                        if !self.topics[&partition.topic].returns {
+                            cutover.start_offset = last_copy.end;
+                        }
+                    }
+                    Err(error) if error.is_retryable() => {
+                        cutovers.remove(&partition);
+                        last_error = Some(error);
+                    }
+                    Err(error) => {
+                        tracing::warn!(route = %self.route, %partition, %error, "the reverse route starts at the end")
+                    }
+                }
+            }
+        }
+        cutovers.retain(|partition, _| !searches.contains_key(partition));
+        let waiting_for = (cutovers.len() < open).then(|| {
+            let cause = last_error.map(|error| format!(": {error}")).unwrap_or_default();
+            format!(
+                "the last copies of {} are not found at the target yet{cause}",
+                counted(open - cutovers.len(), "partition")
+            )
+        });
+        Ok(Found { entries: entries(cutovers.into_values().collect(), |_| 1), waiting_for })
+    }
+
+    /// A cutover at the end of each open partition. Adds a search where the checkpoint does not explain that end.
+    fn cutovers_at_ends(
+        &self,
+        admin: &dyn ClusterAdmin,
+        searches: &mut Searches,
+    ) -> Result<BTreeMap<TopicPartition, Cutover>, Error> {
+        let mut cutovers = BTreeMap::new();
+        for (name, found) in describe(admin, self.topics.keys())?.0 {
+            let Some(found) = found? else { continue };
+            let topic = &self.topics[&name];
+            for partition in (0..found.partitions).map(Partition) {
+                let id = RoutePartition { route: self.route.clone(), topic: topic.source_name.clone(), partition };
+                if !self.known.contains(&id) {
+                    let checkpoint =
+                        topic.checkpoints.get(&partition).copied().filter(|_| !found.id.contradicts(topic.target_id));
+                    let cutover = Cutover { partition: id, start_offset: NextOffset::ZERO, checkpoint };
+                    cutovers.insert(TopicPartition::new(name.clone(), partition), cutover);
+                }
+            }
+        }
+        if cutovers.is_empty() {
+            return Ok(cutovers);
+        }
+        let offsets =
+            |query| admin.offsets(&Vec::from_iter(cutovers.keys().map(|partition| (partition.clone(), query))));
+        let logs = offsets(OffsetQuery::Earliest)?.into_iter().zip(offsets(OffsetQuery::HighWatermark)?);
+        for ((partition, cutover), (start, end)) in cutovers.iter_mut().zip(logs) {
+            let log = start?.0..end?.0;
+            cutover.start_offset = NextOffset(log.end);
+            let unexplained = cutover
+                .checkpoint
+                .filter(|checkpoint| checkpoint.trail.is_some_and(|trail| trail.newest.target != log.end));
+            if let Some(search) = unexplained.and_then(|checkpoint| Search::new(checkpoint, log)) {
+                searches.entry(partition.clone()).or_insert(search);
+            }
+        }
+        Ok(cutovers)
+    }
+}

@@ -1,0 +1,41 @@
+//! Advances the switches that operators have left to the leader.
+
+use std::time::Duration;
+
+use futures_util::future::join_all;
+use tokio::time::sleep;
+
+use super::step::{self, StepRequest};
+use crate::api::base::Api;
+use crate::leader::Asked;
+use crate::state::{RequestId, State};
+
+const STEP_INTERVAL: Duration = Duration::from_millis(500);
+
+/// Runs as long as the controller, and acts while it leads.
+pub async fn advance_detached(api: Api) {
+    loop {
+        sleep(STEP_INTERVAL).await;
+        let Some(leading) = api.current_leader.leading() else { continue };
+        let requests = requests(&leading.handle.state());
+        // A step that fails is a problem in `status`, and is repeated.
+        join_all(requests.into_iter().map(|request| step::run(&api, request))).await;
+    }
+}
+
+fn requests(state: &State) -> Vec<StepRequest> {
+    let mut requests = Vec::new();
+    for (name, route) in state.routes() {
+        for switch in route.switches.iter().filter(|switch| switch.plan.detached) {
+            let context =
+                Asked { request: RequestId(ulid::Ulid::generate()), actor: switch.started_by.clone(), address: None };
+            requests.push(StepRequest {
+                context,
+                route: name.clone(),
+                topics: switch.plan.topics.clone(),
+                keep_draining: false,
+            });
+        }
+    }
+    requests
+}

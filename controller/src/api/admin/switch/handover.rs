@@ -1,0 +1,177 @@
+//! The last step of every switch: the command that hands paused topics over to the reverse route.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use common::config::{ClusterConfig, RouteSettings};
+use common::ids::{RouteName, TopicName};
+use common::route_options::Offsets;
+use proto::{Malformed, v1};
+
+use crate::api::admin::{clusters, route_settings, route_start, routes};
+use crate::api::base::errors::ApiError;
+use crate::api::base::{Api, parse};
+use crate::state::{Command, State};
+use crate::switch::reverse;
+
+/// The reverse route's start offsets must be committed before `command` is proposed.
+pub struct Handover {
+    pub command: Command,
+    pub notes: Vec<String>,
+    /// The source and the settings of the reverse route.
+    pub source: ClusterConfig,
+    pub settings: RouteSettings,
+    /// The topics with their target names.
+    pub topics: BTreeMap<TopicName, TopicName>,
+}
+
+/// `SwitchRoute`: its caller has checked that everything is copied.
+pub async fn unchecked(api: &Api, request: v1::SwitchRouteRequest) -> Result<v1::ChangeReply, ApiError> {
+    let context = parse::asked(request.context)?;
+    // The start offsets must not be committed again when the reverse route runs.
+    if let Some(reply) = api.repeated(&context).await? {
+        return Ok(reply);
+    }
+    let proposed = request.back.ok_or_else(|| Malformed::missing("back"))?;
+    let route: RouteName = parse::name(&request.name)?;
+    let handover = prepare(api, &route, &parse::names(&request.topics)?, proposed).await?;
+    check_released(&api.leading().await?.handle.state(), &route, &handover)?;
+    route_start::at_ends(api, handover.topics.into_values().collect(), &handover.settings, handover.source).await?;
+    api.change(context, handover.command, handover.notes).await
+}
+
+/// `named` is empty for the whole route. `proposed` is the reverse route, in case it does not exist.
+pub async fn prepare(
+    api: &Api,
+    route: &RouteName,
+    named: &BTreeSet<TopicName>,
+    proposed: v1::AddRouteRequest,
+) -> Result<Handover, ApiError> {
+    let back: RouteName = parse::name(&proposed.name)?;
+    let is_whole = named.is_empty();
+    let leading = api.confirmed().await?;
+    let known = leading.handle.state().routes().get(&back).map(|known| (known.settings.clone(), known.paused));
+    let (settings, notes) = match known {
+        Some((mut known, is_paused)) => {
+            let notes = if is_paused { Vec::new() } else { add_needs(&back, &mut known, &proposed)? };
+            (continued(route, known, is_paused, proposed, is_whole), notes)
+        }
+        None => {
+            route_start::wait_for_deletion(api, &back).await?;
+            let note = reverse::note_on_patterns(&proposed).filter(|_| is_whole);
+            let request = v1::AddRouteRequest { way_back_of: route.to_string(), ..proposed };
+            let (settings, notes) = routes::check_new(api, &back, request).await?;
+            (settings, note.into_iter().chain(notes).collect())
+        }
+    };
+    let matcher = route_settings::matcher(&settings.filter)?;
+    let state = leading.handle.state();
+    if routes::find(&state, route)?.settings.target != settings.source {
+        return Err(ApiError::Conflict(format!(
+            "route {back} does not copy in the opposite direction of route {route}"
+        )));
+    }
+    let topics = paused_topics(&state, route, named)?;
+    // Patterns leave renamed copies alone, unless they have selected them before.
+    let is_found = |topic: &TopicName, copy: &TopicName| {
+        let was_selected = state.topics().get(&(back.clone(), copy.clone())).is_some_and(|row| !row.by_name);
+        (was_selected || topic == copy && settings.rename.is_none()) && matcher.matches(copy)
+    };
+    let command = Command::Switch {
+        named: topics.iter().filter(|(topic, copy)| !is_found(topic, copy)).map(|(topic, _)| topic.clone()).collect(),
+        topics: topics.keys().cloned().collect(),
+        route: route.clone(),
+        back,
+        settings: settings.clone(),
+        is_whole,
+    };
+    Ok(Handover { command, notes, source: clusters::find(&state, &settings.source)?, settings, topics })
+}
+
+fn check_released(state: &State, route: &RouteName, handover: &Handover) -> Result<(), ApiError> {
+    let has_owner = |topic: &&TopicName| state.slots_of(route, topic).any(|(_, slot)| slot.life.owner().is_some());
+    handover.topics.keys().find(has_owner).map_or(Ok(()), |topic| Err(still_copied(route, topic)))
+}
+
+fn still_copied(route: &RouteName, topic: &TopicName) -> ApiError {
+    ApiError::Conflict(format!("route {route} still copies topic {topic}: pause it first"))
+}
+
+/// The settings of a way back that exists. It keeps them, except for what a whole switch needs.
+fn continued(
+    route: &RouteName,
+    mut known: RouteSettings,
+    is_paused: bool,
+    proposed: v1::AddRouteRequest,
+    is_whole: bool,
+) -> RouteSettings {
+    if is_whole && known.filter.include.is_empty() && known.way_back_of.is_some() {
+        (known.filter.include, known.filter.exclude) = (proposed.include, proposed.exclude);
+    }
+    if is_whole || is_paused {
+        known.way_back_of = Some(route.clone());
+    }
+    known
+}
+
+/// Gives a running way back the groups and the identical offsets that the route has got since the last switch. The applications of the
+/// next topics need them to return. Returns notes about the changes.
+fn add_needs(
+    back: &RouteName,
+    known: &mut RouteSettings,
+    proposed: &v1::AddRouteRequest,
+) -> Result<Vec<String>, ApiError> {
+    let mut notes = Vec::new();
+    let mut add = |flag: &str, patterns: &mut Vec<String>, needed: &[String]| {
+        let before = patterns.len();
+        for pattern in needed {
+            if !patterns.contains(pattern) {
+                patterns.push(pattern.clone());
+                notes.push(format!("route {back} gets {flag} {pattern}"));
+            }
+        }
+        patterns.len() > before
+    };
+    let mut groups = known.groups.clone().unwrap_or_default();
+    if add("--groups", &mut groups.include, &proposed.groups) {
+        add("--exclude-groups", &mut groups.exclude, &proposed.exclude_groups);
+        route_settings::matcher(&groups)?;
+        known.groups = Some(groups);
+    }
+    if proposed.options.is_some_and(|options| options.identical_offsets()) && !known.options.keeps_offsets() {
+        known.options.offsets = Offsets::Identical;
+        notes.push(format!("route {back} gets --offsets identical"));
+    }
+    route_settings::check_engine(back, known)?;
+    Ok(notes)
+}
+
+/// The topics to switch with their target names: the named ones, or all.
+fn paused_topics(
+    state: &State,
+    route: &RouteName,
+    named: &BTreeSet<TopicName>,
+) -> Result<BTreeMap<TopicName, TopicName>, ApiError> {
+    let row = routes::find(state, route)?;
+    if row.switched || named.is_empty() && !row.paused {
+        return Err(ApiError::Conflict(format!("route {route} is not paused, or was switched before")));
+    }
+    let open = state.topics_of(route).filter(|(name, topic)| {
+        !topic.leaving
+            && !topic.switched
+            && row.sources.get(&topic.target) == Some(name)
+            && (named.is_empty() || named.contains(*name))
+    });
+    let mut topics = BTreeMap::new();
+    for (name, topic) in open {
+        if !row.paused && !topic.paused {
+            return Err(still_copied(route, name));
+        }
+        topics.insert(name.clone(), topic.target.clone());
+    }
+    match named.iter().find(|name| !topics.contains_key(*name)) {
+        Some(name) => {
+            Err(ApiError::Conflict(format!("route {route} does not copy topic {name}, or has switched it before")))
+        }
+        None => Ok(topics),
+    }
+}

@@ -1,0 +1,52 @@
+//! Switches that need an operator, for `status`.
+
+use common::ids::RouteName;
+use proto::v1::Problem;
+
+use crate::api::base::switches::SwitchRuns;
+use crate::state::{State, Switch, SwitchPlan};
+use crate::switch::reverse;
+
+/// Interrupted switches, and detached ones that cannot continue.
+pub fn problems(state: &State, runs: &SwitchRuns) -> Vec<Problem> {
+    let mut problems = Vec::new();
+    for (name, route) in state.routes() {
+        for switch in &route.switches {
+            let run = runs.of(state, switch.id);
+            let is_stuck = if switch.plan.detached { run.failure().is_some() } else { run.is_interrupted() };
+            if is_stuck {
+                problems.push(problem(name, switch, run.failure()));
+            }
+        }
+    }
+    problems
+}
+
+fn problem(route: &RouteName, switch: &Switch, failure: Option<String>) -> Problem {
+    let verb = if switch.plan.detached { "cannot continue" } else { "was interrupted" };
+    let effect =
+        if switch.pause.is_some() { "its topics are not copied in either direction" } else { "the route still copies" };
+    let cause = failure.map(|failure| format!(": {failure}")).unwrap_or_default();
+    // Valid names need no quotes.
+    let command = format!("replisome route switch {route}{}", list_flag("--topic", &switch.plan.topics));
+    Problem {
+        what: format!("route {route}: its switch {verb} in the state {}, and {effect}{cause}", switch.state()),
+        remedy: format!("finish it: `{command}{}`; or cancel it: `{command} --cancel`", options(route, &switch.plan)),
+    }
+}
+
+fn options(route: &RouteName, plan: &SwitchPlan) -> String {
+    let back = Some(&plan.back).filter(|back| back.as_str() != reverse::default_name(route.as_str()));
+    let now = if plan.now { " --now" } else { "" };
+    format!("{}{now}{}", list_flag("--back", back), list_flag("--accept", &plan.accepted))
+}
+
+/// Empty without values.
+fn list_flag(flag: &str, values: impl IntoIterator<Item = impl ToString>) -> String {
+    let values: Vec<String> = values.into_iter().map(|value| value.to_string()).collect();
+    match values.join(",") {
+        values if values.is_empty() => values,
+        values if values.starts_with('-') => format!(" {flag}={values}"),
+        values => format!(" {flag} {values}"),
+    }
+}

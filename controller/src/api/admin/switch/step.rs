@@ -1,0 +1,228 @@
+//! Executes one step of a switch. Each step starts from the table, so any leader can execute the next one.
+
+use std::collections::BTreeSet;
+
+use common::ids::{RouteName, TopicName};
+use common::lag::Lag;
+use common::states::SwitchState;
+use proto::v1;
+use proto::v1::advance_switch_reply::Obstacle;
+use tokio::time::Instant;
+
+use super::{cutover, handover};
+use crate::api::admin::{assignments, groups, route_check, routes, topics};
+use crate::api::base::errors::ApiError;
+use crate::api::base::switches::SwitchWork;
+use crate::api::base::{Api, Leadership};
+use crate::leader::{Asked, LeaderHandle};
+use crate::state::{Command, Rejection, Risk, State, Switch, SwitchChange};
+use crate::switch::request::RouteRows;
+use crate::switch::{Listing, Observation, Stage, Step, reverse};
+
+pub struct StepRequest {
+    /// For the command that completes the switch.
+    pub context: Asked,
+    pub route: RouteName,
+    /// Empty for the whole route.
+    pub topics: BTreeSet<TopicName>,
+    pub keep_draining: bool,
+}
+
+pub async fn run(api: &Api, request: StepRequest) -> Result<v1::AdvanceSwitchReply, ApiError> {
+    let leading = api.confirmed().await?;
+    let handle = &leading.handle;
+    let in_table =
+        || Ok::<_, ApiError>(routes::find(&handle.state(), &request.route)?.switch_of(&request.topics).cloned());
+    let Some(Switch { id, .. }) = in_table()? else { return ended(handle, &request) };
+    let run = leading.switches.of(&handle.state(), id);
+    let mut work = run.work.lock().await;
+    // Another request may have had the lock.
+    let Some(switch) = in_table()?.filter(|switch| switch.id == id) else { return ended(handle, &request) };
+    let mut api = api.clone();
+    if switch.plan.now {
+        api.probes =
+            api.probes.without_waiting_for(routes::find(&handle.state(), &request.route)?.settings.source.clone());
+    }
+    let result = Execution { api: &api, leading: &leading, request: &request, switch, work: &mut work }.step().await;
+    run.end_step(match result.as_ref().map(|reply| &reply.obstacle) {
+        Ok(Some(Obstacle::Refusal(why))) => Some(why.clone()),
+        Ok(Some(_)) => None,
+        // An intermediate step tells nothing new.
+        Ok(None) => run.failure(),
+        Err(error) => Some(error.to_string()),
+    });
+    result
+}
+
+struct Execution<'a> {
+    api: &'a Api,
+    leading: &'a Leadership,
+    request: &'a StepRequest,
+    switch: Switch,
+    work: &'a mut SwitchWork,
+}
+
+impl Execution<'_> {
+    async fn step(self) -> Result<v1::AdvanceSwitchReply, ApiError> {
+        let route = &self.request.route;
+        let listing = listing(self.api, route).await?;
+        let observed = Observation::of(&listing, &self.switch.plan);
+        let stage = match &self.switch.pause {
+            None => Stage::Draining,
+            Some(pause) if pause.start_offsets.is_empty() => Stage::Paused,
+            Some(_) => Stage::CutOver,
+        };
+        let mut state = self.switch.state();
+        let mut obstacle = None;
+        let step = self.work.machine.next(stage, &self.switch.plan, &observed, Instant::now().into_std());
+        match step {
+            Step::Stay(why) => obstacle = Some(why),
+            Step::CheckClusters => {
+                let response = route_check::check(self.api, v1::CheckRouteRequest { name: route.to_string() }).await?;
+                self.work.machine.on_cluster_checks(response.checks, Instant::now().into_std());
+            }
+            Step::Pause if self.request.keep_draining => obstacle = Some(Obstacle::Ready(true)),
+            Step::Pause => {
+                self.work.searches.clear();
+                self.change(SwitchChange::Pause).await?;
+                state = SwitchState::Paused;
+            }
+            Step::Drain => {
+                self.change(SwitchChange::Drain).await?;
+                state = SwitchState::Draining;
+            }
+            Step::Complete => return self.complete(&listing, observed).await,
+        }
+        Ok(self.work.machine.report(state, obstacle, &self.switch.plan, observed))
+    }
+
+    /// Stores the missing cutovers. If there is none, starts the reverse route at them.
+    async fn complete(self, listing: &Listing, mut observed: Observation) -> Result<v1::AdvanceSwitchReply, ApiError> {
+        let handle = &self.leading.handle;
+        let route = &self.request.route;
+        let plan = &self.switch.plan;
+        let found = cutover::find(self.api, handle, route, &self.switch, &mut self.work.searches).await?;
+        if !found.entries.is_empty() || found.waiting_for.is_some() {
+            for cutovers in found.entries {
+                self.change(SwitchChange::NoteCutovers(cutovers)).await?;
+            }
+            return Ok(self.work.machine.report(
+                SwitchState::Paused,
+                found.waiting_for.map(Obstacle::WaitingFor),
+                plan,
+                observed,
+            ));
+        }
+        let outcome = Outcome::of(handle, &handle.state(), self.request);
+        observed.positions = outcome.positions;
+        if plan.now || outcome.loss.records() > 0 {
+            observed.lag = outcome.loss;
+        }
+        if outcome.loss.records() > 0 && !plan.now && !plan.accepted.contains(&Risk::LostRecords) {
+            let why = format!(
+                "the target lacks records at the cutover; to switch without them, add --accept {}",
+                Risk::LostRecords
+            );
+            return Ok(self.work.machine.report(SwitchState::Paused, Some(Obstacle::Refusal(why)), plan, observed));
+        }
+        let topics = listing.moving_topics(plan).filter(|_| !plan.is_whole()).flat_map(|topic| topic.topic.parse());
+        let topics: BTreeSet<TopicName> = topics.collect();
+        if topics.is_empty() && !plan.is_whole() {
+            return Err(Rejection::RouteChanged(route.clone()).into());
+        }
+        let handover = handover::prepare(self.api, route, &topics, reverse::request(listing, plan)).await?;
+        cutover::commit(self.api, &self.switch, &handover).await?;
+        let reply = self.api.change(self.request.context.clone(), handover.command, handover.notes).await?;
+        Ok(v1::AdvanceSwitchReply {
+            notes: reply.notes,
+            ..self.work.machine.report(SwitchState::Done, None, plan, observed)
+        })
+    }
+
+    async fn change(&self, change: SwitchChange) -> Result<(), ApiError> {
+        let command = Command::ChangeSwitch { route: self.request.route.clone(), id: self.switch.id, change };
+        self.leading.handle.propose(&self.switch.started_by, command).await?;
+        Ok(())
+    }
+}
+
+/// How far the topics of a switch were copied, by their final checkpoints.
+struct Outcome {
+    loss: Lag,
+    positions: Vec<v1::SourcePosition>,
+}
+
+impl Outcome {
+    fn of(handle: &LeaderHandle, state: &State, StepRequest { route, topics, .. }: &StepRequest) -> Self {
+        let is_surveyed = state.routes().get(route).is_some_and(|route| route.surveyed);
+        let mut loss = if is_surveyed { Lag::ZERO } else { Lag::UNKNOWN };
+        if topics.is_empty() {
+            loss = loss + handle.new_topics(state, route).0.into_values().sum();
+        }
+        let mut positions = Vec::new();
+        for (name, topic) in state.topics_of(route) {
+            let is_covered = if topics.is_empty() { !topic.switched } else { topics.contains(name) };
+            if !is_covered || topic.leaving {
+                continue;
+            }
+            loss = loss + state.checkpoint_lag(route, name) + handle.lag_beyond(route, name, topic);
+            for (id, slot) in state.slots_of(route, name) {
+                let checkpoint = slot.checkpoint.as_deref();
+                let next_offset = checkpoint.map(|checkpoint| checkpoint.copied_until()).or(slot.noted_offset.get());
+                positions.push(v1::SourcePosition {
+                    topic: name.to_string(),
+                    partition: id.partition.0,
+                    next_offset: next_offset.map(|next| next.0),
+                    end_offset: checkpoint.and_then(|checkpoint| checkpoint.source_end.get()).map(|end| end.0),
+                });
+            }
+        }
+        Self { loss, positions }
+    }
+}
+
+/// The response for a switch that has left the table.
+fn ended(handle: &LeaderHandle, request: &StepRequest) -> Result<v1::AdvanceSwitchReply, ApiError> {
+    let state = handle.state();
+    routes::find(&state, &request.route)?;
+    if !is_switched(&state, &request.route, &request.topics) {
+        return Ok(v1::AdvanceSwitchReply { state: SwitchState::Cancelled.to_string(), ..Default::default() });
+    }
+    let outcome = Outcome::of(handle, &state, request);
+    Ok(v1::AdvanceSwitchReply {
+        state: SwitchState::Done.to_string(),
+        lag_records: outcome.loss.records(),
+        lag_state: outcome.loss.state().to_owned(),
+        source_seen_ms: handle.source_seen_ms(&state, &request.route),
+        partitions: outcome.positions,
+        ..Default::default()
+    })
+}
+
+/// Whether the whole route is switched, or each of these topics.
+pub fn is_switched(state: &State, route: &RouteName, topics: &BTreeSet<TopicName>) -> bool {
+    let is_topic_switched =
+        |topic: &TopicName| state.topics().get(&(route.clone(), topic.clone())).is_some_and(|row| row.switched);
+    state.routes().get(route).is_some_and(|route| route.switched)
+        || !topics.is_empty() && topics.iter().all(is_topic_switched)
+}
+
+pub async fn route_rows(api: &Api, name: &RouteName) -> Result<RouteRows, ApiError> {
+    let (mut routes, topics) = tokio::try_join!(
+        routes::list(api, v1::ListRoutesRequest { name: name.to_string(), ..Default::default() }),
+        topics::list(api, v1::ListTopicsRequest { route: name.to_string(), ..Default::default() }),
+    )?;
+    let route = routes.routes.pop().ok_or_else(|| Rejection::UnknownRoute(name.clone()))?;
+    Ok(RouteRows { route, topics: topics.topics })
+}
+
+async fn listing(api: &Api, name: &RouteName) -> Result<Listing, ApiError> {
+    // The partitions first: if no worker has them, the lag of their topics is what the source has told the leader.
+    let partitions =
+        assignments::list(api, v1::ListAssignmentsRequest { route: name.to_string(), ..Default::default() }).await?;
+    let (RouteRows { route, topics }, groups) = tokio::try_join!(
+        route_rows(api, name),
+        groups::list(api, v1::ListGroupsRequest { route: name.to_string(), ..Default::default() }),
+    )?;
+    Ok(Listing { route, topics, partitions: partitions.assignments, groups })
+}

@@ -1,0 +1,71 @@
+//! What a leader remembers between the steps of switches. The next leader starts without it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use common::ids::Revision;
+use tokio::time::Instant;
+
+use crate::leader::last_copy::Searches;
+use crate::state::State;
+use crate::switch::Machine;
+
+/// A switch without a request for this long is interrupted. The CLI sends two in a second.
+const INTERRUPTED_AFTER: Duration = Duration::from_secs(3);
+
+/// By the id of the switch. Cheap to clone.
+#[derive(Clone, Default)]
+pub struct SwitchRuns(Arc<Mutex<BTreeMap<Revision, Arc<SwitchRun>>>>);
+
+#[derive(Default)]
+pub struct SwitchRun {
+    /// Locked for a whole step, so that neither a second step nor a cancellation overtakes it.
+    pub work: tokio::sync::Mutex<SwitchWork>,
+    last_step: Mutex<Option<LastStep>>,
+}
+
+#[derive(Default)]
+pub struct SwitchWork {
+    pub machine: Machine,
+    /// The searches of the target that the last step has not finished.
+    pub searches: Searches,
+}
+
+#[derive(Clone)]
+struct LastStep {
+    ended: Instant,
+    failure: Option<String>,
+}
+
+impl SwitchRuns {
+    /// Also forgets the switches that have left the table.
+    pub fn of(&self, state: &State, id: Revision) -> Arc<SwitchRun> {
+        let switches = state.routes().values().flat_map(|route| &route.switches);
+        let ids: BTreeSet<Revision> = switches.map(|switch| switch.id).collect();
+        let mut runs = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        runs.retain(|id, _| ids.contains(id));
+        runs.entry(id).or_default().clone()
+    }
+}
+
+impl SwitchRun {
+    /// `failure` tells why the step was refused or has failed.
+    pub fn end_step(&self, failure: Option<String>) {
+        *self.last_step.lock().unwrap_or_else(PoisonError::into_inner) =
+            Some(LastStep { ended: Instant::now(), failure });
+    }
+
+    pub fn failure(&self) -> Option<String> {
+        self.last_step()?.failure
+    }
+
+    pub fn is_interrupted(&self) -> bool {
+        let is_idle = self.work.try_lock().is_ok();
+        is_idle && self.last_step().is_none_or(|step| step.ended.elapsed() > INTERRUPTED_AFTER)
+    }
+
+    fn last_step(&self) -> Option<LastStep> {
+        self.last_step.lock().unwrap_or_else(PoisonError::into_inner).clone()
+    }
+}

@@ -1,0 +1,97 @@
+use std::time::{Duration, Instant};
+
+use common::lag::{Basis, Lag};
+use proto::v1::CheckOutcome;
+use proto::v1::advance_switch_reply::Obstacle;
+
+use super::readiness_test::{cluster, group, listing, plan};
+use super::*;
+use crate::state::SwitchPlan;
+
+struct Switch {
+    machine: Machine,
+    plan: SwitchPlan,
+    start: Instant,
+    target: CheckOutcome,
+}
+
+impl Switch {
+    fn new(now: bool) -> Self {
+        Self { machine: Machine::default(), plan: plan(now, &[]), start: Instant::now(), target: CheckOutcome::Passed }
+    }
+
+    fn at(&mut self, seconds: u64, stage: Stage, listing: &Listing) -> Step {
+        let (now, observed) = (self.start + Duration::from_secs(seconds), Observation::of(listing, &self.plan));
+        match self.machine.next(stage, &self.plan, &observed, now) {
+            Step::CheckClusters => {
+                self.machine.on_cluster_checks(vec![cluster("target", self.target)], now);
+                self.machine.next(stage, &self.plan, &observed, now)
+            }
+            step => step,
+        }
+    }
+}
+
+fn released(lag: Lag) -> Listing {
+    let mut listing = listing(lag, Vec::new());
+    listing.route.state = "paused".into();
+    listing.topics[0].state = "paused".into();
+    listing.partitions[0].worker.clear();
+    listing
+}
+
+#[track_caller]
+fn assert_waits(step: Step, text: &str) {
+    assert!(matches!(&step, Step::Stay(Obstacle::WaitingFor(why)) if why.contains(text)), "{step:?}");
+}
+
+#[track_caller]
+fn assert_refuses(step: Step, text: &str) {
+    assert!(matches!(&step, Step::Stay(Obstacle::Refusal(why)) if why.contains(text)), "{step:?}");
+}
+
+#[test]
+fn each_record_and_each_commit_starts_the_quiet_time_again() {
+    let (mut switch, mut listing) = (Switch::new(false), listing(Lag::ZERO, vec![group("g", "synced", 50, 0)]));
+    assert_eq!(switch.at(0, Stage::Draining, &listing), Step::Stay(Obstacle::QuietLeftMs(6_000)));
+    listing.partitions[0].next_offset = Some(51);
+    assert_waits(switch.at(6, Stage::Draining, &listing), "still receive records or are being copied: a");
+    listing.groups.groups[0].offsets[0].source_offset = 51;
+    assert_waits(switch.at(12, Stage::Draining, &listing), "consumer groups still store offsets");
+    assert_eq!(switch.at(13, Stage::Draining, &listing), Step::Stay(Obstacle::QuietLeftMs(6_000)));
+    listing.groups.age_ms = Some(7_000);
+    assert_waits(switch.at(19, Stage::Draining, &listing), "were not read in time");
+    listing.groups.age_ms = Some(100);
+    assert_eq!(switch.at(20, Stage::Draining, &listing), Step::Pause);
+}
+
+#[test]
+fn a_paused_switch_completes_only_when_the_source_confirms_it() {
+    let mut switch = Switch::new(false);
+    for seconds in [0, 100] {
+        assert_waits(switch.at(seconds, Stage::Paused, &listing(Lag::ZERO, Vec::new())), "workers still copy");
+    }
+    for lag in [Lag::UNKNOWN, Lag::new(0, Basis::LastKnown), Lag::new(3, Basis::LastKnown)] {
+        assert_waits(switch.at(101, Stage::Paused, &released(lag)), "has not confirmed");
+    }
+    assert_eq!(switch.at(102, Stage::Paused, &released(Lag::ZERO)), Step::Complete);
+}
+
+#[test]
+fn late_records_are_copied_unless_the_cutover_has_begun_or_an_operator_has_paused() {
+    let (mut switch, late) = (Switch::new(false), released(Lag::new(3, Basis::Current)));
+    assert_eq!(switch.at(0, Stage::Paused, &late), Step::Drain);
+    assert_refuses(switch.at(0, Stage::CutOver, &late), "since their pause: a");
+    assert_refuses(switch.at(0, Stage::Draining, &late), "resume it first");
+}
+
+#[test]
+fn a_failover_needs_the_target_but_no_worker() {
+    let (mut switch, lost) = (Switch::new(true), listing(Lag::UNKNOWN, Vec::new()));
+    switch.target = CheckOutcome::Unknown;
+    assert_refuses(switch.at(0, Stage::Draining, &lost), "--accept other-cluster");
+    switch.target = CheckOutcome::Passed;
+    assert_eq!(switch.at(4, Stage::Draining, &lost), Step::Pause);
+    assert_waits(switch.at(4, Stage::Paused, &lost), "workers still copy");
+    assert_eq!(switch.at(7, Stage::Paused, &lost), Step::Complete);
+}

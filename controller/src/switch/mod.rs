@@ -1,0 +1,25 @@
+//! Decides whether and when the applications of a route can move to its target. Pure.
+//!
+//! ```text
+//!   request ── do both routes fit the plan?
+//!   Listing ──> Observation ──> readiness ──> checks ──> Machine ──> the next Step
+//!   reverse ── the settings of the reverse route
+//! ```
+//!
+//! The leader executes the steps (`api/admin/switch/`), and the table has the state (`state/commands/switch_progress.rs`).
+//! The input is what the admin API lists. So `--dry-run` and the console come to the same result, and the CLI can execute
+//! the steps itself while a fleet lacks data format 12.
+
+mod machine;
+#[cfg(test)]
+mod machine_test;
+mod observation;
+mod readiness;
+#[cfg(test)]
+mod readiness_test;
+pub mod request;
+pub mod reverse;
+
+pub use machine::{Machine, QUIET, Stage, Step};
+pub use observation::{Listing, Observation, listed};
+pub use readiness::{Check, Verdict, readiness, refusal};

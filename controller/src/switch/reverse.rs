@@ -1,0 +1,60 @@
+//! The name and the settings of a new reverse route.
+
+use std::collections::BTreeSet;
+
+use common::command;
+use common::route_options::RouteOptions;
+use proto::v1;
+
+use super::observation::Listing;
+use crate::state::SwitchPlan;
+
+pub fn default_name(route: &str) -> String {
+    route.strip_suffix("-back").map_or_else(|| format!("{route}-back"), str::to_owned)
+}
+
+/// The route in the opposite direction. Its patterns select no renamed topics: those are added by name.
+pub fn request(listing: &Listing, plan: &SwitchPlan) -> v1::AddRouteRequest {
+    let route = listing.route.clone();
+    // The first source has the originals, perhaps with records that were never copied.
+    let options =
+        RouteOptions { on_delete: RouteOptions::default().on_delete, ..route.options.unwrap_or_default().into() };
+    let mut request = v1::AddRouteRequest {
+        name: plan.back.to_string(),
+        way_back_of: route.name,
+        source: route.target,
+        target: route.source,
+        engine: route.engine,
+        pool: route.pool,
+        leave_topics: route.leave_topics,
+        accept_foreign_offsets: route.accept_foreign_offsets,
+        groups: route.groups,
+        exclude_groups: route.exclude_groups,
+        options: Some(options.into()),
+        ..v1::AddRouteRequest::default()
+    };
+    if plan.is_whole() && route.rename.is_empty() && !route.include.is_empty() {
+        let renamed = listing.topics.iter().filter(|topic| topic.topic != topic.target_topic);
+        let names = renamed.flat_map(|topic| [&topic.topic, &topic.target_topic]).chain(&route.removed_topics);
+        let exclude: BTreeSet<String> = names.map(|name| regex::escape(name)).chain(route.exclude).collect();
+        request.include = route.include;
+        request.exclude = exclude.into_iter().collect();
+    }
+    request
+}
+
+/// The note on a reverse route that is added for a whole route.
+pub fn note_on_patterns(request: &v1::AddRouteRequest) -> Option<String> {
+    let update = command!("replisome route update {} --include REGEX --rename TEMPLATE", request.name);
+    let note =
+        format!("route {} will have no patterns, so it finds no new topics; to change that: {update}", request.name);
+    request.include.is_empty().then_some(note)
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn the_reverse_of_the_reverse_route_has_the_first_name() {
+        assert_eq!(["a", "a-back"].map(super::default_name), ["a-back", "a"]);
+    }
+}
