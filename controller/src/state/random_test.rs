@@ -12,7 +12,7 @@ use super::*;
 
 /// The numbers for commands.
 pub(super) fn any_steps() -> impl Strategy<Value = Vec<(u8, u8, u8, u32)>> {
-    prop::collection::vec((0u8..61, 0u8..6, 0u8..6, 0u32..16), 1..60)
+    prop::collection::vec((0u8..72, 0u8..6, 0u8..6, 0u32..16), 1..60)
 }
 
 /// Builds a command from small numbers. It may be invalid.
@@ -124,6 +124,38 @@ pub(super) fn any_command(state: &State, kind: u8, a: u8, b: u8, c: u32) -> Comm
             let to = ClusterConfig { properties, ..from.clone() };
             Command::UpdateCluster { from, to }
         }
+        60 | 61 => Command::EnableFormat { format: stored::FAILOVER },
+        62 => {
+            let next_offset = NextOffset(c.into());
+            let checkpoint = Checkpoint { next_offset, source_end: None.into(), trail: None, records_beyond: 0 };
+            Command::NoteCheckpoints(vec![NotedCheckpoint { partition, epoch, checkpoint, stored: Some(next_offset) }])
+        }
+        63..=65 => {
+            let topics = (c > 8).then_some(t).into_iter().collect();
+            let plan = SwitchPlan {
+                topics,
+                back: route(2),
+                now: a > 2,
+                accepted: [Risk::LostRecords].into(),
+                detached: b > 2,
+            };
+            Command::StartSwitch { route: r, plan }
+        }
+        66..=69 => {
+            let id =
+                state.routes.get(&r).and_then(|route| route.switches.first()).map_or(Revision(0), |switch| switch.id);
+            let change = match b {
+                0 => SwitchChange::Drain,
+                1 | 2 => SwitchChange::NoteCutovers(vec![Cutover {
+                    partition,
+                    start_offset: NextOffset(c.into()),
+                    checkpoint: None,
+                }]),
+                _ => SwitchChange::Pause,
+            };
+            Command::ChangeSwitch { route: r, id, change }
+        }
+        70 => Command::CancelSwitch { route: r, topics: (c > 8).then_some(t).into_iter().collect() },
         _ => {
             let granted = owner.map_or(epoch, |(_, epoch)| epoch);
             Command::RaiseEpoch { partition, granted, stored: Epoch(epoch.0 + u64::from(c % 2)) }

@@ -127,7 +127,7 @@ impl Report {
             Lag::UNKNOWN => format!("it is not known how many records are missing at cluster {target}"),
             lag if lag.records() == 0 => format!("no record is known to be missing at cluster {target}{as_of}"),
             lag => format!(
-                "at least {} missing at cluster {target}{as_of}",
+                "at least {} missing at cluster {target}{as_of} (by offsets, so transaction markers count)",
                 counted_with(grouped(lag.records()), "record", ["is", "are"])
             ),
         };

@@ -29,9 +29,8 @@ impl Operator {
     /// Adds a topic through the next controller that answers. Returns the revision or the error. Every error except one
     /// about the request itself leaves the outcome unknown.
     pub fn add_topic(&mut self, route: &str, topic: &str) -> Result<u64, Status> {
-        let context = Some(v1::RequestContext { request_id: super::ulid(), actor: "tests".to_owned() });
         let (route, topic) = (route.to_owned(), topic.to_owned());
-        let request = v1::AddTopicRequest { context, route, topic, ..v1::AddTopicRequest::default() };
+        let request = v1::AddTopicRequest { context: context(), route, topic, ..v1::AddTopicRequest::default() };
         self.call(async |client| client.add_topic(with_deadline(request.clone())).await).map(|reply| reply.revision)
     }
 
@@ -46,6 +45,18 @@ impl Operator {
         let request = v1::ListTopicsRequest { route: route.to_owned(), ..Default::default() };
         let reply = self.call(async |client| client.list_topics(with_deadline(request.clone())).await)?;
         Ok(reply.topics.into_iter().map(|topic| topic.topic).collect())
+    }
+
+    /// Starts a planned switch of a whole route.
+    pub fn start_switch(&mut self, route: &str) -> Result<v1::StartSwitchReply, Status> {
+        let request = v1::StartSwitchRequest { context: context(), name: route.to_owned(), ..Default::default() };
+        self.call(async |client| client.start_switch(request.clone()).await)
+    }
+
+    /// Executes one step of that switch.
+    pub fn advance_switch(&mut self, route: &str) -> Result<v1::AdvanceSwitchReply, Status> {
+        let request = v1::AdvanceSwitchRequest { context: context(), name: route.to_owned(), ..Default::default() };
+        self.call(async |client| client.advance_switch(request.clone()).await)
     }
 
     /// Makes one call. After a failure to answer or to lead, the next call uses another address.
@@ -70,6 +81,10 @@ impl Operator {
         self.leader = is_of_leader.then_some(client);
         answer.map(tonic::Response::into_inner)
     }
+}
+
+fn context() -> Option<v1::RequestContext> {
+    Some(v1::RequestContext { request_id: super::ulid(), actor: "tests".to_owned() })
 }
 
 fn with_deadline<T>(message: T) -> Request<T> {

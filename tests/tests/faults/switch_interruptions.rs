@@ -1,0 +1,139 @@
+//! The client and then the leader die in each state of a switch. It can be finished or cancelled, and nothing is skipped.
+
+use replisome_tests::admin::Admin;
+use replisome_tests::compare::assert_equal;
+use replisome_tests::fleet::wire::Operator;
+use replisome_tests::fleet::{Fleet, PATIENCE};
+use replisome_tests::groups::each;
+use replisome_tests::kafka_cluster::shared;
+use replisome_tests::load::fill;
+use replisome_tests::process::Replisome;
+use replisome_tests::{contents, wait};
+
+#[derive(Clone, Copy, PartialEq, Debug)]
+enum Stage {
+    Draining,
+    Paused,
+    CutOver,
+}
+
+/// A route and its topic, which have the same name.
+struct Case {
+    name: String,
+    stage: Stage,
+    finishes: bool,
+}
+
+fn problems(fleet: &Fleet) -> String {
+    fleet.json(&["status"])["problems"].to_string()
+}
+
+impl Case {
+    fn interrupt(&self, fleet: &Fleet) {
+        let name = self.name.as_str();
+        if self.stage == Stage::Draining {
+            let mut cli = Replisome::start(["route", "switch", name, "--controllers", &fleet.addresses().join(",")]);
+            wait::until_true("the switch has started", PATIENCE, || {
+                fleet.ok(&["event", "list", "--route", name]).stdout.contains("to cluster east started")
+            });
+            cli.kill();
+            return;
+        }
+        // The later stages are too short for a signal. This client sends the CLI's requests, and stops between two of them.
+        let mut client = Operator::new(vec![fleet.addresses().remove(fleet.leader())]);
+        client.start_switch(name).expect("a started switch");
+        let mut advance = || client.advance_switch(name).expect("a step");
+        wait::until_true("the switch is paused", PATIENCE, || advance().state == "paused");
+        if self.stage == Stage::CutOver {
+            wait::until_true("the start offsets are stored", PATIENCE, || advance().obstacle.is_none());
+        }
+    }
+
+    fn end(&self, fleet: &Fleet) {
+        let ((west, east), name) = (shared(), self.name.as_str());
+        if self.finishes {
+            // Its producers take the switch for done.
+            fill(east.bootstrap(), name, 1, 20, 0);
+            assert_eq!(fleet.json(&["route", "switch", name])["missing_records"], 0);
+            fleet.cli(&["route", "switch", name, "--cancel"]).expect(4, &["is done and cannot be cancelled"]);
+            fleet.ok(&["route", "wait", &format!("{name}-back")]);
+        } else {
+            fill(west.bootstrap(), name, 1, 20, 0);
+            assert!(fleet.ok(&["route", "switch", name, "--cancel"]).stdout.contains("cancelled"));
+            fleet.ok(&["route", "wait", name]);
+        }
+        let records = contents::read(west.bootstrap(), name);
+        assert_eq!(records.len(), 120, "{name}");
+        assert_equal(&records, &contents::read(east.bootstrap(), name));
+        eprintln!("{name}: both clusters have the same {} records", records.len());
+    }
+}
+
+#[test]
+fn an_interrupted_switch_is_finished_or_cancelled_under_the_next_leader() {
+    let (west, east) = shared();
+    let mut fleet = Fleet::start(3, 1);
+    let mut cases = Vec::new();
+    for stage in [Stage::Draining, Stage::Paused, Stage::CutOver] {
+        for (finishes, ending) in [(true, "finished"), (false, "cancelled")] {
+            let name = format!("interrupted-{stage:?}-{ending}").to_lowercase();
+            Admin::new(west.bootstrap()).create_topic(&name, 1, &[]);
+            fill(west.bootstrap(), &name, 1, 100, 0);
+            fleet.add_route(&name, west, east, &["--include", &name]);
+            cases.push(Case { name, stage, finishes });
+        }
+    }
+    fleet.wait_until_copying(cases.len());
+    each(&cases, |case| case.interrupt(&fleet));
+    let leader = fleet.leader();
+    let are_all_listed = |fleet: &Fleet| {
+        let problems = problems(fleet);
+        cases.iter().all(|Case { name, stage, .. }| {
+            let state = if *stage == Stage::Draining { "draining" } else { "paused" };
+            problems.contains(&format!("route {name}: its switch was interrupted in the state {state}"))
+                && problems.contains(&format!("`replisome route switch {name} --cancel`"))
+        })
+    };
+    wait::until_true("each switch is a problem", PATIENCE, || are_all_listed(&fleet));
+    fleet.controllers[leader].kill();
+    wait::until_true("the next leader knows them too", PATIENCE, || are_all_listed(&fleet));
+    each(&cases, |case| case.end(&fleet));
+    assert!(!problems(&fleet).contains("interrupted in"));
+}
+
+#[test]
+fn the_routes_of_a_site_switch_only_together_and_a_detached_switch_outlasts_its_leader() {
+    let (west, east) = shared();
+    let mut fleet = Fleet::start(1, 1);
+    let routes = ["together-a", "together-b"];
+    for name in routes {
+        Admin::new(west.bootstrap()).create_topic(name, 1, &[]);
+        fleet.add_route(name, west, east, &["--include", name]);
+    }
+    fleet.wait_until_copying(2);
+    fleet.ok(&["route", "pause", "together-b"]);
+    fleet.wait_for_table("it has no worker", PATIENCE, |table| table.counts().values().sum::<usize>() == 1);
+    fill(west.bootstrap(), "together-b", 1, 10, 0);
+    let site = ["route", "switch", "--from", "west", "--to", "east"];
+    fleet
+        .cli(&site)
+        .expect(4, &["2 of 2 routes did not switch", "together-b is paused", "another route cannot switch"]);
+    fleet.cli(&["route", "switch", "--from", "east", "--to", "west"]).expect(3, &["no route to switch"]);
+
+    fleet.ok(&[&site[..], &["--detach"]].concat());
+    fleet.kill_controllers();
+    fleet.start_controllers();
+    fleet.leader();
+    wait::until_true("the obstacle is a problem", PATIENCE, || {
+        problems(&fleet).contains("together-b: its switch cannot continue")
+    });
+    fleet.ok(&["route", "resume", "together-b"]);
+    wait::until_true("the leader has switched both", PATIENCE, || {
+        routes.iter().all(|name| fleet.json(&["route", "describe", name])["switched"] == true)
+    });
+    assert_eq!(contents::read(east.bootstrap(), "together-b").len(), 10);
+
+    let back = fleet.json(&["route", "switch", "--from", "east", "--to", "west"]);
+    assert_eq!([&back[0]["back"], &back[1]["back"]], routes);
+    assert_eq!([&back[0]["result"], &back[1]["result"]], ["switched"; 2]);
+}
