@@ -15,6 +15,9 @@ PREFIX = $(HOME)/.cargo
 export USER_PATH := $(PATH)
 export PATH := $(HOME)/.cargo/bin:$(PATH)
 
+# Part of the version of each binary.
+export REPLISOME_COMMIT := $(shell tools/commit.sh)
+
 demo: ## run a fleet on embedded brokers, without Docker or Java
 	@tools/setup.sh build
 	@test -e "$$(tools/target-directory.sh)/debug/replisome" \

@@ -22,6 +22,8 @@ ENTRYPOINT ["replisome"]
 FROM ${BUILDER_IMAGE} AS builder
 WORKDIR /src
 COPY . .
+# The commit in the version: `--build-arg REPLISOME_COMMIT="$(tools/commit.sh)"`.
+ARG REPLISOME_COMMIT
 RUN OPENSSL_NO_VENDOR=0 cargo build --release --locked -p replisome
 
 FROM runtime

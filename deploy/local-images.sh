@@ -48,7 +48,7 @@ trap 'rm -rf "$scratch"' EXIT
 
 if [ -z "${REPLISOME_BINARY:-}" ]; then
   "$root/tools/setup.sh" build
-  (cd "$root" && OPENSSL_NO_VENDOR=0 cargo build --release --locked -p replisome)
+  (cd "$root" && REPLISOME_COMMIT=$(tools/commit.sh) OPENSSL_NO_VENDOR=0 cargo build --release --locked -p replisome)
   REPLISOME_BINARY=$(cd "$root" && tools/target-directory.sh)/release/replisome
 fi
 

@@ -32,7 +32,7 @@ build() { # ARCHITECTURE
   # jemalloc fails on pages that are larger than it was built for, and arm64 kernels use up to 64 KiB.
   CC="replisome-cc cc $1-linux-gnu.$glibc" CXX="replisome-cc c++ $1-linux-gnu.$glibc" \
     PKG_CONFIG_LIBDIR=/nonexistent OPENSSL_NO_VENDOR=0 AARCH64_UNKNOWN_LINUX_GNU_JEMALLOC_SYS_WITH_LG_PAGE=16 \
-    cargo zigbuild --release --locked -p replisome --target "$triple.$glibc"
+    REPLISOME_COMMIT=$(tools/commit.sh) cargo zigbuild --release --locked -p replisome --target "$triple.$glibc"
   check_libraries "$(binary_of "$1")"
 }
 

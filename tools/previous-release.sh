@@ -24,7 +24,8 @@ if [ ! -x "$cached" ]; then
   sed -i '/^\[profile/,$d' "$tree/Cargo.toml"
   sed -n '/^\[profile/,$p' Cargo.toml >>"$tree/Cargo.toml"
   cp tools/optimized.toml "$tree"
-  (cd "$tree" && CARGO_TARGET_DIR=target cargo build --locked --workspace --bin replisome --config optimized.toml)
+  (cd "$tree" && REPLISOME_COMMIT=$commit CARGO_TARGET_DIR=target \
+    cargo build --locked --workspace --bin replisome --config optimized.toml)
   install -D "$tree/target/debug/replisome" "$cached.partial"
   mv "$cached.partial" "$cached"
 fi

@@ -39,7 +39,7 @@ use crate::output::failure::Failure;
 #[derive(Parser)]
 #[command(
     name = "replisome",
-    version,
+    version = common::version::full(),
     max_term_width = 110,
     arg_required_else_help = true,
     after_help = "\

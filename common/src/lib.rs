@@ -28,4 +28,5 @@ pub mod states;
 pub mod telemetry;
 pub mod text;
 pub mod trail;
+pub mod version;
 pub mod weight;

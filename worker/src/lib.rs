@@ -101,7 +101,7 @@ pub async fn run<C: Clients>(
             worker: config.id.clone(),
             session,
             address: config.address.clone(),
-            software: env!("CARGO_PKG_VERSION").to_owned(),
+            software: common::version::full().to_owned(),
             weight: config.weight,
             pool: config.pool.clone(),
             fleet: None,

@@ -115,7 +115,7 @@ pub struct ControllerRow {
     role: String,
     term: Option<u64>,
     applied: Option<u64>,
-    version: Option<String>,
+    pub(super) version: Option<String>,
     votes: bool,
     warning: Option<String>,
     trouble: Option<String>,

@@ -4,11 +4,12 @@ use std::fs;
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use common::scrape::Scrape;
+use common::version;
 use rustix::process::{Resource, getrlimit};
 use rustix::time::{ClockId, clock_gettime};
 
 common::families! {
-    /// Always 1; the label has the version
+    /// Always 1; the labels have the version and the commit
     BUILD_INFO = gauge("replisome_build_info");
     /// 1 while /readyz answers 200, else 0
     READY = gauge("replisome_ready");
@@ -30,7 +31,7 @@ common::families! {
 
 /// Adds the current values. What the system does not tell is left out.
 pub fn write(scrape: &mut Scrape, started: SystemTime, is_ready: bool) {
-    scrape.add(BUILD_INFO, &[("version", &env!("CARGO_PKG_VERSION"))], 1);
+    scrape.add(BUILD_INFO, &[("version", &version::RELEASE), ("commit", &version::commit().unwrap_or("unknown"))], 1);
     scrape.add(READY, &[], is_ready);
     let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
     let number = |key: &str| {

@@ -7,6 +7,7 @@ mod man_pages;
 mod released;
 #[cfg(target_os = "linux")]
 mod systemd;
+mod version;
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, Read};

@@ -4,6 +4,7 @@ mod watch;
 
 use std::collections::BTreeMap;
 
+use common::plural::counted;
 use proto::v1::{GetStatusReply, GetStatusRequest, RebalanceState};
 use serde::Serialize;
 
@@ -136,6 +137,7 @@ impl Status {
                 ("Revision", self.revision.to_string()),
                 ("Partitions", if partitions.is_empty() { "none".to_owned() } else { partitions.join(", ") }),
                 ("Rebalance", self.rebalance.as_ref().map(Rebalance::text).unwrap_or_default()),
+                ("Versions", self.versions()),
             ])
         } else {
             print::page(&[
@@ -165,6 +167,18 @@ impl Status {
             page.push_str(&format!("{:>3}. {}\n{remedy}\n", index + 1, what.trim_start()));
         }
         page
+    }
+
+    /// Each build that runs in the fleet, with the number of its controllers and workers.
+    fn versions(&self) -> String {
+        let controllers = self.controllers.iter().map(|controller| &controller.version);
+        let workers = self.workers.iter().filter(|worker| worker.state != "lost").map(|worker| &worker.version);
+        let mut members = BTreeMap::<&str, usize>::new();
+        for version in controllers.chain(workers).flatten() {
+            *members.entry(version).or_default() += 1;
+        }
+        let builds = members.into_iter().map(|(version, count)| format!("{version} on {}", counted(count, "member")));
+        builds.collect::<Vec<_>>().join(", ")
     }
 }
 

@@ -1,11 +1,9 @@
 //! Controllers and workers of different releases in one fleet, while it is being upgraded.
 
+use common::version;
 use proto::v1;
 
 use crate::state::stored::OLDEST;
-
-/// The version of this controller.
-pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// The note on a command that is the first one to need a data format.
 pub fn note_on_format(stored: u8, needed: u8) -> Option<String> {
@@ -18,16 +16,18 @@ pub fn note_on_format(stored: u8, needed: u8) -> Option<String> {
     })
 }
 
-/// The controllers that support fewer data formats than the others.
+/// The controllers that have an older version than another one, or support fewer data formats. Two releases have the
+/// version 0.2.0, and differ in their formats.
 pub fn behind(controllers: &[v1::Controller]) -> impl Iterator<Item = &v1::Controller> {
-    let newest = controllers.iter().map(|controller| controller.format).max().unwrap_or_default();
-    controllers.iter().filter(move |controller| controller.format > 0 && controller.format < newest)
+    let reachable = controllers.iter().filter(|controller| controller.format > 0);
+    reachable.filter(|one| {
+        controllers.iter().any(|other| one.format < other.format || version::is_older(&one.version, &other.version))
+    })
 }
 
 /// Whether a version such as `0.1.0` is older than this controller's.
 pub fn is_older(version: &str) -> bool {
-    let parts = |version: &str| version.split('.').map(str::parse).collect::<Result<Vec<u64>, _>>().ok();
-    parts(version).zip(parts(VERSION)).is_some_and(|(version, own)| version < own)
+    version::is_older(version, version::RELEASE)
 }
 
 #[cfg(test)]
@@ -40,6 +40,14 @@ mod tests {
         let all = [controller(1, 8), controller(2, 7), controller(3, 0)];
         assert_eq!(behind(&all).map(|controller| controller.id).collect::<Vec<_>>(), [2], "3 is unreachable");
         assert_eq!(behind(&all[1..]).count(), 0);
-        assert!(is_older("0.1.0") && !is_older(VERSION) && !is_older("99.0.0") && !is_older(""));
+        assert!(is_older("0.2.0") && !is_older(version::RELEASE) && !is_older("99.0.0") && !is_older(""));
+    }
+
+    #[test]
+    fn a_controller_with_the_same_format_is_behind_by_its_version_and_not_by_its_commit() {
+        let controller =
+            |id, version: &str| v1::Controller { id, version: version.into(), format: 11, ..v1::Controller::default() };
+        let all = [controller(1, "0.3.0+1111111"), controller(2, "0.2.0"), controller(3, "0.3.0+2222222")];
+        assert_eq!(behind(&all).map(|controller| controller.id).collect::<Vec<_>>(), [2]);
     }
 }

@@ -66,7 +66,7 @@ impl Backup {
             term,
             applied,
             time_ms: now_ms(),
-            software: env!("CARGO_PKG_VERSION").to_owned(),
+            software: common::version::full().to_owned(),
         };
         Self { of, table }
     }

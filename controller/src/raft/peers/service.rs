@@ -60,7 +60,7 @@ impl PeerService {
             term: metrics.current_term,
             applied: metrics.last_applied.map_or(0, |last| last.index),
             leader: metrics.current_leader.unwrap_or(0),
-            software: env!("CARGO_PKG_VERSION").to_owned(),
+            software: common::version::full().to_owned(),
             format: FORMAT.into(),
             newest_format: self.newest_format.into(),
             address: self.advertise.clone(),
@@ -83,7 +83,7 @@ impl PeerService {
                 "the request has data format {}, but this controller (version {}) supports only formats {FORMAT} to \
                  {newest}: upgrade it",
                 request.format,
-                env!("CARGO_PKG_VERSION")
+                common::version::full()
             );
             return Err(Status::failed_precondition(text));
         }
