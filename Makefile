@@ -25,10 +25,10 @@ demo: ## run a fleet on embedded brokers, without Docker or Java
 	@tools/cargo.sh build --bin replisome
 	@"$$(tools/target-directory.sh)/debug/replisome" demo $(ARGS)
 
-install: ## install an optimised replisome into ~/.cargo/bin
+install: ## install a release build into ~/.cargo/bin
 	@tools/setup.sh build
-	@cargo build --locked --workspace --bin replisome --config tools/optimized.toml
-	@install -Dv "$$(tools/target-directory.sh)/debug/replisome" "$(PREFIX)/bin/replisome"
+	@cargo build --release --locked -p replisome
+	@install -Dv "$$(tools/target-directory.sh)/release/replisome" "$(PREFIX)/bin/replisome"
 	@tools/setup.sh path
 
 dist: ## build an archive, a .deb and an .rpm; ARCH=aarch64 for arm64

@@ -5,6 +5,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 target=$(tools/target-directory.sh)
+export REPLISOME_CHECK_INVARIANTS=1
 export REPLISOME_BIN=$target/optimized/replisome
 if [[ " $* " == *" bugs "* ]]; then
   REPLISOME_BIN=$target/optimized/replisome-with-bugs

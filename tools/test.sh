@@ -8,6 +8,7 @@ cd "$(dirname "$0")/.."
 # Most tests wait for other processes, so more of them run at once than there are cores.
 export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$(($(nproc) > 6 ? 12 : 2 * $(nproc)))}
 target=$(tools/target-directory.sh)
+export REPLISOME_CHECK_INVARIANTS=1
 export REPLISOME_BIN=$target/debug/replisome
 
 # The test binaries that need no Kafka. `--lib` stands for the unit tests of all libraries.

@@ -46,6 +46,7 @@ fn command(args: &[&str]) -> Command {
 fn configured(args: &[&str], node: u64, address: &str, directory: &TempDir) -> Command {
     let mut command = command(args);
     command
+        .env("REPLISOME_CHECK_INVARIANTS", "1")
         .env("REPLISOME_NODE_ID", node.to_string())
         .envs([("REPLISOME_DATA_DIR", "data"), ("REPLISOME_LISTEN", address)])
         .current_dir(directory.path());

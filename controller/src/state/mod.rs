@@ -20,7 +20,7 @@
 //! ```text
 //! commands/   checks a command against the whole table, and applies it
 //! stored/     the data formats of the log, of snapshots and of backups
-//! queries/    what follows from the table; also its invariants, which debug builds check around each command
+//! queries/    what follows from the table; also its invariants, which tests check around each command
 //! rows/       the table and its rows
 //! types/      commands, outcomes, events and format numbers
 //! ```

@@ -66,7 +66,8 @@ impl RaftNode {
     /// # Errors
     /// With the directory and the fix.
     pub async fn open(settings: RaftSettings, wire: Arc<dyn Wire>) -> Result<Self, OpenError> {
-        Self::open_with(settings, wire, RaftTuning::default()).await
+        let checks_entries = std::env::var("REPLISOME_CHECK_INVARIANTS").is_ok_and(|value| value == "1");
+        Self::open_with(settings, wire, RaftTuning { checks_entries, ..RaftTuning::default() }).await
     }
 
     pub(super) async fn open_with(

@@ -73,8 +73,8 @@ pub struct RaftTuning {
     /// The newest data format that the node supports. In simulations a node can have an older one: it then takes part like
     /// the previous release.
     pub newest_format: u8,
-    /// Whether release builds also check the table's invariants around each entry. For simulations: it copies the table
-    /// each time.
+    /// Whether to check the table's invariants around each command. For tests and simulations: it copies the table each
+    /// time. Tests of the binary select it with `REPLISOME_CHECK_INVARIANTS=1`.
     pub checks_entries: bool,
 }
 

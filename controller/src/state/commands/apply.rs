@@ -17,12 +17,9 @@ impl State {
     /// revision.
     ///
     /// # Panics
-    /// If the revision is not greater than the last one, or, in debug builds, if an invariant is violated.
+    /// If the revision is not greater than the last one, or, in unit tests, if an invariant is violated.
     pub fn apply(&mut self, revision: Revision, envelope: Envelope) -> Result<Outcome, Rejection> {
-        match cfg!(debug_assertions) {
-            true => self.apply_checked(revision, envelope),
-            false => self.apply_unchecked(revision, envelope),
-        }
+        if cfg!(test) { self.apply_checked(revision, envelope) } else { self.apply_unchecked(revision, envelope) }
     }
 
     /// Like `apply`, but checks the invariants in every build. Copies the whole table.

@@ -1,4 +1,4 @@
-//! The numbered invariants of the table. Debug builds check them around each apply, and tests of every level check each
+//! The numbered invariants of the table. `apply_checked` checks them around each apply, and tests of every level check each
 //! table that they can read.
 
 use std::fmt;
