@@ -52,6 +52,16 @@ fn started_on(directory: TempDir, address: String) -> Fleet {
     fleet
 }
 
+/// Restores a backup, and starts its controller.
+fn restored_from(backup: &Path) -> Fleet {
+    let directory = tempfile::tempdir().expect("a directory");
+    let address = free_address();
+    let mut restore = configured(&["controller", "restore"], 1, &address, &directory);
+    let output = restore.arg(backup).env("REPLISOME_INITIAL_MEMBERS", format!("1={address}")).output().expect("runs");
+    assert!(output.status.success(), "{output:?}");
+    started_on(directory, address)
+}
+
 fn only(row: &Value, fields: &[&str]) -> Value {
     let field = |name: &&str| ((*name).to_owned(), row.get(*name).unwrap_or_else(|| panic!("{name} in {row}")).clone());
     Value::Object(fields.iter().map(field).collect::<Map<_, _>>())
@@ -123,14 +133,23 @@ fn a_data_directory_of_an_earlier_release_opens_completely() {
 #[test]
 fn a_backup_of_an_earlier_release_is_restored_completely() {
     for release in RELEASES {
-        let (directory, listing) = (tempfile::tempdir().expect("a directory"), listing(release));
-        let (address, backup) = (free_address(), stored_by(release).join("fleet.backup"));
-        let mut restore = configured(&["controller", "restore"], 1, &address, &directory);
-        let output =
-            restore.arg(backup).env("REPLISOME_INITIAL_MEMBERS", format!("1={address}")).output().expect("runs");
-        assert!(output.status.success(), "{output:?}");
-        let fleet = started_on(directory, address);
-        assert_lists_the_same(&fleet, &listing);
+        let fleet = restored_from(&stored_by(release).join("fleet.backup"));
+        assert_lists_the_same(&fleet, &listing(release));
         assert_eq!(fleet.json(&["token", "list"]), Value::Array(Vec::new()), "a restored fleet has no tokens");
     }
+}
+
+#[test]
+fn a_fleet_that_moves_from_format_10_to_11_can_go_back_with_all_routes() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let data = directory.path().join("data");
+    copy(&stored_by("8be27c3").join("data"), &data);
+    let listing = listing("8be27c3");
+    let fleet = started_on(directory, free_address());
+    let routes = listing["routes"].as_array().expect("rows");
+    let route = routes.iter().find(|route| route["engine"] == "batches").expect("a route that can have a rate limit");
+    let route = route["name"].as_str().expect("a name");
+    fleet.says(&["route", "update", route, "--rate-limit", "1MiB"], 0, route, "format-10.backup");
+
+    assert_lists_the_same(&restored_from(&data.join("format-10.backup")), &listing);
 }

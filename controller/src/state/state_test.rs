@@ -13,7 +13,7 @@ use super::types::command::{Finding, Release, TopicReport};
 use super::*;
 use crate::planner::{PlanInput, plan};
 
-pub(super) fn route(number: u8) -> RouteName {
+pub(crate) fn route(number: u8) -> RouteName {
     RouteName::new(format!("r{number}")).unwrap()
 }
 
@@ -29,11 +29,11 @@ pub(crate) fn id(partition: u32) -> RoutePartition {
     RoutePartition { route: route(0), topic: topic(0), partition: Partition(partition) }
 }
 
-pub(super) fn cluster(name: &str) -> ClusterConfig {
+pub(crate) fn cluster(name: &str) -> ClusterConfig {
     ClusterConfig { name: ClusterName::new(name).unwrap(), properties: ClientProperties::default() }
 }
 
-pub(super) fn settings() -> RouteSettings {
+pub(crate) fn settings() -> RouteSettings {
     RouteSettings {
         start: StartPosition::Latest,
         ..RouteSettings::new(cluster("a").name, cluster("b").name, "g".into())

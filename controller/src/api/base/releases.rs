@@ -3,15 +3,13 @@
 use common::version;
 use proto::v1;
 
-use crate::state::stored::OLDEST;
-
 /// The note on a command that is the first one to need a data format.
 pub fn note_on_format(stored: u8, needed: u8) -> Option<String> {
     (needed > stored).then(|| {
         format!(
             "this command has moved the data directories from format {stored} to format {needed}, which earlier releases cannot \
-             open; to return to a release with format {OLDEST}, restore the file format-7.backup of a data directory, which lacks \
-             all changes since the fleet left that format"
+             open; to return to a release with format {stored}, restore the file format-{stored}.backup of a data directory, \
+             which lacks this change and all later ones"
         )
     })
 }
@@ -33,6 +31,12 @@ pub fn is_older(version: &str) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_note_names_the_backup_of_the_format_that_the_fleet_leaves() {
+        assert!(note_on_format(10, 11).unwrap().contains("format-10.backup"));
+        assert_eq!(note_on_format(11, 11), None);
+    }
 
     #[test]
     fn members_of_an_older_release_are_found() {

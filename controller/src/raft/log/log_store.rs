@@ -9,7 +9,6 @@ use std::sync::Arc;
 use openraft::storage::{LogFlushed, RaftLogStorage};
 use openraft::{AnyError, LogState, OptionalSend, RaftLogReader, StorageIOError};
 
-use super::before_upgrade::BeforeUpgrade;
 use crate::raft::storage::disk::Disk;
 use crate::raft::storage::medium::access;
 use crate::raft::storage::snapshot_file::SnapshotFile;
@@ -20,15 +19,14 @@ use crate::raft::types::{Entry, LogId, StorageError, Types, Vote};
 pub(crate) struct LogStore {
     disk: Arc<Disk>,
     file: Arc<SnapshotFile>,
-    upgrade: Arc<BeforeUpgrade>,
 }
 
 /// openraft's constructor for the error of one kind of access.
 type Failure = fn(AnyError) -> StorageIOError<u64>;
 
 impl LogStore {
-    pub fn new(disk: Arc<Disk>, file: Arc<SnapshotFile>, upgrade: Arc<BeforeUpgrade>) -> Self {
-        Self { disk, file, upgrade }
+    pub fn new(disk: Arc<Disk>, file: Arc<SnapshotFile>) -> Self {
+        Self { disk, file }
     }
 
     async fn with<T: Send + 'static>(
@@ -112,8 +110,7 @@ impl RaftLogStorage<Types> for LogStore {
                 batch.mark_logged();
             }
         }
-        let upgrade = self.upgrade.clone();
-        self.with(StorageIOError::write_logs, move |disk| disk.append(&entries, |next| upgrade.keep(next))).await?;
+        self.with(StorageIOError::write_logs, move |disk| disk.append(&entries)).await?;
         callback.log_io_completed(Ok(()));
         Ok(())
     }

@@ -7,11 +7,13 @@ use common::ids::FleetId;
 use openraft::storage::RaftStateMachine;
 use openraft::{AnyError, EntryPayload, OptionalSend, RaftSnapshotBuilder, Snapshot, StorageIOError};
 
-use super::before_upgrade::BeforeUpgrade;
+use super::format_backups;
 use super::table::Table;
+use crate::raft::backup::Backup;
 use crate::raft::storage::medium::access;
 use crate::raft::storage::snapshot_file::SnapshotFile;
-use crate::raft::types::{Entry, FORMAT, LogId, SnapshotMeta, StorageError, StoredMembership, StoredSnapshot, Types};
+use crate::raft::types::{Entry, LogId, SnapshotMeta, StorageError, StoredMembership, StoredSnapshot, Types};
+use crate::state::stored::{OLDEST, format_of_all};
 use crate::state::{Outcome, Rejection, State};
 
 /// How many characters of the lowest initial member's store id become the fleet id. The end of a store id is random.
@@ -22,7 +24,9 @@ const FLEET_ID_CHARS: usize = 8;
 pub(crate) struct StateMachine {
     pub table: Arc<Table>,
     file: Arc<SnapshotFile>,
-    upgrade: Arc<BeforeUpgrade>,
+    node: u64,
+    /// The newest format of the last snapshot and of the entries that were applied after it.
+    format: u8,
     applied: Option<LogId>,
     membership: StoredMembership,
 }
@@ -32,20 +36,38 @@ impl StateMachine {
     pub fn new(
         table: Arc<Table>,
         file: Arc<SnapshotFile>,
-        upgrade: Arc<BeforeUpgrade>,
+        node: u64,
         held: Option<StoredSnapshot>,
     ) -> io::Result<Self> {
-        let mut machine = Self { table, file, upgrade, applied: None, membership: StoredMembership::default() };
+        let mut machine =
+            Self { table, file, node, format: OLDEST, applied: None, membership: StoredMembership::default() };
         if let Some((meta, bytes)) = held {
-            machine.adopt(&meta, State::from_bytes(&bytes)?);
+            machine.adopt(&meta, State::from_bytes(&bytes)?, bytes[0]);
         }
         Ok(machine)
     }
 
-    fn adopt(&mut self, meta: &SnapshotMeta, table: State) {
+    fn adopt(&mut self, meta: &SnapshotMeta, table: State, format: u8) {
+        self.format = format;
         self.table.replace(table);
         self.applied = meta.last_log_id;
         self.membership = meta.last_membership.clone();
+    }
+
+    /// Backs up the table if this entry, which is applied next, needs a newer format.
+    async fn back_up_before(&mut self, entry: &Entry) -> io::Result<()> {
+        let EntryPayload::Normal(batch) = &entry.payload else { return Ok(()) };
+        let needed = format_of_all(&batch.envelopes);
+        if needed <= self.format {
+            return Ok(());
+        }
+        let applied = self.applied.unwrap_or_default();
+        let backup = Backup::of(self.table.read().clone(), self.node, entry.log_id.leader_id.term, applied.index);
+        let formats = self.format..needed;
+        let medium = self.file.medium.clone();
+        access(&*self.file.medium, move || format_backups::write(&*medium, &backup, formats)).await?;
+        self.format = needed;
+        Ok(())
     }
 
     fn apply_entry(&mut self, entry: Entry) -> Vec<Result<Outcome, Rejection>> {
@@ -84,7 +106,13 @@ impl RaftStateMachine<Types> for StateMachine {
         I: IntoIterator<Item = Entry> + OptionalSend,
         I::IntoIter: OptionalSend,
     {
-        Ok(entries.into_iter().map(|entry| self.apply_entry(entry)).collect())
+        let mut outcomes = Vec::new();
+        for entry in entries {
+            let backed_up = self.back_up_before(&entry).await;
+            backed_up.map_err(|error| StorageIOError::apply(entry.log_id, AnyError::new(&error)))?;
+            outcomes.push(self.apply_entry(entry));
+        }
+        Ok(outcomes)
     }
 
     async fn get_snapshot_builder(&mut self) -> Builder {
@@ -94,6 +122,10 @@ impl RaftStateMachine<Types> for StateMachine {
         // memory than a copy.
         let table = self.table.clone();
         let table = access(&*self.file.medium, move || Ok(table.read().to_bytes())).await;
+        if let Ok(bytes) = &table {
+            // A table returns to an older format when nothing in it needs the newer one.
+            self.format = bytes[0];
+        }
         Builder { meta, table: Some(table), file: self.file.clone() }
     }
 
@@ -108,21 +140,17 @@ impl RaftStateMachine<Types> for StateMachine {
         snapshot: Box<Cursor<Vec<u8>>>,
     ) -> Result<(), StorageError> {
         let failed = |error: io::Error| StorageIOError::write_snapshot(Some(meta.signature()), AnyError::new(&error));
-        let (file, upgrade, kept) = (self.file.clone(), self.upgrade.clone(), meta.clone());
+        let file = self.file.clone();
+        let kept = meta.clone();
         let install = move || {
             let bytes = snapshot.into_inner();
             let table = State::from_bytes(&bytes)?;
-            if let (Some(format), Some(last)) = (bytes.first(), kept.last_log_id)
-                && *format > FORMAT
-            {
-                upgrade.keep(last)?;
-            }
             file.save(&kept, &bytes)?;
-            Ok(table)
+            Ok((table, bytes[0]))
         };
-        let table = access(&*self.file.medium, install).await;
-        let table = table.inspect_err(|error| self.file.fail(error)).map_err(failed)?;
-        self.adopt(meta, table);
+        let installed = access(&*self.file.medium, install).await;
+        let (table, format) = installed.inspect_err(|error| self.file.fail(error)).map_err(failed)?;
+        self.adopt(meta, table, format);
         Ok(())
     }
 

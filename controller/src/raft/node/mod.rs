@@ -28,7 +28,6 @@ use tracing::{error, info};
 
 use crate::leader::command_log::{CommandLog, ProposeError};
 use crate::raft::backup::Backup;
-use crate::raft::log::before_upgrade::BeforeUpgrade;
 use crate::raft::log::log_store::LogStore;
 use crate::raft::log::proposer::RaftLog;
 use crate::raft::log::state_machine::StateMachine;
@@ -119,13 +118,12 @@ impl RaftNode {
             return Err(OpenError::Refused { dir: settings.dir.clone(), problem });
         }
         let (medium, log, snapshot) = (Arc::downgrade(&disk.medium), Arc::downgrade(&disk), Arc::downgrade(&file));
-        let upgrade = Arc::new(BeforeUpgrade::new(table.clone(), disk.medium.clone(), node));
-        let machine = StateMachine::new(table.clone(), file.clone(), upgrade.clone(), held)
-            .map_err(|error| failed(error.to_string()))?;
+        let machine =
+            StateMachine::new(table.clone(), file.clone(), node, held).map_err(|error| failed(error.to_string()))?;
         let network = Network::new(own.clone(), wire.clone());
         let (acts_for, newest_format) = (tuning.acts_for, tuning.newest_format);
         let config = Arc::new(config(tuning).validate().map_err(|error| failed(error.to_string()))?);
-        let raft = Raft::new(node, config, network.clone(), LogStore::new(disk, file, upgrade), machine)
+        let raft = Raft::new(node, config, network.clone(), LogStore::new(disk, file), machine)
             .await
             .map_err(|error| failed(error.to_string()))?;
         // When openraft answers, its metrics contain the stored members. Before that, the store of any sender would be

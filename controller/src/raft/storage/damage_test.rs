@@ -29,7 +29,7 @@ static USED: LazyLock<BTreeMap<PathBuf, Vec<u8>>> = LazyLock::new(|| {
     let data = DataDir::open(dir.path(), 1).unwrap();
     data.disk.save_vote(&Vote::new(1, 1)).unwrap();
     for first in (0..=LAST).step_by(10) {
-        data.disk.append(&(first..first + 10).map(|index| entry(index, 500)).collect::<Vec<_>>(), |_| Ok(())).unwrap();
+        data.disk.append(&(first..first + 10).map(|index| entry(index, 500)).collect::<Vec<_>>()).unwrap();
     }
     let (_, mut machine) = parts(data);
     let runtime = tokio::runtime::Builder::new_multi_thread().build().unwrap();

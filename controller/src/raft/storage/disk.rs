@@ -181,24 +181,16 @@ impl Disk {
         }
     }
 
-    /// Appends and syncs entries, all or none. Calls `before` with the first entry that has a newer format than all entries
-    /// since the start.
-    pub fn append(&self, entries: &[Entry], before: impl FnOnce(LogId) -> io::Result<()>) -> io::Result<()> {
+    /// Appends and syncs entries, all or none.
+    pub fn append(&self, entries: &[Entry]) -> io::Result<()> {
         let (mut changes, mut bytes) = (Vec::new(), 0);
-        let mut newer = None;
         for entry in entries {
             let encoded = encode_entry(entry);
-            if newer.is_none() && encoded[0] > self.format() {
-                newer = Some((entry.log_id, encoded[0]));
-            }
+            self.format.fetch_max(encoded[0], Ordering::Relaxed);
             for (number, piece) in (0..).zip(encoded.chunks(PIECE_BYTES)) {
                 bytes += piece.len() as u64;
                 changes.push((key(entry.log_id.index, number).to_vec(), Some(piece.to_vec())));
             }
-        }
-        if let Some((log_id, format)) = newer {
-            before(log_id)?;
-            self.format.fetch_max(format, Ordering::Relaxed);
         }
         self.medium.write(Tree::Log, changes)?;
         self.log_bytes.fetch_add(bytes, Ordering::Relaxed);

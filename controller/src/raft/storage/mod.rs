@@ -23,7 +23,7 @@ pub mod sled_dir;
 pub mod snapshot_file;
 pub mod store_id;
 #[cfg(test)]
-mod store_test;
+pub mod store_test;
 mod sync_counter;
 mod sync_times;
 pub mod watched;

@@ -71,7 +71,7 @@ fn a_damaged_sled_snapshot_is_reported_and_moved_aside_by_repair() {
         }
         let data = DataDir::open(dir.path(), 1).unwrap();
         assert_eq!(indexes(&data.disk.entries(0..=100, usize::MAX).unwrap()), (0..50).collect::<Vec<_>>(), "{name}");
-        data.disk.append(&[entry(50, 10)], |_| Ok(())).unwrap();
+        data.disk.append(&[entry(50, 10)]).unwrap();
         drop(data);
         let again = repair(dir.path(), 1).unwrap();
         assert_eq!((again.aside, again.entries), (None, Some((0, 50))), "{name}: it is intact");
@@ -123,7 +123,7 @@ fn a_log_without_its_end_is_refused_although_sled_opens_it() {
     let dir = used();
     let earlier = contents(dir.path());
     let data = DataDir::open(dir.path(), 1).unwrap();
-    data.disk.append(&[entry(50, 100)], |_| Ok(())).unwrap();
+    data.disk.append(&[entry(50, 100)]).unwrap();
     drop(data);
     // sled's file from before the acknowledged write.
     let log = dir.path().join("log");
@@ -144,7 +144,7 @@ fn a_torn_write_loses_no_synced_data() {
     let (copy, log) = (tempfile::tempdir().unwrap(), dir.path().join("log/db"));
     let synced = contents(dir.path());
     let data = DataDir::open(dir.path(), 1).unwrap();
-    data.disk.append(&(50..60).map(|index| entry(index, 100)).collect::<Vec<_>>(), |_| Ok(())).unwrap();
+    data.disk.append(&(50..60).map(|index| entry(index, 100)).collect::<Vec<_>>()).unwrap();
     drop(data);
     // sled's file from before the last write, with the first half of its changes.
     let (old, mut torn) = (&synced[&log], fs::read(&log).unwrap());
@@ -164,7 +164,7 @@ fn a_torn_write_loses_no_synced_data() {
     let found = repair(copy.path(), 1).unwrap();
     assert_eq!((found.aside, found.entries, found.term), (None, Some((0, 49)), Some(1)));
     let data = DataDir::open(copy.path(), 1).unwrap();
-    data.disk.append(&[entry(50, 10)], |_| Ok(())).unwrap();
+    data.disk.append(&[entry(50, 10)]).unwrap();
     assert_eq!(data.disk.last().unwrap(), Some(at(50)));
 }
 

@@ -11,7 +11,6 @@ use tempfile::TempDir;
 use super::data_dir::DataDir;
 use super::disk::Disk;
 use super::sled_dir::SledDir;
-use crate::raft::log::before_upgrade::BeforeUpgrade;
 use crate::raft::log::log_store::LogStore;
 use crate::raft::log::state_machine::StateMachine;
 use crate::raft::log::table::Table;
@@ -36,9 +35,8 @@ fn open(dir: &Path, node: u64) -> Result<DataDir, OpenError> {
 pub(crate) fn parts(data: DataDir) -> (LogStore, StateMachine) {
     let file = Arc::new(data.file);
     let table = Arc::new(Table::empty(true));
-    let upgrade = Arc::new(BeforeUpgrade::new(table.clone(), data.disk.medium.clone(), data.id.node));
-    let machine = StateMachine::new(table, file.clone(), upgrade.clone(), data.held).unwrap();
-    (LogStore::new(Arc::new(data.disk), file, upgrade), machine)
+    let machine = StateMachine::new(table, file.clone(), data.id.node, data.held).unwrap();
+    (LogStore::new(Arc::new(data.disk), file), machine)
 }
 
 fn refusal(dir: &Path, node: u64) -> String {
@@ -65,7 +63,7 @@ pub(crate) fn used() -> TempDir {
     let dir = tempfile::tempdir().unwrap();
     let data = open(dir.path(), 1).unwrap();
     data.disk.save_vote(&Vote::new(1, 1)).unwrap();
-    data.disk.append(&(0..50).map(|index| entry(index, 100)).collect::<Vec<_>>(), |_| Ok(())).unwrap();
+    data.disk.append(&(0..50).map(|index| entry(index, 100)).collect::<Vec<_>>()).unwrap();
     dir
 }
 
@@ -89,7 +87,7 @@ fn large_entries_create_no_blobs_in_sled() {
     let dir = tempfile::tempdir().unwrap();
     let data = open(dir.path(), 1).unwrap();
     for index in 0..20 {
-        data.disk.append(&[entry(index, 300_000)], |_| Ok(())).unwrap();
+        data.disk.append(&[entry(index, 300_000)]).unwrap();
     }
     data.disk.truncate(18).unwrap();
     data.disk.purge(at(3)).unwrap();
