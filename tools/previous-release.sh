@@ -5,7 +5,7 @@ set -euo pipefail
 cd "$(dirname "$0")/.."
 
 # Change this after each release.
-commit=8be27c3
+commit=b7aaaaa
 cached=${REPLISOME_CACHE:-${XDG_CACHE_HOME:-$HOME/.cache}/replisome}/replisome-$commit
 
 if [ ! -x "$cached" ]; then

@@ -11,8 +11,8 @@ use metrics::{Counter, Gauge, Histogram, Key, KeyName, Metadata, Recorder, Share
 use crate::config_file::{ControllerFile, WorkerFile};
 
 /// The file with this name of each release, by the commit of the release.
-fn released(name: &str) -> [PathBuf; 2] {
-    ["7017ef2", "8be27c3"]
+fn released(name: &str) -> [PathBuf; 3] {
+    ["7017ef2", "8be27c3", "b7aaaaa"]
         .map(|release| Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/commands/released").join(release).join(name))
 }
 
@@ -93,8 +93,13 @@ fn no_metric_of_an_earlier_release_disappears() {
     let described = Described::default();
     metrics::with_local_recorder(&described, ::controller::metrics::describe);
     let mut names = described.0.into_inner();
-    let families = ::controller::metrics::FAMILIES.iter().chain(::worker::metrics::FAMILIES);
-    names.extend(families.map(|family| family.name.to_owned()));
+    let families = [
+        ::controller::metrics::FAMILIES,
+        ::worker::metrics::FAMILIES,
+        tls::metrics::FAMILIES,
+        crate::daemon::process_metrics::FAMILIES,
+    ];
+    names.extend(families.into_iter().flatten().map(|family| family.name.to_owned()));
     let missing: Vec<_> = lines("metrics.txt").into_iter().filter(|name| !names.contains(name)).collect();
     assert!(missing.is_empty(), "{missing:?} disappeared");
 }

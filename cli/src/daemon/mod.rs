@@ -3,7 +3,7 @@
 
 pub mod connections;
 pub mod http;
-mod process_metrics;
+pub mod process_metrics;
 pub mod signals;
 pub mod systemd;
 

@@ -5,13 +5,14 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
+use common::version;
 use serde_json::{Map, Value};
 use tempfile::TempDir;
 
 use crate::{Fleet, Process, configured, free_address, wait_for};
 
-/// The commits of the releases. They wrote the data formats 7 and 10.
-const RELEASES: [&str; 2] = ["7017ef2", "8be27c3"];
+/// The commits of the releases, oldest first. They wrote the data formats 7, 10 and 11.
+const RELEASES: [&str; 3] = ["7017ef2", "8be27c3", "b7aaaaa"];
 
 /// The lists, with their fields that come from stored data. All others depend on running workers and clusters.
 const STORED: &[(&str, &[&str], &[&str])] = &[
@@ -25,8 +26,18 @@ const STORED: &[(&str, &[&str], &[&str])] = &[
 ];
 
 /// The fields of a route that do not come from stored data. A restored route has a new incarnation.
-const OBSERVED_OF_ROUTE: &[&str] =
-    &["lag", "lag_records", "lag_state", "trouble", "state", "topic_list", "incarnation"];
+const OBSERVED_OF_ROUTE: &[&str] = &[
+    "lag",
+    "lag_records",
+    "lag_state",
+    "lag_seconds",
+    "records_per_second",
+    "bytes_per_second",
+    "trouble",
+    "state",
+    "topic_list",
+    "incarnation",
+];
 
 fn stored_by(release: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/commands/released").join(release)
@@ -152,4 +163,14 @@ fn a_fleet_that_moves_from_format_10_to_11_can_go_back_with_all_routes() {
     fleet.says(&["route", "update", route, "--rate-limit", "1MiB"], 0, route, "format-10.backup");
 
     assert_lists_the_same(&restored_from(&data.join("format-10.backup")), &listing);
+}
+
+#[test]
+fn the_version_exceeds_that_of_the_previous_release() {
+    let [.., previous] = RELEASES;
+    let script = include_str!("../../../tools/previous-release.sh");
+    assert!(script.contains(&format!("\ncommit={previous}\n")), "tools/previous-release.sh names another release");
+    let listing = listing(previous);
+    let released = listing["workers"][0]["version"].as_str().expect("a version");
+    assert!(version::is_older(released, version::RELEASE), "raise the version in Cargo.toml above {released}");
 }
