@@ -80,6 +80,9 @@ pub const OF_TWO: &[(&str, &str)] = &[
     ("leader.imbalance.check.interval.seconds", "1"),
 ];
 
+/// Shared brokers are never killed, and a busy machine must not make their controllers fence them.
+const OF_SHARED: &[(&str, &str)] = &[("broker.session.timeout.ms", "60000")];
+
 /// A running broker. When dropped, it is killed and its data removed.
 #[derive(Debug)]
 pub struct KafkaCluster {
@@ -100,10 +103,17 @@ pub struct KafkaCluster {
 /// The two clusters that all tests of a binary share. Each test must use its own topics and groups.
 pub fn shared() -> (&'static KafkaCluster, &'static KafkaCluster) {
     static SHARED: OnceLock<(KafkaCluster, KafkaCluster)> = OnceLock::new();
-    // These brokers are never killed, and a busy machine must not make their controllers fence them.
-    let options = Options { properties: &[("broker.session.timeout.ms", "60000")], ..Options::default() };
+    let options = Options { properties: OF_SHARED, ..Options::default() };
     let (source, target) = SHARED.get_or_init(|| KafkaCluster::start_pair("shared", options));
     (source, target)
+}
+
+/// A third shared cluster, with [`Options::users`] whose password is `secret`. Each test that changes ACLs must add its own user.
+pub fn shared_with_users() -> &'static KafkaCluster {
+    static SHARED: OnceLock<KafkaCluster> = OnceLock::new();
+    let users = ["alice", "clients", "helpers", "identical", "batches", "records"].map(|user| (user, "secret"));
+    let options = Options { users: &users, properties: OF_SHARED, ..Options::default() };
+    SHARED.get_or_init(|| KafkaCluster::start("shared-users", options))
 }
 
 impl KafkaCluster {

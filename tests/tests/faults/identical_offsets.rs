@@ -11,7 +11,7 @@ use replisome_tests::compare::assert_equal;
 use replisome_tests::fleet::{Fleet, PATIENCE};
 use replisome_tests::groups::{self, FROZEN, records, write_ledger};
 use replisome_tests::identical::{assert_identical, wait_for_offsets};
-use replisome_tests::kafka_cluster::{KafkaCluster, Options, shared};
+use replisome_tests::kafka_cluster::{shared, shared_with_users};
 use replisome_tests::kafka_tools::acls;
 use replisome_tests::load::{millis_ago, numbered};
 use replisome_tests::mirror::Mirror;
@@ -157,14 +157,12 @@ fn the_plan_says_that_copies_without_the_option_have_other_offsets() {
 
 #[test]
 fn a_missing_permission_is_named_and_loses_no_record() {
-    let (west, east) = (
-        shared().0,
-        KafkaCluster::start("identical", Options { users: &[("copier", "secret")], ..Options::default() }),
-    );
+    let west = shared().0;
+    let east = shared_with_users();
     let grant = |flags: &str| {
         acls(
             east.bootstrap(),
-            &Vec::from_iter(["--add", "--allow-principal", "User:copier"].into_iter().chain(flags.split(' '))),
+            &Vec::from_iter(["--add", "--allow-principal", "User:identical"].into_iter().chain(flags.split(' '))),
         )
     };
     grant(
@@ -183,7 +181,7 @@ fn a_missing_permission_is_named_and_loses_no_record() {
     let login = [
         "security.protocol=SASL_PLAINTEXT",
         "sasl.mechanism=PLAIN",
-        "sasl.username=copier",
+        "sasl.username=identical",
         "sasl.password=${env:PASSWORD}",
     ];
     fleet.ok(&[

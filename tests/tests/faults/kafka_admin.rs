@@ -1,7 +1,7 @@
 //! `ClusterAdmin` on a real cluster: compares its answers with the state that the test helpers have created.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, OnceLock};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use common::config::ClusterConfig;
@@ -15,18 +15,11 @@ use kafka::error::ErrorKind;
 use rdkafka::consumer::{BaseConsumer, Consumer};
 use replisome_tests::admin::{Admin, client_config};
 use replisome_tests::child::Signal;
-use replisome_tests::kafka_cluster::{KafkaCluster, Options};
+use replisome_tests::kafka_cluster::{KafkaCluster, Options, shared_with_users};
 use replisome_tests::produce::{NewRecord, Producer};
 use replisome_tests::{kafka_tools, wait};
 
 const MINUTE: Duration = Duration::from_secs(60);
-
-/// One cluster for all tests in this file, with a user whose permissions are ACLs.
-fn cluster() -> &'static KafkaCluster {
-    static CLUSTER: OnceLock<KafkaCluster> = OnceLock::new();
-    CLUSTER
-        .get_or_init(|| KafkaCluster::start("admin", Options { users: &[("alice", "secret")], ..Options::default() }))
-}
 
 fn connect(properties: &[(&str, &str)]) -> Arc<dyn ClusterAdmin> {
     let name = ClusterName::new("tested").expect("a name");
@@ -35,7 +28,7 @@ fn connect(properties: &[(&str, &str)]) -> Arc<dyn ClusterAdmin> {
 }
 
 fn admin() -> Arc<dyn ClusterAdmin> {
-    connect(&[("bootstrap.servers", cluster().bootstrap())])
+    connect(&[("bootstrap.servers", shared_with_users().bootstrap())])
 }
 
 /// The admin client of the user, configured with Java property names.
@@ -43,7 +36,7 @@ fn alice(password: &str) -> Arc<dyn ClusterAdmin> {
     let module = "org.apache.kafka.common.security.plain.PlainLoginModule";
     let jaas = format!("{module} required username=\"alice\" password=\"{password}\";");
     connect(&[
-        ("bootstrap.servers", cluster().sasl_bootstrap()),
+        ("bootstrap.servers", shared_with_users().sasl_bootstrap()),
         ("security.protocol", "SASL_PLAINTEXT"),
         ("sasl.mechanism", "PLAIN"),
         ("sasl.jaas.config", &jaas),
@@ -65,7 +58,7 @@ fn settings(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
 
 #[test]
 fn a_recreated_topic_has_a_different_id() {
-    let (admin, harness) = (admin(), Admin::new(cluster().bootstrap()));
+    let (admin, harness) = (admin(), Admin::new(shared_with_users().bootstrap()));
     harness.create_topic("ids", 2, &[]);
     let before = wait::until("the topic is described", MINUTE, || describe(&*admin, "ids").ok());
     assert!(before.id != TopicId::NONE && before.partitions == 2, "{before:?}");
@@ -80,13 +73,13 @@ fn a_recreated_topic_has_a_different_id() {
 
 #[test]
 fn permissions_are_reported_and_topics_without_any_are_hidden() {
-    let harness = Admin::new(cluster().bootstrap());
+    let harness = Admin::new(shared_with_users().bootstrap());
     let rights: [(&str, &[&str]); 3] = [("to-read", &["Read"]), ("to-write", &["Write"]), ("hidden", &[])];
     for (name, operations) in rights {
         harness.create_topic(name, 1, &[]);
         for operation in operations {
             let allow = ["--add", "--allow-principal", "User:alice", "--operation", operation, "--topic", name];
-            kafka_tools::acls(cluster().bootstrap(), &allow);
+            kafka_tools::acls(shared_with_users().bootstrap(), &allow);
         }
     }
     let alice = alice("secret");
@@ -144,7 +137,7 @@ fn topics_are_created_grown_and_configured() {
 
     // Brokers learn about a new setting shortly after the controller.
     let harness = wait::until("three settings are known", MINUTE, || {
-        Some(Admin::new(cluster().bootstrap()).topic_configs("made")).filter(|settings| settings.len() == 3)
+        Some(Admin::new(shared_with_users().bootstrap()).topic_configs("made")).filter(|settings| settings.len() == 3)
     });
     let described = admin.topic_configs(&[topic("made"), topic("not-there")]).expect("configs");
     let made = described[0].as_ref().expect("configs of the topic");
@@ -159,12 +152,12 @@ fn topics_are_created_grown_and_configured() {
 
 #[test]
 fn offsets_distinguish_an_open_transaction_from_the_end_timed() {
-    let (admin, harness) = (admin(), Admin::new(cluster().bootstrap()));
+    let (admin, harness) = (admin(), Admin::new(shared_with_users().bootstrap()));
     harness.create_topic("looked-up", 2, &[]);
     let record = |time| NewRecord { timestamp: Some(time), ..NewRecord::new(0, "k", "v") };
-    Producer::new(cluster().bootstrap()).send_all("looked-up", &[record(10), record(20), record(30)]);
+    Producer::new(shared_with_users().bootstrap()).send_all("looked-up", &[record(10), record(20), record(30)]);
     harness.delete_records("looked-up", 0, 1);
-    let open = Producer::transactional(cluster().bootstrap(), "kafka-admin-open");
+    let open = Producer::transactional(shared_with_users().bootstrap(), "kafka-admin-open");
     open.begin();
     open.send_all("looked-up", &[record(40)]);
 
@@ -202,10 +195,10 @@ fn offsets_distinguish_an_open_transaction_from_the_end_timed() {
 #[test]
 fn members_of_both_kinds_of_groups_are_seen_as_long_as_they_live() {
     let admin = admin();
-    Admin::new(cluster().bootstrap()).create_topic("joined", 1, &[]);
+    Admin::new(shared_with_users().bootstrap()).create_topic("joined", 1, &[]);
     assert_eq!(admin.group_members("nobody").expect("members"), []);
     for (group, protocol) in [("classic-group", "classic"), ("new-group", "consumer")] {
-        let mut config = client_config(cluster().bootstrap());
+        let mut config = client_config(shared_with_users().bootstrap());
         config.set("group.id", group).set("client.id", "the-member").set("group.protocol", protocol);
         let consumer: BaseConsumer = config.create().expect("a consumer");
         consumer.subscribe(&["joined"]).expect("subscribe");
@@ -224,10 +217,10 @@ fn members_of_both_kinds_of_groups_are_seen_as_long_as_they_live() {
 #[test]
 fn a_group_is_deleted_with_its_offsets() {
     let admin = admin();
-    Admin::new(cluster().bootstrap()).create_topic("stored", 1, &[]);
+    Admin::new(shared_with_users().bootstrap()).create_topic("stored", 1, &[]);
     let place = TopicPartition::new(topic("stored"), Partition(0));
     let name = ClusterName::new("tested").expect("a name");
-    let properties = [("bootstrap.servers", cluster().bootstrap())];
+    let properties = [("bootstrap.servers", shared_with_users().bootstrap())];
     let config = ClusterConfig { name, properties: properties.into_iter().collect() };
     let mut offsets = KafkaClients.offsets(&config, "retired").expect("an offset store");
     let offset = GroupOffset { next_offset: NextOffset(7), leader_epoch: None, metadata: "m".to_owned() };

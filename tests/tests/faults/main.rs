@@ -1,4 +1,4 @@
-//! `make test-faults`: faults, refusals and rare paths on real Kafka. All tests run in one process and share two brokers.
+//! `make test-faults`: faults, refusals and rare paths on real Kafka. All tests run in one process and share three brokers.
 //! A test that disturbs a broker starts its own.
 
 mod broker_outages;

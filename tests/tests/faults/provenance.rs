@@ -6,7 +6,7 @@ use std::thread;
 use replisome_tests::admin::Admin;
 use replisome_tests::contents::{self, Record};
 use replisome_tests::fleet::{Fleet, PATIENCE};
-use replisome_tests::kafka_cluster::{KafkaCluster, Options, shared};
+use replisome_tests::kafka_cluster::{KafkaCluster, shared, shared_with_users};
 use replisome_tests::load::fill;
 use replisome_tests::process::is_full;
 use replisome_tests::wait;
@@ -99,13 +99,14 @@ fn two_directions_copy_each_record_once() {
 
 #[test]
 fn triangles_copy_each_record_once() {
-    let ((a, b), c) = (shared(), KafkaCluster::start("third", Options::default()));
-    let clusters = [("a", a), ("b", b), ("c", &c)].into();
+    let (a, b) = shared();
+    let c = shared_with_users();
+    let clusters = [("a", a), ("b", b), ("c", c)].into();
     copy_everywhere("ring", &clusters, &["ab", "bc", "ca"]);
     let fleet = copy_everywhere("mesh", &clusters, &["ab", "ba", "bc", "cb", "ca", "ac"]);
 
     // Without the direct route, new records of a pass through b. Those that arrived directly do not come again.
-    let [at_a, at_c] = [a, &c].map(|cluster| Admin::new(cluster.bootstrap()));
+    let [at_a, at_c] = [a, c].map(|cluster| Admin::new(cluster.bootstrap()));
     let write_to_a = || {
         fill(a.bootstrap(), "mesh", PARTITIONS, 100, 0);
         wait_until_read(&fleet, at_a.offsets("mesh", 0, false).1 as usize);

@@ -6,7 +6,7 @@ use replisome_tests::admin::Admin;
 use replisome_tests::arrivals::Arrivals;
 use replisome_tests::child::Signal;
 use replisome_tests::compare::{assert_equal, assert_equal_hashes, assert_nothing_lost};
-use replisome_tests::kafka_cluster::{KafkaCluster, Options, shared};
+use replisome_tests::kafka_cluster::{KafkaCluster, Options, shared, shared_with_users};
 use replisome_tests::produce::{NewRecord, Producer, compacted_topic};
 use replisome_tests::random::Random;
 use replisome_tests::{contents, kafka_tools, wait};
@@ -129,15 +129,14 @@ fn a_broker_survives_signals_kill_and_restart_and_the_silence_is_measured() {
 
 #[test]
 fn users_may_do_what_acls_allow() {
-    let options = Options { users: &[("alice", "secret")], ..Options::default() };
-    let cluster = KafkaCluster::start("secured", options);
+    let cluster = shared_with_users();
     Admin::new(cluster.bootstrap()).create_topic("guarded", 1, &[]);
-    let user = [("sasl.username", "alice"), ("sasl.password", "secret"), ("sasl.mechanism", "PLAIN")];
+    let user = [("sasl.username", "helpers"), ("sasl.password", "secret"), ("sasl.mechanism", "PLAIN")];
     let properties = [&user[..], &[("security.protocol", "SASL_PLAINTEXT"), ("enable.idempotence", "false")]].concat();
     let send = || Producer::with(cluster.sasl_bootstrap(), &properties).send_all("guarded", &numbered(1, 1));
     kafka_tools::acls(
         cluster.bootstrap(),
-        &["--add", "--allow-principal", "User:alice", "--producer", "--topic", "guarded"],
+        &["--add", "--allow-principal", "User:helpers", "--producer", "--topic", "guarded"],
     );
     send();
     assert_eq!(contents::read(cluster.bootstrap(), "guarded").len(), 1);

@@ -8,7 +8,7 @@ use kafka::client::source::Source;
 use kafka::error::ErrorKind;
 use replisome_tests::admin::Admin;
 use replisome_tests::child::Signal;
-use replisome_tests::kafka_cluster::{KafkaCluster, Options};
+use replisome_tests::kafka_cluster::{KafkaCluster, Options, shared_with_users};
 use replisome_tests::produce::{NewRecord, Producer};
 use replisome_tests::{contents, kafka_tools};
 
@@ -18,15 +18,14 @@ const BOUNDS: SinkBounds = SinkBounds { queued_bytes: MIB, batch_bytes: MIB };
 
 #[test]
 fn missing_permissions_are_reported_for_a_partition_and_a_wrong_password_for_the_cluster() {
-    let options = Options { users: &[("alice", "secret")], ..Options::default() };
-    let cluster = KafkaCluster::start("clients-secured", options);
+    let cluster = shared_with_users();
     let admin = Admin::new(cluster.bootstrap());
     for topic in ["clients-open", "clients-denied"] {
         admin.create_topic(topic, 1, &[]);
         Producer::new(cluster.bootstrap()).send_all(topic, &[NewRecord::new(0, "k", "v")]);
     }
     let allow = |operation: &str| {
-        let who = ["--add", "--allow-principal", "User:alice", "--topic", "clients-open", "--operation", operation];
+        let who = ["--add", "--allow-principal", "User:clients", "--topic", "clients-open", "--operation", operation];
         kafka_tools::acls(cluster.bootstrap(), &who);
     };
     allow("Read");
@@ -35,7 +34,7 @@ fn missing_permissions_are_reported_for_a_partition_and_a_wrong_password_for_the
         [
             ("security.protocol", "SASL_PLAINTEXT"),
             ("sasl.mechanism", "PLAIN"),
-            ("sasl.username", "alice"),
+            ("sasl.username", "clients"),
             ("sasl.password", password),
         ]
     };
