@@ -25,12 +25,25 @@ section() {
   times+=("$(printf '%5d s  %s' "$((SECONDS - started))" "$1")")
 }
 
-run() { tools/cargo.sh test --no-fail-fast "$@"; }
+# Runs two commands at the same time, and fails after both have ended if one has failed. The output of the second follows that of
+# the first.
+side_by_side() {
+  local output second status=0
+  exec {output}< <("$2" 2>&1)
+  second=$!
+  "$1" || status=$?
+  cat <&"$output"
+  exec {output}<&-
+  wait "$second" || status=$?
+  return "$status"
+}
+
+run() { tools/cargo.sh test --no-fail-fast --config "target.'cfg(unix)'.runner = 'tools/test-runner.sh'" "$@"; }
 
 # Leaves more of the cores to the brokers. Limits on time apply to an optimised binary.
-use_optimised_binary() {
+use_optimised_binary() { # CONFIGURATION
   REPLISOME_BIN=$target/optimized/replisome
-  section "optimised build" tools/optimized.sh
+  section "optimised build" tools/optimized.sh "$1"
 }
 
 provide_previous_release() {
@@ -39,37 +52,40 @@ provide_previous_release() {
   section "build the previous release" tools/previous-release.sh "$REPLISOME_PREVIOUS"
 }
 
-three_brokers() {
-  section "three brokers" run --test "$1" -- three_brokers:: --test-threads $(((RUST_TEST_THREADS + 3) / 4))
-}
+# A test that starts many JVMs counts for four. If more of them run at once, they starve each other.
+threads_with_many_brokers=$(((RUST_TEST_THREADS + 3) / 4))
+
+quick_without_kafka() { run "${without_kafka[@]}" --test seeds; }
+quick_on_kafka() { run --test quick; }
 
 quick() {
   section "build" tools/cargo.sh test --no-run "${without_kafka[@]}" --test seeds --test quick
-  section "unit, property and CLI tests" run -q "${without_kafka[@]}"
-  section "simulation" run -q --test seeds -- --show-output
-  section "the demo, and the main jobs on real Kafka" run --test quick
+  section "unit, property and CLI tests, the simulation, the demo, and the main jobs on real Kafka" \
+    side_by_side quick_without_kafka quick_on_kafka
 }
 
+faults_with_few_brokers() { run --test faults -- --skip broker_outages:: --skip three_brokers::; }
+faults_with_many_brokers() { run --test faults -- broker_outages:: three_brokers:: --test-threads "$threads_with_many_brokers"; }
+
 faults() {
-  use_optimised_binary
+  use_optimised_binary tools/optimized-copy-path.toml
   section "build the tests" tools/cargo.sh test --no-run "${programs[@]}" --test faults
-  section "unit tests of the test programs" run -q "${programs[@]}"
-  section "faults on real Kafka" run --test faults -- --skip broker_outages:: --skip three_brokers::
-  # These tests start many JVMs. If more of them run at once, they starve each other.
-  section "broker outages" run --test faults -- broker_outages:: --test-threads $(((RUST_TEST_THREADS + 1) / 2))
-  three_brokers faults
-  section "chaos" tools/chaos.sh short
+  section "build chaos" tools/cargo.sh build --bin replisome-chaos
+  section "unit tests of the test programs" run "${programs[@]}"
+  section "faults on real Kafka" side_by_side faults_with_few_brokers faults_with_many_brokers
+  # It asserts limits on time, so it runs alone.
+  section "chaos" "$target/debug/replisome-chaos" short
 }
 
 long() {
   local all=("${without_kafka[@]}" --test quick --test faults --test long)
   section "build" tools/cargo.sh test --no-run "${all[@]}"
-  use_optimised_binary
+  use_optimised_binary tools/optimized.toml
   REPLISOME_PREVIOUS='' section "chaos with the engine records" tools/chaos.sh short --engine records
   section "random faults on clusters of three brokers" tools/chaos.sh random --minutes 5
   provide_previous_release
   section "old brokers and MirrorMakers" run --test long -- --skip _timed --skip three_brokers::
-  three_brokers long
+  section "three brokers" run --test long -- three_brokers:: --test-threads "$threads_with_many_brokers"
   REPLISOME_TIMED=1 section "limits on time, and the previous release" run "${all[@]}" -- _timed --test-threads 1
   section "planted bugs" tools/bugs.sh
   # That build is optimised, and plants no bug unless it is told to.
