@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 use std::process::Command;
+use std::sync::OnceLock;
 
 /// The islands: no clock, randomness, I/O or async; only ordered maps and integers.
 const ISLANDS: &[&str] = &[
@@ -322,12 +323,17 @@ fn names_place(line: &str, place: &str) -> bool {
 fn check(rule: &str, find: impl Fn(&RustFile) -> Vec<(usize, String)>) {
     let mut found = Vec::new();
     for file in rust_files() {
-        found.extend(find(&file).into_iter().map(|(line, what)| format!("{}:{line}: {what}", file.path)));
+        found.extend(find(file).into_iter().map(|(line, what)| format!("{}:{line}: {what}", file.path)));
     }
     assert!(found.is_empty(), "{rule}\n{}", found.join("\n"));
 }
 
-fn rust_files() -> impl Iterator<Item = RustFile> {
+fn rust_files() -> impl Iterator<Item = &'static RustFile> {
+    static FILES: OnceLock<Vec<RustFile>> = OnceLock::new();
+    FILES.get_or_init(|| read_rust_files().collect()).iter()
+}
+
+fn read_rust_files() -> impl Iterator<Item = RustFile> {
     tracked().into_iter().filter(|path| path.ends_with(".rs") && path != OWN_PATH).filter_map(|path| {
         // Ignore files that were deleted but are still tracked.
         let text = fs::read_to_string(root().join(&path)).ok()?;
