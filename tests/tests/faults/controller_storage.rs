@@ -42,13 +42,20 @@ fn acknowledged_changes_survive_the_death_of_all_controllers_and_the_first_read_
                     scope.spawn(move || Operator::new(addresses).add_topics_until(ROUTE, &prefix, stop))
                 })
                 .collect();
+            // A writer that has added a second topic has the acknowledgement of its first.
+            let mut reader = Operator::new(addresses.clone());
+            let prefix = format!("t-{round}-");
+            wait::until_or_none(PATIENCE, || {
+                let added = reader.topics(ROUTE).ok()?.iter().filter(|topic| topic.starts_with(&prefix)).count();
+                (added > writers.len()).then_some(())
+            });
             wait::pass(moment);
             fleet.kill_controllers();
             stop.store(true, Ordering::Relaxed);
             writers.into_iter().flat_map(|writer| writer.join().expect("the writer ends")).collect::<Vec<_>>()
         });
         let count = written.len();
-        assert!(count > 0, "nothing was acknowledged within {moment:?}\n{}", fleet.tail());
+        assert!(count > 0, "nothing was acknowledged within {PATIENCE:?}\n{}", fleet.tail());
         acknowledged.extend(written);
         let started = Instant::now();
         fleet.start_controllers();
@@ -78,10 +85,8 @@ fn a_controller_that_lost_its_data_has_no_vote_under_its_old_id() {
     fleet.controllers[wiped].wipe();
     fleet.controllers[wiped].start();
     // Of three controllers, one has its data, one lost it, and one is down: there is no quorum.
-    let started = Instant::now();
-    while started.elapsed() < NO_LEADER {
-        assert_eq!(fleet.leader_now(), None, "elected with the vote of a wiped node\n{}", fleet.tail());
-    }
+    let leader = wait::until_or_none(NO_LEADER, || fleet.leader_now());
+    assert_eq!(leader, None, "elected with the vote of a wiped node\n{}", fleet.tail());
     let output = fleet.cli(&["topic", "add", "--route", ROUTE, "meanwhile", "--timeout", "2s"]);
     output.expect(6, &["no controller leads"]);
     let (_, ready) = fleet.controllers[wiped].probe().get("/readyz").expect("it answers over HTTP");
