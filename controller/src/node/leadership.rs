@@ -65,8 +65,10 @@ async fn lead(
     tokio::pin!(over);
     let (dialer, net) = in_process();
     let start = async {
+        let leader = Leader::start(raft.log(), Box::new(net), clusters, config).await?;
+        // Only the leader's barrier makes the table current.
         enable_newest_format_if_new(raft).await?;
-        Leader::start(raft.log(), Box::new(net), clusters, config).await
+        Ok::<_, ProposeError>(leader)
     };
     let started = tokio::select! {
         started = start => started,
@@ -99,11 +101,6 @@ async fn lead(
 /// A new fleet has no earlier release to return to, unless one of its controllers runs such a release.
 async fn enable_newest_format_if_new(raft: &RaftNode) -> Result<(), ProposeError> {
     let log = raft.log();
-    if !log.read().is_new() {
-        return Ok(());
-    }
-    // After a restart, the table is empty until the log is applied.
-    raft.linearize().await.map_err(|_| ProposeError::NotLeader)?;
     if !log.read().is_new() || raft.controllers().await.iter().any(|controller| controller.lacks_format(NEWEST)) {
         return Ok(());
     }

@@ -105,9 +105,9 @@ impl State {
         self.enabled_format
     }
 
-    /// Whether no command was applied yet.
+    /// Whether the fleet is in its first leadership, and has no clusters yet.
     pub fn is_new(&self) -> bool {
-        self.revision == Revision::default()
+        self.controller_epoch <= ControllerEpoch(1) && self.clusters().is_empty()
     }
 
     /// Whether the table keeps checkpoints and switches. In an upgraded fleet, an operator must allow that first.
