@@ -59,3 +59,4 @@ pub use types::event::{Change, Event, EventKind, NewEvent};
 pub use types::outcome::{Effect, Outcome, Rejection};
 pub use types::request_id::RequestId;
 pub use types::switch::{Cutover, Risk, SwitchChange, SwitchPlan};
+pub use types::synced::{AddedAcl, ConfigBaseline, SyncChange, Synced};

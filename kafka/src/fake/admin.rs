@@ -1,10 +1,11 @@
 //! The administration of a cluster in memory.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use common::ids::{TopicName, TopicPartition};
 use common::offsets::NextOffset;
 
+use crate::client::acl::Acl;
 use crate::client::admin::{
     ClusterAdmin, GroupMember, GroupOffsets, NewTopic, OffsetQuery, TopicConfig, TopicConfigs, TopicDescription,
 };
@@ -22,6 +23,13 @@ pub struct FakeAdmin(FakeCluster);
 impl FakeAdmin {
     pub(crate) fn new(cluster: FakeCluster) -> Self {
         Self(cluster)
+    }
+
+    fn change_acls(&self, change: impl FnOnce(&mut BTreeSet<Acl>)) -> Result<(), Error> {
+        let mut state = self.0.state();
+        state.reach()?;
+        change(state.acls.as_mut().ok_or_else(|| error(ErrorKind::Unsupported, "change", "ACLs"))?);
+        Ok(())
     }
 }
 
@@ -96,6 +104,20 @@ impl ClusterAdmin for FakeAdmin {
         find_mut(&mut state, topic)?;
         state.delete(topic);
         Ok(())
+    }
+
+    fn acls(&self) -> Result<Option<BTreeSet<Acl>>, Error> {
+        let state = self.0.state();
+        state.reach()?;
+        Ok(state.acls.clone())
+    }
+
+    fn add_acls(&self, acls: &[Acl]) -> Result<(), Error> {
+        self.change_acls(|all| all.extend(acls.iter().cloned()))
+    }
+
+    fn remove_acls(&self, acls: &[Acl]) -> Result<(), Error> {
+        self.change_acls(|all| all.retain(|acl| !acls.contains(acl)))
     }
 
     fn set_topic_configs(&self, topic: &TopicName, configs: &BTreeMap<String, String>) -> Result<(), Error> {

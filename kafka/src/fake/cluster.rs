@@ -7,6 +7,7 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use common::ids::{Partition, TopicId, TopicName, TopicPartition};
 use common::offsets::NextOffset;
 
+use crate::client::acl::Acl;
 use crate::client::admin::GroupMember;
 use crate::client::offsets::GroupOffset;
 use crate::client::record::Record;
@@ -235,6 +236,16 @@ impl FakeCluster {
 
     pub(super) fn secrets(&self) -> Option<u64> {
         self.state().secrets
+    }
+
+    /// Replaces all ACLs. From then on, the cluster has an authorizer.
+    pub fn set_acls(&self, acls: impl IntoIterator<Item = Acl>) {
+        self.state().acls = Some(acls.into_iter().collect());
+    }
+
+    /// All ACLs, in order.
+    pub fn acls(&self) -> Vec<Acl> {
+        self.state().acls.iter().flatten().cloned().collect()
     }
 
     /// Whether no broker can be reached.

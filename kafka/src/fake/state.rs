@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use common::ids::{Partition, TopicId, TopicName, TopicPartition};
 
+use crate::client::acl::Acl;
 use crate::client::admin::GroupMember;
 use crate::client::offsets::GroupOffset;
 use crate::client::record::Record;
@@ -33,6 +34,8 @@ pub(super) struct State {
     pub(super) topics: BTreeMap<TopicName, Topic>,
     pub(super) topics_created: u64,
     pub(super) groups: BTreeMap<String, Group>,
+    /// `None` without an authorizer. They are not enforced.
+    pub(super) acls: Option<BTreeSet<Acl>>,
     pub(super) read_denied: BTreeSet<TopicName>,
     pub(super) write_denied: BTreeSet<TopicName>,
     pub(super) create_denied: bool,
@@ -76,6 +79,7 @@ impl State {
             topics: BTreeMap::new(),
             topics_created: 0,
             groups: BTreeMap::new(),
+            acls: None,
             read_denied: BTreeSet::new(),
             write_denied: BTreeSet::new(),
             create_denied: false,

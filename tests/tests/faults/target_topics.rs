@@ -20,11 +20,11 @@ const CLUSTERS: [&str; 4] = ["--source", "west", "--target", "east"];
 fn target_topics_follow_their_source_timed() {
     let (source, target) =
         KafkaCluster::start_pair("following", Options { users: &[("app", "secret")], ..Options::default() });
-    let fleet = Fleet::start(1, 2);
+    let mut fleet = Fleet::start(1, 2);
     fleet.add_route("main", &source, &target, &["--include", "main-.*"]);
     changes_do_not_disturb_other_topics(&fleet, &source, &target);
     a_plan_shows_new_names_and_changes_nothing(&fleet, &source, &target);
-    acls_are_copied_and_withdrawn_on_request(&fleet, &source, &target);
+    acls_are_copied_and_withdrawn_on_request(&mut fleet, &source, &target);
 }
 
 fn add_route(fleet: &Fleet, name: &str, flags: &[&str]) {
@@ -131,12 +131,12 @@ fn a_plan_shows_new_names_and_changes_nothing(fleet: &Fleet, source: &KafkaClust
     assert_eq!((there.partitions("sales-eu"), there.partitions("sales-us")), (2, 2));
 }
 
-fn acls_are_copied_and_withdrawn_on_request(fleet: &Fleet, source: &KafkaCluster, target: &KafkaCluster) {
+fn acls_are_copied_and_withdrawn_on_request(fleet: &mut Fleet, source: &KafkaCluster, target: &KafkaCluster) {
     const APP: &str = "--allow-principal User:app --operation Describe --resource-pattern-type prefixed";
     const GUEST: &str = "--deny-principal User:guest --operation Write --topic acl-1 --topic main-busy";
     let words = |flags: &'static str| flags.split(' ');
     let change = |what, flags| acls(source.bootstrap(), &words(what).chain(words(flags)).collect::<Vec<_>>());
-    let findings = |args: &[&str]| {
+    let findings = |fleet: &Fleet, args: &[&str]| {
         let mut lines = plan(fleet, args);
         lines.retain(|line| !line.starts_with("create") && !line.contains("with kafka-"));
         lines.iter().map(|line| line.replace("   ", " ")).collect::<Vec<_>>()
@@ -153,12 +153,18 @@ fn acls_are_copied_and_withdrawn_on_request(fleet: &Fleet, source: &KafkaCluster
         "lacks allow User:app Describe on transactional id prefix tx-",
         "lacks user app with SCRAM-SHA-512",
     ];
-    assert_eq!(findings(&[&["acl", "--include", "acl-.*"], &CLUSTERS[..]].concat())[1..], lacking);
+    assert_eq!(findings(fleet, &[&["acl", "--include", "acl-.*"], &CLUSTERS[..]].concat())[1..], lacking);
 
     add_route(fleet, "acl", &["--acls", "on", "--rename", "west.{topic}", "--groups", "readers-.*"]);
     wait_for_event(fleet, "3 ACLs were added");
-    assert_eq!(findings(&["acl"]), lacking[2..]);
+    assert_eq!(findings(fleet, &["acl"]), lacking[2..]);
+    // The next leader knows from the table what the route has copied.
+    fleet.controllers[0].kill();
     change("--remove --force", GUEST);
+    Admin::new(source.bootstrap()).replace_topic_configs("acl-1", &[("retention.ms", "987654321")]);
+    fleet.controllers[0].start();
+    fleet.leader();
+    wait_for_event(fleet, "target topic west.acl-1 follows its source: retention.ms=987654321");
     wait_for_event(fleet, "1 ACL was withdrawn at the source, and removed");
     let listed = acls(target.bootstrap(), &["--list"]);
     for part in ["name=west.acl-, patternType=PREFIXED", "GROUP, name=readers-", "User:app, host=*, operation=DESCRIBE"]
@@ -170,7 +176,7 @@ fn acls_are_copied_and_withdrawn_on_request(fleet: &Fleet, source: &KafkaCluster
     fleet.ok(&["route", "pause", "acl"]);
     change("--remove --force --topic acl-", APP);
     let extra = "extra allow User:app Describe on topic prefix west.acl-".to_owned();
-    assert!(findings(&["acl"]).contains(&extra), "{:#?}", findings(&["acl"]));
+    assert!(findings(fleet, &["acl"]).contains(&extra), "{:#?}", findings(fleet, &["acl"]));
     fleet.ok(&["route", "switch", "acl", "--now"]);
     wait::until_true("status reports the ACL", PATIENCE, || {
         fleet.json(&["status"]).to_string().contains("route acl-back: 1 ACL was not copied to cluster west")

@@ -1,13 +1,13 @@
 //! Gives the target the ACLs of the copied topics and groups, and follows their withdrawal.
 //!
 //! ```text
-//! new at the source        -> added
-//! withdrawn at the source  -> removed if this leader has added it, else reported
+//! new at the source        -> recorded in the table, then added
+//! withdrawn at the source  -> removed if the route has added it, else reported
 //! ```
 //!
-//! Kafka does not tell who has added an ACL, and the history is kept in memory. So an ACL that the target lacks may be new at the
-//! source, or withdrawn at the target. A route whose target is, or was, a source of ACLs adds only those that it has seen appear, and
-//! reports the others.
+//! Kafka does not tell who has added an ACL. The table has those of the route, if its data format allows; the rest of the
+//! history is kept in memory. So an ACL that the target lacks may be new at the source, or withdrawn at the target. A
+//! route whose target is, or was, a source of ACLs adds only those that it has seen appear, and reports the others.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -23,7 +23,7 @@ use super::outcome::Inspection;
 use super::permissions::{Index, Names, is_for_fleet};
 use super::view::RouteView;
 use crate::leader::clusters::Cluster;
-use crate::state::{EventKind, NewEvent};
+use crate::state::{AddedAcl, EventKind, NewEvent, SyncChange};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(10);
 /// How many ACLs one inspection adds, and how many it removes. Kafka's controller accepts 10,000 changes at a time.
@@ -84,6 +84,16 @@ struct Steps {
 }
 
 impl Acls {
+    /// Starts with the ACLs that earlier leaders have added. The first comparison drops those that the target lacks.
+    pub fn restore(added: &BTreeSet<AddedAcl>) -> Self {
+        let mut acls = Self::default();
+        for added in added {
+            let follower = Follower { of: added.source(), is_ours: true, has_arrived: false };
+            acls.history.copies.insert(added.acl.clone(), follower);
+        }
+        acls
+    }
+
     /// Notes the ACLs that the source has at first, if the target may have withdrawn some. Needs no answer of the target, which may be
     /// lost.
     pub fn begin(&mut self, view: &RouteView, source: &Cluster) {
@@ -116,6 +126,7 @@ impl Acls {
         let mut topics = topics.peekable();
         let is_due = self.inspected.is_none_or(|inspected| inspected.elapsed() >= CHECK_INTERVAL);
         if view.settings.options.acls && is_due && topics.peek().is_some() {
+            self.inspected = Some(Instant::now());
             let problems = self.follow(view, clusters, topics, inspection).unwrap_or_else(|error| {
                 let remedy = "both clusters need an authorizer, and the fleet needs Describe on both clusters and Alter on the \
                               target cluster";
@@ -125,7 +136,10 @@ impl Acls {
             let event =
                 |(what, remedy): &(String, String)| NewEvent::new(EventKind::Topic, format!("{what}; {remedy}"));
             inspection.warnings.extend(news.map(|problem| event(problem).on_route(&view.route)));
-            (self.inspected, self.problems) = (Some(Instant::now()), problems);
+            self.problems = problems;
+        }
+        if is_due && let Some(synced) = &view.synced {
+            inspection.synced.extend(self.history.unrecorded(&synced.acls));
         }
         inspection.notes.acls.clone_from(&self.problems);
     }
@@ -165,6 +179,12 @@ impl Acls {
             false => self.history.withheld = Some(BTreeSet::new()),
         }
         let mut steps = self.history.compare(here, there, names.translate(here), &scope);
+        if view.synced.as_ref().is_some_and(|synced| !self.history.are_recorded(&steps.add, &synced.acls)) {
+            // A later leader would never remove an ACL that the table lacks. Removals wait too, to keep their order.
+            self.inspected = None;
+            inspection.again = true;
+            return Ok(self.problems.clone());
+        }
         let mut tell = |acls: &[Acl], what: &str| {
             let text = format!("{} at the target: {}", counted(acls, what), examples(acls));
             inspection.events.push(NewEvent::new(EventKind::Topic, text).on_route(&view.route));
@@ -241,6 +261,19 @@ impl History {
             self.copies.remove(&later);
         }
         steps
+    }
+
+    /// The changes after which the table has exactly the ACLs that the route has added, or is about to add.
+    fn unrecorded(&self, recorded: &BTreeSet<AddedAcl>) -> Vec<SyncChange> {
+        let ours = self.copies.iter().filter(|(_, copy)| copy.is_ours);
+        let ours: BTreeSet<AddedAcl> = ours.map(|(acl, copy)| AddedAcl::new(acl, &copy.of)).collect();
+        let added = ours.difference(recorded).cloned().map(SyncChange::AddAcl);
+        let gone = recorded.difference(&ours).cloned().map(SyncChange::ForgetAcl);
+        added.chain(gone).collect()
+    }
+
+    fn are_recorded(&self, acls: &[Acl], recorded: &BTreeSet<AddedAcl>) -> bool {
+        acls.iter().all(|acl| recorded.contains(&AddedAcl::new(acl, &self.copies[acl].of)))
     }
 
     fn arrived(&mut self, acls: &[Acl]) {

@@ -15,7 +15,9 @@ async fn every_altering_target_topic_is_found_however_many_topics_there_are() {
     let (mut config_sync, mut warned) = (ConfigSync::default(), 0);
     for _ in 0..3 {
         warned += config_sync
-            .inspect(&Cluster::from(&source), &Cluster::from(&target), topics.iter().zip(&topics), |_| true)
+            .inspect(&Cluster::from(&source), &Cluster::from(&target), topics.iter().zip(&topics), None, |_| {
+                Mode::Follow
+            })
             .warnings
             .len();
         advance(GOOD_FOR).await;
@@ -39,7 +41,13 @@ async fn an_alteration_is_reported_once_although_the_clusters_do_not_always_answ
         target.set_unreachable(!target_answers);
         warned.push(
             config_sync
-                .inspect(&Cluster::from(&source), &Cluster::from(&target), std::iter::once((&topic, &topic)), |_| true)
+                .inspect(
+                    &Cluster::from(&source),
+                    &Cluster::from(&target),
+                    std::iter::once((&topic, &topic)),
+                    None,
+                    |_| Mode::Follow,
+                )
                 .warnings
                 .len(),
         );
@@ -65,7 +73,8 @@ async fn a_target_topic_follows_its_source_except_where_somebody_has_set_it() {
             &Cluster::from(&source),
             &Cluster::from(&target),
             std::iter::once((&topic, &topic)),
-            |_| follows,
+            None,
+            |_| if follows { Mode::Follow } else { Mode::Watch },
         );
         assert!(news.warnings.is_empty(), "{news:?}");
         news.followed

@@ -15,7 +15,7 @@ use tracing::debug;
 
 use super::acls::Acls;
 use super::advice::Advisor;
-use super::config_sync::ConfigSync;
+use super::config_sync::{ConfigSync, Mode};
 use super::create::{TopicCreator, grow};
 use super::deletions::Deletions;
 use super::observe::{Observed, Observer};
@@ -26,7 +26,7 @@ use super::view::RouteView;
 use super::{announcement, notes, way_back};
 use crate::leader::clusters::{Cluster, Expected};
 use crate::state::command::{Finding, TopicReport};
-use crate::state::{EventKind, NewEvent, Topic, TopicFacts};
+use crate::state::{EventKind, NewEvent, Synced, Topic, TopicFacts};
 
 /// The number of missing topics with suggestions. Each is compared with all topics of the source.
 const MISSING_NAMED_MAX: usize = 10;
@@ -47,6 +47,13 @@ pub(super) struct Inspector {
 pub(super) struct Memory {
     config_sync: ConfigSync,
     acls: Acls,
+}
+
+impl Memory {
+    /// Continues where the previous leader has stopped. The baseline of a topic is restored when its settings are read.
+    pub fn restore(synced: &Synced) -> Self {
+        Self { config_sync: ConfigSync::default(), acls: Acls::restore(&synced.acls) }
+    }
 }
 
 impl Inspector {
@@ -116,9 +123,19 @@ impl Inspector {
                 |known: &Topic| known.facts.is_some_and(is_same) && known.waiting.is_none() && !known.paused;
             !view.paused && view.topics.get(topic).is_some_and(is_copied)
         };
+        let mode = |topic: &TopicName| {
+            if view.facts(topic).is_none_or(|facts| ids.get(topic) != Some(&facts.ids())) {
+                Mode::New
+            } else if view.settings.manage_topics && may_change(topic) {
+                Mode::Follow
+            } else {
+                Mode::Watch
+            }
+        };
         let Memory { config_sync, acls } = &mut *self.memory.lock().unwrap_or_else(PoisonError::into_inner);
-        let news = config_sync
-            .inspect(source, target, existing.clone(), |topic| view.settings.manage_topics && may_change(topic));
+        let news = config_sync.inspect(source, target, existing.clone(), view.synced.as_deref(), mode);
+        inspection.synced.extend(news.synced);
+        inspection.again |= news.awaits_table;
         let event = |(topic, text)| NewEvent::new(EventKind::Topic, text).on_topic(&view.route, &topic);
         inspection.events.extend(news.followed.into_iter().map(event));
         inspection.warnings.extend(news.warnings.into_iter().map(event));

@@ -44,6 +44,8 @@ mod report;
 pub(crate) mod selection;
 mod state_topics;
 #[cfg(test)]
+mod synced_test;
+#[cfg(test)]
 mod topics_test;
 pub(crate) mod view;
 mod way_back;
@@ -106,7 +108,11 @@ pub(crate) async fn run(
         let state = context.log.read();
         let added = |name: &RouteName| state.routes().get(name).map(|known| known.offsets_since);
         memories.retain(|(name, revision), _| added(name) == *revision);
-        let memory = memories.entry((route.0.clone(), added(&route.0))).or_default().clone();
+        let restore = || {
+            let memory = state.routes().get(&route.0).map(|known| Memory::restore(&known.synced));
+            Arc::new(Mutex::new(memory.unwrap_or_default()))
+        };
+        let memory = memories.entry((route.0.clone(), added(&route.0))).or_insert_with(restore).clone();
         let inspector = Arc::new(Mutex::new(Inspector::new(context.config.may_have_rival, memory)));
         let (context, pools, work) = (context.clone(), pools.clone(), work.clone());
         RouteTask { context, pools, work, route, inspector, inspections: 0, compared: None }

@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 use super::notes::Notes;
 use crate::state::command::{Finding, TopicReport};
-use crate::state::{NewEvent, Topic};
+use crate::state::{NewEvent, SyncChange, Topic};
 
 /// How long one inspection creates and grows topics. Its other results are reported afterwards.
 const CHANGES_MAX: Duration = Duration::from_secs(2);
@@ -21,6 +21,8 @@ pub(super) type Findings = BTreeMap<TopicName, Finding>;
 pub(crate) struct Inspection {
     /// Facts that are not in the table yet.
     pub reports: Vec<TopicReport>,
+    /// Settings and ACLs of the target that the table does not have yet.
+    pub synced: Vec<SyncChange>,
     /// Information for operators.
     pub events: Vec<NewEvent>,
     /// Events that an operator should react to.

@@ -18,7 +18,7 @@ pub(super) async fn report(
     incarnation: Revision,
     inspection: Inspection,
 ) -> Result<(), End> {
-    let Inspection { reports, mut events, warnings, stop, forget, is_complete, .. } = inspection;
+    let Inspection { reports, synced, mut events, warnings, stop, forget, is_complete, .. } = inspection;
     for event in &events {
         info!(%route, topic = event.topic.as_ref().map(tracing::field::display), "{}", event.text);
     }
@@ -53,6 +53,9 @@ pub(super) async fn report(
     let releases = releases(&context.log.read(), route, &stop);
     for entry in entries(releases, |_| 1) {
         context.propose_or_log(Command::Moves(entry)).await?;
+    }
+    for changes in entries(synced, |_| 1) {
+        context.propose_or_log(Command::UpdateSynced { route: route.clone(), incarnation, changes }).await?;
     }
     for topic in forget {
         context.propose_or_log(Command::ForgetTopic { route: route.clone(), topic }).await?;

@@ -1,6 +1,7 @@
 //! The part of the table that an inspection of the topics of a route needs, as a value for a blocking thread.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use common::config::{ClusterConfig, RouteSettings};
 use common::ids::{FleetId, Revision, RouteName, SessionId, TopicId, TopicName};
@@ -8,7 +9,7 @@ use common::route_options::OnDelete;
 
 use super::filter::{BadPattern, NameMatcher};
 use super::origins::Origins;
-use crate::state::{State, Topic, TopicFacts};
+use crate::state::{State, Synced, Topic, TopicFacts};
 
 /// Topics that wait for an inspection.
 pub(crate) type PendingTopics = BTreeSet<(TopicName, Option<Revision>)>;
@@ -30,6 +31,8 @@ pub(crate) struct RouteView {
     pub removed_topics: BTreeSet<TopicName>,
     /// Which source topic writes each target topic.
     pub sources: BTreeMap<TopicName, TopicName>,
+    /// The settings and ACLs that the route has given its target; `None` if the table does not keep them.
+    pub synced: Option<Arc<Synced>>,
     pub source: ClusterConfig,
     pub target: ClusterConfig,
     pub topics: BTreeMap<TopicName, Topic>,
@@ -72,6 +75,7 @@ impl RouteView {
                 .cloned()
                 .collect(),
             sources: route.sources.clone(),
+            synced: state.keeps_failover_state().then(|| route.synced.clone()),
             source: cluster(&route.settings.source)?,
             target: cluster(&route.settings.target)?,
             topics: topics.into_iter().map(|(name, topic)| (name.clone(), topic.clone())).collect(),

@@ -117,6 +117,7 @@ impl State {
             Command::UnpinPartition { partition } => self.unpin_partition(stamp, &partition),
             Command::ReportTopics(reports) => Ok(batch(reports, |report| self.report_topic(stamp, report))),
             Command::SurveyRoute { route, incarnation } => self.survey_route(&route, incarnation),
+            Command::UpdateSynced { route, incarnation, changes } => self.update_synced(&route, incarnation, changes),
             Command::RegisterSession { session, worker, address, software, weight, pool, replaces } => {
                 let (draining, registered, owed, later) = (false, stamp.revision, 0, Later::default());
                 let registered = Session { worker, address, software, weight, pool, draining, registered, owed, later };

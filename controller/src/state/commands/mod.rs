@@ -43,6 +43,7 @@ mod switch_progress;
 mod switch_progress_test;
 #[cfg(test)]
 mod switch_test;
+mod synced;
 mod tokens;
 #[cfg(test)]
 mod tokens_test;

@@ -157,6 +157,9 @@ impl State {
                 if before.facts.is_none_or(|before| before.source_topic_id != facts.source_topic_id) {
                     self.forget_offsets(&route, &name, &new_partitions);
                 }
+                if before.facts.is_some_and(|before| before.source_topic_id != facts.source_topic_id) {
+                    self.forget_synced(&route, &name);
+                }
                 self.add_slots(&route, &name, facts.partitions, &new_partitions);
                 self.drop_unwanted(&route, &name);
                 let is_other = before.facts.is_none_or(|before| before.ids() != facts.ids());
@@ -295,6 +298,7 @@ impl State {
         if is_leaving && self.slots_of(route, name).next().is_none() {
             self.topics.remove(route, name);
             self.routes.remove_writer(route, name);
+            self.routes.synced_mut(route).forget_baseline(name);
             self.drop_if_empty(route);
         }
     }

@@ -1,12 +1,14 @@
 //! Routes: which topics operators want to copy between which clusters.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use common::config::RouteSettings;
 use common::ids::{ClusterName, Epoch, Revision, RouteName, TopicName};
 
 use super::{Later, Retired, Rows, Switch};
 use crate::state::types::checkpoint::SourceSeen;
+use crate::state::types::synced::Synced;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Route {
@@ -26,6 +28,8 @@ pub struct Route {
     pub removed_topics: BTreeSet<TopicName>,
     /// The source topic that writes to each target topic.
     pub sources: BTreeMap<TopicName, TopicName>,
+    /// The topic settings and ACLs that it has given the target. Shared with the inspection that reads them.
+    pub synced: Arc<Synced>,
     /// The number of slots.
     pub slots: usize,
     /// The greatest epoch of all deleted slots. New slots start above it.
@@ -69,6 +73,7 @@ impl Rows<RouteName, Route> {
             surveyed: false,
             removed_topics: BTreeSet::new(),
             sources: BTreeMap::new(),
+            synced: Arc::default(),
             slots: 0,
             epoch_floor: Epoch::default(),
             leaving: false,
@@ -165,6 +170,10 @@ impl Rows<RouteName, Route> {
     /// Records that an operator added a topic again.
     pub fn include(&mut self, route: &RouteName, topic: &TopicName) {
         self.row(route).removed_topics.remove(topic);
+    }
+
+    pub fn synced_mut(&mut self, route: &RouteName) -> &mut Synced {
+        Arc::make_mut(&mut self.row(route).synced)
     }
 
     pub fn count_added(&mut self, route: &RouteName, slots: usize) {

@@ -114,7 +114,7 @@ frozen! {
         epoch_floor: Epoch,
         leaving: bool,
         keep_offsets: bool,
-    } new { switched, source_seen, switches, later };
+    } new { switched, source_seen, switches, synced, later };
 
     struct Topic {
         target: TopicName,
@@ -250,7 +250,7 @@ frozen! {
         RecordEvents(events: Vec<NewEvent>),
     } new {
         UpdateCluster, UpdateRoute, AddToken, RemoveToken, ForgetTopic, Switch,
-        EnableFormat, NoteCheckpoints, NoteSources, StartSwitch, ChangeSwitch, CancelSwitch
+        EnableFormat, NoteCheckpoints, NoteSources, StartSwitch, ChangeSwitch, CancelSwitch, UpdateSynced
     };
 
     struct Move { partition: RoutePartition, planned_on: Epoch, step: Step, cause: Cause };

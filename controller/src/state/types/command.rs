@@ -18,6 +18,7 @@ use super::checkpoint::{NotedCheckpoint, NotedSource};
 use super::event::NewEvent;
 use super::request_id::RequestId;
 use super::switch::{SwitchChange, SwitchPlan};
+use super::synced::SyncChange;
 
 /// A command with its origin. `apply` reads no clock, so the time is part of the data.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -221,6 +222,12 @@ pub enum Command {
         /// Topics of the table that the new patterns do not match. The route no longer copies them.
         unmatched: BTreeSet<TopicName>,
     },
+    /// Records topic settings and ACLs that a route has given its target, or is about to.
+    UpdateSynced {
+        route: RouteName,
+        incarnation: Revision,
+        changes: Vec<SyncChange>,
+    },
     AddToken {
         name: MemberName,
         role: Role,
@@ -277,7 +284,10 @@ pub enum Command {
 impl Command {
     /// Whether the leader's tasks must wake up. Noted progress matters only for a later grant or a failover.
     pub fn is_news(&self) -> bool {
-        !matches!(self, Self::NoteOffsets(_) | Self::NoteCheckpoints(_) | Self::NoteSources(_))
+        !matches!(
+            self,
+            Self::NoteOffsets(_) | Self::NoteCheckpoints(_) | Self::NoteSources(_) | Self::UpdateSynced { .. }
+        )
     }
 }
 

@@ -7,3 +7,4 @@ pub mod format;
 pub mod outcome;
 pub mod request_id;
 pub mod switch;
+pub mod synced;

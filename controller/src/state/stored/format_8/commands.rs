@@ -55,6 +55,7 @@ choices! {
         PinPartition as PinPartition { partition, to },
         UnpinPartition as UnpinPartition { partition },
         SurveyRoute as SurveyRoute { route, incarnation },
+        UpdateSynced as UpdateSynced { route, incarnation, changes },
         RegisterSession as RegisterSession { session, worker, address, software, weight, pool, replaces },
         DrainSession as DrainSession { session },
         DrainWorker as DrainWorker { worker },

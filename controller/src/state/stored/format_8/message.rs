@@ -15,6 +15,7 @@ use proto::store as m;
 
 use crate::state::types::format::Unreadable;
 use crate::state::types::request_id::RequestId;
+use crate::state::types::synced::ConfigBaseline;
 
 /// A type with a stored form.
 pub trait Stored<M>: Sized {
@@ -257,6 +258,7 @@ macro_rules! maps {
 
 maps! {
     BTreeMap<TopicName, TopicName> as Writer { target, source },
+    BTreeMap<ConfigBaseline, BTreeSet<TopicName>> as ConfigGroup { baseline, topics },
     BTreeMap<String, String> as Property { key, value },
     BTreeMap<RoutePartition, NextOffset> as PartitionOffset { partition, offset },
 }

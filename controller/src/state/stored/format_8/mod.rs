@@ -11,6 +11,7 @@
 
 mod commands;
 mod message;
+mod synced;
 mod table;
 mod values;
 

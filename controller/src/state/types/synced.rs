@@ -1,0 +1,85 @@
+//! The topic settings and ACLs that a route has given its target. Kafka does not tell who has set a value or added an
+//! ACL, and a route changes only its own.
+//!
+//! A change is recorded here before it is sent to the target, so an entry may describe one that was never made. The
+//! next comparison with the target corrects that.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use common::ids::TopicName;
+use kafka::client::acl::Acl;
+
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub struct Synced {
+    /// Source topics by their baseline: thousands of topics have a few. A topic is in at most one set; no set is empty.
+    pub configs: BTreeMap<ConfigBaseline, BTreeSet<TopicName>>,
+    pub acls: BTreeSet<AddedAcl>,
+}
+
+/// What the settings of a topic are compared with. Contains only the settings that routes copy, and none is a secret.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
+pub struct ConfigBaseline {
+    /// The settings of the source topic when the target topic last followed them.
+    pub copied: BTreeMap<String, String>,
+    /// Newer values, which the route may have set at the target since.
+    pub pending: BTreeMap<String, String>,
+}
+
+/// An ACL that the route has added at the target, or is about to add.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub struct AddedAcl {
+    pub acl: Acl,
+    /// The pattern of the source's ACL that it follows. Both ACLs are otherwise the same.
+    pub source_name: String,
+    pub source_is_prefix: bool,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum SyncChange {
+    SetBaseline { baseline: ConfigBaseline, topics: BTreeSet<TopicName> },
+    AddAcl(AddedAcl),
+    ForgetAcl(AddedAcl),
+}
+
+impl Synced {
+    pub fn baseline(&self, topic: &TopicName) -> Option<&ConfigBaseline> {
+        self.configs.iter().find(|(_, topics)| topics.contains(topic)).map(|(baseline, _)| baseline)
+    }
+
+    pub fn has_baseline(&self, topic: &TopicName, baseline: &ConfigBaseline) -> bool {
+        self.configs.get(baseline).is_some_and(|topics| topics.contains(topic))
+    }
+
+    pub fn apply(&mut self, change: SyncChange) {
+        match change {
+            SyncChange::SetBaseline { baseline, topics } => {
+                for topic in &topics {
+                    self.forget_baseline(topic);
+                }
+                if !topics.is_empty() {
+                    self.configs.entry(baseline).or_default().extend(topics);
+                }
+            }
+            SyncChange::AddAcl(added) => _ = self.acls.insert(added),
+            SyncChange::ForgetAcl(added) => _ = self.acls.remove(&added),
+        }
+    }
+
+    pub fn forget_baseline(&mut self, topic: &TopicName) {
+        self.configs.retain(|_, topics| {
+            topics.remove(topic);
+            !topics.is_empty()
+        });
+    }
+}
+
+impl AddedAcl {
+    pub fn new(acl: &Acl, source: &Acl) -> Self {
+        Self { acl: acl.clone(), source_name: source.name.clone(), source_is_prefix: source.is_prefix }
+    }
+
+    /// The ACL of the source that it follows.
+    pub fn source(&self) -> Acl {
+        Acl { name: self.source_name.clone(), is_prefix: self.source_is_prefix, ..self.acl.clone() }
+    }
+}
