@@ -10,6 +10,7 @@ pub mod backoff;
 pub mod blocking;
 pub mod bug;
 pub mod config;
+pub mod failover;
 pub mod file;
 pub mod identity;
 pub mod ids;

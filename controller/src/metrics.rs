@@ -73,6 +73,14 @@ common::families! {
     ROUTE_LAG_RECORDS = gauge("replisome_route_lag_records");
     /// Lag in seconds of the partition that is furthest behind; NaN while unknown
     ROUTE_LAG_SECONDS = gauge("replisome_route_lag_seconds");
+    /// Records that a failover of the route would lose, as of the source's last response; NaN while unknown
+    FAILOVER_LOSS_RECORDS = gauge("replisome_route_failover_loss_records");
+    /// Seconds of writes that a failover would lose (the RPO), as of the source's last response; NaN while unknown
+    FAILOVER_LOSS_SECONDS = gauge("replisome_route_failover_loss_seconds");
+    /// Consumer groups of the route whose offsets at the target are not current; NaN while unknown
+    FAILOVER_LOSS_GROUPS = gauge("replisome_route_failover_loss_groups");
+    /// When the source of the route last responded, in seconds since the Unix epoch; NaN while unknown
+    SOURCE_SEEN = gauge("replisome_route_source_seen_timestamp_seconds");
     /// Bytes copied per second during the last ten seconds; NaN while unknown
     ROUTE_BYTES_PER_SECOND = gauge("replisome_route_bytes_per_second");
     /// Records copied per second during the last ten seconds; NaN while unknown

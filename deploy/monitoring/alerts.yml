@@ -88,6 +88,19 @@ groups:
           summary: "Route {{ $labels.route }} is {{ $value | humanizeDuration }} behind"
           runbook_url: docs/monitoring.md#replisomeroutelagging
 
+      # A source that does not respond may still accept writes, so the time since its last response counts too.
+      - alert: ReplisomeRpoExceeded
+        expr: |
+          max without (instance, pod) (
+            (replisome_route_failover_loss_seconds + time() - replisome_route_source_seen_timestamp_seconds) > 120
+            or (time() - replisome_route_source_seen_timestamp_seconds) > 120
+          )
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A failover of route {{ $labels.route }} could lose the writes of the last {{ $value | humanizeDuration }}"
+          runbook_url: docs/monitoring.md#replisomerpoexceeded
+
       - alert: ReplisomeLagUnknown
         expr: |
           max without (instance, pod) (replisome_route_lag_records != replisome_route_lag_records)

@@ -17,6 +17,8 @@ tests:
       - {series: 'replisome_route_state{route="r", state="failing"}', values: '0x40'}
       - {series: 'replisome_route_state{route="r", state="paused"}', values: '0x40'}
       - {series: 'replisome_route_lag_seconds{route="r"}', values: '2x40'}
+      - {series: 'replisome_route_failover_loss_seconds{route="r"}', values: '2x40'}
+      - {series: 'replisome_route_source_seen_timestamp_seconds{route="r"}', values: '0+60x40'}
       - {series: 'replisome_route_partitions{route="r", state="failed"}', values: '0x40'}
       - {series: 'replisome_route_partitions{route="r", state="waiting"}', values: '0x40'}
       - {series: 'replisome_route_partitions{route="r", state="unassigned"}', values: '0x40'}
@@ -50,6 +52,8 @@ tests:
       - {series: 'replisome_route_state{route="r", state="failing"}', values: '1x40'}
       - {series: 'replisome_route_state{route="r", state="paused"}', values: '0x40'}
       - {series: 'replisome_route_lag_seconds{route="r"}', values: '900x40'}
+      - {series: 'replisome_route_failover_loss_seconds{route="r"}', values: '900x40'}
+      - {series: 'replisome_route_source_seen_timestamp_seconds{route="r"}', values: '0+60x40'}
       - {series: 'replisome_route_partitions{route="r", state="failed"}', values: '3x40'}
       - {series: 'replisome_route_partitions{route="r", state="waiting"}', values: '3x40'}
       - {series: 'replisome_route_partitions{route="r", state="unassigned"}', values: '3x40'}
@@ -79,6 +83,7 @@ tests:
           - {labels: '{alertname="ReplisomeClusterThrottled"}', value: 1}
           - {labels: '{alertname="ReplisomeRouteFailing"}', value: 1}
           - {labels: '{alertname="ReplisomeRouteLagging"}', value: 1}
+          - {labels: '{alertname="ReplisomeRpoExceeded"}', value: 1}
           - {labels: '{alertname="ReplisomePartitionsFailed"}', value: 1}
           - {labels: '{alertname="ReplisomePartitionsWaiting"}', value: 1}
           - {labels: '{alertname="ReplisomePartitionsUnassigned"}', value: 1}
@@ -118,6 +123,33 @@ tests:
       - expr: count by (alertname) (ALERTS{alertstate="firing"})
         eval_time: 11m
         exp_samples: []
+
+  - name: the RPO counts the silence of a source, and also applies to a paused route
+    interval: 1m
+    input_series:
+      - {series: 'replisome_route_state{route="paused", state="paused"}', values: '1x8'}
+      - {series: 'replisome_route_failover_loss_seconds{route="paused"}', values: '180x8'}
+      - {series: 'replisome_route_source_seen_timestamp_seconds{route="paused"}', values: '0+60x8'}
+      - {series: 'replisome_route_failover_loss_seconds{route="lost"}', values: '4x8'}
+      - {series: 'replisome_route_source_seen_timestamp_seconds{route="lost"}', values: '0x8'}
+      - {series: 'replisome_route_failover_loss_seconds{route="unknown"}', values: 'NaN NaN NaN NaN NaN NaN NaN NaN NaN'}
+      - {series: 'replisome_route_source_seen_timestamp_seconds{route="unknown"}', values: '0x8'}
+    alert_rule_test:
+      - alertname: ReplisomeRpoExceeded
+        eval_time: 8m
+        exp_alerts:
+          - exp_labels: {route: paused, severity: warning}
+            exp_annotations:
+              summary: A failover of route paused could lose the writes of the last 3m 0s
+              runbook_url: docs/monitoring.md#replisomerpoexceeded
+          - exp_labels: {route: lost, severity: warning}
+            exp_annotations:
+              summary: A failover of route lost could lose the writes of the last 8m 4s
+              runbook_url: docs/monitoring.md#replisomerpoexceeded
+          - exp_labels: {route: unknown, severity: warning}
+            exp_annotations:
+              summary: A failover of route unknown could lose the writes of the last 8m 0s
+              runbook_url: docs/monitoring.md#replisomerpoexceeded
 
   - name: an alert outlasts a change of leader, and then resolves
     interval: 1m

@@ -5,6 +5,7 @@
 //! Names, reasons and properties come from outside, so control characters are shown as text.
 
 pub mod estimate;
+pub mod failover;
 pub mod failure;
 pub mod fit;
 pub mod lag;

@@ -2,9 +2,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use common::failover::{FailoverLoss, GroupLoss};
 use common::ids::{ClusterName, RouteName, TopicName};
 use common::lag::Lag;
 use common::scrape::{Label, Scrape};
+use common::states::{self, RouteState};
 use kafka::error::ErrorKind;
 use proto::v1;
 
@@ -16,10 +18,6 @@ use super::base::{Api, Leadership};
 use crate::leader::groups::SyncResult;
 use crate::leader::observed::incidents;
 use crate::metrics::*;
-
-/// The values of the label `state`.
-const ROUTE_STATES: [&str; 5] = ["starting", "running", "failing", "paused", "leaving"];
-const GROUP_STATES: [&str; 6] = ["synced", "copying", "in-use", "ahead", "incomplete", "failing"];
 
 /// So many groups have a series of their own, those that are not `synced` first.
 const GROUPS_MAX: usize = 1_000;
@@ -128,14 +126,14 @@ impl Figures {
             let age = begun.map_or(f64::NAN, |begun| begun.elapsed().as_secs_f64());
             scrape.add(ROUTE_GROUPS_AGE, &[("route", route)], age);
             let states = groups.iter().map(|group| (route, &group.name, groups::state(group, failure.as_ref())));
-            for state in GROUP_STATES {
+            for state in states::GroupState::ALL.iter().map(|state| state.name()) {
                 let count = states.clone().filter(|(.., other)| *other == state).count();
                 let count = begun.map_or(f64::NAN, |_| count as f64);
                 scrape.add(ROUTE_GROUPS, &[("route", route), ("state", &state)], count);
             }
             all.extend(states);
         }
-        all.sort_by_key(|(.., state)| *state == "synced");
+        all.sort_by_key(|(.., state)| *state == states::GroupState::Synced.name());
         for (route, group, state) in all.into_iter().take(GROUPS_MAX) {
             scrape.add(GROUP_STATE, &[("route", route), ("group", group), ("state", &state)], 1);
         }
@@ -154,8 +152,8 @@ fn write_route(scrape: &mut Scrape, route: &v1::Route) {
     let name: Label<'_> = ("route", name);
     let engine = if route.engine() == v1::Engine::Batches { "batches" } else { "records" };
     scrape.add(ROUTE_INFO, &[name, ("source", source), ("target", target), ("pool", pool), ("engine", &engine)], 1);
-    for state in ROUTE_STATES {
-        scrape.add(ROUTE_STATE, &[name, ("state", &state)], route.state == state);
+    for state in RouteState::ALL {
+        scrape.add(ROUTE_STATE, &[name, ("state", &state)], route.state == state.name());
     }
     scrape.add(ROUTE_TOPICS, &[name], route.topics);
     let number = |count: Option<u64>| count.map(|count| count as f64);
@@ -168,6 +166,20 @@ fn write_route(scrape: &mut Scrape, route: &v1::Route) {
     for (family, value) in values {
         scrape.add(family, &[name], value.unwrap_or(f64::NAN));
     }
+    if let Some(loss) = route.failover_loss() {
+        write_failover_loss(scrape, name, loss);
+    }
+}
+
+fn write_failover_loss(scrape: &mut Scrape, route: Label<'_>, loss: FailoverLoss) {
+    // A gauge cannot say "at least", so it is 0 only if that is certain.
+    let gauge = |value: Option<f64>| value.filter(|value| *value > 0.0 || !loss.is_lower_bound()).unwrap_or(f64::NAN);
+    scrape.add(FAILOVER_LOSS_RECORDS, &[route], loss.lag.gauge());
+    scrape.add(FAILOVER_LOSS_SECONDS, &[route], gauge(loss.rpo_seconds));
+    if loss.groups != GroupLoss::NotKept {
+        scrape.add(FAILOVER_LOSS_GROUPS, &[route], gauge(loss.groups.count().map(f64::from)));
+    }
+    scrape.add(SOURCE_SEEN, &[route], loss.source_seen_ms.map_or(f64::NAN, |ms| ms as f64 / 1e3));
 }
 
 #[cfg(test)]
@@ -176,6 +188,27 @@ mod tests {
 
     use super::*;
     use crate::leader::groups::{GroupState, GroupStatus};
+
+    #[test]
+    fn a_failover_loses_nothing_only_if_that_is_certain_and_a_switched_route_has_no_such_series() {
+        let losses = |lag_state: &str, switched| {
+            let route = v1::Route {
+                lag_state: lag_state.into(),
+                rpo_seconds: Some(0.0),
+                groups_not_current: Some(0),
+                switched,
+                ..Default::default()
+            };
+            let mut scrape = Scrape::default();
+            write_route(&mut scrape, &route);
+            let text = scrape.to_string();
+            let series = text.lines().filter(|line| line.starts_with("replisome_route_failover_loss"));
+            Vec::from_iter(series.filter_map(|line| line.rsplit(' ').next())).join(" ")
+        };
+        assert_eq!(losses("current", false), "0 0 0");
+        assert_eq!(losses("last-known", false), "NaN NaN NaN");
+        assert_eq!(losses("unknown", true), "");
+    }
 
     #[test]
     fn the_series_of_groups_are_bounded_and_unread_groups_are_not_zero() {

@@ -1,5 +1,6 @@
 //! Converts messages to and from the types of `common`. Errors name the missing or invalid field.
 
+mod failover;
 mod fleet;
 mod malformed;
 mod route_options;

@@ -1,6 +1,8 @@
 //! `replisome route …`: which topics are copied between which clusters.
 
 mod plan;
+#[cfg(test)]
+mod row_test;
 mod wait;
 
 use clap::{Subcommand, ValueEnum};
@@ -19,6 +21,7 @@ use crate::client::{Admin, Fleet, FleetArgs, check_leader, check_options, routes
 use crate::input::route_options::{self, OptionArgs};
 use crate::input::start;
 use crate::input::values::{EngineArg, Switch};
+use crate::output::failover::{LossFields, SwitchRow};
 use crate::output::failure::Failure;
 use crate::output::lag::LagFields;
 use crate::output::print::{self, Row};
@@ -313,11 +316,14 @@ pub struct RouteRow {
     engine: &'static str,
     state: String,
     switched: bool,
+    switches: Vec<SwitchRow>,
     topics: u32,
     partitions: u32,
     #[serde(flatten)]
     lag: LagFields,
     lag_seconds: Option<f64>,
+    failover_loss: Option<LossFields>,
+    source_seen_at: Option<String>,
     records_per_second: Option<u64>,
     bytes_per_second: Option<u64>,
     trouble: Option<String>,
@@ -347,6 +353,8 @@ impl From<Route> for RouteRow {
             proto::v1::Engine::Batches => "batches",
         };
         Self {
+            failover_loss: route.failover_loss().map(LossFields::from),
+            source_seen_at: route.source_seen_ms.map(units::time),
             options: route.options.unwrap_or_default().into(),
             name: route.name,
             source: route.source,
@@ -355,6 +363,7 @@ impl From<Route> for RouteRow {
             engine,
             state: route.state,
             switched: route.switched,
+            switches: route.switches.into_iter().map(SwitchRow::from).collect(),
             topics: route.topics,
             partitions: route.partitions,
             lag: LagFields::new(route.lag, route.lag_records, route.lag_state),
@@ -382,6 +391,13 @@ impl RouteRow {
     fn lag_cell(&self) -> String {
         if self.switched { units::count(None) } else { self.lag.cell() }
     }
+
+    fn trouble_cell(&self) -> String {
+        let mut parts: Vec<String> = self.switches.iter().map(SwitchRow::summary).collect();
+        parts.extend(self.pause_reason.as_deref().map(reason::paused));
+        parts.extend(self.trouble.clone());
+        parts.join("; ")
+    }
 }
 
 impl Row for RouteRow {
@@ -399,13 +415,7 @@ impl Row for RouteRow {
             self.partitions.to_string(),
             self.lag_cell(),
             units::count(self.records_per_second),
-            self.pause_reason
-                .as_deref()
-                .map(reason::paused)
-                .into_iter()
-                .chain(self.trouble.clone())
-                .collect::<Vec<_>>()
-                .join("; "),
+            self.trouble_cell(),
         ]
     }
 }
@@ -502,6 +512,7 @@ async fn describe(fleet: Fleet, name: &RouteName) -> Result<(), Failure> {
     let reply = fleet.client.read(async |mut admin| admin.list_routes(request.clone()).await).await?;
     let route = print::only(reply.routes, &format!("route {name}"))?;
     let request = ListTopicsRequest { route: name.to_string(), ..Default::default() };
+    let failover = route.failover_loss().map(|loss| format!("would lose {loss}"));
     let details = RouteDetails {
         engine_reason: route.engine_reason.clone(),
         route: route.into(),
@@ -536,9 +547,11 @@ async fn describe(fleet: Fleet, name: &RouteName) -> Result<(), Failure> {
             ("Throughput", units::rate(route.bytes_per_second)),
             ("Topics", route.topics.to_string()),
             ("Partitions", route.partitions.to_string()),
+            ("Failover", failover.unwrap_or_default()),
         ];
+        let switches = Vec::from_iter(route.switches.iter().map(|switch| ("Switch", switch.to_string())));
         print::page_above(
-            print::page(&[&settings[..], &route_options::lines(route.options), &progress].concat()),
+            print::page(&[&settings[..], &route_options::lines(route.options), &progress, &switches].concat()),
             topic_list,
         )
     })

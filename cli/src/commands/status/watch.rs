@@ -131,6 +131,8 @@ fn essence(reply: &GetStatusReply) -> GetStatusReply {
     }
     for route in &mut reply.routes {
         (route.bytes_per_second, route.records_per_second, route.lag_seconds) = (None, None, None);
+        route.rpo_seconds = None;
+        route.source_seen_ms = None;
     }
     reply
 }

@@ -6,6 +6,7 @@ pub(super) mod clusters;
 pub(super) mod controllers;
 mod engines;
 mod events;
+mod failover_loss;
 mod format;
 pub(super) mod groups;
 mod identical;

@@ -14,7 +14,7 @@ use super::engines::{self, TargetTopics};
 use super::pauses::Pauses;
 use super::route_settings::{self, matcher};
 use super::same_cluster::{self, Comparison};
-use super::{clusters, route_start};
+use super::{clusters, failover_loss, route_start};
 use crate::api::base::errors::ApiError;
 use crate::api::base::view::{Observed, Sum};
 use crate::api::base::{Api, parse};
@@ -401,16 +401,20 @@ pub fn all(
         total.add(*sum);
     }
     let pauses = Pauses::of(state);
+    let groups = observed.groups();
     let row = |(name, route): (&RouteName, &Route)| {
         let (topics, mut sum) = by_route.get(name).copied().unwrap_or_default();
         sum.lag = sum.lag + observed.lag_of_new_topics(state, name);
         let copied = observed.throughput(name, sum);
+        let lag_time = observed.lag_time(name, sum);
         let left_out = state.left_out(name).into_iter().flatten().map(String::from).collect();
         v1::Route {
             left_out,
             bytes_per_second: copied.map(|copied| copied.bytes),
             records_per_second: copied.map(|copied| copied.records),
-            lag_seconds: observed.lag_time(name, sum).map(|time| time.as_secs_f64()),
+            lag_seconds: lag_time.map(|time| time.as_secs_f64()),
+            rpo_seconds: failover_loss::rpo(sum.lag, lag_time, route.source_seen).map(|time| time.as_secs_f64()),
+            groups_not_current: groups.get(name).and_then(|sync| failover_loss::groups_not_current(sum.lag, sync)),
             pause_reason: pauses.reason(name, None, None),
             source_seen_ms: observed.source_seen_ms(state, name),
             ..row(name, route, topics, sum, troubles.get(name))

@@ -9,6 +9,7 @@ use common::ids::{PoolName, RouteName, RoutePartition, SessionId, TopicName};
 use common::lag::Lag;
 use common::reason::Reason;
 
+use crate::leader::groups::SyncResult;
 use crate::leader::observed::positions::Reached;
 use crate::leader::observed::throughput::Copied;
 use crate::leader::{LeaderHandle, Liveness, now_ms};
@@ -201,6 +202,11 @@ impl Observed {
             0 => Some(Duration::ZERO),
             _ => Some(sum.lag_time.max(self.handle.unreported_lag_time(route))).filter(|time| !time.is_zero()),
         }
+    }
+
+    /// The consumer groups that each route keeps at its target.
+    pub fn groups(&self) -> BTreeMap<RouteName, SyncResult> {
+        self.handle.groups()
     }
 
     /// Why no worker of a partition's pool can take it, if that is so.

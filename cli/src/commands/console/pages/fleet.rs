@@ -1,11 +1,13 @@
 //! The fleet at a glance, as `replisome status` shows it.
 
+use common::states::RouteState;
 use maud::{Markup, html};
 use proto::v1::{Controller, Route, RouteHistory, Worker};
 
 use super::parts::{self, message, state, table};
 use super::{Page, View, route};
 use crate::commands::console::request::query::{Query, Window, link};
+use crate::output::failover::SwitchRow;
 use crate::output::{grouped, units};
 
 pub fn page(view: View<'_>, routes: Window, workers: Window, history: &[RouteHistory]) -> Page {
@@ -14,7 +16,8 @@ pub fn page(view: View<'_>, routes: Window, workers: Window, history: &[RouteHis
     let partitions = |state| status.partitions.get(state).map_or(0, |count| u64::from(*count));
     let live = status.workers.iter().filter(|worker| worker.state == "live").count();
     let reached = status.controllers.iter().filter(|controller| controller.role != "unreachable").count();
-    let running = status.routes.iter().filter(|route| route.state == "running").count();
+    let running =
+        status.routes.iter().filter(|route| RouteState::parse(&route.state) == Some(RouteState::Running)).count();
     let summary = [
         ("Routes running", share(running as u64, status.routes.len() as u64)),
         (
@@ -27,6 +30,9 @@ pub fn page(view: View<'_>, routes: Window, workers: Window, history: &[RouteHis
     let content = html! {
         (heading(view))
         (parts::problems(&status.problems))
+        @if !status.notes.is_empty() {
+            div #notes { @for note in &status.notes { p .notice { (message(note)) } } }
+        }
         (parts::summary(&summary))
         (self::routes(view, routes, history))
         (self::workers(view, workers))
@@ -68,7 +74,11 @@ fn routes(view: View<'_>, window: Window, history: &[RouteHistory]) -> Markup {
                 a .name href=(link("route", &[("route", &route.name)])) { (route.name) }
                 small { (route.source) " → " (route.target) }
             }
-            td { (state(&route.state)) }
+            td {
+                (state(&route.state))
+                @if route.switched { " " span .tag { "switched" } }
+                @for switch in &route.switches { small { (SwitchRow::from(switch.clone()).summary()) } }
+            }
             td .number { (grouped(route.topics.into())) }
             td .number { (grouped(route.partitions.into())) }
             td .number { (parts::lag(route.lag, route.lag_records, &route.lag_state)) }

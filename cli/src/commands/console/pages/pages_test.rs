@@ -1,4 +1,4 @@
-use proto::v1::{Assignment, Event, Group, Problem, Reason, Route, RoutePartition, Topic, Worker};
+use proto::v1::{Assignment, Event, Group, Problem, Reason, Route, RoutePartition, SwitchInProgress, Topic, Worker};
 
 use super::*;
 use crate::commands::console::request::action::Action;
@@ -62,6 +62,27 @@ fn a_route_shows_its_own_problems_and_a_button_only_to_operators() {
         assert!(html.contains("route a: ") && html.contains("a:orders/0") && !html.contains("a-back"), "{html}");
         assert_eq!(html.contains("confirm?action=pause&amp;route=a"), may_change);
     }
+}
+
+#[test]
+fn pages_show_notes_switches_and_what_a_failover_would_lose() {
+    let mut status = status("r");
+    status.notes.push("run `replisome controller upgrade-format`".to_owned());
+    let route = &mut status.routes[0];
+    route.switches.push(SwitchInProgress { state: "draining".into(), started_by: HOSTILE.into(), ..Default::default() });
+    route.lag_records = 250;
+    route.lag_state = "last-known".to_owned();
+    route.source_seen_ms = Some(1_700_000_000_000);
+    let query = Query::default();
+    let view = View { status: &status, query: &query, may_change: true };
+    let window = query.window("rows", 10);
+
+    let html = fleet::page(view, window, window, &[]).content.into_string();
+    assert!(html.contains("<code>replisome controller upgrade-format</code>"), "{html}");
+    assert!(html.contains("switching: draining"), "{html}");
+    let html = route_page(view, Vec::new(), Vec::new()).content.into_string();
+    assert!(html.contains("at least 250 records, as of 2023-11-14T22:13:20Z"), "{html}");
+    assert!(html.contains("draining, started at") && !html.contains('\u{202e}'), "{html}");
 }
 
 #[test]

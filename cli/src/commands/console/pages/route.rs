@@ -1,5 +1,6 @@
 //! One route: its history, partitions, topics and groups.
 
+use common::states::RouteState;
 use maud::{Markup, html};
 use proto::v1::{Assignment, Group, Route, RouteHistory, Topic};
 
@@ -8,6 +9,7 @@ use super::parts::{self, message, state, table};
 use super::{Page, View, map};
 use crate::commands::console::request::action::Action;
 use crate::commands::console::request::query::{Part, link};
+use crate::output::failover::SwitchRow;
 use crate::output::{grouped, units};
 
 pub fn page(
@@ -19,7 +21,8 @@ pub fn page(
     groups: &(Part<Group>, Option<String>),
 ) -> Page {
     let name = &route.name;
-    let action = if route.state == "paused" { Action::Resume(name.clone()) } else { Action::Pause(name.clone()) };
+    let is_paused = RouteState::parse(&route.state) == Some(RouteState::Paused);
+    let action = if is_paused { Action::Resume(name.clone()) } else { Action::Pause(name.clone()) };
     let beside = html! {
         (state(&route.state))
         @if route.switched { span .tag { "switched" } }
@@ -30,7 +33,7 @@ pub fn page(
             a href="#switch" { "Switch" }
             a href=(link("events", &[("route", name)])) { "Events" }
         }
-        @if !route.switched && route.state != "leaving" { (parts::button(view, &action)) }
+        @if !route.switched && !route.is_leaving() { (parts::button(view, &action)) }
     };
     let summary = [
         ("Lag in records", parts::lag(route.lag, route.lag_records, &route.lag_state)),
@@ -43,8 +46,14 @@ pub fn page(
     let content = html! {
         (parts::heading(&[], name, beside))
         @if !route.pause_reason.is_empty() { p #pause .notice { "Paused: " (message(&route.pause_reason)) } }
+        (switches(route))
         (parts::problems(parts::problems_of(view, "route", name)))
         (parts::summary(&summary))
+        @if let Some(loss) = route.failover_loss() {
+            p #failover .notice.warn[loss.is_lower_bound()] {
+                "A failover to " (route.target) " would now lose " strong { (loss) }
+            }
+        }
         div #history { div .lag { (lag.chart("Lag")) } div { (bytes.chart("Throughput")) } }
         (map::section(view, name, cells))
         (self::topics(view, topics))
@@ -62,6 +71,16 @@ pub fn series<'a>(history: &'a [RouteHistory], route: &str) -> [Series<'a>; 2] {
         Series { samples, value: |sample| sample.lag, format: units::count },
         Series { samples, value: |sample| sample.bytes_per_second, format: units::rate },
     ]
+}
+
+fn switches(route: &Route) -> Markup {
+    html! {
+        div #switches hidden[route.switches.is_empty()] {
+            @for switch in route.switches.iter().cloned().map(SwitchRow::from) {
+                p .notice.warn { strong { "Switch in progress: " } (parts::text(&switch.to_string())) }
+            }
+        }
+    }
 }
 
 fn topics(view: View<'_>, topics: &Part<Topic>) -> Markup {

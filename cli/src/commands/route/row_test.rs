@@ -1,0 +1,39 @@
+use proto::v1::SwitchInProgress;
+use serde_json::{Value, json};
+
+use super::*;
+
+fn json_of(route: Route) -> Value {
+    serde_json::to_value(RouteRow::from(route)).unwrap()
+}
+
+#[test]
+fn an_unknown_loss_is_null_and_a_last_known_one_has_its_time() {
+    let unknown = json_of(Route::default());
+    assert_eq!(
+        unknown["failover_loss"],
+        json!({"records": null, "seconds": null, "groups": null, "lower_bound": true})
+    );
+    assert_eq!(unknown.get("source_seen_at"), Some(&Value::Null));
+
+    let route = Route {
+        lag_records: 250,
+        lag_state: "last-known".into(),
+        rpo_seconds: Some(4.5),
+        groups_not_current: Some(2),
+        source_seen_ms: Some(1_700_000_000_123),
+        ..Route::default()
+    };
+    let known = json_of(route.clone());
+    assert_eq!(known["failover_loss"], json!({"records": 250, "seconds": 4.5, "groups": 2, "lower_bound": true}));
+    assert_eq!(known["source_seen_at"], "2023-11-14T22:13:20.123Z");
+    assert_eq!(json_of(Route { switched: true, ..route })["failover_loss"], Value::Null);
+}
+
+#[test]
+fn a_switch_in_progress_is_in_the_table_and_in_json() {
+    let switch = SwitchInProgress { state: "draining".into(), topics: vec!["orders".into()], ..Default::default() };
+    let route = Route { switches: vec![switch], ..Route::default() };
+    assert_eq!(RouteRow::from(route.clone()).cells().last().unwrap(), "switching topic orders: draining");
+    assert_eq!(json_of(route)["switches"][0]["state"], "draining");
+}

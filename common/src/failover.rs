@@ -1,0 +1,132 @@
+//! What a failover would lose now. `status`, `route describe`, the console and the metrics give the same answer.
+
+use std::fmt;
+use std::ops::Add;
+
+use jiff::Timestamp;
+
+use crate::lag::Lag;
+use crate::plural::counted;
+
+/// What the applications of one or more routes would miss at the target.
+#[derive(Clone, Copy, PartialEq, Debug)]
+pub struct FailoverLoss {
+    pub lag: Lag,
+    /// The recovery point: the partition that is furthest behind lacks the writes of so many seconds.
+    pub rpo_seconds: Option<f64>,
+    pub groups: GroupLoss,
+    /// When the source last responded, in milliseconds since the Unix epoch.
+    pub source_seen_ms: Option<i64>,
+}
+
+/// The consumer groups that would not continue at the target where they are at the source.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub enum GroupLoss {
+    /// The route selects no groups.
+    NotKept,
+    NotCurrent(u32),
+    Unknown,
+}
+
+impl FailoverLoss {
+    /// The records that the target lacks; `None` if nothing is known.
+    pub fn records(&self) -> Option<u64> {
+        (self.lag != Lag::UNKNOWN).then_some(self.lag.records())
+    }
+
+    /// Whether the source may have records that nobody has seen.
+    pub fn is_lower_bound(&self) -> bool {
+        self.lag.current().is_none()
+    }
+}
+
+impl GroupLoss {
+    pub fn count(self) -> Option<u32> {
+        if let Self::NotCurrent(count) = self { Some(count) } else { None }
+    }
+}
+
+/// The loss of two routes is as uncertain and as old as the worse one.
+impl Add for FailoverLoss {
+    type Output = Self;
+
+    fn add(self, other: Self) -> Self {
+        let groups = match (self.groups, other.groups) {
+            (GroupLoss::NotKept, groups) | (groups, GroupLoss::NotKept) => groups,
+            (GroupLoss::NotCurrent(one), GroupLoss::NotCurrent(other)) => {
+                GroupLoss::NotCurrent(one.saturating_add(other))
+            }
+            _ => GroupLoss::Unknown,
+        };
+        Self {
+            lag: self.lag + other.lag,
+            rpo_seconds: self.rpo_seconds.zip(other.rpo_seconds).map(|(one, other)| one.max(other)),
+            groups,
+            source_seen_ms: self.source_seen_ms.into_iter().chain(other.source_seen_ms).min(),
+        }
+    }
+}
+
+/// Continues "a failover would lose".
+impl fmt::Display for FailoverLoss {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self.records() {
+            None => write!(f, "an unknown number of records")?,
+            Some(records) if self.is_lower_bound() => {
+                write!(f, "at least {}", counted(records, "record"))?;
+                if let Some(Ok(time)) = self.source_seen_ms.map(Timestamp::from_millisecond) {
+                    write!(f, ", as of {time:.0}")?;
+                }
+            }
+            Some(records) => write!(f, "{}", counted(records, "record"))?,
+        }
+        match self.rpo_seconds {
+            Some(seconds) => write!(f, " (RPO {seconds:.1}s, {})", self.groups),
+            None => write!(f, " (RPO unknown, {})", self.groups),
+        }
+    }
+}
+
+impl fmt::Display for GroupLoss {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::NotKept => write!(f, "no groups kept"),
+            Self::NotCurrent(0) => write!(f, "all groups current"),
+            Self::NotCurrent(count) => write!(f, "{} not current", counted(count, "group")),
+            Self::Unknown => write!(f, "groups unknown"),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::lag::Basis;
+
+    const CURRENT: FailoverLoss = FailoverLoss {
+        lag: Lag::new(1, Basis::Current),
+        rpo_seconds: Some(0.5),
+        groups: GroupLoss::NotKept,
+        source_seen_ms: Some(1_700_000_060_000),
+    };
+    const LAST_KNOWN: FailoverLoss = FailoverLoss {
+        lag: Lag::new(250, Basis::LastKnown),
+        rpo_seconds: Some(4.2),
+        groups: GroupLoss::NotCurrent(2),
+        source_seen_ms: Some(1_700_000_000_123),
+    };
+    const UNKNOWN: FailoverLoss =
+        FailoverLoss { lag: Lag::UNKNOWN, rpo_seconds: None, groups: GroupLoss::Unknown, source_seen_ms: None };
+
+    #[test]
+    fn a_loss_and_a_sum_of_losses_say_how_certain_they_are() {
+        for (loss, text) in [
+            (CURRENT, "1 record (RPO 0.5s, no groups kept)"),
+            (UNKNOWN, "an unknown number of records (RPO unknown, groups unknown)"),
+            (CURRENT + LAST_KNOWN, "at least 251 records, as of 2023-11-14T22:13:20Z (RPO 4.2s, 2 groups not current)"),
+            (LAST_KNOWN + UNKNOWN, "at least 250 records, as of 2023-11-14T22:13:20Z (RPO unknown, groups unknown)"),
+        ] {
+            assert_eq!(loss.to_string(), text);
+        }
+    }
+}

@@ -1,0 +1,70 @@
+//! What a failover of a route would lose besides its lag in records. Pure.
+
+use std::time::Duration;
+
+use common::lag::Lag;
+
+use crate::leader::groups::{GroupState, SyncResult};
+use crate::state::SourceSeen;
+
+/// The lag in time when the source last responded. `lag_time` keeps growing after that, although a lost source accepts
+/// no writes.
+pub fn rpo(lag: Lag, lag_time: Option<Duration>, seen: Option<SourceSeen>) -> Option<Duration> {
+    if lag.current().is_some() {
+        lag_time
+    } else if lag == Lag::UNKNOWN {
+        None
+    } else if lag.records() == 0 {
+        Some(Duration::ZERO)
+    } else {
+        seen.map(|seen| seen.lag_time).filter(|time| !time.is_zero())
+    }
+}
+
+/// How many groups are not `synced`. Unknown while their sync fails although the source responds, because they move on
+/// there.
+pub fn groups_not_current(lag: Lag, sync: &SyncResult) -> Option<u32> {
+    let is_complete = sync.begun.is_some() && sync.unlisted.is_none();
+    let is_outdated = sync.failure.is_some() && lag.current().is_some();
+    let not_current = sync.groups.iter().filter(|group| group.state != GroupState::Synced);
+    (is_complete && !is_outdated).then(|| not_current.count() as u32)
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use common::lag::Basis;
+    use kafka::error::{Error, ErrorKind};
+    use tokio::time::Instant;
+
+    use super::*;
+    use crate::leader::groups::GroupStatus;
+
+    const LAST_KNOWN: Lag = Lag::new(7, Basis::LastKnown);
+
+    #[test]
+    fn the_rpo_stands_still_with_the_source_and_is_zero_only_without_lag() {
+        let seconds = |lag, noted| {
+            let seen = SourceSeen { at_ms: 1, lag_time: Duration::from_secs(noted) };
+            rpo(lag, Some(Duration::from_secs(600)), Some(seen)).map(|time| time.as_secs())
+        };
+        assert_eq!(seconds(Lag::new(7, Basis::Current), 4), Some(600));
+        assert_eq!(seconds(LAST_KNOWN, 4), Some(4));
+        assert_eq!(seconds(LAST_KNOWN, 0), None);
+        assert_eq!(seconds(Lag::new(0, Basis::LastKnown), 4), Some(0));
+        assert_eq!(seconds(Lag::UNKNOWN, 4), None);
+    }
+
+    #[test]
+    fn groups_are_unknown_until_they_are_read_and_while_only_their_sync_fails() {
+        assert_eq!(groups_not_current(Lag::ZERO, &SyncResult::default()), None);
+        let group = |state| GroupStatus { name: "g".into(), state, positions: Vec::new(), left_out: BTreeSet::new() };
+        let groups = [GroupState::Synced, GroupState::Copying].map(group).into();
+        let mut sync = SyncResult { groups, begun: Some(Instant::now()), ..SyncResult::default() };
+        assert_eq!(groups_not_current(Lag::ZERO, &sync), Some(1));
+        sync.failure = Some(Error::new(ErrorKind::Unreachable, "timeout"));
+        assert_eq!(groups_not_current(Lag::ZERO, &sync), None);
+        assert_eq!(groups_not_current(LAST_KNOWN, &sync), Some(1));
+    }
+}

@@ -1,0 +1,27 @@
+//! Reads from the row of a route what its failover would lose.
+
+use common::failover::{FailoverLoss, GroupLoss};
+use common::lag::Lag;
+use common::states::RouteState;
+
+use crate::v1;
+
+impl v1::Route {
+    /// `None` if the route cannot fail over, because it is switched already or is being removed.
+    pub fn failover_loss(&self) -> Option<FailoverLoss> {
+        if self.switched || self.is_leaving() {
+            return None;
+        }
+        let groups = match self.groups_not_current {
+            Some(count) => GroupLoss::NotCurrent(count),
+            None if self.groups.is_empty() => GroupLoss::NotKept,
+            None => GroupLoss::Unknown,
+        };
+        let lag = Lag::read(self.lag_records, &self.lag_state).unwrap_or(Lag::UNKNOWN);
+        Some(FailoverLoss { lag, rpo_seconds: self.rpo_seconds, groups, source_seen_ms: self.source_seen_ms })
+    }
+
+    pub fn is_leaving(&self) -> bool {
+        RouteState::parse(&self.state) == Some(RouteState::Leaving)
+    }
+}
