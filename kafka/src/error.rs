@@ -6,6 +6,9 @@ use std::fmt;
 pub const ADVERTISED_REMEDY: &str =
     "; check that the broker runs; if this host cannot reach that address, change advertised.listeners on the broker";
 
+/// Follows the error if no broker of a cluster can be reached.
+pub const BOOTSTRAP_REMEDY: &str = "; check that the brokers run, and bootstrap.servers";
+
 /// A failed request, with the client's own words.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("{text}")]

@@ -1,5 +1,5 @@
-//! What only a request can tell: whether the clusters and the other controllers answer. `status` and `cluster list` ask when
-//! they are called. A scrape must not wait, so for metrics the leader asks at intervals.
+//! What only a request can tell: whether the clusters and the other controllers answer. A scrape must not wait, and
+//! neither must `status` for a lost cluster, so the leader asks at intervals. Only metrics need that for controllers.
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
@@ -7,33 +7,24 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use common::config::ClusterConfig;
-use common::ids::ClusterName;
+use common::scrape;
 use futures_util::future::join_all;
-use kafka::error::Error;
-use proto::v1;
 use tokio::sync::watch;
 use tokio::time::sleep;
 
 use super::admin;
-use super::base::Api;
+use super::base::reachability::{Answers, Reachability};
+use super::base::{Api, Leadership};
 use crate::leader::LeaderHandle;
 use crate::leader::clusters::{ClusterAccess, KafkaThreads, Pools};
 
 /// The pause between two rounds of requests.
 const INTERVAL: Duration = Duration::from_secs(5);
 
-/// The latest answers of one leadership. What was not asked yet is missing.
-#[derive(Clone, Default)]
-pub struct Answers {
-    pub controllers: Option<Vec<v1::Controller>>,
-    /// Whether all brokers of each cluster can be reached.
-    pub clusters: BTreeMap<ClusterName, Result<(), Error>>,
-}
-
 /// Keeps the answers current. A cluster that does not answer does not delay the news about controllers.
-pub async fn ask(api: &Api, handle: &LeaderHandle, answers: &watch::Sender<Answers>) -> Infallible {
+pub async fn ask(api: &Api, Leadership { handle, answers, .. }: &Leadership) -> Infallible {
     tokio::select! {
-        never = ask_controllers(api, answers) => never,
+        never = ask_controllers(api, answers), if scrape::is_served() => never,
         never = ask_clusters(api.probes.access(), handle, answers) => never,
     }
 }
@@ -71,7 +62,13 @@ async fn ask_clusters(
 }
 
 /// The client is kept while it works, so that a round needs no new login.
-async fn reach(client: &mut Pools<1>, config: &ClusterConfig) -> Result<(), Error> {
-    let answer = client.run([config], |_| (), |[cluster]| cluster.admin().check_brokers()?.map_or(Ok(()), Err)).await;
-    answer.inspect_err(|_| client.release())
+async fn reach(client: &mut Pools<1>, config: &ClusterConfig) -> Reachability {
+    match client.run([config], |_| (), |[cluster]| cluster.admin().check_brokers()).await {
+        Ok(None) => Reachability::AllBrokers,
+        Ok(Some(_)) => Reachability::SomeBrokers,
+        Err(error) => {
+            client.release();
+            Reachability::NoBroker(error)
+        }
+    }
 }

@@ -12,7 +12,7 @@ use proto::v1;
 
 use super::admin::status::{self, Kind, Survey};
 use super::admin::{clusters, groups, tokens};
-use super::answers::Answers;
+use super::base::reachability::{Answers, Reachability};
 use super::base::view::{Condition, Sum};
 use super::base::{Api, Leadership};
 use crate::leader::groups::SyncResult;
@@ -41,12 +41,12 @@ pub struct Figures {
 
 impl Figures {
     /// Visits each partition of the table.
-    pub fn of(api: &Api, leading: &Leadership, Answers { controllers, clusters: answered }: Answers) -> Self {
+    pub fn of(api: &Api, leading: &Leadership) -> Self {
+        let Answers { controllers, clusters: answered } = leading.answers.borrow().clone();
         let Survey { page, problems, topics, throttled, unused } = status::survey(leading);
-        let answer = |cluster: &ClusterName| answered.get(cluster).cloned();
-        let errors: Option<Vec<_>> = unused.iter().map(|cluster| answer(&cluster.name)).collect();
+        let has_all_clusters = leading.handle.state().clusters().keys().all(|name| answered.contains_key(name));
         let mut counts = BTreeMap::new();
-        let misconfigured = errors.iter().flatten().filter_map(|answer| answer.clone().err());
+        let misconfigured = unused.iter().filter_map(|cluster| answered.get(&cluster.name)?.error().cloned());
         let misconfigured = misconfigured.filter(|error| error.kind == ErrorKind::Config).collect();
         let known = controllers.as_deref().unwrap_or_default();
         for (kind, problems) in status::all_problems(api, &page, problems, known, misconfigured) {
@@ -54,7 +54,7 @@ impl Figures {
         }
         counts.retain(|kind, _| match kind {
             Kind::Controllers | Kind::Versions => controllers.is_some(),
-            Kind::Clusters => errors.is_some(),
+            Kind::Clusters => has_all_clusters,
             _ => true,
         });
 
@@ -69,6 +69,7 @@ impl Figures {
         let waiting = state.waiting_topics().map(|(route, name, reason)| (route.clone(), name.clone(), reason.kind()));
         let groups = groups::keepers(&state).map(|route| (route.clone(), looked.remove(route).unwrap_or_default()));
         let used = clusters::users(&state).into_keys();
+        let reachable = |name: &ClusterName| Some((name.clone(), *answered.get(name)? == Reachability::AllBrokers));
         Self {
             page,
             problems: counts,
@@ -77,7 +78,7 @@ impl Figures {
             waiting: waiting.collect(),
             incidents: handle.incidents(&state),
             groups: groups.collect(),
-            reachable: state.clusters().keys().filter_map(|name| Some((name.clone(), answer(name)?.is_ok()))).collect(),
+            reachable: state.clusters().keys().filter_map(reachable).collect(),
             throttled: used.map(|name| (name.clone(), throttled.contains(&name))).collect(),
             tokens: tokens::all(&state),
         }

@@ -6,12 +6,11 @@ use std::convert::Infallible;
 use std::future::pending;
 use std::time::Duration;
 
-use common::scrape::{self, Collector};
+use common::scrape::Collector;
 use metrics::gauge;
-use tokio::sync::watch;
 use tokio::time::{Instant, sleep};
 
-use crate::api::answers::{self, Answers};
+use crate::api::answers;
 use crate::api::base::view::{Condition, NEVER_SEEN};
 use crate::api::figures::Figures;
 use crate::api::{Api, CurrentLeader, Leadership};
@@ -65,10 +64,9 @@ async fn of_leaderships(current_leader: &CurrentLeader, api: &Api) -> Infallible
         let leading = leaders.borrow_and_update().clone();
         let lead = async {
             let Some(leading) = leading else { return pending().await };
-            let answers = watch::Sender::default();
             tokio::select! {
-                never = of_fleet(api, &leading, &answers) => never,
-                never = answers::ask(api, &leading.handle, &answers), if scrape::is_served() => never,
+                never = of_fleet(api, &leading) => never,
+                never = answers::ask(api, &leading) => never,
             }
         };
         tokio::select! {
@@ -80,11 +78,13 @@ async fn of_leaderships(current_leader: &CurrentLeader, api: &Api) -> Infallible
 }
 
 /// Its series disappear when it is dropped.
-async fn of_fleet(api: &Api, leading: &Leadership, answers: &watch::Sender<Answers>) -> Infallible {
+async fn of_fleet(api: &Api, leading: &Leadership) -> Infallible {
     let collector = Collector::default();
     loop {
-        let (begun, api, of, answers) = (Instant::now(), api.clone(), leading.clone(), answers.borrow().clone());
-        let figures = leading.handle.table_work().run(move || Figures::of(&api, &of, answers)).await;
+        let begun = Instant::now();
+        let api = api.clone();
+        let of = leading.clone();
+        let figures = leading.handle.table_work().run(move || Figures::of(&api, &of)).await;
         leading.history.record(&figures.page.routes, Instant::now(), now_ms());
         publish_partitions(|state| figures.page.partitions.get(state).copied().unwrap_or_default());
         collector.set(move |scrape| figures.write(scrape));

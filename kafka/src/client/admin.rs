@@ -22,7 +22,7 @@ pub trait ClusterAdmin: Send + Sync {
     /// Connects to each broker at the address that it advertises, since requests for a partition go to its leader there.
     /// `Ok` with an error if only some brokers can be reached.
     fn check_brokers(&self) -> Result<Option<Error>, Error> {
-        Ok(None)
+        self.cluster_id().map(|_| None)
     }
 
     /// Checks that the brokers have the requests that copy whole batches on this side of a route.

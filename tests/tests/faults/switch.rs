@@ -101,6 +101,16 @@ impl Applications {
     }
 }
 
+/// Waits until the first problem contains a text. No other problem may repeat the error of the lost cluster.
+#[track_caller]
+fn assert_outage(fleet: &Fleet, text: &str) {
+    let problems = wait::until(text, PATIENCE, || {
+        let problems = fleet.json_or_none(&["status"])?["problems"].take();
+        problems[0].to_string().contains(text).then(|| problems.to_string())
+    });
+    assert!(!problems.contains("bootstrap.servers"), "{problems}");
+}
+
 #[test]
 fn groups_continue_exactly_after_a_switch_a_killed_worker_and_a_lost_source() {
     let (west, east) = (&KafkaCluster::start("lost", Options::default()), shared().1);
@@ -145,8 +155,15 @@ fn groups_continue_exactly_after_a_switch_a_killed_worker_and_a_lost_source() {
     wait::until_true("a group is unknown, and not missing", PATIENCE, || {
         fleet.cli(&["group", "describe", "--route", "apps", "app-other"]).stderr.contains("are not known")
     });
+    assert_outage(&fleet, "--from west --to east --now");
+    fleet.kill_controllers();
+    fleet.start_controllers();
+    assert_outage(&fleet, "a failover of route apps to cluster east would lose at least 0 records, as of 2");
+    let route = fleet.json(&["route", "describe", "apps"]);
+    assert!(route["failover_loss"]["lower_bound"] == true && route["source_seen_at"].is_string(), "{route}");
     assert_eq!(fleet.json(&["route", "switch", "apps", "--now"])["missing_records"], 0);
     apps.assert_continue("with a lost source", east, &expected);
+    assert_outage(&fleet, "route apps is already switched away from it");
 
     // What is written while the old cluster is away reaches it when it returns.
     apps.work(east);

@@ -11,6 +11,7 @@ mod format;
 pub(super) mod groups;
 mod identical;
 mod offsets;
+mod outages;
 mod pauses;
 mod problems;
 #[cfg(test)]

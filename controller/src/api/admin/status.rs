@@ -9,6 +9,7 @@ use kafka::error::Error;
 use proto::v1;
 use tls::Role;
 
+use super::outages::{CopyingRoutes, Outages};
 use super::problems::{self, Stall};
 use super::quotas::{Quotas, of_rate_limits};
 use super::{clusters, controllers, format, identical, rebalance, routes, switch, workers};
@@ -78,8 +79,12 @@ pub fn all_problems(
     controllers: &[v1::Controller],
     misconfigured: Vec<Error>,
 ) -> Problems {
-    problems
-        .insert(0, (Kind::Controllers, problems::of_controllers(controllers, &api.raft_status(), api.node, page.led)));
+    // A lost site also takes controllers and workers with it, but its cluster needs the first decision.
+    let after_outages = problems.iter().take_while(|(kind, _)| *kind == Kind::Clusters).count();
+    problems.insert(
+        after_outages,
+        (Kind::Controllers, problems::of_controllers(controllers, &api.raft_status(), api.node, page.led)),
+    );
     problems.extend([
         (Kind::Clusters, problems::of_clusters(misconfigured).collect()),
         (Kind::Versions, problems::of_old_versions(controllers, &page.workers)),
@@ -96,10 +101,12 @@ pub fn survey(leading: &Leadership) -> Survey {
     let notes = leading.handle.topic_notes();
     let mut stalls: Vec<Stall> = problems::standing_topics(&state, &notes).collect();
     let (mut quotas, mut offsets) = (Quotas::default(), identical::Findings::default());
+    let mut copying = CopyingRoutes::default();
     leading.handle.prune_reached(&state);
     let sums = observed.sums(&state, |row| {
         row.progress.iter().for_each(|progress| quotas.note(progress));
         offsets.note(&row);
+        copying.note(&row);
         if row.condition == Condition::Unassigned && state.desired_state_in(row.topic, row.id) == DesiredState::Run {
             *unassigned.entry(state.routes()[&row.id.route].settings.pool.clone()).or_default() += 1;
         }
@@ -112,7 +119,12 @@ pub fn survey(leading: &Leadership) -> Survey {
     let routes = routes::all(&state, &observed, &sums, &troubles);
     let is_there = |session| observed.liveness.get(&session).is_some_and(|heard| heard.connected);
     let throttled = quotas.clusters(&state);
+    let reachability = leading.answers.borrow().clusters.clone();
+    let outages = Outages::new(&reachability, &routes, &copying);
+    let troubles = outages.unexplained(troubles);
+    stalls.retain(|stall| !outages.explains(stall));
     let problems = vec![
+        (Kind::Clusters, outages.problems()),
         (Kind::Workers, problems::of_holds(&state, &workers)),
         (Kind::Workers, problems::of_pools(&unassigned, &workers)),
         (Kind::Workers, problems::of_workers(&workers, state.holds())),
@@ -130,8 +142,8 @@ pub fn survey(leading: &Leadership) -> Survey {
         (Kind::Topics, problems::of_acls(&notes).collect()),
         (Kind::Routes, problems::of_retired(&state, &troubles)),
         (Kind::Balancing, Vec::from_iter(problems::of_balance(state.balance()))),
-        (Kind::Routes, problems::of_claims(&state, &leading.handle.claim_errors())),
-        (Kind::Groups, problems::of_groups(&leading.handle.group_errors()).collect()),
+        (Kind::Routes, problems::of_claims(&state, &outages.unexplained(leading.handle.claim_errors()))),
+        (Kind::Groups, problems::of_groups(&outages.unexplained(leading.handle.group_errors())).collect()),
     ];
     let count =
         |condition: Condition| (condition.name().to_owned(), sums.values().map(|sum| sum.count(condition)).sum());

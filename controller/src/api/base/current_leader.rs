@@ -7,6 +7,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::history::History;
+use super::reachability::Answers;
 use super::switches::SwitchRuns;
 use crate::leader::LeaderHandle;
 use crate::leader::net::Dialer;
@@ -24,6 +25,7 @@ pub struct Leadership {
     pub dialer: Dialer,
     pub(crate) history: History,
     pub(crate) switches: SwitchRuns,
+    pub(crate) answers: watch::Sender<Answers>,
     /// Cancelled when the leadership ends.
     pub over: CancellationToken,
 }
@@ -38,7 +40,9 @@ impl CurrentLeader {
     /// Sets the current leadership. Its barrier entry must be committed.
     pub fn set(&self, term: u64, handle: LeaderHandle, dialer: Dialer) {
         let (history, over) = (History::default(), CancellationToken::new());
-        self.0.send_replace(Some(Leadership { term, handle, dialer, history, switches: SwitchRuns::default(), over }));
+        let switches = SwitchRuns::default();
+        let answers = watch::Sender::default();
+        self.0.send_replace(Some(Leadership { term, handle, dialer, history, switches, answers, over }));
     }
 
     /// Ends the current leadership, if any, and all its streams.

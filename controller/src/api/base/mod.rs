@@ -7,6 +7,7 @@ mod history;
 pub mod page;
 pub mod parse;
 pub mod probes;
+pub mod reachability;
 pub mod releases;
 pub mod switches;
 pub mod view;

@@ -22,7 +22,7 @@ use kafka_protocol::protocol::{Request, StrBytes};
 use tokio::runtime::Runtime;
 use tokio::time::{Instant, timeout, timeout_at};
 
-use crate::error::{ADVERTISED_REMEDY, Error, ErrorKind};
+use crate::error::{ADVERTISED_REMEDY, BOOTSTRAP_REMEDY, Error, ErrorKind};
 use crate::wire::causes;
 use crate::wire::link::{self, Link, unreachable};
 use crate::wire::messages::{Versioned, Versions};
@@ -292,7 +292,7 @@ impl Pool {
         link.map_err(|error| match broker {
             _ if error.kind != ErrorKind::Unreachable => error,
             Some(Broker { id, .. }) => unreachable(format_args!("broker {id} advertises {error}{ADVERTISED_REMEDY}")),
-            None => unreachable(format_args!("{error}; check that the brokers run, and bootstrap.servers")),
+            None => unreachable(format_args!("{error}{BOOTSTRAP_REMEDY}")),
         })
     }
 }

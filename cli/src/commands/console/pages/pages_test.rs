@@ -55,11 +55,14 @@ fn a_route_shows_its_own_problems_and_a_button_only_to_operators() {
     let (mut status, query) = (status("a"), Query::default());
     let others = ["route a-back fails", "1 partition has failed: a:orders/0: why", "1 partition waits: a-back:t/0"];
     status.problems.extend(others.map(|what| Problem { what: what.to_owned(), remedy: String::new() }));
+    status.routes[0].source = "west".to_owned();
+    status.problems.push(Problem { what: "cluster west does not respond".to_owned(), remedy: String::new() });
     for may_change in [true, false] {
         let html = route_page(View { status: &status, query: &query, may_change }, Vec::new(), Vec::new())
             .content
             .into_string();
         assert!(html.contains("route a: ") && html.contains("a:orders/0") && !html.contains("a-back"), "{html}");
+        assert!(html.contains("cluster west does not respond"), "{html}");
         assert_eq!(html.contains("confirm?action=pause&amp;route=a"), may_change);
     }
 }
@@ -69,7 +72,11 @@ fn pages_show_notes_switches_and_what_a_failover_would_lose() {
     let mut status = status("r");
     status.notes.push("run `replisome controller upgrade-format`".to_owned());
     let route = &mut status.routes[0];
-    route.switches.push(SwitchInProgress { state: "draining".into(), started_by: HOSTILE.into(), ..Default::default() });
+    route.switches.push(SwitchInProgress {
+        state: "draining".into(),
+        started_by: HOSTILE.into(),
+        ..Default::default()
+    });
     route.lag_records = 250;
     route.lag_state = "last-known".to_owned();
     route.source_seen_ms = Some(1_700_000_000_000);

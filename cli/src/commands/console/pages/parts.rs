@@ -3,7 +3,7 @@
 use common::printable;
 use common::shell::{self, Part as Text};
 use maud::{Markup, html};
-use proto::v1::{Assignment, Problem, Reason};
+use proto::v1::{Assignment, Problem, Reason, Route};
 
 use super::View;
 use crate::commands::console::request::action::Action;
@@ -87,14 +87,25 @@ pub fn problems<'a>(problems: impl IntoIterator<Item = &'a Problem>) -> Markup {
     }
 }
 
-/// The problems whose text names a route or a worker, as in `route a` or `a:orders/0`.
-pub fn problems_of<'a>(view: View<'a>, noun: &'a str, name: &'a str) -> impl Iterator<Item = &'a Problem> {
+/// The problems that name a worker.
+pub fn problems_of_worker<'a>(view: View<'a>, id: &'a str) -> impl Iterator<Item = &'a Problem> {
+    view.status.problems.iter().filter(move |problem| names(problem, "worker", id))
+}
+
+/// The problems that name a route, and the outages of its clusters, which name only a few of their routes.
+pub fn problems_of_route<'a>(view: View<'a>, route: &'a Route) -> impl Iterator<Item = &'a Problem> {
+    let subjects = [&route.source, &route.target].map(|cluster| format!("cluster {cluster} "));
     view.status.problems.iter().filter(move |problem| {
-        let words = || problem.what.split(|c: char| !c.is_alphanumeric() && !"-_.".contains(c));
-        let is_in_partition =
-            problem.what.split(' ').any(|word| word.split_once(':').is_some_and(|(route, _)| route == name));
-        is_in_partition || words().any(|word| word.starts_with(noun)) && words().any(|word| word == name)
+        names(problem, "route", &route.name) || subjects.iter().any(|subject| problem.what.starts_with(subject))
     })
+}
+
+/// Whether the text of a problem names a route or a worker, as in `route a` or `a:orders/0`.
+fn names(problem: &Problem, noun: &str, name: &str) -> bool {
+    let words = || problem.what.split(|c: char| !c.is_alphanumeric() && !"-_.".contains(c));
+    let is_in_partition =
+        problem.what.split(' ').any(|word| word.split_once(':').is_some_and(|(route, _)| route == name));
+    is_in_partition || words().any(|word| word.starts_with(noun)) && words().any(|word| word == name)
 }
 
 /// A link to the confirmation of a change, if the caller may make it.

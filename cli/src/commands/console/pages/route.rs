@@ -47,7 +47,7 @@ pub fn page(
         (parts::heading(&[], name, beside))
         @if !route.pause_reason.is_empty() { p #pause .notice { "Paused: " (message(&route.pause_reason)) } }
         (switches(route))
-        (parts::problems(parts::problems_of(view, "route", name)))
+        (parts::problems(parts::problems_of_route(view, route)))
         (parts::summary(&summary))
         @if let Some(loss) = route.failover_loss() {
             p #failover .notice.warn[loss.is_lower_bound()] {

@@ -25,7 +25,7 @@ pub fn page(view: View<'_>, worker: &Worker, partitions: &Part<Assignment>) -> P
     ];
     let content = html! {
         (parts::heading(&[], id, beside))
-        (parts::problems(parts::problems_of(view, "worker", id)))
+        (parts::problems(parts::problems_of_worker(view, id)))
         (parts::summary(&summary))
         (parts::partitions(view, partitions))
     };

@@ -1,0 +1,108 @@
+use super::*;
+
+fn route(name: &str, source: &str, target: &str) -> Route {
+    Route {
+        name: name.into(),
+        source: source.into(),
+        target: target.into(),
+        partitions: 1,
+        lag_records: 125,
+        lag_state: "current".into(),
+        rpo_seconds: Some(4.0),
+        source_seen_ms: Some(1_700_000_000_000),
+        ..Route::default()
+    }
+}
+
+fn error(kind: ErrorKind) -> Error {
+    Error::new(kind, format!("host:1: Connection refused{BOOTSTRAP_REMEDY}"))
+}
+
+fn unreachable(clusters: &[&str]) -> BTreeMap<ClusterName, Reachability> {
+    let failed = Reachability::NoBroker(error(ErrorKind::Unreachable));
+    clusters.iter().map(|name| (name.parse().unwrap(), failed.clone())).collect()
+}
+
+fn copying(routes: &[&str]) -> CopyingRoutes {
+    CopyingRoutes(routes.iter().map(|name| name.parse().unwrap()).collect())
+}
+
+/// The only problem while the leader cannot reach cluster `west`.
+fn problem(routes: &[Route], copying_routes: &[&str]) -> Problem {
+    let mut problems = Outages::new(&unreachable(&["west"]), routes, &copying(copying_routes)).problems();
+    assert_eq!(problems.len(), 1, "{problems:?}");
+    problems.remove(0)
+}
+
+#[test]
+fn a_lost_source_has_the_loss_of_its_routes_and_the_command() {
+    let routes = [route("a", "west", "east"), route("b", "west", "east"), route("c", "north", "east")];
+    let Problem { what, remedy } = problem(&routes, &["c"]);
+    assert_eq!(
+        what,
+        "cluster west does not respond; a failover of routes a, b to cluster east would lose at least 250 records, as \
+         of 2023-11-14T22:13:20Z (RPO 4.0s, no groups kept)"
+    );
+    assert_eq!(
+        remedy,
+        "check its brokers and the network (host:1: Connection refused); if it is lost, fail over to cluster east: \
+         `replisome route switch --from west --to east --now`; see docs/disaster-recovery.md"
+    );
+    let many = Vec::from_iter((0..500).map(|number| route(&format!("r{number}"), "west", "east")));
+    assert!(problem(&many, &[]).what.contains("routes r0, r1, r2, r3, r4 and 495 more to"));
+}
+
+#[test]
+fn other_outages_have_their_own_text_and_suggest_no_failover() {
+    let from = route("a", "west", "east");
+    let to = route("back", "east", "west");
+    let switched = Route { switched: true, ..from.clone() };
+    let writing = Route { records_per_second: Some(9), ..to.clone() };
+    let new = Route { partitions: 0, ..from.clone() };
+    for (problem, expected) in [
+        (problem(&[switched, to.clone()], &[]), "route a is already switched away from it; it is the target"),
+        (problem(&[to], &["back"]), "does not respond; it is the target of route back (lag: 125)"),
+        (problem(&[writing], &["back"]), "but workers have reached it"),
+        (problem(&[from], &["a"]), "but workers have reached it"),
+        (problem(&[new], &[]), "bootstrap.servers"),
+    ] {
+        assert!(problem.what.contains(expected) && !problem.remedy.contains("route switch"), "{problem:?}");
+    }
+}
+
+#[test]
+fn no_failover_to_an_unreachable_target_is_suggested() {
+    let routes = [route("a", "west", "east")];
+    let problems = Outages::new(&unreachable(&["east", "west"]), &routes, &copying(&[])).problems();
+    let remedy = &problems[1].remedy;
+    assert!(remedy.contains("east does not respond either") && !remedy.contains("route switch"), "{remedy}");
+}
+
+#[test]
+fn a_refused_login_one_lost_broker_and_an_unused_cluster_are_no_outage() {
+    let mut clusters = unreachable(&["unused"]);
+    clusters.insert("west".parse().unwrap(), Reachability::NoBroker(error(ErrorKind::Authentication)));
+    clusters.insert("east".parse().unwrap(), Reachability::SomeBrokers);
+    assert_eq!(Outages::new(&clusters, &[route("a", "west", "east")], &copying(&[])).problems(), []);
+}
+
+#[test]
+fn only_what_follows_from_an_outage_disappears() {
+    let clusters = unreachable(&["west"]);
+    let routes = [route("a", "west", "east"), route("b", "west", "east"), route("c", "north", "east")];
+    let outages = Outages::new(&clusters, &routes, &copying(&[]));
+    let errors = [("a", ErrorKind::Unreachable), ("b", ErrorKind::TopicDenied), ("c", ErrorKind::Unreachable)];
+    let left = outages.unexplained(errors.map(|(route, kind)| (route.parse().unwrap(), error(kind))).into());
+    assert_eq!(Vec::from_iter(left.keys().map(RouteName::as_str)), ["b", "c"]);
+
+    let stall = |side| Stall {
+        route: "a".parse().unwrap(),
+        topic: "t".parse().unwrap(),
+        partition: None,
+        reason: Reason::Unreachable { side, error: String::new() },
+        similar: Vec::new(),
+    };
+    assert!(outages.explains(&stall(Side::Source)));
+    assert!(!outages.explains(&stall(Side::Target)));
+    assert!(!Outages::new(&clusters, &routes, &copying(&["b"])).explains(&stall(Side::Source)));
+}
