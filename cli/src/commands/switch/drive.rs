@@ -82,7 +82,8 @@ struct Switch<'a> {
     selected: Selected,
     /// Set if the leader cannot execute the steps.
     older_fleet: Option<OlderFleet>,
-    /// Whether a failure cancels the switch. Not if an earlier command has paused it: producers may use the target by now.
+    /// Whether a failure cancels the switch. Not if it is a paused failover, or an earlier command has paused it:
+    /// producers may use the target by now.
     cancels_on_failure: bool,
     draining_deadline: Instant,
     paused_since: Option<Instant>,
@@ -154,6 +155,9 @@ impl<'a> Switch<'a> {
         };
         let state = SwitchState::parse(&reply.state);
         let is_paused = state == Some(SwitchState::Paused);
+        if is_paused && self.selected.plan.now {
+            self.cancels_on_failure = false;
+        }
         self.paused_since = is_paused.then(|| self.paused_since.unwrap_or_else(Instant::now));
         let deadline = self.paused_since.map_or(self.draining_deadline, |since| since + PAUSED_TIMEOUT);
         let obstacle = reply.obstacle.clone();
@@ -201,9 +205,9 @@ impl<'a> Switch<'a> {
     async fn give_up(&mut self, why: &str) {
         let Selected { route, plan, .. } = &self.selected;
         let cancelled = match &mut self.older_fleet {
+            _ if !self.cancels_on_failure => Err(Failure::conflict(why)),
             Some(older_fleet) => older_fleet.resume(self.fleet, route).await,
-            None if self.cancels_on_failure => cancel(self.fleet, &route.name, &plan.topics).await.map(drop),
-            None => Err(Failure::conflict(why)),
+            None => cancel(self.fleet, &route.name, &plan.topics).await.map(drop),
         };
         self.ending = Some(match cancelled {
             Ok(()) => Ending::Failed(Failure::conflict(format!("{why}; nothing was changed"))),

@@ -47,6 +47,8 @@ pub struct Api {
     pub(super) certificates: Certificates,
     /// Who sends the requests, if the connection proves it.
     pub(super) caller: Option<Caller>,
+    /// The leadership that a quorum has confirmed during this request.
+    confirmed: Option<Leadership>,
 }
 
 /// The owner of a certificate or a token.
@@ -68,6 +70,7 @@ impl Api {
             probes: Probes::new(clusters),
             certificates: Certificates::default(),
             caller: None,
+            confirmed: None,
         }
     }
 
@@ -130,11 +133,19 @@ impl Api {
 
     /// The current leadership, confirmed by a quorum for a linearizable read.
     pub(super) async fn confirmed(&self) -> Result<Leadership, ApiError> {
+        if let Some(leading) = self.confirmed.clone().filter(|leading| !leading.over.is_cancelled()) {
+            return Ok(leading);
+        }
         let leading = self.leading().await?;
         match self.raft.linearize().await {
             Ok(()) if !leading.over.is_cancelled() => Ok(leading),
             _ => Err(ApiError::NotLeading(self.why_not_leading())),
         }
+    }
+
+    /// The same for one request with several reads. Each confirmation takes a round trip to another controller.
+    pub(super) async fn confirmed_once(&self) -> Result<Self, ApiError> {
+        Ok(Self { confirmed: Some(self.confirmed().await?), ..self.clone() })
     }
 
     /// Reads the whole table outside of the runtime's threads.
@@ -214,7 +225,8 @@ impl Api {
 
     /// The answering controllers that do not support a data format.
     pub(super) async fn controllers_before(&self, format: u8) -> Vec<String> {
-        if format == OLDEST {
+        // An enabled format was checked before, and a failover must not wait for a lost controller.
+        if format == OLDEST || format <= self.raft.log().read().enabled_format() {
             return Vec::new();
         }
         let controllers = self.raft.controllers().await;
@@ -225,10 +237,6 @@ impl Api {
     /// Refuses a command that one of the answering controllers does not know. It could not apply any later change.
     pub(super) async fn check_support(&self, command: &Command, is_audited: bool) -> Result<(), ApiError> {
         let format = format_of(command, is_audited);
-        // That was checked when the format was enabled, and a failover must not wait for a lost controller.
-        if format <= self.raft.log().read().enabled_format() {
-            return Ok(());
-        }
         let behind = self.controllers_before(format).await;
         match behind.is_empty() {
             true => Ok(()),

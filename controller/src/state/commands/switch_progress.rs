@@ -38,6 +38,10 @@ impl State {
         }
         let text = format!("switch of route {name} to cluster {} started", route.settings.target);
         let switches = self.routes.switches_mut(name);
+        if plan.now && plan.is_whole() {
+            // A failover takes over from the switches of single topics. What they have paused stays paused.
+            switches.retain(|switch| switch.plan.is_whole());
+        }
         match switches.iter_mut().find(|switch| switch.plan.overlaps(&plan.topics)) {
             Some(known) if known.plan == plan => return Ok(Effect::Exists),
             Some(known) if known.plan.topics == plan.topics => known.plan = plan,

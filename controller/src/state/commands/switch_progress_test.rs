@@ -90,9 +90,9 @@ fn only_switches_of_different_topics_run_at_the_same_time() {
     done(&mut state, report);
     done(&mut state, start(&[0]));
     done(&mut state, start(&[1]));
-    for topics in [&[][..], &[0, 1]] {
-        assert_eq!(try_do(&mut state, start(topics)), Err(Rejection::SwitchInProgress(route(0))));
-    }
+    assert_eq!(try_do(&mut state, start(&[0, 1])), Err(Rejection::SwitchInProgress(route(0))));
     done(&mut state, Command::CancelSwitch { route: route(0), topics: [topic(0)].into() });
     assert!(matches!(switches(&state), [left] if left.plan.covers(&topic(1))));
+    done(&mut state, start(&[]));
+    assert!(matches!(switches(&state), [failover] if failover.plan.is_whole()));
 }

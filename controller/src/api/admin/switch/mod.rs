@@ -37,6 +37,7 @@ pub async fn start(api: &Api, request: v1::StartSwitchRequest) -> Result<v1::Sta
     let route: RouteName = parse::name(&request.name)?;
     let plan = parse_plan(&request)?;
     let context = parse::asked(request.context)?;
+    let api = &api.confirmed_once().await?;
     let leading = api.confirmed().await?;
     if !leading.handle.state().keeps_failover_state() {
         return Err(ApiError::NotEnabled(Rejection::FormatNotEnabled(FAILOVER).to_string()));

@@ -29,6 +29,7 @@ pub struct StepRequest {
 }
 
 pub async fn run(api: &Api, request: StepRequest) -> Result<v1::AdvanceSwitchReply, ApiError> {
+    let mut api = api.confirmed_once().await?;
     let leading = api.confirmed().await?;
     let handle = &leading.handle;
     let in_table =
@@ -38,7 +39,6 @@ pub async fn run(api: &Api, request: StepRequest) -> Result<v1::AdvanceSwitchRep
     let mut work = run.work.lock().await;
     // Another request may have had the lock.
     let Some(switch) = in_table()?.filter(|switch| switch.id == id) else { return ended(handle, &request) };
-    let mut api = api.clone();
     if switch.plan.now {
         api.probes =
             api.probes.without_waiting_for(routes::find(&handle.state(), &request.route)?.settings.source.clone());
