@@ -124,7 +124,7 @@ impl LeaderHandle {
     /// The lag of a partition. `progress` is the last report of its owner, and `is_heard` says whether that owner is connected.
     pub fn lag(&self, partition: &RoutePartition, slot: &Slot, progress: Option<&Progress>, is_heard: bool) -> Lag {
         match progress.filter(|progress| progress.next_offset.is_some()) {
-            Some(progress) if is_heard => progress.lag(),
+            Some(progress) if is_heard && !progress.source_silent => progress.lag(),
             _ => {
                 let last_known = || Some(self.reached(partition, slot)?.checkpoint().lag());
                 self.lags.of(partition).or_else(last_known).unwrap_or(Lag::UNKNOWN)

@@ -1,6 +1,6 @@
 //! The lag that no worker reports. The leader asks the source for it. This concerns partitions without a worker, or whose
-//! worker is silent or has not claimed them yet; topics that wait; and topics and partitions of the source that the table does
-//! not contain yet.
+//! worker is silent, cannot reach the source or has not claimed them yet;
+//! topics that wait; and topics and partitions of the source that the table does not contain yet.
 //!
 //! ```text
 //!   table, reports --scan--> LagQuery --read--> group's offsets, ends at the source --> Lags (memory) --> status, metrics

@@ -75,7 +75,7 @@ impl LagQuery {
         };
         let is_reported = |id: &_, slot: &Slot| {
             let owner = slot.life.owner().filter(|(session, _)| !missing.contains(session));
-            owner.is_some_and(|owner| context.registry.has_begun(owner, id))
+            owner.is_some_and(|owner| context.registry.reports_lag(owner, id))
         };
         let mut partitions = Vec::new();
         for (topic_name, topic) in state.topics_of(name).filter(|(_, topic)| !topic.leaving && !topic.switched) {

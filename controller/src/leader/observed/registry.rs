@@ -348,8 +348,8 @@ impl Registry {
     }
 
     /// Whether a partition's owner has found its start.
-    pub fn has_begun(&self, (session, epoch): (SessionId, Epoch), partition: &RoutePartition) -> bool {
-        self.live().get(&session).is_some_and(|live| live.reports.has_begun(partition, epoch))
+    pub fn reports_lag(&self, (session, epoch): (SessionId, Epoch), partition: &RoutePartition) -> bool {
+        self.live().get(&session).is_some_and(|live| live.reports.reports_lag(partition, epoch))
     }
 
     /// What each session copies, in the order of partitions.

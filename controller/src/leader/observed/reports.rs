@@ -136,9 +136,13 @@ impl Reports {
         (phase, compact.map(|compact| compact.progress(partition)))
     }
 
-    /// Whether a partition's start was found under this epoch. Its progress follows, in a large fleet some seconds later.
-    pub fn has_begun(&self, partition: &RoutePartition, epoch: Epoch) -> bool {
+    /// Whether a partition's start was found under this epoch, and the worker reaches its source. Its progress follows, in a
+    /// large fleet some seconds later.
+    pub fn reports_lag(&self, partition: &RoutePartition, epoch: Epoch) -> bool {
         let Some(row) = self.row(partition) else { return false };
+        if row.progress.as_ref().is_some_and(|compact| compact.epoch == epoch && compact.source_silent) {
+            return false;
+        }
         let is_placed = |compact: &CompactProgress| compact.epoch == epoch && compact.next_offset.get().is_some();
         matches!(row.running, Some((under, Phase::Copying)) if under == epoch)
             || row.progress.as_ref().is_some_and(is_placed)
