@@ -29,10 +29,12 @@ fn a_fleet_becomes_what_a_file_says_and_its_own_file_describes_it() {
 
     fleet.ok(&["apply", "-f", &file]);
     fleet.wait_until_copying(2);
-    let revision = fleet.json(&["status"])["revision"].clone();
+    let changes = || fleet.json(&["event", "list", "--kind", "admin"]);
+    let (before, table) = (changes(), fleet.table());
     let again = fleet.ok(&["apply", "-f", &file, "--prune"]);
     assert!(again.stdout.is_empty() && again.stderr.contains("already as the file says"), "{again}");
-    assert_eq!(fleet.json(&["status"])["revision"], revision);
+    assert_eq!(changes(), before);
+    table.assert_unmoved(&fleet.table());
 
     fleet.ok(&["topic", "remove", "-r", "there", "apply-a"]);
     let exported = fleet.ok(&["route", "export"]).stdout;
