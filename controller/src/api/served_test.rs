@@ -25,7 +25,8 @@ use tonic::{Response, Status, Streaming};
 
 use crate::leader::LeaderConfig;
 use crate::node::{ControllerConfig, RunError, run};
-use crate::raft::RaftSettings;
+use crate::raft::{Backup, RaftSettings, restore};
+use crate::state::{Command, State, state_test};
 
 /// The timeout for all waits.
 const PATIENCE: Duration = Duration::from_secs(20);
@@ -81,6 +82,18 @@ impl Served {
     pub async fn start_behind(doors: Doors) -> Self {
         let (dir, (source, target)) = (tempfile::tempdir().unwrap(), clusters());
         let config = ControllerConfig { doors, ..config(1, &[free_address()], &dir) };
+        let mut served = Self::start_with(config, dir, source, target);
+        served.ready().await;
+        served
+    }
+
+    /// A ready fleet of one controller, with an empty table of the oldest data format.
+    pub async fn start_upgraded() -> Self {
+        let (dir, (source, target)) = (tempfile::tempdir().unwrap(), clusters());
+        let config = config(1, &[free_address()], &dir);
+        let mut table = State::new("old".parse().unwrap(), Default::default());
+        state_test::done(&mut table, Command::BeginLeadership);
+        restore(&config.raft, Backup::of(table, 1, 1, 1)).unwrap();
         let mut served = Self::start_with(config, dir, source, target);
         served.ready().await;
         served

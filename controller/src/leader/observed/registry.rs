@@ -347,7 +347,7 @@ impl Registry {
         self.live().get(&session).map(|live| live.reports.of(partition, epoch)).unwrap_or_default()
     }
 
-    /// Whether a partition's owner has found its start.
+    /// Whether a partition's owner has found its start, and reaches the source.
     pub fn reports_lag(&self, (session, epoch): (SessionId, Epoch), partition: &RoutePartition) -> bool {
         self.live().get(&session).is_some_and(|live| live.reports.reports_lag(partition, epoch))
     }
