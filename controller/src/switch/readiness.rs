@@ -12,7 +12,8 @@ use crate::state::{Risk, SwitchPlan};
 /// All checks. `clusters` is the response to `CheckRoute`.
 pub fn readiness(observed: &Observation, clusters: &[RouteCheck], plan: &SwitchPlan) -> Vec<Check> {
     let mut checks =
-        [split(observed), records(observed), offsets(observed), groups(observed), vec![writers(observed)]].concat();
+        [split(observed), records(observed, plan), offsets(observed), groups(observed), vec![writers(observed)]]
+            .concat();
     checks.extend(clusters.iter().cloned().map(of_cluster));
     for check in checks.iter_mut().filter(|check| check.is_obstacle()) {
         let is_accepted = check.risk.is_some_and(|risk| plan.accepted.contains(&risk));
@@ -110,7 +111,7 @@ pub fn refusal(checks: &[Check]) -> Option<String> {
     (!texts.is_empty()).then(|| texts.join("; "))
 }
 
-fn records(observed: &Observation) -> Vec<Check> {
+fn records(observed: &Observation, plan: &SwitchPlan) -> Vec<Check> {
     let topics = &observed.topics;
     let mut checks = Vec::new();
     if !topics.behind.is_empty() || observed.lag.records() > 0 {
@@ -126,7 +127,8 @@ fn records(observed: &Observation) -> Vec<Check> {
         let detail = "unknown: the topics of the source could not be read; see `replisome status`";
         checks.push(Check::new("records", Verdict::Wait, detail));
     }
-    if !topics.waiting.is_empty() {
+    // Without its source, each topic waits.
+    if !topics.waiting.is_empty() && !plan.now {
         let detail = "waiting or paused; see `replisome topic list`";
         checks.push(Check::new("records", Verdict::Wait, detail).about(&topics.waiting));
     }

@@ -42,6 +42,10 @@ impl Probes {
         Self { lost: Some(cluster), ..self.clone() }
     }
 
+    pub fn has_lost_cluster(&self) -> bool {
+        self.lost.is_some()
+    }
+
     fn threads_of(&self, cluster: &ClusterName) -> Arc<Semaphore> {
         let mut threads = self.threads.lock().unwrap_or_else(PoisonError::into_inner);
         threads.retain(|_, semaphore| Arc::strong_count(semaphore) > 1);
