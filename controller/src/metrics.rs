@@ -31,6 +31,8 @@ pub const UNCLEAN_RELEASES_TOTAL: &str = "replisome_unclean_releases_total";
 pub const PLAN_SECONDS: &str = "replisome_plan_seconds";
 /// The latency of syncs of the data directory.
 pub const FSYNC_SECONDS: &str = "replisome_controller_fsync_seconds";
+/// The bytes that this controller has appended to its log.
+pub const LOG_BYTES_TOTAL: &str = "replisome_controller_log_bytes_total";
 
 /// The free space on the data directory's disk in bytes.
 pub const DISK_FREE: &str = "replisome_controller_disk_free_bytes";
@@ -50,6 +52,7 @@ pub fn describe() {
     describe_counter!(QUICK_RETURNS_TOTAL, "Restarted workers, by whether they got their own partitions back");
     describe_counter!(UNCLEAN_RELEASES_TOTAL, "Partitions released with unacknowledged records or an unstored offset");
     describe_histogram!(PLAN_SECONDS, Unit::Seconds, "Duration of planning");
+    describe_counter!(LOG_BYTES_TOTAL, Unit::Bytes, "Bytes that this controller has appended to its log");
     describe_gauge!(DISK_FREE, Unit::Bytes, "Free space on the data directory's disk");
     describe_histogram!(FSYNC_SECONDS, Unit::Seconds, "Latency of syncs of the data directory");
 }

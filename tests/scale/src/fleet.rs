@@ -1,13 +1,14 @@
 //! A fleet of real controllers with simulated sessions, and the measurements on it.
 
-use std::io::{BufRead, BufReader};
+use std::io::{BufRead, BufReader, Write};
 use std::net::TcpListener;
 use std::path::Path;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, ChildStdout, Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, Result, bail, ensure};
 use common::ids::ControllerEpoch;
+use controller::leader::LeaderConfig;
 use tempfile::TempDir;
 use tokio::time::{Instant, sleep};
 
@@ -21,8 +22,6 @@ use crate::shape::Shape;
 const PATIENCE: Duration = Duration::from_secs(180);
 /// Interval between two checks of a condition; this limits the precision of the times.
 const LOOK_EVERY: Duration = Duration::from_millis(2);
-/// How long to measure an idle fleet.
-const WATCHED: Duration = Duration::from_secs(20);
 /// Interval between two memory samples. Short, because a pass over the table allocates memory only briefly.
 const MEMORY_EVERY: Duration = Duration::from_millis(250);
 /// Number of runs for a death and for a join; the report shows the median.
@@ -69,6 +68,7 @@ struct Fleet {
 /// A controller's process; killed when dropped.
 struct Node {
     process: Child,
+    output: BufReader<ChildStdout>,
     /// Memory of the process before the controller started. It contains the simulated Kafka.
     bytes_before: u64,
     start: Start,
@@ -134,10 +134,12 @@ impl Fleet {
         let leader = self.leader().await?;
         // Wait until the startup work is done.
         sleep(SPREAD * 3).await;
+        let log_bytes_before = self.nodes[leader].log_bytes()?;
         let before = self.processor_seconds()?;
         let begin = Instant::now();
         let mut memory = Vec::new();
-        while begin.elapsed() < WATCHED {
+        // In this time, the offset of each partition is written to the log once.
+        while begin.elapsed() < LeaderConfig::default().offsets_interval {
             sleep(MEMORY_EVERY).await;
             memory.push(self.bytes()?);
         }
@@ -152,6 +154,8 @@ impl Fleet {
         );
         let others: f64 = cores.iter().enumerate().filter(|(index, _)| *index != leader).map(|(_, cores)| cores).sum();
         figures.add("CPU of the other controllers together", of, others, Unit::Cores, None);
+        let log_bytes = self.nodes[leader].log_bytes()? - log_bytes_before;
+        figures.add("bytes appended to the log", of, log_bytes as f64 / took, Unit::BytesPerSecond, None);
         let begin = Instant::now();
         self.operator.status().await?;
         figures.time("`replisome status`", of, begin.elapsed(), None);
@@ -163,6 +167,7 @@ impl Fleet {
             let more =
                 |bytes: u64| bytes.saturating_sub(self.bytes_of_sessions[index]) as f64 / self.shape.partitions as f64;
             let (role, gate) = if index == leader { ("leader", Some(1_024.0)) } else { ("follower", None) };
+            figures.add(&format!("{role} memory in total"), of, looks[looks.len() / 2] as f64, Unit::Bytes, None);
             let (median, greatest) = (more(looks[looks.len() / 2]), more(looks[looks.len() - 1]));
             figures.add(&format!("additional {role} memory per partition"), of, median, Unit::Bytes, gate);
             figures.add(
@@ -336,15 +341,24 @@ impl Node {
             .args(["--partitions", &start.partitions.to_string()])
             .arg("--dir")
             .arg(start.dir.path().join("data"))
-            .stdin(Stdio::null())
+            .stdin(Stdio::piped())
             .stdout(Stdio::piped())
             .spawn()
             .context("start a controller")?;
         let mut line = String::new();
-        BufReader::new(process.stdout.take().expect("piped")).read_line(&mut line)?;
+        let mut output = BufReader::new(process.stdout.take().expect("piped"));
+        output.read_line(&mut line)?;
         ensure!(line.trim() == "ready", "controller {} did not start", start.number);
         let bytes_before = resident_bytes(process.id())?;
-        Ok(Self { process, bytes_before, start })
+        Ok(Self { process, output, bytes_before, start })
+    }
+
+    /// The bytes that the controller has appended to its log since its start.
+    fn log_bytes(&mut self) -> Result<u64> {
+        writeln!(self.process.stdin.as_mut().expect("piped"))?;
+        let mut line = String::new();
+        self.output.read_line(&mut line)?;
+        line.trim().parse().context("read the log bytes of a controller")
     }
 
     fn kill(&mut self) -> Result<()> {

@@ -11,6 +11,7 @@
 
 mod console;
 mod fleet;
+mod log_bytes;
 mod measure;
 mod node;
 mod operator;

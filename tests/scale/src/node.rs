@@ -1,6 +1,6 @@
 //! One controller of the measured fleet in its own process: the real `controller::node` on a simulated Kafka in memory.
 
-use std::io::{Write, stdout};
+use std::io::{Write, stdin, stdout};
 use std::path::PathBuf;
 use std::sync::Arc;
 
@@ -13,6 +13,7 @@ use tls::Doors;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
+use crate::log_bytes::LogBytes;
 use crate::shape::{self, Shape};
 
 /// The arguments of the process.
@@ -33,7 +34,7 @@ pub struct Args {
 }
 
 /// Runs the controller until it is killed. Prints a line once the simulated Kafka exists: the memory in use at that
-/// point does not belong to the controller.
+/// point does not belong to the controller. Then prints the bytes appended to the log for each line of input.
 pub fn run(args: Args) -> Result<()> {
     let (source, target) = (FakeCluster::new("west"), FakeCluster::new("east"));
     for (topic, partitions) in (Shape { workers: 1, partitions: args.partitions }).topics() {
@@ -41,6 +42,13 @@ pub fn run(args: Args) -> Result<()> {
         target.create_topic(&topic.to_string(), partitions);
     }
     writeln!(stdout(), "ready")?;
+    let log_bytes = LogBytes::default();
+    metrics::set_global_recorder(log_bytes.clone())?;
+    std::thread::spawn(move || {
+        for _request in stdin().lines().map_while(Result::ok) {
+            println!("{}", log_bytes.total());
+        }
+    });
     let clients = FakeClients::new([(shape::source(), source), (shape::target(), target)]);
     let address = args.addresses[args.number - 1].clone();
     let config = ControllerConfig {

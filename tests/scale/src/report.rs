@@ -47,6 +47,8 @@ pub enum Unit {
     Cores,
     #[serde(rename = "B")]
     Bytes,
+    #[serde(rename = "B/s")]
+    BytesPerSecond,
 }
 
 impl Report {
@@ -103,6 +105,7 @@ impl fmt::Display for Unit {
             Self::Milliseconds => "ms",
             Self::Cores => "cores",
             Self::Bytes => "B",
+            Self::BytesPerSecond => "B/s",
         })
     }
 }

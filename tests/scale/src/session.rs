@@ -1,15 +1,16 @@
 //! A simulated worker session. It finds the leader, keeps its lease, and reports progress of all granted partitions,
 //! but copies nothing. It sends the same messages at the same intervals as a real worker; see `worker/src/session`.
 
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::Duration;
 
 use common::assignment::{
     Abilities, Down, Heartbeat, Hello, Inventory, PROTOCOL, Phase, Progress, Running, Snapshot, Up, Version,
 };
-use common::ids::{PoolName, SessionId};
+use common::ids::{PoolName, RoutePartition, SessionId};
 use common::net::{Closed, LeaderLink};
 use common::offsets::NextOffset;
+use common::trail::{Mark, Trail, computed};
 use common::weight::Weight;
 use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep};
@@ -22,6 +23,13 @@ const DIAL_AGAIN: Duration = Duration::from_millis(50);
 const DIAL_AGAIN_MAX: Duration = Duration::from_secs(1);
 /// The reported throughput of each partition.
 const RECORDS_PER_SECOND: i64 = 1_000;
+/// The source offset at which copying began. Offsets have a realistic size, because small numbers need fewer bytes.
+const FIRST_OFFSET: i64 = 1_000_000_000;
+/// How far each partition is behind the end of its source.
+const LAG_RECORDS: i64 = 100;
+
+/// When copying began. All sessions share it, so that the offsets of a partition do not go back when it moves.
+static COPYING_SINCE: LazyLock<Instant> = LazyLock::new(Instant::now);
 
 /// A session that runs until it is dropped. Its connection is then closed, like that of a dead process.
 pub struct Session {
@@ -149,16 +157,35 @@ impl Simulated {
         let told = self.told.borrow();
         let grants = told.iter().flat_map(|told| told.grants.iter());
         let records = i64::try_from(self.begun.elapsed().as_millis()).unwrap_or(i64::MAX) * RECORDS_PER_SECOND / 1_000;
-        let next = Some(NextOffset(records));
+        let trail = trail_after(COPYING_SINCE.elapsed());
+        let trail_of = |partition: &RoutePartition| {
+            let mut trail = trail;
+            trail.producer = computed(&partition.to_string());
+            trail
+        };
+        let next = Some(NextOffset(trail.newest().source));
+        let end = Some(NextOffset(trail.newest().source + LAG_RECORDS));
         let of = |grant: &common::assignment::Grant| Progress {
             next_offset: next,
             stored_offset: next,
-            source_end: next,
-            source_high_watermark: next,
+            source_end: end,
+            source_high_watermark: end,
+            trail: Some(trail_of(&grant.partition)),
             records: records.unsigned_abs(),
             bytes: records.unsigned_abs() * 1_000,
             ..Progress::unknown(grant.partition.clone(), grant.epoch)
         };
         grants.map(of).collect()
     }
+}
+
+/// The trail of a partition without gaps. It starts with five minutes of history, so that all its marks differ.
+fn trail_after(elapsed: Duration) -> Trail {
+    let mut trail = Trail::at(0, Mark { source: FIRST_OFFSET, sequence: 0, target: 0 });
+    for second in 1..=300 + elapsed.as_secs().cast_signed() {
+        let records = second * RECORDS_PER_SECOND;
+        trail.keep();
+        trail.reach(Mark { source: FIRST_OFFSET + records, sequence: records.unsigned_abs(), target: records });
+    }
+    trail
 }

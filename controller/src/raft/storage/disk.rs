@@ -194,6 +194,7 @@ impl Disk {
         }
         self.medium.write(Tree::Log, changes)?;
         self.log_bytes.fetch_add(bytes, Ordering::Relaxed);
+        metrics::counter!(crate::metrics::LOG_BYTES_TOTAL).increment(bytes);
         if bug::is(Bug::LogNotFlushed) { Ok(()) } else { self.medium.sync() }
     }
 
