@@ -61,7 +61,9 @@ fn connector(
     })
 }
 
-/// The time limit for TCP, shared by all addresses of a host. All callers wait for one second, TLS included.
+/// The timeout for a new connection: a name lookup, and three round trips of up to 250 ms for TCP and TLS.
+pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
+/// The time limit for TCP alone, shared by all addresses of a host. So a host that is gone costs less than a second.
 const TCP_MAX: Duration = Duration::from_millis(900);
 
 #[derive(Clone, Copy, Debug, Default)]

@@ -15,7 +15,7 @@ use crate::refusals::Refusals;
 const HANDSHAKES_MAX: usize = 1_000;
 /// A handshake takes milliseconds, or a second if all workers connect at once.
 const HANDSHAKE_IS_SLOW: Duration = Duration::from_secs(3);
-/// Much shorter than the second for which a command waits for a controller.
+/// Much shorter than the time for which a command waits for a controller.
 const SILENCE_IS_SLOW: Duration = Duration::from_millis(200);
 /// How often the handshakes are checked at the limit.
 const CHECK_EVERY: Duration = Duration::from_millis(20);

@@ -28,10 +28,8 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::transport::Endpoint;
 use tonic::{Status, Streaming};
 
-/// The timeout for the answer of one controller. A running one needs milliseconds.
+/// The timeout for the answer of one controller. A running one needs four round trips with TLS.
 const ANSWER_MAX: Duration = Duration::from_secs(2);
-/// The timeout for a new connection.
-const CONNECT_MAX: Duration = Duration::from_secs(1);
 
 pub trait Dial: Send {
     /// Makes one attempt.
@@ -128,7 +126,7 @@ async fn ask(wire: Arc<dyn Wire>, address: String) -> Result<(LeaderLink, String
     let endpoint = Endpoint::from_shared(format!("http://{address}"))
         .map_err(|_| not_served("not an address of the form host:port".to_owned(), None))?
         .tcp_nodelay(true)
-        .connect_timeout(CONNECT_MAX);
+        .connect_timeout(wire::CONNECT_TIMEOUT);
     let (link, leader_end) = in_process();
     let (up, down) = leader_end.split();
     let outgoing = ReceiverStream::new(up).flat_map(|message| stream::iter(WorkerMessage::from(message).parts()));

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use proto::v1::admin_client::AdminClient;
-use proto::wire::{self, Wire};
+use proto::wire::{self, CONNECT_TIMEOUT, Wire};
 use tls::Refused;
 use tokio::time::{Instant, timeout_at};
 use tonic::metadata::AsciiMetadataValue;
@@ -20,8 +20,6 @@ use tonic::{Code, Request, Response, Status};
 
 use crate::output::failure::{Exit, Failure};
 
-/// The timeout for a new connection.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
 /// Pings detect a controller or a host that no longer responds, however long an answer may take.
 const PING_EVERY: Duration = Duration::from_secs(1);
 const PING_TIMEOUT: Duration = Duration::from_secs(2);
@@ -149,7 +147,7 @@ fn broken(error: &(dyn Error + 'static)) -> String {
                 io::ErrorKind::ConnectionRefused => {
                     return "connection refused: nothing listens on this address".to_owned();
                 }
-                io::ErrorKind::TimedOut => return "no connection within 1 s".to_owned(),
+                io::ErrorKind::TimedOut => return "no connection in time".to_owned(),
                 io::ErrorKind::UnexpectedEof => return CLOSED.to_owned(),
                 _ => {}
             }
@@ -162,7 +160,7 @@ fn broken(error: &(dyn Error + 'static)) -> String {
         return "the host name cannot be resolved".to_owned();
     }
     if text.contains("deadline has elapsed") {
-        return "no connection within 1 s".to_owned();
+        return "no connection in time".to_owned();
     }
     if text.contains("keep-alive timed out") {
         return "it accepts connections but does not answer".to_owned();

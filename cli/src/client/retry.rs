@@ -20,8 +20,8 @@ use crate::output::failure::{Exit, Failure};
 const ROUND_PAUSE: Duration = Duration::from_millis(200);
 
 /// The least time for an attempt that begins shortly before the timeout. With less, a controller could not even say that
-/// it does not lead, and the outcome of a change would be unknown.
-const ATTEMPT_MIN: Duration = Duration::from_secs(1);
+/// it does not lead, and the outcome of a change would be unknown. With TLS, that takes four round trips of up to 250 ms.
+const ATTEMPT_MIN: Duration = Duration::from_millis(1_500);
 
 /// After this time, a note says what the command is waiting for.
 const SILENCE_MAX: Duration = Duration::from_secs(1);

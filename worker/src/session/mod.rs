@@ -115,7 +115,10 @@ impl<E: Engine> Session<'_, E> {
         let mut retries = 0;
         let mut in_use_since: Option<Instant> = None;
         let mut other_fleet = String::new();
-        while let Some(dialled) = self.meanwhile(dial.dial()).await? {
+        loop {
+            let dial_started = Instant::now();
+            let Some(dialled) = self.meanwhile(dial.dial()).await? else { break };
+            let dial_took = dial_started.elapsed();
             let outcome = match dialled {
                 Ok(mut link) => match self.attached(&mut link, dial).await {
                     Err(Detached::Lost) => Err(last_word(&mut link).await.map_or(Detached::Lost, refused)),
@@ -173,7 +176,9 @@ impl<E: Engine> Session<'_, E> {
                     return Err(error);
                 }
             }
-            if self.meanwhile(tokio::time::sleep(BACKOFF.jittered(retries, self.hello.session))).await?.is_none() {
+            // A new leader expects an attempt each second, also from a distant worker.
+            let backoff = BACKOFF.jittered(retries, self.hello.session).saturating_sub(dial_took);
+            if self.meanwhile(tokio::time::sleep(backoff)).await?.is_none() {
                 break;
             }
             retries = retries.saturating_add(1);
