@@ -27,8 +27,21 @@ pub async fn all(api: &Api) -> Vec<v1::Controller> {
 }
 
 fn row(view: ControllerView) -> v1::Controller {
-    let ControllerView { id, address, role, term, applied, software, votes, warning, trouble, format } = view;
-    v1::Controller { id, address, role, term, applied, version: software, votes, warning, trouble, format }
+    let ControllerView { id, address, role, term, applied, software, votes, warning, trouble, format, entries_behind } =
+        view;
+    v1::Controller {
+        id,
+        address,
+        role,
+        term,
+        applied,
+        version: software,
+        votes,
+        warning,
+        trouble,
+        format,
+        entries_behind,
+    }
 }
 
 /// Executes the next step to add a controller.

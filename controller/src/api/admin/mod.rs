@@ -3,6 +3,7 @@
 mod assignments;
 mod backup;
 pub(super) mod clusters;
+mod controller_lag;
 pub(super) mod controllers;
 mod engines;
 mod events;

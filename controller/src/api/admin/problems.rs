@@ -82,6 +82,7 @@ pub fn of_controllers(controllers: &[v1::Controller], standing: &RaftStatus, nod
     for v1::Controller { id, address, trouble, .. } in controllers.iter().filter(|one| !one.trouble.is_empty()) {
         problems.push(problem(format!("controller {id} at {address} does not work"), trouble.clone()));
     }
+    problems.extend(super::controller_lag::problems(controllers));
     for v1::Controller { id, address, warning, .. } in controllers.iter().filter(|one| !one.warning.is_empty()) {
         problems.push(problem(
             format!("controller {id} at {address}: {warning}"),

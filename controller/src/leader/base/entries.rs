@@ -5,8 +5,8 @@ use crate::state::stored::Item;
 /// The maximum number of items per entry. Applying them takes milliseconds.
 const ITEMS_MAX: usize = 5_000;
 
-/// The maximum size of the items per entry. The whole entry stays below 1 MiB.
-const BYTES_MAX: usize = 1_000_000;
+/// The maximum size of the items per entry. The whole entry stays below 128 KiB, which take 100 ms at 10 Mbit/s.
+const BYTES_MAX: usize = 120_000;
 
 /// Splits items into entries. `weight` is the number that an item counts for. An item above the limit gets its own
 /// entry.
@@ -51,7 +51,7 @@ mod tests {
         assert_eq!(cut.concat(), many);
         let heavy = entries(vec![3_000usize, 3_000, 9_000, 1], |weight| *weight);
         assert_eq!(heavy, [vec![3_000], vec![3_000], vec![9_000], vec![1]]);
-        let long = vec!["x".repeat(300_000); 7];
+        let long = vec!["x".repeat(36_000); 7];
         let cut = entries(long, |_| 1);
         assert_eq!(cut.iter().map(Vec::len).collect::<Vec<_>>(), [3, 3, 1]);
     }

@@ -12,7 +12,7 @@ use openraft::{AnyError, LogState, OptionalSend, RaftLogReader, StorageIOError};
 use crate::raft::storage::disk::Disk;
 use crate::raft::storage::medium::access;
 use crate::raft::storage::snapshot_file::SnapshotFile;
-use crate::raft::types::{Entry, LogId, StorageError, Types, Vote};
+use crate::raft::types::{Entry, LogId, StorageError, TRANSFER_BYTES, Types, Vote};
 
 /// The log and the vote. Clones share the disk, which closes when the last one is dropped.
 #[derive(Clone, Debug)]
@@ -64,7 +64,8 @@ impl RaftLogReader<Types> for LogStore {
     }
 
     async fn limited_get_log_entries(&mut self, start: u64, end: u64) -> Result<Vec<Entry>, StorageError> {
-        self.with(StorageIOError::read_logs, move |disk| disk.some_entries(start, end)).await
+        let Some(last) = end.checked_sub(1).filter(|last| start <= *last) else { return Ok(Vec::new()) };
+        self.with(StorageIOError::read_logs, move |disk| disk.entries(start..=last, TRANSFER_BYTES)).await
     }
 }
 

@@ -18,8 +18,10 @@ use crate::state::{Envelope, Outcome, Rejection, State};
 
 /// The maximum number of commands in one entry.
 const ENVELOPES_MAX: usize = 1_000;
-/// The maximum size of an entry in bytes: it must reach a peer within one heartbeat.
-const BYTES_MAX: usize = 1024 * 1024;
+/// Commands are combined up to this size, because an entry travels whole: for 100 ms at 10 Mbit/s.
+const ENTRY_BYTES_MAX: usize = 128 * 1024;
+/// The maximum size of a command. One above `ENTRY_BYTES_MAX` has an entry of its own.
+const COMMAND_BYTES_MAX: usize = 1024 * 1024;
 /// The maximum number of queued proposals. Further callers wait.
 const QUEUE: usize = 4 * ENVELOPES_MAX;
 /// After this time the outcome is reported as unknown.
@@ -57,8 +59,8 @@ impl RaftLog {
 
     async fn propose_one(&self, envelope: Envelope) -> Result<Outcome, ProposeError> {
         let bytes = envelope.stored_len();
-        if bytes > BYTES_MAX {
-            return Err(Rejection::TooLarge { bytes, bytes_max: BYTES_MAX }.into());
+        if bytes > COMMAND_BYTES_MAX {
+            return Err(Rejection::TooLarge { bytes, bytes_max: COMMAND_BYTES_MAX }.into());
         }
         let (answer, outcome) = oneshot::channel();
         let proposed = async {
@@ -113,7 +115,7 @@ async fn propose_all(raft: Raft, mut proposals: mpsc::Receiver<Proposal>, writte
         let mut gathered = vec![first];
         while gathered.len() < ENVELOPES_MAX {
             match proposals.try_recv() {
-                Ok(next) if bytes + next.bytes <= BYTES_MAX => {
+                Ok(next) if bytes + next.bytes <= ENTRY_BYTES_MAX => {
                     bytes += next.bytes;
                     gathered.push(next);
                 }

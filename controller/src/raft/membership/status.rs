@@ -1,7 +1,5 @@
 //! The status of a node: whether it leads, which node leads, and what prevents it from taking part.
 
-use std::time::Duration;
-
 use common::bug::{self, Bug};
 use openraft::ServerState;
 
@@ -64,6 +62,8 @@ pub struct ControllerView {
     pub trouble: String,
     /// The newest data format that it supports; 0 if unreachable.
     pub format: u32,
+    /// How many log entries it lacks, if it stays behind; otherwise 0. Only the leader knows.
+    pub entries_behind: u64,
 }
 
 impl ControllerView {
@@ -84,21 +84,13 @@ pub(crate) fn role(metrics: &Metrics) -> &'static str {
     }
 }
 
-/// Determines the status from openraft's metrics, their age, the time that a leader may act without an
-/// acknowledgement, and the leader that was recently heard. The age counts because `millis_since_quorum_ack` does not
-/// grow while openraft is blocked, for example in a slow write.
-pub(crate) fn decide(
-    metrics: &Metrics,
-    (age, acts_for): (Duration, Duration),
-    heard: Option<u64>,
-    absence: Option<Absence>,
-) -> RaftStatus {
+/// Determines the status from openraft's metrics, whether a quorum has recently accepted this node as the leader, and the
+/// leader that was recently heard.
+pub(crate) fn decide(metrics: &Metrics, has_lease: bool, heard: Option<u64>, absence: Option<Absence>) -> RaftStatus {
     let stopped = metrics.running_state.as_ref().err();
-    // Nobody can be elected without the vote of the only voter. So it stays the leader, however late its metrics are.
+    // Nobody can be elected without the vote of the only voter. So it needs no lease.
     let is_only_voter = metrics.membership_config.membership().voter_ids().eq([metrics.id]);
-    let confirmed = is_only_voter
-        || lapses_after(metrics, acts_for).is_some_and(|lapses| age < lapses)
-        || bug::is(Bug::LeaseWithoutQuorum);
+    let confirmed = is_only_voter || has_lease || bug::is(Bug::LeaseWithoutQuorum);
     let leads =
         (stopped.is_none() && metrics.state == ServerState::Leader && confirmed).then_some(metrics.current_term);
     let leader =
@@ -118,12 +110,6 @@ pub(crate) fn decide(
     }
 }
 
-/// How long after these metrics a leader must stop acting if no further acknowledgement arrives; `None` if no quorum
-/// ever acknowledged it.
-pub(crate) fn lapses_after(metrics: &Metrics, acts_for: Duration) -> Option<Duration> {
-    metrics.millis_since_quorum_ack.map(|millis| acts_for.saturating_sub(Duration::from_millis(millis)))
-}
-
 #[cfg(test)]
 mod tests {
     use std::collections::{BTreeMap, BTreeSet};
@@ -138,7 +124,6 @@ mod tests {
         metrics.state = ServerState::Leader;
         metrics.current_term = 4;
         metrics.current_leader = Some(1);
-        metrics.millis_since_quorum_ack = Some(300);
         metrics.membership_config = StoredMembership::new(None, members).into();
         metrics
     }
@@ -146,21 +131,19 @@ mod tests {
     #[test]
     fn a_leader_without_a_quorum_stops_leading_even_if_metrics_do_not_change() {
         let metrics = leader();
-        let acts_for = Duration::from_millis(950);
-        let at = |age| decide(&metrics, (Duration::from_millis(age), acts_for), None, None);
-        assert_eq!(at(600).leads, Some(4));
-        assert_eq!(at(600).leader, Some((1, "host1:1".to_owned())));
-        let lapses = lapses_after(&metrics, acts_for).unwrap().as_millis() as u64;
-        assert_eq!((at(lapses - 1).leads, at(lapses)), (Some(4), RaftStatus::default()));
+        let with_lease = decide(&metrics, true, None, None);
+        assert_eq!(with_lease.leads, Some(4));
+        assert_eq!(with_lease.leader, Some((1, "host1:1".to_owned())));
+        assert_eq!(decide(&metrics, false, None, None), RaftStatus::default());
     }
 
     #[test]
-    fn only_a_single_voter_leads_on_when_its_metrics_are_late() {
+    fn only_a_single_voter_leads_without_a_lease() {
         let leads = |voters: Vec<BTreeSet<u64>>| {
             let nodes: BTreeMap<_, _> = [1, 2].map(|id| (id, Member::default())).into();
             let members = StoredMembership::new(None, openraft::Membership::new(voters, nodes));
             let metrics = Metrics { membership_config: members.into(), ..leader() };
-            decide(&metrics, (Duration::from_secs(60), Duration::from_millis(950)), None, None).leads
+            decide(&metrics, false, None, None).leads
         };
         assert_eq!(leads(vec![[1].into()]), Some(4), "a learner has no vote");
         assert_eq!(leads(vec![[1].into(), [1, 2].into()]), None, "a second voter is being added");
@@ -169,17 +152,17 @@ mod tests {
 
     #[test]
     fn a_silent_leader_does_not_count() {
-        let metrics = Metrics { id: 2, state: ServerState::Follower, millis_since_quorum_ack: None, ..leader() };
-        assert_eq!(decide(&metrics, Default::default(), None, None).leader, None);
-        assert_eq!(decide(&metrics, Default::default(), Some(3), None).leader, None);
-        let heard = decide(&metrics, Default::default(), Some(1), None);
+        let metrics = Metrics { id: 2, state: ServerState::Follower, ..leader() };
+        assert_eq!(decide(&metrics, false, None, None).leader, None);
+        assert_eq!(decide(&metrics, false, Some(3), None).leader, None);
+        let heard = decide(&metrics, false, Some(1), None);
         assert_eq!((heard.leads, heard.has_quorum, heard.leader), (None, true, Some((1, "host1:1".to_owned()))));
     }
 
     #[test]
     fn a_node_with_a_stopped_log_does_not_lead_and_reports_it() {
         let metrics = Metrics { running_state: Err(openraft::error::Fatal::Panicked), ..leader() };
-        let status = decide(&metrics, Default::default(), None, None);
+        let status = decide(&metrics, true, None, None);
         assert_eq!(status.leads, None);
         assert!(status.trouble.expect("trouble").contains("restart"));
     }

@@ -6,6 +6,7 @@ use std::time::Duration;
 use tokio::sync::{Mutex, watch};
 
 use crate::raft::log::proposer::RaftLog;
+use crate::raft::membership::lag::LogHistory;
 use crate::raft::membership::status::{Absence, RaftStatus};
 use crate::raft::peers::heard::Heard;
 use crate::raft::peers::network::Network;
@@ -33,6 +34,7 @@ pub(super) struct Inner {
     pub status: watch::Sender<RaftStatus>,
     /// How long a leader acts without an acknowledgement from a quorum.
     pub acts_for: Duration,
+    pub log_history: watch::Sender<LogHistory>,
     pub log: Arc<RaftLog>,
     /// openraft owns the data directory. This reference only shows whether it is closed.
     pub medium: Weak<dyn Medium>,

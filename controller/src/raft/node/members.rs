@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
 use std::time::Duration;
 
-use openraft::ChangeMembers;
 use openraft::error::{ChangeMembershipError, ClientWriteError, Fatal, RaftError};
+use openraft::{ChangeMembers, ServerState};
 use proto::v1::ProbeReply;
 use proto::wire::reason;
 use tokio::task::JoinSet;
@@ -16,8 +16,10 @@ use super::RaftNode;
 use super::inner::Inner;
 use crate::leader::command_log::ProposeError;
 use crate::raft::log::proposer::{PATIENCE, no_answer};
+use crate::raft::membership::lag::SAMPLE_INTERVAL;
 use crate::raft::membership::status::ControllerView;
 use crate::raft::membership::steps::{Answer, MemberStep, Members, Refused, newest_format};
+use crate::raft::peers::network::REQUEST_TIMEOUT;
 use crate::raft::storage::data_dir::mistaken_for;
 use crate::raft::types::{Member, Metrics};
 
@@ -25,6 +27,8 @@ use crate::raft::types::{Member, Metrics};
 const CATCH_UP: Duration = Duration::from_secs(1);
 /// How often the leader looks for an interrupted change.
 const SETTLE_INTERVAL: Duration = Duration::from_secs(1);
+/// The timeout of a probe. It needs one round trip, because the connections to members are kept open.
+const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 
 impl RaftNode {
     /// All members with their answers within a second. Works without a leader.
@@ -47,7 +51,20 @@ impl RaftNode {
                     let ProbeReply { store, role, term, applied, software, warning, .. } = reply;
                     let mistaken = membership.get_node(&id).filter(|known| known.store != store);
                     let trouble = mistaken.map(|known| mistaken_for(id, &known.store, &store)).unwrap_or_default();
-                    ControllerView { id, address, role, term, applied, software, votes, warning, trouble, format }
+                    let entries_behind = self.0.entries_behind(id, applied);
+                    ControllerView {
+                        id,
+                        address,
+                        role,
+                        term,
+                        applied,
+                        software,
+                        votes,
+                        warning,
+                        trouble,
+                        format,
+                        entries_behind,
+                    }
                 }
                 _ => ControllerView { id, address, role: "unreachable".into(), votes, ..ControllerView::default() },
             }
@@ -60,7 +77,11 @@ impl RaftNode {
     /// # Errors
     /// Why it cannot become one.
     pub async fn next_to_add(&self, id: u64, address: &str) -> Result<Option<MemberStep>, Refused> {
-        let answer = self.0.ask(&BTreeMap::from([(id, address.to_owned())])).await.remove(&id);
+        if !self.log().controllers().iter().any(|member| member == address) {
+            self.0.network.disconnect(address);
+        }
+        // This probe may have to open a connection.
+        let answer = self.0.ask_within(&BTreeMap::from([(id, address.to_owned())]), REQUEST_TIMEOUT).await.remove(&id);
         let answer = answer.unwrap_or_else(|| Err("no request was sent".into()));
         self.0.members().await.map_err(stopped)?.next_to_add(id, address, &answer, self.0.format())
     }
@@ -106,6 +127,10 @@ impl RaftNode {
             MemberStep::Promote(id) => {
                 let last = node.metrics().last_log_index;
                 if let Err(sent) = node.wait_until_sent(id, last).await {
+                    // The caller gives up if the text does not change.
+                    if let bytes @ 1.. = node.snapshot_bytes(id) {
+                        return Ok(format!("controller {id} is catching up: {} KiB of a snapshot", bytes / 1024));
+                    }
                     let (sent, last) = (sent.unwrap_or_default(), last.unwrap_or_default());
                     return Ok(format!("controller {id} is catching up: {sent} of {last} entries"));
                 }
@@ -147,12 +172,17 @@ impl RaftNode {
 impl Inner {
     /// Asks members for their status, all at the same time. Includes this node.
     pub async fn ask(&self, members: &BTreeMap<u64, String>) -> BTreeMap<u64, Answer> {
+        self.ask_within(members, PROBE_TIMEOUT).await
+    }
+
+    async fn ask_within(&self, members: &BTreeMap<u64, String>, limit: Duration) -> BTreeMap<u64, Answer> {
         let (mut asked, asker) = (JoinSet::new(), self.asker());
         for (id, address) in members.clone() {
             let (service, network) = (self.service.clone(), self.network.clone());
             let (asker, is_own) = (asker.clone(), id == self.own.node && address == self.settings.advertise);
             asked.spawn(async move {
-                let reply = if is_own { service.who(&asker).await } else { network.probe(&address, asker).await };
+                let reply =
+                    if is_own { service.who(&asker).await } else { network.probe(&address, asker, limit).await };
                 (id, reply.map_err(|status| reason(&status)))
             });
         }
@@ -176,16 +206,37 @@ impl Inner {
         }
     }
 
+    /// Keeps `log_history` up to date.
+    pub async fn sample_log(&self) -> Infallible {
+        loop {
+            let metrics = self.metrics();
+            let last_index = metrics.last_log_index.filter(|_| metrics.state == ServerState::Leader);
+            self.log_history.send_modify(|history| history.record(last_index));
+            sleep(SAMPLE_INTERVAL).await;
+        }
+    }
+
+    /// `applied` counts as well, because a new leader knows of no match before its first successful append.
+    fn entries_behind(&self, id: u64, applied: u64) -> u64 {
+        let matched = matched(&self.metrics(), id).unwrap_or_default();
+        self.log_history.borrow().entries_behind(matched.max(applied))
+    }
+
+    fn snapshot_bytes(&self, id: u64) -> u64 {
+        let metrics = self.metrics();
+        let member = metrics.membership_config.membership().get_node(&id);
+        member.map_or(0, |member| self.network.target(id, member).follower().snapshot_bytes)
+    }
+
     async fn members(&self) -> Result<Members, Fatal<u64>> {
         self.raft.with_raft_state(|state| Members::from(&**state.membership_state.effective())).await
     }
 
     /// Waits until the log up to `last` is replicated to a member. After a timeout, returns the last replicated index.
     async fn wait_until_sent(&self, id: u64, last: Option<u64>) -> Result<(), Option<u64>> {
-        let sent = |metrics: &Metrics| metrics.replication.as_ref().and_then(|sent| (*sent.get(&id)?)?.index.into());
         let mut shown = self.raft.metrics();
-        let reached = timeout(CATCH_UP, shown.wait_for(|metrics| sent(metrics) >= last)).await;
-        if reached.is_ok_and(|seen| seen.is_ok()) { Ok(()) } else { Err(sent(&self.metrics())) }
+        let reached = timeout(CATCH_UP, shown.wait_for(|metrics| matched(metrics, id) >= last)).await;
+        if reached.is_ok_and(|seen| seen.is_ok()) { Ok(()) } else { Err(matched(&self.metrics(), id)) }
     }
 
     /// Commits a membership change. A node that loses its vote stays a learner.
@@ -207,6 +258,11 @@ impl Inner {
             }),
         }
     }
+}
+
+/// The last index that this leader has replicated to a member.
+fn matched(metrics: &Metrics, id: u64) -> Option<u64> {
+    metrics.replication.as_ref()?.get(&id)?.map(|last| last.index)
 }
 
 fn stopped(error: Fatal<u64>) -> Refused {

@@ -1,6 +1,7 @@
 //! One node of the replicated log.
 
 mod founding;
+mod heartbeats;
 mod inner;
 mod log_limit;
 #[cfg(test)]
@@ -34,19 +35,17 @@ use crate::raft::log::state_machine::StateMachine;
 use crate::raft::log::table::Table;
 use crate::raft::membership::status::RaftStatus;
 use crate::raft::peers::heard::Heard;
-use crate::raft::peers::network::Network;
+use crate::raft::peers::network::{Network, TRANSFER_TIMEOUT};
 use crate::raft::peers::service::PeerService;
 use crate::raft::storage::data_dir::DataDir;
 use crate::raft::storage::medium::Medium;
 use crate::raft::types::settings::{OpenError, RaftSettings, RaftTuning};
-use crate::raft::types::{Member, Raft};
+use crate::raft::types::{Raft, TRANSFER_BYTES};
 use crate::state::stored::Unreadable;
 use inner::Inner;
 
 /// How long a linearizable read waits for a quorum.
 const LINEARIZE_PATIENCE: Duration = Duration::from_secs(1);
-/// The pause between two attempts, which fail immediately while peers refuse them.
-const LINEARIZE_PAUSE: Duration = Duration::from_millis(20);
 /// How long a stop waits for pending writes.
 const CLOSE_PATIENCE: Duration = Duration::from_secs(5);
 
@@ -145,6 +144,7 @@ impl RaftNode {
             absence: watch::Sender::default(),
             changing: Mutex::default(),
             status: watch::Sender::default(),
+            log_history: watch::Sender::default(),
             acts_for,
             medium,
             disk: log,
@@ -178,6 +178,9 @@ impl RaftNode {
                 never = belong => match never {},
                 never = founding::warn_if_outgrown(&self.0) => match never {},
                 never = self.0.settle_members() => match never {},
+                never = self.0.send_heartbeats() => match never {},
+                never = self.0.keep_connected() => match never {},
+                never = self.0.sample_log() => match never {},
                 never = self.0.limit_log() => match never {},
             }
         };
@@ -201,22 +204,8 @@ impl RaftNode {
     /// `NotLeader` if this node does not lead, cannot reach a quorum within a second, or has not committed anything in
     /// its term since it started. A leader that restarted within its term does not know which entries were committed.
     pub async fn linearize(&self) -> Result<(), ProposeError> {
-        let Inner { raft, log, .. } = &*self.0;
-        let confirmed = async {
-            loop {
-                match raft.ensure_linearizable().await {
-                    Ok(read) => return read,
-                    // openraft waits for only one heartbeat, which a busy machine may miss.
-                    Err(error) if error.forward_to_leader::<Member>().is_none() && error.fatal().is_none() => {
-                        sleep(LINEARIZE_PAUSE).await;
-                    }
-                    Err(_) => return None,
-                }
-            }
-        };
-        match timeout(LINEARIZE_PATIENCE, confirmed).await {
-            // The read index is at least the first entry of the leader's own term.
-            Ok(Some(read)) if read.leader_id.term == log.written_term() => Ok(()),
+        match timeout(LINEARIZE_PATIENCE, self.0.confirm_read()).await {
+            Ok(true) => Ok(()),
             _ => Err(ProposeError::NotLeader),
         }
     }
@@ -295,9 +284,8 @@ fn config(RaftTuning { snapshot_entries, keep_entries, election_ms, .. }: RaftTu
         heartbeat_interval: 100,
         election_timeout_min: election_ms.start,
         election_timeout_max: election_ms.end,
-        // A follower answers a chunk only after it has written and synced the file.
-        install_snapshot_timeout: 10_000,
-        snapshot_max_chunk_size: 1024 * 1024,
+        install_snapshot_timeout: TRANSFER_TIMEOUT.as_secs() * 1_000,
+        snapshot_max_chunk_size: TRANSFER_BYTES as u64,
         snapshot_policy: SnapshotPolicy::LogsSinceLast(snapshot_entries),
         max_in_snapshot_log_to_keep: keep_entries,
         ..Config::default()

@@ -1,51 +1,63 @@
 //! Sends requests to peers. Each request names both stores, and a peer with another store refuses it.
+//!
+//! Each peer has two connections, so that heartbeats, votes and probes never wait behind a large request.
 
 use std::collections::BTreeMap;
 use std::error::Error;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use openraft::error::{InstallSnapshotError, NetworkError, RPCError, RaftError, RemoteError, Unreachable};
-use openraft::network::{Backoff, RPCOption};
+use openraft::error::{Infallible, InstallSnapshotError, NetworkError, RPCError, RaftError, RemoteError, Unreachable};
 use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, InstallSnapshotRequest, InstallSnapshotResponse, VoteRequest,
     VoteResponse,
 };
-use openraft::{RaftNetwork, RaftNetworkFactory};
 use proto::MESSAGE_BYTES_MAX;
 use proto::v1::raft_client::RaftClient;
 use proto::v1::{ProbeReply, ProbeRequest, RaftRequest};
-use proto::wire::{self, Wire};
+use proto::wire::{self, CONNECT_TIMEOUT, Wire};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+use tokio::sync::watch;
 use tokio::time::{Instant, timeout};
 use tonic::transport::{Channel, Endpoint};
-use tonic::{Code, Request, Status};
+use tonic::{Code, Status};
 use tracing::{info, warn};
 
 use super::append;
+use super::followers::{Follower, Followers};
 use crate::raft::storage::store_id::StoreId;
 use crate::raft::types::{FORMAT, Member, Types};
 
-/// The timeout for a new connection.
-const CONNECT_TIMEOUT: Duration = Duration::from_secs(1);
+/// The timeout of a request without entries, including a new connection.
+pub(crate) const REQUEST_TIMEOUT: Duration = CONNECT_TIMEOUT.saturating_add(Duration::from_secs(1));
+/// The timeout of a request with entries or a chunk of a snapshot. The peer may have to sync a whole snapshot.
+pub(crate) const TRANSFER_TIMEOUT: Duration = Duration::from_secs(10);
+/// Larger requests use the bulk connection. This much fits into TCP's initial window (RFC 6928).
+const CONTROL_BYTES_MAX: usize = 14_000;
 /// A connection without an answer for this time is replaced. TCP alone would keep using it for minutes after a network
 /// failure.
 const KEEPALIVE: Duration = Duration::from_secs(2);
-/// How long no request is sent to a peer that refused one or is unreachable. Shorter than an election timeout.
-const BACKOFF: Duration = Duration::from_millis(200);
-/// The timeout of a probe.
-const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// A peer that fails for longer than this is logged.
 const SILENT_AFTER: Duration = Duration::from_secs(1);
+
+pub(crate) type RpcResult<T, E = Infallible> = Result<T, RPCError<u64, Member, RaftError<u64, E>>>;
+type Clients = BTreeMap<(String, Connection), RaftClient<Channel>>;
 
 /// The connections to peers. Clones share them.
 #[derive(Clone, Debug)]
 pub(crate) struct Network {
     own: Arc<StoreId>,
     wire: Arc<dyn Wire>,
-    clients: Arc<Mutex<BTreeMap<String, RaftClient<Channel>>>>,
+    clients: Arc<Mutex<Clients>>,
     failing: Arc<Mutex<BTreeMap<u64, Failing>>>,
+    followers: watch::Sender<Followers>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+enum Connection {
+    Control,
+    Bulk,
 }
 
 /// When a peer started to fail, and whether this was logged.
@@ -57,21 +69,38 @@ struct Failing {
 
 impl Network {
     pub fn new(own: Arc<StoreId>, wire: Arc<dyn Wire>) -> Self {
-        Self { own, wire, clients: Arc::default(), failing: Arc::default() }
+        Self { own, wire, clients: Arc::default(), failing: Arc::default(), followers: watch::Sender::default() }
     }
 
-    /// Asks the controller at an address for its status.
-    pub async fn probe(&self, address: &str, asker: ProbeRequest) -> Result<ProbeReply, Status> {
-        let mut client = self.client(address)?;
-        match timeout(PROBE_TIMEOUT, client.probe(asker)).await {
-            Ok(reply) => Ok(reply?.into_inner()),
-            Err(_) => Err(Status::unavailable("no answer within one second")),
+    pub fn target(&self, id: u64, member: &Member) -> Target {
+        Target { network: self.clone(), id, member: member.clone() }
+    }
+
+    pub fn followers(&self) -> watch::Receiver<Followers> {
+        self.followers.subscribe()
+    }
+
+    /// Asks the controller at an address for its status, and waits for at most `limit`.
+    pub async fn probe(&self, address: &str, asker: ProbeRequest, limit: Duration) -> Result<ProbeReply, Status> {
+        let mut client = self.client(address, Connection::Control)?;
+        // A channel connects only while a request waits. If that takes too long for this probe, the next one profits.
+        let task = tokio::spawn(async move { timeout(REQUEST_TIMEOUT, client.probe(asker)).await });
+        match timeout(limit, task).await {
+            Ok(Ok(Ok(reply))) => Ok(reply?.into_inner()),
+            _ => Err(timed_out(limit)),
         }
     }
 
-    fn client(&self, address: &str) -> Result<RaftClient<Channel>, Status> {
+    /// Drops the connections to an address. An unused channel keeps its last attempt to connect, and fails the next
+    /// request with the timeout of that attempt.
+    pub fn disconnect(&self, address: &str) {
+        self.clients.lock().expect(NOT_POISONED).retain(|(known, _), _| known != address);
+    }
+
+    fn client(&self, address: &str, connection: Connection) -> Result<RaftClient<Channel>, Status> {
+        let key = (address.to_owned(), connection);
         let mut clients = self.clients.lock().expect(NOT_POISONED);
-        if let Some(client) = clients.get(address) {
+        if let Some(client) = clients.get(&key) {
             return Ok(client.clone());
         }
         let endpoint = Endpoint::from_shared(format!("http://{address}"))
@@ -85,12 +114,12 @@ impl Network {
         let client = RaftClient::new(wire::channel(&self.wire, &endpoint))
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX);
-        clients.insert(address.to_owned(), client.clone());
+        clients.insert(key, client.clone());
         Ok(client)
     }
 
     /// Logs once when a peer stops answering, and once when it answers again.
-    fn note(&self, id: u64, address: &str, failure: Option<&str>) {
+    fn note(&self, id: u64, address: &str, sent_at: Instant, failure: Option<&str>) {
         let mut failing = self.failing.lock().expect(NOT_POISONED);
         let Some(error) = failure else {
             if failing.remove(&id).is_some_and(|failing| failing.said) {
@@ -98,7 +127,7 @@ impl Network {
             }
             return;
         };
-        let entry = failing.entry(id).or_insert_with(|| Failing { since: Instant::now(), said: false });
+        let entry = failing.entry(id).or_insert(Failing { since: sent_at, said: false });
         if !entry.said && entry.since.elapsed() >= SILENT_AFTER {
             entry.said = true;
             warn!(controller = id, address, error, "controller does not answer");
@@ -106,59 +135,77 @@ impl Network {
     }
 }
 
-impl RaftNetworkFactory<Types> for Network {
-    type Network = Peer;
-
-    async fn new_client(&mut self, target: u64, member: &Member) -> Peer {
-        Peer { network: self.clone(), id: target, member: member.clone() }
-    }
-}
-
-/// A peer, as stored in the membership.
-#[derive(Debug)]
-pub(crate) struct Peer {
+/// The receiver of requests: a peer, as stored in the membership.
+#[derive(Clone, Debug)]
+pub(crate) struct Target {
     network: Network,
-    id: u64,
+    pub id: u64,
     member: Member,
 }
 
 /// The requests that carry a message of openraft.
 #[derive(Clone, Copy, Debug)]
 enum Rpc {
+    Heartbeat,
     Append,
     Vote,
     InstallSnapshot,
 }
 
-/// Records a failure when openraft abandons a request, which it does by dropping it.
-struct Pending<'a> {
-    peer: &'a Peer,
-    ended: bool,
-}
-
-impl Drop for Pending<'_> {
-    fn drop(&mut self) {
-        if !self.ended {
-            self.peer.network.note(self.peer.id, &self.peer.member.address, Some("no answer in time"));
-        }
+impl Target {
+    pub fn follower(&self) -> Follower {
+        self.network.followers.borrow().get(&self.member)
     }
-}
 
-impl Peer {
-    async fn call<A, E>(
+    pub async fn append(self, request: AppendEntriesRequest<Types>) -> RpcResult<AppendEntriesResponse<u64>> {
+        let sent_at = Instant::now();
+        let rpc = if request.entries.is_empty() { Rpc::Heartbeat } else { Rpc::Append };
+        if matches!(rpc, Rpc::Heartbeat) {
+            self.update(|follower| follower.heartbeat_sent_at = Some(sent_at));
+        }
+        let response = self.call(rpc, append::encode(&request)).await?;
+        match response {
+            AppendEntriesResponse::HigherVote(vote) => self.update(|follower| follower.higher_vote = Some(vote)),
+            // A follower that reports a conflict has accepted the leader, too.
+            _ => self.update(|follower| follower.record_ack(request.vote.leader_id.term, sent_at)),
+        }
+        Ok(response)
+    }
+
+    pub async fn install_snapshot(
         &self,
-        rpc: Rpc,
-        request: (u8, Vec<u8>),
-        option: RPCOption,
-    ) -> Result<A, RPCError<u64, Member, RaftError<u64, E>>>
+        request: InstallSnapshotRequest<Types>,
+    ) -> RpcResult<InstallSnapshotResponse<u64>, InstallSnapshotError> {
+        // The first part begins with the format of the table.
+        let format = request.data.first().copied().filter(|_| request.offset == 0).unwrap_or(FORMAT);
+        let response = self.call(Rpc::InstallSnapshot, (format, payload(&request))).await?;
+        let received = if request.done { 0 } else { request.offset + request.data.len() as u64 };
+        self.update(|follower| follower.snapshot_bytes = received);
+        Ok(response)
+    }
+
+    pub async fn vote(self, request: VoteRequest<u64>) -> RpcResult<VoteResponse<u64>> {
+        self.call(Rpc::Vote, (FORMAT, payload(&request))).await
+    }
+
+    fn update(&self, change: impl FnOnce(&mut Follower)) {
+        self.network.followers.send_modify(|followers| change(followers.get_mut(&self.member)));
+    }
+
+    async fn call<A, E>(&self, rpc: Rpc, request: (u8, Vec<u8>)) -> RpcResult<A, E>
     where
         A: DeserializeOwned,
         E: Error + DeserializeOwned,
     {
-        let mut pending = Pending { peer: self, ended: false };
-        let result = self.send(rpc, request, option).await;
-        pending.ended = true;
-        self.network.note(self.id, &self.member.address, result.as_ref().err().map(Status::message));
+        let sent_at = Instant::now();
+        let has_data = matches!(rpc, Rpc::Append | Rpc::InstallSnapshot);
+        let limit = if has_data { TRANSFER_TIMEOUT } else { REQUEST_TIMEOUT };
+        let result = timeout(limit, self.send(rpc, request)).await.unwrap_or_else(|_| Err(timed_out(limit)));
+        self.network.note(self.id, &self.member.address, sent_at, result.as_ref().err().map(Status::message));
+        if has_data {
+            let is_refused = result.as_ref().is_err_and(|status| status.code() == Code::FailedPrecondition);
+            self.update(|follower| follower.refuses_data = is_refused);
+        }
         let payload = result.map_err(|status| match status.code() {
             // The peer is unreachable, or is another store: do not repeat the request at once.
             Code::Unavailable | Code::FailedPrecondition => RPCError::Unreachable(Unreachable::new(&status)),
@@ -169,20 +216,20 @@ impl Peer {
         answer.map_err(|error| RPCError::RemoteError(RemoteError::new(self.id, error)))
     }
 
-    async fn send(&self, rpc: Rpc, (format, payload): (u8, Vec<u8>), option: RPCOption) -> Result<Vec<u8>, Status> {
+    async fn send(&self, rpc: Rpc, (format, payload): (u8, Vec<u8>)) -> Result<Vec<u8>, Status> {
         let own = &self.network.own;
-        let mut request = Request::new(RaftRequest {
+        let connection = if payload.len() > CONTROL_BYTES_MAX { Connection::Bulk } else { Connection::Control };
+        let request = RaftRequest {
             format: format.into(),
             from_node: own.node,
             from_store: own.store.clone(),
             to_node: self.id,
             to_store: self.member.store.clone(),
             payload,
-        });
-        request.set_timeout(option.hard_ttl());
-        let mut client = self.network.client(&self.member.address)?;
+        };
+        let mut client = self.network.client(&self.member.address, connection)?;
         let reply = match rpc {
-            Rpc::Append => client.append(request).await,
+            Rpc::Heartbeat | Rpc::Append => client.append(request).await,
             Rpc::Vote => client.vote(request).await,
             Rpc::InstallSnapshot => client.install_snapshot(request).await,
         };
@@ -190,36 +237,8 @@ impl Peer {
     }
 }
 
-impl RaftNetwork<Types> for Peer {
-    async fn append_entries(
-        &mut self,
-        request: AppendEntriesRequest<Types>,
-        option: RPCOption,
-    ) -> Result<AppendEntriesResponse<u64>, RPCError<u64, Member, RaftError<u64>>> {
-        self.call(Rpc::Append, append::encode(&request), option).await
-    }
-
-    async fn install_snapshot(
-        &mut self,
-        request: InstallSnapshotRequest<Types>,
-        option: RPCOption,
-    ) -> Result<InstallSnapshotResponse<u64>, RPCError<u64, Member, RaftError<u64, InstallSnapshotError>>> {
-        // The first part begins with the format of the table.
-        let format = request.data.first().copied().filter(|_| request.offset == 0).unwrap_or(FORMAT);
-        self.call(Rpc::InstallSnapshot, (format, payload(&request)), option).await
-    }
-
-    async fn vote(
-        &mut self,
-        request: VoteRequest<u64>,
-        option: RPCOption,
-    ) -> Result<VoteResponse<u64>, RPCError<u64, Member, RaftError<u64>>> {
-        self.call(Rpc::Vote, (FORMAT, payload(&request)), option).await
-    }
-
-    fn backoff(&self) -> Backoff {
-        Backoff::new(std::iter::repeat(BACKOFF))
-    }
+fn timed_out(limit: Duration) -> Status {
+    Status::unavailable(format!("no answer within {} s", limit.as_secs()))
 }
 
 fn payload(request: &impl Serialize) -> Vec<u8> {

@@ -27,8 +27,7 @@ pub(crate) const DIRECTORY_BYTES_MAX: u64 = 8 * LOG_BYTES_MAX;
 /// Larger values could make a leaf of sled (sixteen values) so large that sled stores it in a separate file, which it
 /// never syncs.
 const PIECE_BYTES: usize = 4096;
-/// The limit for one read for replication. A larger one would not reach a peer within one heartbeat, and openraft would
-/// send it again forever.
+/// The limit for one read of a pass over the whole log.
 const READ_BYTES_MAX: usize = 1024 * 1024;
 
 const VOTE: &str = "vote";

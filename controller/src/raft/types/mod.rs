@@ -36,6 +36,8 @@ pub(crate) type Vote = openraft::Vote<u64>;
 pub(crate) type SnapshotMeta = openraft::SnapshotMeta<u64, Member>;
 /// A stored snapshot: its metadata and the encoded table.
 pub(crate) type StoredSnapshot = (SnapshotMeta, Vec<u8>);
+/// The voters and the learners.
+pub(crate) type Membership = openraft::Membership<u64, Member>;
 /// A membership and the log entry that set it.
 pub(crate) type StoredMembership = openraft::StoredMembership<u64, Member>;
 /// The membership that openraft currently uses.
@@ -43,6 +45,10 @@ pub(crate) type EffectiveMembership = openraft::EffectiveMembership<u64, Member>
 /// An error of the disk. It stops openraft permanently.
 pub(crate) type StorageError = openraft::StorageError<u64>;
 pub(crate) type Metrics = openraft::RaftMetrics<u64, Member>;
+
+/// The size of a snapshot's chunks, and that at which an append request takes no further entry. At 10 Mbit/s, this
+/// delays heartbeats on the same link by 160 ms, and still uses over a third of a link with a round trip of 250 ms.
+pub(crate) const TRANSFER_BYTES: usize = 192 * 1024;
 
 /// The content of a log entry.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
