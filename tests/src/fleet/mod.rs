@@ -4,7 +4,7 @@
 //! Fleet ── Node: one controller or worker: files, ports, process; killed, stopped, started again
 //!       ├─ cli: one admin command and its result
 //!       ├─ table: the assignment table at one moment, and what differs between two
-//!       ├─ relay: connections to the controllers, which can be cut off for single processes
+//!       ├─ relay: connections to the controllers, which can be slow, or cut off for single processes
 //!       └─ wire: a fake worker, leader or operator that uses the protocol directly
 //! ```
 //!
@@ -13,6 +13,7 @@
 
 mod certificates;
 mod cli;
+mod link;
 mod node;
 mod relay;
 mod secrets;
@@ -24,6 +25,7 @@ use std::time::Duration;
 
 pub use certificates::Certificates;
 pub use cli::{Output, run as run_cli};
+pub use link::Link;
 pub use node::Node;
 pub use table::{Change, Owner, Place, Row, Table};
 
@@ -80,7 +82,7 @@ impl Fleet {
     pub fn behind_relays(mut self) -> Self {
         self.relays = self.controllers.iter().map(|node| Relay::to(node.address())).collect();
         // Every address that a node learns belongs to a relay.
-        let ways: Vec<String> = self.relays.iter().map(|relay| relay.address().to_owned()).collect();
+        let ways = self.relay_addresses();
         let members: Vec<String> = ways.iter().enumerate().map(|(index, way)| format!("{}={way}", index + 1)).collect();
         for (node, way) in self.controllers.iter_mut().zip(&ways) {
             node.set_environment("REPLISOME_ADVERTISE", way);
@@ -97,6 +99,16 @@ impl Fleet {
     pub fn cut_off(&self, pid: u32) {
         assert!(!self.relays.is_empty(), "the fleet is not behind relays");
         self.relays.iter().for_each(|relay| relay.cut_off(pid));
+    }
+
+    /// Sets the link to the controller with this index, also for existing connections. Needs [`Self::behind_relays`].
+    pub fn set_link(&self, controller: usize, link: Link) {
+        self.relays[controller].set_link(link);
+    }
+
+    /// The addresses that the controllers advertise. Needs [`Self::behind_relays`].
+    pub fn relay_addresses(&self) -> Vec<String> {
+        self.relays.iter().map(|relay| relay.address().to_owned()).collect()
     }
 
     /// Restores the connections of all processes to the controllers.

@@ -2,16 +2,23 @@
 //! through it; never reads their contents.
 //!
 //! Data that a process sends while it is cut off arrives when the connection is restored, as TCP delivers it after an
-//! outage.
+//! outage. The relay can also be a slow [`Link`].
 
 use std::collections::BTreeSet;
 use std::fs;
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::os::unix::ffi::OsStrExt;
-use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
+use std::sync::{Arc, Condvar, Mutex, MutexGuard, OnceLock, PoisonError, Weak, mpsc};
 use std::thread;
+use std::time::Instant;
 
+use super::link::{Direction, Link};
+use crate::wait;
+
+const PACKET_BYTES_MAX: usize = 16 * 1024;
+/// How many packets of a connection can be on their way in each direction, like TCP's window.
+const PACKETS_MAX: usize = 64;
 /// Number of attempts to find one socket in the kernel's table.
 const LOOKS_MAX: usize = 10;
 
@@ -28,6 +35,8 @@ struct Way {
     cut: Mutex<BTreeSet<u32>>,
     mended: Condvar,
     open: Mutex<Vec<Weak<Carried>>>,
+    inbound: Direction,
+    outbound: Direction,
 }
 
 /// A forwarded connection.
@@ -64,6 +73,11 @@ impl Relay {
     /// The address that clients connect to.
     pub fn address(&self) -> &str {
         &self.address
+    }
+
+    pub fn set_link(&self, link: Link) {
+        self.way.inbound.set_link(link);
+        self.way.outbound.set_link(link);
     }
 
     /// Holds back all data from and to this process, on existing and on new connections.
@@ -122,19 +136,38 @@ fn carry(way: &Way, incoming: &TcpStream, target: &str) -> io::Result<()> {
         open.push(Arc::downgrade(&carried));
     }
     way.wait_for(&carried)?;
+    // TCP's handshake.
+    wait::pass(way.inbound.round_trip());
     let outgoing = TcpStream::connect(target)?;
+    incoming.set_nodelay(true)?;
+    outgoing.set_nodelay(true)?;
     thread::scope(|scope| {
-        scope.spawn(|| pass(way, &carried, incoming, &outgoing));
-        pass(way, &carried, &outgoing, incoming);
+        scope.spawn(|| pass(way, &carried, &way.inbound, incoming, &outgoing));
+        pass(way, &carried, &way.outbound, &outgoing, incoming);
     });
     Ok(())
 }
 
 /// Copies data in one direction until it ends, then closes the other side.
-fn pass(way: &Way, carried: &Carried, mut from: &TcpStream, mut to: &TcpStream) {
-    let mut buffer = vec![0; 64 * 1024];
-    while let Ok(len @ 1..) = from.read(&mut buffer) {
-        if way.wait_for(carried).and_then(|()| to.write_all(&buffer[..len])).is_err() {
+fn pass(way: &Way, carried: &Carried, direction: &Direction, mut from: &TcpStream, to: &TcpStream) {
+    let (sender, packets) = mpsc::sync_channel(PACKETS_MAX);
+    thread::scope(move |scope| {
+        scope.spawn(move || deliver(way, carried, packets, to));
+        let mut buffer = vec![0; PACKET_BYTES_MAX];
+        while let Ok(len @ 1..) = from.read(&mut buffer) {
+            if sender.send((direction.enqueue(len), buffer[..len].to_vec())).is_err() {
+                break;
+            }
+        }
+        drop(sender);
+    });
+}
+
+/// Writes each packet at its time of arrival.
+fn deliver(way: &Way, carried: &Carried, packets: mpsc::Receiver<(Instant, Vec<u8>)>, mut to: &TcpStream) {
+    for (arrival, packet) in packets {
+        wait::pass(arrival.saturating_duration_since(Instant::now()));
+        if way.wait_for(carried).and_then(|()| to.write_all(&packet)).is_err() {
             break;
         }
     }

@@ -34,6 +34,15 @@ impl Operator {
         self.call(async |client| client.add_topic(with_deadline(request.clone())).await).map(|reply| reply.revision)
     }
 
+    /// Adds a cluster with these client properties, in the same way.
+    pub fn add_cluster(&mut self, name: &str, properties: &[(&str, &str)]) -> Result<u64, Status> {
+        let context = Some(v1::RequestContext { request_id: super::ulid(), actor: "tests".to_owned() });
+        let properties = properties.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect();
+        let request =
+            v1::AddClusterRequest { context, cluster: Some(v1::Cluster { name: name.to_owned(), properties }) };
+        self.call(async |client| client.add_cluster(with_deadline(request.clone())).await).map(|reply| reply.revision)
+    }
+
     /// Adds topics `PREFIX-0`, `PREFIX-1`, … until `stop` is set; returns the acknowledged names.
     pub fn add_topics_until(mut self, route: &str, prefix: &str, stop: &AtomicBool) -> BTreeSet<String> {
         let names = (0..).map(|number: usize| format!("{prefix}-{number}"));
