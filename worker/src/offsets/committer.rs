@@ -32,6 +32,7 @@ use crate::crash_point;
 use crate::lease::Lease;
 use crate::log::log;
 use crate::offsets::checks::{self, Job, open, unreachable};
+use crate::offsets::cut_off::CutOff;
 use crate::offsets::request::{Assignment, Kind, Outcome, Request, Response};
 use crate::offsets::rules::{self, Keep, Start, Terms};
 
@@ -158,14 +159,19 @@ impl Committer {
         let mut outcome = outcome.expect("the commit has answered all open jobs");
         let history = &mut request.history;
         history.was_unreachable = was_delayed || matches!(outcome, Outcome::Unknown(_));
+        let is_detached = self.lease.is_detached(Moment::at(now));
         if was_read || request.kind == Kind::Claim {
             history.unreadable_since = None;
         } else if let Outcome::Unknown(reason) = &outcome {
             // A detached worker may have lost the partition long ago, and only the stored offset can show that.
             let unreadable_for = now.saturating_duration_since(*history.unreadable_since.get_or_insert(now));
-            if unreadable_for >= self.lease.duration() && self.lease.is_detached(Moment::at(now)) {
+            if unreadable_for >= self.lease.duration() && is_detached {
                 outcome = Outcome::Blocked(reason.clone());
             }
+        }
+        if request.kind != Kind::Claim {
+            history.cut_off = if is_detached { history.cut_off.after(&outcome, now) } else { CutOff::No };
+            outcome = history.cut_off.restrict(outcome);
         }
         let is_rival =
             |stored: StoredOffset| stored.epoch().0 > 0 && (stored.trail.is_none() || stored.trail != request.trail);

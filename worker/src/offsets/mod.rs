@@ -3,6 +3,7 @@
 
 mod checks;
 pub mod committer;
+pub mod cut_off;
 pub mod ends;
 pub mod limits;
 pub mod queue;

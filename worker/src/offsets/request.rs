@@ -10,6 +10,7 @@ use common::trail::Trail;
 use kafka::client::record::Slot;
 use tokio::time::Instant;
 
+use crate::offsets::cut_off::CutOff;
 use crate::offsets::limits::Limits;
 
 /// A partition that the leader has granted to this worker, and its route.
@@ -58,6 +59,7 @@ pub struct History {
     pub unreadable_since: Option<Instant>,
     /// Whether a broker did not answer during the last request.
     pub was_unreachable: bool,
+    pub cut_off: CutOff,
 }
 
 impl History {

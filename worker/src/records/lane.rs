@@ -33,6 +33,7 @@ use crate::lane::claim::{Claim, ClaimEvent, Doubt, refusal};
 use crate::lane::partitions::Partitions;
 use crate::lane::report::Delays;
 use crate::lane::{Lane, Partition as _, WAIT_FOR_COMMITTER};
+use crate::offsets::cut_off::CutOff;
 use crate::offsets::limits::{Packing, RecordShape};
 use crate::offsets::request::{Assignment, Outcome};
 
@@ -398,6 +399,12 @@ impl<C: Clients> Lane for RecordLane<C> {
             if matches!(response.outcome, Outcome::Stored(_)) && self.drained_at >= response.request.sent);
         let partition = &mut self.partitions[slot];
         let state = partition.copy_state();
+        let is_cut_off =
+            matches!(&event, ClaimEvent::Checked(response) if response.request.history.cut_off == CutOff::Yes);
+        if is_cut_off && state.is_writing {
+            // librdkafka would send its queue as soon as the target is back.
+            self.producer.purge(now);
+        }
         if let Some(start) = partition.claim.handle(event, state, now) {
             partition.flight = InFlight::new(start.position);
         }
