@@ -8,6 +8,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::batch_filter::BatchFilter;
 use crate::config::RouteConfig;
 use crate::ids::{
     ControllerEpoch, Epoch, FleetId, FleetIncarnation, PoolName, Revision, RouteName, RoutePartition, SessionId,
@@ -34,9 +35,16 @@ pub struct Grant {
     pub noted_offset: Option<NextOffset>,
     /// Whether this grant accepts a stored offset of another identity.
     pub accept_foreign_offset: bool,
+    pub filter: Option<Box<BatchFilter>>,
 }
 
 impl Grant {
+    /// Whether its filter lets nothing pass from this source offset on.
+    #[inline]
+    pub fn ends_before(&self, offset: i64) -> bool {
+        self.filter.as_ref().is_some_and(|filter| filter.ends_before(offset))
+    }
+
     /// The target partition.
     pub fn target(&self) -> TopicPartition {
         TopicPartition::new(self.target_topic.clone(), self.partition.partition)
@@ -257,11 +265,19 @@ pub struct Abilities {
     pub provenance: bool,
     pub identical_offsets: bool,
     pub rate_limits: bool,
+    /// See `Grant::filter`.
+    pub batch_filters: bool,
 }
 
 impl Abilities {
     /// Those of this release.
-    pub const ALL: Self = Self { copies_batches: true, provenance: true, identical_offsets: true, rate_limits: true };
+    pub const ALL: Self = Self {
+        copies_batches: true,
+        provenance: true,
+        identical_offsets: true,
+        rate_limits: true,
+        batch_filters: true,
+    };
 
     /// The flag of an option that such a worker would ignore.
     pub fn lack_of(self, options: RouteOptions) -> Option<&'static str> {

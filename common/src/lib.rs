@@ -7,6 +7,7 @@
 pub mod allocator;
 pub mod assignment;
 pub mod backoff;
+pub mod batch_filter;
 pub mod blocking;
 pub mod bug;
 pub mod config;

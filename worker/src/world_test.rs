@@ -165,6 +165,7 @@ pub(super) fn grant(partition: u32, epoch: u64) -> Grant {
         start: StartPosition::Earliest,
         noted_offset: None,
         accept_foreign_offset: false,
+        filter: None,
     }
 }
 

@@ -5,6 +5,7 @@ use common::assignment::{
     Abilities, Down, Grant, Heartbeat, Hello, Inventory, PROTOCOL, Phase, Progress, Refusal, RefusalKind, Renewal,
     Running, Snapshot, UncleanRelease, Up, Version,
 };
+use common::batch_filter::BatchFilter;
 use common::config::{ClusterConfig, RouteConfig};
 use common::ids::{
     ClusterName, ControllerEpoch, Epoch, FleetId, FleetIncarnation, Partition, PoolName, Revision, RouteName,
@@ -69,7 +70,13 @@ fn messages_of_a_worker_survive_the_round_trip() {
         weight: Weight::try_from(3).unwrap(),
         pool: PoolName::new("near").unwrap(),
         fleet: Some(FleetId::new("f").unwrap()),
-        abilities: Abilities { copies_batches: true, provenance: false, identical_offsets: true, rate_limits: false },
+        abilities: Abilities {
+            copies_batches: true,
+            provenance: false,
+            identical_offsets: true,
+            rate_limits: false,
+            batch_filters: true,
+        },
     };
     let demand = common::assignment::Demand { used: 7, live: 6, has_waited: true, has_live_waited: false };
     let unclean = vec![UncleanRelease { partition: partition(), epoch: Epoch(8) }];
@@ -97,6 +104,7 @@ fn messages_of_a_leader_survive_the_round_trip() {
         start,
         noted_offset: Some(NextOffset(9)),
         accept_foreign_offset: true,
+        filter: Some(Box::new(BatchFilter { producers: vec![1 << 62], from_offset: 3, end_offset: Some(9) })),
     });
     let route = RouteConfig {
         name: RouteName::new("r").unwrap(),

@@ -36,6 +36,7 @@ impl From<Up> for v1::WorkerMessage {
                 marks_origin: hello.abilities.provenance,
                 keeps_offsets: hello.abilities.identical_offsets,
                 limits_rates: hello.abilities.rate_limits,
+                filters_batches: hello.abilities.batch_filters,
             }),
             Up::Inventory(inventory) => FromWorker::Inventory(v1::Inventory {
                 applied: Some(inventory.applied.into()),
@@ -81,6 +82,7 @@ impl TryFrom<v1::WorkerMessage> for Up {
                     provenance: hello.marks_origin,
                     identical_offsets: hello.keeps_offsets,
                     rate_limits: hello.limits_rates,
+                    batch_filters: hello.filters_batches,
                 },
             }),
             FromWorker::Inventory(inventory) => Self::Inventory(Inventory {

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use common::assignment::{Grant, Snapshot};
+use common::batch_filter::BatchFilter;
 use common::config::RouteConfig;
 use common::ids::{Epoch, Revision};
 use common::offsets::NextOffset;
@@ -22,6 +23,7 @@ impl From<Grant> for v1::Grant {
             start: Some(from.start.into()),
             accept_foreign_offset: from.accept_foreign_offset,
             noted_offset: from.noted_offset.map(|noted| noted.0),
+            filter: from.filter.map(|filter| (*filter).into()),
         }
     }
 }
@@ -38,8 +40,21 @@ impl TryFrom<v1::Grant> for Grant {
             target_topic_id: topic_id("target_topic_id", &from.target_topic_id)?,
             start: required("start", from.start)?,
             noted_offset: from.noted_offset.map(NextOffset),
+            filter: from.filter.map(|filter| Box::new(filter.into())),
             accept_foreign_offset: from.accept_foreign_offset,
         })
+    }
+}
+
+impl From<BatchFilter> for v1::BatchFilter {
+    fn from(BatchFilter { producers, from_offset, end_offset }: BatchFilter) -> Self {
+        Self { producers, from_offset, end_offset }
+    }
+}
+
+impl From<v1::BatchFilter> for BatchFilter {
+    fn from(v1::BatchFilter { producers, from_offset, end_offset }: v1::BatchFilter) -> Self {
+        Self { producers, from_offset, end_offset }
     }
 }
 

@@ -302,7 +302,9 @@ impl Partition {
     }
 
     fn may_read(&self, room: Room) -> bool {
-        self.writer.unsent_bytes() <= room.free_bytes && !self.gaps.as_ref().is_some_and(Gaps::is_preparing)
+        !self.claim.assignment.grant.ends_before(self.floor.next_offset.0)
+            && self.writer.unsent_bytes() <= room.free_bytes
+            && !self.gaps.as_ref().is_some_and(Gaps::is_preparing)
     }
 }
 
@@ -364,7 +366,7 @@ impl Partition {
         if !reader.is_skipping() {
             self.continue_at(reader.position, now);
         }
-        self.stage = Stage::Copying(reader);
+        self.stage = Stage::Copying(reader.with_filter(self.claim.assignment.grant.filter.clone()));
     }
 
     /// Called when it is known that the target lacks the records from `position` on.

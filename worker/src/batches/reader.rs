@@ -4,6 +4,7 @@
 //! as they are. The rest is built anew by `transform`.
 
 use bytes::{Bytes, BytesMut};
+use common::batch_filter::BatchFilter;
 use common::bug::{self, Bug};
 use common::offsets::{NextOffset, Position};
 use kafka::batch::{Batch, Damaged, Marker, Transactions};
@@ -22,6 +23,7 @@ pub(super) struct Reader {
     pub position: Position,
     /// The records that the target already has.
     skip: Option<Skip>,
+    filter: Option<Box<BatchFilter>>,
 }
 
 /// The content of an answer.
@@ -52,7 +54,11 @@ impl From<Damaged> for ReadError {
 
 impl Reader {
     pub(super) fn new(position: Position, skip: Option<Skip>) -> Self {
-        Self { position, skip }
+        Self { position, skip, filter: None }
+    }
+
+    pub(super) fn with_filter(self, filter: Option<Box<BatchFilter>>) -> Self {
+        Self { filter, ..self }
     }
 
     /// Whether the source must still pass records that the target already has.
@@ -93,7 +99,9 @@ impl Reader {
         let (header, next) = (batch.header, self.position.next_offset.0);
         read.bytes += batch.size();
         let is_shown = transactions.shows(&batch);
-        let is_wanted = is_shown && header.records > 0 && header.next_offset() > next;
+        let is_left_out =
+            self.filter.as_ref().is_some_and(|filter| filter.leaves_out(header.producer, header.base_offset));
+        let is_wanted = is_shown && !is_left_out && header.records > 0 && header.next_offset() > next;
         let is_whole = self.skip.is_none() && header.base_offset >= next && marker.is_none();
         let is_forwarded = is_wanted && is_whole && header.is_forwardable() && size.allows(&batch);
         // The target checks the checksum of a forwarded batch. Others are checked here, so that damage hides no records.

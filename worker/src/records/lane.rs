@@ -14,6 +14,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use common::config::RouteConfig;
+use common::offsets::NextOffset;
 use common::reason::{Reason, Side};
 use kafka::client::Clients;
 use kafka::client::record::{Record, Slot};
@@ -315,6 +316,10 @@ impl<C: Clients> RecordLane<C> {
                 continue;
             };
             let interruption = match polled {
+                Polled::Record { record, .. } if partition.claim.assignment.grant.ends_before(record.offset) => {
+                    partition.flight.pass(NextOffset(record.offset));
+                    None
+                }
                 Polled::Record { record, .. } => {
                     match produce(partition, slot, &record, &mut self.producer.sink, now) {
                         Ok(bytes) => {

@@ -126,6 +126,7 @@ fn snapshot_of(fleet: &str, revision: u64, session: SessionId, grants: &[(u32, u
         start: StartPosition::Earliest,
         noted_offset: None,
         accept_foreign_offset: false,
+        filter: None,
     };
     let incarnation = FleetIncarnation(1);
     let version = Version { incarnation, controller_epoch: ControllerEpoch(1), revision: Revision(revision) };

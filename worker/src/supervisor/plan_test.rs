@@ -24,6 +24,7 @@ fn grant(number: u32, epoch: u64) -> Grant {
         start: StartPosition::Earliest,
         noted_offset: None,
         accept_foreign_offset: false,
+        filter: None,
     }
 }
 

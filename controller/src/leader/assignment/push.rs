@@ -132,5 +132,6 @@ fn grant(partition: &RoutePartition, topic: &Topic, slot: &Slot, epoch: Epoch) -
         start: slot.start,
         noted_offset: slot.noted_offset.get().filter(|_| !bug::is(Bug::ForgetsWithKafka)),
         accept_foreign_offset: slot.accepts(epoch),
+        filter: None,
     })
 }

@@ -74,6 +74,7 @@ impl Wanted {
             start: Some(v1::StartPosition { at: Some(v1::start_position::At::Earliest(true)) }),
             noted_offset: None,
             accept_foreign_offset: false,
+            filter: None,
         };
         let (routes, grants) = (vec![self.route.clone()], partitions.iter().map(grant).collect());
         let (session, fleet) = (self.session.clone(), self.route.fleet.clone());

@@ -1,0 +1,23 @@
+//! Which source batches a grant leaves out. After a switch, a partition has batches that must not be copied: late
+//! copies at the new source, and the copies of the reverse route between stranded records.
+
+use serde::{Deserialize, Serialize};
+
+#[derive(Clone, PartialEq, Eq, Hash, Debug, Default, Serialize, Deserialize)]
+pub struct BatchFilter {
+    /// The batches of these producer ids are left out, from `from_offset` on. Needs the engine `batches`.
+    pub producers: Vec<i64>,
+    pub from_offset: i64,
+    /// Nothing is copied from this offset on. It is between two batches.
+    pub end_offset: Option<i64>,
+}
+
+impl BatchFilter {
+    pub fn leaves_out(&self, producer: i64, base_offset: i64) -> bool {
+        self.ends_before(base_offset) || base_offset >= self.from_offset && self.producers.contains(&producer)
+    }
+
+    pub fn ends_before(&self, offset: i64) -> bool {
+        self.end_offset.is_some_and(|end| offset >= end)
+    }
+}
