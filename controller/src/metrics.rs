@@ -102,6 +102,8 @@ common::families! {
     TOPIC_FOREIGN_RECORDS = gauge("replisome_topic_foreign_records");
     /// Acknowledged records that the target topic has lost and does not get again, until a day after the last loss
     TOPIC_LOST_RECORDS = gauge("replisome_topic_lost_records");
+    /// Records that switches have left at the source of the route; NaN if none is counted, but there may be some
+    ROUTE_STRANDED_RECORDS = gauge("replisome_route_stranded_records");
     /// 1 for the current state of the worker
     WORKER_STATE = gauge("replisome_worker_state");
     /// Partitions that are assigned to the worker

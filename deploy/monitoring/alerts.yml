@@ -150,6 +150,14 @@ groups:
           summary: "The target has lost records of topic {{ $labels.topic }} of route {{ $labels.route }}"
           runbook_url: docs/monitoring.md#replisomerecordslost
 
+      - alert: ReplisomeRecordsStranded
+        expr: max without (instance, pod) (replisome_route_stranded_records) > 0
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A switch has left {{ $value }} records at the source of route {{ $labels.route }}"
+          runbook_url: docs/monitoring.md#replisomerecordsstranded
+
       - alert: ReplisomeForeignRecords
         expr: max without (instance, pod) (replisome_topic_foreign_records) > 0
         labels: {severity: warning}

@@ -67,6 +67,7 @@ tests:
       - {series: 'replisome_token_expiry_timestamp_seconds', values: '86400x40'}
       - {series: 'replisome_worker_state{worker="w1", state="lost"}', values: '1x40'}
       - {series: 'replisome_topic_waiting{route="r", topic="t", reason="denied"}', values: '1x40'}
+      - {series: 'replisome_route_stranded_records{route="r"}', values: '1x40'}
       - {series: 'replisome_topic_lost_records{route="r", topic="t"}', values: '1x40'}
       - {series: 'replisome_topic_foreign_records{route="r", topic="t"}', values: '1x40'}
     promql_expr_test:
@@ -89,6 +90,7 @@ tests:
           - {labels: '{alertname="ReplisomePartitionsUnassigned"}', value: 1}
           - {labels: '{alertname="ReplisomeTopicWaiting"}', value: 1}
           - {labels: '{alertname="ReplisomeRecordsLost"}', value: 1}
+          - {labels: '{alertname="ReplisomeRecordsStranded"}', value: 1}
           - {labels: '{alertname="ReplisomeForeignRecords"}', value: 1}
           - {labels: '{alertname="ReplisomeRecordsRepeated"}', value: 1}
           - {labels: '{alertname="ReplisomeGroupsNotSynced"}', value: 1}

@@ -33,6 +33,8 @@ pub const EVENT_HUBS: &[(ApiKey, i16)] = &[
 const HOST: &str = "127.0.0.1";
 /// How many messages may be under way in one direction.
 const QUEUE_MAX: usize = 1_000;
+/// A request that is held for longer ends its connection.
+const HOLD_MAX: Duration = Duration::from_secs(300);
 
 /// A port that forwards to a broker. Its threads end with the test process.
 pub struct Proxy {
@@ -59,6 +61,8 @@ struct Changing {
     versions: BTreeMap<i16, i16>,
     refuse: Option<Box<dyn FnMut(Numbers) -> Option<i16> + Send>>,
     empties: bool,
+    is_down: bool,
+    holds_writes: bool,
     round_trip: Duration,
 }
 
@@ -103,6 +107,16 @@ impl Proxy {
     /// Whether answers lose their records, like those of a broker whose tiered storage is too slow.
     pub fn empty_answers(&self, empties: bool) {
         self.rules.lock().empties = empties;
+    }
+
+    /// Whether each request ends its connection, as if the broker were lost.
+    pub fn set_down(&self, is_down: bool) {
+        self.rules.lock().is_down = is_down;
+    }
+
+    /// Whether Produce requests wait. They arrive afterwards, even if their client has ended.
+    pub fn hold_writes(&self, holds: bool) {
+        self.rules.lock().holds_writes = holds;
     }
 
     /// Delays each direction by half of this time. Requests that are sent together stay together.
@@ -150,8 +164,9 @@ impl Rules {
     fn request(&self, mut request: Bytes, asked: &SyncSender<Asked>) -> Option<Vec<u8>> {
         let mut start = &request[..];
         let (key, version) = (ApiKey::try_from(start.get_i16()).ok()?, start.get_i16());
+        wait::until_or_none(HOLD_MAX, || (key != ApiKey::Produce || !self.lock().holds_writes).then_some(()))?;
         let (mut bytes, mut refused, mut changing) = (request.to_vec(), Vec::new(), self.lock());
-        if changing.versions.get(&(key as i16)).is_some_and(|highest| version > *highest) {
+        if changing.is_down || changing.versions.get(&(key as i16)).is_some_and(|highest| version > *highest) {
             return None;
         }
         if let (ApiKey::Produce, Some(refuse)) = (key, &mut changing.refuse) {

@@ -11,7 +11,7 @@ use kafka::error::ErrorKind;
 use proto::v1;
 
 use super::admin::status::{self, Kind, Survey};
-use super::admin::{clusters, groups, tokens};
+use super::admin::{clusters, groups, stranded, tokens};
 use super::base::reachability::{Answers, Reachability};
 use super::base::view::{Condition, Sum};
 use super::base::{Api, Leadership};
@@ -32,6 +32,7 @@ pub struct Figures {
     lags: BTreeMap<(RouteName, TopicName), Lag>,
     waiting: BTreeSet<(RouteName, TopicName, &'static str)>,
     incidents: BTreeMap<incidents::Subject, u64>,
+    stranded: Vec<(RouteName, f64)>,
     groups: Vec<(RouteName, SyncResult)>,
     reachable: BTreeMap<ClusterName, bool>,
     /// The clusters that routes use.
@@ -77,6 +78,7 @@ impl Figures {
             lags,
             waiting: waiting.collect(),
             incidents: handle.incidents(&state),
+            stranded: stranded::gauges(&state, handle.stranded()),
             groups: groups.collect(),
             reachable: state.clusters().keys().filter_map(reachable).collect(),
             throttled: used.map(|name| (name.clone(), throttled.contains(&name))).collect(),
@@ -114,6 +116,9 @@ impl Figures {
         }
         for (route, topic, reason) in &self.waiting {
             scrape.add(TOPIC_WAITING, &[("route", route), ("topic", topic), ("reason", reason)], 1);
+        }
+        for (route, records) in &self.stranded {
+            scrape.add(ROUTE_STRANDED_RECORDS, &[("route", route)], *records);
         }
         for ((kind, route, topic), records) in &self.incidents {
             let family = if *kind == incidents::Kind::Lost { TOPIC_LOST_RECORDS } else { TOPIC_FOREIGN_RECORDS };

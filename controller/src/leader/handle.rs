@@ -22,6 +22,7 @@ use super::observed::incidents::Subject;
 use super::observed::positions::Reached;
 use super::observed::registry::Liveness;
 use super::observed::throughput::Copied;
+use super::stranded;
 use super::topics;
 use super::topics::notes::Notes;
 use crate::state::{Command, Envelope, Outcome, RequestId, Slot, State, Topic};
@@ -46,13 +47,23 @@ pub struct LeaderHandle {
     pub(super) claim_errors: Arc<RouteErrors>,
     pub(super) groups: Arc<groups::Results>,
     pub(super) lags: Arc<Lags>,
+    pub(super) stranded: Arc<stranded::Reports>,
     work: TableWork,
 }
 
 impl LeaderHandle {
     pub(super) fn new(context: Context) -> Self {
         let (observations, topics, claim_errors, groups, lags) = Default::default();
-        Self { work: context.table_work(), context, observations, topics, claim_errors, groups, lags }
+        Self {
+            work: context.table_work(),
+            stranded: Arc::default(),
+            context,
+            observations,
+            topics,
+            claim_errors,
+            groups,
+            lags,
+        }
     }
 
     /// Proposes an operator's command under a new request id.
@@ -203,6 +214,11 @@ impl LeaderHandle {
     /// The current error of each route in the inspection of its topics. For a removed route, in the deletion of its offsets.
     pub fn topic_errors(&self) -> BTreeMap<RouteName, kafka::error::Error> {
         self.topics.errors.all()
+    }
+
+    /// The last scans for stranded records.
+    pub fn stranded(&self) -> &stranded::Reports {
+        &self.stranded
     }
 
     /// The notes of the last inspection of each route.

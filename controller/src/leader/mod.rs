@@ -13,6 +13,7 @@
 //!  groups       keeps the offsets of consumer groups at the target
 //!  lag          reads the lag of partitions that no worker reports
 //!  retire       deletes the offsets of removed routes
+//!  stranded counts the records that switches have left behind
 //! ```
 //!
 //! All of them build on `base/`, and reach Kafka through `clusters/`.
@@ -39,6 +40,7 @@ pub mod observed;
 mod operators_test;
 mod retire;
 mod sessions;
+pub mod stranded;
 pub mod topics;
 
 use std::sync::Arc;
@@ -98,6 +100,7 @@ impl Leader {
             handle.observations.clone(),
         ));
         tasks.spawn(groups::run(context.clone(), kafka.pools(), handle.groups.clone()));
+        tasks.spawn(stranded::run(context.clone(), kafka.pools(), handle.stranded.clone()));
         tasks.spawn(retire::run(context.clone(), kafka.pools(), handle.topics.errors.clone()));
         tasks.spawn(reconcile::run(context.clone(), handle.observations.clone()));
         tasks.spawn(traffic::run(context.clone(), handle.observations.clone()));

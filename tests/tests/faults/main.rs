@@ -28,6 +28,7 @@ mod provenance;
 mod rate_limit;
 mod refused_producers;
 mod same_configuration;
+mod stranded_records;
 mod switch;
 mod switch_checks;
 mod switch_interruptions;

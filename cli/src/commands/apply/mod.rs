@@ -153,7 +153,8 @@ pub async fn export(fleet: Fleet) -> Result<(), Failure> {
 async fn current(fleet: &Fleet) -> Result<FleetFile, Failure> {
     let clusters = ListClustersRequest::default();
     let clusters = fleet.client.read(async |mut admin| admin.list_clusters(clusters.clone()).await).await?.clusters;
-    let routes = routes(fleet).await?;
+    let mut routes = routes(fleet).await?;
+    routes.retain(|route| route.recovers.is_empty());
     let topics = ListTopicsRequest::default();
     let topics = fleet.client.read(async |mut admin| admin.list_topics(topics.clone()).await).await?.topics;
     let clusters = clusters.into_iter().filter_map(|status| status.cluster);

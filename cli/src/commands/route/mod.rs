@@ -1,6 +1,7 @@
 //! `replisome route …`: which topics are copied between which clusters.
 
 mod plan;
+mod recover;
 #[cfg(test)]
 mod row_test;
 mod wait;
@@ -27,6 +28,7 @@ use crate::output::lag::LagFields;
 use crate::output::print::{self, Row};
 use crate::output::{reason, units};
 use plan::plan;
+use recover::RecoverArgs;
 use wait::WaitArgs;
 
 /// Manage routes; a route copies topics from one cluster to another
@@ -96,6 +98,12 @@ enum Verb {
         replisome route switch west-east --topic orders,payments"
     )]
     Switch(SwitchArgs),
+    /// List the records that a switch has left at the old source, copy them to the active cluster, or give them up
+    #[command(
+        after_help = "Each record is recovered once, also if the command is interrupted or repeated.\n\nExamples:\n  \
+        replisome route recover west-east\n  replisome route recover west-east --to '{topic}.recovered'"
+    )]
+    Recover(RecoverArgs),
     /// Remove a route, its topics and its stored offsets; target topics remain
     #[command(visible_alias = "rm")]
     Remove {
@@ -299,6 +307,7 @@ impl RouteCommand {
             Verb::Resume { name } => self.fleet.run(async |fleet| resume(fleet, &name).await),
             Verb::Wait(args) => wait::run(self.fleet, &args),
             Verb::Switch(args) => self.fleet.run(async |fleet| switch(fleet, args).await),
+            Verb::Recover(args) => recover::run(self.fleet, &args),
             Verb::Remove { name, keep_offsets } => {
                 self.fleet.run(async |fleet| remove(fleet, &name, keep_offsets).await)
             }

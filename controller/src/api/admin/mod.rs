@@ -22,11 +22,13 @@ mod rebalance;
 mod route_check;
 mod route_plan;
 mod route_positions;
+mod route_recover;
 mod route_settings;
 mod route_start;
 mod routes;
 mod same_cluster;
 pub(super) mod status;
+pub(super) mod stranded;
 pub(super) mod switch;
 pub(super) mod tokens;
 mod topics;
@@ -38,6 +40,7 @@ use tonic::{Request, Response, Status};
 
 use crate::api::base::Api;
 
+pub use route_recover::check_recovery_template;
 pub use route_settings::check_new_route;
 
 /// The gRPC service for operators.
@@ -103,6 +106,7 @@ service! {
         check_route: CheckRouteRequest => CheckRouteReply by route_check::check;
         read_positions: ReadPositionsRequest => ReadPositionsReply by route_positions::read;
         translate_offsets: TranslateOffsetsRequest => TranslateOffsetsReply by offsets::translate;
+        list_stranded: ListStrandedRequest => ListStrandedReply by stranded::list;
         list_topics: ListTopicsRequest => ListTopicsReply by topics::list;
         list_groups: ListGroupsRequest => ListGroupsReply by groups::list;
         list_assignments: ListAssignmentsRequest => ListAssignmentsReply by assignments::list;
@@ -124,6 +128,8 @@ service! {
         start_switch: StartSwitchRequest => StartSwitchReply by switch::start;
         advance_switch: AdvanceSwitchRequest => AdvanceSwitchReply by switch::advance;
         cancel_switch: CancelSwitchRequest => ChangeReply by switch::cancel;
+        recover_stranded: RecoverStrandedRequest => ChangeReply by route_recover::recover;
+        dismiss_stranded: DismissStrandedRequest => ChangeReply by route_recover::dismiss;
         add_topic: AddTopicRequest => ChangeReply by topics::add;
         remove_topic: RemoveTopicRequest => ChangeReply by topics::remove;
         pause_topic: PauseTopicRequest => ChangeReply by topics::pause;

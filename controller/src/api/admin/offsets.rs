@@ -88,5 +88,6 @@ fn lookup(leading: &Leadership, asked: &v1::TranslateOffsetsRequest) -> Result<(
         topics.insert(id.topic, (row.target.clone(), facts));
     }
     let clusters = (clusters::find(&state, &route.settings.source)?, clusters::find(&state, &route.settings.target)?);
-    Ok((Lookup { clusters, group: route.settings.group.clone(), offsets, topics, reached }, is_running))
+    let filters = state.late_copies_of(&name);
+    Ok((Lookup { clusters, group: route.settings.group.clone(), offsets, topics, reached, filters }, is_running))
 }

@@ -14,7 +14,7 @@ use super::engines::{self, TargetTopics};
 use super::pauses::Pauses;
 use super::route_settings::{self, matcher};
 use super::same_cluster::{self, Comparison};
-use super::{clusters, failover_loss, route_start};
+use super::{clusters, failover_loss, route_recover, route_start, stranded};
 use crate::api::base::errors::ApiError;
 use crate::api::base::view::{Observed, Sum};
 use crate::api::base::{Api, parse};
@@ -140,6 +140,7 @@ pub async fn check_update(api: &Api, asked: v1::UpdateRouteRequest) -> Result<(C
         let leading = api.leading().await?;
         let state = leading.handle.state();
         let known = find(&state, &route)?;
+        route_recover::check_not_recovery(&state, &route)?;
         let from = known.settings.clone();
         let to = route_settings::updated(&route, &from, asked)?;
         let clusters = (clusters::find(&state, &from.source)?, clusters::find(&state, &from.target)?);
@@ -305,8 +306,10 @@ async fn compare(
 
 /// Removes a route.
 pub async fn remove(api: &Api, asked: v1::RemoveRouteRequest) -> Result<v1::ChangeReply, ApiError> {
-    let command = Command::RemoveRoute { route: parse::name(&asked.name)?, keep_offsets: asked.keep_offsets };
-    api.change(parse::asked(asked.context)?, command, Vec::new()).await
+    let route = parse::name(&asked.name)?;
+    let notes = stranded::check_removal(api, &route).await?;
+    let command = Command::RemoveRoute { route, keep_offsets: asked.keep_offsets };
+    api.change(parse::asked(asked.context)?, command, notes).await
 }
 
 /// Stops a route until it is resumed.
@@ -462,6 +465,7 @@ fn row(name: &RouteName, route: &Route, topics: u32, sum: Sum, trouble: Option<&
         removed_topics: route.removed_topics.iter().map(ToString::to_string).collect(),
         options: Some(settings.options.into()),
         switched: route.switched,
+        recovers: route.recovers.as_ref().map(|recovers| recovers.route.to_string()).unwrap_or_default(),
         switches: route.switches.iter().map(switch_row).collect(),
         way_back_of: settings.way_back_of.map(String::from).unwrap_or_default(),
         ..v1::Route::default()

@@ -22,6 +22,7 @@ use crate::state::{Command, State, Topic, TopicState};
 pub async fn add(api: &Api, asked: v1::AddTopicRequest) -> Result<v1::ChangeReply, ApiError> {
     let context = parse::asked(asked.context)?;
     let route: RouteName = parse::name(&asked.route)?;
+    super::route_recover::check_not_recovery(&api.leading().await?.handle.state(), &route)?;
     let topic = copyable(&asked.topic)?;
     let target = match asked.target.as_str() {
         "" => default_target(api, &route, &topic).await?,

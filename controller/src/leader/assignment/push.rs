@@ -61,7 +61,9 @@ fn changed(state: &State, routes: &Routes, sent: BTreeMap<SessionId, Option<Sent
     for (partition, slot, topic) in state.slots_with_topics() {
         let Some(slice) = slot.life.owner().and_then(|(session, _)| slices.get_mut(&session)) else { continue };
         match slot.life {
-            Life::Assigned { epoch, .. } => slice.add(routes, grant(partition, topic, slot, epoch), &partition.route),
+            Life::Assigned { epoch, .. } => {
+                slice.add(routes, grant(state, partition, topic, slot, epoch), &partition.route)
+            }
             // Only a snapshot of this revision or later can confirm the release.
             Life::Releasing { since, .. } => slice.releases = slice.releases.max(Some(since)),
             Life::Unassigned(_) => {}
@@ -115,15 +117,15 @@ fn fill(state: &State, sessions: BTreeMap<SessionId, u64>) -> BTreeMap<SessionId
     for (partition, slot, topic) in state.slots_with_topics() {
         let Life::Assigned { session, epoch } = slot.life else { continue };
         let Some((grants, _)) = slices.get_mut(&session) else { continue };
-        grants.extend(grant(partition, topic, slot, epoch));
+        grants.extend(grant(state, partition, topic, slot, epoch));
     }
     slices
 }
 
 /// The grant for an assigned slot; `None` while its topic has no facts.
-fn grant(partition: &RoutePartition, topic: &Topic, slot: &Slot, epoch: Epoch) -> Option<Grant> {
+fn grant(state: &State, partition: &RoutePartition, topic: &Topic, slot: &Slot, epoch: Epoch) -> Option<Grant> {
     let facts = topic.facts?;
-    Some(Grant {
+    let grant = Grant {
         partition: partition.clone(),
         epoch,
         target_topic: topic.target.clone(),
@@ -133,5 +135,6 @@ fn grant(partition: &RoutePartition, topic: &Topic, slot: &Slot, epoch: Epoch) -
         noted_offset: slot.noted_offset.get().filter(|_| !bug::is(Bug::ForgetsWithKafka)),
         accept_foreign_offset: slot.accepts(epoch),
         filter: None,
-    })
+    };
+    state.filtered(grant, topic)
 }

@@ -16,7 +16,7 @@ use common::trail::{Mark, Trail};
 use kafka::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka::error::{Error, ErrorKind};
 
-use super::scan::Scanner;
+use super::scan::{Filters, Scanner};
 use super::translate::{Question, Translator};
 use crate::leader::clusters::ClusterAccess;
 use crate::leader::last_copy::{self, Search, Searches};
@@ -40,6 +40,7 @@ pub(crate) struct Lookup {
     /// Their topics, with the names at the target.
     pub topics: BTreeMap<TopicName, (TopicName, TopicFacts)>,
     pub reached: BTreeMap<TopicPartition, Reached>,
+    pub filters: Filters,
 }
 
 pub(crate) struct Answer {
@@ -102,7 +103,7 @@ impl Lookup {
         });
         let asked: BTreeSet<Question> = asked.collect();
         let connect = || Ok(Scanner::new(access.batch_client(&self.clusters.0, &self.clusters.1)?, READ_MAX));
-        translator.search(&asked, target, connect)?;
+        translator.search(&asked, target, &self.filters, connect)?;
         translator.compare_rest(&asked, target, deadline);
         let answer = |question: &Question| {
             let (source_end, target_end) = ends[&question.source];

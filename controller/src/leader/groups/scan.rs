@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::{Duration, Instant};
 
+use common::batch_filter::BatchFilter;
 use common::ids::TopicPartition;
 use common::reason::Side;
 use common::trail::Mark;
@@ -17,11 +18,15 @@ const BYTES_MAX: u64 = 64 << 20;
 /// How many records of the source are searched for at the target at a time. Compaction may have removed the first ones there.
 const WANTED_MAX: usize = 10_000;
 
+pub(crate) type Filters = BTreeMap<TopicPartition, BatchFilter>;
+
 /// Reads from both clusters of a route. All offsets that it gets must have existed.
 pub(super) struct Scanner {
     reader: Reader,
     /// The last answer of each cluster, with the offsets that it covers. Many groups are close to each other.
     last: [Option<(TopicPartition, Range<i64>, Fetched)>; 2],
+    /// The source batches that the route does not copy, and so has not numbered.
+    pub filters: Filters,
 }
 
 /// The result of a search for records of the source at the target.
@@ -48,7 +53,7 @@ pub(super) struct Counted {
 
 impl Scanner {
     pub fn new(client: Box<dyn BatchClient>, patience: Duration) -> Self {
-        Self { reader: Reader::new(client, patience), last: [None, None] }
+        Self { reader: Reader::new(client, patience), last: [None, None], filters: Filters::new() }
     }
 
     /// Drops the last answers. The logs can change before the next sync.
@@ -75,7 +80,7 @@ impl Scanner {
                 (counted.has_gaps, counted.until) = (true, fetched.start);
                 continue;
             }
-            count_in(fetched, to, &mut counted).map_err(damaged)?;
+            count_in(fetched, self.filters.get(partition), to, &mut counted).map_err(damaged)?;
             if !counted.has_gaps && deadline.is_some_and(|deadline| Instant::now() > deadline) {
                 break;
             }
@@ -219,13 +224,14 @@ impl Scanner {
 }
 
 /// Counts the records of an answer below the offset `to`.
-fn count_in(fetched: Fetched, to: i64, counted: &mut Counted) -> Result<(), Damaged> {
+fn count_in(fetched: Fetched, filter: Option<&BatchFilter>, to: i64, counted: &mut Counted) -> Result<(), Damaged> {
     let Fetched { mut batches, aborted, .. } = fetched;
     let mut transactions = Transactions::new(aborted);
     while let Some(batch) = Batch::take(&mut batches) {
         let batch = batch?;
         let header = &batch.header;
-        let is_shown = transactions.shows(&batch);
+        let is_left_out = filter.is_some_and(|filter| filter.leaves_out(header.producer, header.base_offset));
+        let is_shown = transactions.shows(&batch) && !is_left_out;
         let (from, end) = (header.base_offset.max(counted.until), header.next_offset().min(to));
         if end <= from {
             if header.base_offset >= to {

@@ -138,7 +138,7 @@ impl Syncer {
         };
         let all = groups.iter().flat_map(|group| &group.positions).flat_map(questions).flatten();
         let connect = || Ok(Scanner::new(self.access.batch_client(&view.source, &view.target)?, READ_MAX));
-        self.translator.search(&all.collect(), clusters[1].admin(), connect)?;
+        self.translator.search(&all.collect(), clusters[1].admin(), &view.filters, connect)?;
         let translate = |position: &mut Position| {
             let [next, readable] = questions(position)?;
             let (Some(found), Some(unread)) = (self.translator.get(&next)?, self.translator.get(&readable)?) else {

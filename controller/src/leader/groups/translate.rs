@@ -13,7 +13,7 @@ use kafka::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka::error::Error;
 
 use super::offset_map::{Mapping, OffsetMap};
-use super::scan::{Match, Scanner};
+use super::scan::{Filters, Match, Scanner};
 use crate::leader::topics::configs::is_compacted;
 
 /// For how long searches begin in one sync: first ones, and repeated ones.
@@ -116,6 +116,7 @@ impl Translator {
         &mut self,
         questions: &BTreeSet<Question>,
         admin: &dyn ClusterAdmin,
+        filters: &Filters,
         connect: impl FnOnce() -> Result<Scanner, Error>,
     ) -> Result<(), Error> {
         let open: BTreeMap<Key, &Question> = questions
@@ -130,6 +131,7 @@ impl Translator {
             return Ok(());
         }
         let mut search = Search { scanner: scanner.map_or_else(connect, Ok)?, admin };
+        search.scanner.filters.clone_from(filters);
         let now = Instant::now();
         let (mut new, mut due) = (Vec::new(), Vec::new());
         for (key, question) in open {

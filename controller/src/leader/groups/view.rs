@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use common::config::{ClusterConfig, NameFilter};
 use common::ids::{TopicName, TopicPartition};
 
+use super::scan::Filters;
 use crate::leader::base::each_route::Incarnation;
 use crate::state::State;
 
@@ -21,6 +22,7 @@ pub(super) struct View {
     pub topics: BTreeMap<TopicName, TopicName>,
     /// The topics that a route in the opposite direction writes.
     pub copies_of_target: BTreeSet<TopicName>,
+    pub filters: Filters,
 }
 
 impl View {
@@ -48,6 +50,7 @@ impl View {
             rewinds: route.settings.options.rewind_groups && !route.paused,
             mm2_checkpoints: route.settings.options.mm2_checkpoints,
             topics: copied.map(|(name, topic)| (name.clone(), topic.target.clone())).collect(),
+            filters: state.late_copies_of(name),
             copies_of_target: opposite.flat_map(|(_, other)| other.sources.keys().cloned()).collect(),
         })
     }

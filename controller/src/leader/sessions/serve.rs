@@ -244,7 +244,11 @@ async fn register(context: &Context, server: &Server, hello: Hello) -> Result<()
     }
     // An earlier release would ignore an option.
     let lack = |(name, route): (&RouteName, &Route)| {
-        Some((name.clone(), abilities.lack_of(route.settings.options).filter(|_| route.settings.pool == pool)?))
+        let filters = (route.recovers.is_some() && !abilities.batch_filters).then_some("route recover --to");
+        Some((
+            name.clone(),
+            abilities.lack_of(route.settings.options).or(filters).filter(|_| route.settings.pool == pool)?,
+        ))
     };
     let lacking = context.log.read().routes().iter().find_map(lack);
     if let Some((route, flag)) = lacking {

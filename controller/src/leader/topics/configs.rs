@@ -74,6 +74,14 @@ impl Selection {
         self.settings.iter().map(|(key, setting)| (key.clone(), setting.value.clone())).collect()
     }
 
+    /// The same without compaction and retention. Retention would count from the old timestamps of copied records.
+    pub fn keeping_all(mut self) -> Self {
+        self.set(CLEANUP_POLICY, "delete", true);
+        self.set("retention.ms", "-1", true);
+        self.set("retention.bytes", "-1", true);
+        self
+    }
+
     fn set(&mut self, key: &str, value: impl Into<String>, is_needed: bool) {
         self.settings.insert(key.to_owned(), Setting { value: value.into(), is_needed });
     }

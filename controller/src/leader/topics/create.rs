@@ -33,6 +33,8 @@ pub(super) struct Missing {
     /// Its name at the target.
     pub name: TopicName,
     pub partitions: u32,
+    /// Whether it gets neither compaction nor retention.
+    pub keeps_all: bool,
 }
 
 /// A target topic with too few partitions.
@@ -204,7 +206,14 @@ fn selections<'a>(
         }
     };
     let configs = each(source.topic_configs(&names), names.len());
-    topics.iter().zip(configs).filter_map(|(one, configs)| Some((one, selection(configs)?))).collect()
+    topics
+        .iter()
+        .zip(configs)
+        .filter_map(|(one, configs)| {
+            let selection = selection(configs)?;
+            Some((one, if one.keeps_all { selection.keeping_all() } else { selection }))
+        })
+        .collect()
 }
 
 /// The outcome for each of `count` items of a request. If the whole request has failed, each item has.
@@ -286,7 +295,7 @@ mod tests {
     fn a_request_is_bounded_by_topics_and_by_partitions() {
         let name = TopicName::new("t").unwrap();
         let length = |count, partitions| {
-            let topic = || Missing { topic: name.clone(), name: name.clone(), partitions };
+            let topic = || Missing { topic: name.clone(), name: name.clone(), partitions, keeps_all: false };
             batch_length(&std::iter::repeat_with(topic).take(count).collect::<Vec<_>>())
         };
         assert_eq!([length(3, 1), length(2_000, 1), length(2_000, 100), length(2, u32::MAX)], [3, 250, 20, 1]);

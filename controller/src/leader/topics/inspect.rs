@@ -96,7 +96,9 @@ impl Inspector {
             inspection.notes.similar.insert(topic.clone(), notes::similar(topic, listing.keys()));
         }
 
-        self.follow(view, clusters, &observed, &mut inspection);
+        if !view.is_recovery {
+            self.follow(view, clusters, &observed, &mut inspection);
+        }
         grow(&view.route, target.admin(), too_small, &mut findings, &mut inspection);
         self.creator.create(&view.route, clusters, create, &mut findings, &mut inspection);
 

@@ -34,7 +34,7 @@ pub mod notes;
 mod observe;
 mod offsets;
 mod opposite;
-mod origins;
+pub(crate) mod origins;
 mod outcome;
 pub(crate) mod permissions;
 mod plan;

@@ -68,7 +68,7 @@ impl Planner<'_> {
             target,
             known: view.facts(topic),
             stored: &StoredIds::of(observed.stored.range(partitions_of(topic)).map(|(_, offset)| offset)),
-            is_created_by_us: self.created.contains(target_name),
+            is_created_by_us: view.is_recovery || self.created.contains(target_name),
             manage: view.settings.manage_topics,
             accept_foreign: view.settings.accept_foreign_offsets,
             accept_recreated: view.is_accepting(topic),
@@ -83,6 +83,7 @@ impl Planner<'_> {
                 plan.create.push(Missing {
                     topic: topic.clone(),
                     name: target_name.clone(),
+                    keeps_all: view.is_recovery,
                     partitions: source.partitions,
                 });
             }

@@ -27,6 +27,8 @@ pub(crate) struct RouteView {
     pub pending: PendingTopics,
     pub surveyed: bool,
     pub paused: bool,
+    /// Whether it copies stranded records. Its target topics keep all records, whatever their source topics do.
+    pub is_recovery: bool,
     /// Including the switched ones.
     pub removed_topics: BTreeSet<TopicName>,
     /// Which source topic writes each target topic.
@@ -68,6 +70,7 @@ impl RouteView {
             pending: Self::pending_topics(state, name),
             surveyed: route.surveyed,
             paused: route.paused,
+            is_recovery: route.recovers.is_some(),
             removed_topics: route
                 .removed_topics
                 .iter()

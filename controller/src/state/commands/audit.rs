@@ -9,6 +9,7 @@ use serde_json::{Value, json};
 use crate::state::rows::State;
 use crate::state::types::command::Command;
 use crate::state::types::event::{Change, EventKind, NewEvent};
+use crate::state::types::handover::StrandedAction;
 use crate::state::types::request_id::RequestId;
 
 impl State {
@@ -73,6 +74,15 @@ impl State {
             }
             Command::EnableFormat { format } => {
                 (event("controller upgrade-format".to_owned()), none, json!({ "format": format }))
+            }
+            Command::Stranded { route, action: StrandedAction::Recover { sources, .. } } => (
+                event(format!("route recover {route}")).on_route(route),
+                none,
+                json!({ "to": Vec::from_iter(sources.keys()) }),
+            ),
+            Command::Stranded { route, action: StrandedAction::Dismiss { .. } } => {
+                let old = self.routes.get(route).map(|route| json!({ "stranded_records": route.stranded_records() }));
+                (event(format!("route recover {route} --dismiss")).on_route(route), old.unwrap_or_default(), none)
             }
             Command::AddTopic { route, topic, target, .. } => {
                 (event(format!("topic add {topic}")).on_topic(route, topic), none, json!({ "target": target.as_str() }))

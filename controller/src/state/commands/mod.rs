@@ -37,6 +37,9 @@ mod retired;
 mod route_options_test;
 mod routes;
 mod sessions;
+mod stranded;
+#[cfg(test)]
+mod stranded_test;
 mod switch;
 mod switch_progress;
 #[cfg(test)]

@@ -39,6 +39,7 @@ impl State {
         let text = format!("route {name} added from {source} to {target}, for the workers of pool {pool}");
         self.events.record(stamp, NewEvent::new(EventKind::Admin, text).on_route(&name));
         if let Some(other) = settings.way_back_of.as_ref().filter(|other| self.routes.contains_key(*other)) {
+            self.begin_handover(stamp, other, &name, None);
             self.routes.set_switched(other);
             self.drop_finished_switches(other);
         }
@@ -114,6 +115,7 @@ impl State {
         if route.settings.rename.is_some() {
             self.keep_copies_away(name);
         }
+        self.cancel_recovery(stamp, name)?;
         let before = self.left_out_by_route();
         self.routes.leave(name, keep_offsets);
         self.drop_finished_switches(name);

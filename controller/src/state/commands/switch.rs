@@ -25,6 +25,7 @@ impl State {
         is_whole: bool,
     ) -> Result<Effect, Rejection> {
         self.check_switch((route, back), &settings, topics, is_whole)?;
+        self.begin_handover(stamp, route, back, (!is_whole).then_some(topics));
         let reason = format!("switched to cluster {}", settings.source);
         let was_switched = self.routes.get(back).is_some_and(|known| known.switched);
         self.start_way_back(stamp, back, settings);

@@ -8,6 +8,7 @@ use common::ids::{ClusterName, Epoch, Revision, RouteName, TopicName};
 
 use super::{Later, Retired, Rows, Switch};
 use crate::state::types::checkpoint::SourceSeen;
+use crate::state::types::handover::{Handover, Recovers};
 use crate::state::types::synced::Synced;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -41,6 +42,9 @@ pub struct Route {
     pub source_seen: Option<SourceSeen>,
     /// The switches in progress. No two cover the same topic.
     pub switches: Vec<Switch>,
+    /// The switches that can have left records at the source, the oldest first.
+    pub handovers: Vec<Handover>,
+    pub recovers: Option<Recovers>,
     pub later: Later,
 }
 
@@ -80,6 +84,8 @@ impl Rows<RouteName, Route> {
             keep_offsets: false,
             source_seen: None,
             switches: Vec::new(),
+            handovers: Vec::new(),
+            recovers: None,
             later: Later::default(),
         };
         self.0.insert(name, route);
@@ -118,6 +124,26 @@ impl Rows<RouteName, Route> {
     /// For `commands/switch_progress.rs`, which has their state machine.
     pub fn switches_mut(&mut self, name: &RouteName) -> &mut Vec<Switch> {
         &mut self.row(name).switches
+    }
+
+    /// Adds a handover, and deletes the settled ones.
+    pub fn add_handover(&mut self, name: &RouteName, handover: Handover) {
+        let handovers = &mut self.row(name).handovers;
+        handovers.retain(|earlier| !earlier.is_settled());
+        handovers.push(handover);
+    }
+
+    /// For `commands/stranded.rs`, which has their rules.
+    pub fn handovers_mut(&mut self, name: &RouteName) -> &mut [Handover] {
+        &mut self.row(name).handovers
+    }
+
+    pub fn handover_mut(&mut self, name: &RouteName, id: Revision) -> Option<&mut Handover> {
+        self.handovers_mut(name).iter_mut().find(|handover| handover.id == id)
+    }
+
+    pub fn set_recovers(&mut self, name: &RouteName, recovers: Recovers) {
+        self.row(name).recovers = Some(recovers);
     }
 
     /// Ends a pause, also that of a switch.

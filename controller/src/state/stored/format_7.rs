@@ -114,7 +114,7 @@ frozen! {
         epoch_floor: Epoch,
         leaving: bool,
         keep_offsets: bool,
-    } new { switched, source_seen, switches, synced, later };
+    } new { switched, source_seen, switches, handovers, recovers, synced, later };
 
     struct Topic {
         target: TopicName,
@@ -249,7 +249,7 @@ frozen! {
         NoteOffsets(noted: Vec<NotedOffset>),
         RecordEvents(events: Vec<NewEvent>),
     } new {
-        UpdateCluster, UpdateRoute, AddToken, RemoveToken, ForgetTopic, Switch,
+        UpdateCluster, UpdateRoute, AddToken, RemoveToken, ForgetTopic, Switch, Stranded,
         EnableFormat, NoteCheckpoints, NoteSources, StartSwitch, ChangeSwitch, CancelSwitch, UpdateSynced
     };
 

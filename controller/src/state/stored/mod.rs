@@ -70,6 +70,7 @@ pub fn format_of(command: &Command, is_audited: bool) -> u8 {
         Command::EnableFormat { format } => FAILOVER.max(*format),
         Command::NoteCheckpoints(_) | Command::NoteSources(_) => FAILOVER,
         Command::StartSwitch { .. } | Command::ChangeSwitch { .. } | Command::CancelSwitch { .. } => FAILOVER,
+        Command::Stranded { .. } => FAILOVER,
         Command::AddRoute { settings, .. } => format_of_settings(settings),
         Command::UpdateRoute { from, to, .. } => format_of_settings(from).max(format_of_settings(to)),
         _ => OLDEST,

@@ -16,6 +16,7 @@ use common::weight::Weight;
 
 use super::checkpoint::{NotedCheckpoint, NotedSource};
 use super::event::NewEvent;
+use super::handover::StrandedAction;
 use super::request_id::RequestId;
 use super::switch::{SwitchChange, SwitchPlan};
 use super::synced::SyncChange;
@@ -279,6 +280,11 @@ pub enum Command {
         /// Empty for all switches of the route.
         topics: BTreeSet<TopicName>,
     },
+    /// Changes the account of the records that switches of a route have left at its source.
+    Stranded {
+        route: RouteName,
+        action: StrandedAction,
+    },
 }
 
 impl Command {
@@ -286,7 +292,11 @@ impl Command {
     pub fn is_news(&self) -> bool {
         !matches!(
             self,
-            Self::NoteOffsets(_) | Self::NoteCheckpoints(_) | Self::NoteSources(_) | Self::UpdateSynced { .. }
+            Self::NoteOffsets(_)
+                | Self::Stranded { action: StrandedAction::Note { .. }, .. }
+                | Self::NoteCheckpoints(_)
+                | Self::NoteSources(_)
+                | Self::UpdateSynced { .. }
         )
     }
 }

@@ -4,6 +4,7 @@ pub mod checkpoint;
 pub mod command;
 pub mod event;
 pub mod format;
+pub mod handover;
 pub mod outcome;
 pub mod request_id;
 pub mod switch;

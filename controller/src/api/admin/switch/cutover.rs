@@ -120,7 +120,11 @@ impl Query {
             let queried = QueriedTopic {
                 source_name: name.clone(),
                 target_id: topic.facts.map_or(TopicId::NONE, |facts| facts.target_topic_id),
-                returns: state.topics().contains_key(&(switch.plan.back.clone(), topic.target.clone())),
+                returns: state.topics().contains_key(&(switch.plan.back.clone(), topic.target.clone()))
+                    || state
+                        .routes()
+                        .get(&switch.plan.back)
+                        .is_some_and(|back| back.handed_over(&topic.target).is_some()),
                 checkpoints,
             };
             topics.insert(topic.target.clone(), queried);

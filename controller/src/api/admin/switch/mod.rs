@@ -42,6 +42,7 @@ pub async fn start(api: &Api, request: v1::StartSwitchRequest) -> Result<v1::Sta
     if !leading.handle.state().keeps_failover_state() {
         return Err(ApiError::NotEnabled(Rejection::FormatNotEnabled(FAILOVER).to_string()));
     }
+    super::route_recover::check_not_recovery(&leading.handle.state(), &route)?;
     let forward = step::route_rows(api, &route).await?;
     let has_reverse = leading.handle.state().routes().get(&plan.back).is_some_and(|back| !back.leaving);
     let reverse = if has_reverse { Some(step::route_rows(api, &plan.back).await?) } else { None };

@@ -72,6 +72,7 @@ choices! {
         AddToken as AddToken { name, role, hash, expires_ms },
         RemoveToken as RemoveToken { name },
         ForgetTopic as ForgetTopic { route, topic },
+        Stranded as Stranded { route, action },
         Switch as Switch { route, back, settings, topics, named, is_whole },
         EnableFormat as EnableFormat { format },
         StartSwitch as StartSwitch { route, plan },

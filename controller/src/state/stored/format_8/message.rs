@@ -258,6 +258,7 @@ macro_rules! maps {
 
 maps! {
     BTreeMap<TopicName, TopicName> as Writer { target, source },
+    BTreeMap<TopicName, TopicName> as RecoveredTopic { target, source },
     BTreeMap<ConfigBaseline, BTreeSet<TopicName>> as ConfigGroup { baseline, topics },
     BTreeMap<String, String> as Property { key, value },
     BTreeMap<RoutePartition, NextOffset> as PartitionOffset { partition, offset },

@@ -10,6 +10,7 @@
 //! begins with the encoded known fields. `read` uses this to find fields of a later release.
 
 mod commands;
+mod handovers;
 mod message;
 mod synced;
 mod table;

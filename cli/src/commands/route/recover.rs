@@ -1,0 +1,326 @@
+//! `replisome route recover`: lists, recovers or dismisses the records that a switch has left at the old source.
+//!
+//! The controllers count and the workers copy. This command only waits, so it can be interrupted and repeated.
+
+use std::time::{Duration, Instant};
+
+use common::command;
+use common::ids::RouteName;
+use common::plural::counted;
+use proto::v1::{
+    DismissStrandedRequest, ListStrandedReply, ListStrandedRequest, RecoverStrandedRequest, StrandedPartition,
+    StrandedTopic,
+};
+use serde::Serialize;
+use tokio::time::{sleep, timeout};
+
+use crate::client::{Admin, Fleet, FleetArgs};
+use crate::output::failure::{Exit, Failure};
+use crate::output::print::{self, Row};
+use crate::output::{self, grouped, units};
+
+const POLL_INTERVAL: Duration = Duration::from_millis(300);
+/// How long a list waits for a count, and a recovery for a cluster that has just returned.
+const COUNT_TIMEOUT: Duration = Duration::from_secs(20);
+
+#[derive(clap::Args)]
+pub struct RecoverArgs {
+    /// Name of the route that was switched
+    name: RouteName,
+    /// Copy the records into these topics of the active cluster, such as '{topic}.recovered'
+    #[arg(long, value_name = "TEMPLATE", value_parser = template)]
+    to: Option<String>,
+    /// Give the records up; they are not deleted
+    #[arg(long, conflicts_with = "to")]
+    dismiss: bool,
+    /// How long to wait
+    #[arg(long, value_name = "TIME", default_value = "5m", value_parser = crate::input::values::duration)]
+    timeout: Duration,
+}
+
+fn template(text: &str) -> Result<String, String> {
+    controller::api::check_recovery_template(text).map(|()| text.to_owned())
+}
+
+pub fn run(fleet: FleetArgs, args: &RecoverArgs) -> Result<(), Failure> {
+    fleet.without_timeout().run(async |fleet| {
+        let stranded = Stranded { fleet, route: args.name.to_string(), started: Instant::now() };
+        let Some(template) = &args.to else {
+            let account = stranded.count(COUNT_TIMEOUT.min(args.timeout)).await?;
+            return if args.dismiss { stranded.dismiss().await } else { stranded.print(&account) };
+        };
+        timeout(args.timeout, stranded.recover(template)).await.unwrap_or_else(|_| {
+            let text = format!(
+                "the stranded records of route {} are not recovered after {:?}; a recovery that has started continues: \
+                 repeat the command to wait for it, or see `replisome status`",
+                args.name, args.timeout
+            );
+            Err(Failure::new(Exit::TimedOut, text))
+        })
+    })
+}
+
+struct Stranded {
+    fleet: Fleet,
+    route: String,
+    /// Counts include all records from before this time.
+    started: Instant,
+}
+
+impl Stranded {
+    async fn list(&self) -> Result<ListStrandedReply, Failure> {
+        let call = async |mut admin: Admin| {
+            let age_max_ms = self.started.elapsed().as_millis() as u64;
+            admin.list_stranded(ListStrandedRequest { route: self.route.clone(), age_max_ms }).await
+        };
+        self.fleet.client.read(call).await
+    }
+
+    async fn list_when(&self, is_done: impl Fn(&ListStrandedReply) -> bool) -> Result<ListStrandedReply, Failure> {
+        loop {
+            let account = self.list().await?;
+            if is_done(&account) {
+                return Ok(account);
+            }
+            sleep(POLL_INTERVAL).await;
+        }
+    }
+
+    async fn count(&self, limit: Duration) -> Result<ListStrandedReply, Failure> {
+        self.list_when(|account| !account.counting || self.started.elapsed() >= limit).await
+    }
+
+    /// Recovers the records of the first complete count. A producer that goes on writing cannot prolong that.
+    async fn recover(&self, template: &str) -> Result<(), Failure> {
+        let first = self.list().await?;
+        if !first.unknown.is_empty() {
+            output::note(format!("waiting for the count: {}", first.unknown));
+        }
+        let mut recovered = 0;
+        // The topics of a running recovery are not counted on.
+        if let Some(topic) = first.topics.first().filter(|_| !first.recovery.is_empty()) {
+            let left = self.copy(topic, template).await?;
+            recovered +=
+                first.topics.iter().filter(|topic| !is_left(topic, &left)).map(|topic| topic.records).sum::<u64>();
+        }
+        let goal = self
+            .list_when(|it| it.unknown.is_empty() || !it.counting && self.started.elapsed() >= COUNT_TIMEOUT)
+            .await?;
+        let mut left = goal.clone();
+        for topic in &goal.topics {
+            if is_left(topic, &left) {
+                left = self.copy(topic, template).await?;
+            }
+            if is_left(topic, &left) {
+                return Err(Failure::conflict(format!(
+                    "the recovery of topic {} was cancelled; repeat the command",
+                    topic.topic
+                )));
+            }
+            recovered += topic.records;
+        }
+        self.print_recovered(&goal, &left, recovered, template)
+    }
+
+    /// Recovers a topic together with the others of its switch. Returns what is left.
+    async fn copy(&self, topic: &StrandedTopic, template: &str) -> Result<ListStrandedReply, Failure> {
+        let call = async |mut admin: Admin, context| {
+            let request = RecoverStrandedRequest {
+                context: Some(context),
+                route: self.route.clone(),
+                switch_revision: topic.switch_revision,
+                active_cluster: topic.active_cluster.clone(),
+                template: template.to_owned(),
+            };
+            admin.recover_stranded(request).await
+        };
+        self.fleet.client.change("replisome route list", call).await?;
+        output::note(format!("copying stranded records to cluster {}", topic.active_cluster));
+        self.list_when(|account| account.recovery.is_empty() && !account.counting).await
+    }
+
+    async fn dismiss(&self) -> Result<(), Failure> {
+        let route = &self.route;
+        let call = async |mut admin: Admin, context| {
+            admin.dismiss_stranded(DismissStrandedRequest { context: Some(context), route: route.clone() }).await
+        };
+        let done = format!("stranded records of route {route} dismissed");
+        self.fleet.change("replisome event list", &done, &format!("route {route} has nothing to dismiss"), call).await
+    }
+
+    fn print(&self, account: &ListStrandedReply) -> Result<(), Failure> {
+        let route = &self.route;
+        let cluster = &account.cluster;
+        let page = Page::of(route, account);
+        let summary = match account.records {
+            Some(0) => format!("route {route} has no stranded records on cluster {cluster}"),
+            Some(records) => format!(
+                "route {route} has {} on cluster {cluster}",
+                counted(amount(records, page.at_most), "stranded record")
+            ),
+            None => format!("route {route} has an unknown number of stranded records on cluster {cluster}"),
+        };
+        print::object(self.fleet.format, &page, || print::page_above(summary, &page.topics))?;
+        print_notes(account);
+        if account.topics.iter().any(|topic| topic.records > 0) {
+            let recover = command!("replisome route recover {} --to {}", route, "{topic}.recovered");
+            output::note(format!("to copy them to the active cluster: {recover}"));
+        }
+        Ok(())
+    }
+
+    fn print_recovered(
+        &self,
+        goal: &ListStrandedReply,
+        left: &ListStrandedReply,
+        records: u64,
+        template: &str,
+    ) -> Result<(), Failure> {
+        let route = &self.route;
+        let done =
+            format!("{} of route {route} recovered into {template}", counted(grouped(records), "stranded record"));
+        print_notes(goal);
+        if goal.records.is_none() {
+            let list = command!("replisome route recover {}", route);
+            return Err(Failure::failed(format!("{done}, but others are lost or cannot be counted; see {list}")));
+        }
+        if left.records > Some(0) {
+            output::note(format!(
+                "warning: a producer still writes to cluster {}; stop it, and repeat the command",
+                left.cluster
+            ));
+        }
+        print::object(self.fleet.format, &Page { recovered_records: Some(records), ..Page::of(route, left) }, || done)
+    }
+}
+
+/// Whether a later list still has some of these records.
+fn is_left(topic: &StrandedTopic, later: &ListStrandedReply) -> bool {
+    let same = later
+        .topics
+        .iter()
+        .filter(|other| other.topic == topic.topic && other.switch_revision == topic.switch_revision);
+    same.flat_map(|other| &other.partitions).any(|left| {
+        topic
+            .partitions
+            .iter()
+            .any(|wanted| wanted.partition == left.partition && left.start_offset < wanted.end_offset)
+    })
+}
+
+fn print_notes(account: &ListStrandedReply) {
+    if !account.unknown.is_empty() {
+        output::note(format!("note: the count is incomplete: {}", account.unknown));
+    }
+    for note in &account.notes {
+        output::note(format!("note: {note}"));
+    }
+    if account.topics.iter().any(|topic| topic.compacted) {
+        output::note(format!(
+            "note: a compacted topic with stranded records has other values on cluster {} than on the other one, until \
+             their keys are written again or the topic is copied anew",
+            account.cluster
+        ));
+    }
+}
+
+fn amount(records: u64, at_most: bool) -> String {
+    format!("{}{}", if at_most { "at most " } else { "" }, grouped(records))
+}
+
+/// The result in JSON output.
+#[derive(Serialize)]
+struct Page<'a> {
+    route: &'a str,
+    cluster: &'a str,
+    stranded_records: Option<u64>,
+    at_most: bool,
+    unknown: Option<String>,
+    recovery: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    recovered_records: Option<u64>,
+    topics: Vec<TopicRow>,
+}
+
+#[derive(Serialize)]
+struct TopicRow {
+    topic: String,
+    records: Option<u64>,
+    recoverable_records: u64,
+    at_most: bool,
+    active_cluster: String,
+    unknown: Option<String>,
+    loss: Option<String>,
+    expires_at: Option<String>,
+    retention_bytes: Option<i64>,
+    compacted: bool,
+    partitions: Vec<PartitionRow>,
+}
+
+#[derive(Serialize)]
+struct PartitionRow {
+    partition: u32,
+    records: u64,
+    start_offset: i64,
+    end_offset: i64,
+}
+
+impl<'a> Page<'a> {
+    fn of(route: &'a str, account: &'a ListStrandedReply) -> Self {
+        Self {
+            route,
+            cluster: &account.cluster,
+            stranded_records: account.records,
+            at_most: account.topics.iter().any(|topic| topic.at_most),
+            unknown: units::given(account.unknown.clone()),
+            recovery: units::given(account.recovery.clone()),
+            recovered_records: None,
+            topics: account.topics.iter().cloned().map(TopicRow::from).collect(),
+        }
+    }
+}
+
+impl From<StrandedTopic> for TopicRow {
+    fn from(topic: StrandedTopic) -> Self {
+        let partition = |StrandedPartition { partition, records, start_offset, end_offset }| PartitionRow {
+            partition,
+            records,
+            start_offset,
+            end_offset,
+        };
+        Self {
+            topic: topic.topic,
+            records: (topic.unknown.is_empty() && topic.loss.is_empty()).then_some(topic.records),
+            recoverable_records: topic.records,
+            at_most: topic.at_most,
+            active_cluster: topic.active_cluster,
+            unknown: units::given(topic.unknown),
+            loss: units::given(topic.loss),
+            expires_at: topic.expires_ms.map(units::time),
+            retention_bytes: topic.retention_bytes,
+            compacted: topic.compacted,
+            partitions: topic.partitions.into_iter().map(partition).collect(),
+        }
+    }
+}
+
+impl Row for TopicRow {
+    const COLUMNS: &'static [&'static str] = &["TOPIC", "RECORDS>", "DETAIL~"];
+
+    fn cells(&self) -> Vec<String> {
+        let records = match (self.records, self.recoverable_records) {
+            (Some(records), _) => amount(records, self.at_most),
+            (None, 0) => "unknown".to_owned(),
+            (None, records) => format!("{} so far", grouped(records)),
+        };
+        let details = [
+            self.loss.as_ref().map(|loss| format!("lost: {loss}")),
+            self.unknown.clone(),
+            self.expires_at.as_ref().map(|time| format!("kept until {time}")),
+            self.retention_bytes
+                .map(|bytes| format!("deleted when a partition exceeds {}", units::bytes(bytes.try_into().ok()))),
+            self.compacted.then(|| "compaction removes them when their keys are written again".to_owned()),
+        ];
+        vec![self.topic.clone(), records, details.into_iter().flatten().collect::<Vec<_>>().join("; ")]
+    }
+}

@@ -1,0 +1,151 @@
+//! Starts the recovery of stranded records, or gives them up.
+
+use std::collections::BTreeMap;
+
+use common::command;
+use common::config::TOPIC;
+use common::ids::{ClusterName, Revision, RouteName, TopicName};
+use kafka::client::admin::ClusterAdmin;
+use kafka::error::ErrorKind;
+use proto::v1;
+
+use super::{clusters, engines, routes, stranded};
+use crate::api::base::errors::ApiError;
+use crate::api::base::probes::PATIENCE;
+use crate::api::base::{Api, parse};
+use crate::leader::stranded::Cleanup;
+use crate::state::{Command, State, StrandedAction};
+
+pub async fn recover(api: &Api, request: v1::RecoverStrandedRequest) -> Result<v1::ChangeReply, ApiError> {
+    let context = parse::asked(request.context)?;
+    if let Some(reply) = api.repeated(&context).await? {
+        return Ok(reply);
+    }
+    let route: RouteName = parse::name(&request.route)?;
+    let active: ClusterName = parse::name(&request.active_cluster)?;
+    let handover = Revision(request.switch_revision);
+    let template = &request.template;
+    check_recovery_template(template).map_err(|why| ApiError::Invalid(format!("--to {template}: {why}")))?;
+    let handle = api.confirmed().await?.handle;
+    let sources = to_recover(&handle.state(), &route, handover, &active, template)?;
+    if sources.is_empty() {
+        return Ok(v1::ChangeReply { revision: handle.state().revision().0, existed: true, notes: Vec::new() });
+    }
+    if let Some(older) = engines::older_workers(api, |worker| worker.batch_filters).await? {
+        return Err(ApiError::Conflict(format!("--to: {older}")));
+    }
+    let cluster = clusters::find(&handle.state(), &active)?;
+    let targets: Vec<TopicName> = sources.keys().cloned().collect();
+    let lossy = api.probes.ask(cluster, PATIENCE, move |admin| first_lossy(admin, &targets)).await;
+    if let Some(topic) =
+        lossy.map_err(|error| ApiError::Conflict(format!("--to: checking the topics of cluster {active}: {error}")))?
+    {
+        return Err(ApiError::Conflict(format!(
+            "--to {template}: topic {topic} exists on cluster {active} and could delete the records; choose another name, \
+             or set cleanup.policy=delete, retention.ms=-1 and retention.bytes=-1"
+        )));
+    }
+    api.change(context, Command::Stranded { route, action: StrandedAction::Recover { handover, sources } }, Vec::new())
+        .await
+}
+
+pub async fn dismiss(api: &Api, request: v1::DismissStrandedRequest) -> Result<v1::ChangeReply, ApiError> {
+    let context = parse::asked(request.context)?;
+    if let Some(reply) = api.repeated(&context).await? {
+        return Ok(reply);
+    }
+    let route: RouteName = parse::name(&request.route)?;
+    let handle = api.confirmed().await?.handle;
+    let with_unknown = {
+        let state = handle.state();
+        let row = routes::find(&state, &route)?;
+        let account = stranded::account(&state, &route, row, handle.stranded().last(&route));
+        if row.handovers.is_empty() || account.records == Some(0) {
+            return Ok(v1::ChangeReply { revision: state.revision().0, existed: true, notes: Vec::new() });
+        }
+        !account.unknown.is_empty()
+    };
+    let note =
+        with_unknown.then(|| "the count is incomplete; records that are found later are reported again".to_owned());
+    api.change(
+        context,
+        Command::Stranded { route, action: StrandedAction::Dismiss { with_unknown } },
+        Vec::from_iter(note),
+    )
+    .await
+}
+
+/// Refuses to change what a recovery copies, or how.
+pub fn check_not_recovery(state: &State, route: &RouteName) -> Result<(), ApiError> {
+    let Some(recovers) = state.routes().get(route).and_then(|route| route.recovers.as_ref()) else { return Ok(()) };
+    Err(ApiError::Conflict(format!(
+        "route {route} recovers the stranded records of route {}, and ends by itself; to cancel it: {}",
+        recovers.route,
+        command!("replisome route remove {}", route)
+    )))
+}
+
+/// Checks the names of recovered topics, as far as that is possible without the topics.
+///
+/// # Errors
+/// With the remedy.
+pub fn check_recovery_template(template: &str) -> Result<(), String> {
+    if !template.contains(TOPIC) || template == TOPIC {
+        return Err(format!("it needs {TOPIC} and a prefix or suffix, such as '{TOPIC}.recovered'"));
+    }
+    TopicName::new(template.replace(TOPIC, "topic")).map(drop).map_err(|error| error.to_string())
+}
+
+/// The stranded topic for each topic to write. Empty if there is none, or a recovery with these names is running.
+fn to_recover(
+    state: &State,
+    route: &RouteName,
+    handover: Revision,
+    active: &ClusterName,
+    template: &str,
+) -> Result<BTreeMap<TopicName, TopicName>, ApiError> {
+    let row = routes::find(state, route)?;
+    let renamed = |topic: &TopicName| template.replace(TOPIC, topic.as_str());
+    let mut sources = BTreeMap::new();
+    if let Some((name, recovery)) = state.recovery_of(route) {
+        return match recovery.sources.iter().find(|(target, topic)| target.as_str() != renamed(topic)) {
+            None => Ok(sources),
+            Some((target, topic)) => Err(ApiError::Conflict(format!(
+                "--to {template}: topic {topic} is being recovered into topic {target}; wait for that, or cancel it: {}",
+                command!("replisome route remove {}", name)
+            ))),
+        };
+    }
+    for (topic, stranded) in row.handover(handover).into_iter().flat_map(|handover| &handover.topics) {
+        if stranded.records() == 0 || row.active_cluster(topic) != active {
+            continue;
+        }
+        let target =
+            TopicName::new(renamed(topic)).map_err(|error| ApiError::Invalid(format!("--to {template}: {error}")))?;
+        for (name, other) in state.routes().iter().filter(|(_, other)| other.recovers.is_none()) {
+            let writes = other.settings.target == *active && other.sources.contains_key(&target);
+            let returns = other.settings.source == *active
+                && row.uses(&other.settings.target)
+                && state.topics().contains_key(&(name.clone(), target.clone()));
+            if writes || returns {
+                return Err(ApiError::Conflict(format!(
+                    "--to {template}: topic {target} of cluster {active} belongs to route {name}; choose another name"
+                )));
+            }
+        }
+        sources.insert(target, topic.clone());
+    }
+    Ok(sources)
+}
+
+/// One of these topics that exists with compaction or retention.
+fn first_lossy(admin: &dyn ClusterAdmin, topics: &[TopicName]) -> Result<Option<TopicName>, kafka::error::Error> {
+    for (topic, configs) in topics.iter().zip(admin.topic_configs(topics)?) {
+        match configs {
+            Ok(configs) if !Cleanup::of(&configs).keeps_all() => return Ok(Some(topic.clone())),
+            Err(error) if error.kind != ErrorKind::UnknownTopic => return Err(error),
+            _ => {}
+        }
+    }
+    Ok(None)
+}

@@ -1,0 +1,249 @@
+//! Reports stranded records: the list, the problems in `status`, and the check before a switch back.
+
+use std::time::Duration;
+
+use common::command;
+use common::config::Engine;
+use common::ids::{RouteName, TopicName};
+use common::plural::counted;
+use proto::v1::{self, CheckOutcome, ListStrandedReply, Problem, RouteCheck, StrandedTopic};
+use tokio::time::{Instant, timeout};
+
+use super::routes;
+use crate::api::base::errors::ApiError;
+use crate::api::base::probes::PATIENCE;
+use crate::api::base::{Api, parse};
+use crate::leader::stranded::{Findings, Obstacle, Report, Reports};
+use crate::state::{HandedTopic, Handover, Route, State};
+
+/// How many topics a problem or a check names.
+const NAMED_MAX: usize = 10;
+
+pub async fn list(api: &Api, request: v1::ListStrandedRequest) -> Result<ListStrandedReply, ApiError> {
+    let now = Instant::now();
+    let since = now.checked_sub(Duration::from_millis(request.age_max_ms)).unwrap_or(now);
+    counted_since(api, parse::name(&request.route)?, since).await
+}
+
+async fn counted_since(api: &Api, route: RouteName, since: Instant) -> Result<ListStrandedReply, ApiError> {
+    let handle = api.leading().await?.handle;
+    let is_scanned = routes::find(&handle.state(), &route)?.handovers_changed().is_some();
+    if is_scanned {
+        let _ = timeout(PATIENCE, handle.stranded().wait_for_scan(&route, since)).await;
+    }
+    // An earlier failure still explains why there is no newer count.
+    let report = handle.stranded().last(&route).filter(|report| report.begun >= since || report.findings.is_err());
+    api.look(move |leading| {
+        let state = leading.handle.state();
+        Ok(account(&state, &route, routes::find(&state, &route)?, report))
+    })
+    .await?
+}
+
+/// The stranded records of each route that has an account, as of its last scan.
+fn all<'a>(state: &'a State, reports: &'a Reports) -> impl Iterator<Item = (&'a RouteName, ListStrandedReply)> {
+    let switched = state.routes().iter().filter(|(_, route)| !route.handovers.is_empty() && !route.leaving);
+    switched.map(|(name, route)| (name, account(state, name, route, reports.last(name))))
+}
+
+pub(super) fn account(state: &State, name: &RouteName, route: &Route, report: Option<Report>) -> ListStrandedReply {
+    let report = report.filter(|report| Some(report.revision) >= route.handovers_changed() || report.findings.is_err());
+    let findings = report.map_or(Err(Obstacle::Outdated), |report| report.findings);
+    let mut obstacles = Vec::new();
+    let mut topics = Vec::new();
+    let mut notes = Vec::new();
+    for handover in route.open_handovers() {
+        match &findings {
+            Ok(findings) => obstacles.extend(findings.obstacles.values()),
+            Err(obstacle) => obstacles.push(obstacle),
+        }
+        for (topic, handed) in &handover.topics {
+            let row = topic_row(route, handover, topic, handed, findings.as_ref());
+            if !handed.is_confirmed() {
+                obstacles.push(&Obstacle::Outdated);
+            }
+            if row.records > 0 || !row.loss.is_empty() || !row.unknown.is_empty() && findings.is_ok() {
+                topics.push(row);
+            }
+        }
+        if state.routes().get(&handover.reverse).is_some_and(|reverse| reverse.settings.engine == Engine::Records) {
+            notes.push(format!(
+                "route {} has the engine records, so records that were written after it started cannot be told from its \
+                 copies and are not counted",
+                handover.reverse
+            ));
+        }
+    }
+    notes.dedup();
+    let failure = obstacles.iter().find(|obstacle| matches!(obstacle, Obstacle::Failed(_)));
+    let unknown = match failure.or(obstacles.first()) {
+        Some(obstacle) => obstacle.to_string(),
+        None if has_unaccounted_switch(state, name, route) => {
+            "the route was switched before the fleet had data format 12".to_owned()
+        }
+        None => String::new(),
+    };
+    let is_known = unknown.is_empty() && topics.iter().all(|topic| topic.loss.is_empty());
+    ListStrandedReply {
+        cluster: route.settings.source.to_string(),
+        records: is_known.then(|| route.stranded_records()),
+        topics,
+        unknown,
+        counting: failure.is_none() && !obstacles.is_empty(),
+        recovery: state.recovery_of(name).map(|(recovery, _)| recovery.to_string()).unwrap_or_default(),
+        notes,
+    }
+}
+
+fn has_unaccounted_switch(state: &State, name: &RouteName, route: &Route) -> bool {
+    route.switched && route.handovers.is_empty()
+        || state.topics_of(name).any(|(name, topic)| topic.switched && route.handed_over(name).is_none())
+}
+
+fn topic_row(
+    route: &Route,
+    handover: &Handover,
+    name: &TopicName,
+    topic: &HandedTopic,
+    findings: Result<&Findings, &Obstacle>,
+) -> StrandedTopic {
+    let cursors = (0..).zip(&topic.cursors).filter(|(_, cursor)| cursor.records > 0 && !topic.is_missing);
+    let cleanup = findings.ok().and_then(|findings| findings.cleanups.get(name)).copied().unwrap_or_default();
+    let obstacle = findings.map_or_else(Some, |findings| findings.obstacles.get(name));
+    let oldest_ms = cursors.clone().filter_map(|(_, cursor)| cursor.oldest_ms).min();
+    StrandedTopic {
+        topic: name.to_string(),
+        switch_revision: handover.id.0,
+        active_cluster: route.active_cluster(name).to_string(),
+        records: topic.records(),
+        at_most: cursors.clone().any(|(_, cursor)| cursor.is_upper_bound),
+        unknown: obstacle.map(Obstacle::to_string).unwrap_or_default(),
+        loss: topic.loss.clone().unwrap_or_default(),
+        expires_ms: oldest_ms.zip(cleanup.retention_ms).and_then(|(oldest, retention)| oldest.checked_add(retention)),
+        retention_bytes: cleanup.retention_bytes,
+        compacted: cleanup.is_compacted,
+        partitions: cursors
+            .map(|(partition, cursor)| v1::StrandedPartition {
+                partition,
+                records: cursor.records,
+                start_offset: cursor.from,
+                end_offset: cursor.until,
+            })
+            .collect(),
+    }
+}
+
+/// The value of the metric for each route. Counted records are shown even while the count is incomplete.
+pub fn gauges(state: &State, reports: &Reports) -> Vec<(RouteName, f64)> {
+    let gauge = |account: ListStrandedReply| match account.topics.iter().map(|topic| topic.records).sum::<u64>() {
+        0 if account.records.is_none() => f64::NAN,
+        records => records as f64,
+    };
+    all(state, reports).map(|(route, account)| (route.clone(), gauge(account))).collect()
+}
+
+pub fn problems(state: &State, reports: &Reports) -> Vec<Problem> {
+    let mut problems = Vec::new();
+    for (route, account) in all(state, reports) {
+        let cluster = &account.cluster;
+        let dismiss = command!("replisome route recover {} --dismiss", route);
+        if let Some(stranded) = describe_stranded(account.topics.iter()) {
+            problems.push(Problem {
+                what: format!("route {route}: cluster {cluster} has {stranded}"),
+                remedy: remedy(route, &account),
+            });
+        }
+        let lost = account.topics.iter().filter(|topic| !topic.loss.is_empty());
+        if let Some(lost) = listed(lost.map(|topic| format!("topic {} ({})", topic.topic, topic.loss))) {
+            problems.push(Problem {
+                what: format!(
+                    "route {route}: cluster {cluster} has lost an unknown number of stranded records: {lost}"
+                ),
+                remedy: format!(
+                    "they cannot be recovered; to acknowledge that, after recovering all others: {dismiss}"
+                ),
+            });
+        }
+        // The first count after a planned switch or an election takes a moment, and is no problem.
+        let handovers = &state.routes()[route].handovers;
+        let is_obstructed = !account.counting || handovers.iter().any(Handover::has_unconfirmed_failure);
+        if !account.unknown.is_empty() && is_obstructed && !handovers.iter().all(|handover| handover.accepts_unknown) {
+            problems.push(Problem {
+                what: format!(
+                    "route {route}: the number of stranded records on cluster {cluster} is unknown: {}",
+                    account.unknown
+                ),
+                remedy: format!("they are counted as soon as possible; if the cluster is gone for good: {dismiss}"),
+            });
+        }
+    }
+    problems
+}
+
+/// The check before a route is switched. `None` unless it is the reverse route of an earlier switch.
+pub async fn check(api: &Api, reverse: &RouteName) -> Result<Option<RouteCheck>, ApiError> {
+    let handle = api.leading().await?.handle;
+    let is_reversed =
+        |route: &Route| !route.leaving && route.handovers.iter().any(|handover| handover.reverse == *reverse);
+    let switched = handle.state().routes().iter().find(|(_, route)| is_reversed(route)).map(|(name, _)| name.clone());
+    let Some(route) = switched else { return Ok(None) };
+    let account = counted_since(api, route.clone(), Instant::now()).await?;
+    let cluster = &account.cluster;
+    let mut check = RouteCheck { subject: "stranded".to_owned(), ..RouteCheck::default() };
+    // The others were accepted when their topics were switched back.
+    let waiting = account.topics.iter().filter(|topic| topic.active_cluster != *cluster);
+    if let Some(stranded) = describe_stranded(waiting) {
+        check.set_outcome(CheckOutcome::Failed);
+        check.summary = format!("cluster {cluster} has {stranded}");
+        check.remedy = remedy(&route, &account);
+    } else if account.unknown.is_empty() {
+        check.set_outcome(CheckOutcome::Passed);
+        check.summary = format!("cluster {cluster} has no stranded records to recover");
+    } else {
+        check.summary = format!("cluster {cluster} may have stranded records: {}", account.unknown);
+        check.remedy = format!("to count them: {}", command!("replisome route recover {}", route));
+    }
+    Ok(Some(check))
+}
+
+/// Refuses to remove a route whose stranded records would be forgotten. Returns notes on the removal.
+pub async fn check_removal(api: &Api, name: &RouteName) -> Result<Vec<String>, ApiError> {
+    let handle = api.leading().await?.handle;
+    let state = handle.state();
+    let Some(route) = state.routes().get(name).filter(|route| !route.leaving) else { return Ok(Vec::new()) };
+    if route.recovers.is_some() {
+        return Ok(vec!["all its records remain stranded, and the next recovery copies them again".to_owned()]);
+    }
+    let account = account(&state, name, route, handle.stranded().last(name));
+    if let Some(stranded) = describe_stranded(account.topics.iter()) {
+        return Err(ApiError::Conflict(format!("route {name} has {stranded}; {}", remedy(name, &account))));
+    }
+    let note = format!("cluster {} is no longer checked for stranded records", account.cluster);
+    Ok(Vec::from_iter(route.handovers_changed().map(|_| note)))
+}
+
+fn describe_stranded<'a>(topics: impl Iterator<Item = &'a StrandedTopic>) -> Option<String> {
+    listed(topics.filter(|topic| topic.records > 0).map(|topic| {
+        let bound = if topic.at_most { "at most " } else { "" };
+        format!("{bound}{} in topic {}", counted(topic.records, "stranded record"), topic.topic)
+    }))
+}
+
+fn listed(mut topics: impl Iterator<Item = String>) -> Option<String> {
+    let named = topics.by_ref().take(NAMED_MAX).collect::<Vec<_>>().join(", ");
+    match topics.count() {
+        0 => Some(named).filter(|named| !named.is_empty()),
+        more => Some(format!("{named}, and more in {}", counted(more, "other topic"))),
+    }
+}
+
+fn remedy(route: &RouteName, account: &ListStrandedReply) -> String {
+    if !account.recovery.is_empty() {
+        return format!("they are being recovered: {}", command!("replisome route describe {}", account.recovery));
+    }
+    format!(
+        "copy them to the active cluster: {}; or give them up: {}",
+        command!("replisome route recover {} --to {}", route, "{topic}.recovered"),
+        command!("replisome route recover {} --dismiss", route)
+    )
+}

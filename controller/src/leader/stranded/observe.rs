@@ -1,0 +1,115 @@
+//! The first step of a scan: which topics the old source has, and where they end. Blocks.
+
+use std::collections::BTreeMap;
+
+use common::identity::StoredOffset;
+use common::ids::{Partition, TopicId, TopicName, TopicPartition};
+use common::offsets::NextOffset;
+use kafka::client::admin::{OffsetQuery, TopicDescription};
+use kafka::error::Error;
+
+use super::view::View;
+use crate::leader::clusters::Cluster;
+use crate::leader::topics::selection::describe;
+use crate::state::{Cursor, HandedTopic};
+
+/// The number of partitions in one request.
+const PARTITIONS_MAX: usize = 1_000;
+
+pub(super) type Offsets = BTreeMap<TopicPartition, Result<NextOffset, Error>>;
+pub(super) type Committed = BTreeMap<TopicPartition, StoredOffset>;
+
+pub(super) struct Observed {
+    /// For each handover of the view: its topics, without those that are being recovered.
+    pub topics: Vec<BTreeMap<TopicName, Result<HandedTopic, Error>>>,
+    pub high_watermarks: Offsets,
+}
+
+impl Observed {
+    pub fn of(view: &View, source: &Cluster) -> Result<Self, Error> {
+        let listing = source.topics()?;
+        let mut all = Vec::new();
+        let mut partitions = Vec::new();
+        for handover in &view.route.handovers {
+            let mut known = view.topics_of(handover, listing);
+            known.retain(|name, topic| !topic.is_settled() && !view.is_recovering(handover, name));
+            let (described, _) = describe(source.admin(), known.keys())?;
+            let mut topics = BTreeMap::new();
+            for (name, topic) in known {
+                let topic = described[&name].clone().map(|found| identified(topic, found));
+                if let Ok(topic @ HandedTopic { is_missing: false, .. }) = &topic {
+                    partitions.extend(partitions_of(&name).take(topic.cursors.len()));
+                }
+                topics.insert(name, topic);
+            }
+            all.push(topics);
+        }
+        partitions.sort();
+        partitions.dedup();
+        Ok(Self { topics: all, high_watermarks: offsets(source, &partitions, OffsetQuery::HighWatermark)? })
+    }
+
+    /// Whether a partition has grown since the last scan.
+    pub fn has_grown(&self) -> bool {
+        let topics = self.topics.iter().flatten().filter_map(|(name, topic)| Some((name, topic.as_ref().ok()?)));
+        let mut cursors = topics.flat_map(|(name, topic)| partitions_of(name).zip(&topic.cursors));
+        cursors.any(|(partition, cursor)| {
+            let is_open = cursor.unconfirmed.is_none() && cursor.end.is_none();
+            is_open && matches!(self.high_watermarks.get(&partition), Some(Ok(end)) if end.0 > cursor.scanned)
+        })
+    }
+}
+
+/// Adapts the cursors to the topic that the source has now.
+fn identified(mut topic: HandedTopic, found: Option<TopicDescription>) -> HandedTopic {
+    const DELETED: &str = "the topic was deleted or the cluster was rebuilt";
+    let is_gone = found.as_ref().is_none_or(|found| topic.source_topic_id.contradicts(found.id));
+    if is_gone && !topic.cursors.is_empty() && (topic.records() > 0 || !topic.is_confirmed()) {
+        topic.loss = Some(DELETED.to_owned());
+    }
+    if topic.is_missing && !is_gone && topic.source_topic_id != TopicId::NONE {
+        topic.loss.take_if(|loss| loss == DELETED);
+    }
+    topic.is_missing = found.is_none();
+    let Some(found) = found else { return topic };
+    if is_gone {
+        topic.cursors.clear();
+    }
+    topic.source_topic_id = found.id;
+    // Kafka never shrinks a topic, so a response with fewer partitions is outdated.
+    topic.cursors.resize_with(topic.cursors.len().max(found.partitions as usize), Cursor::unknown);
+    topic
+}
+
+/// Whether there is a recovery, and it has committed the offsets behind all its records.
+pub(super) fn is_recovered(view: &View, source: &Cluster) -> Result<bool, Error> {
+    let Some(recovery) = &view.recovery else { return Ok(false) };
+    let committed = committed(source, &recovery.group)?;
+    let topics = view.route.handover(recovery.handover).into_iter().flat_map(|handover| &handover.topics);
+    let topics = topics.filter(|(name, _)| recovery.topics.contains(*name));
+    let mut cursors = topics.flat_map(|(name, topic)| partitions_of(name).zip(&topic.cursors));
+    Ok(cursors.all(|(partition, cursor)| {
+        cursor.records == 0
+            || committed.get(&partition).is_some_and(|offset| offset.position.next_offset.0 >= cursor.until)
+    }))
+}
+
+pub(super) fn partitions_of(topic: &TopicName) -> impl Iterator<Item = TopicPartition> {
+    (0..).map(|number| TopicPartition::new(topic.clone(), Partition(number)))
+}
+
+pub(super) fn offsets(cluster: &Cluster, partitions: &[TopicPartition], query: OffsetQuery) -> Result<Offsets, Error> {
+    let mut offsets = Offsets::new();
+    for partitions in partitions.chunks(PARTITIONS_MAX) {
+        let queries: Vec<_> = partitions.iter().map(|partition| (partition.clone(), query)).collect();
+        offsets.extend(partitions.iter().cloned().zip(cluster.admin().offsets(&queries)?));
+    }
+    Ok(offsets)
+}
+
+pub(super) fn committed(cluster: &Cluster, group: &str) -> Result<Committed, Error> {
+    let offsets = cluster.admin().group_offsets(group)?.into_iter();
+    Ok(offsets
+        .map(|(partition, it)| (partition, StoredOffset::parse(it.next_offset, it.leader_epoch, &it.metadata)))
+        .collect())
+}

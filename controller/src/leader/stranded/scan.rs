@@ -1,0 +1,295 @@
+//! The second step of a scan: brings each cursor up to the end that was observed. Blocks.
+
+use std::cell::{Cell, OnceCell, RefCell};
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::time::Duration;
+
+use common::config::Engine;
+use common::identity::{StoredBy, StoredOffset};
+use common::ids::{Revision, RouteName, TopicName, TopicPartition};
+use common::plural::counted;
+use common::reason::Side;
+use common::trail::Trail;
+use kafka::batch::{Number, Provenance};
+use kafka::client::admin::OffsetQuery;
+use kafka::client::batches::Fetched;
+use kafka::client::reader::Reader;
+use kafka::error::{Error, ErrorKind};
+
+use super::count;
+use super::locate::{Located, Locator};
+use super::log::Log;
+use super::observe::{Committed, Observed, Offsets, committed, offsets, partitions_of};
+use super::reports::{Cleanup, Findings, Obstacle};
+use super::view::View;
+use crate::leader::clusters::{Cluster, ClusterAccess};
+use crate::state::{Cursor, EventKind, HandedTopic, Handover, LastKnown, NewEvent};
+
+const READ_TIMEOUT: Duration = Duration::from_secs(5);
+/// After so many timeouts, a scan reads no further partition: a whole cluster is probably lost.
+const TIMEOUTS_MAX: u32 = 3;
+
+#[derive(Default)]
+pub(super) struct Scanned {
+    /// The topics that differ from the table, by handover.
+    pub changed: BTreeMap<Revision, BTreeMap<TopicName, HandedTopic>>,
+    pub events: Vec<NewEvent>,
+    pub findings: Findings,
+}
+
+pub(super) fn scan(
+    view: &View,
+    observed: Observed,
+    [source, target]: &[Cluster; 2],
+    access: &dyn ClusterAccess,
+) -> Result<Scanned, Error> {
+    let partitions: Vec<TopicPartition> = observed.high_watermarks.keys().cloned().collect();
+    let scan = Scan {
+        view,
+        source,
+        target,
+        log_starts: offsets(source, &partitions, OffsetQuery::Earliest)?,
+        last_stable: offsets(source, &partitions, OffsetQuery::LastStable)?,
+        high_watermarks: observed.high_watermarks,
+        committed: OnceCell::new(),
+        reverse_committed: view.reverses.keys().map(|name| (name, OnceCell::new())).collect(),
+        access,
+        reader: RefCell::default(),
+        timeouts: Cell::new(0),
+    };
+    let mut scanned = Scanned::default();
+    for (handover, topics) in view.route.handovers.iter().zip(observed.topics) {
+        for (name, topic) in topics {
+            match topic {
+                Ok(topic) => scan.topic(handover, name, topic, &mut scanned),
+                Err(error) => drop(scanned.findings.obstacles.insert(name, error.into())),
+            }
+        }
+    }
+    Ok(scanned)
+}
+
+/// Committed offsets and batches are requested only if a cursor needs them.
+struct Scan<'a> {
+    view: &'a View,
+    source: &'a Cluster,
+    target: &'a Cluster,
+    log_starts: Offsets,
+    last_stable: Offsets,
+    high_watermarks: Offsets,
+    committed: OnceCell<Result<Committed, Error>>,
+    reverse_committed: BTreeMap<&'a RouteName, OnceCell<Result<Committed, Error>>>,
+    access: &'a dyn ClusterAccess,
+    reader: RefCell<Option<Reader>>,
+    timeouts: Cell<u32>,
+}
+
+/// The scan of one partition.
+struct PartitionScan<'a> {
+    scan: &'a Scan<'a>,
+    handover: &'a Handover,
+    topic: &'a HandedTopic,
+    partition: TopicPartition,
+    /// Offsets that the source no longer has, and that may have had stranded records.
+    lost: Vec<Range<i64>>,
+    late_copies: u64,
+}
+
+impl Scan<'_> {
+    fn topic(&self, handover: &Handover, name: TopicName, before: HandedTopic, scanned: &mut Scanned) {
+        let mut topic = before.clone();
+        let mut late_copies = 0;
+        for (partition, cursor) in partitions_of(&name).zip(&mut topic.cursors).filter(|_| !before.is_missing) {
+            let mut scan =
+                PartitionScan { scan: self, handover, topic: &before, partition, lost: Vec::new(), late_copies: 0 };
+            if let Err(obstacle) = scan.advance(cursor) {
+                scanned.findings.obstacles.insert(name.clone(), obstacle);
+            }
+            if let Some(Range { start, end }) = scan.lost.first() {
+                let partition = scan.partition.partition;
+                topic.loss.get_or_insert(format!("partition {partition} no longer has offsets {start} to {}", end - 1));
+            }
+            late_copies += scan.late_copies;
+        }
+        if late_copies > 0 {
+            let text = format!(
+                "a lost worker has written {} of topic {name} after the switch; they can follow newer records in \
+                 topic {}, and are not stranded",
+                counted(late_copies, "record"),
+                topic.target
+            );
+            scanned.events.push(NewEvent::new(EventKind::Fence, text).on_topic(&self.view.config.name, &name));
+        }
+        if topic.records() > 0
+            && let Ok([Ok(configs)]) = self.source.topic_configs(std::slice::from_ref(&name)).as_deref()
+        {
+            scanned.findings.cleanups.insert(name.clone(), Cleanup::of(configs));
+        }
+        if handover.topics.get(&name) != Some(&topic) {
+            scanned.changed.entry(handover.id).or_default().insert(name, topic);
+        }
+    }
+
+    fn fetch(&self, side: Side, partition: &TopicPartition, offset: i64) -> Result<Fetched, Error> {
+        let mut reader = self.reader.borrow_mut();
+        let reader = match &mut *reader {
+            Some(reader) => reader,
+            none => {
+                let client = self.access.batch_client(&self.view.config.source, &self.view.config.target)?;
+                none.insert(Reader::new(client, READ_TIMEOUT))
+            }
+        };
+        self.request(|| reader.read(side, partition, offset))
+    }
+
+    /// Sends a request for one partition, unless too many have timed out.
+    fn request<T>(&self, send: impl FnOnce() -> Result<T, Error>) -> Result<T, Error> {
+        if self.timeouts.get() >= TIMEOUTS_MAX {
+            return Err(Error::new(ErrorKind::Unreachable, "requests for several partitions have timed out"));
+        }
+        let response = send();
+        if response.as_ref().is_err_and(|error| error.kind == ErrorKind::Unreachable) {
+            self.timeouts.set(self.timeouts.get() + 1);
+        }
+        response
+    }
+}
+
+impl<'a> PartitionScan<'a> {
+    fn advance(&mut self, cursor: &mut Cursor) -> Result<(), Obstacle> {
+        let scan = self.scan;
+        let partition = self.partition.clone();
+        let high_watermark = scan.high_watermarks[&partition].clone()?.0;
+        let log = Log {
+            offsets: scan.log_starts[&partition].clone()?.0..scan.last_stable[&partition].clone()?.0,
+            fetch: &|offset| scan.fetch(Side::Source, &partition, offset),
+        };
+        self.lost.extend(count::truncate(cursor, high_watermark));
+        if self.topic.is_returned && cursor.end.is_none() {
+            cursor.end = Some(self.restart_offset()?.max(cursor.until).min(high_watermark));
+        }
+        let end = cursor.end.unwrap_or(high_watermark);
+        let has_work = cursor.unconfirmed.is_some() || cursor.scanned < end;
+        let reverse = if has_work { self.reverse_committed()? } else { None };
+        if let Some(reverse) = reverse.filter(|_| cursor.end.is_none())
+            && scan.view.reverses[&self.handover.reverse].engine == Engine::Records
+        {
+            // Its copies have the producer ids of an ordinary client.
+            cursor.end = Some(end);
+            cursor.is_upper_bound |= reverse.owner().is_some();
+        }
+        let reverse = reverse.and_then(|offset| offset.trail);
+        if let Some(known) = cursor.unconfirmed.clone() {
+            // Where the log ended when the source came back, or later.
+            let returned_at = reverse.map_or(high_watermark, |trail| trail.first().target.min(high_watermark));
+            self.confirm(cursor, &known, &log, returned_at)?;
+        }
+        if let Some(reverse) = &reverse {
+            count::follow(cursor, reverse);
+        }
+        // With identical offsets, the reverse route itself moves the start of an empty partition.
+        let is_filled = cursor.scanned == 0 && reverse.is_some_and(|trail| is_filled_to(&trail, log.offsets.start));
+        self.lost.extend(count::expire(cursor, log.offsets.start).filter(|_| !is_filled));
+        count::count(cursor, &log, end, reverse.as_ref())?;
+        if cursor.scanned >= end {
+            Ok(())
+        } else if cursor.scanned >= log.offsets.end {
+            Err(Obstacle::Pending(format!("{partition} has an open transaction at offset {}", log.offsets.end)))
+        } else {
+            Err(Obstacle::Pending(format!("{partition} is counted up to offset {} of {end}", cursor.scanned)))
+        }
+    }
+
+    /// Sets the cursor to the copied position.
+    fn confirm(
+        &mut self,
+        cursor: &mut Cursor,
+        known: &LastKnown,
+        log: &Log<'_>,
+        returned_at: i64,
+    ) -> Result<(), Obstacle> {
+        if !self.topic.is_returned && self.scan.view.unfenced.contains(&self.partition) {
+            return Err(Obstacle::Pending(format!("the last worker of {} is not fenced yet", self.partition)));
+        }
+        let located = self.locate(known, log, returned_at)?;
+        let copied = located.offset.max(known.acked_offset.unwrap_or(0));
+        let truncated = copied.max(returned_at)..known.source_end.unwrap_or(0);
+        if !truncated.is_empty() {
+            self.lost.push(truncated);
+        }
+        self.late_copies = located.late_copies;
+        cursor.unconfirmed = None;
+        cursor.is_upper_bound |= !located.is_exact;
+        cursor.restart_at(located.offset.min(log.offsets.end));
+        Ok(())
+    }
+
+    fn locate(&self, known: &LastKnown, source: &Log<'_>, returned_at: i64) -> Result<Located, Error> {
+        // A switch back overwrites the committed offset, shortly before the table changes.
+        let committed = self
+            .committed()?
+            .filter(|offset| !self.topic.is_returned && (offset.owner().is_some() || known.acked_offset.is_none()));
+        let committed_offset = committed.map(|offset| offset.position.next_offset.0);
+        let trails = known.trail.map(Trail::from).into_iter().chain(committed.and_then(|offset| offset.trail));
+        let trail = trails.max_by_key(|trail| trail.newest().target);
+        let is_all_copied = known.is_clean && committed_offset == Some(returned_at);
+        let Some(trail) = trail.filter(|_| !is_all_copied) else {
+            let offset = committed_offset.max(known.acked_offset);
+            let is_exact = offset.is_none() || known.is_clean && committed.is_some();
+            return Ok(Located { offset: offset.unwrap_or(source.offsets.start), is_exact, late_copies: 0 });
+        };
+        let scan = self.scan;
+        let copy = [TopicPartition::new(self.topic.target.clone(), self.partition.partition)];
+        let target = Log {
+            offsets: scan
+                .request(|| Ok(scan.target.starts(&copy)?.remove(0)?.0..scan.target.ends(&copy)?.remove(0)?.0))?,
+            fetch: &|offset| scan.fetch(Side::Target, &copy[0], offset),
+        };
+        let marker = Provenance::of(&scan.view.config).map(|it| it.marker(&self.partition.topic, &self.topic.target));
+        let at_switch =
+            known.trail.zip(known.sequence).map(|(trail, sequence)| Number { producer: trail.producer, sequence });
+        let mut located = Locator { source, target: &target, marker }.locate(trail, at_switch)?;
+        // Nothing was written after a clean release.
+        located.is_exact |= known.is_clean && committed.is_some() && located.offset >= trail.newest().source;
+        Ok(located)
+    }
+
+    /// Where the route has continued after the switch back.
+    fn restart_offset(&self) -> Result<i64, Error> {
+        let start =
+            |offset: &StoredOffset| offset.trail.map_or(offset.position.next_offset.0, |trail| trail.first().source);
+        Ok(self.committed()?.map_or(0, start))
+    }
+
+    /// The committed offset of the route, unless it belongs to another topic with this name.
+    fn committed(&self) -> Result<Option<&'a StoredOffset>, Error> {
+        let scan = self.scan;
+        let all = scan.committed.get_or_init(|| committed(scan.source, &scan.view.config.group));
+        let offset = all.as_ref().map_err(Clone::clone)?.get(&self.partition);
+        Ok(offset.filter(|offset| self.is_of_topic(offset, Side::Source)))
+    }
+
+    /// The same for the reverse route.
+    fn reverse_committed(&self) -> Result<Option<&'a StoredOffset>, Error> {
+        let scan = self.scan;
+        let name = &self.handover.reverse;
+        let Some(reverse) = scan.view.reverses.get(name) else { return Ok(None) };
+        let all = scan.reverse_committed[name].get_or_init(|| committed(scan.target, &reverse.group));
+        let topic = reverse.sources.get(&self.partition.topic).unwrap_or(&self.topic.target);
+        let offset =
+            all.as_ref().map_err(Clone::clone)?.get(&TopicPartition::new(topic.clone(), self.partition.partition));
+        Ok(offset.filter(|offset| self.is_of_topic(offset, Side::Target)))
+    }
+
+    fn is_of_topic(&self, offset: &StoredOffset, side: Side) -> bool {
+        let StoredBy::Us(identity) = &offset.stored_by else { return true };
+        let id = if side == Side::Source { identity.source_topic_id } else { identity.target_topic_id };
+        !id.contradicts(self.topic.source_topic_id)
+    }
+}
+
+/// Whether a route with identical offsets has started at this offset or behind it.
+fn is_filled_to(trail: &Trail, offset: i64) -> bool {
+    trail.differing.is_some() && trail.first().source >= offset
+}

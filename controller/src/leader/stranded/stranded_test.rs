@@ -1,0 +1,123 @@
+use std::cell::Cell;
+
+use common::trail::{Mark, Trail, successor};
+use kafka::batch::{Batch, Builder, Codec, Number, RawRecord};
+use kafka::client::batches::Fetched;
+use kafka::error::Error;
+
+use super::count;
+use super::locate::{Located, Locator};
+use super::log::Log;
+use crate::state::Cursor;
+
+const OURS: i64 = 1 << 62;
+const APPLICATION: i64 = 5;
+
+/// One batch for each character, and one batch in each response. A lowercase letter is a record of `OURS`, and an
+/// uppercase one the same record of an application. `_` and `.` are such records after their compaction.
+struct Partition {
+    batches: Vec<Batch>,
+    end: i64,
+    reads: Cell<usize>,
+}
+
+impl Partition {
+    fn of(text: &str) -> Self {
+        let mut batches = Vec::new();
+        let mut sequence = 0;
+        for (offset, letter) in (0..).zip(text.bytes()) {
+            if letter.is_ascii_alphabetic() {
+                let producer = if letter.is_ascii_lowercase() { OURS } else { APPLICATION };
+                batches.push(batch(offset, letter, producer, sequence));
+            }
+            sequence += i32::from(letter.is_ascii_lowercase() || letter == b'_');
+        }
+        Self { batches, end: text.len() as i64, reads: Cell::new(0) }
+    }
+
+    fn fetch(&self, offset: i64) -> Result<Fetched, Error> {
+        self.reads.set(self.reads.get() + 1);
+        let batch = self.batches.iter().find(|batch| batch.header.next_offset() > offset).unwrap();
+        Ok(Fetched { batches: batch.bytes().clone(), end: self.end, ..Fetched::default() })
+    }
+
+    fn count(&self, cursor: &mut Cursor, reverse: &Trail) {
+        let log = Log { offsets: 0..self.end, fetch: &|offset| self.fetch(offset) };
+        count::follow(cursor, reverse);
+        count::count(cursor, &log, self.end, Some(reverse)).unwrap();
+    }
+}
+
+fn batch(offset: i64, letter: u8, producer: i64, sequence: i32) -> Batch {
+    let mut builder = Builder::new(Codec::None);
+    builder.push(&RawRecord { offset: 0, timestamp_ms: 7, body: &[1, 2, letter.to_ascii_lowercase(), 0] });
+    let built = builder.finish_as(offset, 0, |header| {
+        header.producer = producer;
+        header.base_sequence = sequence;
+    });
+    built.unwrap()
+}
+
+fn trail(first_target: i64, sequence: u64, target: i64) -> Trail {
+    let mut trail = Trail::at(OURS, Mark { source: 0, sequence: 0, target: first_target });
+    trail.reach(Mark { source: sequence.cast_signed(), sequence, target });
+    trail
+}
+
+#[test]
+fn the_copied_position_is_exact_or_earlier() {
+    // The newest mark is behind the second record.
+    for (case, source, target, at_switch, offset, is_exact, late_copies) in [
+        ("copies behind the mark", "ABCDEF", "abcdX", Some(4), 4, true, 0),
+        ("late copies", "ABCDEF", "abcXYde", Some(3), 5, true, 2),
+        ("late copies without a search at the switch", "ABCDEF", "abcXYde", None, 5, true, 2),
+        ("the target has lost records", "ABCDEF", "aXYZ", None, 1, true, 0),
+        ("the source was compacted before", "AB..CDEF", "abcd", Some(4), 6, true, 0),
+        ("the source was compacted afterwards", "AB.DEF", "abcd", Some(4), 4, true, 0),
+        ("the target was compacted", "ABCDEF", "a___X", Some(4), 4, true, 0),
+        ("the target was compacted and not searched", "ABCDEF", "a___X", None, 2, false, 0),
+        ("both were compacted", "AB..EF", "ab__X", Some(4), 2, false, 0),
+        ("the source was truncated", "A", "abcd", Some(4), 1, true, 0),
+        ("the source was truncated and written again", "AXYZ", "abcd", Some(4), 1, true, 0),
+        ("equal records", "AAAAAA", "aaa", Some(3), 3, true, 0),
+    ] {
+        let [source, target] = [source, target].map(Partition::of);
+        let locator = Locator {
+            source: &Log { offsets: 0..source.end, fetch: &|offset| source.fetch(offset) },
+            target: &Log { offsets: 0..target.end, fetch: &|offset| target.fetch(offset) },
+            marker: None,
+        };
+        let at_switch = at_switch.map(|sequence| Number { producer: OURS, sequence });
+        assert_eq!(locator.locate(trail(0, 2, 2), at_switch), Ok(Located { offset, is_exact, late_copies }), "{case}");
+    }
+}
+
+#[test]
+fn copies_of_the_reverse_route_are_not_counted_and_are_read_only_before_a_stranded_record() {
+    let mut cursor = Cursor::default();
+    let first = Partition::of("ABabcd");
+    first.count(&mut cursor, &trail(2, 4, 6));
+    assert_eq!((cursor.records, cursor.from..cursor.until, cursor.scanned, first.reads.get()), (2, 0..2, 6, 2));
+    cursor.settle();
+    let later = Partition::of("ABabcdeXfghi");
+    later.count(&mut cursor, &trail(2, 9, 12));
+    assert_eq!((cursor.records, cursor.from..cursor.until, cursor.scanned, later.reads.get()), (1, 7..8, 12, 2));
+}
+
+#[test]
+fn only_the_producer_ids_of_the_reverse_route_are_left_out() {
+    let mut log = Partition::of("ab..");
+    log.batches.extend([batch(2, b'c', successor(OURS, 2), 0), batch(3, b'd', OURS + 9, 0)]);
+    let mut cursor = Cursor::default();
+    log.count(&mut cursor, &trail(0, 2, 2));
+    assert_eq!((cursor.records, cursor.from), (1, 3), "another route may write to the topic");
+    log.count(&mut cursor, &Trail::at(OURS + 9, Mark { source: 3, sequence: 0, target: 3 }));
+    assert_eq!((cursor.records, cursor.from), (0, 4), "the reverse route has committed its new id");
+}
+
+#[test]
+fn deleted_offsets_are_a_loss_only_if_they_may_have_had_stranded_records() {
+    let cursor = || Cursor { from: 10, until: 20, scanned: 30, records: 10, ..Cursor::default() };
+    assert_eq!([10, 15].map(|start| count::expire(&mut cursor(), start)), [None, Some(10..15)]);
+    assert_eq!([25, 15, 5].map(|end| count::truncate(&mut cursor(), end)), [None, Some(15..20), Some(10..20)]);
+}

@@ -1,0 +1,103 @@
+//! The part of the table that a scan for stranded records needs.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use common::config::{Engine, RouteConfig};
+use common::ids::{Revision, RouteName, TopicId, TopicName, TopicPartition};
+
+use crate::leader::topics::NameMatcher;
+use crate::leader::topics::origins::Origins;
+use crate::state::{HandedTopic, Handover, Route, State};
+
+pub(super) struct View {
+    pub revision: Revision,
+    pub config: RouteConfig,
+    pub route: Route,
+    pub reverses: BTreeMap<RouteName, Reverse>,
+    /// The partitions whose last owner may still write.
+    pub unfenced: BTreeSet<TopicPartition>,
+    pub recovery: Option<Recovery>,
+    topics: BTreeSet<TopicName>,
+    origins: Origins,
+}
+
+pub(super) struct Reverse {
+    pub group: String,
+    pub engine: Engine,
+    /// Its source topic for each topic of the old source.
+    pub sources: BTreeMap<TopicName, TopicName>,
+}
+
+pub(super) struct Recovery {
+    pub name: RouteName,
+    pub group: String,
+    pub handover: Revision,
+    pub topics: BTreeSet<TopicName>,
+}
+
+impl View {
+    pub fn of(state: &State, name: &RouteName) -> Option<Self> {
+        let route = state.routes().get(name).filter(|route| route.handovers_changed().is_some())?;
+        let reverse = |handover: &Handover| {
+            let Route { settings, sources, .. } = state.routes().get(&handover.reverse)?;
+            let reverse = Reverse { group: settings.group.clone(), engine: settings.engine, sources: sources.clone() };
+            Some((handover.reverse.clone(), reverse))
+        };
+        let recovery = state.recovery_of(name).and_then(|(name, row)| {
+            let topics = state.topics_of(name).filter(|(_, topic)| !topic.leaving);
+            Some(Recovery {
+                name: name.clone(),
+                group: row.settings.group.clone(),
+                handover: row.recovers.as_ref()?.handover,
+                topics: topics.map(|(topic, _)| topic.clone()).collect(),
+            })
+        });
+        let unfenced = state.slots_of_route(name).filter(|(_, slot)| slot.life.owner().is_some() || slot.owes_claim());
+        Some(Self {
+            revision: state.revision(),
+            config: state.route_config(name)?,
+            route: route.clone(),
+            reverses: route.handovers.iter().filter_map(reverse).collect(),
+            unfenced: unfenced.map(|(id, _)| id.source()).collect(),
+            recovery,
+            topics: state.topics_of(name).map(|(topic, _)| topic.clone()).collect(),
+            origins: Origins::of(state),
+        })
+    }
+
+    pub fn is_recovering(&self, handover: &Handover, topic: &TopicName) -> bool {
+        self.recovery
+            .as_ref()
+            .is_some_and(|recovery| recovery.handover == handover.id && recovery.topics.contains(topic))
+    }
+
+    /// The topics of a handover, and the further topics of the source that the route would have copied.
+    pub fn topics_of(
+        &self,
+        handover: &Handover,
+        listing: &BTreeMap<TopicName, u32>,
+    ) -> BTreeMap<TopicName, HandedTopic> {
+        let mut topics = handover.topics.clone();
+        let settings = &self.route.settings;
+        let Some(matcher) = NameMatcher::new(&settings.filter).ok().filter(|_| handover.finds_topics) else {
+            return topics;
+        };
+        // Once the source was seen, new topics that such a route writes are its own. Their records would not tell.
+        let anonymous = self
+            .reverses
+            .get(&handover.reverse)
+            .filter(|reverse| reverse.engine == Engine::Records && topics.values().any(HandedTopic::is_confirmed));
+        for name in listing.keys() {
+            let is_known =
+                topics.contains_key(name) || self.topics.contains(name) || self.route.removed_topics.contains(name);
+            if is_known || !matcher.matches(name) || self.origins.returns(settings, name) {
+                continue;
+            }
+            if anonymous.is_none_or(|reverse| !reverse.sources.contains_key(name)) {
+                let target = matcher.renamed(settings.rename.as_deref(), name).unwrap_or_else(|| name.clone());
+                topics.insert(name.clone(), HandedTopic::new(target, TopicId::NONE));
+            }
+        }
+        topics
+    }
+}

@@ -1,0 +1,241 @@
+//! Keeps account of stranded records, from a switch until they are recovered or dismissed.
+//!
+//! Invariant: the cursors of a topic do not change while a recovery copies it, because its grants are made from them.
+//! They pass the records in the same log entry that removes the recovery.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use common::batch_filter::BatchFilter;
+use common::config::{Engine, RouteSettings};
+use common::ids::{Revision, RouteName, RoutePartition, TopicId, TopicName};
+use common::offsets::StartPosition;
+use common::plural::counted;
+
+use crate::state::rows::{Life, Slot, State, Vacancy};
+use crate::state::types::event::{EventKind, NewEvent, Stamp};
+use crate::state::types::handover::{Cursor, HandedTopic, Handover, LastKnown, Recovers, StrandedAction};
+use crate::state::types::outcome::{Effect, Rejection};
+
+impl State {
+    /// Starts the account of a switch of these topics, or of the whole route. Call it before the routes change.
+    pub(super) fn begin_handover(
+        &mut self,
+        stamp: &Stamp,
+        route: &RouteName,
+        reverse: &RouteName,
+        only: Option<&BTreeSet<TopicName>>,
+    ) {
+        if !self.keeps_failover_state() || self.routes[route].switched {
+            return;
+        }
+        let mut topics = BTreeMap::new();
+        for (name, topic) in self.topics_of(route) {
+            if topic.leaving || topic.switched || only.is_some_and(|only| !only.contains(name)) {
+                continue;
+            }
+            let source_topic_id = topic.facts.map_or(TopicId::NONE, |facts| facts.source_topic_id);
+            let mut handed = HandedTopic::new(topic.target.clone(), source_topic_id);
+            for (id, slot) in self.slots_of(route, name).filter(|_| topic.facts.is_some()) {
+                let opposite =
+                    RoutePartition { route: reverse.clone(), topic: topic.target.clone(), partition: id.partition };
+                handed.cursors.resize_with(id.partition.0 as usize, Cursor::unknown);
+                let is_searched = self.routes[route].switches.iter().any(|switch| switch.start_offset(id).is_some());
+                handed.cursors.push(first_cursor(slot, self.slots.get(&opposite), is_searched));
+            }
+            topics.insert(name.clone(), handed);
+        }
+        if self.routes.contains_key(reverse) {
+            let returned: BTreeSet<&TopicName> = topics.values().map(|topic| &topic.target).collect();
+            for handover in self.routes.handovers_mut(reverse) {
+                handover.changed = stamp.revision;
+                handover.finds_topics = false;
+                for (name, topic) in &mut handover.topics {
+                    topic.is_returned |= only.is_none() || returned.contains(name);
+                }
+            }
+        }
+        let handover = Handover {
+            id: stamp.revision,
+            changed: stamp.revision,
+            reverse: reverse.clone(),
+            finds_topics: only.is_none(),
+            accepts_unknown: false,
+            topics,
+        };
+        self.routes.add_handover(route, handover);
+    }
+
+    pub(super) fn apply_stranded(
+        &mut self,
+        stamp: &Stamp,
+        route: &RouteName,
+        action: StrandedAction,
+    ) -> Result<Effect, Rejection> {
+        if self.routes.get(route).is_none_or(|known| known.leaving) {
+            return Err(Rejection::UnknownRoute(route.clone()));
+        }
+        match action {
+            StrandedAction::Note { handover, seen, topics } => self.note_stranded(route, handover, seen, topics),
+            StrandedAction::Recover { handover, sources } => self.begin_recovery(stamp, route, handover, sources),
+            StrandedAction::Finish { recovery } => self.finish_recovery(stamp, route, &recovery),
+            StrandedAction::Dismiss { with_unknown } => self.dismiss_stranded(stamp, route, with_unknown),
+        }
+    }
+
+    fn note_stranded(
+        &mut self,
+        route: &RouteName,
+        id: Revision,
+        seen: Revision,
+        topics: BTreeMap<TopicName, HandedTopic>,
+    ) -> Result<Effect, Rejection> {
+        let current = self.routes.handover_mut(route, id).filter(|handover| handover.changed <= seen);
+        current.ok_or_else(|| Rejection::RouteChanged(route.clone()))?.topics.extend(topics);
+        Ok(Effect::Done)
+    }
+
+    fn begin_recovery(
+        &mut self,
+        stamp: &Stamp,
+        route: &RouteName,
+        id: Revision,
+        sources: BTreeMap<TopicName, TopicName>,
+    ) -> Result<Effect, Rejection> {
+        let changed = || Rejection::RouteChanged(route.clone());
+        let name = RouteName::new(format!("recovery-{}", stamp.revision)).expect("a short name of legal characters");
+        if self.recovery_of(route).is_some() || self.routes.contains_key(&name) || self.retired.contains_key(&name) {
+            return Err(changed());
+        }
+        let handover = self.routes[route].handover(id).ok_or_else(changed)?;
+        let settings = self.recovery_settings(route, handover, &name, &sources).ok_or_else(changed)?;
+        let text = format!("route {name} copies the stranded records of route {route} to cluster {}", settings.target);
+        self.events.record(stamp, NewEvent::new(EventKind::Admin, text).on_route(route));
+
+        // No route between the two clusters may take a recovered topic to the other one.
+        let ours = &self.routes[route];
+        let outgoing = self
+            .routes
+            .iter()
+            .filter(|(_, other)| other.settings.source == settings.target && ours.uses(&other.settings.target));
+        let outgoing: Vec<RouteName> = outgoing.map(|(other, _)| other.clone()).collect();
+        self.routes.add(name.clone(), settings, stamp.revision);
+        self.routes.set_recovers(&name, Recovers { route: route.clone(), handover: id });
+        for (target, topic) in sources {
+            for other in &outgoing {
+                if !self.topics.contains_key(&(other.clone(), target.clone())) {
+                    self.routes.exclude(other, &target);
+                }
+            }
+            self.ensure_topic(&name, &topic, target);
+            self.topics.add_by_name(&name, &topic, None);
+        }
+        self.routes.handover_mut(route, id).expect("just looked up").changed = stamp.revision;
+        Ok(Effect::Done)
+    }
+
+    /// `None` unless the topics belong to the handover, and are active on the same cluster.
+    fn recovery_settings(
+        &self,
+        route: &RouteName,
+        handover: &Handover,
+        name: &RouteName,
+        sources: &BTreeMap<TopicName, TopicName>,
+    ) -> Option<RouteSettings> {
+        let route = &self.routes[route];
+        let active = route.active_cluster(sources.values().next()?);
+        let group = format!("replisome.{}.{name}", self.fleet);
+        let mut settings = RouteSettings::new(route.settings.source.clone(), active.clone(), group);
+        // The pool of a switched route may have been lost with its site.
+        let running = self.routes.get(&handover.reverse).filter(|_| route.switched).unwrap_or(route);
+        settings.pool = running.settings.pool.clone();
+        settings.engine = route.settings.engine;
+        for topic in sources.values() {
+            let stranded = handover.topics.get(topic).filter(|_| route.active_cluster(topic) == active)?;
+            if stranded.cursors.iter().any(|cursor| !cursor.reverse_producers.is_empty()) {
+                settings.engine = Engine::Batches;
+            }
+        }
+        Some(settings)
+    }
+
+    fn finish_recovery(&mut self, stamp: &Stamp, route: &RouteName, recovery: &RouteName) -> Result<Effect, Rejection> {
+        let running = self.recovery_of(route).filter(|(name, _)| *name == recovery);
+        let recovers = running.and_then(|(_, row)| row.recovers.as_ref());
+        let id = recovers.ok_or_else(|| Rejection::UnknownRoute(recovery.clone()))?.handover;
+        if let Some(handover) = self.routes.handover_mut(route, id) {
+            handover.changed = stamp.revision;
+            for (name, topic) in &mut handover.topics {
+                let copied = self.topics.get(&(recovery.clone(), name.clone()));
+                let Some(copied) = copied.filter(|copied| !copied.leaving) else { continue };
+                let records = counted(topic.records(), "stranded record");
+                let text = format!("{records} of topic {name} recovered into topic {}", copied.target);
+                self.events.record(stamp, NewEvent::new(EventKind::Admin, text).on_topic(route, name));
+                topic.cursors.iter_mut().for_each(Cursor::settle);
+            }
+        }
+        self.cancel_recovery(stamp, route)?;
+        Ok(Effect::Done)
+    }
+
+    fn dismiss_stranded(&mut self, stamp: &Stamp, route: &RouteName, with_unknown: bool) -> Result<Effect, Rejection> {
+        self.cancel_recovery(stamp, route)?;
+        let mut events = Vec::new();
+        for handover in self.routes.handovers_mut(route) {
+            handover.changed = stamp.revision;
+            handover.accepts_unknown |= with_unknown;
+            for (name, topic) in &mut handover.topics {
+                let known = (topic.records() > 0).then(|| counted(topic.records(), "stranded record"));
+                let lost = topic.loss.take().map(|loss| format!("lost stranded records ({loss})"));
+                for what in known.into_iter().chain(lost) {
+                    let text = format!("{what} of topic {name} dismissed");
+                    events.push(NewEvent::new(EventKind::Audit, text).on_topic(route, name));
+                }
+                topic.cursors.iter_mut().for_each(Cursor::settle);
+            }
+        }
+        if with_unknown {
+            let text = format!("an unknown number of stranded records of route {route} dismissed");
+            events.push(NewEvent::new(EventKind::Audit, text).on_route(route));
+        }
+        for event in events {
+            self.events.record(stamp, event);
+        }
+        Ok(Effect::Done)
+    }
+
+    /// Removes the internal route that copies the stranded records of this one, if there is one.
+    pub(super) fn cancel_recovery(&mut self, stamp: &Stamp, route: &RouteName) -> Result<(), Rejection> {
+        let Some(recovery) = self.recovery_of(route).map(|(name, _)| name.clone()) else { return Ok(()) };
+        self.remove_route(stamp, &recovery, false).map(drop)
+    }
+}
+
+/// The cursor of a partition at its switch. `opposite` is its row in the reverse route. `is_searched` tells whether the
+/// switch has confirmed the checkpoint at the target.
+fn first_cursor(slot: &Slot, opposite: Option<&Slot>, is_searched: bool) -> Cursor {
+    let checkpoint = slot.checkpoint.as_deref();
+    let trail = checkpoint.and_then(|checkpoint| checkpoint.trail);
+    let beyond = checkpoint.map_or(0, |checkpoint| checkpoint.records_beyond);
+    let start = if let StartPosition::Offset(start) = slot.start { Some(start) } else { None };
+    let acked_offset = checkpoint.map(|checkpoint| checkpoint.next_offset).or(slot.noted_offset.get()).or(start);
+    let is_clean = matches!(slot.life, Life::Unassigned(Vacancy::New | Vacancy::Released));
+    let known = LastKnown {
+        acked_offset: acked_offset.map(|offset| offset.0),
+        source_end: checkpoint.and_then(|checkpoint| checkpoint.source_end.get()).map(|end| end.0),
+        trail,
+        sequence: trail.filter(|_| is_searched).map(|trail| trail.newest.sequence + beyond),
+        is_clean,
+    };
+    let late_copies = trail.filter(|_| !is_clean).map(|trail| BatchFilter {
+        producers: vec![trail.producer],
+        from_offset: trail.newest.target.saturating_add_unsigned(beyond),
+        end_offset: None,
+    });
+    let reverse = opposite.and_then(|slot| slot.checkpoint.as_ref()?.trail);
+    Cursor {
+        unconfirmed: Some(Box::new(known)),
+        reverse_producers: Vec::from_iter(reverse.map(|trail| trail.producer)),
+        late_copies: late_copies.map(Box::new),
+        ..Cursor::default()
+    }
+}

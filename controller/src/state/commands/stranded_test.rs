@@ -1,0 +1,67 @@
+use common::config::RouteSettings;
+use common::ids::TopicName;
+
+use crate::state::state_test::{cluster, done, fleet, route, topic, try_do};
+use crate::state::stored::FAILOVER;
+use crate::state::{Command, Cursor, EventKind, State, StrandedAction};
+
+/// Switches route 0 as the CLI of an earlier release does.
+fn switched(mut state: State) -> State {
+    let settings = RouteSettings::new(cluster("b").name, cluster("a").name, "back".into());
+    done(
+        &mut state,
+        Command::AddRoute { route: route(1), settings: RouteSettings { way_back_of: Some(route(0)), ..settings } },
+    );
+    state
+}
+
+fn command(action: StrandedAction) -> Command {
+    Command::Stranded { route: route(0), action }
+}
+
+/// A fleet that recovers ten records, and the scan that has counted them.
+fn recovering() -> (State, Command) {
+    let mut state = fleet();
+    done(&mut state, Command::EnableFormat { format: FAILOVER });
+    let mut state = switched(state);
+    let handover = state.revision();
+    let mut topics = state.routes()[&route(0)].handovers[0].topics.clone();
+    topics.get_mut(&topic(0)).unwrap().cursors[0] =
+        Cursor { from: 5, until: 15, scanned: 20, records: 10, ..Cursor::default() };
+    let scan = command(StrandedAction::Note { handover, seen: handover, topics });
+    done(&mut state, scan.clone());
+    let target = TopicName::new("recovered").unwrap();
+    let recover = command(StrandedAction::Recover { handover, sources: [(target.clone(), topic(0))].into() });
+    done(&mut state, recover.clone());
+    assert!(try_do(&mut state, recover).is_err(), "two recoveries would copy each record twice");
+    assert!(state.routes()[&route(1)].removed_topics.contains(&target));
+    (state, scan)
+}
+
+#[test]
+fn a_switch_keeps_no_account_before_the_format_is_enabled() {
+    assert_eq!(switched(fleet()).routes()[&route(0)].handovers, []);
+}
+
+#[test]
+fn a_recovery_survives_a_restore_and_a_late_scan_does_not_bring_its_records_back() {
+    let (before, scan) = recovering();
+    let mut state = State::from_bytes(&before.to_bytes()).unwrap();
+    assert_eq!(state, before);
+    state.restore(0, "operator");
+    let recovery = state.recovery_of(&route(0)).unwrap().0.clone();
+    done(&mut state, command(StrandedAction::Finish { recovery }));
+    assert!(try_do(&mut state, scan).is_err());
+    assert_eq!((state.routes()[&route(0)].stranded_records(), state.recovery_of(&route(0))), (0, None));
+}
+
+#[test]
+fn a_cancelled_recovery_leaves_the_records_until_they_are_dismissed() {
+    let (mut state, _) = recovering();
+    let recovery = state.recovery_of(&route(0)).unwrap().0.clone();
+    done(&mut state, Command::RemoveRoute { route: recovery.clone(), keep_offsets: false });
+    assert!(try_do(&mut state, command(StrandedAction::Finish { recovery })).is_err());
+    done(&mut state, command(StrandedAction::Dismiss { with_unknown: false }));
+    let audit = state.events().into_iter().find(|stored| stored.event.kind == EventKind::Audit).unwrap();
+    assert_eq!(audit.event.text, format!("10 stranded records of topic {} dismissed", topic(0)));
+}

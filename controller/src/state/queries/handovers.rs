@@ -1,0 +1,107 @@
+//! What follows from the handovers of switched routes: their recoveries, and the filters of grants.
+
+use std::collections::BTreeMap;
+
+use common::assignment::Grant;
+use common::batch_filter::BatchFilter;
+use common::ids::{ClusterName, Revision, RouteName, RoutePartition, TopicId, TopicName, TopicPartition};
+use common::offsets::{NextOffset, StartPosition};
+
+use crate::state::rows::{Route, State, Topic};
+use crate::state::types::handover::{HandedTopic, Handover};
+
+impl Route {
+    pub fn handover(&self, id: Revision) -> Option<&Handover> {
+        self.handovers.iter().find(|handover| handover.id == id)
+    }
+
+    /// Those that have stranded records, or can get some.
+    pub fn open_handovers(&self) -> impl Iterator<Item = &Handover> {
+        self.handovers.iter().filter(|handover| !handover.is_settled())
+    }
+
+    /// The last change of its handovers that was not a scan. `None` if there is nothing to scan.
+    pub fn handovers_changed(&self) -> Option<Revision> {
+        self.open_handovers().map(|handover| handover.changed).max().filter(|_| !self.leaving)
+    }
+
+    /// A source topic that the route has handed over, and has not got back.
+    pub fn handed_over(&self, topic: &TopicName) -> Option<&HandedTopic> {
+        self.handovers.iter().filter_map(|handover| handover.topics.get(topic)).find(|topic| !topic.is_returned)
+    }
+
+    /// The cluster on which the applications of a source topic run.
+    pub fn active_cluster(&self, topic: &TopicName) -> &ClusterName {
+        if self.switched || self.handed_over(topic).is_some() { &self.settings.target } else { &self.settings.source }
+    }
+
+    /// Where a partition starts after a switch back if it has no committed offset, because no route has copied it yet.
+    /// Its earlier records are accounted for as stranded ones.
+    fn start_after_return(&self, grant: &Grant) -> Option<StartPosition> {
+        let topic = self.handovers.iter().rev().find_map(|handover| handover.topics.get(&grant.partition.topic))?;
+        let cursor = topic.cursors.get(grant.partition.partition.0 as usize)?;
+        let is_counted = topic.source_topic_id == grant.source_topic_id && cursor.unconfirmed.is_none();
+        let offset = cursor.end.unwrap_or(cursor.until);
+        (topic.is_returned && is_counted && offset > 0).then_some(StartPosition::Offset(NextOffset(offset)))
+    }
+
+    /// The stranded records that are counted so far.
+    pub fn stranded_records(&self) -> u64 {
+        self.handovers.iter().flat_map(|handover| handover.topics.values()).map(HandedTopic::records).sum()
+    }
+}
+
+impl State {
+    /// The internal route that is copying stranded records of a route. There is at most one.
+    pub fn recovery_of(&self, route: &RouteName) -> Option<(&RouteName, &Route)> {
+        let recovers = |other: &Route| other.recovers.as_ref().is_some_and(|recovers| recovers.route == *route);
+        self.routes.iter().find(|(_, other)| !other.leaving && recovers(other))
+    }
+
+    /// What a reverse route leaves out of a partition, because the switched route may have written it after the switch.
+    fn late_copies(&self, id: &RoutePartition, topic: &Topic) -> Option<&BatchFilter> {
+        let switched = self.routes.get(self.routes.get(&id.route)?.settings.way_back_of.as_ref()?)?;
+        let original = switched.handed_over(&topic.target)?;
+        // Only the original topic has these records. One that was created again needs them.
+        let target_topic_id = topic.facts?.target_topic_id;
+        if target_topic_id == TopicId::NONE || target_topic_id != original.source_topic_id {
+            return None;
+        }
+        original.cursors.get(id.partition.0 as usize)?.late_copies.as_deref()
+    }
+
+    /// The same for all source partitions of a route.
+    pub fn late_copies_of(&self, route: &RouteName) -> BTreeMap<TopicPartition, BatchFilter> {
+        if self.routes.get(route).is_none_or(|route| route.settings.way_back_of.is_none()) {
+            return BTreeMap::new();
+        }
+        let slots = self.slots_with_topics_of(route);
+        slots.filter_map(|(id, _, topic)| Some((id.source(), self.late_copies(id, topic)?.clone()))).collect()
+    }
+
+    /// Restricts a grant to the records that its route may copy. `None` if a recovery no longer knows them.
+    pub fn filtered(&self, grant: Grant, topic: &Topic) -> Option<Grant> {
+        let id = &grant.partition;
+        let route = self.routes.get(&id.route)?;
+        let Some(recovers) = &route.recovers else {
+            let start = route.start_after_return(&grant).filter(|_| grant.start == StartPosition::Earliest);
+            return Some(Grant {
+                start: start.unwrap_or(grant.start),
+                filter: self.late_copies(id, topic).cloned().map(Box::new),
+                ..grant
+            });
+        };
+        let stranded = self.routes.get(&recovers.route)?.handover(recovers.handover)?.topics.get(&id.topic)?;
+        if topic.leaving || stranded.source_topic_id.contradicts(grant.source_topic_id) {
+            return None;
+        }
+        let cursor = stranded.cursors.get(id.partition.0 as usize).filter(|cursor| cursor.records > 0);
+        let filter = BatchFilter {
+            producers: cursor.map(|cursor| cursor.reverse_producers.clone()).unwrap_or_default(),
+            from_offset: 0,
+            end_offset: Some(cursor.map_or(0, |cursor| cursor.until)),
+        };
+        let start = cursor.map_or(StartPosition::Latest, |cursor| StartPosition::Offset(NextOffset(cursor.from)));
+        Some(Grant { start, filter: Some(Box::new(filter)), ..grant })
+    }
+}

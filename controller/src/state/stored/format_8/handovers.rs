@@ -1,0 +1,45 @@
+//! The account of stranded records.
+
+use std::collections::BTreeMap;
+
+use common::batch_filter::BatchFilter;
+use common::ids::TopicName;
+use proto::store as m;
+
+use super::message::{Stored, choices, messages, required};
+use crate::state::types::format::Unreadable;
+use crate::state::types::handover::{Cursor, HandedTopic, Handover, LastKnown, Recovers, StrandedAction};
+
+messages! {
+    Handover as Handover { id, changed, reverse, finds_topics, accepts_unknown, topics };
+    HandedTopic as HandedTopic { target, source_topic_id, is_missing, is_returned, loss, cursors };
+    Cursor as Cursor {
+        unconfirmed, from, until, scanned, end, records, is_upper_bound, oldest_ms, reverse_producers, reverse_sequence,
+        late_copies,
+    };
+    LastKnown as LastKnown { acked_offset, source_end, trail, sequence, is_clean };
+    BatchFilter as BatchFilter { producers, from_offset, end_offset };
+    Recovers as Recovers { route, handover };
+}
+
+choices! {
+    StrandedAction as StrandedAction { action: stranded_action::Action }
+    flags {}
+    values {}
+    fields {
+        Note as NoteStranded { handover, seen, topics },
+        Recover as BeginRecovery { handover, sources },
+        Finish as FinishRecovery { recovery },
+        Dismiss as DismissStranded { with_unknown },
+    }
+}
+
+impl Stored<Vec<m::HandedTopic>> for BTreeMap<TopicName, HandedTopic> {
+    fn store(&self) -> Vec<m::HandedTopic> {
+        self.iter().map(|(name, topic)| m::HandedTopic { name: name.store(), ..topic.store() }).collect()
+    }
+
+    fn load(topics: Vec<m::HandedTopic>) -> Result<Self, Unreadable> {
+        topics.into_iter().map(|topic| Ok((Stored::load(topic.name.clone())?, Stored::load(topic)?))).collect()
+    }
+}

@@ -1,0 +1,261 @@
+//! Records that a switch leaves at the old source are reported, and are recovered once.
+
+use replisome_tests::admin::Admin;
+use replisome_tests::contents::{self, Record};
+use replisome_tests::engine::Engine;
+use replisome_tests::fleet::{Fleet, PATIENCE};
+use replisome_tests::groups::{FROZEN, each, write_ledger};
+use replisome_tests::kafka_cluster::shared;
+use replisome_tests::load::fill;
+use replisome_tests::proxy::Proxy;
+use replisome_tests::{wait, with_both_engines};
+use serde_json::Value;
+
+const RECOVER: &[&str] = &["route", "recover", "r", "--to", "{topic}.recovered"];
+
+/// Route `r` from `west` to `east`. The fleet reaches both through proxies.
+struct Sites {
+    fleet: Fleet,
+    west: Proxy,
+    east: Proxy,
+}
+
+fn west() -> &'static str {
+    shared().0.bootstrap()
+}
+
+fn east() -> &'static str {
+    shared().1.bootstrap()
+}
+
+impl Sites {
+    fn start(topics: &[&str], flags: &[&str]) -> Self {
+        let sites = Self { fleet: Fleet::start(1, 1), west: Proxy::to(west()), east: Proxy::to(east()) };
+        let fleet = &sites.fleet;
+        fleet.ok(&["cluster", "add", "west", "--bootstrap", sites.west.bootstrap()]);
+        fleet.ok(&["cluster", "add", "east", "--bootstrap", sites.east.bootstrap()]);
+        fleet.ok(&[&["route", "add", "r", "--source", "west", "--target", "east"], flags].concat());
+        fleet.wait_until_caught_up(west(), topics);
+        // The first commit on a cluster creates its group coordinator, which can take longer than a switch waits.
+        let admin = Admin::new(east());
+        let other = format!("coordinator-{}", topics[0]);
+        admin.create_topic(&other, 1, &[]);
+        admin.commit(&other, &other, 0, 0, "");
+        sites
+    }
+
+    fn list(&self) -> Value {
+        self.fleet.json(&["route", "recover", "r"])
+    }
+
+    fn count(&self) -> usize {
+        wait::until("the records are counted", PATIENCE, || self.list()["stranded_records"].as_u64()) as usize
+    }
+
+    fn problems(&self) -> String {
+        self.fleet.cli(&["status", "-o", "json"]).json()["problems"].to_string()
+    }
+
+    fn events(&self) -> String {
+        self.fleet.json(&["event", "list", "--route", "r"]).to_string()
+    }
+
+    fn restart_fleet(&mut self) {
+        self.fleet.kill_controllers();
+        self.fleet.worker("w1").kill();
+        self.fleet.start_all();
+    }
+}
+
+/// The records of those topics that exist, without their offsets, in an order that does not depend on the topics.
+fn records(cluster: &str, topics: &[&str]) -> Vec<Record> {
+    let admin = Admin::new(cluster);
+    let all =
+        topics.iter().filter(|topic| admin.partitions(topic) > 0).flat_map(|topic| contents::read(cluster, topic));
+    let mut records: Vec<Record> = all.map(|record| Record { offset: 0, ..record }).collect();
+    records.sort_by_key(|record| (record.partition, record.timestamp, record.value.clone()));
+    records
+}
+
+#[track_caller]
+fn assert_each_once(topic: &str, live: &str) {
+    let expected = records(west(), &[topic]);
+    let found = records(east(), &[live, &format!("{topic}.recovered")]);
+    assert!(found == expected, "{topic}: {} records at the old source, {} at the new one", expected.len(), found.len());
+}
+
+#[test]
+fn after_a_lost_site_each_record_is_once_in_the_live_or_the_recovered_topic() {
+    let all @ [plain, ledger, table, unseen] = ["left-plain", "left-ledger", "left-table", "left-unseen"];
+    let at_west = Admin::new(west());
+    let at_east = Admin::new(east());
+    let write = |cluster| {
+        fill(cluster, plain, 2, 100, 0);
+        write_ledger(cluster, ledger, 2);
+        fill(cluster, table, 1, 30, 0);
+    };
+    at_west.create_topic(plain, 2, &[]);
+    at_west.create_topic(ledger, 1, &[]);
+    at_west.create_topic(table, 1, &FROZEN);
+    write(west());
+    at_west.delete_records(plain, 0, 40);
+    let mut sites = Sites::start(&all[..3], &["--include", "left-.*"]);
+
+    // The last writes of the worker are still on their way when the site is lost.
+    sites.east.hold_writes(true);
+    write(west());
+    sites.west.set_down(true);
+    sites.fleet.worker("w1").kill();
+    write(west());
+    at_west.grow_topic(table, 2);
+    fill(west(), table, 2, 5, 0);
+    at_west.create_topic(unseen, 1, &[]);
+    fill(west(), unseen, 1, 7, 0);
+    sites.fleet.ok(&["route", "switch", "r", "--now"]);
+    assert!(sites.problems().contains("stranded records on cluster west is unknown"), "{}", sites.problems());
+    assert_eq!(sites.list()["stranded_records"], Value::Null);
+
+    let total = |cluster| each(&all, |topic| records(cluster, &[topic]).len()).iter().sum::<usize>();
+    write(east());
+    let written = total(west()) + 244;
+    let before = at_east.ends(&[plain]);
+    sites.east.hold_writes(false);
+    wait::until_true("late copies arrive", PATIENCE, || at_east.ends(&[plain]) != before);
+    sites.fleet.kill_controllers();
+    sites.west.set_down(false);
+    sites.fleet.start_all();
+    assert_eq!(sites.count(), written - total(east()));
+    assert_eq!(sites.list()["at_most"], false);
+    assert!(sites.problems().contains("7 stranded records in topic left-unseen"), "{}", sites.problems());
+    assert!(sites.events().contains("of topic left-plain after the switch"), "{}", sites.events());
+    sites.fleet.cli(&["route", "remove", "r"]).expect(4, &["stranded", "--dismiss"]);
+    sites.fleet.ok(&["route", "wait", "r-back"]);
+    assert_eq!(total(west()), written, "late copies do not travel back");
+
+    // A forgotten producer writes behind the copies of the reverse route. The recovery outlives all processes.
+    fill(west(), plain, 2, 3, 0);
+    sites.east.hold_writes(true);
+    sites.fleet.cli(&[RECOVER, &["--timeout", "8s"]].concat()).expect(7, &["continues"]);
+    assert!(!sites.fleet.ok(&["route", "export"]).stdout.contains("recovery-"));
+    sites.restart_fleet();
+    sites.east.hold_writes(false);
+    sites.fleet.ok(RECOVER);
+    fill(west(), plain, 1, 4, 0);
+    assert_eq!(sites.fleet.json(RECOVER)["recovered_records"], 4);
+    assert_eq!(sites.fleet.json(RECOVER)["recovered_records"], 0);
+    assert!(!sites.problems().contains("stranded"), "{}", sites.problems());
+    let configs = at_east.topic_configs("left-table.recovered");
+    assert_eq!([&configs["cleanup.policy"], &configs["retention.ms"]], ["delete", "-1"]);
+    each(&all, |topic| assert_each_once(topic, topic));
+    assert_eq!(at_west.partitions("left-plain.recovered"), 0, "the recovered topic does not travel back");
+
+    // The switch back does not copy the recovered records into the live topic.
+    sites.fleet.ok(&["route", "switch", "r-back"]);
+    fill(west(), plain, 2, 10, 0);
+    sites.fleet.ok(&["route", "wait", "r"]);
+    each(&all, |topic| assert_each_once(topic, topic));
+    assert_eq!(sites.count(), 0);
+}
+
+#[test]
+fn records_of_a_forgotten_producer_stop_the_switch_back_and_stay_recoverable() {
+    let topics @ [moved, stays] = ["forgotten-moved", "forgotten-stays"];
+    let live = "west.forgotten-moved";
+    let at_west = Admin::new(west());
+    for topic in topics {
+        at_west.create_topic(topic, 1, &[]);
+        fill(west(), topic, 1, 50, 0);
+    }
+    let sites =
+        Sites::start(&topics, &["--include", "forgotten-.*", "--rename", "west.{topic}", "--offsets", "identical"]);
+    let fleet = &sites.fleet;
+    fleet.ok(&["route", "switch", "r", "--topic", moved]);
+    fill(east(), live, 1, 20, 0);
+    fill(west(), stays, 1, 20, 0);
+    fleet.ok(&["route", "wait", "r-back"]);
+    assert_eq!(sites.count(), 0);
+
+    fill(west(), moved, 1, 5, 0);
+    wait::until_true("status tells", PATIENCE, || {
+        sites.problems().contains("5 stranded records in topic forgotten-moved")
+    });
+    let metric = r#"replisome_route_stranded_records{route="r"} 5"#;
+    wait::until_true(metric, PATIENCE, || {
+        fleet.controllers[0].probe().get("/metrics").is_some_and(|(_, text)| text.contains(metric))
+    });
+    Admin::new(east()).create_topic("forgotten-moved.short", 1, &[]);
+    for (template, code, text) in
+        [("x", 2, "needs {topic}"), ("west.{topic}", 4, "belongs to route"), ("{topic}.short", 4, "retention.ms=-1")]
+    {
+        fleet.cli(&["route", "recover", "r", "--to", template]).expect(code, &[text]);
+    }
+    fleet.ok(RECOVER);
+    assert_each_once(moved, live);
+
+    fill(west(), moved, 1, 2, 0);
+    fleet.ok(&["route", "recover", "r", "--dismiss"]);
+    assert!(sites.events().contains("2 stranded records of topic forgotten-moved dismissed"), "{}", sites.events());
+
+    fill(west(), moved, 1, 3, 0);
+    let back = ["route", "switch", "r-back", "--topic", live, "--accept", "offsets-differ"];
+    fleet.cli(&back).expect(4, &["stranded-records"]);
+    fleet.ok(&[&back[..], &["--accept", "stranded-records"]].concat());
+    fill(west(), moved, 1, 10, 0);
+    assert_eq!(sites.count(), 3);
+    fleet.ok(RECOVER);
+    assert_eq!(records(west(), &["forgotten-moved.recovered"]), records(west(), &[moved])[77..80]);
+    fleet.ok(&["route", "wait", "r"]);
+    assert_eq!(records(east(), &[live, "west.forgotten-moved.recovered"]).len(), 80);
+}
+
+#[test]
+fn the_engine_records_gives_an_upper_bound_and_a_recreated_topic_is_a_loss() {
+    let topics @ [kept, recreated] = ["bound-kept", "bound-recreated"];
+    let at_west = Admin::new(west());
+    for topic in topics {
+        at_west.create_topic(topic, 1, &[]);
+        fill(west(), topic, 1, 50, 0);
+    }
+    let mut sites = Sites::start(&topics, &["--include", "bound-.*", "--engine", "records"]);
+    sites.fleet.ok(&["route", "wait", "r"]);
+    sites.west.set_down(true);
+    sites.fleet.worker("w1").kill();
+    fill(west(), kept, 1, 25, 0);
+    at_west.delete_topic(recreated);
+    at_west.create_topic(recreated, 1, &[]);
+    sites.fleet.ok(&["route", "switch", "r", "--now"]);
+    fill(east(), kept, 1, 10, 0);
+    sites.west.set_down(false);
+    wait::until_true("status tells", PATIENCE, || {
+        sites.problems().contains("at most 25 stranded records in topic bound-kept")
+    });
+    assert!(sites.problems().contains("bound-recreated (the topic was deleted"), "{}", sites.problems());
+    assert_eq!(sites.list()["stranded_records"], Value::Null);
+
+    sites.fleet.worker("w1").start();
+    sites.fleet.ok(&["route", "wait", "r-back"]);
+    sites.fleet.cli(RECOVER).expect(1, &["25 stranded records", "others are lost"]);
+    assert_each_once(kept, kept);
+    sites.fleet.ok(&["route", "recover", "r", "--dismiss"]);
+    assert_eq!(sites.count(), 0);
+}
+
+with_both_engines!(a_worker_that_was_cut_off_waits_for_the_controllers_for_a_bounded_time);
+
+fn a_worker_that_was_cut_off_waits_for_the_controllers_for_a_bounded_time(engine: Engine) {
+    let topic = &format!("cut-off-site-{engine:?}");
+    Admin::new(west()).create_topic(topic, 1, &[]);
+    fill(west(), topic, 1, 10, 0);
+    let mut sites = Sites::start(&[topic], &[&["--include", topic][..], &engine.flag()].concat());
+    sites.fleet.kill_controllers();
+    sites.east.set_down(true);
+    fill(west(), topic, 1, 10, 0);
+    let wait_until_held = |reason| {
+        wait::until_true(reason, PATIENCE, || sites.fleet.workers[0].probe().held(topic, 0).as_deref() == Some(reason));
+    };
+    wait_until_held("unreachable");
+    sites.east.set_down(false);
+    wait_until_held("waiting");
+    assert_eq!(records(east(), &[topic]).len(), 10);
+    wait::until_true("copying continues without controllers", PATIENCE, || records(east(), &[topic]).len() == 20);
+}
