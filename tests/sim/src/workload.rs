@@ -6,7 +6,7 @@ use std::time::Duration;
 use common::ids::{Partition, TopicPartition};
 use kafka::client::record::{Header, Record};
 
-use crate::brokers::Brokers;
+use crate::brokers::{Brokers, SOURCE};
 use crate::dice::Dice;
 use crate::world::lock;
 
@@ -127,7 +127,7 @@ impl Workload {
             source.append_control(topic, partition);
             copies.skipped(&place, source.end(topic, partition).0);
         }
-        let value = format!("{topic} {partition} {}", copies.written(&place));
+        let value = format!("{SOURCE} {topic} {partition} {}", copies.written(&place));
         let key = dice.hits(700).then(|| value.as_bytes().to_vec());
         let headers = [Header { name: b"of", value: Some(b"the simulation") }, Header { name: b"null", value: None }];
         let headers = if dice.hits(300) { &headers[..] } else { &[] };

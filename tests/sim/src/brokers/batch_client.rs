@@ -10,12 +10,14 @@ use kafka::client::batches::{Adjustment, BatchClient, Event, FetchPosition, Requ
 use kafka::error::ErrorKind;
 use kafka::fake::FakeBatchClient;
 
-use super::{Process, SOURCE, TARGET, View};
-use crate::world::lock;
+use super::{Direction, Process, View};
 
 /// Connections that may be cut.
 pub struct ViewedBatchClient {
     view: View,
+    /// The cluster of `Side::Source`. A client that only reads has the same one on both sides.
+    source: String,
+    direction: Direction,
     inner: FakeBatchClient,
     /// All partitions that it has written.
     written: Vec<TopicPartition>,
@@ -24,8 +26,15 @@ pub struct ViewedBatchClient {
 }
 
 impl ViewedBatchClient {
-    pub(super) fn new(view: View, inner: FakeBatchClient) -> Self {
-        Self { view, inner, written: Vec::new(), in_flight: BTreeMap::new() }
+    pub(super) fn new(view: View, source: &str, target: &str, inner: FakeBatchClient) -> Self {
+        Self {
+            view,
+            source: source.to_owned(),
+            direction: Direction::with_target(target),
+            inner,
+            written: Vec::new(),
+            in_flight: BTreeMap::new(),
+        }
     }
 
     /// Reports a batch that the target has not stored.
@@ -34,7 +43,7 @@ impl ViewedBatchClient {
             && let Some(place) = self.in_flight.remove(request_id)
             && let Err(error) = outcome
         {
-            let mut copies = lock(&self.view.brokers.copies);
+            let mut copies = self.view.brokers.copies_of(self.direction);
             if matches!(error.kind, ErrorKind::InvalidRecord | ErrorKind::RecordTooLarge) {
                 self.view.brokers.world.bit("refused-record");
                 copies.refused(&self.view.process, &place);
@@ -51,7 +60,7 @@ impl ViewedBatchClient {
         places: &[TopicPartition],
         work: impl FnOnce(&mut FakeBatchClient) -> T,
     ) -> T {
-        let target = self.view.brokers.target.clone();
+        let target = self.view.brokers.cluster(self.direction.target()).clone();
         let end = |place: &TopicPartition| target.end(place.topic.as_str(), place.partition.0).0;
         let before: Vec<i64> = places.iter().map(end).collect();
         let result = work(&mut self.inner);
@@ -59,7 +68,7 @@ impl ViewedBatchClient {
             let records = target.records_from(place.topic.as_str(), place.partition.0, before);
             // Only fillers have no value.
             for record in records.into_iter().filter(|record| record.value.is_some()) {
-                lock(&self.view.brokers.copies).arrived(process, place, &record);
+                self.view.brokers.copies_of(self.direction).arrived(process, place, &record);
             }
         }
         result
@@ -76,26 +85,26 @@ impl BatchClient for ViewedBatchClient {
     }
 
     fn write(&mut self, request_id: RequestId, target: &TopicPartition, batch: Stamped) {
-        lock(&self.view.brokers.copies).produced(&self.view.process, target);
+        self.view.brokers.copies_of(self.direction).produced(&self.view.process, target);
         if self.view.brokers.is_stalled(target) {
             self.view.brokers.world.bit("target-stall");
         }
         if !self.written.contains(target) {
             self.written.push(target.clone());
-            self.view.brokers.writes_in_batches(target);
+            self.view.brokers.writes_in_batches(self.direction, target);
         }
         self.in_flight.insert(request_id, target.clone());
         self.inner.write(request_id, target, batch);
     }
 
     fn adjust(&mut self, request_id: RequestId, target: &TopicPartition, adjustment: Adjustment) {
-        lock(&self.view.brokers.copies).produced(&self.view.process, target);
+        self.view.brokers.copies_of(self.direction).produced(&self.view.process, target);
         self.inner.adjust(request_id, target, adjustment);
     }
 
     fn poll(&mut self, _wait: Duration) -> Option<Event> {
         let mut cut = Vec::new();
-        for (side, cluster) in [(Side::Source, SOURCE), (Side::Target, TARGET)] {
+        for (side, cluster) in [(Side::Source, self.source.as_str()), (Side::Target, self.direction.target())] {
             if self.inner.waits_for(side) && self.view.reach(cluster).is_err() {
                 cut.push(side);
             }
@@ -104,7 +113,7 @@ impl BatchClient for ViewedBatchClient {
         if self.inner.has_late() {
             // Batches of earlier connections belong to nobody any more.
             let network = Process { host: "network".to_owned(), number: 0 };
-            let all = self.view.brokers.written_in_batches();
+            let all = self.view.brokers.written_in_batches(self.direction);
             self.watch(&network, &all, FakeBatchClient::serve_late);
         }
         let event = if self.inner.has_writes() {

@@ -77,7 +77,8 @@ impl Clients for View {
         target: &ClusterConfig,
         bounds: SourceBounds,
     ) -> Result<ViewedBatchClient, Error> {
-        Ok(ViewedBatchClient::new(self.clone(), self.clients.batch_client(source, target, bounds)?))
+        let inner = self.clients.batch_client(source, target, bounds)?;
+        Ok(ViewedBatchClient::new(self.clone(), source.name.as_str(), target.name.as_str(), inner))
     }
 
     fn admin(&self, cluster: &ClusterConfig) -> Result<Arc<dyn ClusterAdmin>, Error> {

@@ -9,13 +9,14 @@
 mod admin;
 mod batch_client;
 mod clients;
+mod direction;
 mod offsets;
 mod sink;
 mod source;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::time::Duration;
 
 use common::ids::{Partition, TopicPartition};
@@ -28,6 +29,7 @@ use crate::dice::Dice;
 use crate::world::{World, lock};
 
 pub use clients::View;
+pub use direction::{Direction, REVERSE_ROUTE};
 
 pub const SOURCE: &str = "source";
 pub const TARGET: &str = "target";
@@ -51,9 +53,11 @@ pub struct Brokers {
     pub target: FakeCluster,
     /// The copied records and their owners.
     pub copies: Mutex<Copies>,
+    /// The same for the reverse route.
+    reverse_copies: Mutex<Copies>,
     trouble: Mutex<Trouble>,
     /// The target partitions that whole batches were written to.
-    in_batches: Mutex<BTreeSet<TopicPartition>>,
+    in_batches: Mutex<BTreeSet<(Direction, TopicPartition)>>,
     /// The last offset of each previous owner, with its group.
     earlier: Mutex<BTreeMap<TopicPartition, (String, GroupOffset)>>,
 }
@@ -77,12 +81,45 @@ impl Brokers {
         let (source, target) = (FakeCluster::new(SOURCE), FakeCluster::new(TARGET));
         let (cuts, stalled, dice) = (BTreeMap::new(), BTreeSet::new(), world.dice("brokers"));
         let trouble = Mutex::new(Trouble { cuts, stalled, commits: 0, late_at: None, dice });
-        let (copies, in_batches, earlier) = (Mutex::new(Copies::new(world)), Mutex::default(), Mutex::default());
-        let brokers = Self { world: world.clone(), source, target, copies, trouble, in_batches, earlier };
+        let brokers = Self {
+            world: world.clone(),
+            source,
+            target,
+            copies: Mutex::new(Copies::new(world, Direction::Forward)),
+            reverse_copies: Mutex::new(Copies::new(world, Direction::Reverse)),
+            trouble,
+            in_batches: Mutex::default(),
+            earlier: Mutex::default(),
+        };
         let Faults { seed, empty_answer, .. } = brokers.roughness();
         brokers.source.set_faults(Faults { seed, empty_answer, ..Faults::none() });
         brokers.target.set_faults(brokers.roughness());
         brokers
+    }
+
+    pub fn cluster(&self, name: &str) -> &FakeCluster {
+        if name == SOURCE { &self.source } else { &self.target }
+    }
+
+    pub fn copies_of(&self, direction: Direction) -> MutexGuard<'_, Copies> {
+        match direction {
+            Direction::Forward => lock(&self.copies),
+            Direction::Reverse => lock(&self.reverse_copies),
+        }
+    }
+
+    /// A process has ended.
+    pub fn ended(&self, process: &Process) {
+        for direction in Direction::ALL {
+            self.copies_of(direction).ended(process);
+        }
+    }
+
+    /// A host has no working access to Kafka now.
+    fn set_unwell(&self, host: &str) {
+        for direction in Direction::ALL {
+            self.copies_of(direction).set_unwell(host, self.world.now());
+        }
     }
 
     /// The permanent faults of the target cluster.
@@ -98,7 +135,7 @@ impl Brokers {
             Some(kind) => cuts.insert(cut, kind),
             None => cuts.remove(&cut),
         };
-        lock(&self.copies).set_unwell(host, self.world.now());
+        self.set_unwell(host);
     }
 
     /// Makes the leader of a target partition unresponsive.
@@ -140,12 +177,16 @@ impl Brokers {
         }
     }
 
-    fn writes_in_batches(&self, place: &TopicPartition) {
-        lock(&self.in_batches).insert(place.clone());
+    fn writes_in_batches(&self, direction: Direction, place: &TopicPartition) {
+        lock(&self.in_batches).insert((direction, place.clone()));
     }
 
-    fn written_in_batches(&self) -> Vec<TopicPartition> {
-        lock(&self.in_batches).iter().cloned().collect()
+    fn written_in_batches(&self, direction: Direction) -> Vec<TopicPartition> {
+        lock(&self.in_batches)
+            .iter()
+            .filter(|(of, _)| *of == direction)
+            .map(|(_, partition)| partition.clone())
+            .collect()
     }
 
     /// Records that a process has overwritten an earlier owner's offset.
@@ -172,7 +213,7 @@ impl Brokers {
             return Ok(());
         };
         self.world.bit(kind);
-        lock(&self.copies).set_unwell(host, self.world.now());
+        self.set_unwell(host);
         Err(Error::new(ErrorKind::Unreachable, format_args!("{host} can't reach {cluster} (simulated)")))
     }
 }

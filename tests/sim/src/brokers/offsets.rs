@@ -5,7 +5,7 @@ use kafka::client::offsets::{GroupOffset, OffsetStore};
 use kafka::error::{Error, ErrorKind};
 use kafka::fake::CommitFault;
 
-use super::View;
+use super::{Direction, View};
 use crate::checks::copies::rank;
 use crate::world::lock;
 
@@ -17,6 +17,10 @@ pub struct ViewedOffsets {
 }
 
 impl ViewedOffsets {
+    fn direction(&self) -> Direction {
+        Direction::with_source(&self.cluster)
+    }
+
     /// How the next commit fails, if it does.
     fn fault(&self) -> Option<CommitFault> {
         let brokers = &self.view.brokers;
@@ -27,7 +31,7 @@ impl ViewedOffsets {
         }
         let fault = trouble.dice.pick(&[CommitFault::Lost, CommitFault::Unknown, CommitFault::Late])?;
         brokers.world.bit("commit-fault");
-        lock(&brokers.copies).set_unwell(&self.view.process.host, brokers.world.now());
+        brokers.set_unwell(&self.view.process.host);
         if fault == CommitFault::Late {
             let due = brokers.world.now() + trouble.dice.millis(50, 4_000);
             trouble.late_at.get_or_insert(due);
@@ -42,7 +46,7 @@ impl OffsetStore for ViewedOffsets {
             return vec![Err(error); places.len()];
         }
         let offsets = self.inner.read(places);
-        let mut copies = lock(&self.view.brokers.copies);
+        let mut copies = self.view.brokers.copies_of(self.direction());
         for ((_, partition), offset) in places.iter().zip(&offsets) {
             if let Ok(offset) = offset {
                 copies.read(&self.view.process, partition, offset.as_ref());
@@ -59,14 +63,14 @@ impl OffsetStore for ViewedOffsets {
             return vec![Err(error); offsets.len()];
         }
         let fault = self.fault();
-        let source = &self.view.brokers.source;
+        let source = self.view.brokers.cluster(&self.cluster);
         fault.into_iter().for_each(|fault| source.fail_commit(fault));
         let stored = |(group, place, _): &(&str, &TopicPartition, GroupOffset)| {
             source.group_offset(group, place.topic.as_str(), place.partition.0)
         };
         let before: Vec<Option<GroupOffset>> = offsets.iter().map(stored).collect();
         let outcomes = self.inner.commit(offsets);
-        let mut copies = lock(&self.view.brokers.copies);
+        let mut copies = self.view.brokers.copies_of(self.direction());
         for (((group, partition, offset), before), outcome) in offsets.iter().zip(&before).zip(&outcomes) {
             let is_stored = match outcome {
                 Ok(()) => true,
@@ -79,6 +83,10 @@ impl OffsetStore for ViewedOffsets {
             }
             if fault == Some(CommitFault::Late) && before.is_none() {
                 copies.claims_late(partition);
+            }
+            if self.direction() == Direction::Reverse {
+                // The log also has the copies of the forward route, which the workload has not reported.
+                copies.skipped(partition, source.end(partition.topic.as_str(), partition.partition.0).0);
             }
             if is_stored {
                 copies.stored(&self.view.process, partition, offset, before.as_ref(), outcome.is_ok());

@@ -8,13 +8,12 @@ use kafka::client::sink::{Delivery, Sink};
 use kafka::error::{Error, ErrorKind};
 use kafka::fake::{FakeCluster, FakeSink};
 
-use super::{TARGET, View};
-use crate::world::lock;
+use super::{Direction, View};
 
 /// A producer that may be disconnected. Then nothing is written or acknowledged.
 pub struct ViewedSink {
     view: View,
-    cluster: String,
+    direction: Direction,
     /// Taken on drop.
     inner: Option<FakeSink>,
     open: BTreeMap<Slot, TopicPartition>,
@@ -24,8 +23,13 @@ pub struct ViewedSink {
 
 impl ViewedSink {
     pub(super) fn new(view: View, cluster: &str, inner: FakeSink) -> Self {
-        assert_eq!(cluster, TARGET, "only the target is written");
-        Self { view, cluster: cluster.to_owned(), inner: Some(inner), open: BTreeMap::new(), written: Vec::new() }
+        Self {
+            view,
+            direction: Direction::with_target(cluster),
+            inner: Some(inner),
+            open: BTreeMap::new(),
+            written: Vec::new(),
+        }
     }
 
     fn inner(&mut self) -> &mut FakeSink {
@@ -33,7 +37,7 @@ impl ViewedSink {
     }
 
     fn target(&self) -> &FakeCluster {
-        &self.view.brokers.target
+        self.view.brokers.cluster(self.direction.target())
     }
 
     fn ends(&self) -> Vec<i64> {
@@ -46,7 +50,7 @@ impl ViewedSink {
         let process = &self.view.process;
         for (place, before) in self.written.iter().zip(before) {
             for record in self.target().records_from(place.topic.as_str(), place.partition.0, *before) {
-                lock(&self.view.brokers.copies).arrived(process, place, &record);
+                self.view.brokers.copies_of(self.direction).arrived(process, place, &record);
             }
         }
     }
@@ -67,7 +71,7 @@ impl Sink for ViewedSink {
 
     fn produce(&mut self, slot: Slot, record: &Record<'_>) -> Result<(), Error> {
         let place = &self.open[&slot];
-        lock(&self.view.brokers.copies).produced(&self.view.process, place);
+        self.view.brokers.copies_of(self.direction).produced(&self.view.process, place);
         if self.view.brokers.is_stalled(place) {
             self.view.brokers.world.bit("target-stall");
         }
@@ -75,7 +79,7 @@ impl Sink for ViewedSink {
     }
 
     fn serve(&mut self, deliveries: &mut Vec<Delivery>) {
-        if self.inner().outstanding() > 0 && self.view.reach(&self.cluster).is_err() {
+        if self.inner().outstanding() > 0 && self.view.reach(self.direction.target()).is_err() {
             return;
         }
         let (before, told) = (self.ends(), deliveries.len());
@@ -87,7 +91,7 @@ impl Sink for ViewedSink {
         for delivery in deliveries[told..].iter().filter(refused) {
             self.view.brokers.world.bit("refused-record");
             if let Some(place) = self.open.get(&delivery.slot) {
-                lock(&self.view.brokers.copies).refused(&self.view.process, place);
+                self.view.brokers.copies_of(self.direction).refused(&self.view.process, place);
             }
         }
     }

@@ -1,6 +1,7 @@
 //! Checks all copied records and stored offsets independently of the product: D1 to D6, and who may write.
 //!
-//! The value of each source record contains its number. The first arrivals of a partition must be its records in order
+//! The value of each source record contains its cluster and its number. No record may return to its cluster (W5).
+//! The first arrivals of a partition must be its records in order
 //! (D1, D2, D3). A repeated record must not lie before the claim of the process that wrote it (D4). A route that copies
 //! whole batches repeats a record only if its stored offset was deleted, or if the workload allows it (D5). A stored offset must not pass an
 //! unacknowledged record, move back, or replace the offset of a greater owner that the process could detect (D6).
@@ -15,7 +16,7 @@ use common::offsets::NextOffset;
 use kafka::client::offsets::GroupOffset;
 use kafka::fake::StoredRecord;
 
-use crate::brokers::Process;
+use crate::brokers::{Direction, Process};
 use crate::world::World;
 
 /// After an owner has read the offset of a greater one, it stops sending within this time: its lane gets the answer in
@@ -29,10 +30,11 @@ const SHORT_STOP: Duration = Duration::from_millis(1_100);
 /// The rank of an owner. The route's incarnation is compared first.
 pub type Rank = (Revision, Owner);
 
-/// The state of all partitions.
+/// The state of all partitions in one direction.
 #[derive(Debug)]
 pub struct Copies {
     world: Arc<World>,
+    direction: Direction,
     partitions: BTreeMap<TopicPartition, Copied>,
     /// The sessions of the newest table.
     registered: BTreeSet<SessionId>,
@@ -98,9 +100,9 @@ pub fn rank(offset: &GroupOffset) -> Option<Rank> {
 }
 
 impl Copies {
-    pub fn new(world: &Arc<World>) -> Self {
+    pub fn new(world: &Arc<World>, direction: Direction) -> Self {
         let (partitions, registered, well_since, woke, suspects) = Default::default();
-        Self { world: world.clone(), partitions, registered, well_since, woke, suspects, is_quiet: false }
+        Self { world: world.clone(), direction, partitions, registered, well_since, woke, suspects, is_quiet: false }
     }
 
     /// Records a new source record.
@@ -288,6 +290,11 @@ impl Copies {
 
     /// A record of a process arrived at the target.
     pub fn arrived(&mut self, process: &Process, place: &TopicPartition, record: &StoredRecord) {
+        let cluster = self.direction.target();
+        if record.value.as_ref().is_some_and(|value| value.starts_with(cluster.as_bytes())) {
+            let found = format!("{process} wrote record {} of {place} back to cluster {cluster}", number(record));
+            return self.world.violated("W5", "no copy travels back", found);
+        }
         let copied = self.partitions.entry(place.clone()).or_default();
         copied.is_refused = false;
         let number = number(record);
@@ -373,7 +380,7 @@ impl Copies {
         if before.is_none() {
             copied.starts_anew();
         }
-        let reached = copied.source.get(copied.arrived).map_or(copied.end, |due| due.offset);
+        let reached = copied.first_missing();
         if next.0 > reached {
             let found = format!("{process} stored {next} for {place}, but {reached} has not arrived");
             self.world.violated("D6", "a stored offset never passes a record that has not arrived", found);
@@ -427,6 +434,11 @@ impl Copied {
     /// The number of records that have arrived.
     pub fn arrived(&self) -> usize {
         self.arrived
+    }
+
+    /// The source offset of the first record that has not arrived, or the end of the log.
+    pub fn first_missing(&self) -> i64 {
+        self.source.get(self.arrived).map_or(self.end, |due| due.offset)
     }
 
     /// Whether the target has, or may have, other records than the first copies.

@@ -12,6 +12,7 @@ use std::time::Duration;
 use controller::planner::{PlanInput, plan};
 use controller::state::State;
 
+use crate::brokers::Direction;
 use crate::site::Site;
 use crate::world::lock;
 use controllers::Controllers;
@@ -42,14 +43,16 @@ impl Checks {
         {
             self.changed = site.world.now();
             self.moves.look(site, table);
-            let mut copies = lock(&site.brokers.copies);
-            copies.set_registered(table.sessions().keys().copied().collect());
+            for direction in Direction::ALL {
+                site.brokers.copies_of(direction).set_registered(table.sessions().keys().copied().collect());
+            }
             let noted = table.slots().iter().filter(|(_, slot)| slot.noted_offset.get().is_some());
-            copies.set_noted(&noted.map(|(id, _)| id.source()).collect());
-            drop(copies);
+            lock(&site.brokers.copies).set_noted(&noted.map(|(id, _)| id.source()).collect());
             site.orders.set_table(table.clone());
         }
-        lock(&site.brokers.copies).judge_claims();
+        for direction in Direction::ALL {
+            site.brokers.copies_of(direction).judge_claims();
+        }
         let now = site.world.now();
         if now >= self.offsets_due
             && let Some(table) = self.controllers.newest()

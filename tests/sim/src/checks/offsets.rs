@@ -1,16 +1,16 @@
 //! Checks the stored offsets of all groups: the offset of a lower owner is overwritten within a lease (D6), and finally
 //! each offset is at the end of its source (C10).
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use common::ids::{RoutePartition, TopicPartition};
+use common::ids::{RouteName, RoutePartition, TopicName, TopicPartition};
 use controller::state::{Life, Slot, State};
 use kafka::client::offsets::GroupOffset;
 
+use crate::brokers::Direction;
 use crate::checks::copies::rank;
 use crate::site::Site;
-use crate::world::lock;
 
 /// A lease, plus the time for a check and a commit.
 const REPAIRED_WITHIN: Duration = Duration::from_secs(7);
@@ -48,35 +48,48 @@ pub fn are_low(site: &Site, table: &State) -> bool {
 /// Whether the stored offset is missing, or belongs to a lower owner than an earlier one.
 fn is_low(site: &Site, table: &State, id: &RoutePartition) -> bool {
     let stored = stored(site, table, id).as_ref().and_then(rank);
-    let greatest = lock(&site.brokers.copies).greatest(&id.source());
+    let greatest = site.brokers.copies_of(Direction::of_route(&id.route)).greatest(&id.source());
     greatest.is_some() && stored < greatest
 }
 
 /// Since when the owner of a partition has been able to repair its offset; `None` if there is no such owner.
 fn owner_well_since(site: &Site, id: &RoutePartition, slot: &Slot) -> Option<Duration> {
     let Life::Assigned { session, epoch } = slot.life else { return None };
-    let copies = lock(&site.brokers.copies);
+    let copies = site.brokers.copies_of(Direction::of_route(&id.route));
     let owner = copies.owner(&id.source(), session, epoch)?;
     (site.worker(&owner.host) == Some(owner.clone())).then(|| copies.well_since(&owner.host))
 }
 
 pub fn stored(site: &Site, table: &State, id: &RoutePartition) -> Option<GroupOffset> {
-    let group = &table.routes().get(&id.route)?.settings.group;
-    site.brokers.source.group_offset(group, id.topic.as_str(), id.partition.0)
+    let settings = &table.routes().get(&id.route)?.settings;
+    site.brokers.cluster(settings.source.as_str()).group_offset(&settings.group, id.topic.as_str(), id.partition.0)
+}
+
+pub fn is_switched(table: &State, route: &RouteName, topic: &TopicName) -> bool {
+    table.routes()[route].switched || table.topics()[&(route.clone(), topic.clone())].switched
 }
 
 /// The partitions that are not completely copied, stored and assigned, with one line each.
 pub fn unfinished(site: &Site, table: &State) -> Vec<String> {
-    let copies = lock(&site.brokers.copies);
+    Direction::ALL.into_iter().flat_map(|direction| unfinished_in(direction, site, table)).collect()
+}
+
+fn unfinished_in(direction: Direction, site: &Site, table: &State) -> Vec<String> {
+    let copies = site.brokers.copies_of(direction);
     let mut unfinished = Vec::new();
     let mut slots: BTreeMap<TopicPartition, &RoutePartition> = BTreeMap::new();
-    for (id, slot) in table.slots() {
+    let mut switched = BTreeSet::new();
+    for (id, slot) in table.slots().iter().filter(|(id, _)| Direction::of_route(&id.route) == direction) {
+        if is_switched(table, &id.route, &id.topic) && slot.life.owner().is_none() {
+            switched.insert(id.source());
+            continue;
+        }
         slots.insert(id.source(), id);
         if !matches!(slot.life, Life::Assigned { .. }) {
             unfinished.push(format!("{id} is {}", slot.life.name()));
         }
     }
-    for (place, copied) in copies.all() {
+    for (place, copied) in copies.all().filter(|(place, _)| !switched.contains(*place)) {
         let Some(id) = slots.get(place) else {
             unfinished.push(format!("{place} is not in the table"));
             continue;

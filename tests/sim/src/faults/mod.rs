@@ -74,7 +74,7 @@ impl Faults {
         sim.crash(host);
         self.down.insert(host.to_owned());
         match process {
-            Some(process) => lock(&self.site.brokers.copies).ended(&process),
+            Some(process) => self.site.brokers.ended(&process),
             None if self.site.controllers.iter().any(|name| name == host) => self.site.disk(host).crash(),
             None => {}
         }

@@ -12,7 +12,7 @@ use tokio::sync::mpsc;
 use tokio::time::sleep;
 use worker::dial::{Controllers, Dial};
 
-use crate::brokers::{Brokers, Process};
+use crate::brokers::{Brokers, Direction, Process};
 use crate::dice::Dice;
 use crate::world::lock;
 
@@ -111,8 +111,12 @@ impl Ear {
             let found = format!("{} went from {known:?} back to {applied:?}", self.process);
             self.brokers.world.violated("C8", "a worker never applies an older snapshot", found);
         }
-        let running: BTreeSet<_> = inventory.running.iter().map(|running| running.partition.source()).collect();
-        lock(&self.brokers.copies).reported(&self.process, &running);
+        for direction in Direction::ALL {
+            let partitions = inventory.running.iter().map(|running| &running.partition);
+            let running: BTreeSet<_> =
+                partitions.filter(|id| Direction::of_route(&id.route) == direction).map(|id| id.source()).collect();
+            self.brokers.copies_of(direction).reported(&self.process, &running);
+        }
     }
 
     /// An old snapshot to deliver after this one.

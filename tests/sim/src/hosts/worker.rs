@@ -18,7 +18,6 @@ use crate::hosts::relay::Relay;
 use crate::hosts::tasks::SimHost;
 use crate::site::Site;
 use crate::wire::SimWire;
-use crate::world::lock;
 
 /// The delay before a restart.
 const RESTART_AFTER: Duration = Duration::from_secs(1);
@@ -54,7 +53,7 @@ pub async fn run(site: Arc<Site>, name: String, mut dice: Dice) -> turmoil::Resu
         let ended = clock.time(&site.world, site.stops.stoppable(&name, work)).await;
         site.world.note(&name, format_args!("{process} ended: {ended:?}"));
         ended_well(&site, &process, ended);
-        lock(&site.brokers.copies).ended(&process);
+        site.brokers.ended(&process);
         sleep(RESTART_AFTER).await;
     }
 }
