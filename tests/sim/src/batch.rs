@@ -19,9 +19,13 @@ use tokio::signal::unix::{SignalKind, signal};
 
 use crate::faults::kinds::BITES;
 use crate::report::Report;
+use crate::run::switch;
+use crate::scenario::Scenario;
 
 /// With fewer seeds, some kinds of faults may be missing by chance.
 const ALL_KINDS_FROM: usize = 30;
+/// The same for the cases of a switch. The rarest is in about one of twenty seeds.
+const ALL_CASES_FROM: usize = 200;
 /// The minimum percentage of seeds that must be valid runs.
 const COUNTED_MIN: usize = 80;
 /// The exit code after a signal, like a shell's for SIGINT.
@@ -203,7 +207,15 @@ impl Found {
         if counted * 100 < all * COUNTED_MIN {
             self.wrong.push(format!("only {counted} of {all} seeds are valid runs"));
         }
-        if all >= ALL_KINDS_FROM {
+        let switches = self.reports.iter().filter(|report| Scenario::of(report.seed) == Scenario::Switch).count();
+        if switches >= ALL_CASES_FROM {
+            for case in switch::cases() {
+                if !self.bites().contains_key(case.as_str()) {
+                    self.wrong.push(format!("{case} never occurred"));
+                }
+            }
+        }
+        if all - switches >= ALL_KINDS_FROM {
             let bites = self.bites();
             // Only the engine `records` counts denied topics, and it cannot keep offsets identical.
             let has_records = self.reports.iter().any(|report| report.seed < crate::pools::ALL_IDENTICAL_FROM);
@@ -245,8 +257,8 @@ impl Found {
             sum(|report| report.records),
             sum(|report| report.duplicates),
         );
-        println!("{:20} {:>9} {:>9}", "fault", "effects", "in seeds");
-        self.bites().iter().for_each(|(kind, (bit, seeds))| println!("{kind:20} {bit:>9} {seeds:>9}"));
+        println!("{:24} {:>9} {:>9}", "fault or case", "effects", "in seeds");
+        self.bites().iter().for_each(|(kind, (bit, seeds))| println!("{kind:24} {bit:>9} {seeds:>9}"));
         let mut reasons = BTreeMap::<&str, u64>::new();
         let rejected = self.reports.iter().filter_map(|report| report.rejected.as_deref());
         rejected.for_each(|why| *reasons.entry(why).or_default() += 1);

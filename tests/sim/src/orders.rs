@@ -9,6 +9,7 @@ use controller::state::{Slot, State};
 use crate::dice::Dice;
 use crate::hosts::requests::Request;
 use crate::pools::Pools;
+use crate::scenario::Scenario;
 use crate::site::Site;
 use crate::workload::{FLAGS, ROUTES};
 use crate::world::lock;
@@ -26,7 +27,7 @@ impl Orders {
     }
 
     /// The requests that set up clusters and routes.
-    pub fn found(&self, pools: Pools) -> Vec<Request> {
+    pub fn found(&self, scenario: Scenario, pools: Pools) -> Vec<Request> {
         let clusters = [crate::brokers::SOURCE, crate::brokers::TARGET];
         let clusters = clusters.into_iter().map(|name| Request::AddCluster { name });
         let route = |name, include| {
@@ -35,7 +36,10 @@ impl Orders {
         };
         let routes = ROUTES.iter().map(|(name, include)| route(name, include));
         let flags = FLAGS.iter().map(|name| route(name, "nothing"));
-        clusters.chain(routes).chain(flags).collect()
+        match scenario {
+            Scenario::Faults => clusters.chain(routes).chain(flags).collect(),
+            Scenario::Switch => clusters.chain(routes.take(1)).collect(),
+        }
     }
 
     /// The requests that undo all previous changes.

@@ -5,6 +5,7 @@ use common::ids::PoolName;
 use proto::v1::Engine;
 
 use crate::dice::Dice;
+use crate::scenario::SWITCH_FROM;
 use crate::workload::ROUTES;
 use crate::world::World;
 
@@ -39,7 +40,7 @@ impl Pools {
         Self {
             are_two: dice.hits(TWO),
             batches: [dice.hits(BATCHES), dice.hits(BATCHES)],
-            keeps_offsets: dice.hits(IDENTICAL) || world.seed >= ALL_IDENTICAL_FROM,
+            keeps_offsets: dice.hits(IDENTICAL) || (ALL_IDENTICAL_FROM..SWITCH_FROM).contains(&world.seed),
         }
     }
 

@@ -12,6 +12,7 @@ use crate::brokers::{Brokers, Process};
 use crate::checks::history::History;
 use crate::disk::Disk;
 use crate::hosts::stops::Stops;
+use crate::hosts::switch_client::Terminal;
 use crate::links::Links;
 use crate::orders::Orders;
 use crate::pools::Pools;
@@ -20,7 +21,6 @@ use crate::world::{World, lock};
 /// The port of all controllers.
 pub const PORT: u16 = 7400;
 pub const CONTROLLERS: usize = 3;
-pub const WORKERS: usize = 4;
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Phase {
@@ -34,6 +34,8 @@ pub enum Phase {
     Moves,
     /// An election moves nothing (C6), and assigned partitions continue (C9).
     Election,
+    /// Replaces the phases from `Trouble` on in `Scenario::Switch`.
+    Switch,
     Over,
 }
 
@@ -43,6 +45,7 @@ pub struct Site {
     pub stops: Arc<Stops>,
     pub brokers: Arc<Brokers>,
     pub orders: Orders,
+    pub terminal: Mutex<Terminal>,
     /// The calls and answers of all callers.
     pub history: Mutex<History>,
     /// The controllers' names, ordered by node id.
@@ -75,7 +78,8 @@ impl Site {
     /// Creates the machines without processes.
     pub fn new(world: &Arc<World>) -> Arc<Self> {
         let named = |letter: char, count: usize| (1..=count).map(|number| format!("{letter}{number}")).collect();
-        let (controllers, workers): (Vec<String>, Vec<String>) = (named('c', CONTROLLERS), named('w', WORKERS));
+        let (controllers, workers): (Vec<String>, Vec<String>) =
+            (named('c', CONTROLLERS), named('w', world.scenario().workers()));
         let disks = controllers.iter().map(|name| (name.clone(), Disk::new(world, name))).collect();
         let (running, processes, tokens) = Default::default();
         let seen = Seen { phase: Phase::Found, operator_did: None, controllers: running, processes, workers: tokens };
@@ -85,6 +89,7 @@ impl Site {
             stops: Arc::new(Stops::new(world)),
             brokers: Arc::new(Brokers::new(world)),
             orders: Orders::default(),
+            terminal: Mutex::default(),
             history: Mutex::new(History::new(world)),
             controllers,
             workers,
@@ -147,6 +152,11 @@ impl Site {
     /// The running controllers.
     pub fn running(&self) -> BTreeMap<String, Controller> {
         lock(&self.seen).controllers.clone()
+    }
+
+    /// The controller that acts as the leader, if any.
+    pub fn leader(&self) -> Option<String> {
+        self.running().into_iter().find_map(|(name, it)| it.current_leader.leading().map(|_| name))
     }
 
     /// The next process of a worker's host.

@@ -1,19 +1,25 @@
-//! Writes records to the source while the fleet copies.
+//! Writes records to the source while the fleet copies, and to the target after a switch.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
 use common::ids::{Partition, TopicPartition};
 use kafka::client::record::{Header, Record};
 
-use crate::brokers::{Brokers, SOURCE};
+use crate::brokers::{Brokers, Direction};
 use crate::dice::Dice;
+use crate::scenario::Scenario;
 use crate::world::lock;
 
 /// The routes, with the patterns of their topics.
 pub const ROUTES: [(&str, &str); 2] = [("east", "t.*"), ("west", "u.*")];
 /// Routes without topics, which callers pause and resume concurrently.
 pub const FLAGS: [&str; 3] = ["flag0", "flag1", "flag2"];
+/// The topics of `Scenario::Switch`, which has only the first route.
+pub const SWITCH_TOPICS: [&str; 2] = ["t0", "t1"];
+/// The normal value of `Workload::rate`.
+pub const RATE: u64 = 80;
 /// How often records may be written.
 const WRITES_EVERY: Duration = Duration::from_millis(50);
 /// When the source's topics change.
@@ -24,8 +30,12 @@ pub struct Workload {
     dice: Dice,
     topics: Vec<(String, u32)>,
     due: Duration,
-    has_grown: bool,
-    keeps_offsets: bool,
+    will_grow: bool,
+    has_foreign_producer: bool,
+    /// A partition that gets its first records after a switch.
+    unused: Option<TopicPartition>,
+    /// The topics whose producers have moved. See `move_producers`.
+    moved: BTreeMap<String, Option<Direction>>,
     /// How many of a thousand partitions get records at a time.
     pub rate: u64,
 }
@@ -34,8 +44,11 @@ impl Workload {
     /// Creates empty topics. For identical offsets, the second partition of each starts later.
     pub fn new(brokers: &Arc<Brokers>, keeps_offsets: bool) -> Self {
         let mut dice = brokers.world.dice("workload");
+        let switches = brokers.world.scenario() == Scenario::Switch;
+        let names: &[&str] = if switches { &SWITCH_TOPICS } else { &["t0", "t1", "u0"] };
         let topics: Vec<(String, u32)> =
-            ["t0", "t1", "u0"].map(|name| (name.to_owned(), u32::try_from(dice.between(2, 4)).expect("small"))).into();
+            names.iter().map(|&name| (name.to_owned(), u32::try_from(dice.between(2, 4)).expect("small"))).collect();
+        let unused = (switches && dice.hits(250)).then(|| place(names[0], 1));
         for (name, partitions) in &topics {
             brokers.source.create_topic(name, *partitions);
             if keeps_offsets {
@@ -45,7 +58,23 @@ impl Workload {
                 lock(&brokers.copies).skipped(&place(name, 1), start);
             }
         }
-        Self { brokers: brokers.clone(), dice, topics, due: Duration::ZERO, has_grown: false, keeps_offsets, rate: 80 }
+        Self {
+            brokers: brokers.clone(),
+            dice,
+            topics,
+            due: Duration::ZERO,
+            will_grow: !switches,
+            has_foreign_producer: keeps_offsets && !switches,
+            unused,
+            moved: BTreeMap::new(),
+            rate: RATE,
+        }
+    }
+
+    /// Lets the producers of a topic write to the source of this direction. `None` stops them.
+    pub fn move_producers(&mut self, topic: &str, direction: Option<Direction>) {
+        self.brokers.world.note("workload", format_args!("producers of {topic}: {direction:?}"));
+        self.moved.insert(topic.to_owned(), direction);
     }
 
     /// Writes records that are due.
@@ -55,17 +84,21 @@ impl Workload {
             return;
         }
         self.due = now + WRITES_EVERY;
-        if now >= GROWS_AT && !self.has_grown {
+        if now >= GROWS_AT && self.will_grow {
             self.grow();
         }
         for (topic, partitions) in self.topics.clone() {
+            let Some(direction) = self.moved.get(&topic).copied().unwrap_or(Some(Direction::Forward)) else { continue };
             for partition in 0..partitions {
+                if direction == Direction::Forward && self.unused == Some(place(&topic, partition)) {
+                    continue;
+                }
                 if self.dice.hits(self.rate) {
                     let records = self.dice.between(1, 6);
-                    (0..records).for_each(|_| self.append(&topic, partition));
+                    (0..records).for_each(|_| self.append(direction, &topic, partition));
                 }
                 if self.rate > 0 {
-                    self.disturb(&topic, partition);
+                    self.disturb(direction, &topic, partition);
                 }
             }
         }
@@ -73,7 +106,7 @@ impl Workload {
 
     /// Adds partitions to a topic, and creates another topic.
     fn grow(&mut self) {
-        self.has_grown = true;
+        self.will_grow = false;
         let (name, partitions) = &mut self.topics[0];
         *partitions += 1;
         self.brokers.source.grow_topic(name, *partitions);
@@ -84,10 +117,12 @@ impl Workload {
 
     /// Aborts transactions and elects leaders. In the first partition of each topic, the source also compacts records, and the
     /// target refuses producer ids, or forgets them and then refuses a batch: there, records may be repeated.
-    fn disturb(&mut self, topic: &str, partition: u32) {
-        let (source, target, dice) = (&self.brokers.source, &self.brokers.target, &mut self.dice);
+    fn disturb(&mut self, direction: Direction, topic: &str, partition: u32) {
+        let source = self.brokers.cluster(direction.source());
+        let target = self.brokers.cluster(direction.target());
+        let dice = &mut self.dice;
         let place = place(topic, partition);
-        let mut copies = lock(&self.brokers.copies);
+        let mut copies = self.brokers.copies_of(direction);
         if dice.hits(5) {
             source.open_transaction(topic, partition);
             source.append_text(topic, partition, "aborted", "never seen", 0);
@@ -97,7 +132,8 @@ impl Workload {
         if dice.hits(10) {
             source.elect_leader(topic, partition);
         }
-        if self.keeps_offsets && (topic, partition) == ("t1", 1) && copies.arrived_of(&place) > 0 && dice.hits(2) {
+        if self.has_foreign_producer && (topic, partition) == ("t1", 1) && copies.arrived_of(&place) > 0 && dice.hits(2)
+        {
             target.append_text(topic, partition, "foreign", "of another producer", 0);
             copies.set_shared(&place);
         }
@@ -119,15 +155,16 @@ impl Workload {
         }
     }
 
-    fn append(&mut self, topic: &str, partition: u32) {
-        let (source, dice) = (&self.brokers.source, &mut self.dice);
+    pub fn append(&mut self, direction: Direction, topic: &str, partition: u32) {
+        let source = self.brokers.cluster(direction.source());
+        let dice = &mut self.dice;
         let place = place(topic, partition);
-        let mut copies = lock(&self.brokers.copies);
+        let mut copies = self.brokers.copies_of(direction);
         if dice.hits(20) {
             source.append_control(topic, partition);
             copies.skipped(&place, source.end(topic, partition).0);
         }
-        let value = format!("{SOURCE} {topic} {partition} {}", copies.written(&place));
+        let value = format!("{} {topic} {partition} {}", direction.source(), copies.written(&place));
         let key = dice.hits(700).then(|| value.as_bytes().to_vec());
         let headers = [Header { name: b"of", value: Some(b"the simulation") }, Header { name: b"null", value: None }];
         let headers = if dice.hits(300) { &headers[..] } else { &[] };

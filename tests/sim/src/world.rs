@@ -9,6 +9,7 @@ use std::time::Duration;
 use controller::state::invariants::Violation;
 
 use crate::dice::Dice;
+use crate::scenario::Scenario;
 use crate::trace::Trace;
 
 #[derive(Debug)]
@@ -18,13 +19,17 @@ pub struct World {
     clock: AtomicU64,
     trace: Mutex<Trace>,
     violation: Mutex<Option<Violation>>,
-    bites: Mutex<BTreeMap<&'static str, u64>>,
+    bites: Mutex<BTreeMap<String, u64>>,
 }
 
 impl World {
     pub fn new(seed: u64, prints: bool) -> Self {
         let (clock, violation, bites) = Default::default();
         Self { seed, clock, trace: Mutex::new(Trace::new(prints)), violation, bites }
+    }
+
+    pub fn scenario(&self) -> Scenario {
+        Scenario::of(self.seed)
     }
 
     /// The random generator for one use.
@@ -67,13 +72,13 @@ impl World {
         lock(&self.violation).clone()
     }
 
-    /// Records that a fault of this kind had an effect.
-    pub fn bit(&self, kind: &'static str) {
-        *lock(&self.bites).entry(kind).or_default() += 1;
+    /// Records that a fault of this kind had an effect, or that a case has occurred.
+    pub fn bit(&self, kind: &str) {
+        *lock(&self.bites).entry(kind.to_owned()).or_default() += 1;
     }
 
     /// How often each kind of fault had an effect.
-    pub fn bites(&self) -> BTreeMap<&'static str, u64> {
+    pub fn bites(&self) -> BTreeMap<String, u64> {
         lock(&self.bites).clone()
     }
 }

@@ -436,6 +436,11 @@ impl Copied {
         self.arrived
     }
 
+    /// The end of what the workload has written.
+    pub fn end(&self) -> i64 {
+        self.end
+    }
+
     /// The source offset of the first record that has not arrived, or the end of the log.
     pub fn first_missing(&self) -> i64 {
         self.source.get(self.arrived).map_or(self.end, |due| due.offset)

@@ -6,6 +6,7 @@ pub mod history;
 pub mod identical;
 pub mod moves;
 pub mod offsets;
+pub mod switch;
 
 use std::time::Duration;
 

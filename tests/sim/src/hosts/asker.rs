@@ -10,7 +10,6 @@ use tonic::transport::{Channel, Endpoint};
 use tonic::{Code, Response, Status};
 
 use crate::dice::Dice;
-use crate::hosts::operator::NAME;
 use crate::site::Site;
 use crate::wire::SimWire;
 
@@ -20,7 +19,7 @@ const ANSWER_MAX: Duration = Duration::from_secs(3);
 /// The result of a request.
 pub enum Answer<T> {
     Given(T),
-    Refused,
+    Refused(String),
     /// The outcome is unknown.
     Unknown,
 }
@@ -34,9 +33,9 @@ pub struct Asker {
 }
 
 impl Asker {
-    /// Creates a client on the operator's host.
-    pub fn new(site: &Arc<Site>, dice: Dice) -> Self {
-        Self { addresses: site.addresses(), wire: Arc::new(SimWire::new(&site.links, NAME)), dice, leader: None }
+    /// Creates a client on this host.
+    pub fn new(site: &Arc<Site>, host: &str, dice: Dice) -> Self {
+        Self { addresses: site.addresses(), wire: Arc::new(SimWire::new(&site.links, host)), dice, leader: None }
     }
 
     /// Asks controllers until one answers or the timeout expires.
@@ -59,7 +58,7 @@ impl Asker {
                 }
                 Ok(Err(status)) => match status.code() {
                     Code::InvalidArgument | Code::NotFound | Code::FailedPrecondition | Code::AlreadyExists => {
-                        return Answer::Refused;
+                        return Answer::Refused(status.message().to_owned());
                     }
                     _ => self.leader = proto::leader_of(status.metadata()),
                 },

@@ -31,7 +31,7 @@ pub struct Caller {
 
 impl Caller {
     pub fn new(site: &Arc<Site>, number: usize, dice: Dice) -> Self {
-        Self { site: site.clone(), number, asker: Asker::new(site, dice) }
+        Self { site: site.clone(), number, asker: Asker::new(site, NAME, dice) }
     }
 
     /// Sends calls while there are faults.

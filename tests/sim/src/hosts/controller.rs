@@ -15,6 +15,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::dice::Dice;
 use crate::hosts::clock::Clock;
+use crate::scenario::Scenario;
 use crate::site::{Controller, PORT, Site};
 use crate::wire::SimWire;
 
@@ -66,12 +67,13 @@ const ACTS_FOR: Duration = Duration::from_millis(ELECTION_MS_MIN - 25);
 fn tuning(site: &Site, dice: &mut Dice) -> RaftTuning {
     let election = dice.between(ELECTION_MS_MIN, 999);
     let (election_ms, acts_for): (Range<u64>, _) = (election..election + 1, ACTS_FOR);
+    let needs_newest = site.pools.keeps_offsets || site.world.scenario() == Scenario::Switch;
     RaftTuning {
         snapshot_entries: dice.between(20, 120),
         keep_entries: dice.between(0, 20),
         election_ms,
         acts_for,
-        newest_format: if dice.hits(OLD_RELEASE) && !site.pools.keeps_offsets { OLDEST } else { NEWEST },
+        newest_format: if dice.hits(OLD_RELEASE) && !needs_newest { OLDEST } else { NEWEST },
         checks_entries: true,
     }
 }

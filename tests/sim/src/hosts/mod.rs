@@ -9,5 +9,6 @@ pub mod operator;
 pub mod relay;
 pub mod requests;
 pub mod stops;
+pub mod switch_client;
 pub mod tasks;
 pub mod worker;

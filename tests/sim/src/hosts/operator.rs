@@ -29,7 +29,7 @@ pub struct Operator {
 
 impl Operator {
     pub fn new(site: &Arc<Site>, dice: Dice) -> Self {
-        Self { site: site.clone(), asker: Asker::new(site, dice), acknowledged: Vec::new() }
+        Self { site: site.clone(), asker: Asker::new(site, NAME, dice), acknowledged: Vec::new() }
     }
 
     /// Executes the tasks of each phase.
@@ -47,7 +47,9 @@ impl Operator {
             match phase {
                 Phase::Trouble => self.meddle().await,
                 _ if done == Some(phase) => {}
-                Phase::Found => _ = self.insist(self.site.orders.found(self.site.pools)).await,
+                Phase::Found => {
+                    _ = self.insist(self.site.orders.found(self.site.world.scenario(), self.site.pools)).await
+                }
                 Phase::Heal => {
                     // An unanswered change may still be applied later. Then a request is refused, and the current state
                     // is read again.
@@ -63,7 +65,7 @@ impl Operator {
                         sleep(self.asker.dice.millis(300, 900)).await;
                     }
                 }
-                Phase::Election | Phase::Over => {}
+                Phase::Election | Phase::Switch | Phase::Over => {}
             }
             done = Some(phase);
             self.site.operator_did(phase);
@@ -110,7 +112,7 @@ impl Operator {
                             &format!("but a repeated request returned {}", again.revision),
                         );
                     }
-                    Answer::Refused => return self.lost(&request, revision, "but a repeated request was refused"),
+                    Answer::Refused(_) => return self.lost(&request, revision, "but a repeated request was refused"),
                 }
             }
         }
@@ -140,7 +142,7 @@ impl Operator {
                 }
                 self.acknowledged.push((request, id, revision));
             }
-            Answer::Refused => world.note(NAME, format_args!("{request:?}: refused")),
+            Answer::Refused(why) => world.note(NAME, format_args!("{request:?}: refused: {why}")),
             Answer::Unknown => world.note(NAME, format_args!("{request:?}: unknown")),
         }
         answer

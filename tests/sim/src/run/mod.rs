@@ -1,5 +1,8 @@
 //! Runs one seed through all phases.
 
+mod late_producer;
+pub mod switch;
+
 use std::cell::RefCell;
 use std::sync::{Arc, Mutex};
 use std::time::{Duration, SystemTime};
@@ -7,15 +10,16 @@ use std::time::{Duration, SystemTime};
 use ::controller::state::invariants::Violation;
 use turmoil::Sim;
 
-use crate::brokers::{Process, View};
+use crate::brokers::{Direction, Process, View};
 use crate::checks::{Checks, identical};
 use crate::dice::Dice;
 use crate::faults::Faults;
 use crate::hosts::operator::{self, Operator};
-use crate::hosts::{controller, worker};
+use crate::hosts::{controller, switch_client, worker};
 use crate::report::Report;
+use crate::scenario::Scenario;
 use crate::site::{Phase, Site};
-use crate::workload::Workload;
+use crate::workload::{RATE, Workload};
 use crate::world::{World, lock};
 
 /// The duration of a step. Messages arrive between steps.
@@ -84,6 +88,16 @@ impl Run {
             let is_done = run.site.is_operator_done();
             is_done && run.checks.controllers.newest().is_some_and(|table| !table.slots().is_empty())
         })?;
+        match self.site.world.scenario() {
+            Scenario::Faults => self.phases_with_faults(),
+            Scenario::Switch => {
+                self.site.set_phase(Phase::Switch);
+                switch::Switch::new(self).run()
+            }
+        }
+    }
+
+    fn phases_with_faults(&mut self) -> Result<(), Wrong> {
         self.site.set_phase(Phase::Trouble);
         self.lasts(TROUBLE, |run| run.faults.advance(&mut run.sim))?;
 
@@ -102,7 +116,7 @@ impl Run {
             |run| !run.checks.are_low(&run.site),
         )?;
 
-        self.workload.rate = 80;
+        self.workload.rate = RATE;
         lock(&self.site.brokers.copies).set_quiet();
         self.site.set_phase(Phase::Moves);
         self.until(MOVES_MAX, ("C10", "planned moves complete"), |run| run.site.is_operator_done())?;
@@ -110,11 +124,10 @@ impl Run {
         self.until(MOVES_MAX, ("C10", "after planned moves, everything is copied"), Self::is_finished)?;
         self.until(MOVES_MAX, ("P6", "a rebalance leaves every pool even"), |run| run.checks.are_even())?;
 
-        self.workload.rate = 80;
+        self.workload.rate = RATE;
         self.checks.moves.is_frozen = true;
         self.site.set_phase(Phase::Election);
-        let leads = |(name, it): (String, crate::site::Controller)| it.current_leader.leading().map(|_| name);
-        if let Some(leader) = self.site.running().into_iter().find_map(leads) {
+        if let Some(leader) = self.site.leader() {
             self.faults.kill(&mut self.sim, &leader);
         }
         self.lasts(ELECTION, |_| ())?;
@@ -178,7 +191,9 @@ impl Run {
     fn report(&self) -> Report {
         let (world, copies) = (&self.site.world, lock(&self.site.brokers.copies));
         let bites = world.bites();
-        let records: Vec<usize> = copies.all().map(|(_, copied)| copied.arrived()).collect();
+        let reverse_copies = self.site.brokers.copies_of(Direction::Reverse);
+        let records: Vec<usize> =
+            copies.all().chain(reverse_copies.all()).map(|(_, copied)| copied.arrived()).collect();
         let rejected = [
             (world.now() < Duration::from_secs(60), "shorter than 60 s"),
             (
@@ -193,15 +208,15 @@ impl Run {
         Report {
             seed: self.seed,
             hash: format!("{:016x}", world.hash()),
-            rejected: if violation.is_some() { None } else { why },
+            rejected: why.filter(|_| violation.is_none() && world.scenario() == Scenario::Faults),
             violation: violation.map(|violation| (named(&violation), violation.to_string())),
             seconds: world.now().as_secs_f64(),
-            bites: bites.into_iter().map(|(kind, count)| (kind.to_owned(), count)).collect(),
+            bites,
             elections: self.checks.controllers.elections() as u64,
             moves: self.checks.moves.count,
             calls: lock(&self.site.history).answers(),
             records: records.iter().sum::<usize>() as u64,
-            duplicates: copies.duplicates(),
+            duplicates: copies.duplicates() + reverse_copies.duplicates(),
             revisions: self.checks.controllers.newest().map_or(0, |table| table.revision().0),
         }
     }
@@ -239,6 +254,10 @@ fn hosts(sim: &mut Sim<'static>, site: &Arc<Site>) {
         sim.host(name.clone(), move || {
             worker::run(site.clone(), name.clone(), Dice::new(dice.borrow_mut().draw(), "worker"))
         });
+    }
+    if site.world.scenario() == Scenario::Switch {
+        let site = site.clone();
+        sim.host(switch_client::NAME, move || switch_client::run(site.clone()));
     }
     let site = site.clone();
     sim.host(operator::NAME, move || Operator::new(&site, site.world.dice("operator")).run());

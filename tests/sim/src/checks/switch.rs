@@ -1,0 +1,50 @@
+//! Compares the result of a switch with what has arrived at the target (W4, W6).
+
+use common::ids::TopicName;
+use proto::v1::AdvanceSwitchReply;
+
+use crate::site::Site;
+use crate::world::lock;
+
+/// The number of source records of these topics that the target lacks.
+pub fn missing_records(site: &Site, topics: &[TopicName]) -> usize {
+    let copies = lock(&site.brokers.copies);
+    let partitions = copies.all().filter(|(partition, _)| topics.contains(&partition.topic));
+    partitions.map(|(_, copied)| copied.written() - copied.arrived()).sum()
+}
+
+pub fn check_complete(site: &Site, topics: &[TopicName]) {
+    let missing = missing_records(site, topics);
+    if missing > 0 {
+        let found = format!("the target lacks {missing} records");
+        site.world.violated("W4", "a planned switch copies all records from before its pause", found);
+    }
+}
+
+/// Checks the last response of a switch.
+pub fn check_report(site: &Site, topics: &[TopicName], response: &AdvanceSwitchReply) {
+    let copies = lock(&site.brokers.copies);
+    let mut lost_offsets = 0;
+    for (id, copied) in copies.all().filter(|(id, _)| topics.contains(&id.topic)) {
+        let topic = id.topic.as_str();
+        let log_start = site.brokers.source.start(topic, id.partition.0).0;
+        let copied_until = copies.latest(id).map_or(log_start, |offset| offset + 1);
+        lost_offsets += copied.end() - copied_until;
+        site.world.note("check", format_args!("{id} is copied until {copied_until} of {}", copied.end()));
+
+        let position = response.partitions.iter().find(|at| at.topic == topic && at.partition == id.partition.0);
+        if let Some(reported) = position.and_then(|position| position.next_offset)
+            && reported > copied.first_missing()
+        {
+            let found = format!("{id}: {reported} is reported, but {} has not arrived", copied.first_missing());
+            site.world.violated("W6", "a reported position never passes a record that has not arrived", found);
+        }
+    }
+    if response.lag_records > 0 {
+        site.world.bit("loss-reported");
+    }
+    if response.lag_records.cast_signed() > lost_offsets {
+        let found = format!("{} are reported, and {lost_offsets} offsets are lost", response.lag_records);
+        site.world.violated("W6", "the reported loss is never above the true one", found);
+    }
+}
