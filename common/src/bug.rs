@@ -80,6 +80,10 @@ bugs! {
     EarlyMarkers = "early-markers",
     /// With identical offsets, the offset in the answer to a batch is not checked.
     UncheckedOffsets = "unchecked-offsets",
+    /// The reverse route starts at the current end of the target, and not at the start offsets in the table.
+    SwitchAtCurrentEnd = "switch-at-current-end",
+    /// A planned switch completes without confirming the lag after its pause.
+    SwitchUnconfirmed = "switch-unconfirmed",
     /// A consumer group gets the offset after the right one. The simulation has no groups, so only the chaos tests find it.
     GroupAhead = "group-ahead",
 }

@@ -10,6 +10,7 @@
 
 use std::time::{Duration, Instant};
 
+use common::bug::{self, Bug};
 use common::command;
 use common::states::SwitchState;
 use proto::v1::advance_switch_reply::Obstacle;
@@ -141,6 +142,9 @@ impl Machine {
         let route = &observed.route;
         if observed.has_workers && (!plan.now || now - paused_since < FAILOVER_RELEASE_WAIT) {
             return Step::Stay(Obstacle::WaitingFor(format!("workers still copy route {route}")));
+        }
+        if bug::is(Bug::SwitchUnconfirmed) {
+            return Step::Complete;
         }
         if plan.now || observed.topics.behind.is_empty() {
             return self.if_checks_pass(Step::Complete, plan, observed, now);

@@ -9,6 +9,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use common::bug::{self, Bug};
 use common::config::{ClusterConfig, Engine};
 use common::ids::{Partition, RouteName, RoutePartition, TopicId, TopicName, TopicPartition};
 use common::offsets::NextOffset;
@@ -17,7 +18,7 @@ use kafka::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka::error::Error;
 
 use super::handover::Handover;
-use crate::api::admin::{clusters, routes};
+use crate::api::admin::{clusters, route_start, routes};
 use crate::api::base::Api;
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::PATIENCE;
@@ -63,6 +64,10 @@ pub async fn find(
 
 /// Commits the start offsets of the table for the reverse route. Repeating it commits the same offsets.
 pub async fn commit(api: &Api, switch: &Switch, handover: &Handover) -> Result<(), ApiError> {
+    if bug::is(Bug::SwitchAtCurrentEnd) {
+        let topics = handover.topics.values().cloned().collect();
+        return route_start::at_ends(api, topics, &handover.settings, handover.source.clone()).await;
+    }
     let at_target = |(id, offset): (&RoutePartition, &NextOffset)| {
         Some((TopicPartition::new(handover.topics.get(&id.topic)?.clone(), id.partition), *offset))
     };
