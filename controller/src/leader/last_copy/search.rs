@@ -98,6 +98,10 @@ impl Search {
 
     pub fn on_fetched(&mut self, mut fetched: Fetched) -> Result<(), Error> {
         let requested = self.next;
+        // A broker responds without batches while its remote storage is slow. The fetch is repeated.
+        if fetched.batches.is_empty() && (fetched.start..fetched.end).contains(&requested) {
+            return Ok(());
+        }
         self.next = self.next.max(fetched.start);
         while self.next < self.window.end
             && let Some(batch) = Batch::take(&mut fetched.batches)

@@ -24,7 +24,8 @@ fn trail(first_source: i64, newest: Mark) -> ShortTrail {
     ShortTrail { producer: OURS, first: mark(first_source, 0, 0), newest, differing: None }
 }
 
-/// Searches a log with batches of these producers and sizes, one batch for each read. Also returns the number of reads.
+/// Searches a log with batches of these producers and sizes, one batch for each read. Each read first gets an empty
+/// response. Also returns the number of reads.
 fn search(trail: ShortTrail, batches: &[(i64, i64)]) -> (Found, usize) {
     let (mut log, mut end, mut sequence) = (Vec::new(), 0_i64, 0);
     for &(producer, records) in batches {
@@ -42,6 +43,7 @@ fn search(trail: ShortTrail, batches: &[(i64, i64)]) -> (Found, usize) {
     let (mut search, mut reads) = (Search::new(checkpoint, 0..end).unwrap(), 0);
     while let Some(offset) = search.next_read() {
         let (_, bytes) = log.iter().find(|(end, _)| *end > offset).unwrap();
+        search.on_fetched(Fetched { end, ..Fetched::default() }).unwrap();
         search.on_fetched(Fetched { batches: bytes.clone().into(), end, ..Fetched::default() }).unwrap();
         reads += 1;
     }
