@@ -144,6 +144,11 @@ impl Observation {
         });
     }
 
+    /// Adds topics whose copies are followed by records of other producers.
+    pub fn add_shared(&mut self, topics: &BTreeSet<TopicName>) {
+        self.topics.shared.extend(topics.iter().map(TopicName::to_string));
+    }
+
     pub(super) fn groups(&self) -> impl Iterator<Item = &Group> {
         self.groups.iter().flat_map(|groups| &groups.all)
     }

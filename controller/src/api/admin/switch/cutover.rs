@@ -31,11 +31,14 @@ use crate::state::{Checkpoint, Cutover, Switch};
 /// How long one step searches. The next one continues.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(3);
 
+#[derive(Default)]
 pub struct Found {
     /// The cutovers that the table lacks, split into log entries.
     pub entries: Vec<Vec<Cutover>>,
     /// Why further ones are still unknown.
     pub waiting_for: Option<String>,
+    /// The source topics whose last copies are followed by records of other producers.
+    pub shared: BTreeSet<TopicName>,
 }
 
 /// `searches` has those that an earlier call has not finished.
@@ -57,7 +60,7 @@ pub async fn find(
             *searches = open;
             Ok(found)
         }
-        Err(error) if error.is_retryable() => Ok(Found { entries: Vec::new(), waiting_for: Some(failed(&error)) }),
+        Err(error) if error.is_retryable() => Ok(Found { waiting_for: Some(failed(&error)), ..Found::default() }),
         Err(error) => Err(ApiError::Conflict(failed(&error))),
     }
 }
@@ -148,12 +151,16 @@ impl Query {
         let mut cutovers = self.cutovers_at_ends(admin, searches)?;
         let open = cutovers.len();
         let mut last_error = None;
+        let mut shared = BTreeSet::new();
         if !searches.is_empty() {
             let mut client = access.target_reader(&self.target)?;
             for (partition, result) in last_copy::find(&mut *client, searches, SEARCH_TIMEOUT) {
                 let Some(cutover) = cutovers.get_mut(&partition) else { continue };
                 match result {
                     Ok(last_copy) => {
+                        if last_copy.end < cutover.start_offset {
+                            shared.insert(cutover.partition.topic.clone());
+                        }
                         cutover.checkpoint = Some(last_copy.checkpoint);
                         if !self.topics[&partition.topic].returns {
                             cutover.start_offset = last_copy.end;
@@ -177,7 +184,7 @@ impl Query {
                 counted(open - cutovers.len(), "partition")
             )
         });
-        Ok(Found { entries: entries(cutovers.into_values().collect(), |_| 1), waiting_for })
+        Ok(Found { entries: entries(cutovers.into_values().collect(), |_| 1), waiting_for, shared })
     }
 
     /// A cutover at the end of each open partition. Adds a search where the checkpoint does not explain that end.

@@ -14,6 +14,7 @@ use crate::api::admin::{assignments, groups, route_check, routes, topics};
 use crate::api::base::errors::ApiError;
 use crate::api::base::switches::SwitchWork;
 use crate::api::base::{Api, Leadership};
+use crate::leader::last_copy::Searches;
 use crate::leader::{Asked, LeaderHandle};
 use crate::state::{Command, Rejection, Risk, State, Switch, SwitchChange};
 use crate::switch::request::RouteRows;
@@ -63,10 +64,10 @@ struct Execution<'a> {
 }
 
 impl Execution<'_> {
-    async fn step(self) -> Result<v1::AdvanceSwitchReply, ApiError> {
+    async fn step(mut self) -> Result<v1::AdvanceSwitchReply, ApiError> {
         let route = &self.request.route;
         let listing = listing(self.api, route).await?;
-        let observed = Observation::of(&listing, &self.switch.plan);
+        let mut observed = Observation::of(&listing, &self.switch.plan);
         let stage = match &self.switch.pause {
             None => Stage::Draining,
             Some(pause) if pause.start_offsets.is_empty() => Stage::Paused,
@@ -74,7 +75,7 @@ impl Execution<'_> {
         };
         let mut state = self.switch.state();
         let mut obstacle = None;
-        let step = self.work.machine.next(stage, &self.switch.plan, &observed, Instant::now().into_std());
+        let step = self.decide(stage, &mut observed).await?;
         match step {
             Step::Stay(why) => obstacle = Some(why),
             Step::CheckClusters => {
@@ -94,6 +95,23 @@ impl Execution<'_> {
             Step::Complete => return self.complete(&listing, observed).await,
         }
         Ok(self.work.machine.report(state, obstacle, &self.switch.plan, observed))
+    }
+
+    /// Reads the target before the switch drains again. Producers may have started there, and no worker sees them during
+    /// the pause. The reverse route would skip their records if further copies followed them.
+    async fn decide(&mut self, stage: Stage, observed: &mut Observation) -> Result<Step, ApiError> {
+        let now = Instant::now().into_std();
+        let step = self.work.machine.next(stage, &self.switch.plan, observed, now);
+        if step != Step::Drain {
+            return Ok(step);
+        }
+        let route = &self.request.route;
+        let found = cutover::find(self.api, &self.leading.handle, route, &self.switch, &mut Searches::new()).await?;
+        if let Some(why) = found.waiting_for.filter(|_| found.shared.is_empty()) {
+            return Ok(Step::Stay(Obstacle::WaitingFor(why)));
+        }
+        observed.add_shared(&found.shared);
+        Ok(self.work.machine.next(stage, &self.switch.plan, observed, now))
     }
 
     /// Stores the missing cutovers. If there is none, starts the reverse route at them.
