@@ -90,6 +90,7 @@ long() {
   section "planted bugs" tools/bugs.sh
   # That build is optimised, and plants no bug unless it is told to.
   section "simulation" "$target/debug/replisome-sim" --seed "${REPLISOME_TEST_SEED:-1}" --seeds 100 --twice-each 20
+  section "simulated switches" "$target/debug/replisome-sim" --seed $((2000000 + ${REPLISOME_TEST_SEED:-1})) --seeds 300 --twice-each 20
   section "fuzzing" tools/fuzz.sh 30
 }
 
