@@ -11,7 +11,7 @@ use tokio::time::{Instant, timeout};
 
 use super::routes;
 use crate::api::base::errors::ApiError;
-use crate::api::base::probes::PATIENCE;
+use crate::api::base::probes::{BRIEFLY, PATIENCE};
 use crate::api::base::{Api, parse};
 use crate::leader::stranded::{Findings, Obstacle, Report, Reports};
 use crate::state::{HandedTopic, Handover, Route, State};
@@ -29,7 +29,8 @@ async fn counted_since(api: &Api, route: RouteName, since: Instant) -> Result<Li
     let handle = api.leading().await?.handle;
     let is_scanned = routes::find(&handle.state(), &route)?.handovers_changed().is_some();
     if is_scanned {
-        let _ = timeout(PATIENCE, handle.stranded().wait_for_scan(&route, since)).await;
+        let limit = if api.probes.has_lost_cluster() { BRIEFLY } else { PATIENCE };
+        let _ = timeout(limit, handle.stranded().wait_for_scan(&route, since)).await;
     }
     // An earlier failure still explains why there is no newer count.
     let report = handle.stranded().last(&route).filter(|report| report.begun >= since || report.findings.is_err());
@@ -196,6 +197,10 @@ pub async fn check(api: &Api, reverse: &RouteName) -> Result<Option<RouteCheck>,
         check.set_outcome(CheckOutcome::Failed);
         check.summary = format!("cluster {cluster} has {stranded}");
         check.remedy = remedy(&route, &account);
+    } else if let Some(note) = account.notes.first().filter(|_| account.unknown.is_empty()) {
+        // No wait makes these known, so they get a subject that only warns.
+        "uncounted".clone_into(&mut check.subject);
+        check.summary = format!("cluster {cluster} may have stranded records: {note}");
     } else if account.unknown.is_empty() {
         check.set_outcome(CheckOutcome::Passed);
         check.summary = format!("cluster {cluster} has no stranded records to recover");

@@ -1,10 +1,11 @@
 //! Finds where the reverse route starts in each target partition, and commits those offsets. Needs no source.
 //!
 //! It starts behind the last copy, so it also copies what producers have written to the target before the switch was done.
-//! It starts at the end of the partition in two cases:
+//! There are two exceptions:
 //!
-//! - Copies cannot be recognised: the engine is `records`, the route has not written the partition, or may not read it.
-//! - The topic returns to an earlier source. What producers have written there meanwhile are stranded records.
+//! - It starts at the end if copies cannot be recognised: the engine is `records`, or the route has not written the
+//!   partition or may not read it.
+//! - At a switch back, it starts behind the records that were counted as stranded.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -65,26 +66,26 @@ pub async fn find(
     }
 }
 
-/// Commits the start offsets of the table for the reverse route. Repeating it commits the same offsets.
-pub async fn commit(api: &Api, switch: &Switch, handover: &Handover) -> Result<(), ApiError> {
+/// Commits the start offsets of the table for the reverse route. Repeating it commits the same offsets. Returns why
+/// it must be repeated: a standby cluster creates its group coordinator only now.
+pub async fn commit(api: &Api, switch: &Switch, handover: &Handover) -> Result<Option<String>, ApiError> {
     if bug::is(Bug::SwitchAtCurrentEnd) {
         let topics = handover.topics.values().cloned().collect();
-        return route_start::at_ends(api, topics, &handover.settings, handover.source.clone()).await;
+        return route_start::at_ends(api, topics, &handover.settings, handover.source.clone()).await.map(|()| None);
     }
     let at_target = |(id, offset): (&RoutePartition, &NextOffset)| {
         Some((TopicPartition::new(handover.topics.get(&id.topic)?.clone(), id.partition), *offset))
     };
     let offsets: Vec<_> = switch.pause.iter().flat_map(|pause| &pause.start_offsets).filter_map(at_target).collect();
     if offsets.is_empty() {
-        return Ok(());
+        return Ok(None);
     }
     let group = handover.settings.group.clone();
     let response =
         api.probes.ask(handover.source.clone(), PATIENCE, move |admin| admin.set_group_offsets(&group, &offsets));
-    let cluster = &handover.source.name;
-    response
-        .await
-        .map_err(|error| ApiError::Conflict(format!("committing the start offsets on cluster {cluster}: {error}")))
+    let Err(error) = response.await else { return Ok(None) };
+    let text = format!("committing the start offsets on cluster {}: {error}", handover.source.name);
+    if error.is_retryable() { Ok(Some(text)) } else { Err(ApiError::Conflict(text)) }
 }
 
 /// What the leader knows of the topics of a switch.
@@ -100,8 +101,8 @@ struct Query {
 struct QueriedTopic {
     source_name: TopicName,
     target_id: TopicId,
-    /// Whether the reverse route has copied it before.
-    returns: bool,
+    /// At a switch back: where the stranded records of each target partition end.
+    stranded_until: Vec<i64>,
     checkpoints: BTreeMap<Partition, Checkpoint>,
 }
 
@@ -125,14 +126,11 @@ impl Query {
                 reached.trail = reached.trail.filter(|_| row.settings.engine == Engine::Batches);
                 checkpoints.insert(id.partition, reached.checkpoint());
             }
+            let stranded = state.routes().get(&switch.plan.back).and_then(|back| back.handed_over(&topic.target));
             let queried = QueriedTopic {
                 source_name: name.clone(),
                 target_id: topic.facts.map_or(TopicId::NONE, |facts| facts.target_topic_id),
-                returns: state.topics().contains_key(&(switch.plan.back.clone(), topic.target.clone()))
-                    || state
-                        .routes()
-                        .get(&switch.plan.back)
-                        .is_some_and(|back| back.handed_over(&topic.target).is_some()),
+                stranded_until: stranded.iter().flat_map(|topic| &topic.cursors).map(|cursor| cursor.until).collect(),
                 checkpoints,
             };
             topics.insert(topic.target.clone(), queried);
@@ -162,9 +160,8 @@ impl Query {
                             shared.insert(cutover.partition.topic.clone());
                         }
                         cutover.checkpoint = Some(last_copy.checkpoint);
-                        if !self.topics[&partition.topic].returns {
-                            cutover.start_offset = last_copy.end;
-                        }
+                        cutover.start_offset =
+                            last_copy.end.max(self.stranded_until(&partition)).min(cutover.start_offset);
                     }
                     Err(error) if error.is_retryable() => {
                         cutovers.remove(&partition);
@@ -185,6 +182,11 @@ impl Query {
             )
         });
         Ok(Found { entries: entries(cutovers.into_values().collect(), |_| 1), waiting_for, shared })
+    }
+
+    fn stranded_until(&self, partition: &TopicPartition) -> NextOffset {
+        let until = self.topics[&partition.topic].stranded_until.get(partition.partition.0 as usize);
+        until.map_or(NextOffset::ZERO, |until| NextOffset(*until))
     }
 
     /// A cutover at the end of each open partition. Adds a search where the checkpoint does not explain that end.

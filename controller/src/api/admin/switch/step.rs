@@ -149,7 +149,9 @@ impl Execution<'_> {
             return Err(Rejection::RouteChanged(route.clone()).into());
         }
         let handover = handover::prepare(self.api, route, &topics, reverse::request(listing, plan)).await?;
-        cutover::commit(self.api, &self.switch, &handover).await?;
+        if let Some(why) = cutover::commit(self.api, &self.switch, &handover).await? {
+            return Ok(self.work.machine.report(SwitchState::Paused, Some(Obstacle::WaitingFor(why)), plan, observed));
+        }
         let reply = self.api.change(self.request.context.clone(), handover.command, handover.notes).await?;
         Ok(v1::AdvanceSwitchReply {
             notes: reply.notes,
