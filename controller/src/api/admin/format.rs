@@ -2,13 +2,19 @@
 
 use proto::v1;
 
+use super::engines;
 use crate::api::base::errors::ApiError;
 use crate::api::base::{Api, parse};
 use crate::state::stored::{FAILOVER, NEWEST};
 use crate::state::{Command, State};
 
 pub async fn upgrade(api: &Api, request: v1::UpgradeFormatRequest) -> Result<v1::ChangeReply, ApiError> {
-    api.change(parse::asked(request.context)?, Command::EnableFormat { format: NEWEST }, Vec::new()).await
+    let context = parse::asked(request.context)?;
+    // Such workers would copy the late copies of a lost worker back.
+    if let Some(older) = engines::older_workers(api, |worker| worker.batch_filters).await? {
+        return Err(ApiError::Conflict(older));
+    }
+    api.change(context, Command::EnableFormat { format: NEWEST }, Vec::new()).await
 }
 
 /// The note for `status`.

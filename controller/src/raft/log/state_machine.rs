@@ -61,6 +61,11 @@ impl StateMachine {
         if needed <= self.format {
             return Ok(());
         }
+        if self.table.read().is_new() {
+            // Its backup would only tempt an operator to restore an empty table.
+            self.format = needed;
+            return Ok(());
+        }
         let applied = self.applied.unwrap_or_default();
         let backup = Backup::of(self.table.read().clone(), self.node, entry.log_id.leader_id.term, applied.index);
         let formats = self.format..needed;
