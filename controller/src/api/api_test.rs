@@ -105,7 +105,7 @@ async fn a_long_transaction_is_shown_with_its_partition_and_the_command_that_end
         ..Progress::unknown(grant.partition.clone(), grant.epoch)
     };
     worker.report(progress).await;
-    let row = served.assignment(|row| row.lag.is_some()).await;
+    let row = served.assignment(|row| row.next_offset.is_some()).await;
     assert_eq!(
         (row.state.as_str(), row.lag, row.reason.unwrap().kind.as_str()),
         ("assigned", Some(4), "open-transaction")

@@ -42,7 +42,7 @@ async fn a_rebalance_is_shown_before_it_is_run_and_not_run_while_frozen() {
     ] {
         assert_eq!(code, Code::InvalidArgument);
     }
-    let status = admin.get_status(v1::GetStatusRequest {}).await.unwrap().into_inner();
+    let status = served.status().await;
     assert_eq!(status.rebalance.unwrap().state, "frozen");
     assert!(status.problems[0].remedy.contains("replisome rebalance unfreeze"), "{:?}", status.problems);
 

@@ -40,7 +40,7 @@ impl Case {
             return;
         }
         // The later stages are too short for a signal. This client sends the CLI's requests, and stops between two of them.
-        let mut client = Operator::new(vec![fleet.addresses().remove(fleet.leader())]);
+        let mut client = Operator::new(fleet.addresses());
         client.start_switch(name).expect("a started switch");
         let mut advance = || client.advance_switch(name).expect("a step");
         wait::until_true("the switch is paused", PATIENCE, || advance().state == "paused");
@@ -72,7 +72,7 @@ impl Case {
 #[test]
 fn an_interrupted_switch_is_finished_or_cancelled_under_the_next_leader() {
     let (west, east) = shared();
-    let mut fleet = Fleet::start(3, 1);
+    let mut fleet = Fleet::start(1, 1);
     let mut cases = Vec::new();
     for stage in [Stage::Draining, Stage::Paused, Stage::CutOver] {
         for (finishes, ending) in [(true, "finished"), (false, "cancelled")] {
@@ -85,7 +85,6 @@ fn an_interrupted_switch_is_finished_or_cancelled_under_the_next_leader() {
     }
     fleet.wait_until_copying(cases.len());
     each(&cases, |case| case.interrupt(&fleet));
-    let leader = fleet.leader();
     let are_all_listed = |fleet: &Fleet| {
         let problems = problems(fleet);
         cases.iter().all(|Case { name, stage, .. }| {
@@ -95,7 +94,9 @@ fn an_interrupted_switch_is_finished_or_cancelled_under_the_next_leader() {
         })
     };
     wait::until_true("each switch is a problem", PATIENCE, || are_all_listed(&fleet));
-    fleet.controllers[leader].kill();
+    fleet.kill_controllers();
+    fleet.start_controllers();
+    fleet.leader();
     wait::until_true("the next leader knows them too", PATIENCE, || are_all_listed(&fleet));
     each(&cases, |case| case.end(&fleet));
     assert!(!problems(&fleet).contains("interrupted in"));

@@ -69,7 +69,7 @@ proptest! {
             let _either = try_do(&mut state, envelope.command);
         }
         let bytes = state.to_bytes();
-        prop_assert_eq!(bytes[0], OLDEST);
+        prop_assert_eq!(bytes[0], if state.keeps_failover_state() { FAILOVER } else { OLDEST });
         prop_assert_eq!(&State::from_bytes(&bytes).unwrap(), &state);
         prop_assert_eq!(&State::from_bytes(&in_format_8(&state)).unwrap(), &state);
     }
