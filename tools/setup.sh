@@ -12,9 +12,9 @@ Usage: tools/setup.sh build|check|test|chaos|test-faults|test-long|dist|test-dis
   chaos   installs the same as test, and iproute2 and util-linux
   check   installs what a build needs, and ShellCheck
   test-faults
-          installs the same as test, and Chromium with its driver
+          installs the same as chaos, and Chromium with its driver
   test-long
-          installs the same as test-faults and chaos, and Prometheus
+          installs the same as test-faults, and Prometheus
   dist    installs what a build needs, and for the packages Perl, Python, jq,
           readelf, dpkg-deb, rpmbuild
   test-dist
@@ -138,7 +138,7 @@ missing_tools() {
   if [ "$purpose" = check ]; then has shellcheck || echo shellcheck; fi
   case $purpose in test-faults | test-long) has chromedriver || echo chromedriver ;; esac
   case $purpose in
-    chaos | test-long) for tool in ip nsenter; do PATH=$PATH:/usr/sbin:/sbin has "$tool" || echo "$tool"; done ;;
+    chaos | test-faults | test-long) for tool in ip nsenter; do PATH=$PATH:/usr/sbin:/sbin has "$tool" || echo "$tool"; done ;;
   esac
   if [[ $purpose =~ ^(test|test-faults|test-long|chaos)$ ]]; then
     has git || echo git

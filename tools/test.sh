@@ -75,6 +75,7 @@ faults() {
   section "faults on real Kafka" side_by_side faults_with_few_brokers faults_with_many_brokers
   # It asserts limits on time, so it runs alone.
   section "chaos" "$target/debug/replisome-chaos" short
+  section "a lost site" "$target/debug/replisome-chaos" lost-site
 }
 
 long() {
@@ -83,6 +84,7 @@ long() {
   use_optimised_binary tools/optimized.toml
   REPLISOME_PREVIOUS='' section "chaos with the engine records" tools/chaos.sh short --engine records
   section "random faults on clusters of three brokers" tools/chaos.sh random --minutes 5
+  section "a lost majority, and a site that is cut off" tools/chaos.sh lost-majority cut-off-site
   provide_previous_release
   section "old brokers and MirrorMakers" run --test long -- --skip _timed --skip three_brokers::
   section "three brokers" run --test long -- three_brokers:: --test-threads "$threads_with_many_brokers"

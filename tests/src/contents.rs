@@ -10,7 +10,7 @@ use rdkafka::message::{BorrowedMessage, Headers, Message};
 use rdkafka::{Offset, TopicPartitionList};
 
 use crate::admin::{self, CALL_DEADLINE};
-use crate::produce::HeaderField;
+use crate::produce::{HeaderField, NewRecord};
 
 /// Longest time for a reader to wait for a record or the end of a partition.
 const STALL_DEADLINE: Duration = Duration::from_secs(30);
@@ -71,9 +71,7 @@ pub struct Entry {
 /// The entries of the topic's records, by partition.
 pub fn entries(bootstrap: &str, topic: &str) -> BTreeMap<i32, Vec<Entry>> {
     each_partition(bootstrap, topic, |entries: &mut Vec<Entry>, message| {
-        let mut key = FieldHasher(0);
-        key.field(message.key());
-        entries.push(Entry { offset: message.offset(), hash: hash(message), key: key.0 });
+        entries.push(Entry { offset: message.offset(), hash: hash(message), key: key_hash(message.key()) });
     })
 }
 
@@ -148,16 +146,37 @@ fn reader(bootstrap: &str) -> BaseConsumer {
     config.create().expect("create a consumer")
 }
 
+/// The hash that a record with a timestamp has in [`Hashes`] once it is written.
+pub fn hash_of(record: &NewRecord) -> u64 {
+    let headers = record.headers.iter().map(|(key, value)| (key.as_str(), value.as_deref()));
+    hash_fields(record.timestamp, record.key.as_deref(), record.value.as_deref(), headers)
+}
+
+/// The hash of a key, as in [`Entry`].
+pub fn key_hash(key: Option<&[u8]>) -> u64 {
+    let mut hasher = FieldHasher(0);
+    hasher.field(key);
+    hasher.0
+}
+
 fn hash(message: &BorrowedMessage<'_>) -> u64 {
+    let headers = message.headers().into_iter().flat_map(Headers::iter).map(|header| (header.key, header.value));
+    hash_fields(message.timestamp().to_millis(), message.key(), message.payload(), headers)
+}
+
+fn hash_fields<'a>(
+    timestamp: Option<i64>,
+    key: Option<&[u8]>,
+    value: Option<&[u8]>,
+    headers: impl Iterator<Item = (&'a str, Option<&'a [u8]>)>,
+) -> u64 {
     let mut hasher = FieldHasher(0x9E37_79B9_7F4A_7C15);
-    hasher.word(message.timestamp().to_millis().unwrap_or(i64::MIN) as u64);
-    hasher.field(message.key());
-    hasher.field(message.payload());
-    if let Some(headers) = message.headers() {
-        for header in headers.iter() {
-            hasher.field(Some(header.key.as_bytes()));
-            hasher.field(header.value);
-        }
+    hasher.word(timestamp.unwrap_or(i64::MIN) as u64);
+    hasher.field(key);
+    hasher.field(value);
+    for (key, value) in headers {
+        hasher.field(Some(key.as_bytes()));
+        hasher.field(value);
     }
     hasher.0
 }

@@ -27,6 +27,7 @@ pub mod jars;
 pub mod kafka_cluster;
 pub mod kafka_tools;
 pub mod load;
+pub mod manual;
 pub mod mirror;
 pub mod mirror_maker;
 pub mod mirror_maker_2;

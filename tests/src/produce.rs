@@ -140,6 +140,16 @@ impl Producer {
         assert_eq!(refused, 0, "the broker refused records");
     }
 
+    /// Like [`Self::send_all`], for a cluster that can fail. After an error, it is unknown which records it has stored.
+    pub fn try_send_all(&self, topic: &str, records: &[NewRecord]) -> KafkaResult<()> {
+        records.iter().try_for_each(|record| self.try_send(topic, record))?;
+        self.inner.flush(CALL_DEADLINE)?;
+        match self.inner.context().0.swap(0, Ordering::Relaxed) {
+            0 => Ok(()),
+            _ => Err(KafkaError::MessageProduction(RDKafkaErrorCode::Fail)),
+        }
+    }
+
     /// Like [`Self::transactional`], for a cluster that can fail.
     pub fn try_transactional(bootstrap: &str, transactional_id: &str, codec: &str) -> KafkaResult<Self> {
         let producer = Self::with(bootstrap, &[("transactional.id", transactional_id), ("compression.codec", codec)]);
@@ -149,8 +159,7 @@ impl Producer {
     /// Writes one transaction, and commits or aborts it. After an error, its outcome is unknown and this producer is useless.
     pub fn try_transaction(&self, topic: &str, records: &[NewRecord], commits: bool) -> KafkaResult<()> {
         self.inner.begin_transaction()?;
-        records.iter().try_for_each(|record| self.try_send(topic, record))?;
-        self.inner.flush(CALL_DEADLINE)?;
+        self.try_send_all(topic, records)?;
         match commits {
             true => self.inner.commit_transaction(CALL_DEADLINE),
             false => self.inner.abort_transaction(CALL_DEADLINE),

@@ -2,6 +2,7 @@
 //!
 //! ```text
 //! scenarios/faults/*.toml ──> faults: any fault on clusters of three brokers. Are all records and group offsets right?
+//! scenarios/disasters/*.toml ──> faults::disaster: a site is lost and returns. Is each record accounted for?
 //! scenarios/failover/*.toml ──> failover: faults of the fleet. Which partitions move, and how fast?
 //! ```
 //!
@@ -26,8 +27,8 @@ use faults::{Plan, Run};
 #[derive(Parser)]
 #[command(after_help = "Exit codes: 0 all checks passed; 1 a check failed; 2 wrong command line or scenario file.")]
 struct Args {
-    /// Names of scenarios or paths of their files; `faults` or `failover` for a folder, `all` for both; `random` mixes faults;
-    /// `bugs` plants bugs that a scenario must find
+    /// Names of scenarios or paths of their files; `faults`, `disasters` or `failover` for a folder, `all` for all three;
+    /// `random` mixes faults; `bugs` plants bugs that a scenario must find
     #[arg(default_value = "short")]
     scenarios: Vec<String>,
     /// Rounds per scenario, instead of the number in its file
@@ -124,7 +125,16 @@ impl Chosen {
 
     fn add(&mut self, file: &Path, args: &Args) -> Result<(), String> {
         let text = fs::read_to_string(file).map_err(|error| format!("{}: {error}", file.display()))?;
-        if text.parse::<toml::Table>().is_ok_and(|table| table.contains_key("rounds")) {
+        let has_key = |key| text.parse::<toml::Table>().is_ok_and(|table| table.contains_key(key));
+        if has_key("site") {
+            if args.engine == "records" {
+                eprintln!("skipping {}: groups and identical offsets need the engine batches", file.display());
+            } else {
+                self.add_rounds(&args.run(Plan::Disaster(faults::Disaster::read(file)?)), args);
+            }
+            return Ok(());
+        }
+        if has_key("rounds") {
             let mut scenario = failover::Scenario::read(file)?;
             scenario.rounds = args.rounds.unwrap_or(scenario.rounds);
             scenario.seed = args.seed.unwrap_or(scenario.seed);
@@ -138,9 +148,13 @@ impl Chosen {
             return Err(format!("{}: name the binary of an earlier release with --previous", file.display()));
         }
         let first = Run { previous: previous.filter(|_| scenario.upgrades()), ..args.run(Plan::One(scenario)) };
+        self.add_rounds(&first, args);
+        Ok(())
+    }
+
+    fn add_rounds(&mut self, first: &Run, args: &Args) {
         let seeds = (0..args.rounds.unwrap_or(1) as u64).map(|round| first.seed.wrapping_add(round));
         self.faults.extend(seeds.map(|seed| Run { seed, ..first.clone() }));
-        Ok(())
     }
 }
 
@@ -156,7 +170,7 @@ fn files(name: &str) -> Result<Vec<PathBuf>, String> {
         return Ok(vec![name.into()]);
     }
     let (mut found, scenarios) = (Vec::new(), Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios"));
-    for folder in ["failover", "faults"] {
+    for folder in ["disasters", "failover", "faults"] {
         let entries =
             fs::read_dir(scenarios.join(folder)).map_err(|error| format!("{}: {error}", scenarios.display()))?;
         let is_named =

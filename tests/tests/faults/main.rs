@@ -5,6 +5,7 @@ mod broker_outages;
 mod console;
 mod controller_membership;
 mod controller_storage;
+mod disaster_manual;
 mod distant_controllers;
 mod engine_change;
 mod fleet_changes;

@@ -1,8 +1,6 @@
 //! Follows `docs/migration.md` command by command, in a shell. Both MirrorMakers are killed half-way and replaced.
 
-use std::collections::VecDeque;
 use std::fs;
-use std::process::Command;
 
 use replisome_tests::admin::Admin;
 use replisome_tests::compare::{assert_equal, assert_nothing_lost};
@@ -12,55 +10,41 @@ use replisome_tests::identical::assert_identical;
 use replisome_tests::kafka_cluster::{KafkaCluster, Options};
 use replisome_tests::kafka_tools::consumer_groups;
 use replisome_tests::load::{Load, fill, usual_pace};
+use replisome_tests::manual::Manual;
 use replisome_tests::mirror_maker::MirrorMaker;
-use replisome_tests::scratch::Scratch;
-use replisome_tests::{contents, mirror_maker_2, process, wait};
+use replisome_tests::{contents, mirror_maker_2, wait};
 
 const MANUAL: &str = include_str!("../../../docs/migration.md");
 
 /// A user with a fleet, and the commands of the manual that are still to be run.
 struct User<'a> {
     fleet: Fleet,
-    directory: Scratch,
-    commands: VecDeque<&'static str>,
+    manual: Manual,
     source: &'a KafkaCluster,
     west: &'a str,
     east: &'a str,
 }
 
 impl User<'_> {
-    /// Runs the next command, which must start with these words and succeed.
-    #[track_caller]
-    fn run(&mut self, words: &str) -> String {
-        let command = self.commands.pop_front().expect("the manual has another command");
-        assert!(command.starts_with(&format!("replisome {words}")), "the next command is: {command}");
-        let mut shell = Command::new("sh");
-        shell.args(["-c", &command.replacen("replisome", "\"$0\"", 1)]).arg(process::binary());
-        shell.current_dir(self.directory.path()).env("REPLISOME_CONTROLLERS", self.fleet.addresses().join(","));
-        let output = shell.output().expect("run a shell");
-        assert!(output.status.success(), "{command}: {}", String::from_utf8_lossy(&output.stderr));
-        String::from_utf8(output.stdout).expect("text")
-    }
-
     fn moves_an_application(&mut self) {
         let (here, there) = (Admin::new(self.west), Admin::new(self.east));
         here.create_topic("orders", 1, &[]);
         fill(self.west, "orders", 1, 1_000, 0);
         here.delete_records("orders", 0, 300);
         here.commit("billing", "orders", 0, 600, "");
-        assert!(self.run("route plan").contains("create"));
-        self.run("route add");
+        assert!(self.manual.run("route plan").contains("create"));
+        self.manual.run("route add");
         wait_for_state(&self.fleet, &["billing".to_owned()], "synced");
-        assert!(self.run("group list").contains("synced"));
-        assert!(self.run("verify").contains("700 records are equal"));
-        self.run("route switch west-east");
+        assert!(self.manual.run("group list").contains("synced"));
+        assert!(self.manual.run("verify").contains("700 records are equal"));
+        self.manual.run("route switch west-east");
         assert_eq!(there.committed("billing", "orders")[&0].offset, 300);
         fill(self.east, "orders", 1, 100, 0);
         there.commit("billing", "orders", 0, 750, "");
-        self.run("verify");
-        self.run("route switch west-east-back");
+        self.manual.run("verify");
+        self.manual.run("route switch west-east-back");
         assert_eq!(here.committed("billing", "orders")[&0].offset, 1_050);
-        self.run("route switch west-east --now");
+        self.manual.run("route switch west-east --now");
         assert_equal(&contents::read(self.west, "orders"), &contents::read(self.east, "orders"));
     }
 
@@ -70,11 +54,11 @@ impl User<'_> {
             self.creates(topic, &[]);
             here.commit(&format!("shop-{topic}"), topic, 0, 600, "");
         }
-        self.run("route add");
-        self.run("route switch shop --topic");
+        self.manual.run("route add");
+        self.manual.run("route switch shop --topic");
         assert_eq!(there.committed("shop-carts", "carts")[&0].offset, 300);
         there.commit("shop-carts", "carts", 0, 400, "");
-        self.run("route switch shop-back --topic");
+        self.manual.run("route switch shop-back --topic");
         assert_eq!(here.committed("shop-carts", "carts")[&0].offset, 700);
     }
 
@@ -87,11 +71,11 @@ impl User<'_> {
 
     fn follows_the_recipes(&mut self) {
         self.creates("events", &[]);
-        assert!(self.run("route plan").contains("300 offsets"));
-        self.run("route add");
-        self.run("route switch");
+        assert!(self.manual.run("route plan").contains("300 offsets"));
+        self.manual.run("route add");
+        self.manual.run("route switch");
         assert_eq!(assert_identical(self.west, self.east, "events"), 700);
-        assert!(self.run("offset translate").contains("300  yes"));
+        assert!(self.manual.run("offset translate").contains("300  yes"));
 
         // Each has a compacted topic, and all but the last a group in another topic.
         let recipes = [
@@ -106,7 +90,7 @@ impl User<'_> {
                 self.creates(topic, &[]);
                 Admin::new(self.west).commit(group, topic, 0, 600, "");
             }
-            self.run("route add");
+            self.manual.run("route add");
             self.fleet.wait_until_caught_up(self.west, &[compacted]);
             assert_equal(&contents::read(self.west, compacted), &contents::read(self.east, compacted));
             assert_eq!(there.topic_configs(compacted)["cleanup.policy"], "compact");
@@ -122,8 +106,8 @@ impl User<'_> {
             Admin::new(cluster).create_topic("clicks", 1, &[]);
             fill(cluster, "clicks", 1, 100, 0);
         }
-        self.run("route add");
-        self.run("route add");
+        self.manual.run("route add");
+        self.manual.run("route add");
         for admin in [self.west, self.east].map(Admin::new) {
             wait::until_true("it has the records of both", PATIENCE, || admin.offsets("clicks", 0, false).1 == 200);
         }
@@ -149,12 +133,12 @@ impl User<'_> {
     /// Runs the command that starts to copy. Only the records after the offset of `group` may arrive twice.
     fn takes_over(&mut self, words: &str, topic: &str, group: &str) {
         let uncommitted = self.copied(topic) - Admin::new(self.west).committed(group, topic)[&0].offset;
-        self.run(words);
+        self.manual.run(words);
         self.fleet.wait_until_caught_up(self.west, &[topic]);
         let twice = assert_nothing_lost(&contents::hashes(self.west, topic), &contents::hashes(self.east, topic));
         assert_eq!(twice.values().sum::<usize>() as i64, uncommitted);
         eprintln!("{group}: 0 records missing; {uncommitted} were not committed and arrived twice");
-        self.run("route pause");
+        self.manual.run("route pause");
     }
 
     fn replaces_mirror_maker_1(&mut self) {
@@ -180,13 +164,13 @@ impl User<'_> {
         there.create_topic("positions", 1, &[("cleanup.policy", "compact")]);
         let start = || mirror_maker_2::start(self.west, self.east, topic, &settings);
         let killed = self.kills(topic, start, || self.copied("positions") > 0);
-        let file = self.directory.path().join("mm2.properties");
+        let file = self.manual.directory().join("mm2.properties");
         fs::copy(killed.file("mm2.properties"), &file).expect("copy its configuration");
         wait::until_true("its session has ended", PATIENCE, || {
             !run_cli(&["import", "mm2", file.to_str().expect("a path")], &[]).stderr.contains("still runs")
         });
-        self.run("import mm2");
-        assert!(self.run("apply").contains("add route src-dst"));
+        self.manual.run("import mm2");
+        assert!(self.manual.run("apply").contains("add route src-dst"));
         self.takes_over("apply", topic, "mm2.src-dst");
     }
 }
@@ -195,16 +179,15 @@ impl User<'_> {
 fn each_command_of_the_manual_works() {
     // On shared clusters, this MirrorMaker 2 would join that of another test.
     let (source, target) = KafkaCluster::start_pair("migration", Options::default());
-    let commands = MANUAL.lines().map(str::trim).filter(|line| line.starts_with("replisome ")).collect();
     let (fleet, west, east) = (Fleet::start(1, 1), source.bootstrap(), target.bootstrap());
     fleet.ok(&["cluster", "add", "west", "--bootstrap", west]);
     fleet.ok(&["cluster", "add", "east", "--bootstrap", east]);
-    let mut user = User { fleet, directory: Scratch::new("migration"), commands, source: &source, west, east };
+    let mut user = User { manual: Manual::new(MANUAL, &fleet), fleet, source: &source, west, east };
     user.moves_an_application();
     user.moves_one_service();
     user.follows_the_recipes();
     user.uses_both_clusters();
     user.replaces_mirror_maker_1();
     user.replaces_mirror_maker_2();
-    assert!(user.commands.is_empty(), "not run: {:?}", user.commands);
+    user.manual.finish();
 }

@@ -1,14 +1,25 @@
-//! A fleet changes its release while it copies, and goes back again. `make test-long` provides the previous release.
+//! A fleet changes its release while it copies, and goes back again. Meanwhile the CLIs of both releases switch routes.
+//! `make test-long` provides the previous release.
 
-use std::path::PathBuf;
-use std::process::Command;
+use std::mem;
+use std::path::{Path, PathBuf};
 
+use replisome_tests::admin::Admin;
+use replisome_tests::compare::assert_equal;
 use replisome_tests::engine::Engine;
-use replisome_tests::fleet::Fleet;
+use replisome_tests::fleet::{Fleet, PATIENCE};
+use replisome_tests::groups::wait_for_offsets;
+use replisome_tests::kafka_cluster::shared;
+use replisome_tests::load::fill;
+use replisome_tests::process::Replisome;
 use replisome_tests::rolling::Rolling;
-use replisome_tests::{process, with_both_engines};
+use replisome_tests::{contents, process, wait, with_both_engines};
+use serde_json::{Value, json};
 
 const TOPICS: [&str; 6] = ["upgrade-0", "upgrade-1", "upgrade-2", "upgrade-3", "upgrade-4", "upgrade-5"];
+const CONTROLLERS: [&str; 3] = ["controller-1", "controller-2", "controller-3"];
+const WORKERS: [&str; 3] = ["w1", "w2", "w3"];
+const UPGRADE_FORMAT: [&str; 2] = ["controller", "upgrade-format"];
 
 fn previous() -> PathBuf {
     process::previous_binary().expect("REPLISOME_PREVIOUS names the binary of the previous release")
@@ -16,34 +27,132 @@ fn previous() -> PathBuf {
 
 with_both_engines!(a_fleet_is_upgraded_and_downgraded_member_by_member_timed);
 fn a_fleet_is_upgraded_and_downgraded_member_by_member_timed(engine: Engine) {
+    let old = &previous();
+    let new = &process::binary();
     let mut fleet = Fleet::prepare(3, 3);
-    fleet.controllers.iter_mut().chain(&mut fleet.workers).for_each(|node| node.set_binary(&previous()));
+    for node in fleet.controllers.iter_mut().chain(&mut fleet.workers) {
+        node.set_binary(old);
+    }
     let mut rolling = Rolling::start(fleet, &TOPICS.map(|topic| engine.prefixed(topic)), &engine.flag());
-    let update = ["cluster", "update", "west", "--property", "client.id=upgraded"];
-    let help =
-        Command::new(previous()).args(["cluster", "update", "--help"]).output().expect("run the previous release");
-    let controllers = ["controller-1", "controller-2", "controller-3"];
-    let workers = ["w1", "w2", "w3"];
+    let mut service = Service::add(&rolling.fleet, engine, "upgrade-service");
+
+    restart(&mut rolling, &mut service, &CONTROLLERS[..2], new);
+    let refused = rolling.fleet.cli(&UPGRADE_FORMAT);
+    assert_ne!(refused.code, 0, "a controller lacks the format: {refused}");
+    rolling.fleet.ok(&["cluster", "update", "west", "--property", "client.id=upgraded"]);
+    service.switch(&rolling.fleet, new, &[]);
+    restart(&mut rolling, &mut service, &[CONTROLLERS[2], WORKERS[0]], new);
+    service.switch(&rolling.fleet, new, &[]);
+    restart(&mut rolling, &mut service, &WORKERS[1..], new);
+    assert!(notes_of_healthy(&rolling.fleet).to_string().contains("controller upgrade-format"));
+    service.switch(&rolling.fleet, old, &[]);
+
     // A downgrade starts with the workers.
-    let steps = [
-        (process::binary(), [controllers, workers].concat()),
-        (previous(), [workers, controllers].concat()),
-        (process::binary(), [controllers, workers].concat()),
-    ];
-    for (binary, names) in steps {
-        for name in names {
-            rolling.restart(name, |node| node.set_binary(&binary));
-            if name == "controller-2" {
-                let updated = rolling.fleet.cli(&update);
-                assert_eq!(
-                    updated.code == 0,
-                    help.status.success(),
-                    "it must be refused exactly if the previous release lacks it: {updated}"
-                );
-                eprintln!("{}", rolling.fleet.ok(&["status"]).stdout);
+    restart(&mut rolling, &mut service, &[WORKERS, CONTROLLERS].concat(), old);
+    service.switch(&rolling.fleet, new, &[]);
+
+    restart(&mut rolling, &mut service, &[CONTROLLERS, WORKERS].concat(), new);
+    rolling.fleet.ok(&UPGRADE_FORMAT);
+    assert_eq!(notes_of_healthy(&rolling.fleet), json!([]));
+    // The old CLI uses other calls for the first switch of a route than for later ones.
+    for (name, flags) in [("upgrade-planned", &[][..]), ("upgrade-now", &["--now"])] {
+        service.switch(&rolling.fleet, old, flags);
+        let mut added = Service::add(&rolling.fleet, engine, name);
+        added.switch(&rolling.fleet, old, flags);
+        added.switch(&rolling.fleet, new, &[]);
+    }
+    rolling.judge();
+}
+
+/// `Rolling` checks the moves of a fleet with one route, so the route of the service is paused meanwhile.
+fn restart(rolling: &mut Rolling, service: &mut Service, members: &[&str], binary: &Path) {
+    let route = &service.active.route;
+    rolling.fleet.ok(&["route", "pause", route]);
+    rolling
+        .fleet
+        .wait_for_table("it is released", PATIENCE, |table| table.rows.values().all(|row| row.route != *route));
+    for member in members {
+        rolling.restart(member, |node| node.set_binary(binary));
+    }
+    rolling.fleet.ok(&["route", "resume", route]);
+    service.work(&rolling.fleet);
+}
+
+/// The notes of `status`, once it has no problem.
+#[track_caller]
+fn notes_of_healthy(fleet: &Fleet) -> Value {
+    let healthy = wait::until_or_none(PATIENCE, || {
+        Some(fleet.json(&["status"])).filter(|status| status["problems"] == json!([]))
+    });
+    healthy.unwrap_or_else(|| panic!("problems remain: {}", fleet.ok(&["status"])))["notes"].take()
+}
+
+/// An application that moves between the clusters. Its topic, its group and its first route have the same name.
+struct Service {
+    name: &'static str,
+    has_group: bool,
+    /// How many records it has written to each partition.
+    written: usize,
+    active: Location,
+    passive: Location,
+}
+
+/// A cluster, and the route that copies from it.
+struct Location {
+    bootstrap: &'static str,
+    route: String,
+}
+
+impl Service {
+    /// One for each worker, so that the other partitions stay evenly spread.
+    const PARTITIONS: i32 = 3;
+
+    fn add(fleet: &Fleet, engine: Engine, name: &str) -> Self {
+        let (west, east) = shared();
+        let name = engine.prefixed(name);
+        let has_group = engine == Engine::Batches;
+        Admin::new(west.bootstrap()).create_topic(name, Self::PARTITIONS, &[]);
+        let mut add = vec!["route", "add", name, "--source", "west", "--target", "east", "--include", name];
+        add.extend(engine.flag());
+        if has_group {
+            add.extend(["--groups", name]);
+        }
+        fleet.ok(&add);
+        let active = Location { bootstrap: west.bootstrap(), route: name.to_owned() };
+        let passive = Location { bootstrap: east.bootstrap(), route: format!("{name}-back") };
+        let mut service = Self { name, has_group, written: 0, active, passive };
+        service.work(fleet);
+        service
+    }
+
+    #[track_caller]
+    fn switch(&mut self, fleet: &Fleet, cli: &Path, flags: &[&str]) {
+        let controllers = fleet.addresses().join(",");
+        let args = [&["route", "switch", &self.active.route], flags].concat();
+        let mut command = Replisome::start_binary(cli, "cli", &args, &[("REPLISOME_CONTROLLERS", &controllers)]);
+        command.wait_for_code(0, 2 * PATIENCE);
+        eprint!("{} {}: {}", cli.display(), args.join(" "), command.stdout());
+        mem::swap(&mut self.active, &mut self.passive);
+        self.work(fleet);
+    }
+
+    /// Writes and commits at the active cluster. Then both must have each record once, and the same position of the group.
+    #[track_caller]
+    fn work(&mut self, fleet: &Fleet) {
+        const RECORDS: usize = 100;
+        self.written += RECORDS;
+        let Self { name, active, passive, .. } = &*self;
+        fill(active.bootstrap, name, Self::PARTITIONS, RECORDS, 0);
+        fleet.ok(&["route", "wait", &active.route]);
+        let records = contents::read(active.bootstrap, name);
+        assert_eq!(records.len(), self.written * Self::PARTITIONS as usize);
+        assert_equal(&records, &contents::read(passive.bootstrap, name));
+        if self.has_group {
+            let admin = Admin::new(active.bootstrap);
+            for partition in 0..Self::PARTITIONS {
+                admin.commit(name, name, partition, (self.written - RECORDS / 2) as i64, "");
             }
+            wait_for_offsets(fleet, [active.bootstrap, passive.bootstrap], &[name], &[(*name).to_owned()]);
         }
     }
-    rolling.fleet.ok(&update);
-    rolling.judge();
 }

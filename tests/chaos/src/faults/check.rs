@@ -35,7 +35,7 @@ pub enum Repeats {
 }
 
 /// The records of each partition of one cluster.
-type Logs = BTreeMap<Place, Vec<Entry>>;
+pub type Logs = BTreeMap<Place, Vec<Entry>>;
 
 /// Stops the application, and checks everything.
 pub fn all(world: &World<'_>, repeats: Repeats) -> Result<Totals, String> {
@@ -44,15 +44,9 @@ pub fn all(world: &World<'_>, repeats: Repeats) -> Result<Totals, String> {
     let from = stays.last().expect("the application has stopped").side;
     let topics: Vec<&str> = world.topics.copied().into_iter().chain(other_topics.keys().map(String::as_str)).collect();
     world.wait_until_copied(from, &topics);
-    let read = |side: Side, topics: &[&str]| -> Logs {
-        let partitions = |topic: &&str| {
-            let entries = contents::entries(world.site.bootstrap(side), topic).into_iter();
-            Vec::from_iter(entries.map(|(partition, entries)| (((*topic).to_owned(), partition), entries)))
-        };
-        replisome_tests::groups::each(topics, partitions).into_iter().flatten().collect()
-    };
-    let logs = [Side::Source, Side::Target].map(|side| read(side, &topics));
-    let histories: Vec<Logs> = stays.iter().map(|stay| read(stay.side, &[&world.topics.history])).collect();
+    let logs = [Side::Source, Side::Target].map(|side| read(world.site.bootstrap(side), &topics));
+    let histories: Vec<Logs> =
+        stays.iter().map(|stay| read(world.site.bootstrap(stay.side), &[&world.topics.history])).collect();
 
     let (mut totals, mut findings) = (Totals::default(), Vec::new());
     for (place @ (topic, partition), original) in &logs[from as usize] {
@@ -97,16 +91,20 @@ pub fn all(world: &World<'_>, repeats: Repeats) -> Result<Totals, String> {
             Err(why) => findings.push(why),
         }
     }
-    for member in world.fleet.members() {
-        if member.output().contains("panicked") || member.exit().is_some() {
-            findings.push(format!("{} has panicked or ended: see its log", member.name));
-        }
-    }
+    findings.extend(world.fleet.crashes());
     if !findings.is_empty() {
         return Err(findings.join("; "));
     }
     assert!(totals.records >= RECORDS_MIN, "only {} records were copied", totals.records);
     Ok(totals)
+}
+
+pub fn read(bootstrap: &str, topics: &[impl AsRef<str> + Sync]) -> Logs {
+    let logs = replisome_tests::groups::each(topics, |topic| {
+        let entries = contents::entries(bootstrap, topic.as_ref()).into_iter();
+        Vec::from_iter(entries.map(|(partition, entries)| ((topic.as_ref().to_owned(), partition), entries)))
+    });
+    logs.into_iter().flatten().collect()
 }
 
 /// Checks that no group ever had an offset that skips records, and that each one has the exact offsets in the end. Returns how many

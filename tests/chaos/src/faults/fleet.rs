@@ -1,5 +1,6 @@
 //! Three controllers and three workers with mutual TLS, each on a host of its own. Several threads can use it at once.
 
+use std::collections::BTreeMap;
 use std::fs::{self, File};
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
@@ -8,7 +9,7 @@ use std::sync::Mutex;
 use std::time::Instant;
 
 use replisome_tests::child::{self, Child, Exit, Signal};
-use replisome_tests::fleet::{Output, Table};
+use replisome_tests::fleet::{Output, Place, Table};
 use replisome_tests::network::{Host, shell};
 use replisome_tests::process;
 use replisome_tests::scratch::Scratch;
@@ -46,6 +47,15 @@ pub struct Member {
 impl Fleet {
     /// Starts all members with this binary. Their logs go into the folder `logs`.
     pub fn start(binary: &Path, bug: Option<&str>, logs: &Path) -> Self {
+        let fleet = Self::prepare(binary, bug, logs);
+        for member in fleet.members() {
+            member.start();
+        }
+        fleet
+    }
+
+    /// The same, but starts no member.
+    pub fn prepare(binary: &Path, bug: Option<&str>, logs: &Path) -> Self {
         let mut fleet = Self { controllers: Vec::new(), workers: Vec::new(), files: Scratch::new("fleet") };
         let (source, library) =
             (fleet.files.write("clock.c", include_str!("../../../c/clock.c")), fleet.path("clock.so"));
@@ -86,7 +96,6 @@ impl Fleet {
                 process: Mutex::new(None),
                 clock: File::options().read(true).write(true).open(clock).expect("it was just written"),
             };
-            member.start();
             if index < 3 { fleet.controllers.push(member) } else { fleet.workers.push(member) }
         }
         fleet
@@ -146,6 +155,26 @@ impl Fleet {
         Some(Table::from_json(&self.ask(&["assignment", "list", "--route", route])?))
     }
 
+    /// Waits until a route has committed these offsets.
+    pub fn wait_until_copied(&self, route: &str, ends: &BTreeMap<Place, i64>) {
+        until(&format!("route {route} has copied up to {ends:?}"), || {
+            let table = self.table_of(route)?;
+            let is_copied = |place, end| table.rows.get(place).is_some_and(|row| row.stored_offset >= Some(end));
+            ends.iter().all(|(place, end)| is_copied(place, *end)).then_some(())
+        });
+    }
+
+    pub fn add_controller(&self, controller: &Member) {
+        let id = controller.name.trim_start_matches('c');
+        self.ok(&["controller", "add", id, "--address", &format!("{}:{PORT}", controller.host.address)]);
+    }
+
+    /// A finding for each member that has panicked or does not run.
+    pub fn crashes(&self) -> Vec<String> {
+        let crashed = self.members().filter(|member| member.output().contains("panicked") || member.exit().is_some());
+        crashed.map(|member| format!("{} has panicked or ended: see its log", member.name)).collect()
+    }
+
     /// Waits until exactly one controller leads.
     pub fn leader(&self) -> &Member {
         until("a controller leads", || {
@@ -176,15 +205,28 @@ fn addresses() -> Vec<String> {
 
 impl Member {
     pub fn start(&self) {
+        let process = child::spawn(self.command(&["run"])).expect("run nsenter (is util-linux installed?)");
+        *lock(&self.process) = Some(process);
+    }
+
+    /// Kills a controller, and removes its data.
+    pub fn wipe(&self) {
+        self.kill();
+        fs::remove_dir_all(self.disk.join("data")).expect("remove the data directory");
+    }
+
+    pub fn restore(&self, backup: &str) {
+        let status = self.command(&["restore", backup]).status().expect("run nsenter");
+        assert!(status.success(), "the restore has failed: see the log of {}", self.name);
+    }
+
+    /// A subcommand of its role, on its host and with its configuration.
+    fn command(&self, args: &[&str]) -> Command {
         let log = || File::options().create(true).append(true).open(&self.log).expect("open the log");
         let mut command = self.host.command(&*lock(&self.binary));
+        command.arg(self.role).args(args).envs(self.environment.clone());
+        command.stdin(Stdio::null()).stdout(log()).stderr(log());
         command
-            .args([self.role, "run"])
-            .envs(self.environment.clone())
-            .stdin(Stdio::null())
-            .stdout(log())
-            .stderr(log());
-        *lock(&self.process) = Some(child::spawn(command).expect("run nsenter (is util-linux installed?)"));
     }
 
     pub fn signal(&self, signal: Signal) {

@@ -28,8 +28,8 @@ pub struct Group {
 /// Starts two groups that read the first cluster.
 pub fn start(clusters: [&str; 2], prefix: &str, topics: [&str; 4], random: &mut Random) -> Threads<Group> {
     let mut threads = Threads::default();
-    for name in ["billing", "search"] {
-        let mut group = Group { name: format!("{prefix}.{name}"), processed: BTreeMap::new(), seen: BTreeMap::new() };
+    for name in names(prefix) {
+        let mut group = Group { name, processed: BTreeMap::new(), seen: BTreeMap::new() };
         let ([consumer, other], mut random) =
             (clusters.map(|cluster| group.client(cluster)), Random::new(random.next_u64()));
         consumer.subscribe(&topics).expect("subscribe");
@@ -54,6 +54,10 @@ pub fn start(clusters: [&str; 2], prefix: &str, topics: [&str; 4], random: &mut 
         });
     }
     threads
+}
+
+pub fn names(prefix: &str) -> [String; 2] {
+    ["billing", "search"].map(|name| format!("{prefix}.{name}"))
 }
 
 impl Group {

@@ -12,13 +12,13 @@ use replisome_tests::produce::{NewRecord, Producer};
 use replisome_tests::random::Random;
 use replisome_tests::wait;
 
-const CODECS: [&str; 5] = ["none", "gzip", "snappy", "lz4", "zstd"];
+pub const CODECS: [&str; 5] = ["none", "gzip", "snappy", "lz4", "zstd"];
 /// The pause of a producer between two batches or transactions.
-const PAUSE: Duration = Duration::from_millis(300);
+pub const PAUSE: Duration = Duration::from_millis(300);
 const KEYS: u64 = 40;
 pub const PARTITIONS: i32 = 3;
 const WEEK: Duration = Duration::from_hours(7 * 24);
-const COMPACTED: &[(&str, &str)] =
+pub const COMPACTED: &[(&str, &str)] =
     &[("cleanup.policy", "compact"), ("segment.ms", "4000"), ("min.cleanable.dirty.ratio", "0.01")];
 
 /// The names of the topics.
@@ -108,16 +108,20 @@ fn write_keys(bootstrap: &str, topics: &Topics, codec: &str, random: &mut Random
     let producer = Producer::with(bootstrap, &[("compression.codec", codec)]);
     for partition in (0..PARTITIONS).cycle().take_while(|_| goes_on()) {
         for record in batch(random, partition, Duration::ZERO) {
-            // No later record replaces some of them, so the loss of a batch shows.
-            let key = if random.one_in(4) { random.next_u64() } else { random.below(KEYS) };
-            let record = NewRecord { key: Some(key.to_string().into()), ..record };
+            let record = NewRecord { key: Some(key(random)), ..record };
             [&topics.compacted, &topics.history].into_iter().for_each(|topic| producer.send(topic, &record));
         }
     }
     producer.flush();
 }
 
-fn batch(random: &mut Random, partition: i32, age: Duration) -> Vec<NewRecord> {
+/// A key for a compacted topic. No later record replaces some of them, so the loss of a batch shows.
+pub fn key(random: &mut Random) -> Vec<u8> {
+    let key = if random.one_in(4) { random.next_u64() } else { random.below(KEYS) };
+    key.to_string().into()
+}
+
+pub fn batch(random: &mut Random, partition: i32, age: Duration) -> Vec<NewRecord> {
     let timestamp = Some(millis_ago(age));
     let record = |random: &mut Random| {
         let value_bytes_max = match random.below(2_000) {

@@ -8,8 +8,11 @@
 //!                                       ├─ observer ─> timeline ──────────────────┐
 //!                                       └─ check: records and group offsets ─────┴─> report
 //! ```
+//!
+//! `disaster` loses a whole site. It uses the same fleet, groups and report, on clusters of its own.
 
 mod check;
+mod disaster;
 mod fleet;
 mod groups;
 mod kinds;
@@ -31,6 +34,7 @@ use replisome_tests::network;
 use replisome_tests::random::Random;
 
 use check::{Repeats, Totals};
+pub use disaster::Disaster;
 use observer::Observer;
 pub use report::table;
 use report::{Outcome, Timeline};
@@ -70,6 +74,7 @@ pub enum Plan {
     One(Scenario),
     /// Several of these at a time, for so long.
     Random(Vec<Scenario>, Duration),
+    Disaster(Disaster),
 }
 
 /// Why a run has failed.
@@ -87,8 +92,7 @@ pub fn run_all(runs: &[Run]) -> Vec<Outcome> {
     let mut site = None;
     let run = |(number, run): (usize, &Run)| {
         let timeline = Timeline::begin(run);
-        let result =
-            panic::catch_unwind(AssertUnwindSafe(|| run.on(site.get_or_insert_with(Site::start), number, &timeline)));
+        let result = panic::catch_unwind(AssertUnwindSafe(|| run.on(&mut site, number, &timeline)));
         let result = result.unwrap_or_else(|panic| {
             // A broker may still be down.
             site = None;
@@ -101,24 +105,42 @@ pub fn run_all(runs: &[Run]) -> Vec<Outcome> {
 }
 
 impl Run {
-    fn on(&self, site: &Site, number: usize, timeline: &Timeline) -> Result<Totals, Failure> {
-        let world = World::start(site, self, number, timeline);
+    /// Starts the site if the run needs it.
+    fn on(&self, site: &mut Option<Site>, number: usize, timeline: &Timeline) -> Result<Totals, Failure> {
         let random = &mut Random::new(self.seed);
-        let observed = Observer::watch(&world, || {
-            let injected = match &self.plan {
-                Plan::One(scenario) => kinds::inject(scenario, &world, random, true),
-                Plan::Random(scenarios, time) => random::mix(scenarios, *time, &world, random),
-            };
+        match &self.plan {
+            Plan::One(scenario) => {
+                let world = World::start(site.get_or_insert_with(Site::start), self, number, timeline);
+                self.inject_and_check(world, |world| kinds::inject(scenario, world, random, true))
+            }
+            Plan::Random(scenarios, time) => {
+                let world = World::start(site.get_or_insert_with(Site::start), self, number, timeline);
+                self.inject_and_check(world, |world| random::mix(scenarios, *time, world, random))
+            }
+            Plan::Disaster(disaster) => {
+                // Its brokers and its delay of one host would disturb.
+                *site = None;
+                disaster.run(random, timeline)
+            }
+        }
+    }
+
+    fn inject_and_check(
+        &self,
+        world: World<'_>,
+        inject: impl FnOnce(&World<'_>) -> Result<(), String>,
+    ) -> Result<Totals, Failure> {
+        let (injected, owners) = Observer::watch(&world, || {
+            let injected = inject(&world);
             world.wait_for_progress("after the faults");
             injected
         });
-        let (injected, owners) = observed;
         let repeats = match &self.plan {
             Plan::One(scenario) if scenario.planned => Repeats::None,
             _ if !world.has_batches => Repeats::All,
             Plan::One(scenario) if !scenario.two_owners => Repeats::Compacted,
             Plan::One(_) => Repeats::CompactedAndOld,
-            Plan::Random(..) => Repeats::Mixed,
+            _ => Repeats::Mixed,
         };
         let totals = check::all(&world, repeats).map_err(Failure::Violation);
         world.delete_topics();
@@ -131,6 +153,7 @@ impl Run {
     fn name(&self) -> String {
         let name = match &self.plan {
             Plan::One(scenario) => &scenario.name,
+            Plan::Disaster(disaster) => &disaster.name,
             Plan::Random(..) => "random",
         };
         self.bug.map_or_else(|| name.to_owned(), |bug| format!("{name}+{}", bug.name))

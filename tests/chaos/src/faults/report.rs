@@ -1,17 +1,19 @@
 //! The timeline of a run, its report as Markdown, and the table of all runs.
 
 use std::fmt::Display;
-use std::fs;
+use std::fs::{self, File};
+use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::sync::Mutex;
 use std::time::Instant;
 
 use comfy_table::{Table, presets};
+use replisome_tests::fleet::Output;
 use serde::Serialize;
 
 use super::check::Totals;
 use super::world::lock;
-use super::{Failure, Plan, Run};
+use super::{Failure, Plan, Run, disaster};
 
 const SETUP: &str = "\
 Three controllers (c1 to c3) and three workers (w1 to w3) copy four topics of three partitions each, from a *source* cluster to a *target*
@@ -61,6 +63,12 @@ impl Timeline {
         lock(&self.rows).push(format!("| {time} | {subject} | {} |\n", text.replace('|', r"\|").replace('\n', " ")));
     }
 
+    /// Keeps the output of a command beside the logs.
+    pub fn log_command(&self, output: &Output) {
+        let log = File::options().create(true).append(true).open(self.folder.join("commands.log"));
+        log.and_then(|mut log| writeln!(log, "{output}")).expect("write the log");
+    }
+
     /// Notes how a fault has shown.
     pub fn effect(&self, text: &str) {
         self.note("**effect**", text);
@@ -87,8 +95,9 @@ impl Timeline {
         let outcome =
             Outcome { scenario: run.name(), passed, seed: run.seed, effects, finding, totals, seconds, report };
         self.note("**result**", outcome.result());
+        let setup = if matches!(run.plan, Plan::Disaster(_)) { disaster::SETUP } else { SETUP };
         let text = format!(
-            "# {}\n\n{}\n\n**{}**\n\n{SETUP}\n\nRepeat it with `{}`.\n\n| time | subject | what happened |\n| --- | --- | --- |\n{}",
+            "# {}\n\n{}\n\n**{}**\n\n{setup}\n\nRepeat it with `{}`.\n\n| time | subject | what happened |\n| --- | --- | --- |\n{}",
             outcome.scenario,
             about(run),
             outcome.result(),
@@ -141,6 +150,7 @@ pub fn table(outcomes: &[Outcome]) -> Table {
 fn about(run: &Run) -> String {
     let about = match &run.plan {
         Plan::One(scenario) => scenario.about.clone(),
+        Plan::Disaster(disaster) => disaster.about.clone(),
         Plan::Random(scenarios, _) => format!("{} scenarios in a random order, several at a time.", scenarios.len()),
     };
     run.bug.map_or(about.clone(), |bug| format!("{about} The product has the planted bug {}.", bug.name))
@@ -150,6 +160,7 @@ fn command(run: &Run) -> String {
     let (name, minutes) = match &run.plan {
         _ if run.bug.is_some() => ("bugs", String::new()),
         Plan::One(scenario) => (scenario.name.as_str(), String::new()),
+        Plan::Disaster(disaster) => (disaster.name.as_str(), String::new()),
         Plan::Random(_, time) => ("random", format!(" --minutes {}", time.as_secs() / 60)),
     };
     format!("make chaos SCENARIOS={name} ARGS='--seed {} --engine {}{minutes}'", run.seed, run.engine)

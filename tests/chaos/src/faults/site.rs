@@ -143,6 +143,11 @@ impl Side {
         if self == Self::Source { Self::Target } else { Self::Source }
     }
 
+    /// Its name in the fleet.
+    pub fn cluster_name(self) -> &'static str {
+        if self == Self::Source { "west" } else { "east" }
+    }
+
     /// Where the fleet reaches its brokers.
     pub fn address(self) -> Ipv4Addr {
         if self == Self::Source { network::SOURCE } else { network::TARGET }

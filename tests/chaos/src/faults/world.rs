@@ -68,7 +68,8 @@ impl<'a> World<'a> {
             (format!("sasl.username={}", USER.0), format!("sasl.password=${{file:{}}}", fleet.path("password")));
         let authority = format!("ssl.ca.location={}", site.authority.display());
         fleet.members().for_each(|member| fleet.wait_for(member, true));
-        for (name, side) in [("west", Side::Source), ("east", Side::Target)] {
+        for side in [Side::Source, Side::Target] {
+            let name = side.cluster_name();
             let protocol = match side {
                 Side::Source => vec!["security.protocol=SASL_PLAINTEXT"],
                 Side::Target => vec!["security.protocol=SASL_SSL", &authority],
@@ -152,11 +153,7 @@ impl<'a> World<'a> {
     pub fn wait_until_copied(&self, from: Side, topics: &[&str]) {
         let ends = self.site.admin(from).ends(topics);
         let route = if from == Side::Source { ROUTE.to_owned() } else { format!("{ROUTE}-back") };
-        until(&format!("the route has copied {topics:?}"), || {
-            let table = self.fleet.table_of(&route)?;
-            let is_copied = |place, end| table.rows.get(place).is_some_and(|row| row.stored_offset >= Some(end));
-            ends.iter().all(|(place, end)| is_copied(place, *end)).then_some(())
-        });
+        self.fleet.wait_until_copied(&route, &ends);
     }
 
     /// Ends the run, and frees the brokers for the next one.

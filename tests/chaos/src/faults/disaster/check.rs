@@ -1,0 +1,199 @@
+//! Compares the journals of the application and the reports of the product with both clusters. Reads them with librdkafka,
+//! and shares no code with the product.
+
+use std::collections::{BTreeMap, HashMap, HashSet};
+
+use replisome_tests::contents::Entry;
+use replisome_tests::fleet::Place;
+use serde_json::Value;
+
+use super::account::{Account, Outcome};
+use super::application::{Stay, is_compacted, topics, topics_of};
+use super::operator::items;
+use super::sites::Sites;
+use crate::faults::check::{self, Logs, Totals};
+use crate::faults::rules::{Continues, Offsets};
+use crate::faults::site::Side;
+
+pub struct Evidence {
+    /// Before the failover, after it, and after the failback.
+    pub stays: [Stay; 3],
+    /// The output of the failover, and what east had then.
+    pub failover: Value,
+    pub at_failover: Logs,
+    /// The stranded records of each topic, as `route recover` has listed them.
+    pub listed: BTreeMap<String, u64>,
+}
+
+struct Checker<'a> {
+    evidence: &'a Evidence,
+    /// By `Side`.
+    logs: [Logs; 2],
+    /// By the name of the live topic.
+    recovered: Logs,
+    findings: Vec<String>,
+}
+
+pub fn all(sites: &Sites<'_>, evidence: &Evidence) -> Result<Totals, String> {
+    let logs = [Side::Source, Side::Target].map(|side| read_live(sites, side));
+    let mut checker = Checker { evidence, logs, recovered: read_recovered(sites), findings: sites.fleet.crashes() };
+    let reported = checker.reported_loss();
+    let compacted = checker.records();
+    checker.listed_records();
+    checker.identical_offsets();
+    let group_offsets = evidence.stays.iter().map(|stay| checker.groups(stay)).sum();
+
+    let live = count(&checker.logs[Side::Target as usize]);
+    let recovered = count(&checker.recovered);
+    let late = checker.late_copies();
+    sites.timeline.effect(&format!("loss reported as at least {reported}, truly {}", recovered + late + compacted));
+    sites
+        .timeline
+        .effect(&format!("{live} live ({late} copied late), {recovered} recovered, {compacted} compacted at west"));
+    if checker.findings.is_empty() {
+        Ok(Totals { records: live + recovered, twice: 0, group_offsets })
+    } else {
+        Err(checker.findings.join("; "))
+    }
+}
+
+pub fn read_live(sites: &Sites<'_>, side: Side) -> Logs {
+    check::read(sites.bootstrap(side), &topics())
+}
+
+/// Each topic must have had a lag, or the run shows nothing about it.
+fn read_recovered(sites: &Sites<'_>) -> Logs {
+    let names = Vec::from_iter(topics().iter().map(|topic| format!("{topic}.recovered")));
+    let logs = check::read(sites.bootstrap(Side::Target), &names).into_iter();
+    logs.map(|((topic, partition), log)| ((topic.replace(".recovered", ""), partition), log)).collect()
+}
+
+impl Checker<'_> {
+    /// Returns how many records were compacted before their copy.
+    fn records(&mut self) -> usize {
+        let [west, east] = &self.logs;
+        let mut compacted = 0;
+        for (partition, log) in west {
+            let account = Account {
+                journals: self.evidence.stays.each_ref().map(|stay| &stay.journal[partition][..]),
+                is_compacted: is_compacted(&partition.0),
+                west: log,
+                live: &east[partition],
+                recovered: &self.recovered[partition],
+            };
+            match account.check() {
+                Ok(records) => compacted += records,
+                Err(why) => self.findings.push(format!("{}: {why}", name(partition))),
+            }
+            let acknowledged =
+                account.journals.into_iter().flatten().filter(|record| record.outcome == Outcome::Acknowledged);
+            if account.is_compacted && log.len() >= acknowledged.count() {
+                self.findings.push(format!("{}: west has compacted nothing", name(partition)));
+            }
+        }
+        compacted
+    }
+
+    /// Checks that east had all records before each `next_offset` of the failover. Returns its `missing_records`.
+    fn reported_loss(&mut self) -> u64 {
+        let routes = items(&self.evidence.failover);
+        for (partition, log) in &self.logs[Side::Source as usize] {
+            let mut rows = routes.iter().flat_map(|route| items(&route["partitions"]));
+            let row = rows.find(|row| row["topic"] == partition.0 && row["partition"] == partition.1);
+            let copied = offsets_by_hash(&self.evidence.at_failover[partition]);
+            let first_missing = log.iter().find(|entry| !copied.contains_key(&entry.hash)).map(|entry| entry.offset);
+            let reported = row.and_then(|row| row["next_offset"].as_i64());
+            if reported.is_none() || reported > first_missing {
+                self.findings.push(format!(
+                    "{}: next_offset is {reported:?}, but east lacked {first_missing:?}",
+                    name(partition)
+                ));
+            }
+        }
+        routes.iter().map(|route| route["missing_records"].as_u64().expect("the failover knows its loss")).sum()
+    }
+
+    /// Compaction can remove records between the list and the recovery.
+    fn listed_records(&mut self) {
+        for topic in topics() {
+            let listed = self.evidence.listed.get(&topic).copied().unwrap_or(0);
+            let logs = self.recovered.iter().filter(|(partition, _)| partition.0 == topic);
+            let recovered: u64 = logs.map(|(_, log)| log.len() as u64).sum();
+            if listed < recovered || listed > recovered && !is_compacted(&topic) {
+                self.findings.push(format!("{topic}: {listed} records were listed, and {recovered} recovered"));
+            }
+        }
+    }
+
+    fn identical_offsets(&mut self) {
+        let topics = topics_of("identical");
+        for (partition, copies) in
+            self.evidence.at_failover.iter().filter(|(partition, _)| topics.contains(&partition.0))
+        {
+            let originals = offsets_by_hash(&self.logs[Side::Source as usize][partition]);
+            let differs = |copy: &&Entry| originals.get(&copy.hash).is_some_and(|offset| *offset != copy.offset);
+            if let Some(copy) = copies.iter().find(differs) {
+                self.findings.push(format!("{}: offset {} is not identical", name(partition), copy.offset));
+            }
+        }
+    }
+
+    /// Checks the offsets that the groups of a stay have got in the other cluster. Returns their number.
+    fn groups(&mut self, stay: &Stay) -> usize {
+        let original = &self.logs[stay.side as usize];
+        let copy = &self.logs[stay.side.other() as usize];
+        let mut checked = 0;
+        let mut judge = |group: &str, partition: &Place, log: &[Entry], processed, offset, must_be_exact| {
+            checked += 1;
+            let fault = match Offsets::of(log, &copy[partition]).judge(processed, offset) {
+                Continues::Later => "skips",
+                Continues::Earlier if must_be_exact => "repeats",
+                Continues::Earlier | Continues::Exactly => return,
+            };
+            self.findings.push(format!(
+                "{group} {fault} records of {}: its offset {processed} became {offset}",
+                name(partition)
+            ));
+        };
+        for group in &stay.groups {
+            assert!(!group.processed.is_empty(), "{} has read nothing", group.name);
+            // An offset from an earlier stay rightly passes the records that the group has processed then.
+            for ((partition, offset), processed) in &group.seen {
+                judge(&group.name, partition, &written_in(stay, partition, original), *processed, *offset, false);
+            }
+        }
+        let is_planned = stay.side == Side::Target;
+        for (group, continued_at) in stay.groups.iter().zip(&stay.continued_at) {
+            for (partition, processed) in &group.processed {
+                judge(&group.name, partition, &original[partition], *processed, continued_at[partition], is_planned);
+            }
+        }
+        checked
+    }
+
+    /// How many copies have reached the live topics after the failover.
+    fn late_copies(&self) -> usize {
+        let east = &self.logs[Side::Target as usize];
+        let copies: usize =
+            east.keys().map(|partition| written_in(&self.evidence.stays[0], partition, east).len()).sum();
+        copies.saturating_sub(count(&self.evidence.at_failover))
+    }
+}
+
+/// The records of a partition that the application has written during a stay.
+fn written_in(stay: &Stay, partition: &Place, logs: &Logs) -> Vec<Entry> {
+    let hashes: HashSet<u64> = stay.journal[partition].iter().map(|record| record.hash).collect();
+    logs[partition].iter().filter(|entry| hashes.contains(&entry.hash)).copied().collect()
+}
+
+fn offsets_by_hash(log: &[Entry]) -> HashMap<u64, i64> {
+    log.iter().map(|entry| (entry.hash, entry.offset)).collect()
+}
+
+fn count(logs: &Logs) -> usize {
+    logs.values().map(Vec::len).sum()
+}
+
+fn name((topic, partition): &Place) -> String {
+    format!("{topic}-{partition}")
+}

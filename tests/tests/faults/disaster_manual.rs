@@ -1,0 +1,126 @@
+//! Follows `docs/disaster-recovery.md` command by command. West is lost with its worker and two of three controllers.
+
+use std::fs;
+use std::time::Duration;
+
+use replisome_tests::admin::Admin;
+use replisome_tests::compare::assert_equal;
+use replisome_tests::fleet::{Fleet, PATIENCE};
+use replisome_tests::groups::wait_for_state;
+use replisome_tests::kafka_cluster::{KafkaCluster, Options};
+use replisome_tests::load::fill;
+use replisome_tests::manual::Manual;
+use replisome_tests::{contents, wait};
+
+const RUNBOOK: &str = concat!(env!("CARGO_MANIFEST_DIR"), "/../docs/disaster-recovery.md");
+/// The runbook promises the exact loss if the last write was so long before the disaster.
+const EXACT_AFTER: Duration = Duration::from_secs(10);
+
+struct Operator {
+    manual: Manual,
+    fleet: Fleet,
+    west: KafkaCluster,
+    east: KafkaCluster,
+}
+
+#[test]
+fn each_command_of_the_runbook_prints_what_it_shows() {
+    let (west, east) = KafkaCluster::start_pair("disaster", Options::default());
+    let fleet = Fleet::start(3, 1);
+    fleet.ok(&["cluster", "add", "west", "--bootstrap", west.bootstrap()]);
+    fleet.ok(&["cluster", "add", "east", "--bootstrap", east.bootstrap()]);
+    let page = fs::read_to_string(RUNBOOK).expect("read the runbook");
+    let page = page.replace("10.0.0.1:7401", fleet.controllers[0].address());
+    let mut operator = Operator { manual: Manual::new(&page, &fleet), fleet, west, east };
+    operator.prepares_and_rehearses();
+    operator.loses_west();
+    operator.restores_the_controllers();
+    operator.fails_over();
+    operator.recovers();
+    operator.fails_back();
+    operator.manual.finish();
+}
+
+impl Operator {
+    fn prepares_and_rehearses(&mut self) {
+        let west = Admin::new(self.west.bootstrap());
+        west.create_topic("orders", 1, &[("retention.ms", "604800000")]);
+        fill(self.west.bootstrap(), "orders", 1, 1_000, 0);
+        west.commit("billing", "orders", 0, 600, "");
+        self.manual.run("controller upgrade-format");
+        self.manual.run("route add");
+        self.fleet.wait_until_caught_up(self.west.bootstrap(), &["orders"]);
+        wait_for_state(&self.fleet, &["billing".to_owned()], "synced");
+        self.manual.run("route describe");
+        self.manual.run("route switch --from west --to east --dry-run");
+    }
+
+    fn loses_west(&mut self) {
+        self.fleet.worker("w1").kill();
+        fill(self.west.bootstrap(), "orders", 1, 250, 0);
+        wait::pass(EXACT_AFTER);
+        self.west.kill();
+        for controller in &mut self.fleet.controllers[..2] {
+            controller.kill();
+        }
+        wait::until_true("no controller leads", PATIENCE, || self.fleet.leader_now().is_none());
+    }
+
+    fn restores_the_controllers(&mut self) {
+        self.manual.run("controller backup");
+        let survivor = &mut self.fleet.controllers[2];
+        survivor.stop(PATIENCE);
+        survivor.wipe();
+        fs::copy(survivor.config(), self.manual.directory().join("controller.toml")).expect("copy its configuration");
+        self.manual.run("controller restore");
+        survivor.start();
+        self.fleet.leader();
+        self.fleet.controllers[0].wipe();
+        self.fleet.controllers[0].start();
+        self.manual.run("controller add");
+    }
+
+    fn fails_over(&mut self) {
+        self.wait_for_problem("disaster-recovery.md");
+        self.manual.run("status");
+        self.manual.run("route switch --from west --to east --now");
+        self.manual.run("offset translate");
+        let east = Admin::new(self.east.bootstrap());
+        assert_eq!(east.committed("billing", "orders")[&0].offset, 600);
+        fill(self.east.bootstrap(), "orders", 1, 100, 0);
+        east.commit("billing", "orders", 0, 1_050, "");
+    }
+
+    fn recovers(&mut self) {
+        self.west.start_again();
+        self.fleet.worker("w1").start();
+        self.wait_for_problem("250 stranded records");
+        self.manual.run("route recover west-east");
+        self.manual.run("route recover west-east --to");
+        let stranded = &contents::read(self.west.bootstrap(), "orders")[1_000..1_250];
+        assert_equal(stranded, &contents::read(self.east.bootstrap(), "orders.recovered"));
+
+        // A forgotten producer leaves something to dismiss.
+        let west = Admin::new(self.west.bootstrap());
+        wait::until_true("west has the records of east", PATIENCE, || west.offsets("orders", 0, false).1 == 1_350);
+        fill(self.west.bootstrap(), "orders", 1, 5, 0);
+        self.manual.run("route recover west-east --dismiss");
+    }
+
+    fn fails_back(&mut self) {
+        self.manual.run("route switch --from east --to west");
+        assert_eq!(Admin::new(self.west.bootstrap()).committed("billing", "orders")[&0].offset, 1_300);
+        fill(self.west.bootstrap(), "orders", 1, 10, 0);
+        self.manual.run("route wait");
+        let west = contents::read(self.west.bootstrap(), "orders");
+        let not_stranded = [&west[..1_000], &west[1_250..1_350], &west[1_355..]].concat();
+        assert_equal(&not_stranded, &contents::read(self.east.bootstrap(), "orders"));
+    }
+
+    #[track_caller]
+    fn wait_for_problem(&self, text: &str) {
+        wait::until_true(&format!("`status` has a problem with {text:?}"), PATIENCE, || {
+            self.fleet.json(&["status"])["problems"].to_string().contains(text)
+        });
+    }
+}
