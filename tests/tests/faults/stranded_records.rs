@@ -183,7 +183,7 @@ fn records_of_a_forgotten_producer_stop_the_switch_back_and_stay_recoverable() {
     wait::until_true(metric, PATIENCE, || {
         fleet.controllers[0].probe().get("/metrics").is_some_and(|(_, text)| text.contains(metric))
     });
-    Admin::new(east()).create_topic("forgotten-moved.short", 1, &[]);
+    Admin::new(east()).create_topic("forgotten-moved.short", 1, &[("retention.ms", "3600000")]);
     for (template, code, text) in
         [("x", 2, "needs {topic}"), ("west.{topic}", 4, "belongs to route"), ("{topic}.short", 4, "retention.ms=-1")]
     {
