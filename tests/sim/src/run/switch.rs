@@ -110,7 +110,10 @@ impl<'a> Switch<'a> {
     }
 
     pub fn run(mut self) -> Result<(), Wrong> {
-        self.sleep_ms(2_000, 4_000)?;
+        self.until(("C10", "each partition gets a checkpoint"), |switch| {
+            switch.table().slots().values().all(|slot| slot.checkpoint.is_some())
+        })?;
+        self.sleep_ms(0, 2_000)?;
         if self.mode == Mode::Now && self.dice.hits(800) {
             self.lose_source()?;
         }
@@ -129,7 +132,6 @@ impl<'a> Switch<'a> {
             }
             // Nothing of the cancelled switch may affect the next one.
             self.move_producers(None);
-            self.start(self.mode);
         }
         self.finish()?;
         self.copy(Direction::Reverse, ("W4", "the reverse route copies all that producers write to the target"))
@@ -196,7 +198,7 @@ impl<'a> Switch<'a> {
         }
     }
 
-    /// Repeats the command, and checks its result.
+    /// Repeats the command, unless the leader goes on by itself, and checks the result.
     fn finish(&mut self) -> Result<(), Wrong> {
         let has_early_producer = self.may_use_target() && self.dice.hits(700);
         if has_early_producer {
@@ -206,6 +208,9 @@ impl<'a> Switch<'a> {
             self.sleep_ms(300, 1_500)?;
         }
         if self.mode == Mode::Detached {
+            if self.stage == Stage::Absent {
+                self.start(self.mode);
+            }
             self.until(FINISHES, |switch| switch.stage == Stage::Done)?;
             // Only to get the result.
             self.start(Mode::Planned);
