@@ -66,7 +66,8 @@ fn distant_controllers_catch_up_by_log_and_by_snapshot_timed() {
     fleet.controllers[absent].kill();
     fleet.ok(&["controller", "remove", &id]);
     start_empty(&mut fleet, absent);
-    let added = fleet.ok(&["controller", "add", &id, "--address", &fleet.relay_addresses()[absent]]);
+    let added =
+        fleet.ok(&["controller", "add", &id, "--address", &fleet.relay_addresses()[absent], "--timeout", "15s"]);
     added.expect(0, &["KiB of a snapshot"]);
 }
 

@@ -111,6 +111,12 @@ impl Members {
         }))
     }
 
+    /// Whether `id` is a learner, and the fleet can take another voter now.
+    pub fn can_promote(&self, id: u64) -> bool {
+        let is_learner = self.nodes.contains_key(&id) && !self.voters.contains(&id);
+        is_learner && !self.is_unsettled && self.voters.len() < MEMBERS_MAX
+    }
+
     /// The next step to remove controller `id`; `None` if it is not a member. `answers` contains all members.
     pub fn next_to_remove(&self, id: u64, answers: &BTreeMap<u64, Answer>) -> Result<Option<MemberStep>, Refused> {
         if self.is_unsettled {

@@ -80,10 +80,16 @@ impl RaftNode {
         if !self.log().controllers().iter().any(|member| member == address) {
             self.0.network.disconnect(address);
         }
+        let receives_snapshot = self.address_of(id).as_deref() == Some(address) && self.0.snapshot_bytes(id) > 0;
         // This probe may have to open a connection.
         let answer = self.0.ask_within(&BTreeMap::from([(id, address.to_owned())]), REQUEST_TIMEOUT).await.remove(&id);
         let answer = answer.unwrap_or_else(|| Err("no request was sent".into()));
-        self.0.members().await.map_err(stopped)?.next_to_add(id, address, &answer, self.0.format())
+        let members = self.0.members().await.map_err(stopped)?;
+        // A learner does not respond while it installs a snapshot. The promotion waits until it has caught up.
+        if answer.is_err() && receives_snapshot && members.can_promote(id) {
+            return Ok(Some(MemberStep::Promote(id)));
+        }
+        members.next_to_add(id, address, &answer, self.0.format())
     }
 
     /// The next step to remove controller `id`; `None` if it is not a member.
