@@ -311,7 +311,8 @@ impl<'a> Switch<'a> {
         for host in hosts {
             self.run.faults.kill(&mut self.run.sim, host);
         }
-        self.sleep_ms(50, 1_500)?;
+        // A leader that returns soon continues its term. Otherwise another controller is elected.
+        self.sleep_ms(50, 4_000)?;
         for host in hosts {
             self.run.faults.restart(&mut self.run.sim, host);
         }
