@@ -282,7 +282,9 @@ fn a_worker_that_reaches_neither_a_leader_nor_the_stored_offsets_stops_after_a_l
     let outcome = look(&mut committer, 6);
     assert!(matches!(outcome, Outcome::Blocked(Reason::Unreachable { side: Side::Source, .. })), "{outcome:?}");
     rig.source.set_unreachable(false);
-    assert_eq!(look(&mut committer, 7), Outcome::Stored(NextOffset(0)));
+    let outcome = look(&mut committer, 7);
+    assert!(matches!(outcome, Outcome::Blocked(Reason::Waiting { .. })), "it may have missed a switch: {outcome:?}");
+    assert_eq!(look(&mut committer, 17), Outcome::Stored(NextOffset(0)));
 }
 
 #[test]
