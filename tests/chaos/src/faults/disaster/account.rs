@@ -31,8 +31,7 @@ pub struct Account<'a> {
 }
 
 impl Account<'_> {
-    /// Returns how many acknowledged records west has compacted away before they could be copied.
-    pub fn check(&self) -> Result<usize, String> {
+    pub fn check(&self) -> Result<(), String> {
         let at_west = self.check_log(self.west).map_err(|why| format!("at west, {why}"))?;
         let at_east = self.check_log(&[self.live, self.recovered].concat()).map_err(|why| format!("at east, {why}"))?;
         let before_failover: HashSet<u64> = self.journals[0].iter().map(|record| record.hash).collect();
@@ -44,7 +43,6 @@ impl Account<'_> {
             return Err(format!("east lacks {} records of west, from offset {} on", left_behind.len(), first.offset));
         }
         let keys_at_west: HashSet<u64> = self.west.iter().map(|entry| entry.key).collect();
-        let mut compacted = 0;
         for record in self.journals.into_iter().flatten().filter(|record| !at_west.contains(&record.hash)) {
             let is_at_east = at_east.contains(&record.hash);
             if record.outcome != Outcome::Acknowledged && !is_at_east {
@@ -54,9 +52,8 @@ impl Account<'_> {
                 return Err(if is_at_east { "west lacks a record of east" } else { "an acknowledged record is lost" }
                     .to_owned());
             }
-            compacted += usize::from(!is_at_east);
         }
-        Ok(compacted)
+        Ok(())
     }
 
     /// Checks that a log has only committed records, each once, and those of each journal in order. Returns their hashes.
@@ -92,7 +89,7 @@ mod tests {
     use super::*;
 
     /// The key of a record is the last digit of its hash, so 12 replaces 2.
-    fn check(is_compacted: bool, logs: [&[u64]; 3]) -> Result<usize, String> {
+    fn check(is_compacted: bool, logs: [&[u64]; 3]) -> Result<(), String> {
         let written = |(hash, outcome)| Written { hash, key: hash % 10, outcome };
         let before = [(1, Acknowledged), (2, Acknowledged), (3, Aborted), (4, Unknown)].map(written);
         let journals = [&before[..], &[written((12, Acknowledged))], &[]];
@@ -103,8 +100,8 @@ mod tests {
 
     #[test]
     fn a_record_may_be_copied_recovered_or_copied_late() {
-        assert_eq!(check(false, [&[1, 2, 12], &[1, 12], &[2]]), Ok(0));
-        assert_eq!(check(false, [&[1, 2, 4, 12], &[1, 12, 2], &[4]]), Ok(0));
+        assert_eq!(check(false, [&[1, 2, 12], &[1, 12], &[2]]), Ok(()));
+        assert_eq!(check(false, [&[1, 2, 4, 12], &[1, 12, 2], &[4]]), Ok(()));
     }
 
     #[test]
@@ -127,7 +124,7 @@ mod tests {
 
     #[test]
     fn compaction_excuses_only_records_that_west_has_replaced() {
-        assert_eq!(check(true, [&[1, 12], &[1, 12], &[]]), Ok(1));
+        assert_eq!(check(true, [&[1, 12], &[1, 12], &[]]), Ok(()));
         assert!(check(true, [&[1, 2, 12], &[1, 12], &[]]).is_err());
         assert!(check(true, [&[12], &[12], &[]]).is_err());
     }

@@ -38,7 +38,7 @@ pub fn all(sites: &Sites<'_>, evidence: &Evidence) -> Result<Totals, String> {
     let logs = [Side::Source, Side::Target].map(|side| read_live(sites, side));
     let mut checker = Checker { evidence, logs, recovered: read_recovered(sites), findings: sites.fleet.crashes() };
     let reported = checker.reported_loss();
-    let compacted = checker.records();
+    checker.records();
     checker.listed_records();
     checker.identical_offsets();
     let group_offsets = evidence.stays.iter().map(|stay| checker.groups(stay)).sum();
@@ -46,10 +46,8 @@ pub fn all(sites: &Sites<'_>, evidence: &Evidence) -> Result<Totals, String> {
     let live = count(&checker.logs[Side::Target as usize]);
     let recovered = count(&checker.recovered);
     let late = checker.late_copies();
-    sites.timeline.effect(&format!("loss reported as at least {reported}, truly {}", recovered + late + compacted));
-    sites
-        .timeline
-        .effect(&format!("{live} live ({late} copied late), {recovered} recovered, {compacted} compacted at west"));
+    sites.timeline.effect(&format!("loss reported as at least {reported}, truly {}", checker.true_loss()));
+    sites.timeline.effect(&format!("{live} live ({late} copied late), {recovered} recovered"));
     if checker.findings.is_empty() {
         Ok(Totals { records: live + recovered, twice: 0, group_offsets })
     } else {
@@ -69,10 +67,8 @@ fn read_recovered(sites: &Sites<'_>) -> Logs {
 }
 
 impl Checker<'_> {
-    /// Returns how many records were compacted before their copy.
-    fn records(&mut self) -> usize {
+    fn records(&mut self) {
         let [west, east] = &self.logs;
-        let mut compacted = 0;
         for (partition, log) in west {
             let account = Account {
                 journals: self.evidence.stays.each_ref().map(|stay| &stay.journal[partition][..]),
@@ -81,9 +77,8 @@ impl Checker<'_> {
                 live: &east[partition],
                 recovered: &self.recovered[partition],
             };
-            match account.check() {
-                Ok(records) => compacted += records,
-                Err(why) => self.findings.push(format!("{}: {why}", name(partition))),
+            if let Err(why) = account.check() {
+                self.findings.push(format!("{}: {why}", name(partition)));
             }
             let acknowledged =
                 account.journals.into_iter().flatten().filter(|record| record.outcome == Outcome::Acknowledged);
@@ -91,7 +86,20 @@ impl Checker<'_> {
                 self.findings.push(format!("{}: west has compacted nothing", name(partition)));
             }
         }
-        compacted
+    }
+
+    /// How many records west has committed behind the last copies that east had at the failover.
+    fn true_loss(&self) -> usize {
+        let mut loss = 0;
+        for (partition, journal) in &self.evidence.stays[0].journal {
+            let copied = offsets_by_hash(&self.evidence.at_failover[partition]);
+            let at_west = offsets_by_hash(&self.logs[Side::Source as usize][partition]);
+            let uncopied = journal.iter().rev().take_while(|record| !copied.contains_key(&record.hash));
+            loss += uncopied
+                .filter(|record| record.outcome == Outcome::Acknowledged || at_west.contains_key(&record.hash))
+                .count();
+        }
+        loss
     }
 
     /// Checks that east had all records before each `next_offset` of the failover. Returns its `missing_records`.
@@ -143,9 +151,9 @@ impl Checker<'_> {
         let original = &self.logs[stay.side as usize];
         let copy = &self.logs[stay.side.other() as usize];
         let mut checked = 0;
-        let mut judge = |group: &str, partition: &Place, log: &[Entry], processed, offset, must_be_exact| {
+        let mut judge = |group: &str, partition: &Place, offsets: &Offsets, processed, offset, must_be_exact| {
             checked += 1;
-            let fault = match Offsets::of(log, &copy[partition]).judge(processed, offset) {
+            let fault = match offsets.judge(processed, offset) {
                 Continues::Later => "skips",
                 Continues::Earlier if must_be_exact => "repeats",
                 Continues::Earlier | Continues::Exactly => return,
@@ -155,17 +163,22 @@ impl Checker<'_> {
                 name(partition)
             ));
         };
+        // An offset from an earlier stay rightly passes the records that the group has processed then.
+        let offsets_of_stay: BTreeMap<&Place, Offsets> = copy
+            .iter()
+            .map(|(partition, log)| (partition, Offsets::of(&written_in(stay, partition, original), log)))
+            .collect();
         for group in &stay.groups {
             assert!(!group.processed.is_empty(), "{} has read nothing", group.name);
-            // An offset from an earlier stay rightly passes the records that the group has processed then.
             for ((partition, offset), processed) in &group.seen {
-                judge(&group.name, partition, &written_in(stay, partition, original), *processed, *offset, false);
+                judge(&group.name, partition, &offsets_of_stay[partition], *processed, *offset, false);
             }
         }
         let is_planned = stay.side == Side::Target;
         for (group, continued_at) in stay.groups.iter().zip(&stay.continued_at) {
             for (partition, processed) in &group.processed {
-                judge(&group.name, partition, &original[partition], *processed, continued_at[partition], is_planned);
+                let offsets = Offsets::of(&original[partition], &copy[partition]);
+                judge(&group.name, partition, &offsets, *processed, continued_at[partition], is_planned);
             }
         }
         checked
