@@ -75,8 +75,10 @@ impl Operator {
         self.manual.run("controller restore");
         survivor.start();
         self.fleet.leader();
-        self.fleet.controllers[0].wipe();
-        self.fleet.controllers[0].start();
+        let replacement = &mut self.fleet.controllers[0];
+        replacement.wipe();
+        replacement.start();
+        replacement.process().wait_for_output("opened the data directory", PATIENCE);
         self.manual.run("controller add");
     }
 

@@ -164,7 +164,12 @@ impl Fleet {
         });
     }
 
+    /// Starts a controller without data, and adds it.
     pub fn add_controller(&self, controller: &Member) {
+        let starts = || controller.output().matches("opened the data directory").count();
+        let before = starts();
+        controller.start();
+        until("the controller has started", || (starts() > before).then_some(()));
         let id = controller.name.trim_start_matches('c');
         self.ok(&["controller", "add", id, "--address", &format!("{}:{PORT}", controller.host.address)]);
     }

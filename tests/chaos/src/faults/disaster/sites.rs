@@ -143,11 +143,10 @@ impl West<'_> {
             }
         }
         for controller in &self.controllers {
-            if loss == Loss::Killed || was_restored {
-                controller.start();
-            }
             if was_restored {
                 fleet.add_controller(controller);
+            } else if loss == Loss::Killed {
+                controller.start();
             }
         }
         for member in self.members() {
