@@ -9,7 +9,9 @@ use crate::flow::{Flow, SILENCE_MAX};
 use crate::kafka_cluster::shared;
 use crate::load::usual_pace;
 
-/// A fleet that copies topics with a steady load.
+const ROUTE: &str = "rolling";
+
+/// A fleet that copies topics with a steady load. Further routes must be paused during a restart.
 pub struct Rolling {
     pub fleet: Fleet,
     flow: Flow,
@@ -27,7 +29,7 @@ impl Rolling {
         let flow = Flow::start(source, target, topics, PARTITIONS, usual_pace());
         fleet.start_all();
         let include: Vec<&str> = topics.iter().flat_map(|topic| ["--include", *topic]).collect();
-        fleet.add_route("rolling", source, target, &[&include, flags].concat());
+        fleet.add_route(ROUTE, source, target, &[&include, flags].concat());
         let share = topics.len() * PARTITIONS as usize / fleet.workers.len();
         let topics = topics.iter().map(|topic| (*topic).to_owned()).collect();
         let rolling = Self { fleet, flow, topics, share };
@@ -38,8 +40,12 @@ impl Rolling {
 
     #[track_caller]
     fn wait_until_spread(&self) -> Table {
-        let counts: Vec<(&str, usize)> = self.fleet.workers.iter().map(|node| (node.name(), self.share)).collect();
-        self.fleet.wait_for_counts(&counts)
+        let rows = self.share * self.fleet.workers.len();
+        let table = self.fleet.wait_for_table("the partitions are evenly spread", PATIENCE, |table| {
+            let table = table.of_route(ROUTE);
+            table.is_copying(rows) && table.counts().values().all(|count| *count == self.share)
+        });
+        table.of_route(ROUTE)
     }
 
     #[track_caller]
@@ -64,7 +70,7 @@ impl Rolling {
     /// Does something to a member, or to the whole fleet. Only the member's own partitions may pause or move.
     #[track_caller]
     pub fn disturb(&mut self, name: &str, act: impl FnOnce(&mut Fleet)) {
-        let before = self.fleet.table();
+        let before = self.fleet.table().of_route(ROUTE);
         let own: BTreeSet<Place> = before.of(name);
         let from = self.flow.wait_for_baseline();
         let fault = Instant::now();

@@ -67,6 +67,14 @@ impl Table {
         Self { rows: rows.iter().map(|row| (place(row), Row::from_json(row))).collect() }
     }
 
+    /// The rows of one route.
+    #[must_use]
+    pub fn of_route(&self, route: &str) -> Self {
+        let mut table = self.clone();
+        table.rows.retain(|_, row| row.route == route);
+        table
+    }
+
     /// The partitions of this worker.
     pub fn of(&self, worker: &str) -> BTreeSet<Place> {
         let own = self.rows.iter().filter(|(_, row)| row.owner.worker == worker);

@@ -64,13 +64,13 @@ fn a_fleet_is_upgraded_and_downgraded_member_by_member_timed(engine: Engine) {
     rolling.judge();
 }
 
-/// `Rolling` checks the moves of a fleet with one route, so the route of the service is paused meanwhile.
+/// Pauses the route of the service meanwhile: with two routes, a restarted worker can get other partitions than it had.
 fn restart(rolling: &mut Rolling, service: &mut Service, members: &[&str], binary: &Path) {
     let route = &service.active.route;
     rolling.fleet.ok(&["route", "pause", route]);
-    rolling
-        .fleet
-        .wait_for_table("it is released", PATIENCE, |table| table.rows.values().all(|row| row.route != *route));
+    rolling.fleet.wait_for_table("it is released", PATIENCE, |table| {
+        table.of_route(route).rows.values().all(|row| row.owner.worker.is_empty())
+    });
     for member in members {
         rolling.restart(member, |node| node.set_binary(binary));
     }
