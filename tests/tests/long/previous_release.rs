@@ -64,7 +64,7 @@ fn a_fleet_is_upgraded_and_downgraded_member_by_member_timed(engine: Engine) {
     rolling.judge();
 }
 
-/// Pauses the route of the service meanwhile: with two routes, a restarted worker can get other partitions than it had.
+/// Pauses the route of the service meanwhile: `Rolling` expects the workers to copy only its own route.
 fn restart(rolling: &mut Rolling, service: &mut Service, members: &[&str], binary: &Path) {
     let route = &service.active.route;
     rolling.fleet.ok(&["route", "pause", route]);
