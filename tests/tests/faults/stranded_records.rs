@@ -152,6 +152,7 @@ fn after_a_lost_site_each_record_is_once_in_the_live_or_the_recovered_topic() {
     // The switch back does not copy the recovered records into the live topic.
     sites.fleet.ok(&["route", "switch", "r-back"]);
     fill(west(), plain, 2, 10, 0);
+    fill(west(), table, 2, 10, 0);
     sites.fleet.ok(&["route", "wait", "r"]);
     each(&all, |topic| assert_each_once(topic, topic));
     assert_eq!(sites.count(), 0);

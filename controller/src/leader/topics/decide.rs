@@ -35,7 +35,7 @@ pub struct Observation<'a> {
     pub known: Option<TopicFacts>,
     /// The topic ids in the stored offsets.
     pub stored: &'a StoredIds,
-    /// Whether this leader created the target topic a moment ago.
+    /// Whether this leader created the target topic a moment ago, or it is known to be the route's for another reason.
     pub is_created_by_us: bool,
     /// Whether Replisome creates and grows target topics.
     pub manage: bool,

@@ -61,6 +61,9 @@ impl Planner<'_> {
         plan: &mut Plan,
     ) -> Option<Finding> {
         let Self { view, observed, .. } = self;
+        // After a switch back, neither the table nor the committed offsets name the target topic.
+        let is_earlier_copy =
+            view.was_switched && target.is_some_and(|target| view.originals.get(topic) == Some(&target.id));
         let observation = Observation {
             place: (&view.route, topic),
             target_name,
@@ -68,7 +71,7 @@ impl Planner<'_> {
             target,
             known: view.facts(topic),
             stored: &StoredIds::of(observed.stored.range(partitions_of(topic)).map(|(_, offset)| offset)),
-            is_created_by_us: view.is_recovery || self.created.contains(target_name),
+            is_created_by_us: view.is_recovery || is_earlier_copy || self.created.contains(target_name),
             manage: view.settings.manage_topics,
             accept_foreign: view.settings.accept_foreign_offsets,
             accept_recreated: view.is_accepting(topic),

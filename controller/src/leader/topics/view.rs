@@ -29,6 +29,8 @@ pub(crate) struct RouteView {
     pub paused: bool,
     /// Whether it copies stranded records. Its target topics keep all records, whatever their source topics do.
     pub is_recovery: bool,
+    /// Whether it has copied its topics before a switch.
+    pub was_switched: bool,
     /// Including the switched ones.
     pub removed_topics: BTreeSet<TopicName>,
     /// Which source topic writes each target topic.
@@ -71,6 +73,7 @@ impl RouteView {
             surveyed: route.surveyed,
             paused: route.paused,
             is_recovery: route.recovers.is_some(),
+            was_switched: !route.handovers.is_empty(),
             removed_topics: route
                 .removed_topics
                 .iter()
