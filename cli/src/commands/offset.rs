@@ -135,6 +135,7 @@ async fn translate(fleet: Fleet, args: TranslateArgs) -> Result<(), Failure> {
 async fn ask(fleet: &Fleet, args: &TranslateArgs) -> Result<TranslateOffsetsReply, Failure> {
     let mut offsets = vec![TargetOffset::default(); args.offsets.len()];
     let (mut open, started) = (Vec::from_iter(0..offsets.len()), Instant::now());
+    let mut is_wait_told = false;
     loop {
         let asked = open.iter().map(|at| {
             let SourceOffset { topic, partition, offset } = args.offsets[*at].clone();
@@ -159,6 +160,10 @@ async fn ask(fleet: &Fleet, args: &TranslateArgs) -> Result<TranslateOffsetsRepl
         open.retain(|at| offsets[*at].may_improve);
         if open.is_empty() || started.elapsed() >= args.wait {
             return Ok(TranslateOffsetsReply { offsets, source_trouble: reply.source_trouble });
+        }
+        if !is_wait_told && !reply.source_trouble.is_empty() {
+            output::note("waiting for the source, to make all results exact; if it is lost, use --wait 1s");
+            is_wait_told = true;
         }
         sleep(POLL_INTERVAL).await;
     }

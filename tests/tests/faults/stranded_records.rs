@@ -224,7 +224,7 @@ fn the_engine_records_gives_an_upper_bound_and_a_recreated_topic_is_a_loss() {
     fill(west(), kept, 1, 25, 0);
     at_west.delete_topic(recreated);
     at_west.create_topic(recreated, 1, &[]);
-    sites.fleet.ok(&["route", "switch", "r", "--now"]);
+    sites.fleet.cli(&["route", "switch", "r", "--now"]).expect(0, &["may not be copied back", kept]);
     fill(east(), kept, 1, 10, 0);
     sites.west.set_down(false);
     wait::until_true("status tells", PATIENCE, || {

@@ -153,6 +153,9 @@ impl Stranded {
         let cluster = &account.cluster;
         let page = Page::of(route, account);
         let summary = match account.records {
+            Some(0) if !account.notes.is_empty() => {
+                format!("no stranded records of route {route} were found on cluster {cluster}")
+            }
             Some(0) => format!("route {route} has no stranded records on cluster {cluster}"),
             Some(records) => format!(
                 "route {route} has {} on cluster {cluster}",

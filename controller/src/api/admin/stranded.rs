@@ -67,6 +67,8 @@ pub(super) fn account(state: &State, name: &RouteName, route: &Route, report: Op
                 topics.push(row);
             }
         }
+    }
+    for handover in &route.handovers {
         if state.routes().get(&handover.reverse).is_some_and(|reverse| reverse.settings.engine == Engine::Records) {
             notes.push(format!(
                 "route {} has the engine records, so records that were written after it started cannot be told from its \

@@ -27,7 +27,8 @@ use crate::leader::clusters::ClusterAccess;
 use crate::leader::last_copy::{self, Search, Searches};
 use crate::leader::topics::selection::describe;
 use crate::leader::{LeaderHandle, entries};
-use crate::state::{Checkpoint, Cutover, Switch};
+use crate::state::{Checkpoint, Cutover, State, Switch};
+use crate::switch::listed;
 
 /// How long one step searches. The next one continues.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(3);
@@ -86,6 +87,21 @@ pub async fn commit(api: &Api, switch: &Switch, handover: &Handover) -> Result<O
     let Err(error) = response.await else { return Ok(None) };
     let text = format!("committing the start offsets on cluster {}: {error}", handover.source.name);
     if error.is_retryable() { Ok(Some(text)) } else { Err(ApiError::Conflict(text)) }
+}
+
+/// Names the topics in which the reverse route starts at the end, because copies cannot be recognised there.
+pub fn note_on_ends(state: &State, switch: &Switch) -> Option<String> {
+    let has_trail = |id| state.slots().get(id).and_then(|slot| slot.checkpoint.as_ref()?.trail).is_some();
+    let start_offsets = switch.pause.as_ref()?.start_offsets.iter();
+    let at_ends = start_offsets.filter(|&(id, offset)| *offset > NextOffset::ZERO && !has_trail(id));
+    let topics: BTreeSet<&TopicName> = at_ends.map(|(id, _)| &id.topic).collect();
+    (!topics.is_empty()).then(|| {
+        format!(
+            "if producers wrote to these topics at the target before this switch, their records may not be copied back, \
+             because the engine is records or a partition was not copied: {}",
+            listed(topics)
+        )
+    })
 }
 
 /// What the leader knows of the topics of a switch.

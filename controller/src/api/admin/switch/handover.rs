@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use common::config::{ClusterConfig, Engine, RouteSettings};
+use common::config::{ClusterConfig, RouteSettings};
 use common::ids::{RouteName, TopicName};
 use common::route_options::Offsets;
 use proto::{Malformed, v1};
@@ -50,7 +50,7 @@ pub async fn prepare(
     let is_whole = named.is_empty();
     let leading = api.confirmed().await?;
     let known = leading.handle.state().routes().get(&back).map(|known| (known.settings.clone(), known.paused));
-    let (settings, mut notes) = match known {
+    let (settings, notes) = match known {
         Some((mut known, is_paused)) => {
             let notes = if is_paused { Vec::new() } else { add_needs(&back, &mut known, &proposed)? };
             (continued(route, known, is_paused, proposed, is_whole), notes)
@@ -75,13 +75,6 @@ pub async fn prepare(
         )));
     }
     let topics = paused_topics(&state, route, named)?;
-    if routes::find(&state, route)?.settings.engine == Engine::Records {
-        notes.push(format!(
-            "route {route} has the engine records, whose copies cannot be recognised: what producers wrote to cluster {} \
-             before this switch is not copied back",
-            settings.source
-        ));
-    }
     // Patterns leave renamed copies alone, unless they have selected them before.
     let is_found = |topic: &TopicName, copy: &TopicName| {
         let was_selected = state.topics().get(&(back.clone(), copy.clone())).is_some_and(|row| !row.by_name);

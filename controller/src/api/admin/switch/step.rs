@@ -148,7 +148,8 @@ impl Execution<'_> {
         if topics.is_empty() && !plan.is_whole() {
             return Err(Rejection::RouteChanged(route.clone()).into());
         }
-        let handover = handover::prepare(self.api, route, &topics, reverse::request(listing, plan)).await?;
+        let mut handover = handover::prepare(self.api, route, &topics, reverse::request(listing, plan)).await?;
+        handover.notes.extend(cutover::note_on_ends(&handle.state(), &self.switch));
         if let Some(why) = cutover::commit(self.api, &self.switch, &handover).await? {
             return Ok(self.work.machine.report(SwitchState::Paused, Some(Obstacle::WaitingFor(why)), plan, observed));
         }
