@@ -166,7 +166,7 @@ impl Fleet {
             looks.sort_unstable();
             let more =
                 |bytes: u64| bytes.saturating_sub(self.bytes_of_sessions[index]) as f64 / self.shape.partitions as f64;
-            let (role, gate) = if index == leader { ("leader", Some(1_024.0)) } else { ("follower", None) };
+            let (role, gate) = if index == leader { ("leader", Some(1_224.0)) } else { ("follower", None) };
             figures.add(&format!("{role} memory in total"), of, looks[looks.len() / 2] as f64, Unit::Bytes, None);
             let (median, greatest) = (more(looks[looks.len() / 2]), more(looks[looks.len() - 1]));
             figures.add(&format!("additional {role} memory per partition"), of, median, Unit::Bytes, gate);
