@@ -184,9 +184,8 @@ impl Outage<'_> {
         }
     }
 
-    /// The error without the client's advice on addresses, which have worked before.
     fn cause(&self) -> String {
-        self.error.text.replace(BOOTSTRAP_REMEDY, "").replace(ADVERTISED_REMEDY, "")
+        without_address_advice(&self.error.text)
     }
 
     /// `None` if the route does not use the cluster.
@@ -209,3 +208,8 @@ fn named(routes: &[&Route]) -> String {
 #[cfg(test)]
 #[path = "outages_test.rs"]
 mod tests;
+
+/// An error without the client's advice on addresses, for a cluster whose addresses have worked before.
+pub fn without_address_advice(error: &str) -> String {
+    error.replace(BOOTSTRAP_REMEDY, "").replace(ADVERTISED_REMEDY, "")
+}

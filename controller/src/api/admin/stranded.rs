@@ -9,6 +9,7 @@ use common::plural::counted;
 use proto::v1::{self, CheckOutcome, ListStrandedReply, Problem, RouteCheck, StrandedTopic};
 use tokio::time::{Instant, timeout};
 
+use super::outages::without_address_advice;
 use super::routes;
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::{BRIEFLY, PATIENCE};
@@ -80,7 +81,7 @@ pub(super) fn account(state: &State, name: &RouteName, route: &Route, report: Op
     notes.dedup();
     let failure = obstacles.iter().find(|obstacle| matches!(obstacle, Obstacle::Failed(_)));
     let unknown = match failure.or(obstacles.first()) {
-        Some(obstacle) => obstacle.to_string(),
+        Some(obstacle) => without_address_advice(&obstacle.to_string()),
         None if has_unaccounted_switch(state, name, route) => {
             "the route was switched before the fleet had data format 12".to_owned()
         }
