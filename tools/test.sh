@@ -25,19 +25,6 @@ section() {
   times+=("$(printf '%5d s  %s' "$((SECONDS - started))" "$1")")
 }
 
-# Runs two commands at the same time, and fails after both have ended if one has failed. The output of the second follows that of
-# the first.
-side_by_side() {
-  local output second status=0
-  exec {output}< <("$2" 2>&1)
-  second=$!
-  "$1" || status=$?
-  cat <&"$output"
-  exec {output}<&-
-  wait "$second" || status=$?
-  return "$status"
-}
-
 run() { tools/cargo.sh test --no-fail-fast --config "target.'cfg(unix)'.runner = 'tools/test-runner.sh'" "$@"; }
 
 # Leaves more of the cores to the brokers. Limits on time apply to an optimised binary.
@@ -55,25 +42,24 @@ provide_previous_release() {
 # A test that starts many JVMs counts for four. If more of them run at once, they starve each other.
 threads_with_many_brokers=$(((RUST_TEST_THREADS + 3) / 4))
 
-quick_without_kafka() { run "${without_kafka[@]}" --test seeds; }
-quick_on_kafka() { run --test quick; }
-
 quick() {
   section "build" tools/cargo.sh test --no-run "${without_kafka[@]}" --test seeds --test quick
-  section "unit, property and CLI tests, the simulation, the demo, and the main jobs on real Kafka" \
-    side_by_side quick_without_kafka quick_on_kafka
+  section "unit, property and CLI tests, and the simulation" run "${without_kafka[@]}" --test seeds
+  section "the demo, and the main jobs on real Kafka" run --test quick
 }
 
-faults_with_few_brokers() { run --test faults -- --skip broker_outages:: --skip three_brokers::; }
-faults_with_many_brokers() { run --test faults -- broker_outages:: three_brokers:: --test-threads "$threads_with_many_brokers"; }
+# Its links leave no room for a busy machine, so it runs only among the timed tests of the long tier.
+catch_up=distant_controllers_catch_up
 
 faults() {
   use_optimised_binary tools/optimized-copy-path.toml
   section "build the tests" tools/cargo.sh test --no-run "${programs[@]}" --test faults
   section "build chaos" tools/cargo.sh build --bin replisome-chaos
   section "unit tests of the test programs" run "${programs[@]}"
-  section "faults on real Kafka" side_by_side faults_with_few_brokers faults_with_many_brokers
-  # It asserts limits on time, so it runs alone.
+  section "faults on real Kafka" run --test faults -- --skip broker_outages:: --skip three_brokers:: --skip "$catch_up"
+  section "broker outages" run --test faults -- broker_outages:: --test-threads $(((RUST_TEST_THREADS + 1) / 2))
+  section "three brokers" run --test faults -- three_brokers:: --test-threads "$threads_with_many_brokers"
+  # These assert limits on time.
   section "chaos" "$target/debug/replisome-chaos" short
   section "a lost site" "$target/debug/replisome-chaos" lost-site
 }
