@@ -24,7 +24,7 @@ use crate::faults::world::until;
 
 const PARTITIONS: i32 = 2;
 /// The first offset of a cut topic.
-const CUT_AT: i64 = 1_000;
+pub const CUT_AT: i64 = 1_000;
 /// How much each partition grows in a step of the scenario: about ten batches.
 const STEP_OFFSETS: i64 = 100;
 
@@ -55,6 +55,10 @@ pub fn topics() -> Vec<String> {
     ROUTES.into_iter().flat_map(topics_of).collect()
 }
 
+pub fn is_cut(topic: &str) -> bool {
+    topic.ends_with(".cut")
+}
+
 pub fn is_compacted(topic: &str) -> bool {
     topic.ends_with(".compacted")
 }
@@ -67,7 +71,7 @@ pub fn create_topics(bootstrap: &str) {
     let admin = Admin::new(bootstrap);
     each(&topics(), |topic| {
         admin.create_topic(topic, PARTITIONS, if is_compacted(topic) { COMPACTED } else { &[] });
-        if topic.ends_with(".cut") {
+        if is_cut(topic) {
             fill(bootstrap, topic, PARTITIONS, CUT_AT as usize, 0);
             for partition in 0..PARTITIONS {
                 admin.delete_records(topic, partition, CUT_AT);

@@ -8,7 +8,7 @@ use replisome_tests::fleet::Place;
 use serde_json::Value;
 
 use super::account::{Account, Outcome};
-use super::application::{Stay, is_compacted, topics, topics_of};
+use super::application::{CUT_AT, Stay, is_compacted, is_cut, topics, topics_of};
 use super::operator::items;
 use super::sites::Sites;
 use crate::faults::check::{self, Logs, Totals};
@@ -56,7 +56,12 @@ pub fn all(sites: &Sites<'_>, evidence: &Evidence) -> Result<Totals, String> {
 }
 
 pub fn read_live(sites: &Sites<'_>, side: Side) -> Logs {
-    check::read(sites.bootstrap(side), &topics())
+    let mut logs = check::read(sites.bootstrap(side), &topics());
+    // Kafka writes the start offsets of its logs to disk once a minute, so the killed broker can show deleted records again.
+    for (_, log) in logs.iter_mut().filter(|((topic, _), _)| side == Side::Source && is_cut(topic)) {
+        log.retain(|entry| entry.offset >= CUT_AT);
+    }
+    logs
 }
 
 /// Each topic must have had a lag, or the run shows nothing about it.
