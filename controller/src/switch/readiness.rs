@@ -2,6 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use common::failover::qualifier;
 use common::plural::{counted, counted_with, grouped};
 use common::states::{GroupState, OffsetsState};
 use proto::v1::{self, CheckOutcome, GroupOffset, RouteCheck};
@@ -118,7 +119,8 @@ fn records(observed: &Observation, plan: &SwitchPlan) -> Vec<Check> {
         let detail = match observed.lag.records() {
             0 => "it is not known whether all records are at the target".to_owned(),
             missing => {
-                format!("at least {} not at the target", counted_with(grouped(missing), "record", ["is", "are"]))
+                let bound = qualifier(observed.estimates_loss);
+                format!("{bound} {} not at the target", counted_with(grouped(missing), "record", ["is", "are"]))
             }
         };
         checks.push(Check::new("records", Verdict::Wait, detail).about(&topics.behind));

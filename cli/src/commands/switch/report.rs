@@ -1,10 +1,11 @@
 //! Prints how switches have ended.
 
 use common::command;
+use common::failover::qualifier;
 use common::lag::Lag;
 use common::plural::counted_with;
 use controller::switch::{Check, listed};
-use proto::v1::{AdvanceSwitchReply, Engine, SourcePosition};
+use proto::v1::{AdvanceSwitchReply, SourcePosition};
 use serde::Serialize;
 
 use super::args::SwitchArgs;
@@ -123,8 +124,7 @@ impl Report {
         let reply = self.reply.as_ref().filter(|_| plan.now && self.failure().is_none())?;
         let as_of = self.source_seen_at().map(|time| format!(", as of {time}")).unwrap_or_default();
         let target = &route.target;
-        // Without sequence numbers, copies since the last checkpoint count as missing.
-        let bound = if route.engine() == Engine::Records { "about" } else { "at least" };
+        let bound = qualifier(route.estimates_loss());
         let loss = match lag_of(reply) {
             Lag::UNKNOWN => format!("it is not known how many records are missing at cluster {target}"),
             lag if lag.records() == 0 => format!("no record is known to be missing at cluster {target}{as_of}"),

@@ -80,7 +80,7 @@ fn the_first_cutover_is_final_and_tells_the_loss() {
     done(&mut state, Command::Switch { route: route(0), back: route(1), settings, topics, named, is_whole: true });
     assert_eq!(switches(&state), []);
     assert_eq!(refused(&mut state, note(300)), Rejection::StaleCheckpoint(id(0)));
-    assert!(state.events().iter().any(|event| event.event.text.contains("at least 250 records are not at the target")));
+    assert!(state.events().iter().any(|event| event.event.text.contains("about 250 records are not at the target")));
 }
 
 #[test]

@@ -1,5 +1,6 @@
 //! Compares the result of a switch with what has arrived at the target (W4, W6).
 
+use common::config::Engine;
 use common::ids::TopicName;
 use proto::v1::AdvanceSwitchReply;
 
@@ -22,9 +23,10 @@ pub fn check_complete(site: &Site, topics: &[TopicName]) {
 }
 
 /// Checks the last response of a switch.
-pub fn check_report(site: &Site, topics: &[TopicName], response: &AdvanceSwitchReply) {
+pub fn check_report(site: &Site, topics: &[TopicName], engine: Engine, response: &AdvanceSwitchReply) {
     let copies = lock(&site.brokers.copies);
     let mut lost_offsets = 0;
+    let mut unconfirmed_offsets = 0;
     for (id, copied) in copies.all().filter(|(id, _)| topics.contains(&id.topic)) {
         let topic = id.topic.as_str();
         let log_start = site.brokers.source.start(topic, id.partition.0).0;
@@ -33,7 +35,9 @@ pub fn check_report(site: &Site, topics: &[TopicName], response: &AdvanceSwitchR
         site.world.note("check", format_args!("{id} is copied until {copied_until} of {}", copied.end()));
 
         let position = response.partitions.iter().find(|at| at.topic == topic && at.partition == id.partition.0);
-        if let Some(reported) = position.and_then(|position| position.next_offset)
+        let reported = position.and_then(|position| position.next_offset);
+        unconfirmed_offsets += copied.end() - reported.unwrap_or(log_start);
+        if let Some(reported) = reported
             && reported > copied.first_missing()
         {
             let found = format!("{id}: {reported} is reported, but {} has not arrived", copied.first_missing());
@@ -43,8 +47,14 @@ pub fn check_report(site: &Site, topics: &[TopicName], response: &AdvanceSwitchR
     if response.lag_records > 0 {
         site.world.bit("loss-reported");
     }
-    if response.lag_records.cast_signed() > lost_offsets {
-        let found = format!("{} are reported, and {lost_offsets} offsets are lost", response.lag_records);
-        site.world.violated("W6", "the reported loss is never above the true one", found);
+    let is_lower_bound =
+        engine == Engine::Batches || response.checks.iter().any(|check| check.detail.contains("at least"));
+    let (limit, rule) = if is_lower_bound {
+        (lost_offsets, "a lower bound of the loss is never above the true loss")
+    } else {
+        (unconfirmed_offsets, "an estimate of the loss counts only offsets behind the reported positions")
+    };
+    if response.lag_records.cast_signed() > limit {
+        site.world.violated("W6", rule, format!("{} are reported, and the limit is {limit}", response.lag_records));
     }
 }

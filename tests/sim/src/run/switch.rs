@@ -233,7 +233,8 @@ impl<'a> Switch<'a> {
         if self.mode != Mode::Now {
             switch::check_complete(&self.site, &self.topics);
         }
-        switch::check_report(&self.site, &self.topics, response);
+        let engine = self.table().routes()[&self.route].settings.engine;
+        switch::check_report(&self.site, &self.topics, engine, response);
         Ok(())
     }
 
