@@ -1,4 +1,4 @@
-//! Numbers with their nouns, for messages.
+//! Numbers with their nouns, and lists of names, for messages.
 
 use std::fmt::Display;
 
@@ -12,6 +12,17 @@ pub fn counted(count: impl Display, noun: &str) -> String {
 pub fn counted_with(count: impl Display, noun: &str, [one, several]: [&str; 2]) -> String {
     let count = count.to_string();
     format!("{} {}", counted(&count, noun), if count == "1" { one } else { several })
+}
+
+/// The first few names, and the number of the others.
+pub fn listed(names: impl IntoIterator<Item = impl ToString>) -> String {
+    const SHOWN_MAX: usize = 10;
+    let mut names = names.into_iter();
+    let shown: Vec<String> = names.by_ref().take(SHOWN_MAX).map(|name| name.to_string()).collect();
+    match names.count() {
+        0 => shown.join(", "),
+        more => format!("{} and {more} more", shown.join(", ")),
+    }
 }
 
 /// A number with commas as thousands separators.

@@ -12,11 +12,12 @@ use std::time::{Duration, Instant};
 
 use common::bug::{self, Bug};
 use common::command;
+use common::plural::listed;
 use common::states::SwitchState;
 use proto::v1::advance_switch_reply::Obstacle;
 use proto::v1::{self, RouteCheck};
 
-use super::observation::{Observation, listed};
+use super::observation::Observation;
 use super::readiness::{Verdict, readiness, refusal};
 use crate::state::{Risk, SwitchPlan};
 

@@ -21,5 +21,5 @@ pub mod request;
 pub mod reverse;
 
 pub use machine::{Machine, QUIET, Stage, Step};
-pub use observation::{Listing, Observation, listed};
+pub use observation::{Listing, Observation};
 pub use readiness::{Check, Verdict, readiness, refusal};

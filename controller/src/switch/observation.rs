@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use common::ids::TopicName;
 use common::lag::{Basis, Lag};
+use common::plural::listed;
 use common::states::{GroupState, OffsetsState, RouteState, TopicState};
 use proto::v1;
 
@@ -244,15 +245,4 @@ pub(super) fn is_leaving(topic: &v1::Topic) -> bool {
 
 fn covers(plan: &SwitchPlan, topic: &str) -> bool {
     plan.is_whole() || topic.parse::<TopicName>().is_ok_and(|topic| plan.covers(&topic))
-}
-
-/// The first few names, and the number of the others.
-pub fn listed(names: impl IntoIterator<Item = impl ToString>) -> String {
-    const SHOWN_MAX: usize = 10;
-    let mut names = names.into_iter();
-    let shown: Vec<String> = names.by_ref().take(SHOWN_MAX).map(|name| name.to_string()).collect();
-    match names.count() {
-        0 => shown.join(", "),
-        more => format!("{} and {more} more", shown.join(", ")),
-    }
 }

@@ -3,11 +3,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use common::failover::qualifier;
-use common::plural::{counted, counted_with, grouped};
+use common::plural::{counted, counted_with, grouped, listed};
 use common::states::{GroupState, OffsetsState};
 use proto::v1::{self, CheckOutcome, GroupOffset, RouteCheck};
 
-use super::observation::{Group, Observation, listed};
+use super::observation::{Group, Observation};
 use crate::state::{Risk, SwitchPlan};
 
 /// All checks. `clusters` is the response to `CheckRoute`.

@@ -3,8 +3,8 @@
 use common::command;
 use common::failover::qualifier;
 use common::lag::Lag;
-use common::plural::counted_with;
-use controller::switch::{Check, listed};
+use common::plural::{counted_with, listed};
+use controller::switch::Check;
 use proto::v1::{AdvanceSwitchReply, SourcePosition};
 use serde::Serialize;
 

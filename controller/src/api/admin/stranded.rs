@@ -5,7 +5,7 @@ use std::time::Duration;
 use common::command;
 use common::config::Engine;
 use common::ids::{RouteName, TopicName};
-use common::plural::counted;
+use common::plural::{counted, listed};
 use proto::v1::{self, CheckOutcome, ListStrandedReply, Problem, RouteCheck, StrandedTopic};
 use tokio::time::{Instant, timeout};
 
@@ -16,9 +16,6 @@ use crate::api::base::probes::{BRIEFLY, PATIENCE};
 use crate::api::base::{Api, parse};
 use crate::leader::stranded::{Findings, Obstacle, Report, Reports};
 use crate::state::{HandedTopic, Handover, Route, State};
-
-/// How many topics a problem or a check names.
-const NAMED_MAX: usize = 10;
 
 pub async fn list(api: &Api, request: v1::ListStrandedRequest) -> Result<ListStrandedReply, ApiError> {
     let now = Instant::now();
@@ -158,7 +155,7 @@ pub fn problems(state: &State, reports: &Reports) -> Vec<Problem> {
             });
         }
         let lost = account.topics.iter().filter(|topic| !topic.loss.is_empty());
-        if let Some(lost) = listed(lost.map(|topic| format!("topic {} ({})", topic.topic, topic.loss))) {
+        if let Some(lost) = listed_if_any(lost.map(|topic| format!("topic {} ({})", topic.topic, topic.loss))) {
             problems.push(Problem {
                 what: format!(
                     "route {route}: cluster {cluster} has lost an unknown number of stranded records: {lost}"
@@ -231,18 +228,14 @@ pub async fn check_removal(api: &Api, name: &RouteName) -> Result<Vec<String>, A
 }
 
 fn describe_stranded<'a>(topics: impl Iterator<Item = &'a StrandedTopic>) -> Option<String> {
-    listed(topics.filter(|topic| topic.records > 0).map(|topic| {
+    listed_if_any(topics.filter(|topic| topic.records > 0).map(|topic| {
         let bound = if topic.at_most { "at most " } else { "" };
         format!("{bound}{} in topic {}", counted(topic.records, "stranded record"), topic.topic)
     }))
 }
 
-fn listed(mut topics: impl Iterator<Item = String>) -> Option<String> {
-    let named = topics.by_ref().take(NAMED_MAX).collect::<Vec<_>>().join(", ");
-    match topics.count() {
-        0 => Some(named).filter(|named| !named.is_empty()),
-        more => Some(format!("{named}, and more in {}", counted(more, "other topic"))),
-    }
+fn listed_if_any(topics: impl Iterator<Item = String>) -> Option<String> {
+    Some(listed(topics)).filter(|text| !text.is_empty())
 }
 
 fn remedy(route: &RouteName, account: &ListStrandedReply) -> String {

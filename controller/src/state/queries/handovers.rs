@@ -52,6 +52,13 @@ impl Route {
 }
 
 impl State {
+    /// The topics that a switch of the route can hand over. Of several with the same target, only its writer counts.
+    pub fn switchable_topics<'a>(&'a self, route: &'a RouteName) -> impl Iterator<Item = (&'a TopicName, &'a Topic)> {
+        self.topics_of(route).filter(move |(name, topic)| {
+            !topic.leaving && !topic.switched && self.routes[route].sources.get(&topic.target) == Some(*name)
+        })
+    }
+
     /// The internal route that is copying stranded records of a route. There is at most one.
     pub fn recovery_of(&self, route: &RouteName) -> Option<(&RouteName, &Route)> {
         let recovers = |other: &Route| other.recovers.as_ref().is_some_and(|recovers| recovers.route == *route);

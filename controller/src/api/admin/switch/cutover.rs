@@ -14,7 +14,7 @@ use common::bug::{self, Bug};
 use common::config::{ClusterConfig, Engine};
 use common::ids::{Partition, RouteName, RoutePartition, TopicId, TopicName, TopicPartition};
 use common::offsets::NextOffset;
-use common::plural::counted;
+use common::plural::{counted, listed};
 use kafka::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka::error::Error;
 
@@ -28,7 +28,6 @@ use crate::leader::last_copy::{self, Search, Searches};
 use crate::leader::topics::selection::describe;
 use crate::leader::{LeaderHandle, entries};
 use crate::state::{Checkpoint, Cutover, State, Switch};
-use crate::switch::listed;
 
 /// How long one step searches. The next one continues.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(3);
@@ -127,14 +126,7 @@ impl Query {
         let state = handle.state();
         let row = routes::find(&state, route)?;
         let mut topics = BTreeMap::new();
-        for (name, topic) in state.topics_of(route) {
-            if !switch.plan.covers(name)
-                || topic.leaving
-                || topic.switched
-                || row.sources.get(&topic.target) != Some(name)
-            {
-                continue;
-            }
+        for (name, topic) in state.switchable_topics(route).filter(|(name, _)| switch.plan.covers(name)) {
             let mut checkpoints = BTreeMap::new();
             for (id, slot) in state.slots_of(route, name) {
                 let Some(mut reached) = handle.reached(id, slot) else { continue };

@@ -159,12 +159,7 @@ fn paused_topics(
     if row.switched || named.is_empty() && !row.paused {
         return Err(ApiError::Conflict(format!("route {route} is not paused, or was switched before")));
     }
-    let open = state.topics_of(route).filter(|(name, topic)| {
-        !topic.leaving
-            && !topic.switched
-            && row.sources.get(&topic.target) == Some(name)
-            && (named.is_empty() || named.contains(*name))
-    });
+    let open = state.switchable_topics(route).filter(|(name, _)| named.is_empty() || named.contains(*name));
     let mut topics = BTreeMap::new();
     for (name, topic) in open {
         if !row.paused && !topic.paused {

@@ -17,6 +17,7 @@ mod step;
 use std::collections::BTreeSet;
 
 use common::ids::{RouteName, TopicName};
+use common::plural::listed;
 use common::states::SwitchState;
 use proto::v1;
 
@@ -26,7 +27,7 @@ use crate::api::base::{Api, parse};
 use crate::state::stored::FAILOVER;
 use crate::state::{Command, Rejection, Risk, SwitchPlan};
 use crate::switch::request::{self, Mismatch, Validity};
-use crate::switch::{listed, reverse};
+use crate::switch::reverse;
 use step::StepRequest;
 
 pub use detached::advance_detached;
