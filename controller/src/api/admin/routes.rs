@@ -11,6 +11,7 @@ use kafka::error::Error;
 use proto::v1;
 
 use super::engines::{self, TargetTopics};
+use super::outages::without_address_advice;
 use super::pauses::Pauses;
 use super::route_settings::{self, matcher};
 use super::same_cluster::{self, Comparison};
@@ -426,6 +427,12 @@ pub fn all(
     state.routes().iter().map(row).collect()
 }
 
+/// The addresses of a route with partitions have worked, so advice to correct them would mislead in an outage.
+fn trouble_text(route: &Route, error: &Error) -> String {
+    let text = error.to_string();
+    if route.slots == 0 { text } else { without_address_advice(&text) }
+}
+
 fn row(name: &RouteName, route: &Route, topics: u32, sum: Sum, trouble: Option<&Error>) -> v1::Route {
     let settings = route.settings.clone();
     let state = match trouble {
@@ -450,7 +457,7 @@ fn row(name: &RouteName, route: &Route, topics: u32, sum: Sum, trouble: Option<&
         lag: sum.lag.certain(),
         lag_records: sum.lag.records(),
         lag_state: sum.lag.state().to_owned(),
-        trouble: trouble.map(Error::to_string).unwrap_or_default(),
+        trouble: trouble.map(|error| trouble_text(route, error)).unwrap_or_default(),
         pool: settings.pool.into(),
         group: settings.group,
         include: settings.filter.include,
