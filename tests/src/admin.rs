@@ -168,18 +168,27 @@ impl Admin {
         wait::until_or_none(CALL_DEADLINE, || fetch().ok()).unwrap_or_else(|| fetch().expect("fetch watermarks"))
     }
 
-    /// The last stable offset of each partition of these topics, all read with one client.
+    /// The last stable offset of each partition of these topics, all read with one request for each broker.
     pub fn ends(&self, topics: &[&str]) -> BTreeMap<(String, i32), i64> {
         let mut config = client_config(&self.bootstrap);
         let client: BaseConsumer = config.set("isolation.level", "read_committed").create().expect("create a consumer");
-        let partitions = |topic: &str| 0..self.partitions(topic);
-        let places = topics.iter().flat_map(|topic| partitions(topic).map(move |partition| (*topic, partition)));
-        let end = |(topic, partition)| {
-            // After its start, a broker answers slightly before it leads its partitions. `offsets` waits for that.
-            let found = client.fetch_watermarks(topic, partition, CALL_DEADLINE);
-            ((topic.to_owned(), partition), found.unwrap_or_else(|_| self.offsets(topic, partition, false)).1)
-        };
-        places.map(end).collect()
+        let mut request = TopicPartitionList::new();
+        for topic in topics {
+            for partition in 0..self.partitions(topic) {
+                request.add_partition_offset(topic, partition, Offset::End).expect("a valid offset");
+            }
+        }
+        let response = client.offsets_for_times(request.clone(), CALL_DEADLINE).unwrap_or(request);
+        let mut ends = BTreeMap::new();
+        for element in response.elements() {
+            let end = match element.offset() {
+                Offset::Offset(end) => end,
+                // After its start, a broker answers slightly before it leads its partitions. `offsets` waits for that.
+                _ => self.offsets(element.topic(), element.partition(), false).1,
+            };
+            ends.insert((element.topic().to_owned(), element.partition()), end);
+        }
+        ends
     }
 
     /// The consumer groups of this cluster, with and without members.
