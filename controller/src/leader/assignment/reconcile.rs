@@ -62,7 +62,7 @@ async fn reconcile(context: &Context, observations: &Arc<Observations>, work: &m
     let (of, observed) = (context.clone(), observations.clone());
     let (moves, settled) = work.run(move || replan(&of, &observed)).await;
     log_plan(&moves);
-    for moves in entries(moves, |_| 1) {
+    for moves in entries_by_session(moves) {
         let outcome = context.propose_or_log(Command::Moves(moves.clone())).await?;
         log_refused(outcome.as_ref());
         count_moves(&moves, outcome.as_ref());
@@ -72,6 +72,21 @@ async fn reconcile(context: &Context, observations: &Arc<Observations>, work: &m
         all_stand &= context.propose_or_log(settled).await?.is_some();
     }
     Ok(all_stand)
+}
+
+/// Splits a plan into log entries. Each entry causes a whole snapshot for each session in it, so in a plan with several
+/// entries the moves of a session stay together.
+fn entries_by_session(moves: Vec<Move>) -> Vec<Vec<Move>> {
+    let in_planned_order = entries(moves, |_| 1);
+    if in_planned_order.len() <= 1 {
+        return in_planned_order;
+    }
+    let mut moves: Vec<Move> = in_planned_order.into_iter().flatten().collect();
+    moves.sort_by_key(|planned| match planned.step {
+        Step::Release { from } => from,
+        Step::Assign { to } => to,
+    });
+    entries(moves, |_| 1)
 }
 
 /// Logs one line for a plan, and its moves at the level `debug`.

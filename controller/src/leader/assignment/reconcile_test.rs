@@ -40,6 +40,24 @@ impl CommandLog for LosesMoves {
     }
 }
 
+#[test]
+fn a_large_plan_changes_each_session_in_at_most_two_entries() {
+    let sessions: Vec<SessionId> = (1..=100).map(SessionId::from_number).collect();
+    let assign = |(partition, &to): (u32, &SessionId)| Move {
+        partition: id("a", partition),
+        planned_on: Epoch(0),
+        step: Step::Assign { to },
+        cause: Cause::New,
+    };
+    let entries = entries_by_session((0..20_000).zip(sessions.iter().cycle()).map(assign).collect());
+    assert_eq!(entries.iter().map(Vec::len).sum::<usize>(), 20_000);
+    assert!(entries.len() > 2);
+    for to in sessions {
+        let changing = entries.iter().filter(|entry| entry.iter().any(|planned| planned.step == Step::Assign { to }));
+        assert!(changing.count() <= 2, "{to}");
+    }
+}
+
 #[tokio::test(start_paused = true)]
 async fn moves_whose_outcome_is_unknown_are_planned_again_without_another_change() {
     let log = Arc::new(LosesMoves { log: LocalLog::new(FleetId::new("f").unwrap()), moves: AtomicUsize::new(3) });
