@@ -106,6 +106,12 @@ route_options! {
         label: Some("Rate limit"),
         help: "How much all workers together may copy per second, such as 50MiB; none or 0 for no limit. Partitions without a backlog go first"
     }
+    follow_settings: bool = true, {
+        format: 13,
+        label: Some("Follow settings"),
+        help: "Make later changes of a source topic's settings at the target, too. With off, topics are still created \
+               and grown"
+    }
 }
 
 /// Defines an enum whose variants users choose by name.

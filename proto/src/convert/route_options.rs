@@ -21,6 +21,7 @@ impl From<GivenOptions> for v1::RouteOptions {
             mm2_checkpoints: from.mm2_checkpoints,
             identical_offsets: from.offsets.map(|offsets| offsets == Offsets::Identical),
             rate_limit_bytes: from.rate_limit.map(|rate| rate.map_or(0, Rate::bytes)),
+            follow_settings: from.follow_settings,
         }
     }
 }
@@ -40,6 +41,7 @@ impl From<v1::RouteOptions> for GivenOptions {
             mm2_checkpoints: from.mm2_checkpoints,
             offsets: from.identical_offsets.map(|are| if are { Offsets::Identical } else { Offsets::Translated }),
             rate_limit: from.rate_limit_bytes.map(Rate::new),
+            follow_settings: from.follow_settings,
         }
     }
 }

@@ -5,7 +5,7 @@ use proto::v1;
 use super::engines;
 use crate::api::base::errors::ApiError;
 use crate::api::base::{Api, parse};
-use crate::state::stored::{FAILOVER, NEWEST};
+use crate::state::stored::{FAILOVER, NEWEST, TOPOLOGIES};
 use crate::state::{Command, State};
 
 pub async fn upgrade(api: &Api, request: v1::UpgradeFormatRequest) -> Result<v1::ChangeReply, ApiError> {
@@ -19,10 +19,15 @@ pub async fn upgrade(api: &Api, request: v1::UpgradeFormatRequest) -> Result<v1:
 
 /// The note for `status`.
 pub fn note(state: &State) -> Option<String> {
-    (!state.keeps_failover_state()).then(|| {
-        format!(
-            "without data format {FAILOVER}, the fleet cannot account for records after the loss of a site; when all members \
-             are upgraded and you no longer need a downgrade, enable it: `replisome controller upgrade-format`"
-        )
-    })
+    let lack = if !state.keeps_failover_state() {
+        format!("without data format {FAILOVER}, the fleet cannot account for records after the loss of a site")
+    } else if !state.keeps_topology_state() {
+        format!("without data format {TOPOLOGIES}, an election loses some of what the fleet knows about its topics")
+    } else {
+        return None;
+    };
+    Some(format!(
+        "{lack}; when all members are upgraded and you no longer need a downgrade, enable it: \
+         `replisome controller upgrade-format`"
+    ))
 }

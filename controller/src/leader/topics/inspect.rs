@@ -128,7 +128,7 @@ impl Inspector {
         let mode = |topic: &TopicName| {
             if view.facts(topic).is_none_or(|facts| ids.get(topic) != Some(&facts.ids())) {
                 Mode::New
-            } else if view.settings.manage_topics && may_change(topic) {
+            } else if view.settings.manage_topics && view.settings.options.follow_settings && may_change(topic) {
                 Mode::Follow
             } else {
                 Mode::Watch

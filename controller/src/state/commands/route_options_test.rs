@@ -55,6 +55,7 @@ fn the_audit_event_has_the_options_that_are_set() {
         r#""mm2_checkpoints":true"#,
         r#""offsets":"identical""#,
         r#""rate_limit":1024"#,
+        r#""follow_settings":false"#,
     ] {
         assert!(all.contains(field), "{field}: {all}");
     }

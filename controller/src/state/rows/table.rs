@@ -11,7 +11,7 @@ use common::ids::{
 use super::requests::Requests;
 use super::{Balance, Events, Hold, Retired, Route, Rows, Session, Slot, Token, Topic, UnknownRows, Worker};
 use crate::state::types::event::Event;
-use crate::state::types::format::FAILOVER;
+use crate::state::types::format::{FAILOVER, TOPOLOGIES};
 use crate::state::types::request_id::RequestId;
 
 /// The fleet id of a table before the fleet is created.
@@ -113,6 +113,11 @@ impl State {
     /// Whether the table keeps checkpoints and switches. In an upgraded fleet, an operator must allow that first.
     pub fn keeps_failover_state(&self) -> bool {
         self.enabled_format >= FAILOVER
+    }
+
+    /// Whether the leader may write what format 13 has added. In an upgraded fleet, an operator must allow that first.
+    pub fn keeps_topology_state(&self) -> bool {
+        self.enabled_format >= TOPOLOGIES
     }
 
     pub fn clusters(&self) -> &BTreeMap<ClusterName, ClusterConfig> {

@@ -2,11 +2,11 @@
 //!
 //! ```text
 //! State, [Envelope] ──> format 7, if it can express the value ──> bytes
-//!                  └──> format 8 to 12, otherwise ──────────────> bytes
+//!                  └──> format 8 to 13, otherwise ──────────────> bytes
 //! ```
 //!
 //! - `format_7`: what release 7017ef2 wrote. Copies of its types, serialised with postcard. It never changes.
-//! - `format_8`: protobuf messages, which only grow. Formats 8 to 12 differ in what they contain.
+//! - `format_8`: protobuf messages, which only grow. Formats 8 to 13 differ in what they contain.
 //!
 //! Each value is written in the oldest format that can express it. So an upgraded controller changes nothing in its data
 //! directory until a command needs the newer format, and controllers of both releases can run together. See
@@ -24,8 +24,9 @@ use super::rows::State;
 use super::rows::requests::Fingerprint;
 use super::types::command::{Command, Envelope};
 use super::types::event::EventKind;
+use super::types::switch::{Risk, SwitchPlan};
 
-pub use super::types::format::{FAILOVER, GROUPS, MESSAGES, NEWEST, OLDEST, SWITCHES, TOKENS, Unreadable};
+pub use super::types::format::{FAILOVER, GROUPS, MESSAGES, NEWEST, OLDEST, SWITCHES, TOKENS, TOPOLOGIES, Unreadable};
 
 /// The size of a stored item, for the size limit of log entries.
 pub use frozen::Item;
@@ -42,6 +43,8 @@ impl State {
                 .max();
             let of_topics = self.topics.values().any(|topic| topic.switched).then_some(SWITCHES);
             let format = of_routes.max(of_topics).unwrap_or(OLDEST).max(if has_tokens { TOKENS } else { MESSAGES });
+            let switches = self.routes.values().flat_map(|route| &route.switches);
+            let format = switches.map(|switch| format_of_plan(&switch.plan)).fold(format, u8::max);
             format_8::encode_table(self, vec![format.max(self.enabled_format)])
         })
     }
@@ -69,7 +72,8 @@ pub fn format_of(command: &Command, is_audited: bool) -> u8 {
         Command::Switch { .. } => SWITCHES,
         Command::EnableFormat { format } => FAILOVER.max(*format),
         Command::NoteCheckpoints(_) | Command::NoteSources(_) => FAILOVER,
-        Command::StartSwitch { .. } | Command::ChangeSwitch { .. } | Command::CancelSwitch { .. } => FAILOVER,
+        Command::StartSwitch { plan, .. } => format_of_plan(plan),
+        Command::ChangeSwitch { .. } | Command::CancelSwitch { .. } => FAILOVER,
         Command::Stranded { .. } => FAILOVER,
         Command::AddRoute { settings, .. } => format_of_settings(settings),
         Command::UpdateRoute { from, to, .. } => format_of_settings(from).max(format_of_settings(to)),
@@ -84,6 +88,11 @@ fn format_of_settings(settings: &RouteSettings) -> u8 {
     let RouteSettings { groups, rename, way_back_of, options, .. } = settings;
     let least = if groups.is_some() || rename.is_some() || way_back_of.is_some() { GROUPS } else { OLDEST };
     options.changed().map(|(option, _)| option.format).fold(least, u8::max)
+}
+
+/// Format 12 has the risks up to `StrandedRecords`.
+fn format_of_plan(plan: &SwitchPlan) -> u8 {
+    if plan.accepted.iter().all(|risk| *risk <= Risk::StrandedRecords) { FAILOVER } else { TOPOLOGIES }
 }
 
 /// The same for the commands of a log entry.

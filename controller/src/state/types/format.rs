@@ -16,8 +16,11 @@ pub const GROUPS: u8 = 10;
 pub const SWITCHES: u8 = 11;
 /// The table keeps what a failover needs, and switches in progress. The leader uses it only after `EnableFormat`.
 pub const FAILOVER: u8 = 12;
+/// Switches accept further risks, routes can keep their target's settings, and the table keeps what the leader has
+/// found out about topics. The leader uses it only after `EnableFormat`.
+pub const TOPOLOGIES: u8 = 13;
 /// The newest format that this release reads and writes.
-pub const NEWEST: u8 = FAILOVER;
+pub const NEWEST: u8 = TOPOLOGIES;
 
 const _: () = {
     let mut index = 0;

@@ -22,7 +22,8 @@ pub struct SwitchPlan {
 }
 
 common::named_enums! {
-    /// What can lose or skip records, and does not pass with time.
+    /// What can lose or skip records, and does not pass with time. Add new ones at the end: the order tells which data
+    /// format has them.
     Risk {
         GroupsAhead = "groups-ahead",
         UnreadRecords = "unread-records",

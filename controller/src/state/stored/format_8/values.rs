@@ -73,6 +73,7 @@ impl Stored<Option<m::Settings>> for RouteSettings {
             mm2_checkpoints,
             offsets,
             rate_limit,
+            follow_settings,
         } = *options;
         Some(m::Settings {
             source: source.store(),
@@ -98,6 +99,7 @@ impl Stored<Option<m::Settings>> for RouteSettings {
             mm2_checkpoints,
             identical_offsets: offsets == Offsets::Identical,
             rate_limit: rate_limit.map_or(0, Rate::bytes),
+            leave_settings: !follow_settings,
         })
     }
 
@@ -129,6 +131,7 @@ impl Stored<Option<m::Settings>> for RouteSettings {
                 mm2_checkpoints: Some(message.mm2_checkpoints),
                 offsets: message.identical_offsets.then_some(Offsets::Identical),
                 rate_limit: Some(Rate::new(message.rate_limit)),
+                follow_settings: Some(!message.leave_settings),
             }),
         })
     }
