@@ -70,6 +70,16 @@ named_enums! {
         Unknown = "unknown",
     }
 
+    /// How urgent a problem is. The most urgent one sorts first.
+    Severity {
+        /// Records are lost or wrong, or copying has stopped and needs a decision.
+        Critical = "critical",
+        /// Nothing is lost, but something waits, or is at risk.
+        Warning = "warning",
+        /// An expected effect of what an operator has chosen or begun.
+        Info = "info",
+    }
+
     SwitchState {
         /// The route copies until the target has everything, and the source is quiet.
         Draining = "draining",

@@ -115,7 +115,7 @@ fn unanswered(last: &GetStatusReply, failure: &Failure) -> GetStatusReply {
         fleet: last.fleet.clone(),
         revision: last.revision,
         controller_epoch: last.controller_epoch,
-        problems: vec![Problem { what, remedy }],
+        problems: vec![Problem::critical(what, remedy)],
         ..GetStatusReply::default()
     }
 }

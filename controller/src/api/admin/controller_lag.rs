@@ -8,12 +8,11 @@ pub fn problems(controllers: &[Controller]) -> impl Iterator<Item = Problem> {
 }
 
 fn problem(Controller { id, address, entries_behind, .. }: &Controller) -> Problem {
-    Problem {
-        what: format!(
+    Problem::warning(
+        format!(
             "controller {id} at {address} stays behind the leader, so it cannot take over; missing log entries: {entries_behind}"
         ),
-        remedy: "if it has just started, wait until it has caught up; otherwise check its log, its disk, and its link \
-                 to the leader, which needs 10 Mbit/s and a round trip of at most 250 ms"
-            .to_owned(),
-    }
+        "if it has just started, wait until it has caught up; otherwise check its log, its disk, and its link \
+                 to the leader, which needs 10 Mbit/s and a round trip of at most 250 ms",
+    )
 }

@@ -54,25 +54,28 @@ impl Findings {
 
     pub fn problems(self) -> Vec<Problem> {
         let list = |id: &RoutePartition| command!("replisome topic describe --route {} {}", id.route, id.topic);
-        let differing = self.differing.into_iter().map(|(route, (count, example, from))| Problem {
-            what: format!(
+        let differing = self.differing.into_iter().map(|(route, (count, example, from))| Problem::warning(
+            format!(
                 "route {route}: the offsets of {} are not identical, such as those of {example} from offset {from} on",
                 counted(count, "partition")
             ),
-            remedy: format!(
+            format!(
                 "all records are copied, and groups are translated; translate other offsets: {}; for each partition: {}; \
                  for the cause: `replisome event list`",
                 command!("replisome offset translate --route {} TOPIC:PARTITION:OFFSET", route),
                 list(&example)
             ),
-        });
-        let filling = self.filling.into_iter().map(|(route, (count, example, sum))| Problem {
-            what: format!(
-                "route {route}: {} prepared for identical offsets, with {} left to fill",
-                counted_with(count, "partition", ["is", "are"]),
-                counted(sum, "offset")
-            ),
-            remedy: format!("wait, and start no consumer at the target before; for each partition: {}", list(&example)),
+        ).on_route(route));
+        let filling = self.filling.into_iter().map(|(route, (count, example, sum))| {
+            Problem::info(
+                format!(
+                    "route {route}: {} prepared for identical offsets, with {} left to fill",
+                    counted_with(count, "partition", ["is", "are"]),
+                    counted(sum, "offset")
+                ),
+                format!("wait, and start no consumer at the target before; for each partition: {}", list(&example)),
+            )
+            .on_route(route)
         });
         differing.chain(filling).collect()
     }

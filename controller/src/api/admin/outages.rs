@@ -96,13 +96,14 @@ impl<'a> Outages<'a> {
 
     pub fn problems(&self) -> Vec<Problem> {
         let problem = |outage: &Outage<'_>| {
-            if outage.routes.iter().all(|route| route.partitions == 0) {
+            let problem = if outage.routes.iter().all(|route| route.partitions == 0) {
                 outage.before_first_use()
             } else if outage.is_reached_by_workers {
                 outage.of_leader_only()
             } else {
                 self.of_lost(outage)
-            }
+            };
+            problem.on_routes(outage.routes.iter().map(|route| &route.name))
         };
         self.outages.values().map(problem).collect()
     }
@@ -152,36 +153,36 @@ impl<'a> Outages<'a> {
             remedy.push("no route needs a failover".to_owned());
         }
         remedy.push(format!("see {RUNBOOK}"));
-        Problem { what: what.join("; "), remedy: remedy.join("; ") }
+        Problem::critical(what.join("; "), remedy.join("; "))
     }
 }
 
 impl Outage<'_> {
     fn before_first_use(&self) -> Problem {
         let Self { cluster, routes, error, .. } = self;
-        Problem {
-            what: format!("cluster {cluster} does not respond, so {} cannot begin to copy: {error}", named(routes)),
-            remedy: format!(
+        Problem::warning(
+            format!("cluster {cluster} does not respond, so {} cannot begin to copy: {error}", named(routes)),
+            format!(
                 "check that the controllers can reach its brokers, and its client properties: {}",
                 command!("replisome cluster describe {}", cluster)
             ),
-        }
+        )
     }
 
     fn of_leader_only(&self) -> Problem {
-        Problem {
-            what: format!(
+        Problem::warning(
+            format!(
                 "cluster {} does not respond to the leader, but workers have reached it within the last seconds; new \
                  topics, settings and consumer groups of {} are not copied",
                 self.cluster,
                 named(&self.routes)
             ),
-            remedy: format!(
+            format!(
                 "check the network between the leader and its brokers ({}); while workers reach it, no route needs a \
                  failover",
                 self.cause()
             ),
-        }
+        )
     }
 
     fn cause(&self) -> String {

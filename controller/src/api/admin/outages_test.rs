@@ -37,7 +37,7 @@ fn problem(routes: &[Route], copying_routes: &[&str]) -> Problem {
 #[test]
 fn a_lost_source_has_the_loss_of_its_routes_and_the_command() {
     let routes = [route("a", "west", "east"), route("b", "west", "east"), route("c", "north", "east")];
-    let Problem { what, remedy } = problem(&routes, &["c"]);
+    let Problem { what, remedy, .. } = problem(&routes, &["c"]);
     assert_eq!(
         what,
         "cluster west does not respond; a failover of routes a, b to cluster east would lose at least 250 records, as \

@@ -1,7 +1,7 @@
-//! The problems of a fleet with their remedies, as text for operators, the most important first. Similar ones are one
+//! The problems of a fleet with their remedies and severities, as text for operators. Similar ones are one
 //! problem, with a count and an example. Pure.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use common::command;
@@ -10,6 +10,7 @@ use common::ids::{
 };
 use common::plural::{counted, counted_with};
 use common::reason::{Reason, Side};
+use common::states::Severity;
 use kafka::error::ErrorKind;
 use proto::v1;
 use proto::v1::Problem;
@@ -39,10 +40,6 @@ pub struct Stall {
 /// Stalls with the same key are one problem. Those that end by themselves come last.
 type StallKey = (bool, &'static str, bool);
 
-fn problem(what: impl Into<String>, remedy: impl Into<String>) -> Problem {
-    Problem { what: what.into(), remedy: remedy.into() }
-}
-
 /// The problems of the controllers, as controller `node` sees them.
 pub fn of_controllers(controllers: &[v1::Controller], standing: &RaftStatus, node: u64, is_led: bool) -> Vec<Problem> {
     let mut problems = Vec::new();
@@ -50,17 +47,17 @@ pub fn of_controllers(controllers: &[v1::Controller], standing: &RaftStatus, nod
     let majority = all / 2 + 1;
     match &standing.leader {
         _ if is_led => {}
-        Some((leader, address)) if *leader != node && standing.has_quorum => problems.push(problem(
+        Some((leader, address)) if *leader != node && standing.has_quorum => problems.push(Problem::info(
             format!("controller {node} does not lead, so this page is incomplete"),
             format!("ask controller {leader}, which leads: {}", command!("replisome status --controllers {}", address)),
         )),
         // The controller waits to join a fleet; its trouble says so.
         _ if !standing.initialized && controllers.is_empty() => {}
-        _ if !standing.initialized => problems.push(problem(
+        _ if !standing.initialized => problems.push(Problem::warning(
             "the fleet does not exist yet",
             "start all controllers in initial-members; the one with the lowest id then creates the fleet",
         )),
-        _ => problems.push(problem(
+        _ => problems.push(Problem::critical(
             "no controller leads; workers continue to copy, but nothing can be changed",
             format!(
                 "start {majority} of the {all} controllers with their data directories, and check the network between them; if a \
@@ -70,27 +67,27 @@ pub fn of_controllers(controllers: &[v1::Controller], standing: &RaftStatus, nod
         )),
     }
     if let Some(trouble) = &standing.trouble {
-        problems.push(problem(format!("controller {node} does not work"), trouble.clone()));
+        problems.push(Problem::warning(format!("controller {node} does not work"), trouble.clone()));
     }
     for controller in controllers.iter().filter(|controller| controller.role == "unreachable") {
         let v1::Controller { id, address, .. } = controller;
-        problems.push(problem(
+        problems.push(Problem::warning(
             format!("controller {id} at {address} does not answer"),
             format!("start it, or check the network; the fleet works while {majority} of {all} answer"),
         ));
     }
     for v1::Controller { id, address, trouble, .. } in controllers.iter().filter(|one| !one.trouble.is_empty()) {
-        problems.push(problem(format!("controller {id} at {address} does not work"), trouble.clone()));
+        problems.push(Problem::warning(format!("controller {id} at {address} does not work"), trouble.clone()));
     }
     problems.extend(super::controller_lag::problems(controllers));
     for v1::Controller { id, address, warning, .. } in controllers.iter().filter(|one| !one.warning.is_empty()) {
-        problems.push(problem(
+        problems.push(Problem::warning(
             format!("controller {id} at {address}: {warning}"),
             "move its data directory to a larger or faster disk, or to a disk of its own",
         ));
     }
     for v1::Controller { id, address, .. } in controllers.iter().filter(|controller| !controller.votes) {
-        problems.push(problem(
+        problems.push(Problem::info(
             format!("controller {id} at {address} is a learner and has no vote"),
             format!(
                 "to give it a vote: {}; to remove it: `replisome controller remove {id}`",
@@ -99,7 +96,7 @@ pub fn of_controllers(controllers: &[v1::Controller], standing: &RaftStatus, nod
         ));
     }
     if all > 0 && all.is_multiple_of(2) {
-        problems.push(problem(
+        problems.push(Problem::info(
             format!("{all} controllers vote, which tolerates no more failures than {}", all - 1),
             "add one: `replisome controller add ID --address HOST:PORT`; or remove one: `replisome controller remove ID`",
         ));
@@ -110,7 +107,7 @@ pub fn of_controllers(controllers: &[v1::Controller], standing: &RaftStatus, nod
 /// Controllers and workers of an older release.
 pub fn of_old_versions(controllers: &[v1::Controller], workers: &[v1::Worker]) -> Vec<Problem> {
     let controller = |v1::Controller { id, address, version, .. }: &v1::Controller| {
-        problem(
+        Problem::info(
             format!("controller {id} at {address} runs an older release ({version}) than others"),
             "upgrade it; until then, commands that it does not know are refused",
         )
@@ -120,7 +117,7 @@ pub fn of_old_versions(controllers: &[v1::Controller], workers: &[v1::Worker]) -
         workers.iter().filter(|worker| worker.state != "lost" && releases::is_older(&worker.version)).collect();
     if let Some(v1::Worker { id, version, .. }) = old.first() {
         let count = old.len();
-        problems.push(problem(
+        problems.push(Problem::info(
             format!(
                 "{} an older release than the leader, for example {id} ({version})",
                 counted_with(count, "worker", ["runs", "run"])
@@ -137,7 +134,7 @@ pub fn of_holds(state: &State, workers: &[v1::Worker]) -> Vec<Problem> {
         let Hold { lost, registered, lasts, .. } = hold;
         let missing = named(workers, "suspect").filter(|worker| worker.pool == pool.as_str());
         let waiting: u32 = missing.map(|worker| worker.partitions).sum();
-        problem(
+        Problem::critical(
             format!(
                 "{lost} of {registered} workers of pool {pool} were lost at once: {} with the missing workers until \
                  these are back, at most for {lasts:?}",
@@ -147,16 +144,16 @@ pub fn of_holds(state: &State, workers: &[v1::Worker]) -> Vec<Problem> {
                 "check their hosts, and the network between them and the controllers; if they will not come back: `replisome \
                  worker release-hold --pool {pool}`"
             ),
-        )
+        ).on_routes(routes_of_pool(state, pool))
     };
     state.holds().iter().map(tell).collect()
 }
 
 /// Pools without a worker that takes work, although partitions wait for one.
-pub fn of_pools(unassigned: &BTreeMap<PoolName, u32>, workers: &[v1::Worker]) -> Vec<Problem> {
+pub fn of_pools(state: &State, unassigned: &BTreeMap<PoolName, u32>, workers: &[v1::Worker]) -> Vec<Problem> {
     let is_served = |pool: &PoolName| named(workers, "live").any(|worker| worker.pool == pool.as_str());
     let tell = |(pool, partitions): (&PoolName, &u32)| {
-        problem(
+        Problem::critical(
             format!(
                 "no worker of pool {pool} takes work, and {} for one",
                 counted_with(partitions, "partition", ["waits", "wait"])
@@ -164,9 +161,18 @@ pub fn of_pools(unassigned: &BTreeMap<PoolName, u32>, workers: &[v1::Worker]) ->
             format!(
                 "start one with pool = \"{pool}\": `replisome worker run --config FILE`; or end a drain: `replisome worker undrain ID`"
             ),
-        )
+        ).on_routes(routes_of_pool(state, pool))
     };
     unassigned.iter().filter(|(pool, _)| !is_served(pool)).map(tell).collect()
+}
+
+/// The routes that need the workers of a pool.
+fn routes_of_pool<'a>(state: &'a State, pool: &'a PoolName) -> impl Iterator<Item = &'a RouteName> {
+    state
+        .routes()
+        .iter()
+        .filter(move |(_, route)| route.settings.pool == *pool && !route.switched)
+        .map(|(name, _)| name)
 }
 
 /// Lost workers, and workers that do not answer.
@@ -175,7 +181,7 @@ pub fn of_workers(workers: &[v1::Worker], holds: &BTreeMap<PoolName, Hold>) -> V
     for v1::Worker { id, address, pool, .. } in named(workers, "lost") {
         let is_served = named(workers, "live").any(|worker| worker.pool == *pool);
         let others_have_them = if is_served { ", and other workers have its partitions" } else { "" };
-        problems.push(problem(
+        problems.push(Problem::warning(
             format!("worker {id} at {address} is lost{others_have_them}"),
             format!("start it again, or remove it from the list: `replisome worker remove {id}`"),
         ));
@@ -187,7 +193,7 @@ pub fn of_workers(workers: &[v1::Worker], holds: &BTreeMap<PoolName, Hold>) -> V
                 "wait some seconds: it comes back, or other workers get its partitions; otherwise check its host and the network"
             }
         };
-        problems.push(problem(
+        problems.push(Problem::warning(
             format!("worker {id} at {address} does not answer, and has {}", counted(partitions, "partition")),
             remedy,
         ));
@@ -212,7 +218,7 @@ pub fn of_releases(
     }
     let describe = |(id, (count, example, waited)): (&WorkerId, (usize, RoutePartition, Duration))| {
         let seconds = waited.as_secs();
-        problem(
+        Problem::warning(
             format!(
                 "worker {id} has not released {} for {seconds} s, for example {example}",
                 counted(count, "partition")
@@ -227,7 +233,7 @@ pub fn of_releases(
 /// Workers that restart again and again.
 pub fn of_flapping(flapping: Vec<WorkerId>) -> impl Iterator<Item = Problem> {
     flapping.into_iter().map(|id| {
-        problem(
+        Problem::warning(
             format!("worker {id} restarted three times or more within a minute"),
             "find the cause in its log; meanwhile, other workers get its partitions at each restart",
         )
@@ -245,7 +251,7 @@ pub fn of_foreign_workers(state: &State, foreign: &BTreeMap<WorkerId, FleetId>) 
         "worker {worker}{others} {verb} to fleet {fleet}, not to this one ({}), and cannot register here",
         state.fleet()
     );
-    Some(problem(
+    Some(Problem::warning(
         what,
         "if the controllers lost their data directories and created a new fleet: stop them, and restore a backup: \
          `replisome controller restore FILE`; if the workers are to join this fleet: restart them",
@@ -259,7 +265,7 @@ fn named<'a>(workers: &'a [v1::Worker], state: &'static str) -> impl Iterator<It
 /// Clusters whose client properties are wrong. The errors name them.
 pub fn of_clusters(errors: Vec<kafka::error::Error>) -> impl Iterator<Item = Problem> {
     errors.into_iter().map(|error| {
-        problem(
+        Problem::warning(
             error.text,
             "correct the client property, or the file that it names on every controller and worker; to change a property, \
              remove the cluster and add it again",
@@ -287,19 +293,25 @@ pub fn of_routes(state: &State, troubles: &Troubles) -> Vec<Problem> {
             _ => format!("correct the cause on clusters {source} and {target}"),
         };
         let remedy = format!("{remedy}; assigned partitions are copied meanwhile");
-        Some(problem(format!("route {route}: its topics cannot be inspected: {error}"), remedy))
+        Some(
+            Problem::warning(format!("route {route}: its topics cannot be inspected: {error}"), remedy).on_route(route),
+        )
     };
     troubles.iter().filter_map(describe).collect()
 }
 
 /// Topics and partitions that are not copied.
 pub fn of_stalls(stalls: Vec<Stall>) -> Vec<Problem> {
-    let mut alike = BTreeMap::<StallKey, (usize, Stall)>::new();
+    let mut alike = BTreeMap::<StallKey, Vec<Stall>>::new();
     for stall in stalls {
         let key = (stall.reason.heals(), stall.reason.kind(), stall.partition.is_none());
-        alike.entry(key).or_insert((0, stall)).0 += 1;
+        alike.entry(key).or_default().push(stall);
     }
-    let describe = |((heals, kind, is_topic), (count, example)): (StallKey, (usize, Stall))| {
+    let describe = |((heals, kind, is_topic), stalls): (StallKey, Vec<Stall>)| {
+        let count = stalls.len();
+        let example = &stalls[0];
+        let routes = BTreeSet::from_iter(stalls.iter().map(|stall| &stall.route));
+        let severity = if heals { Severity::Warning } else { Severity::Critical };
         let thing = match (is_topic, count) {
             (true, 1) => "topic",
             (true, _) => "topics",
@@ -314,7 +326,7 @@ pub fn of_stalls(stalls: Vec<Stall>) -> Vec<Problem> {
         };
         let such_as = if count == 1 { "" } else { "for example " };
         let text = format!("{count} {thing} {verb} ({kind}): {such_as}{}: {}", example.name(), example.reason);
-        problem(text, remedy(&example))
+        Problem::new(severity, text, remedy(example)).on_routes(routes)
     };
     alike.into_iter().map(describe).collect()
 }
@@ -342,20 +354,20 @@ pub fn of_incidents(state: &State, incidents: &BTreeMap<Subject, u64>) -> Vec<Pr
         let records = common::plural::counted(*records, "record");
         let verify = common::command!("replisome verify --route {}", route);
         Some(match kind {
-            Kind::Lost => problem(
+            Kind::Lost => Problem::critical(
                 format!("route {route}: target topic {target} has lost {records} that it had acknowledged{others}"),
                 format!(
                     "this is shown for a day; they are not copied again, so set the route's offset back to \
                      the first of them; to find it: {verify}"
                 ),
-            ),
-            Kind::Foreign => problem(
+            ).on_route(route),
+            Kind::Foreign => Problem::warning(
                 format!("route {route}: another producer has written {records} to target topic {target}{others}"),
                 format!(
                     "stop that producer, or let it write to the source; this is shown for an hour after its last record; to \
                      find its records: {verify}"
                 ),
-            ),
+            ).on_route(route),
         })
     };
     let incidents = Vec::from_iter(incidents);
@@ -371,23 +383,27 @@ pub fn of_timestamps(state: &State, notes: &BTreeMap<RouteName, Notes>) -> Optio
     });
     let targets: Vec<(&ClusterName, &TopicName)> = targets.collect();
     let (cluster, topic) = targets.first()?;
+    let routes = notes.iter().filter(|(_, notes)| !notes.restamped.is_empty()).map(|(route, _)| route);
     let what = match targets.len() {
         1 => format!("target topic {topic} of cluster {cluster} replaces"),
         count => format!("{count} target topics, such as {topic} of cluster {cluster}, replace"),
     };
-    Some(problem(
+    Some(Problem::warning(
         format!("{what} the timestamps of the records by the time of the copy (message.timestamp.type=LogAppendTime)"),
         format!(
             "change it: `kafka-configs --bootstrap-server TARGET --alter --entity-type topics --entity-name {topic} --add-config \
              message.timestamp.type=CreateTime`; records that are there already keep their new timestamps"
         ),
-    ))
+    ).on_routes(routes))
 }
 
 /// ACLs that do not follow the source.
 pub fn of_acls(notes: &BTreeMap<RouteName, Notes>) -> impl Iterator<Item = Problem> {
     notes.iter().flat_map(|(route, notes)| {
-        notes.acls.iter().map(move |(what, remedy)| problem(format!("route {route}: {what}"), remedy))
+        notes
+            .acls
+            .iter()
+            .map(move |(what, remedy)| Problem::warning(format!("route {route}: {what}"), remedy).on_route(route))
     })
 }
 
@@ -404,12 +420,12 @@ pub fn of_claims(state: &State, troubles: &Troubles) -> Vec<Problem> {
                 ["lost its", "lost their"]
             )
         );
-        Some(problem(
+        Some(Problem::warning(
             what,
             format!(
                 "check that the controllers can reach cluster {source} and have the permission to commit offsets there"
             ),
-        ))
+        ).on_route(route))
     };
     troubles.iter().filter_map(describe).collect()
 }
@@ -417,10 +433,11 @@ pub fn of_claims(state: &State, troubles: &Troubles) -> Vec<Problem> {
 /// Routes that cannot keep consumer groups at the target.
 pub fn of_groups(troubles: &Troubles) -> impl Iterator<Item = Problem> {
     troubles.iter().map(|(route, error)| {
-        problem(
+        Problem::warning(
             format!("route {route}: the offsets of consumer groups do not reach the target: {error}"),
             format!("correct the cause; to see which groups are concerned: `replisome group list --route {route}`"),
         )
+        .on_route(route)
     })
 }
 
@@ -430,7 +447,7 @@ pub fn of_retired(state: &State, troubles: &Troubles) -> Vec<Problem> {
         let error = troubles.get(route)?;
         let what = format!("removed route {route}: its offsets (group {group} on cluster {source}) cannot be deleted");
         let leave = format!("`replisome route remove {route} --keep-offsets`");
-        Some(problem(
+        Some(Problem::warning(
             format!("{what}: {error}"),
             format!("correct the cause on cluster {source}, or keep the offsets: {leave}"),
         ))
@@ -444,7 +461,7 @@ pub fn of_balance(balance: Balance) -> Option<Problem> {
     let what = format!(
         "balancing is frozen since revision {since}: a new worker gets only partitions without a worker, and pins wait"
     );
-    Some(problem(what, "to end it: `replisome rebalance unfreeze`"))
+    Some(Problem::info(what, "to end it: `replisome rebalance unfreeze`"))
 }
 
 impl Stall {

@@ -71,9 +71,9 @@ fn workers_are_missed_only_where_their_pool_has_work() {
     let in_pool = |pool: &str, worker| v1::Worker { pool: pool.to_owned(), ..worker };
     let (ours, theirs) = (|worker| in_pool("default", worker), |worker| in_pool("near", worker));
     let unassigned = [(PoolName::default(), 3)].into();
-    assert_eq!(of_pools(&BTreeMap::new(), &[]), []);
-    assert_eq!(of_pools(&unassigned, &[ours(worker("w1", "live")), theirs(worker("w2", "drained"))]), []);
-    let problems = of_pools(&unassigned, &[ours(worker("w1", "drained")), theirs(worker("w2", "live"))]);
+    assert_eq!(of_pools(&fleet(), &BTreeMap::new(), &[]), []);
+    assert_eq!(of_pools(&fleet(), &unassigned, &[ours(worker("w1", "live")), theirs(worker("w2", "drained"))]), []);
+    let problems = of_pools(&fleet(), &unassigned, &[ours(worker("w1", "drained")), theirs(worker("w2", "live"))]);
     assert_eq!(problems.len(), 1, "{problems:?}");
     assert_eq!(problems[0].what, "no worker of pool default takes work, and 3 partitions wait for one");
 }

@@ -38,12 +38,12 @@ impl Quotas {
                 false => (&settings.target, "TARGET", "producer_byte_rate"),
             };
             let list = command!("kafka-configs --bootstrap-server {} --describe --entity-type users", side);
-            Some(Problem {
-                what: format!("route {route} lags, and cluster {cluster} slows it down because of a quota"),
-                remedy: format!(
+            Some(Problem::warning(
+                format!("route {route} lags, and cluster {cluster} slows it down because of a quota"),
+                format!(
                     "wait, or raise {quota} or request_percentage of its user or client id; to list the quotas of users: {list}"
                 ),
-            })
+            ).on_route(route))
         };
         self.0.into_iter().filter_map(describe).collect()
     }
@@ -54,13 +54,13 @@ pub fn of_rate_limits(routes: &[Route], limited: &BTreeSet<RouteName>) -> Vec<Pr
     let describe = |name: &RouteName| {
         let route = routes.iter().find(|route| route.name == name.as_str() && route.lag_records > 0)?;
         let limit = RouteOptions::from(route.options?).rate_limit?;
-        Some(Problem {
-            what: format!("route {name} lags because of its rate limit of {limit} per second"),
-            remedy: format!(
-                "wait, or raise the limit: {}",
-                command!("replisome route update {} --rate-limit SIZE", name)
-            ),
-        })
+        Some(
+            Problem::info(
+                format!("route {name} lags because of its rate limit of {limit} per second"),
+                format!("wait, or raise the limit: {}", command!("replisome route update {} --rate-limit SIZE", name)),
+            )
+            .on_route(name),
+        )
     };
     limited.iter().filter_map(describe).collect()
 }

@@ -126,7 +126,7 @@ pub fn survey(leading: &Leadership) -> Survey {
     let problems = vec![
         (Kind::Clusters, outages.problems()),
         (Kind::Workers, problems::of_holds(&state, &workers)),
-        (Kind::Workers, problems::of_pools(&unassigned, &workers)),
+        (Kind::Workers, problems::of_pools(&state, &unassigned, &workers)),
         (Kind::Workers, problems::of_workers(&workers, state.holds())),
         (Kind::Workers, problems::of_releases(&state, is_there, leading.handle.overdue_releases())),
         (Kind::Workers, problems::of_flapping(leading.handle.flapping()).collect()),

@@ -149,33 +149,35 @@ pub fn problems(state: &State, reports: &Reports) -> Vec<Problem> {
         let cluster = &account.cluster;
         let dismiss = command!("replisome route recover {} --dismiss", route);
         if let Some(stranded) = describe_stranded(account.topics.iter()) {
-            problems.push(Problem {
-                what: format!("route {route}: cluster {cluster} has {stranded}"),
-                remedy: remedy(route, &account),
-            });
+            problems.push(
+                Problem::critical(format!("route {route}: cluster {cluster} has {stranded}"), remedy(route, &account))
+                    .on_route(route),
+            );
         }
         let lost = account.topics.iter().filter(|topic| !topic.loss.is_empty());
         if let Some(lost) = listed_if_any(lost.map(|topic| format!("topic {} ({})", topic.topic, topic.loss))) {
-            problems.push(Problem {
-                what: format!(
-                    "route {route}: cluster {cluster} has lost an unknown number of stranded records: {lost}"
-                ),
-                remedy: format!(
-                    "they cannot be recovered; to acknowledge that, after recovering all others: {dismiss}"
-                ),
-            });
+            problems.push(
+                Problem::critical(
+                    format!("route {route}: cluster {cluster} has lost an unknown number of stranded records: {lost}"),
+                    format!("they cannot be recovered; to acknowledge that, after recovering all others: {dismiss}"),
+                )
+                .on_route(route),
+            );
         }
         // The first count after a planned switch or an election takes a moment, and is no problem.
         let handovers = &state.routes()[route].handovers;
         let is_obstructed = !account.counting || handovers.iter().any(Handover::has_unconfirmed_failure);
         if !account.unknown.is_empty() && is_obstructed && !handovers.iter().all(|handover| handover.accepts_unknown) {
-            problems.push(Problem {
-                what: format!(
-                    "route {route}: the number of stranded records on cluster {cluster} is unknown: {}",
-                    account.unknown
-                ),
-                remedy: format!("they are counted as soon as possible; if the cluster is gone for good: {dismiss}"),
-            });
+            problems.push(
+                Problem::warning(
+                    format!(
+                        "route {route}: the number of stranded records on cluster {cluster} is unknown: {}",
+                        account.unknown
+                    ),
+                    format!("they are counted as soon as possible; if the cluster is gone for good: {dismiss}"),
+                )
+                .on_route(route),
+            );
         }
     }
     problems

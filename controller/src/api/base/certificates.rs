@@ -36,7 +36,7 @@ impl Certificates {
             let what = format!("the certificate of {member} {}", tls::expiry(*life, now)?);
             let issue = command!("replisome tls issue DIR {}", member);
             let remedy = format!("replace tls.crt and tls.key there, for example with: {issue}");
-            Some(Problem { what, remedy })
+            Some(Problem::warning(what, remedy))
         };
         // Workers can share a certificate.
         BTreeSet::from_iter(self.all().values()).into_iter().filter_map(problem).collect()

@@ -10,7 +10,7 @@ fn status(name: &str) -> GetStatusReply {
         led: true,
         routes: vec![Route { name: name.to_owned(), pause_reason: HOSTILE.to_owned(), ..Route::default() }],
         workers: vec![Worker { id: "w".to_owned(), address: HOSTILE.to_owned(), ..Worker::default() }],
-        problems: vec![Problem { what: format!("route {name}: {HOSTILE}"), remedy: HOSTILE.to_owned() }],
+        problems: vec![Problem::warning(format!("route {name}: {HOSTILE}"), HOSTILE.to_owned())],
         ..GetStatusReply::default()
     }
 }
@@ -54,9 +54,9 @@ fn names_and_reasons_stay_text() {
 fn a_route_shows_its_own_problems_and_a_button_only_to_operators() {
     let (mut status, query) = (status("a"), Query::default());
     let others = ["route a-back fails", "1 partition has failed: a:orders/0: why", "1 partition waits: a-back:t/0"];
-    status.problems.extend(others.map(|what| Problem { what: what.to_owned(), remedy: String::new() }));
+    status.problems.extend(others.map(|what| Problem::warning(what.to_owned(), String::new())));
     status.routes[0].source = "west".to_owned();
-    status.problems.push(Problem { what: "cluster west does not respond".to_owned(), remedy: String::new() });
+    status.problems.push(Problem::critical("cluster west does not respond".to_owned(), String::new()));
     for may_change in [true, false] {
         let html = route_page(View { status: &status, query: &query, may_change }, Vec::new(), Vec::new())
             .content

@@ -1,6 +1,7 @@
 //! Switches that need an operator, for `status`.
 
 use common::ids::RouteName;
+use common::states::Severity;
 use proto::v1::Problem;
 
 use crate::api::base::switches::SwitchRuns;
@@ -26,13 +27,16 @@ fn problem(route: &RouteName, switch: &Switch, failure: Option<String>) -> Probl
     let verb = if switch.plan.detached { "cannot continue" } else { "was interrupted" };
     let effect =
         if switch.pause.is_some() { "its topics are not copied in either direction" } else { "the route still copies" };
+    let severity = if switch.pause.is_some() { Severity::Critical } else { Severity::Warning };
     let cause = failure.map(|failure| format!(": {failure}")).unwrap_or_default();
     // Valid names need no quotes.
     let command = format!("replisome route switch {route}{}", list_flag("--topic", &switch.plan.topics));
-    Problem {
-        what: format!("route {route}: its switch {verb} in the state {}, and {effect}{cause}", switch.state()),
-        remedy: format!("finish it: `{command}{}`; or cancel it: `{command} --cancel`", options(route, &switch.plan)),
-    }
+    Problem::new(
+        severity,
+        format!("route {route}: its switch {verb} in the state {}, and {effect}{cause}", switch.state()),
+        format!("finish it: `{command}{}`; or cancel it: `{command} --cancel`", options(route, &switch.plan)),
+    )
+    .on_route(route)
 }
 
 fn options(route: &RouteName, plan: &SwitchPlan) -> String {
