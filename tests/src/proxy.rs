@@ -1,6 +1,8 @@
 //! A proxy in front of a broker that makes it look like another one: older, further away, or stricter. It replaces the broker's
 //! address in answers, so clients stay behind it. For listeners without TLS on `127.0.0.1`.
 
+mod messages;
+
 use std::collections::BTreeMap;
 use std::io::{self, Read, Write};
 use std::net::{Shutdown, TcpListener, TcpStream};
@@ -11,13 +13,16 @@ use std::time::{Duration, Instant};
 
 use bytes::{Buf, Bytes};
 pub use kafka_protocol::messages::ApiKey;
-use kafka_protocol::messages::produce_response::{PartitionProduceResponse, TopicProduceResponse};
+use kafka_protocol::messages::produce_response::TopicProduceResponse;
+use kafka_protocol::messages::write_txn_markers_response::WritableTxnMarkerResult;
 use kafka_protocol::messages::{
     ApiVersionsResponse, FetchResponse, ProduceRequest, ProduceResponse, RequestHeader, ResponseHeader,
+    WriteTxnMarkersRequest, WriteTxnMarkersResponse,
 };
 use kafka_protocol::protocol::{Decodable, Encodable};
 
 use crate::wait;
+pub use messages::{Erased, Marker, Numbers};
 
 /// Versions like those of other implementations: Produce and Fetch as they offer them, and old ones of the other requests.
 pub const REDPANDA: &[(ApiKey, i16)] =
@@ -42,14 +47,6 @@ pub struct Proxy {
     rules: Arc<Rules>,
 }
 
-/// The numbers in the header of a batch.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct Numbers {
-    pub producer: i64,
-    pub sequence: i32,
-    pub records: i32,
-}
-
 struct Rules {
     /// The broker's port, and that of the proxy.
     ports: (u16, u16),
@@ -60,17 +57,22 @@ struct Rules {
 struct Changing {
     versions: BTreeMap<i16, i16>,
     refuse: Option<Box<dyn FnMut(Numbers) -> Option<i16> + Send>>,
+    refuse_markers: Option<Box<dyn FnMut(Marker) -> Option<i16> + Send>>,
+    erased_in_fetch: Option<Erased>,
+    erases_in_produce: bool,
+    hides_repeats: bool,
     empties: bool,
     is_down: bool,
     holds_writes: bool,
     round_trip: Duration,
 }
 
-/// A request without an answer, and the answers for the batches that were taken out of it.
+/// A request without an answer, and the answers for the batches or markers that were taken out of it.
 struct Asked {
     key: ApiKey,
     version: i16,
     refused: Vec<TopicProduceResponse>,
+    refused_markers: Vec<WritableTxnMarkerResult>,
 }
 
 impl Proxy {
@@ -102,6 +104,26 @@ impl Proxy {
     /// Answers a batch with the error code that `refuse` returns. The broker does not get that batch.
     pub fn refuse_batches(&self, refuse: impl FnMut(Numbers) -> Option<i16> + Send + 'static) {
         self.rules.lock().refuse = Some(Box::new(refuse));
+    }
+
+    /// The same for the markers of WriteTxnMarkers. The broker gets the other markers of the request.
+    pub fn refuse_markers(&self, refuse: impl FnMut(Marker) -> Option<i16> + Send + 'static) {
+        self.rules.lock().refuse_markers = Some(Box::new(refuse));
+    }
+
+    /// Returns batches without these fields. The broker still checks them.
+    pub fn erase_in_fetch(&self, fields: Erased) {
+        self.rules.lock().erased_in_fetch = Some(fields);
+    }
+
+    /// Passes batches on without their producer, so the broker stores a repeated batch again.
+    pub fn erase_in_produce(&self) {
+        self.rules.lock().erases_in_produce = true;
+    }
+
+    /// Makes the response to a repeated batch look like that to a new one.
+    pub fn hide_repeats(&self) {
+        self.rules.lock().hides_repeats = true;
     }
 
     /// Whether answers lose their records, like those of a broker whose tiered storage is too slow.
@@ -161,27 +183,46 @@ impl Rules {
         });
     }
 
-    fn request(&self, mut request: Bytes, asked: &SyncSender<Asked>) -> Option<Vec<u8>> {
+    fn request(&self, request: Bytes, asked: &SyncSender<Asked>) -> Option<Vec<u8>> {
         let mut start = &request[..];
         let (key, version) = (ApiKey::try_from(start.get_i16()).ok()?, start.get_i16());
         wait::until_or_none(HOLD_MAX, || (key != ApiKey::Produce || !self.lock().holds_writes).then_some(()))?;
-        let (mut bytes, mut refused, mut changing) = (request.to_vec(), Vec::new(), self.lock());
+        let mut changing = self.lock();
         if changing.is_down || changing.versions.get(&(key as i16)).is_some_and(|highest| version > *highest) {
             return None;
         }
-        if let (ApiKey::Produce, Some(refuse)) = (key, &mut changing.refuse) {
-            RequestHeader::decode(&mut request, key.request_header_version(version)).expect("a header");
-            bytes.truncate(bytes.len() - request.len());
-            let mut produce = ProduceRequest::decode(&mut request, version).expect("a request");
-            refused = take_refused(&mut produce, refuse);
-            produce.encode(&mut bytes, version).expect("it was just read");
-        }
+        let mut refused = Vec::new();
+        let mut refused_markers = Vec::new();
+        let bytes = match key {
+            ApiKey::Produce if changing.refuse.is_some() || changing.erases_in_produce => {
+                changed_request(request, key, version, |produce: &mut ProduceRequest| {
+                    if let Some(refuse) = &mut changing.refuse {
+                        refused = messages::take_refused(produce, refuse);
+                    }
+                    if changing.erases_in_produce {
+                        for partition in produce.topic_data.iter_mut().flat_map(|topic| &mut topic.partition_data) {
+                            messages::erase(&mut partition.records, Erased::Producer);
+                        }
+                    }
+                })
+            }
+            ApiKey::WriteTxnMarkers => {
+                changed_request(request, key, version, |markers: &mut WriteTxnMarkersRequest| {
+                    if let Some(refuse) = &mut changing.refuse_markers {
+                        refused_markers = messages::take_refused_markers(markers, refuse);
+                    }
+                })
+            }
+            _ => request.into(),
+        };
         drop(changing);
-        asked.send(Asked { key, version, refused }).ok()?;
+        asked.send(Asked { key, version, refused, refused_markers }).ok()?;
         Some(bytes)
     }
 
-    fn answer(&self, answer: Bytes, Asked { key, version, refused }: Asked) -> Vec<u8> {
+    fn answer(&self, answer: Bytes, Asked { key, version, refused, refused_markers }: Asked) -> Vec<u8> {
+        let hides_repeats = self.lock().hides_repeats;
+        let erased_in_fetch = self.lock().erased_in_fetch;
         match key {
             ApiKey::Metadata | ApiKey::FindCoordinator | ApiKey::DescribeCluster => {
                 self.with_own_address(answer.into())
@@ -193,13 +234,31 @@ impl Rules {
                     api.min_version <= api.max_version
                 });
             }),
-            ApiKey::Produce if !refused.is_empty() => {
-                changed(answer, key, version, |answer: &mut ProduceResponse| answer.responses.extend(refused))
+            ApiKey::Produce if !refused.is_empty() || hides_repeats => {
+                changed(answer, key, version, |answer: &mut ProduceResponse| {
+                    answer.responses.extend(refused);
+                    if hides_repeats {
+                        for partition in answer.responses.iter_mut().flat_map(|topic| &mut topic.partition_responses) {
+                            partition.log_append_time_ms = -1;
+                        }
+                    }
+                })
             }
+            ApiKey::WriteTxnMarkers => changed(answer, key, version, |answer: &mut WriteTxnMarkersResponse| {
+                answer.markers.extend(refused_markers);
+            }),
             ApiKey::Fetch if self.lock().empties => changed(answer, key, version, |answer: &mut FetchResponse| {
                 let partitions = answer.responses.iter_mut().flat_map(|topic| &mut topic.partitions);
                 partitions.for_each(|partition| partition.records = Some(Bytes::new()));
             }),
+            ApiKey::Fetch => {
+                let Some(fields) = erased_in_fetch else { return answer.into() };
+                changed(answer, key, version, |answer: &mut FetchResponse| {
+                    for partition in answer.responses.iter_mut().flat_map(|topic| &mut topic.partitions) {
+                        messages::erase(&mut partition.records, fields);
+                    }
+                })
+            }
             _ => answer.into(),
         }
     }
@@ -228,29 +287,20 @@ fn deliver(queued: &Receiver<(Instant, Vec<u8>)>, mut to: &TcpStream) {
     let _ = to.shutdown(Shutdown::Both);
 }
 
-/// Takes the refused batches out of a request, and returns the answers to them.
-fn take_refused(
-    request: &mut ProduceRequest,
-    refuse: &mut impl FnMut(Numbers) -> Option<i16>,
-) -> Vec<TopicProduceResponse> {
-    /// Where the producer id is in a batch. The epoch, the sequence number and the number of records follow.
-    const PRODUCER_AT: usize = 43;
-    let mut refused = Vec::new();
-    for topic in &mut request.topic_data {
-        topic.partition_data.retain(|data| {
-            let mut header = &data.records.as_ref().expect("a batch")[PRODUCER_AT..];
-            let (producer, _epoch) = (header.get_i64(), header.get_i16());
-            let code = refuse(Numbers { producer, sequence: header.get_i32(), records: header.get_i32() });
-            refused.extend(code.map(|code| {
-                let partition = PartitionProduceResponse::default().with_index(data.index).with_base_offset(-1);
-                let answer =
-                    TopicProduceResponse::default().with_name(topic.name.clone()).with_topic_id(topic.topic_id);
-                answer.with_partition_responses(vec![partition.with_error_code(code)])
-            }));
-            code.is_none()
-        });
-    }
-    refused
+/// A request after a change.
+fn changed_request<T: Decodable + Encodable>(
+    request: Bytes,
+    key: ApiKey,
+    version: i16,
+    change: impl FnOnce(&mut T),
+) -> Vec<u8> {
+    let mut rest = request.clone();
+    RequestHeader::decode(&mut rest, key.request_header_version(version)).expect("a header");
+    let mut bytes = request[..request.len() - rest.len()].to_vec();
+    let mut body = T::decode(&mut rest, version).expect("a request");
+    change(&mut body);
+    body.encode(&mut bytes, version).expect("it was just read");
+    bytes
 }
 
 /// An answer after a change. One that refuses the version of its request has another format, and stays as it is.
