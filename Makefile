@@ -86,6 +86,7 @@ bench: ## compare with both MirrorMakers and a TCP relay; an hour
 check: ## check formatting and lints; change nothing
 	@tools/setup.sh check
 	@git grep -Ilz '^#!.*sh$$' -- ':!*.md' ':!*.rs' | xargs -0 shellcheck
+	@cd tests/go && diff /dev/null <(gofmt -d .) && go vet ./...
 	@cargo fmt --all --check
 	@cargo clippy --workspace --all-targets --locked -- -D warnings
 

@@ -10,11 +10,11 @@ Usage: tools/setup.sh build|check|test|chaos|test-faults|test-long|dist|test-dis
           of OpenSSL, pkg-config, Rust
   test    installs the same, and for the tests git, Java 17 or later, Maven
   chaos   installs the same as test, and iproute2 and util-linux
-  check   installs what a build needs, and ShellCheck
+  check   installs what a build needs, ShellCheck and Go
   test-faults
           installs the same as chaos, and Chromium with its driver
   test-long
-          installs the same as test-faults, and Prometheus
+          installs the same as test-faults, Prometheus and Go
   dist    installs what a build needs, and for the packages Perl, Python, jq,
           readelf, dpkg-deb, rpmbuild
   test-dist
@@ -85,6 +85,8 @@ package_of() {
     java:apk) echo openjdk17-jdk ;;
     java:pacman) echo jdk17-openjdk ;;
     java:zypper) echo java-17-openjdk-headless ;;
+    go:apt-get) echo golang-go ;;
+    go:dnf) echo golang ;;
     maven:*) echo maven ;;
     python:apt-get) echo python3-venv ;;
     python:pacman) echo python ;;
@@ -120,6 +122,8 @@ has_rust() {
   own=$(cargo --version 2>/dev/null | cut -d ' ' -f 2)
   [ "$(printf '%s\n' "$(pinned_rust)" "$own" | sort -V | head -n 1)" = "$(pinned_rust)" ]
 }
+# Since 1.21, Go downloads the version that go.mod names.
+has_go() { has go && [ -n "$(go env GOTOOLCHAIN)" ]; }
 has_java() {
   has java && has keytool || return 1
   local major
@@ -136,6 +140,7 @@ missing_tools() {
   if ! has_rust && ! has rustup; then has curl || { echo curl; echo certificates; }; fi
   if [ "$purpose" = test-long ]; then has prometheus && has promtool || echo prometheus; fi
   if [ "$purpose" = check ]; then has shellcheck || echo shellcheck; fi
+  case $purpose in check | test-long) has_go || echo go ;; esac
   case $purpose in test-faults | test-long) has chromedriver || echo chromedriver ;; esac
   case $purpose in
     chaos | test-faults | test-long) for tool in ip nsenter; do PATH=$PATH:/usr/sbin:/sbin has "$tool" || echo "$tool"; done ;;

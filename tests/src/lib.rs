@@ -19,6 +19,7 @@ pub mod contents;
 pub mod engine;
 pub mod fleet;
 pub mod flow;
+pub mod go;
 pub mod groups;
 pub mod http;
 pub mod identical;
