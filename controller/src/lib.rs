@@ -20,6 +20,7 @@
 pub mod api;
 pub mod leader;
 pub mod metrics;
+pub mod name_matcher;
 pub mod node;
 pub mod planner;
 pub mod raft;
@@ -27,3 +28,4 @@ pub mod raft;
 mod seeded_test;
 pub mod state;
 pub mod switch;
+pub mod topology;

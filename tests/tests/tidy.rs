@@ -37,6 +37,7 @@ const NOT_IN_ISLANDS: &[&str] = &[
 const PURE: &[&str] = &[
     "controller/src/leader/last_copy/search.rs",
     "controller/src/switch/",
+    "controller/src/topology/",
     "worker/src/batches/",
     "worker/src/engine/layout.rs",
     "worker/src/lane/claim.rs",

@@ -65,7 +65,12 @@ async fn stored(served: &Served, topic: &str) -> i64 {
 }
 
 async fn check(served: &Served, route: &str, subject: &str) -> (CheckOutcome, Vec<String>) {
-    let reply = served.admin().await.check_route(v1::CheckRouteRequest { name: route.into() }).await.unwrap();
+    let reply = served
+        .admin()
+        .await
+        .check_route(v1::CheckRouteRequest { name: route.into(), topics: Vec::new() })
+        .await
+        .unwrap();
     let check = reply.into_inner().checks.into_iter().find(|check| check.subject == subject).unwrap();
     (check.outcome(), check.findings)
 }

@@ -38,7 +38,7 @@ common::named_enums! {
         Ok = "ok",
     }
 
-    /// The subjects of `RouteCheck` that can stop a switch.
+    /// The subjects of `RouteCheck` that can stop a switch without naming a risk.
     Subject {
         Source = "source",
         Target = "target",
@@ -242,7 +242,7 @@ fn writers(observed: &Observation) -> Check {
 
 fn of_cluster(found: RouteCheck) -> Check {
     let outcome = found.outcome();
-    let RouteCheck { subject, summary, findings, remedy, .. } = found;
+    let RouteCheck { subject, summary, findings, remedy, risk, .. } = found;
     let summary = if outcome == CheckOutcome::Unknown { format!("unknown: {summary}") } else { summary };
     let detail = if remedy.is_empty() { summary } else { format!("{summary}; {remedy}") };
     let check = match (outcome, Subject::parse(&subject)) {
@@ -252,7 +252,13 @@ fn of_cluster(found: RouteCheck) -> Check {
         (_, Some(Subject::Stranded)) => {
             Check { result: Verdict::Wait, ..Check::stop(&subject, Risk::StrandedRecords, detail) }
         }
-        (_, None) => Check::new(&subject, Verdict::Warning, detail),
+        (_, None) if risk.is_empty() => Check::new(&subject, Verdict::Warning, detail),
+        (CheckOutcome::Failed, None) => {
+            Check { risk: Risk::parse(&risk), ..Check::new(&subject, Verdict::Stop, detail) }
+        }
+        (CheckOutcome::Unknown, None) => {
+            Check { risk: Risk::parse(&risk), ..Check::new(&subject, Verdict::Wait, detail) }
+        }
     };
     check.about(&findings)
 }

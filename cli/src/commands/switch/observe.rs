@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
+use common::ids::TopicName;
 use common::states::SwitchState;
 use controller::state::SwitchPlan;
 use controller::switch::{Check, Listing, Machine, Observation, readiness, refusal};
@@ -25,7 +26,7 @@ pub async fn judge(
     plan: &SwitchPlan,
 ) -> Result<(AdvanceSwitchReply, Option<String>), Failure> {
     let observed = Observation::of(&listing(fleet, route).await?, plan);
-    let clusters = check_clusters(fleet, route).await?;
+    let clusters = check_clusters(fleet, route, &plan.topics).await?;
     let refusal = refusal(&readiness(&observed, &clusters, plan));
     let mut machine = Machine::default();
     machine.on_cluster_checks(clusters, Instant::now());
@@ -40,7 +41,7 @@ pub async fn dry_run(fleet: &Fleet, route: &Route, may_ask_clusters: bool) -> Re
     let partitions = if needs_partitions { partitions(fleet, name).await? } else { Vec::new() };
     let listing = listing_with(fleet, route.clone(), partitions).await?;
     let clusters = if may_ask_clusters {
-        check_clusters(fleet, name).await?
+        check_clusters(fleet, name, &BTreeSet::new()).await?
     } else {
         unchecked("only for an operator who may switch")
     };
@@ -69,8 +70,14 @@ async fn listing_with(fleet: &Fleet, route: Route, partitions: Vec<Assignment>) 
     Ok(Listing { route, topics, partitions, groups })
 }
 
-pub async fn check_clusters(fleet: &Fleet, route: &str) -> Result<Vec<RouteCheck>, Failure> {
-    let call = async |mut admin: Admin| match admin.check_route(CheckRouteRequest { name: route.to_owned() }).await {
+pub async fn check_clusters(
+    fleet: &Fleet,
+    route: &str,
+    topics: &BTreeSet<TopicName>,
+) -> Result<Vec<RouteCheck>, Failure> {
+    let request =
+        CheckRouteRequest { name: route.to_owned(), topics: topics.iter().map(ToString::to_string).collect() };
+    let call = async |mut admin: Admin| match admin.check_route(request.clone()).await {
         Err(status) if status.code() == Code::Unimplemented => {
             Ok(Response::new(CheckRouteReply { checks: unchecked("after all controllers are upgraded") }))
         }

@@ -32,6 +32,7 @@ pub(super) mod stranded;
 pub(super) mod switch;
 pub(super) mod tokens;
 mod topics;
+mod topology;
 mod workers;
 
 use proto::v1;
@@ -102,6 +103,7 @@ service! {
         list_clusters: ListClustersRequest => ListClustersReply by clusters::list;
         list_routes: ListRoutesRequest => ListRoutesReply by routes::list;
         get_history: GetHistoryRequest => GetHistoryReply by routes::history;
+        get_topology: GetTopologyRequest => GetTopologyReply by topology::get;
         plan_route: PlanRouteRequest => PlanRouteReply by route_plan::plan;
         check_route: CheckRouteRequest => CheckRouteReply by route_check::check;
         read_positions: ReadPositionsRequest => ReadPositionsReply by route_positions::read;

@@ -47,6 +47,7 @@ pub struct Access {
 
 pub async fn check(api: &Api, asked: v1::CheckRouteRequest) -> Result<v1::CheckRouteReply, ApiError> {
     let route: RouteName = parse::name(&asked.name)?;
+    let moving: BTreeSet<TopicName> = parse::names(&asked.topics)?;
     let name = route.clone();
     let RouteView { settings, clusters, topics, source_ids, target_ids } =
         api.look(move |leading| RouteView::of(&leading.handle.state(), &name)).await??;
@@ -243,15 +244,15 @@ fn users(names: &Names, acls: &BTreeSet<Acl>, source: &Access, target: &Access) 
     Ok(failed(subject, summary, lacking, "create them with kafka-configs: Kafka does not tell their passwords"))
 }
 
-fn passed(subject: &str, summary: impl Display) -> RouteCheck {
+pub fn passed(subject: &str, summary: impl Display) -> RouteCheck {
     RouteCheck { outcome: CheckOutcome::Passed.into(), ..unknown(subject, summary) }
 }
 
-fn unknown(subject: &str, summary: impl Display) -> RouteCheck {
+pub fn unknown(subject: &str, summary: impl Display) -> RouteCheck {
     RouteCheck { subject: subject.to_owned(), summary: summary.to_string(), ..RouteCheck::default() }
 }
 
-fn failed(
+pub fn failed(
     subject: &str,
     summary: String,
     findings: impl IntoIterator<Item = impl Display>,

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use common::assignment::Abilities;
 use common::config::{ClusterConfig, Engine, RouteSettings};
-use common::ids::{ClusterName, PoolName, RouteName, TopicId, TopicName};
+use common::ids::{PoolName, RouteName, TopicId, TopicName};
 use common::plural::counted_with;
 use common::states::RouteState;
 use kafka::error::Error;
@@ -19,8 +19,8 @@ use super::{clusters, failover_loss, route_recover, route_start, stranded};
 use crate::api::base::errors::ApiError;
 use crate::api::base::view::{Observed, Sum};
 use crate::api::base::{Api, parse};
-use crate::leader::topics::loops::{ASKED_FOR, Flow, Flows, Place};
 use crate::state::{Command, Route, State, Switch, Topic};
+use crate::topology::{Flow, Topology};
 
 /// Why the last inspection of each route failed.
 pub type Troubles = BTreeMap<RouteName, Error>;
@@ -236,15 +236,13 @@ fn check_for_conflicts(
     mut topics: Topics,
 ) -> Result<(), ApiError> {
     let matcher = matcher(&settings.filter)?;
+    let topology = Topology::of(state);
     // What other routes bring to the source may not be there yet.
-    let incoming = state.routes().values().filter(|other| other.settings.target == settings.source);
-    for topic in incoming.flat_map(|other| other.sources.keys()) {
+    for topic in topology.routes_into(&settings.source).flat_map(|(_, other)| other.sources.keys()) {
         topics.entry(topic.clone()).or_default();
     }
-    let (flows, known) = (Flows::of(state), state.routes().get(route));
+    let known = state.routes().get(route);
     let mut sources = known.map(|known| known.sources.clone()).unwrap_or_default();
-    let place =
-        |cluster: &ClusterName, topic: &TopicName, id| Place { cluster: cluster.clone(), topic: topic.clone(), id };
     let conflicts = topics.iter().filter_map(|(topic, ids)| {
         let is_matched = matcher.matches(topic) && known.is_none_or(|known| !known.removed_topics.contains(topic));
         let target = match state.topics().get(&(route.clone(), topic.clone())) {
@@ -255,10 +253,8 @@ fn check_for_conflicts(
         if other != topic && settings.rename.is_some() {
             return Some((topic, format!("topics {other} and {topic} would both be copied to topic {target}")));
         }
-        let (source, target) = (place(&settings.source, topic, ids.0), place(&settings.target, &target, ids.1));
-        let flow =
-            Flow { route: route.clone(), rank: ASKED_FOR, source, target, provenance: settings.has_provenance() };
-        Some((topic, flows.conflict(&flow)?))
+        let flow = Flow::requested(route, settings, topic, &target).with_ids(*ids);
+        Some((topic, topology.conflict(&flow)?))
     });
     let conflicts: Vec<(&TopicName, String)> = conflicts.collect();
     let Some((topic, conflict)) = conflicts.first() else { return Ok(()) };
@@ -345,8 +341,8 @@ pub fn check_resumed<'a>(
     route: &RouteName,
     topics: impl Iterator<Item = &'a TopicName>,
 ) -> Result<(), ApiError> {
-    let flows = Flows::of(state);
-    match topics.filter_map(|topic| flows.conflict_of_resumed(route, topic)).next() {
+    let topology = Topology::of(state);
+    match topics.filter_map(|topic| topology.conflict_of_resumed(route, topic)).next() {
         Some(conflict) => Err(ApiError::Conflict(format!("{conflict}; pause or remove the topic there first"))),
         None => Ok(()),
     }

@@ -6,8 +6,8 @@ use common::config::{Engine, RouteConfig};
 use common::ids::{Revision, RouteName, TopicId, TopicName, TopicPartition};
 
 use crate::leader::topics::NameMatcher;
-use crate::leader::topics::origins::Origins;
 use crate::state::{HandedTopic, Handover, Route, State};
+use crate::topology::origins::Origins;
 
 pub(super) struct View {
     pub revision: Revision,

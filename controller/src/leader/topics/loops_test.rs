@@ -1,5 +1,5 @@
 use common::config::{ClientProperties, ClusterConfig, NameFilter, RouteSettings};
-use common::ids::{FleetId, FleetIncarnation, Partition};
+use common::ids::{ClusterName, FleetId, FleetIncarnation, Partition, TopicId};
 
 use super::*;
 use crate::leader::fleet_test::{settings, topic};

@@ -27,14 +27,12 @@ pub mod decide;
 mod decide_test;
 mod deletions;
 mod fill_cost;
-mod filter;
 mod inspect;
-pub(crate) mod loops;
+mod loops;
 pub mod notes;
 mod observe;
 mod offsets;
 mod opposite;
-pub(crate) mod origins;
 mod outcome;
 pub(crate) mod permissions;
 mod plan;
@@ -71,8 +69,8 @@ use notes::TopicNotes;
 use outcome::Inspection;
 use view::{PendingTopics, RouteView};
 
+pub use crate::name_matcher::{NameMatcher, Undecided};
 pub use announcement::is_provisional;
-pub use filter::{NameMatcher, Undecided};
 
 /// The shortest pause between two inspections. It also follows a change, which a cluster shows a moment later.
 const PAUSE_MIN: Duration = Duration::from_millis(100);

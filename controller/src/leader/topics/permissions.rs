@@ -7,7 +7,7 @@ use common::config::{ClusterConfig, RouteSettings};
 use common::ids::TopicName;
 use kafka::client::acl::{ANYBODY, Acl, Resource, ScramUser, WILDCARD};
 
-use super::filter::NameMatcher;
+use crate::name_matcher::NameMatcher;
 
 /// The start of the names of the groups in which routes store their offsets.
 const OWN_GROUPS: &str = "replisome.";

@@ -8,9 +8,9 @@ use common::reason::Reason;
 use kafka::client::admin::{ClusterAdmin, TopicDescription};
 use kafka::error::{Error, ErrorKind};
 
-use super::origins::is_named_after_target;
 use super::view::RouteView;
 use crate::leader::clusters::Cluster;
+use crate::topology::origins::is_named_after_target;
 
 /// A topic of a cluster: `Ok(None)` if it does not exist.
 pub(crate) type Described = Result<Option<TopicDescription>, Error>;

@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use common::config::{ClusterConfig, RouteSettings};
 use common::ids::{FleetId, Revision, RouteName, SessionId, TopicId, TopicName};
-use common::route_options::OnDelete;
 
-use super::filter::{BadPattern, NameMatcher};
-use super::origins::Origins;
+use crate::name_matcher::{BadPattern, NameMatcher};
 use crate::state::{State, Synced, Topic, TopicFacts};
+use crate::topology::origins::Origins;
+use crate::topology::{OtherWriters, Topology};
 
 /// Topics that wait for an inspection.
 pub(crate) type PendingTopics = BTreeSet<(TopicName, Option<Revision>)>;
@@ -44,8 +44,8 @@ pub(crate) struct RouteView {
     pub sessions: BTreeMap<TopicName, SessionId>,
     /// The consumer groups of the fleet's own routes on the target cluster.
     pub groups_at_target: BTreeSet<String>,
-    /// The topics of the target cluster that other routes write, if this route deletes topics.
-    pub written_by_others: BTreeSet<TopicName>,
+    /// The other routes that write the target topics of the table.
+    pub other_writers: OtherWriters,
     /// Where topics come from, if a route renames topics.
     pub origins: Origins,
     /// For the way back of a switch: by source topic, the id of the topic from which the switched route has copied it.
@@ -64,6 +64,7 @@ impl RouteView {
             .filter(|route| route.incarnation == incarnation && !route.leaving && !route.switched)?;
         let cluster = |name| state.clusters().get(name).cloned();
         let (switched, topics): (Vec<_>, Vec<_>) = state.topics_of(name).partition(|(_, topic)| topic.switched);
+        let topology = Topology::of(state);
         Some(Self {
             route: name.clone(),
             incarnation,
@@ -89,25 +90,16 @@ impl RouteView {
                 .slots_of_route(name)
                 .filter_map(|(id, slot)| Some((id.topic.clone(), slot.life.owner()?.0)))
                 .collect(),
-            groups_at_target: state
-                .routes()
-                .values()
-                .filter(|other| other.settings.source == route.settings.target)
-                .map(|other| other.settings.group.clone())
+            groups_at_target: topology
+                .routes_from(&route.settings.target)
+                .map(|(_, other)| other.settings.group.clone())
                 .collect(),
-            written_by_others: state
-                .routes()
-                .iter()
-                .filter(|_| route.settings.options.on_delete == OnDelete::Delete)
-                .filter(|(other, row)| *other != name && row.settings.target == route.settings.target)
-                .flat_map(|(_, other)| other.sources.keys().cloned())
-                .collect(),
+            other_writers: topology.other_writers(name),
             origins: Origins::of(state),
             originals: originals(state, &route.settings),
-            gets_acls_back: state.routes().values().any(|other| {
-                let RouteSettings { source, target, options, .. } = &other.settings;
-                options.acls && !other.switched && (source, target) == (&route.settings.target, &route.settings.source)
-            }),
+            gets_acls_back: topology
+                .opposite_routes(&route.settings)
+                .any(|(_, other)| other.settings.options.acls && !other.switched),
             fleet: state.fleet().clone(),
             settings: route.settings.clone(),
         })

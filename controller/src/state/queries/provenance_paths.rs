@@ -9,7 +9,7 @@
 //! ```
 //!
 //! They take one of the shortest paths. Only routes with the same patterns are compared, because others copy other topics.
-//! `leader/topics/loops.rs` makes a topic wait if that is wrong for it. A paused route counts: it continues where it stopped.
+//! `topology/conflicts.rs` makes a topic wait if that is wrong for it. A paused route counts: it continues where it stopped.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

@@ -79,7 +79,9 @@ impl Execution<'_> {
         match step {
             Step::Stay(why) => obstacle = Some(why),
             Step::CheckClusters => {
-                let response = route_check::check(self.api, v1::CheckRouteRequest { name: route.to_string() }).await?;
+                let topics = self.switch.plan.topics.iter().map(ToString::to_string).collect();
+                let response =
+                    route_check::check(self.api, v1::CheckRouteRequest { name: route.to_string(), topics }).await?;
                 self.work.machine.on_cluster_checks(response.checks, Instant::now().into_std());
             }
             Step::Pause if self.request.keep_draining => obstacle = Some(Obstacle::Ready(true)),

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use common::config::{RouteSettings, TOPIC};
 use common::ids::{ClusterName, TopicName};
 
-use super::filter::NameMatcher;
+use crate::name_matcher::NameMatcher;
 use crate::state::{Route, State};
 
 /// What each route copies. Empty if no route renames topics.

@@ -1,0 +1,67 @@
+//! Lists the clusters, the routes between them, and the routes that share topics with one route.
+
+use common::ids::RouteName;
+use proto::v1;
+
+use super::routes;
+use crate::api::base::errors::ApiError;
+use crate::api::base::{Api, parse};
+use crate::state::State;
+use crate::topology::{Link, Relation, Topology};
+
+pub async fn get(api: &Api, request: v1::GetTopologyRequest) -> Result<v1::GetTopologyReply, ApiError> {
+    let route: Option<RouteName> = parse::filter(&request.route)?;
+    api.look(move |leading| {
+        let state = leading.handle.state();
+        let mut reply = graph(&state);
+        if let Some(route) = &route {
+            routes::find(&state, route)?;
+            reply.neighbours = neighbours(&state, route);
+        }
+        Ok(reply)
+    })
+    .await?
+}
+
+fn graph(state: &State) -> v1::GetTopologyReply {
+    let aliases = Topology::of(state).aliases();
+    let clusters = state.clusters().keys().map(|name| v1::TopologyCluster {
+        name: name.to_string(),
+        aliases: aliases.get(name).into_iter().flatten().map(ToString::to_string).collect(),
+    });
+    let routes = state.routes().iter().map(|(name, route)| v1::TopologyRoute {
+        name: name.to_string(),
+        source: route.settings.source.to_string(),
+        target: route.settings.target.to_string(),
+    });
+    v1::GetTopologyReply { clusters: clusters.collect(), routes: routes.collect(), neighbours: Vec::new() }
+}
+
+fn neighbours(state: &State, route: &RouteName) -> Vec<v1::Neighbour> {
+    let topology = Topology::of(state);
+    let mut neighbours = Vec::new();
+    for relation in Relation::ALL.iter().copied() {
+        let links = topology.links(route, relation);
+        for of_route in links.chunk_by(|one, next| one.other.route == next.other.route) {
+            let other = &of_route[0].other;
+            neighbours.push(v1::Neighbour {
+                route: other.route.to_string(),
+                source: other.source.cluster.to_string(),
+                target: other.target.cluster.to_string(),
+                relation: relation.to_string(),
+                topics: of_route.iter().map(shared_topic).collect(),
+            });
+        }
+    }
+    neighbours
+}
+
+fn shared_topic(Link { own, other }: &Link) -> v1::SharedTopic {
+    v1::SharedTopic {
+        topic: own.source.topic.to_string(),
+        source_topic: other.source.topic.to_string(),
+        target_topic: other.target.topic.to_string(),
+        state: other.state.to_string(),
+        started: other.has_started,
+    }
+}

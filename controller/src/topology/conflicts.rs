@@ -1,0 +1,114 @@
+//! Finds flows that cannot run beside each other.
+//!
+//! - In a loop, a record returns to its source topic and is copied again without end. A loop is no conflict if all its
+//!   routes add a provenance header.
+//! - If two routes copy one topic to the same target topic, that contains each record twice.
+//!
+//! In a conflict one topic waits: one that is not copied yet, otherwise that of the newest route.
+
+use std::collections::BTreeSet;
+
+use common::command;
+use common::ids::{RouteName, TopicName};
+
+use super::flow::Rank;
+use super::{ClusterTopic, Flow, FlowState, Topology};
+use crate::state::{Route, provenance_paths};
+
+impl Topology<'_> {
+    /// Why a topic that an inspection has found must wait, with the remedy.
+    pub fn reason_to_wait(&self, flow: &Flow) -> Option<String> {
+        let with_remedy = |conflict| {
+            let remove = command!("replisome topic remove --route {} {}", flow.route, flow.source.topic);
+            format!("{conflict}; remove the topic from one of the routes: {remove}")
+        };
+        self.conflict(flow).or_else(|| self.not_switched(flow)).map(with_remedy).or_else(|| self.wrong_way(flow))
+    }
+
+    /// Describes the conflict of a flow with one that comes first.
+    pub fn conflict(&self, flow: &Flow) -> Option<String> {
+        let Flow { route, source, target, .. } = flow;
+        if let Some(back) = self.way_back(flow) {
+            let back = back.iter().map(RouteName::as_str).collect::<Vec<_>>().join(", then ");
+            return Some(format!(
+                "route {route} would copy topic {} back to cluster {}, where it comes from (route {back}), and each record \
+                 would be copied without end (unless all these routes have --provenance header)",
+                source.topic, target.cluster
+            ));
+        }
+        let twin = self.readers_before(source, flow).into_iter().find(|other| other.target.is(target))?;
+        let topic = &source.topic;
+        Some(format!(
+            "route {} already copies topic {topic} to the same target topic, which would contain each record twice",
+            twin.route
+        ))
+    }
+
+    /// Describes the conflict that a topic would cause if it were resumed now.
+    pub fn conflict_of_resumed(&self, route: &RouteName, topic: &TopicName) -> Option<String> {
+        let flow = self.flow(route, topic).filter(|flow| flow.state != FlowState::Leaving)?;
+        self.conflict(&Flow { rank: Rank::RESUMED, ..flow })
+    }
+
+    /// Describes what would go wrong because the records of a topic take other ways than the patterns of the routes suggest: see
+    /// `state/queries/provenance_paths.rs`.
+    fn wrong_way(&self, flow: &Flow) -> Option<String> {
+        let Flow { route, source, target, .. } = flow;
+        let left_out = self.state.left_out(route)?;
+        let copies_topic = |(name, other): &(&RouteName, &Route)| {
+            other.settings.has_provenance()
+                && self.expected_flow(name, &source.topic).is_some_and(|flow| flow.state != FlowState::Leaving)
+        };
+        let own = (&source.cluster, &target.cluster);
+        let others =
+            self.state.routes().iter().filter(copies_topic).map(|(_, other)| provenance_paths::hop(&other.settings));
+        let needed = provenance_paths::left_out(&others.chain([own]).collect(), own);
+        let origin = needed.symmetric_difference(&left_out).next()?;
+        Some(format!(
+            "records of cluster {origin} could {} cluster {}; give the same patterns and topics to all routes with --provenance \
+             header that connect these clusters",
+            if needed.contains(origin) { "arrive twice at" } else { "be missing at" },
+            target.cluster
+        ))
+    }
+
+    /// Describes what would go wrong if a way back started a topic that the opposite route has copied and not switched. Only a switch
+    /// stores where the copies end, so a pause of that route does not suffice.
+    fn not_switched(&self, flow: &Flow) -> Option<String> {
+        let Flow { route, target, .. } = flow;
+        let other = self.state.routes().get(route)?.settings.way_back_of.as_ref().filter(|_| flow.rank.is_waiting)?;
+        let copies = self.flow(other, &target.topic).filter(|copies| copies.is_opposite_of(flow))?;
+        (copies.can_continue() && !copies.rank.is_waiting).then(|| {
+            format!("route {other} has copied topic {} and not switched it, so its copies would return", target.topic)
+        })
+    }
+
+    /// The routes that bring a record back from a flow's target to its source.
+    fn way_back(&self, flow: &Flow) -> Option<Vec<RouteName>> {
+        let mut seen = BTreeSet::new();
+        // The header stops a record only if each route adds to it, and each cluster has one name.
+        let mut open = vec![(flow.target.clone(), Vec::new(), flow.has_provenance)];
+        while let Some((place, way, is_marked)) = open.pop() {
+            for next in self.readers_before(&place, flow) {
+                let mut way = way.clone();
+                way.push(next.route.clone());
+                let is_marked = is_marked && next.has_provenance && next.source.cluster == place.cluster;
+                if next.target.is(&flow.source) {
+                    if !is_marked || next.target.cluster != flow.source.cluster {
+                        return Some(way);
+                    }
+                } else if seen.insert((next.route.clone(), next.source.topic.clone(), is_marked)) {
+                    open.push((next.target, way, is_marked));
+                }
+            }
+        }
+        None
+    }
+
+    /// The active flows that read a topic and come before `flow`.
+    fn readers_before(&self, topic: &ClusterTopic, flow: &Flow) -> Vec<Flow> {
+        let mut readers = self.readers(topic);
+        readers.retain(|reader| reader.is_active() && reader.comes_before(flow));
+        readers
+    }
+}

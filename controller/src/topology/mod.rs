@@ -1,0 +1,125 @@
+//! Which routes read and write each topic of each cluster. Pure.
+//!
+//! ```text
+//!   the table ──> Topology ──> flows ──┬─> neighbours  which routes share a topic with this one?
+//!                                      ├─> conflicts   may this topic be copied?
+//!                                      └─> origins     where does a renamed topic come from?
+//! ```
+//!
+//! A flow is one topic of one route. Topics are compared by cluster and name, and by topic id, because two cluster
+//! names can mean one Kafka cluster.
+//!
+//! The model borrows the table and uses its ordered maps as the index. So it is always current, and no question reads
+//! a partition. The paths of records with a provenance header are in `state/queries/provenance_paths.rs`, because the
+//! table needs them to apply commands.
+
+mod conflicts;
+mod flow;
+mod neighbours;
+pub mod origins;
+
+use std::cell::OnceCell;
+use std::collections::{BTreeMap, BTreeSet};
+
+use common::config::RouteSettings;
+use common::ids::{ClusterName, RouteName, TopicId, TopicName};
+
+use crate::name_matcher::NameMatcher;
+use crate::state::{Route, State};
+use origins::Origins;
+
+pub use flow::{ClusterTopic, Flow, FlowState};
+pub use neighbours::{Link, OtherWriters, Relation, Writer};
+
+/// The flows of a table.
+pub struct Topology<'a> {
+    state: &'a State,
+    origins: OnceCell<Origins>,
+    matchers: BTreeMap<&'a RouteName, OnceCell<Option<NameMatcher>>>,
+}
+
+impl<'a> Topology<'a> {
+    pub fn of(state: &'a State) -> Self {
+        let matchers = state.routes().keys().map(|name| (name, OnceCell::new())).collect();
+        Self { state, origins: OnceCell::new(), matchers }
+    }
+
+    /// The routes whose source has this name, in any state.
+    pub fn routes_from(&self, cluster: &ClusterName) -> impl Iterator<Item = (&'a RouteName, &'a Route)> {
+        self.state.routes().iter().filter(move |(_, route)| route.settings.source == *cluster)
+    }
+
+    /// The routes whose target has this name, in any state.
+    pub fn routes_into(&self, cluster: &ClusterName) -> impl Iterator<Item = (&'a RouteName, &'a Route)> {
+        self.state.routes().iter().filter(move |(_, route)| route.settings.target == *cluster)
+    }
+
+    /// The routes from the target of a route to its source, in any state.
+    pub fn opposite_routes(&self, settings: &RouteSettings) -> impl Iterator<Item = (&'a RouteName, &'a Route)> {
+        self.routes_from(&settings.target).filter(move |(_, other)| other.settings.target == settings.source)
+    }
+
+    /// The flow of a source topic that a route has in the table.
+    pub fn flow(&self, route: &RouteName, topic: &TopicName) -> Option<Flow> {
+        let row = self.state.topics().get(&(route.clone(), topic.clone()))?;
+        Some(Flow::new(route, self.state.routes().get(route)?, topic, &row.target, Some(row)))
+    }
+
+    /// The flows that write a topic, in any state.
+    pub fn writers(&self, topic: &ClusterTopic) -> Vec<Flow> {
+        let routes = self.state.routes().iter();
+        let flows = routes.filter_map(|(name, route)| self.flow(name, route.sources.get(&topic.topic)?));
+        flows.filter(|flow| flow.target.is(topic)).collect()
+    }
+
+    /// The flows that read a topic, in any state. Includes those of routes that have not found the topic yet.
+    pub fn readers(&self, topic: &ClusterTopic) -> Vec<Flow> {
+        let flows = self.state.routes().iter().filter_map(|(name, route)| {
+            if route.settings.source == topic.cluster {
+                self.expected_flow(name, &topic.topic)
+            } else {
+                self.flow(name, &topic.topic)
+            }
+        });
+        flows.filter(|flow| flow.source.is(topic)).collect()
+    }
+
+    /// For each cluster name, the other names under which routes have found one of its topics.
+    pub fn aliases(&self) -> BTreeMap<&'a ClusterName, BTreeSet<&'a ClusterName>> {
+        let mut found: Vec<(TopicId, &ClusterName)> = Vec::new();
+        for (name, route) in self.state.routes() {
+            for facts in self.state.topics_of(name).filter_map(|(_, topic)| topic.facts) {
+                found.push((facts.source_topic_id, &route.settings.source));
+                found.push((facts.target_topic_id, &route.settings.target));
+            }
+        }
+        found.retain(|(id, _)| *id != TopicId::NONE);
+        found.sort_unstable();
+        found.dedup();
+        let mut aliases: BTreeMap<_, BTreeSet<_>> = BTreeMap::new();
+        for names in found.chunk_by(|one, other| one.0 == other.0).filter(|names| names.len() > 1) {
+            for (_, name) in names {
+                let others = names.iter().map(|(_, other)| *other).filter(|other| other != name);
+                aliases.entry(*name).or_default().extend(others);
+            }
+        }
+        aliases
+    }
+
+    /// The flow of a source topic that a route has in the table, or would add because of its patterns.
+    fn expected_flow(&self, name: &RouteName, topic: &TopicName) -> Option<Flow> {
+        if let Some(flow) = self.flow(name, topic) {
+            return Some(flow);
+        }
+        let route = self.state.routes().get(name)?;
+        let settings = &route.settings;
+        let matcher = self.matchers.get(name)?.get_or_init(|| NameMatcher::new(&settings.filter).ok()).as_ref()?;
+        if route.removed_topics.contains(topic) || !matcher.matches(topic) {
+            return None;
+        }
+        if self.origins.get_or_init(|| Origins::of(self.state)).returns(settings, topic) {
+            return None;
+        }
+        Some(Flow::new(name, route, topic, &matcher.renamed(settings.rename.as_deref(), topic)?, None))
+    }
+}
