@@ -72,7 +72,7 @@ named_enums! {
 
     /// How urgent a problem is. The most urgent one sorts first.
     Severity {
-        /// Records are lost or wrong, or copying has stopped and needs a decision.
+        /// Records are lost or wrong, or something has stopped and needs a decision.
         Critical = "critical",
         /// Nothing is lost, but something waits, or is at risk.
         Warning = "warning",

@@ -60,6 +60,10 @@ pub fn describe() {
 common::families! {
     /// Problems that `replisome status` lists, by kind
     PROBLEMS = gauge("replisome_problems");
+    /// Problems that `replisome status` lists, by kind and severity
+    PROBLEMS_BY_SEVERITY = gauge("replisome_problems_by_severity");
+    /// 1 if the voting controller responds to the leader, works and has the whole log, else 0
+    VOTER_AVAILABLE = gauge("replisome_voter_available");
     /// 1 if the leader reaches all brokers of the cluster, else 0
     CLUSTER_REACHABLE = gauge("replisome_cluster_reachable");
     /// 1 while a route lags and the cluster slows it down because of a quota, else 0

@@ -6,7 +6,7 @@ use common::failover::{FailoverLoss, GroupLoss};
 use common::ids::{ClusterName, RouteName, TopicName};
 use common::lag::Lag;
 use common::scrape::{Label, Scrape};
-use common::states::{self, RouteState};
+use common::states::{self, RouteState, Severity};
 use kafka::error::ErrorKind;
 use proto::v1;
 
@@ -27,7 +27,8 @@ const GROUPS_MAX: usize = 1_000;
 pub struct Figures {
     pub page: v1::GetStatusReply,
     /// A kind is missing until all its requests are answered.
-    problems: BTreeMap<Kind, u32>,
+    problems: BTreeMap<Kind, Vec<Severity>>,
+    controllers: Vec<v1::Controller>,
     routes: BTreeMap<RouteName, Sum>,
     lags: BTreeMap<(RouteName, TopicName), Lag>,
     waiting: BTreeSet<(RouteName, TopicName, &'static str)>,
@@ -46,14 +47,14 @@ impl Figures {
         let Answers { controllers, clusters: answered } = leading.answers.borrow().clone();
         let Survey { page, problems, topics, throttled, unused } = status::survey(leading);
         let has_all_clusters = leading.handle.state().clusters().keys().all(|name| answered.contains_key(name));
-        let mut counts = BTreeMap::new();
+        let mut severities = BTreeMap::<Kind, Vec<Severity>>::new();
         let misconfigured = unused.iter().filter_map(|cluster| answered.get(&cluster.name)?.error().cloned());
         let misconfigured = misconfigured.filter(|error| error.kind == ErrorKind::Config).collect();
         let known = controllers.as_deref().unwrap_or_default();
         for (kind, problems) in status::all_problems(api, &page, problems, known, misconfigured) {
-            *counts.entry(kind).or_default() += problems.len() as u32;
+            severities.entry(kind).or_default().extend(problems.iter().filter_map(v1::Problem::severity));
         }
-        counts.retain(|kind, _| match kind {
+        severities.retain(|kind, _| match kind {
             Kind::Controllers | Kind::Versions => controllers.is_some(),
             Kind::Clusters => has_all_clusters,
             _ => true,
@@ -73,7 +74,8 @@ impl Figures {
         let reachable = |name: &ClusterName| Some((name.clone(), *answered.get(name)? == Reachability::AllBrokers));
         Self {
             page,
-            problems: counts,
+            problems: severities,
+            controllers: controllers.unwrap_or_default(),
             routes,
             lags,
             waiting: waiting.collect(),
@@ -88,8 +90,16 @@ impl Figures {
 
     /// Adds all series.
     pub fn write(&self, scrape: &mut Scrape) {
-        for (kind, count) in &self.problems {
-            scrape.add(PROBLEMS, &[("kind", &kind.name())], *count);
+        for (kind, severities) in &self.problems {
+            scrape.add(PROBLEMS, &[("kind", &kind.name())], severities.len() as f64);
+            for severity in Severity::ALL {
+                let count = severities.iter().filter(|other| *other == severity).count();
+                scrape.add(PROBLEMS_BY_SEVERITY, &[("kind", &kind.name()), ("severity", severity)], count as f64);
+            }
+        }
+        for voter in self.controllers.iter().filter(|controller| controller.votes) {
+            let is_available = voter.role != "unreachable" && voter.trouble.is_empty() && voter.entries_behind == 0;
+            scrape.add(VOTER_AVAILABLE, &[("controller", &voter.id)], is_available);
         }
         for (family, clusters) in [(CLUSTER_REACHABLE, &self.reachable), (CLUSTER_THROTTLED, &self.throttled)] {
             clusters.iter().for_each(|(cluster, is_so)| scrape.add(family, &[("cluster", cluster)], *is_so));
@@ -214,6 +224,34 @@ mod tests {
         assert_eq!(losses("current", false), "0 0 0");
         assert_eq!(losses("last-known", false), "NaN NaN NaN");
         assert_eq!(losses("unknown", true), "");
+    }
+
+    #[test]
+    fn problems_are_counted_by_severity_and_a_voter_with_a_slow_disk_is_available() {
+        let voter = |id| v1::Controller { id, votes: true, role: "follower".into(), ..Default::default() };
+        let controllers = vec![
+            v1::Controller { warning: "slow".into(), ..voter(1) },
+            v1::Controller { role: "unreachable".into(), ..voter(2) },
+            v1::Controller { trouble: "empty".into(), ..voter(3) },
+            v1::Controller { entries_behind: 9, ..voter(4) },
+            v1::Controller { votes: false, ..voter(5) },
+        ];
+        let problems = [(Kind::Topics, vec![Severity::Info, Severity::Critical, Severity::Info])].into();
+        let mut scrape = Scrape::default();
+        Figures { problems, controllers, ..Figures::default() }.write(&mut scrape);
+        let text = scrape.to_string();
+        let expected = [
+            r#"replisome_problems{kind="topics"} 3"#,
+            r#"replisome_problems_by_severity{kind="topics",severity="critical"} 1"#,
+            r#"replisome_problems_by_severity{kind="topics",severity="warning"} 0"#,
+            r#"replisome_problems_by_severity{kind="topics",severity="info"} 2"#,
+            r#"replisome_voter_available{controller="1"} 1"#,
+            r#"replisome_voter_available{controller="2"} 0"#,
+            r#"replisome_voter_available{controller="3"} 0"#,
+            r#"replisome_voter_available{controller="4"} 0"#,
+        ];
+        let series = text.lines().filter(|line| line.starts_with("replisome"));
+        assert_eq!(BTreeSet::from_iter(series), BTreeSet::from(expected));
     }
 
     #[test]

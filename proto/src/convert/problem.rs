@@ -6,7 +6,7 @@ use crate::v1::Problem;
 
 impl Problem {
     pub fn new(severity: Severity, what: impl Into<String>, remedy: impl Into<String>) -> Self {
-        Self { what: what.into(), remedy: remedy.into(), severity: severity.to_string(), routes: Vec::new() }
+        Self { what: what.into(), remedy: remedy.into(), severity: severity.to_string(), ..Self::default() }
     }
 
     /// See [`Severity::Critical`].

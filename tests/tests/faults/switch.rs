@@ -106,7 +106,8 @@ impl Applications {
 fn assert_outage(fleet: &Fleet, text: &str) {
     let problems = wait::until(text, PATIENCE, || {
         let problems = fleet.json_or_none(&["status"])?["problems"].take();
-        problems[0].to_string().contains(text).then(|| problems.to_string())
+        let is_first = problems[0].to_string().contains(text) && problems[0]["severity"] == "critical";
+        is_first.then(|| problems.to_string())
     });
     assert!(!problems.contains("bootstrap.servers"), "{problems}");
 }

@@ -66,11 +66,19 @@ struct Rebalance {
 struct Problem {
     what: String,
     remedy: String,
+    /// `None` from an older leader.
+    severity: Option<String>,
+    routes: Vec<String>,
 }
 
 impl From<GetStatusReply> for Status {
     fn from(reply: GetStatusReply) -> Self {
-        let problem = |problem: proto::v1::Problem| Problem { what: problem.what, remedy: problem.remedy };
+        let problem = |problem: proto::v1::Problem| Problem {
+            what: problem.what,
+            remedy: problem.remedy,
+            severity: units::given(problem.severity),
+            routes: problem.routes,
+        };
         Self {
             fleet: units::given(reply.fleet),
             led: reply.led,
@@ -162,8 +170,10 @@ impl Status {
         if self.problems.is_empty() {
             page.push_str("  none\n");
         }
-        for (index, Problem { what, remedy }) in self.problems.iter().enumerate() {
-            let (what, remedy) = (prose::wrap(what, "     ", width), prose::wrap(remedy, "     ", width));
+        for (index, Problem { what, remedy, severity, .. }) in self.problems.iter().enumerate() {
+            let label = severity.as_ref().map(|severity| format!("{severity}: ")).unwrap_or_default();
+            let what = prose::wrap(&format!("{label}{what}"), "     ", width);
+            let remedy = prose::wrap(remedy, "     ", width);
             page.push_str(&format!("{:>3}. {}\n{remedy}\n", index + 1, what.trim_start()));
         }
         page

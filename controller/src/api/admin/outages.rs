@@ -15,6 +15,7 @@ use common::command;
 use common::ids::{ClusterName, RouteName};
 use common::lag::{Basis, Lag};
 use common::reason::{Reason, Side};
+use common::states::Severity;
 use kafka::error::{ADVERTISED_REMEDY, BOOTSTRAP_REMEDY, Error, ErrorKind};
 use proto::v1::{Problem, Route};
 
@@ -96,13 +97,14 @@ impl<'a> Outages<'a> {
 
     pub fn problems(&self) -> Vec<Problem> {
         let problem = |outage: &Outage<'_>| {
-            let problem = if outage.routes.iter().all(|route| route.partitions == 0) {
+            let mut problem = if outage.routes.iter().all(|route| route.partitions == 0) {
                 outage.before_first_use()
             } else if outage.is_reached_by_workers {
                 outage.of_leader_only()
             } else {
                 self.of_lost(outage)
             };
+            problem.unreachable_cluster = outage.cluster.to_owned();
             problem.on_routes(outage.routes.iter().map(|route| &route.name))
         };
         self.outages.values().map(problem).collect()
@@ -153,7 +155,9 @@ impl<'a> Outages<'a> {
             remedy.push("no route needs a failover".to_owned());
         }
         remedy.push(format!("see {RUNBOOK}"));
-        Problem::critical(what.join("; "), remedy.join("; "))
+        let is_needed = !by_target.is_empty() || !incoming.is_empty();
+        let severity = if is_needed { Severity::Critical } else { Severity::Warning };
+        Problem::new(severity, what.join("; "), remedy.join("; "))
     }
 }
 

@@ -40,6 +40,12 @@ pub struct Stall {
 /// Stalls with the same key are one problem. Those that end by themselves come last.
 type StallKey = (bool, &'static str, bool);
 
+/// Puts the most severe first. A lost site also takes controllers and workers with it, but its cluster needs the first
+/// decision, so unreachable clusters come before all others.
+pub fn sort(problems: &mut [Problem]) {
+    problems.sort_by_key(|problem| (problem.unreachable_cluster.is_empty(), problem.severity()));
+}
+
 /// The problems of the controllers, as controller `node` sees them.
 pub fn of_controllers(controllers: &[v1::Controller], standing: &RaftStatus, node: u64, is_led: bool) -> Vec<Problem> {
     let mut problems = Vec::new();
@@ -47,7 +53,7 @@ pub fn of_controllers(controllers: &[v1::Controller], standing: &RaftStatus, nod
     let majority = all / 2 + 1;
     match &standing.leader {
         _ if is_led => {}
-        Some((leader, address)) if *leader != node && standing.has_quorum => problems.push(Problem::info(
+        Some((leader, address)) if *leader != node && standing.has_quorum => problems.push(Problem::warning(
             format!("controller {node} does not lead, so this page is incomplete"),
             format!("ask controller {leader}, which leads: {}", command!("replisome status --controllers {}", address)),
         )),

@@ -4,9 +4,10 @@ use std::time::Duration;
 use common::ids::{Partition, PoolName, Revision, RouteName, TopicName};
 use common::offsets::NextOffset;
 use common::reason::{Reason, Side};
+use common::states::Severity;
 use proto::v1;
 
-use super::problems::{Stall, of_controllers, of_holds, of_pools, of_releases, of_stalls, of_workers};
+use super::problems::{Stall, of_controllers, of_holds, of_pools, of_releases, of_stalls, of_workers, sort};
 use crate::raft::RaftStatus;
 use crate::state::state_test::{done, fleet, id, session, step};
 use crate::state::{Command, Envelope, State, Step};
@@ -54,6 +55,31 @@ fn a_controller_that_warns_of_its_disk_is_named() {
     assert_eq!(problems.len(), 1, "{problems:?}");
     assert_eq!(problems[0].what, "controller 1 at host:1: its data directory has 3 MiB of room left");
     assert!(problems[0].remedy.contains("a larger or faster disk"), "{problems:?}");
+}
+
+#[test]
+fn a_slow_disk_comes_after_lost_records_and_an_unreachable_cluster_before_both() {
+    let slow = v1::Controller { warning: "its disk is slow".to_owned(), ..controller(1, "leader") };
+    let mut problems = of_controllers(&[slow, controller(2, "learner")], &RaftStatus::default(), 1, true);
+    problems.extend(of_stalls(vec![stall(Some(0), Reason::Truncated { next: NextOffset(9), log_end: NextOffset(3) })]));
+    problems.push(v1::Problem { unreachable_cluster: "west".to_owned(), ..v1::Problem::warning("no response", "") });
+    sort(&mut problems);
+    let expected = [
+        (Severity::Warning, "no response"),
+        (Severity::Critical, "truncated"),
+        (Severity::Warning, "disk"),
+        (Severity::Info, "learner"),
+    ];
+    assert_eq!(problems.len(), expected.len(), "{problems:?}");
+    for (problem, (severity, text)) in problems.iter().zip(expected) {
+        assert!(problem.severity() == Some(severity) && problem.what.contains(text), "{problems:?}");
+    }
+}
+
+#[test]
+fn a_problem_has_all_its_routes_although_its_text_names_one() {
+    let on = |route| Stall { route: RouteName::new(route).unwrap(), ..stall(Some(0), Reason::GroupHasMembers) };
+    assert_eq!(of_stalls(vec![on("b"), on("a"), on("b")])[0].routes, ["a", "b"]);
 }
 
 #[test]

@@ -30,7 +30,7 @@ pub struct Survey {
     pub unused: Vec<ClusterConfig>,
 }
 
-/// The most severe first. A kind can come more than once.
+/// Problems of one severity are shown in this order. A kind can come more than once.
 pub type Problems = Vec<(Kind, Vec<v1::Problem>)>;
 
 /// What a problem concerns.
@@ -64,6 +64,7 @@ pub async fn get(api: &Api) -> v1::GetStatusReply {
     let misconfigured = clusters::misconfigured(api, unused).await;
     let problems = all_problems(api, &page, problems, &controllers, misconfigured);
     page.problems = problems.into_iter().flat_map(|(_, problems)| problems).collect();
+    problems::sort(&mut page.problems);
     page.controllers = controllers;
     if let Some(Caller { member, .. }) = &api.caller {
         (page.caller, page.read_only) = (member.to_string(), member.role != Role::Operator);
@@ -79,12 +80,8 @@ pub fn all_problems(
     controllers: &[v1::Controller],
     misconfigured: Vec<Error>,
 ) -> Problems {
-    // A lost site also takes controllers and workers with it, but its cluster needs the first decision.
-    let after_outages = problems.iter().take_while(|(kind, _)| *kind == Kind::Clusters).count();
-    problems.insert(
-        after_outages,
-        (Kind::Controllers, problems::of_controllers(controllers, &api.raft_status(), api.node, page.led)),
-    );
+    problems
+        .insert(0, (Kind::Controllers, problems::of_controllers(controllers, &api.raft_status(), api.node, page.led)));
     problems.extend([
         (Kind::Clusters, problems::of_clusters(misconfigured).collect()),
         (Kind::Versions, problems::of_old_versions(controllers, &page.workers)),

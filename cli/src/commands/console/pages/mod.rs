@@ -18,8 +18,9 @@ pub mod worker;
 use std::time::Duration;
 
 use common::plural::counted;
+use common::states::Severity;
 use maud::{DOCTYPE, Markup, html};
-use proto::v1::GetStatusReply;
+use proto::v1::{GetStatusReply, Problem};
 
 use super::request::query::Query;
 use crate::output::failure::{Exit, Failure};
@@ -54,7 +55,7 @@ pub fn frame(View { status, may_change, .. }: View<'_>, page: Page) -> Markup {
         (false, 0) => ("bad", "State unknown".to_owned()),
         (false, _) => ("bad", "No leader".to_owned()),
         (true, 0) => ("good", "No problems".to_owned()),
-        (true, problems) => ("bad", counted(problems, "problem")),
+        (true, _) => count_problems(&status.problems),
     };
     html! {
         (DOCTYPE)
@@ -84,6 +85,18 @@ pub fn frame(View { status, may_change, .. }: View<'_>, page: Page) -> Markup {
             }
         }
     }
+}
+
+/// The tone of the worst problem, and a text such as `1 critical, 2 warnings`.
+fn count_problems(problems: &[Problem]) -> (&'static str, String) {
+    let mut severities = Vec::from_iter(problems.iter().map(Problem::severity));
+    severities.sort();
+    let counts = severities.chunk_by(|one, next| one == next).map(|equal| match equal[0] {
+        None => counted(equal.len(), "problem"),
+        Some(Severity::Warning) => counted(equal.len(), "warning"),
+        Some(severity) => format!("{} {severity}", equal.len()),
+    });
+    (parts::tone(severities.first().copied().flatten()), Vec::from_iter(counts).join(", "))
 }
 
 /// The page in place of one that cannot be shown, or of a change that has failed.

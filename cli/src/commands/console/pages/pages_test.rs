@@ -10,7 +10,7 @@ fn status(name: &str) -> GetStatusReply {
         led: true,
         routes: vec![Route { name: name.to_owned(), pause_reason: HOSTILE.to_owned(), ..Route::default() }],
         workers: vec![Worker { id: "w".to_owned(), address: HOSTILE.to_owned(), ..Worker::default() }],
-        problems: vec![Problem::warning(format!("route {name}: {HOSTILE}"), HOSTILE.to_owned())],
+        problems: vec![Problem::warning(format!("route {name}: {HOSTILE}"), HOSTILE).on_route(name)],
         ..GetStatusReply::default()
     }
 }
@@ -53,10 +53,11 @@ fn names_and_reasons_stay_text() {
 #[test]
 fn a_route_shows_its_own_problems_and_a_button_only_to_operators() {
     let (mut status, query) = (status("a"), Query::default());
+    let of_older_leader = |what: &str| Problem { what: what.to_owned(), ..Problem::default() };
     let others = ["route a-back fails", "1 partition has failed: a:orders/0: why", "1 partition waits: a-back:t/0"];
-    status.problems.extend(others.map(|what| Problem::warning(what.to_owned(), String::new())));
+    status.problems.extend(others.map(of_older_leader));
     status.routes[0].source = "west".to_owned();
-    status.problems.push(Problem::critical("cluster west does not respond".to_owned(), String::new()));
+    status.problems.push(of_older_leader("cluster west does not respond"));
     for may_change in [true, false] {
         let html = route_page(View { status: &status, query: &query, may_change }, Vec::new(), Vec::new())
             .content
@@ -65,6 +66,15 @@ fn a_route_shows_its_own_problems_and_a_button_only_to_operators() {
         assert!(html.contains("cluster west does not respond"), "{html}");
         assert_eq!(html.contains("confirm?action=pause&amp;route=a"), may_change);
     }
+}
+
+#[test]
+fn the_header_has_the_tone_of_the_worst_problem() {
+    let mut problems = vec![Problem::info("", ""), Problem::warning("", ""), Problem::warning("", "")];
+    assert_eq!(count_problems(&problems), ("warn", "2 warnings, 1 info".to_owned()));
+    problems.push(Problem::critical("", ""));
+    assert_eq!(count_problems(&problems), ("bad", "1 critical, 2 warnings, 1 info".to_owned()));
+    assert_eq!(count_problems(&[Problem::default()]), ("bad", "1 problem".to_owned()));
 }
 
 #[test]

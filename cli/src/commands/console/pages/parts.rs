@@ -2,6 +2,7 @@
 
 use common::printable;
 use common::shell::{self, Part as Text};
+use common::states::Severity;
 use maud::{Markup, html};
 use proto::v1::{Assignment, Problem, Reason, Route};
 
@@ -79,11 +80,26 @@ pub fn problems<'a>(problems: impl IntoIterator<Item = &'a Problem>) -> Markup {
             h2 { "Problems" }
             ol {
                 @for problem in problems.iter().take(PROBLEMS_MAX) {
-                    li { p { (message(&problem.what)) } p .remedy { (message(&problem.remedy)) } }
+                    li .(tone(problem.severity())) {
+                        p {
+                            @if let Some(severity) = problem.severity() { span .state { (severity.name()) } " " }
+                            (message(&problem.what))
+                        }
+                        p .remedy { (message(&problem.remedy)) }
+                    }
                 }
             }
             @if problems.len() > PROBLEMS_MAX { p { "All " (problems.len()) ": " code { "replisome status" } } }
         }
+    }
+}
+
+/// The class with the colour of a severity. An unknown one may be critical.
+pub fn tone(severity: Option<Severity>) -> &'static str {
+    match severity {
+        Some(Severity::Critical) | None => "bad",
+        Some(Severity::Warning) => "warn",
+        Some(Severity::Info) => "plain",
     }
 }
 
@@ -92,10 +108,13 @@ pub fn problems_of_worker<'a>(view: View<'a>, id: &'a str) -> impl Iterator<Item
     view.status.problems.iter().filter(move |problem| names(problem, "worker", id))
 }
 
-/// The problems that name a route, and the outages of its clusters, which name only a few of their routes.
+/// The problems that affect a route. An older leader sends only their text, which names the route or its cluster.
 pub fn problems_of_route<'a>(view: View<'a>, route: &'a Route) -> impl Iterator<Item = &'a Problem> {
     let subjects = [&route.source, &route.target].map(|cluster| format!("cluster {cluster} "));
     view.status.problems.iter().filter(move |problem| {
+        if !problem.severity.is_empty() {
+            return problem.routes.contains(&route.name);
+        }
         names(problem, "route", &route.name) || subjects.iter().any(|subject| problem.what.starts_with(subject))
     })
 }
