@@ -1,12 +1,13 @@
 #!/usr/bin/env bash
 # Makes the pictures in docs/images from the fleet of `replisome demo --keep`. Takes about three minutes, so that the charts have a history.
+# REPLISOME_BIN names a binary to use instead of building one.
 set -euo pipefail
 cd "$(dirname "$0")/.."
 
 tools/setup.sh test-faults
 hash curl jq
-tools/cargo.sh build --bin replisome
-replisome=$(tools/target-directory.sh)/debug/replisome
+[ -n "${REPLISOME_BIN:-}" ] || tools/cargo.sh build --bin replisome
+replisome=${REPLISOME_BIN:-$(tools/target-directory.sh)/debug/replisome}
 work=$(mktemp -d)
 mkfifo "$work/fleet"
 "$replisome" demo --keep -o json >"$work/fleet" &
@@ -46,5 +47,5 @@ done
 grep -q 'class="worker-[0-9] waiting"' "$work/route.html" || { echo "the page never showed the dead worker" >&2; exit 1; }
 
 mkdir -p docs/images
-picture fleet 880
+picture fleet 1010
 picture route 700

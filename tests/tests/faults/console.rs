@@ -73,7 +73,9 @@ fn the_map_shows_the_partitions_of_a_killed_worker_move_and_a_group_name_stays_t
     let (mut console, browser) = (console_of("viewer/team", &fleet, &certificates, &[]), Browser::start());
 
     browser.open(&console.url);
-    browser.press("#routes a", "\n");
+    browser.wait_for("#topology .cluster .name", &["west", "east"]);
+    browser.wait_for("#topology .arrow title", &["console-map from west to east: running, lag 0"]);
+    browser.press("#topology .arrow", "\n");
     browser.wait_for("#groups td:first-child", &[GROUP]);
     assert_eq!(
         browser.evaluate("[document.title, document.scripts.length]"),

@@ -3,8 +3,9 @@
 use std::rc::Rc;
 
 use proto::v1::{
-    Assignment, Event, GetHistoryReply, GetHistoryRequest, GetStatusReply, Group, ListAssignmentsRequest,
-    ListEventsRequest, ListGroupsRequest, ListTopicsRequest, RouteHistory, Topic,
+    Assignment, Event, GetHistoryReply, GetHistoryRequest, GetStatusReply, GetTopologyReply, GetTopologyRequest, Group,
+    ListAssignmentsRequest, ListEventsRequest, ListGroupsRequest, ListTopicsRequest, RouteHistory, Topic,
+    TopologyCluster,
 };
 use tokio::sync::Mutex;
 use tokio::time::Instant;
@@ -54,6 +55,15 @@ impl Reads {
             reply => reply,
         };
         Ok(self.fleet.client.read(call).await?.routes)
+    }
+
+    /// The clusters of the topology. A leader of an earlier release sends none.
+    pub async fn clusters(&self) -> Result<Vec<TopologyCluster>, Failure> {
+        let call = async |mut admin: Admin| match admin.get_topology(GetTopologyRequest::default()).await {
+            Err(status) if status.code() == Code::Unimplemented => Ok(Response::new(GetTopologyReply::default())),
+            reply => reply,
+        };
+        Ok(self.fleet.client.read(call).await?.clusters)
     }
 
     pub async fn topics(&self, route: &str, topic: &str, window: Window) -> Result<Part<Topic>, Failure> {

@@ -76,7 +76,10 @@ impl Site {
         };
         let rows = query.window("rows", ROWS);
         Ok(match path {
-            "/" => pages::fleet::page(view, rows, query.window("workers", ROWS), &reads.history("").await?),
+            "/" => {
+                let (history, clusters) = tokio::try_join!(reads.history(""), reads.clusters())?;
+                pages::fleet::page(view, rows, query.window("workers", ROWS), &history, &clusters)
+            }
             "/route" => {
                 let found = find_route()?;
                 let (history, cells, topics, groups) = tokio::try_join!(

@@ -2,15 +2,22 @@
 
 use common::states::RouteState;
 use maud::{Markup, html};
-use proto::v1::{Controller, Route, RouteHistory, Worker};
+use proto::v1::{Controller, Route, RouteHistory, TopologyCluster, Worker};
 
 use super::parts::{self, message, state, table};
-use super::{Page, View, route};
-use crate::commands::console::request::query::{Query, Window, link};
+use super::{Page, View, route, topology};
+use crate::commands::console::request::query::{Part, Query, Window, link};
 use crate::output::failover::SwitchRow;
 use crate::output::{grouped, units};
 
-pub fn page(view: View<'_>, routes: Window, workers: Window, history: &[RouteHistory]) -> Page {
+pub fn page(
+    view: View<'_>,
+    routes: Window,
+    workers: Window,
+    history: &[RouteHistory],
+    clusters: &[TopologyCluster],
+) -> Page {
+    let selected = topology::selected_routes(view, clusters);
     let status = view.status;
     let share = |some: u64, all: u64| format!("{} / {}", grouped(some), grouped(all));
     let partitions = |state| status.partitions.get(state).map_or(0, |count| u64::from(*count));
@@ -34,7 +41,8 @@ pub fn page(view: View<'_>, routes: Window, workers: Window, history: &[RouteHis
             div #notes { @for note in &status.notes { p .notice { (message(note)) } } }
         }
         (parts::summary(&summary))
-        (self::routes(view, routes, history))
+        (topology::section(view, clusters, &selected))
+        (self::routes(view, &routes.of(selected), history))
         (self::workers(view, workers))
         (controllers(view))
     };
@@ -65,7 +73,7 @@ fn heading(View { status, .. }: View<'_>) -> Markup {
     }
 }
 
-fn routes(view: View<'_>, window: Window, history: &[RouteHistory]) -> Markup {
+fn routes(view: View<'_>, routes: &Part<&Route>, history: &[RouteHistory]) -> Markup {
     let columns = ["Route", "State", "Topics>", "Partitions>", "Lag>", "History", "Throughput>", "History"];
     let row = |route: &&Route| {
         let [lag, bytes] = route::series(history, &route.name);
@@ -88,8 +96,7 @@ fn routes(view: View<'_>, window: Window, history: &[RouteHistory]) -> Markup {
         }
     };
     let empty = html! { "No routes. Add one with " code { "replisome route add" } };
-    let routes = window.of(Vec::from_iter(&view.status.routes));
-    html! { section #routes { h2 { "Routes" } (table(view, &columns, &routes, empty, row)) } }
+    html! { section #routes { h2 { "Routes" } (table(view, &columns, routes, empty, row)) } }
 }
 
 fn workers(view: View<'_>, window: Window) -> Markup {

@@ -13,6 +13,7 @@ mod parts;
 pub mod route;
 pub mod switch;
 pub mod topic;
+mod topology;
 pub mod worker;
 
 use std::time::Duration;

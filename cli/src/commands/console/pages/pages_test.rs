@@ -38,7 +38,7 @@ fn names_and_reasons_stay_text() {
     let group = Group { name: HOSTILE.to_owned(), trouble: HOSTILE.to_owned(), ..Group::default() };
     let event = Event { actor: HOSTILE.to_owned(), text: HOSTILE.to_owned(), ..Event::default() };
     for page in [
-        fleet::page(view, window, window, &[]),
+        fleet::page(view, window, window, &[], &[]),
         route_page(view, vec![cell.clone()], vec![group]),
         worker::page(view, &status.workers[0], &window.of(vec![cell])),
         events::page(view, &window.of(vec![event])),
@@ -94,7 +94,7 @@ fn pages_show_notes_switches_and_what_a_failover_would_lose() {
     let view = View { status: &status, query: &query, may_change: true };
     let window = query.window("rows", 10);
 
-    let html = fleet::page(view, window, window, &[]).content.into_string();
+    let html = fleet::page(view, window, window, &[], &[]).content.into_string();
     assert!(html.contains("<code>replisome controller upgrade-format</code>"), "{html}");
     assert!(html.contains("switching: draining"), "{html}");
     let html = route_page(view, Vec::new(), Vec::new()).content.into_string();
