@@ -82,6 +82,11 @@ impl LeaderHandle {
         self.context.registry.liveness(Instant::now())
     }
 
+    /// Whether a session has applied a snapshot of this revision or a later one.
+    pub fn has_applied(&self, session: SessionId, revision: Revision) -> bool {
+        self.context.registry.has_applied(session, revision)
+    }
+
     /// The workers that lack an ability.
     pub fn workers_without(&self, ability: impl Fn(Abilities) -> bool) -> Vec<WorkerId> {
         let older = self.context.registry.without(ability);

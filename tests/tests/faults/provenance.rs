@@ -112,7 +112,8 @@ fn triangles_copy_each_record_once() {
         wait_until_read(&fleet, at_a.offsets("mesh", 0, false).1 as usize);
     };
     write_to_a();
-    fleet.ok(&["route", "remove", "ac"]);
+    let removed = fleet.ok(&["route", "remove", "ac"]);
+    assert!(fleet.table().of_route("ac").rows.is_empty(), "the route can still copy: {}", removed.stderr);
     write_to_a();
     assert_eq!(at_c.ends(&["mesh"]), at_a.ends(&["mesh"]));
     drop(fleet);

@@ -13,6 +13,7 @@ pub(super) mod groups;
 mod identical;
 mod offsets;
 mod outages;
+mod path_change;
 mod pauses;
 mod problems;
 #[cfg(test)]

@@ -15,7 +15,7 @@ use super::outages::without_address_advice;
 use super::pauses::Pauses;
 use super::route_settings::{self, matcher};
 use super::same_cluster::{self, Comparison};
-use super::{clusters, failover_loss, route_recover, route_start, stranded};
+use super::{clusters, failover_loss, path_change, route_recover, route_start, stranded};
 use crate::api::base::errors::ApiError;
 use crate::api::base::view::{Observed, Sum};
 use crate::api::base::{Api, parse};
@@ -63,7 +63,7 @@ pub async fn add(api: &Api, asked: v1::AddRouteRequest) -> Result<v1::ChangeRepl
         route_start::wait_for_deletion(api, &route).await?;
         route_start::after_copies(api, paused, &settings, source).await?;
     }
-    api.change(context, Command::AddRoute { route, settings }, notes).await
+    path_change::propose(api, context, Command::AddRoute { route, settings }, notes).await
 }
 
 /// The settings of a new route, and notes on it.
@@ -125,7 +125,7 @@ pub async fn update(api: &Api, asked: v1::UpdateRouteRequest) -> Result<v1::Chan
         return Ok(reply);
     }
     let (command, notes) = check_update(api, asked).await?;
-    api.change(context, command, notes).await
+    path_change::propose(api, context, command, notes).await
 }
 
 /// The command for an update, and notes on it.
@@ -306,7 +306,7 @@ pub async fn remove(api: &Api, asked: v1::RemoveRouteRequest) -> Result<v1::Chan
     let route = parse::name(&asked.name)?;
     let notes = stranded::check_removal(api, &route).await?;
     let command = Command::RemoveRoute { route, keep_offsets: asked.keep_offsets };
-    api.change(parse::asked(asked.context)?, command, notes).await
+    path_change::propose(api, parse::asked(asked.context)?, command, notes).await
 }
 
 /// Stops a route until it is resumed.

@@ -318,6 +318,11 @@ impl Registry {
         (is_current && !runs).then(|| !reports.is_unclean(partition, epoch))
     }
 
+    /// Whether a session has applied a snapshot of this revision or a later one.
+    pub fn has_applied(&self, session: SessionId, revision: Revision) -> bool {
+        self.live().get(&session).is_some_and(|live| live.reports.applied().revision >= revision)
+    }
+
     /// Whether a session runs nothing, by its latest inventory.
     pub fn runs_nothing(&self, session: SessionId) -> bool {
         self.live().get(&session).is_some_and(|live| live.reports.runs_nothing())

@@ -1,0 +1,63 @@
+//! Changes a route, and responds only when the workers follow the new paths of records with a provenance header.
+//!
+//! Each worker learns of the change at another moment. A record that is produced in between takes both the old path
+//! and the new one, or neither. So producers may start again only after the response.
+
+use std::time::Duration;
+
+use common::assignment::Phase;
+use common::ids::Revision;
+use proto::v1;
+use tokio::time::{Instant, sleep};
+
+use crate::api::base::Api;
+use crate::api::base::errors::ApiError;
+use crate::leader::{Asked, LeaderHandle};
+use crate::state::Command;
+
+/// Shorter than the default timeout of commands. Idle partitions restart within a second.
+const TIMEOUT: Duration = Duration::from_secs(4);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+pub async fn propose(
+    api: &Api,
+    context: Asked,
+    command: Command,
+    notes: Vec<String>,
+) -> Result<v1::ChangeReply, ApiError> {
+    let handle = api.leading().await?.handle;
+    let mut reply = api.change(context, command, notes).await?;
+    let deadline = Instant::now() + TIMEOUT;
+    while uses_old_paths(&handle, Revision(reply.revision)) {
+        if Instant::now() >= deadline {
+            let note = "some workers have not confirmed the change, so records that are produced now can arrive twice \
+                        or not at all; wait until all partitions are copying: `replisome assignment list`";
+            reply.notes.push(note.to_owned());
+            break;
+        }
+        sleep(POLL_INTERVAL).await;
+    }
+    Ok(reply)
+}
+
+/// Whether a worker can still copy a partition by the rules from before this revision.
+fn uses_old_paths(handle: &LeaderHandle, changed: Revision) -> bool {
+    let state = handle.state();
+    for (name, route) in state.routes() {
+        let is_affected = route.settings.has_provenance() && (route.leaving || route.incarnation == changed);
+        if !is_affected {
+            continue;
+        }
+        for (partition, slot) in state.slots_of_route(name) {
+            let Some((session, epoch)) = slot.life.owner() else { continue };
+            if route.leaving || !handle.has_applied(session, changed) {
+                return true;
+            }
+            let (phase, _) = handle.reported((session, epoch), partition);
+            if phase == Some(Phase::Draining) {
+                return true;
+            }
+        }
+    }
+    false
+}
