@@ -97,6 +97,10 @@ pub struct RouteSettings {
 /// The place of the name in `RouteSettings::rename`.
 pub const TOPIC: &str = "{topic}";
 
+/// The remedy for two topics of one route that would have the same target topic.
+pub const HOW_TO_AGGREGATE: &str = "to aggregate several topics in one, add one route for each topic, without --include, \
+    and name its target: `replisome topic add --route ROUTE TOPIC --target NAME`";
+
 impl RouteSettings {
     /// The default settings of a route that stores its offsets in `group`. They select no topic.
     pub fn new(source: ClusterName, target: ClusterName, group: String) -> Self {

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError, Weak};
 
-use common::config::{NameFilter, TOPIC};
+use common::config::{HOW_TO_AGGREGATE, NameFilter, TOPIC};
 use common::ids::TopicName;
 use regex::Regex;
 
@@ -88,8 +88,9 @@ impl NameMatcher {
         let captures = self.include.iter().map(|pattern| pattern.capture_count()).min().unwrap_or_default();
         let example = filled(template.replacen(TOPIC, "x", 1), vec!["x"; captures]);
         if example == template || example.contains(['{', '}']) {
-            return Err("it must contain {topic} once, such as 'west.{topic}', or {1} to {9} for parentheses that each --include \
-                        pattern has".to_owned());
+            let rule = "it must contain {topic} once, such as 'west.{topic}', or {1} to {9} for parentheses that each \
+                        --include pattern has";
+            return Err(if template.contains('{') { rule.to_owned() } else { format!("{rule}; {HOW_TO_AGGREGATE}") });
         }
         TopicName::new(example).map(drop).map_err(|error| error.to_string())
     }

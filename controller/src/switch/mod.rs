@@ -3,6 +3,7 @@
 //! ```text
 //!   request ── do both routes fit the plan?
 //!   Listing ──> Observation ──> readiness ──> checks ──> Machine ──> the next Step
+//!   Topology ──> Neighbours ──────┘
 //!   reverse ── the settings of the reverse route
 //! ```
 //!
@@ -13,6 +14,7 @@
 mod machine;
 #[cfg(test)]
 mod machine_test;
+mod neighbours;
 mod observation;
 mod readiness;
 #[cfg(test)]
@@ -21,5 +23,6 @@ pub mod request;
 pub mod reverse;
 
 pub use machine::{Machine, QUIET, Stage, Step};
+pub use neighbours::Neighbours;
 pub use observation::{Listing, Observation};
-pub use readiness::{Check, Verdict, readiness, refusal};
+pub use readiness::{Check, Verdict, readiness, refusal, refusal_by};

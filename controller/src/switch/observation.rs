@@ -34,6 +34,8 @@ pub struct Observation {
     /// How far each partition is copied at least.
     pub positions: Vec<v1::SourcePosition>,
     pub has_workers: bool,
+    /// Whether a worker fills a target for identical offsets, or has not reported yet whether it must.
+    pub is_preparing: bool,
     pub(super) topics: Topics,
     /// `None` if the route keeps no groups.
     pub(super) groups: Option<Groups>,
@@ -91,6 +93,7 @@ impl Observation {
             estimates_loss: route.estimates_loss(),
             positions: Vec::new(),
             has_workers: false,
+            is_preparing: false,
             topics: Topics::default(),
             groups: (!route.groups.is_empty()).then(|| Groups::of(listing, plan)),
         };
@@ -133,10 +136,12 @@ impl Observation {
     fn add_partition(&mut self, partition: &v1::RoutePartition, row: &v1::Assignment) {
         self.has_workers |= !row.worker.is_empty();
         if row.offsets_to_fill > 0 {
+            self.is_preparing = true;
             self.topics.behind.insert(partition.topic.clone());
         }
         if !row.offsets.is_empty() {
             let state = OffsetsState::parse(&row.offsets).unwrap_or(OffsetsState::Unknown);
+            self.is_preparing |= state == OffsetsState::Unknown && !row.worker.is_empty();
             self.topics.offsets.entry(state).or_default().insert(partition.topic.clone());
         }
         self.positions.push(v1::SourcePosition {

@@ -16,10 +16,24 @@ pub fn readiness(observed: &Observation, clusters: &[RouteCheck], plan: &SwitchP
         [split(observed), records(observed, plan), offsets(observed), groups(observed), vec![writers(observed)]]
             .concat();
     checks.extend(clusters.iter().cloned().map(of_cluster));
-    for check in checks.iter_mut().filter(|check| check.is_obstacle()) {
+    with_plan(checks, plan)
+}
+
+/// Why these checks alone refuse a switch.
+pub fn refusal_by(found: Vec<RouteCheck>, plan: &SwitchPlan) -> Option<String> {
+    refusal(&with_plan(found.into_iter().map(of_cluster).collect(), plan))
+}
+
+/// Applies `--accept` and `--now`.
+fn with_plan(mut checks: Vec<Check>, plan: &SwitchPlan) -> Vec<Check> {
+    for check in &mut checks {
+        let subject = Subject::parse(&check.check);
         let is_accepted = check.risk.is_some_and(|risk| plan.accepted.contains(&risk));
-        if is_accepted || plan.now && Subject::parse(&check.check) != Some(Subject::Target) {
+        if check.is_obstacle() && (is_accepted || plan.now && subject != Some(Subject::Target)) {
             check.result = Verdict::Accepted;
+        } else if plan.now && subject == Some(Subject::Readers) {
+            // Routes that read a lost source get nothing.
+            check.result = Verdict::Warning;
         }
     }
     checks
@@ -38,11 +52,12 @@ common::named_enums! {
         Ok = "ok",
     }
 
-    /// The subjects of `RouteCheck` that can stop a switch without naming a risk.
+    /// The subjects of `RouteCheck` that have rules of their own.
     Subject {
         Source = "source",
         Target = "target",
         Stranded = "stranded",
+        Readers = "readers",
     }
 }
 
@@ -252,13 +267,9 @@ fn of_cluster(found: RouteCheck) -> Check {
         (_, Some(Subject::Stranded)) => {
             Check { result: Verdict::Wait, ..Check::stop(&subject, Risk::StrandedRecords, detail) }
         }
-        (_, None) if risk.is_empty() => Check::new(&subject, Verdict::Warning, detail),
-        (CheckOutcome::Failed, None) => {
-            Check { risk: Risk::parse(&risk), ..Check::new(&subject, Verdict::Stop, detail) }
-        }
-        (CheckOutcome::Unknown, None) => {
-            Check { risk: Risk::parse(&risk), ..Check::new(&subject, Verdict::Wait, detail) }
-        }
+        _ if risk.is_empty() => Check::new(&subject, Verdict::Warning, detail),
+        (CheckOutcome::Failed, _) => Check { risk: Risk::parse(&risk), ..Check::new(&subject, Verdict::Stop, detail) },
+        (CheckOutcome::Unknown, _) => Check { risk: Risk::parse(&risk), ..Check::new(&subject, Verdict::Wait, detail) },
     };
     check.about(&findings)
 }

@@ -106,6 +106,20 @@ fn what_was_not_read_is_not_taken_for_none() {
 }
 
 #[test]
+fn a_check_with_a_risk_stops_or_waits_until_that_risk_is_accepted() {
+    for (outcome, verdict) in [(CheckOutcome::Failed, Verdict::Stop), (CheckOutcome::Unknown, Verdict::Wait)] {
+        let result = |risk: &str, plan: SwitchPlan| {
+            let check = RouteCheck { risk: risk.to_owned(), ..cluster("routes", outcome) };
+            readiness(&Observation::of(&Listing::default(), &plan), &[check], &plan).pop().unwrap().result
+        };
+        assert_eq!(result("fed-source", plan(false, &[Risk::SharedTarget])), verdict);
+        assert_eq!(result("fed-source", plan(false, &[Risk::FedSource])), Verdict::Accepted);
+        assert_eq!(result("fed-source", plan(true, &[])), Verdict::Accepted);
+        assert_eq!(result("of-a-later-release", plan(false, Risk::ALL)), verdict);
+    }
+}
+
+#[test]
 fn only_the_target_can_stop_a_failover() {
     use CheckOutcome::{Failed, Passed, Unknown};
     for (subject, outcome, usually, now) in [
@@ -115,6 +129,7 @@ fn only_the_target_can_stop_a_failover() {
         ("target", Failed, Verdict::Stop, Verdict::Stop),
         ("stranded", Failed, Verdict::Stop, Verdict::Accepted),
         ("stranded", Unknown, Verdict::Wait, Verdict::Accepted),
+        ("readers", Passed, Verdict::Ok, Verdict::Warning),
         ("users", Failed, Verdict::Warning, Verdict::Warning),
         ("users", Unknown, Verdict::Warning, Verdict::Warning),
     ] {

@@ -3,6 +3,7 @@
 //! - In a loop, a record returns to its source topic and is copied again without end. A loop is no conflict if all its
 //!   routes add a provenance header.
 //! - If two routes copy one topic to the same target topic, that contains each record twice.
+//! - Offsets cannot be identical in a topic that two routes write.
 //!
 //! In a conflict one topic waits: one that is not copied yet, otherwise that of the newest route.
 
@@ -22,7 +23,8 @@ impl Topology<'_> {
             let remove = command!("replisome topic remove --route {} {}", flow.route, flow.source.topic);
             format!("{conflict}; remove the topic from one of the routes: {remove}")
         };
-        self.conflict(flow).or_else(|| self.not_switched(flow)).map(with_remedy).or_else(|| self.wrong_way(flow))
+        let conflict = self.conflict(flow).or_else(|| self.not_switched(flow)).or_else(|| self.offsets_conflict(flow));
+        conflict.map(with_remedy).or_else(|| self.wrong_way(flow))
     }
 
     /// Describes the conflict of a flow with one that comes first.
@@ -41,6 +43,30 @@ impl Topology<'_> {
         Some(format!(
             "route {} already copies topic {topic} to the same target topic, which would contain each record twice",
             twin.route
+        ))
+    }
+
+    /// Describes the conflict of a new flow with another writer of its target, if one of both keeps offsets identical.
+    /// A paused writer counts, because it could never continue. A switch has checked its reverse route already.
+    pub fn offsets_conflict(&self, flow: &Flow) -> Option<String> {
+        if flow.has_started || flow.is_recovery {
+            return None;
+        }
+        let other = self.writers(&flow.target).into_iter().find(|other| {
+            let is_first = other.route != flow.route && (other.has_started || other.comes_before(flow));
+            is_first
+                && other.can_continue()
+                && !other.is_parallel_to(flow)
+                && (flow.keeps_offsets || other.keeps_offsets)
+        })?;
+        if self.is_reverse(flow) {
+            return None;
+        }
+        let identical = if other.keeps_offsets { &other.route } else { &flow.route };
+        Some(format!(
+            "route {} already writes topic {} of cluster {}, and route {identical} has --offsets identical, which needs \
+             the topic for itself",
+            other.route, flow.target.topic, flow.target.cluster
         ))
     }
 

@@ -120,6 +120,11 @@ impl Flow {
         self.source.is(&other.target) && self.target.is(&other.source)
     }
 
+    /// Whether it connects the same two topics in the same direction.
+    pub fn is_parallel_to(&self, other: &Self) -> bool {
+        self.source.is(&other.source) && self.target.is(&other.target)
+    }
+
     pub(super) fn comes_before(&self, other: &Self) -> bool {
         self.route != other.route && self.rank < other.rank
     }

@@ -17,8 +17,10 @@ mod conflicts;
 mod flow;
 mod neighbours;
 pub mod origins;
+#[cfg(test)]
+pub(crate) mod topology_test;
 
-use std::cell::OnceCell;
+use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 
 use common::config::RouteSettings;
@@ -35,13 +37,25 @@ pub use neighbours::{Link, OtherWriters, Relation, Writer};
 pub struct Topology<'a> {
     state: &'a State,
     origins: OnceCell<Origins>,
-    matchers: BTreeMap<&'a RouteName, OnceCell<Option<NameMatcher>>>,
+    matchers: RefCell<BTreeMap<RouteName, Option<NameMatcher>>>,
+    /// Flows that the table does not have yet, by target topic.
+    uninspected: BTreeMap<TopicName, Vec<Flow>>,
 }
 
 impl<'a> Topology<'a> {
     pub fn of(state: &'a State) -> Self {
-        let matchers = state.routes().keys().map(|name| (name, OnceCell::new())).collect();
-        Self { state, origins: OnceCell::new(), matchers }
+        Self { state, origins: OnceCell::new(), matchers: RefCell::default(), uninspected: BTreeMap::new() }
+    }
+
+    /// Lets `writers` know the topics that the first inspection of a route will find at its source.
+    pub fn add_source_topics(&mut self, route: &RouteName, topics: &[TopicName]) {
+        for topic in topics {
+            if self.flow(route, topic).is_none()
+                && let Some(flow) = self.expected_flow(route, topic)
+            {
+                self.uninspected.entry(flow.target.topic.clone()).or_default().push(flow);
+            }
+        }
     }
 
     /// The routes whose source has this name, in any state.
@@ -59,6 +73,34 @@ impl<'a> Topology<'a> {
         self.routes_from(&settings.target).filter(move |(_, other)| other.settings.target == settings.source)
     }
 
+    /// The route that has taken over from a switched route. Of several, the one that reads this target topic.
+    pub fn reverse_route(&self, name: &RouteName, target_topic: Option<&TopicName>) -> Option<&'a RouteName> {
+        let settings = &self.state.routes().get(name)?.settings;
+        let mut candidates = self.opposite_routes(settings).filter(|(_, other)| !other.leaving && !other.switched);
+        let found = candidates.find(|(other_name, other)| match target_topic {
+            Some(topic) => self.expected_flow(other_name, topic).is_some_and(|flow| flow.can_continue()),
+            None => other.settings.way_back_of.as_ref() == Some(name),
+        });
+        found.map(|(reverse, _)| reverse)
+    }
+
+    /// Whether a flow has taken over from one in the opposite direction by a switch.
+    pub fn is_reverse(&self, flow: &Flow) -> bool {
+        self.writers(&flow.source).iter().any(|other| other.state == FlowState::Switched && other.is_opposite_of(flow))
+    }
+
+    /// Whether a flow leads to where its topic was first: an older route has the opposite direction. Unlike
+    /// `is_reverse`, this does not change with further switches.
+    pub fn leads_back(&self, flow: &Flow) -> bool {
+        let is_older = |other: &Flow| other.rank.route_added < flow.rank.route_added;
+        self.writers(&flow.source).iter().any(|other| is_older(other) && other.is_opposite_of(flow))
+    }
+
+    /// Whether the patterns of a route must leave a source topic out, because it is a renamed copy.
+    pub fn is_returning_copy(&self, settings: &RouteSettings, topic: &TopicName) -> bool {
+        self.origins.get_or_init(|| Origins::of(self.state)).returns(settings, topic)
+    }
+
     /// The flow of a source topic that a route has in the table.
     pub fn flow(&self, route: &RouteName, topic: &TopicName) -> Option<Flow> {
         let row = self.state.topics().get(&(route.clone(), topic.clone()))?;
@@ -69,7 +111,8 @@ impl<'a> Topology<'a> {
     pub fn writers(&self, topic: &ClusterTopic) -> Vec<Flow> {
         let routes = self.state.routes().iter();
         let flows = routes.filter_map(|(name, route)| self.flow(name, route.sources.get(&topic.topic)?));
-        flows.filter(|flow| flow.target.is(topic)).collect()
+        let uninspected = self.uninspected.get(&topic.topic).into_iter().flatten().cloned();
+        flows.chain(uninspected).filter(|flow| flow.target.is(topic)).collect()
     }
 
     /// The flows that read a topic, in any state. Includes those of routes that have not found the topic yet.
@@ -113,11 +156,10 @@ impl<'a> Topology<'a> {
         }
         let route = self.state.routes().get(name)?;
         let settings = &route.settings;
-        let matcher = self.matchers.get(name)?.get_or_init(|| NameMatcher::new(&settings.filter).ok()).as_ref()?;
-        if route.removed_topics.contains(topic) || !matcher.matches(topic) {
-            return None;
-        }
-        if self.origins.get_or_init(|| Origins::of(self.state)).returns(settings, topic) {
+        let mut matchers = self.matchers.borrow_mut();
+        let matcher =
+            matchers.entry(name.clone()).or_insert_with(|| NameMatcher::new(&settings.filter).ok()).as_ref()?;
+        if route.removed_topics.contains(topic) || !matcher.matches(topic) || self.is_returning_copy(settings, topic) {
             return None;
         }
         Some(Flow::new(name, route, topic, &matcher.renamed(settings.rename.as_deref(), topic)?, None))

@@ -38,4 +38,5 @@ mod target_settings;
 mod target_topics;
 mod test_helpers;
 mod three_brokers;
+mod topologies;
 mod way_back;

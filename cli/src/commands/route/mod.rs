@@ -1,5 +1,6 @@
 //! `replisome route …`: which topics are copied between which clusters.
 
+mod neighbours;
 mod plan;
 mod recover;
 #[cfg(test)]
@@ -27,6 +28,7 @@ use crate::output::failure::Failure;
 use crate::output::lag::LagFields;
 use crate::output::print::{self, Row};
 use crate::output::{reason, units};
+use neighbours::NeighbourRow;
 use plan::plan;
 use recover::RecoverArgs;
 use wait::WaitArgs;
@@ -436,6 +438,7 @@ struct RouteDetails {
     route: RouteRow,
     engine_reason: String,
     topic_list: Vec<TopicRow>,
+    neighbours: Option<Vec<NeighbourRow>>,
 }
 
 async fn add(fleet: Fleet, args: AddArgs) -> Result<(), Failure> {
@@ -526,9 +529,10 @@ async fn describe(fleet: Fleet, name: &RouteName) -> Result<(), Failure> {
         engine_reason: route.engine_reason.clone(),
         route: route.into(),
         topic_list: topics(&fleet, request).await?,
+        neighbours: neighbours::list(&fleet, name).await?,
     };
     print::object(fleet.format, &details, || {
-        let RouteDetails { route, engine_reason, topic_list } = &details;
+        let RouteDetails { route, engine_reason, topic_list, neighbours } = &details;
         let settings = [
             ("Name", route.name.clone()),
             ("Source", route.source.clone()),
@@ -559,8 +563,9 @@ async fn describe(fleet: Fleet, name: &RouteName) -> Result<(), Failure> {
             ("Failover", failover.unwrap_or_default()),
         ];
         let switches = Vec::from_iter(route.switches.iter().map(|switch| ("Switch", switch.to_string())));
+        let others = Vec::from_iter(neighbours.iter().flatten().map(NeighbourRow::line));
         print::page_above(
-            print::page(&[&settings[..], &route_options::lines(route.options), &progress, &switches].concat()),
+            print::page(&[&settings[..], &route_options::lines(route.options), &progress, &switches, &others].concat()),
             topic_list,
         )
     })

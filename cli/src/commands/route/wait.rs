@@ -15,14 +15,14 @@ use common::ids::RouteName;
 use common::lag::{Basis, Lag};
 use common::pace::report_interval;
 use common::plural::counted;
+use common::states::RouteState;
 use jiff::SignedDuration;
-use proto::v1::{
-    ListAssignmentsRequest, ListControllersRequest, ListRoutesRequest, ReadPositionsRequest, Route, SourcePosition,
-};
+use proto::v1::{ListControllersRequest, ListRoutesRequest, ReadPositionsRequest, Route, SourcePosition};
 use serde::Serialize;
 use tokio::time::{sleep, timeout};
 
 use crate::client::{Admin, Fleet, FleetArgs, topics};
+use crate::commands::switch::observe_route;
 use crate::output::estimate::Estimate;
 use crate::output::failure::{Exit, Failure};
 use crate::output::fit::{Part, Rank};
@@ -102,14 +102,11 @@ impl Wait<'_> {
         let route = self.route(fleet).await?;
         self.unanswered_since = None;
         let mut lag = Lag::read(route.lag_records, &route.lag_state).unwrap_or(Lag::UNKNOWN);
-        let mut trouble = route.trouble;
-        if lag == Lag::ZERO && route.options.is_some_and(|options| options.identical_offsets()) {
-            let request = ListAssignmentsRequest { route: route.name.clone(), ..Default::default() };
-            let rows =
-                fleet.client.read(async |mut admin| admin.list_assignments(request.clone()).await).await?.assignments;
-            if rows.iter().any(|row| row.offsets_to_fill > 0 || row.offsets == "unknown" && !row.worker.is_empty()) {
-                (lag, trouble) = (Lag::UNKNOWN, "the target is still prepared for identical offsets".to_owned());
-            }
+        let mut trouble = route.trouble.clone();
+        let keeps_offsets = route.options.is_some_and(|options| options.identical_offsets());
+        if lag == Lag::ZERO && keeps_offsets && observe_route(fleet, &route).await?.is_preparing {
+            lag = Lag::UNKNOWN;
+            trouble = "the target is still prepared for identical offsets".to_owned();
         }
         if lag == Lag::ZERO {
             self.obstacle.get_or_insert_with(|| "the source has not confirmed that yet".to_owned());
@@ -131,7 +128,8 @@ impl Wait<'_> {
         } else {
             self.estimate.observe(lag.current(), Instant::now());
         }
-        let state = (route.state != "running").then(|| format!("the route is {}", route.state));
+        let is_running = RouteState::parse(&route.state) == Some(RouteState::Running);
+        let state = (!is_running).then(|| format!("the route is {}", route.state));
         let lag = lag.text(grouped);
         let reasons = [Some(format!("its lag is {lag}")), state.clone(), Some(trouble).filter(|text| !text.is_empty())];
         self.obstacle = Some(reasons.into_iter().flatten().collect::<Vec<_>>().join("; "));
@@ -144,7 +142,7 @@ impl Wait<'_> {
     async fn route(&self, fleet: &Fleet) -> Result<Route, Failure> {
         let request = ListRoutesRequest { name: self.route.to_owned(), ..ListRoutesRequest::default() };
         let mut routes = fleet.client.read(async |mut admin| admin.list_routes(request.clone()).await).await?.routes;
-        routes.retain(|route| route.state != "leaving");
+        routes.retain(|route| RouteState::parse(&route.state) != Some(RouteState::Leaving));
         let route = print::only(routes, &format!("route {}", self.route))?;
         if route.switched {
             return Err(Failure::conflict(format!("route {} is switched and copies nothing any more", self.route)));

@@ -69,5 +69,7 @@ fn help(risk: Risk) -> &'static str {
         Risk::SplitGroups => "A group reads topics that move and topics that stay",
         Risk::OffsetsDiffer => "The route has --offsets identical, but some offsets are not",
         Risk::StrandedRecords => "The target has stranded records that are neither recovered nor dismissed",
+        Risk::SharedTarget => "Another route writes a target topic, and its records would be copied to the source",
+        Risk::FedSource => "Another route writes a source topic, and its records would stay there",
     }
 }

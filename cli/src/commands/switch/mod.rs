@@ -26,7 +26,7 @@ use report::{Ending, Report};
 use select::Selected;
 
 pub use args::SwitchArgs;
-pub use observe::dry_run;
+pub use observe::{dry_run, observe_route};
 
 pub async fn switch(mut fleet: Fleet, args: SwitchArgs) -> Result<(), Failure> {
     check_leader(&fleet).await?;

@@ -36,19 +36,28 @@ pub async fn judge(
 /// The checks for the console. The clusters are checked only with `may_ask_clusters`, because that needs the role operator.
 pub async fn dry_run(fleet: &Fleet, route: &Route, may_ask_clusters: bool) -> Result<Vec<Check>, Failure> {
     let name = &route.name;
-    // Only partitions tell whether their offsets are identical. Otherwise the sums of the topics suffice.
-    let needs_partitions = route.options.is_some_and(|options| options.identical_offsets());
-    let partitions = if needs_partitions { partitions(fleet, name).await? } else { Vec::new() };
-    let listing = listing_with(fleet, route.clone(), partitions).await?;
+    let observed = observe_route(fleet, route).await?;
     let clusters = if may_ask_clusters {
         check_clusters(fleet, name, &BTreeSet::new()).await?
     } else {
         unchecked("only for an operator who may switch")
     };
+    Ok(readiness(&observed, &clusters, &whole_route(route)?))
+}
+
+/// What a switch of the whole route would find now.
+pub async fn observe_route(fleet: &Fleet, route: &Route) -> Result<Observation, Failure> {
+    // Only partitions tell whether their offsets are identical. Otherwise the sums of the topics suffice.
+    let needs_partitions = route.options.is_some_and(|options| options.identical_offsets());
+    let partitions = if needs_partitions { partitions(fleet, &route.name).await? } else { Vec::new() };
+    let listing = listing_with(fleet, route.clone(), partitions).await?;
+    Ok(Observation::of(&listing, &whole_route(route)?))
+}
+
+fn whole_route(route: &Route) -> Result<SwitchPlan, Failure> {
     // The checks do not depend on the name of the reverse route.
-    let back = name.parse().map_err(Failure::failed)?;
-    let plan = SwitchPlan { topics: BTreeSet::new(), back, now: false, accepted: BTreeSet::new(), detached: false };
-    Ok(readiness(&Observation::of(&listing, &plan), &clusters, &plan))
+    let back = route.name.parse().map_err(Failure::failed)?;
+    Ok(SwitchPlan { topics: BTreeSet::new(), back, now: false, accepted: BTreeSet::new(), detached: false })
 }
 
 pub async fn listing(fleet: &Fleet, name: &str) -> Result<Listing, Failure> {

@@ -21,6 +21,7 @@ mod problems_test;
 mod quotas;
 mod rebalance;
 mod route_check;
+mod route_conflicts;
 mod route_plan;
 mod route_positions;
 mod route_recover;

@@ -21,6 +21,8 @@ use crate::leader::topics::permissions::{Names, is_for_fleet};
 use crate::leader::topics::selection::{Described, describe};
 use crate::leader::topics::view::originals;
 use crate::state::State;
+use crate::switch::Neighbours;
+use crate::topology::Topology;
 
 /// How many findings one check returns.
 const FINDINGS_MAX: usize = 1_000;
@@ -48,6 +50,7 @@ pub struct Access {
 pub async fn check(api: &Api, asked: v1::CheckRouteRequest) -> Result<v1::CheckRouteReply, ApiError> {
     let route: RouteName = parse::name(&asked.name)?;
     let moving: BTreeSet<TopicName> = parse::names(&asked.topics)?;
+    let of_routes = neighbours(api, &route, &moving).await?.checks();
     let name = route.clone();
     let RouteView { settings, clusters, topics, source_ids, target_ids } =
         api.look(move |leading| RouteView::of(&leading.handle.state(), &name)).await??;
@@ -58,7 +61,14 @@ pub async fn check(api: &Api, asked: v1::CheckRouteRequest) -> Result<v1::CheckR
         stranded::check(api, &route)
     );
     let checks = [source, target].into_iter().chain(compare(&settings, &topics, &access)).chain(stranded?);
-    Ok(v1::CheckRouteReply { checks: checks.collect() })
+    Ok(v1::CheckRouteReply { checks: checks.chain(of_routes).collect() })
+}
+
+/// The other routes that a switch of these topics affects. `topics` is empty for the whole route.
+pub async fn neighbours(api: &Api, route: &RouteName, topics: &BTreeSet<TopicName>) -> Result<Neighbours, ApiError> {
+    let route = route.clone();
+    let topics = topics.clone();
+    api.look(move |leading| Neighbours::of(&Topology::of(&leading.handle.state()), &route, &topics)).await
 }
 
 impl RouteView {

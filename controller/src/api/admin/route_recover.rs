@@ -15,6 +15,7 @@ use crate::api::base::probes::PATIENCE;
 use crate::api::base::{Api, parse};
 use crate::leader::stranded::Cleanup;
 use crate::state::{Command, State, StrandedAction};
+use crate::topology::{ClusterTopic, Flow, Topology};
 
 pub async fn recover(api: &Api, request: v1::RecoverStrandedRequest) -> Result<v1::ChangeReply, ApiError> {
     let context = parse::asked(request.context)?;
@@ -116,22 +117,23 @@ fn to_recover(
             ))),
         };
     }
+    let topology = Topology::of(state);
     for (topic, stranded) in row.handover(handover).into_iter().flat_map(|handover| &handover.topics) {
         if stranded.records() == 0 || row.active_cluster(topic) != active {
             continue;
         }
         let target =
             TopicName::new(renamed(topic)).map_err(|error| ApiError::Invalid(format!("--to {template}: {error}")))?;
-        for (name, other) in state.routes().iter().filter(|(_, other)| other.recovers.is_none()) {
-            let writes = other.settings.target == *active && other.sources.contains_key(&target);
-            let returns = other.settings.source == *active
-                && row.uses(&other.settings.target)
-                && state.topics().contains_key(&(name.clone(), target.clone()));
-            if writes || returns {
-                return Err(ApiError::Conflict(format!(
-                    "--to {template}: topic {target} of cluster {active} belongs to route {name}; choose another name"
-                )));
-            }
+        let recovered = ClusterTopic::named(active, &target);
+        // The recovery excludes its topics from routes that only match them.
+        let returns =
+            |reader: &Flow| row.uses(&reader.target.cluster) && topology.flow(&reader.route, &target).is_some();
+        let returning = topology.readers(&recovered).into_iter().filter(returns);
+        if let Some(owner) = topology.writers(&recovered).into_iter().chain(returning).find(|flow| !flow.is_recovery) {
+            return Err(ApiError::Conflict(format!(
+                "--to {template}: topic {target} of cluster {active} belongs to route {}; choose another name",
+                owner.route
+            )));
         }
         sources.insert(target, topic.clone());
     }

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use common::assignment::Abilities;
 use common::config::{ClusterConfig, Engine, RouteSettings};
-use common::ids::{PoolName, RouteName, TopicId, TopicName};
+use common::ids::{PoolName, RouteName, TopicName};
 use common::plural::counted_with;
 use common::states::RouteState;
 use kafka::error::Error;
@@ -13,6 +13,7 @@ use proto::v1;
 use super::engines::{self, TargetTopics};
 use super::outages::without_address_advice;
 use super::pauses::Pauses;
+use super::route_conflicts::{self, Topics};
 use super::route_settings::{self, matcher};
 use super::same_cluster::{self, Comparison};
 use super::{clusters, failover_loss, path_change, route_recover, route_start, stranded};
@@ -20,7 +21,6 @@ use crate::api::base::errors::ApiError;
 use crate::api::base::view::{Observed, Sum};
 use crate::api::base::{Api, parse};
 use crate::state::{Command, Route, State, Switch, Topic};
-use crate::topology::{Flow, Topology};
 
 /// Why the last inspection of each route failed.
 pub type Troubles = BTreeMap<RouteName, Error>;
@@ -94,7 +94,7 @@ pub async fn check_new(
     settings.engine = engine;
     notes.extend(more);
     check_workers(api, route, &settings).await?;
-    check_topics(api, route, &settings, topics).await?;
+    notes.extend(route_conflicts::check_route(api, route, &settings, topics).await?);
     if !is_served {
         notes.push(unserved(&settings.pool));
     }
@@ -111,11 +111,6 @@ async fn check_workers(api: &Api, route: &RouteName, settings: &RouteSettings) -
         return Err(ApiError::Conflict(format!("{flag}: {older}")));
     }
     Ok(())
-}
-
-async fn check_topics(api: &Api, route: &RouteName, settings: &RouteSettings, topics: Topics) -> Result<(), ApiError> {
-    let (route, settings) = (route.clone(), settings.clone());
-    api.look(move |leading| check_for_conflicts(&leading.handle.state(), &route, &settings, topics)).await?
 }
 
 /// Changes settings of a route.
@@ -174,7 +169,7 @@ pub async fn check_update(api: &Api, asked: v1::UpdateRouteRequest) -> Result<(C
         // Topics that are copied already were checked when they were added.
         let known = matcher(&from.filter)?;
         topics.retain(|topic, _| !known.matches(topic) || from.has_provenance() != to.has_provenance());
-        check_topics(api, &route, &to, topics).await?;
+        notes.extend(route_conflicts::check_route(api, &route, &to, topics).await?);
     }
     if to.has_provenance() && !from.has_provenance() {
         notes.push(
@@ -193,6 +188,7 @@ pub async fn check_update(api: &Api, asked: v1::UpdateRouteRequest) -> Result<(C
         ));
     }
     if to.options.keeps_offsets() && !from.options.keeps_offsets() {
+        route_conflicts::check_identical(api, &route, &to, &unmatched | &renamed).await?;
         notes.push(format!(
             "earlier copies keep their offsets, and partitions wait while their targets catch up; to see how long: {}",
             common::command!("replisome route plan {}", route)
@@ -223,47 +219,6 @@ fn unmatched(
     let topics =
         state.topics_of(route).filter(|(name, topic)| !topic.by_name && !topic.leaving && !matcher.matches(name));
     Ok(topics.map(|(name, _)| name.clone()).collect())
-}
-
-/// The topics of the source with their ids there and at the target, as far as they are known.
-type Topics = BTreeMap<TopicName, (TopicId, TopicId)>;
-
-/// Refuses a route that would copy the copies of another one, the same as another one, or two topics to one.
-fn check_for_conflicts(
-    state: &State,
-    route: &RouteName,
-    settings: &RouteSettings,
-    mut topics: Topics,
-) -> Result<(), ApiError> {
-    let matcher = matcher(&settings.filter)?;
-    let topology = Topology::of(state);
-    // What other routes bring to the source may not be there yet.
-    for topic in topology.routes_into(&settings.source).flat_map(|(_, other)| other.sources.keys()) {
-        topics.entry(topic.clone()).or_default();
-    }
-    let known = state.routes().get(route);
-    let mut sources = known.map(|known| known.sources.clone()).unwrap_or_default();
-    let conflicts = topics.iter().filter_map(|(topic, ids)| {
-        let is_matched = matcher.matches(topic) && known.is_none_or(|known| !known.removed_topics.contains(topic));
-        let target = match state.topics().get(&(route.clone(), topic.clone())) {
-            Some(row) if row.by_name || is_matched => row.target.clone(),
-            _ => matcher.renamed(settings.rename.as_deref(), topic).filter(|_| is_matched)?,
-        };
-        let other = sources.entry(target.clone()).or_insert_with(|| topic.clone());
-        if other != topic && settings.rename.is_some() {
-            return Some((topic, format!("topics {other} and {topic} would both be copied to topic {target}")));
-        }
-        let flow = Flow::requested(route, settings, topic, &target).with_ids(*ids);
-        Some((topic, topology.conflict(&flow)?))
-    });
-    let conflicts: Vec<(&TopicName, String)> = conflicts.collect();
-    let Some((topic, conflict)) = conflicts.first() else { return Ok(()) };
-    let others = match conflicts.len() - 1 {
-        0 => String::new(),
-        1 => " (the same applies to 1 more topic)".to_owned(),
-        count => format!(" (the same applies to {count} more topics)"),
-    };
-    Err(ApiError::Conflict(format!("{conflict}{others}; leave such topics out, for example with --exclude {topic}")))
 }
 
 /// Whether the two clusters are really two, as far as they answer, and which topics they have.
@@ -320,32 +275,8 @@ pub async fn pause(api: &Api, asked: v1::PauseRouteRequest) -> Result<v1::Change
 pub async fn resume(api: &Api, asked: v1::ResumeRouteRequest) -> Result<v1::ChangeReply, ApiError> {
     let route: RouteName = parse::name(&asked.name)?;
     let resumed = route.clone();
-    api.look(move |leading| {
-        let state = leading.handle.state();
-        if state.routes().get(&resumed).is_some_and(|route| route.switched) {
-            return Err(ApiError::Conflict(format!(
-                "route {resumed} was switched, and would copy the records of its target back to it; to return, switch the route \
-                 in the opposite direction: `replisome route switch ROUTE`"
-            )));
-        }
-        let topics = state.topics_of(&resumed).filter(|(_, topic)| !topic.paused);
-        check_resumed(&state, &resumed, topics.map(|(name, _)| name))
-    })
-    .await??;
+    api.look(move |leading| route_conflicts::check_resumed_route(&leading.handle.state(), &resumed)).await??;
     api.change(parse::asked(asked.context)?, Command::ResumeRoute { route }, Vec::new()).await
-}
-
-/// Refuses to resume topics that another route copies in the opposite direction by now: they would run at once.
-pub fn check_resumed<'a>(
-    state: &State,
-    route: &RouteName,
-    topics: impl Iterator<Item = &'a TopicName>,
-) -> Result<(), ApiError> {
-    let topology = Topology::of(state);
-    match topics.filter_map(|topic| topology.conflict_of_resumed(route, topic)).next() {
-        Some(conflict) => Err(ApiError::Conflict(format!("{conflict}; pause or remove the topic there first"))),
-        None => Ok(()),
-    }
 }
 
 /// Lists routes.

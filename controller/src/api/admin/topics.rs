@@ -8,7 +8,7 @@ use kafka::error::ErrorKind;
 use proto::v1;
 
 use super::pauses::Pauses;
-use super::{clusters, route_settings, route_start, routes};
+use super::{clusters, route_conflicts, route_settings, route_start, routes};
 use crate::api::base::errors::ApiError;
 use crate::api::base::page::Page;
 use crate::api::base::probes::BRIEFLY;
@@ -29,8 +29,9 @@ pub async fn add(api: &Api, asked: v1::AddTopicRequest) -> Result<v1::ChangeRepl
         target => copyable(target)?,
     };
     let start = route_settings::start(asked.start)?;
+    let notes = route_conflicts::check_topic(api, &route, &topic, &target).await?;
     let command = Command::AddTopic { route: route.clone(), topic: topic.clone(), target, start };
-    let (reply, note) = tokio::join!(api.change(context, command, Vec::new()), look_for(api, route, topic));
+    let (reply, note) = tokio::join!(api.change(context, command, notes), look_for(api, route, topic));
     let mut reply = reply?;
     reply.notes.extend(note);
     Ok(reply)
@@ -114,15 +115,7 @@ pub async fn resume(api: &Api, asked: v1::ResumeTopicRequest) -> Result<v1::Chan
     let (route, topic): (RouteName, TopicName) = (parse::name(&asked.route)?, parse::name(&asked.topic)?);
     let resumed = (route.clone(), topic.clone());
     let check = move |leading: &Leadership| {
-        let state = leading.handle.state();
-        if state.topics().get(&resumed).is_some_and(|topic| topic.switched) {
-            return Err(ApiError::Conflict(format!(
-                "topic {} was switched, and would get its own records back; to return, switch it on the route in the opposite \
-                 direction: `replisome route switch ROUTE --topic TOPIC`",
-                resumed.1
-            )));
-        }
-        routes::check_resumed(&state, &resumed.0, std::iter::once(&resumed.1))
+        route_conflicts::check_resumed_topic(&leading.handle.state(), &resumed.0, &resumed.1)
     };
     api.look(check).await??;
     let context = parse::asked(asked.context)?;

@@ -91,6 +91,8 @@ const COMPARISONS: (u32, u32) = (3, 20);
 pub(crate) struct Results {
     pub errors: Arc<RouteErrors>,
     pub notes: TopicNotes,
+    /// Held from the comparison of new topics until the table has them: see `RouteView::competes_for_targets`.
+    admission: tokio::sync::Mutex<()>,
 }
 
 /// Watches each route of the table.
@@ -146,6 +148,8 @@ impl RouteTask {
                     observations.positions.note_source_seen(&route, begun_ms);
                     results.errors.clear(&route);
                     results.notes.set(&route, std::mem::take(&mut inspection.notes));
+                    let competes = view.competes_for_targets && !inspection.reports.is_empty();
+                    let _admission = if competes { Some(results.admission.lock().await) } else { None };
                     let inspection = self.compare(inspection).await;
                     let next = if inspection.only_waits() {
                         Instant::now() + (begun.elapsed() * PAUSE_PER_INSPECTION).min(interval)

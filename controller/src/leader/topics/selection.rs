@@ -55,8 +55,8 @@ impl Selected {
                 undecided.to_string()
             } else if other != topic {
                 format!(
-                    "topic {other} is already copied to target topic {target}; remove one of the two, or choose another target \
-                     topic: {}",
+                    "topic {other} is already copied to target topic {target}; to aggregate them, add one route for \
+                     each topic; otherwise remove one of the two, or choose another target topic: {}",
                     command!("replisome topic add --route {} {} --target NAME", route, topic)
                 )
             } else if renamed.is_none() {

@@ -46,6 +46,9 @@ pub(crate) struct RouteView {
     pub groups_at_target: BTreeSet<String>,
     /// The other routes that write the target topics of the table.
     pub other_writers: OtherWriters,
+    /// Whether a route into its target cluster keeps offsets identical. Two such routes can find topics with the same
+    /// target at the same moment, and only one may start.
+    pub competes_for_targets: bool,
     /// Where topics come from, if a route renames topics.
     pub origins: Origins,
     /// For the way back of a switch: by source topic, the id of the topic from which the switched route has copied it.
@@ -95,6 +98,9 @@ impl RouteView {
                 .map(|(_, other)| other.settings.group.clone())
                 .collect(),
             other_writers: topology.other_writers(name),
+            competes_for_targets: topology
+                .routes_into(&route.settings.target)
+                .any(|(_, writer)| writer.settings.options.keeps_offsets()),
             origins: Origins::of(state),
             originals: originals(state, &route.settings),
             gets_acls_back: topology

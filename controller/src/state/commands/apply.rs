@@ -164,8 +164,12 @@ impl State {
             Command::RemoveToken { name } => self.remove_token(stamp, &name),
             Command::Stranded { route, action } => self.apply_stranded(stamp, &route, action),
             Command::ForgetTopic { route, topic } => self.forget_topic(&route, &topic),
-            Command::Switch { route, back, settings, topics, named, is_whole } => {
-                self.switch(stamp, (&route, &back), settings, (&topics, &named), is_whole)
+            Command::Switch { route, back, settings, topics, named, is_whole, paused } => {
+                let effect = self.switch(stamp, (&route, &back), settings, (&topics, &named), is_whole)?;
+                for topic in paused.intersection(&topics) {
+                    self.pause_on_reverse_route(stamp, &route, &back, topic);
+                }
+                Ok(effect)
             }
             Command::EnableFormat { format } => Ok(self.enable_format(stamp, format)),
             Command::NoteCheckpoints(all) => Ok(batch(all, |noted| self.note_checkpoint(noted))),

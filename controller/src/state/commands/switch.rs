@@ -57,6 +57,23 @@ impl State {
         Ok(Effect::Done)
     }
 
+    /// Pauses a topic that `route` has just handed over, before the patterns of `back` can find it.
+    pub(super) fn pause_on_reverse_route(
+        &mut self,
+        stamp: &Stamp,
+        route: &RouteName,
+        back: &RouteName,
+        name: &TopicName,
+    ) {
+        let copy = self.topics[&(route.clone(), name.clone())].target.clone();
+        self.ensure_topic(back, &copy, name.clone());
+        self.topics.set_paused(back, &copy, None, true);
+        let cluster = &self.routes[back].settings.target;
+        let text =
+            format!("topic {copy} paused: it also has records of other routes, which would reach cluster {cluster}");
+        self.events.record(stamp, NewEvent::new(EventKind::Pause, text).on_topic(back, &copy));
+    }
+
     fn check_switch(
         &self,
         (route, back): (&RouteName, &RouteName),

@@ -77,7 +77,10 @@ fn the_first_cutover_is_final_and_tells_the_loss() {
     let settings = RouteSettings::new(cluster("b").name, cluster("a").name, "back".into());
     let topics = BTreeSet::from([topic(0)]);
     let named = BTreeSet::new();
-    done(&mut state, Command::Switch { route: route(0), back: route(1), settings, topics, named, is_whole: true });
+    done(
+        &mut state,
+        Command::Switch { route: route(0), back: route(1), settings, topics, named, is_whole: true, paused: [].into() },
+    );
     assert_eq!(switches(&state), []);
     assert_eq!(refused(&mut state, note(300)), Rejection::StaleCheckpoint(id(0)));
     assert!(state.events().iter().any(|event| event.event.text.contains("about 250 records are not at the target")));

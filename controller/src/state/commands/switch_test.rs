@@ -21,6 +21,7 @@ fn switch(from: u8) -> Command {
         topics,
         named,
         is_whole: false,
+        paused: [].into(),
     }
 }
 

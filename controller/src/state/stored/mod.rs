@@ -69,6 +69,7 @@ pub fn format_of(command: &Command, is_audited: bool) -> u8 {
         Command::UpdateSynced { .. } => FAILOVER,
         Command::AddToken { .. } | Command::RemoveToken { .. } => TOKENS,
         Command::ForgetTopic { .. } => GROUPS,
+        Command::Switch { paused, .. } if !paused.is_empty() => TOPOLOGIES,
         Command::Switch { .. } => SWITCHES,
         Command::EnableFormat { format } => FAILOVER.max(*format),
         Command::NoteCheckpoints(_) | Command::NoteSources(_) => FAILOVER,

@@ -256,6 +256,8 @@ pub enum Command {
         named: BTreeSet<TopicName>,
         /// Whether `route` also stops looking for new topics.
         is_whole: bool,
+        /// Those of `topics` that `back` gets paused, because other routes write their target topics.
+        paused: BTreeSet<TopicName>,
     },
     /// Allows the leader to write a data format by itself.
     EnableFormat {

@@ -103,7 +103,10 @@ pub enum Rejection {
         "topic {topic} was removed from route {route}; to copy it again: `replisome topic add --route {route} {topic}`"
     )]
     TopicRemoved { route: RouteName, topic: TopicName },
-    #[error("topic {other} already writes to target topic {target}; choose another --target")]
+    #[error(
+        "topic {other} already writes to target topic {target}; choose another --target, or to aggregate both topics, \
+         add one route for each topic"
+    )]
     TargetTaken {
         target: TopicName,
         /// The source topic that already writes to it.

@@ -32,6 +32,8 @@ common::named_enums! {
         SplitGroups = "split-groups",
         OffsetsDiffer = "offsets-differ",
         StrandedRecords = "stranded-records",
+        SharedTarget = "shared-target",
+        FedSource = "fed-source",
     }
 }
 

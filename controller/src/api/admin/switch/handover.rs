@@ -2,8 +2,10 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use common::command;
 use common::config::{ClusterConfig, RouteSettings};
 use common::ids::{RouteName, TopicName};
+use common::plural::listed;
 use common::route_options::Offsets;
 use proto::{Malformed, v1};
 
@@ -22,6 +24,23 @@ pub struct Handover {
     pub settings: RouteSettings,
     /// The topics with their target names.
     pub topics: BTreeMap<TopicName, TopicName>,
+}
+
+impl Handover {
+    /// Keeps the reverse route from copying into these source topics, whose target topics have further writers.
+    pub fn start_paused(&mut self, topics: BTreeSet<TopicName>) {
+        let Command::Switch { back, paused, .. } = &mut self.command else { return };
+        let copies: Vec<&TopicName> = topics.iter().filter_map(|topic| self.topics.get(topic)).collect();
+        let Some(first) = copies.first() else { return };
+        self.notes.push(format!(
+            "these topics are paused on route {back}, because it would also copy the records of other routes to cluster \
+             {}: {}; if you want that, resume each: {}",
+            self.settings.target,
+            listed(&copies),
+            command!("replisome topic resume --route {} {}", back, first)
+        ));
+        *paused = topics;
+    }
 }
 
 /// `SwitchRoute`: its caller has checked that everything is copied.
@@ -87,6 +106,7 @@ pub async fn prepare(
         back,
         settings: settings.clone(),
         is_whole,
+        paused: BTreeSet::new(),
     };
     Ok(Handover { command, notes, source: clusters::find(&state, &settings.source)?, settings, topics })
 }

@@ -21,13 +21,13 @@ use common::plural::listed;
 use common::states::SwitchState;
 use proto::v1;
 
-use super::routes;
+use super::{route_check, routes};
 use crate::api::base::errors::ApiError;
 use crate::api::base::{Api, parse};
 use crate::state::stored::FAILOVER;
 use crate::state::{Command, Rejection, Risk, SwitchPlan};
 use crate::switch::request::{self, Mismatch, Validity};
-use crate::switch::reverse;
+use crate::switch::{refusal_by, reverse};
 use step::StepRequest;
 
 pub use detached::advance_detached;
@@ -54,6 +54,10 @@ pub async fn start(api: &Api, request: v1::StartSwitchRequest) -> Result<v1::Sta
         Err(Mismatch::Conflict(text)) => return Err(ApiError::Conflict(text)),
     }
     let topics = plan.topics.clone();
+    // Before the wait, because a source that another route feeds never gets quiet.
+    if let Some(why) = refusal_by(route_check::neighbours(api, &route, &topics).await?.checks(), &plan) {
+        return Err(ApiError::Conflict(format!("{why}; nothing was changed")));
+    }
     api.change(context, Command::StartSwitch { route: route.clone(), plan }, Vec::new()).await?;
     let state = leading.handle.state();
     let Some(switch) = routes::find(&state, &route)?.switch_of(&topics) else {

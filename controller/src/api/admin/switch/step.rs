@@ -151,6 +151,10 @@ impl Execution<'_> {
             return Err(Rejection::RouteChanged(route.clone()).into());
         }
         let mut handover = handover::prepare(self.api, route, &topics, reverse::request(listing, plan)).await?;
+        if !plan.accepted.contains(&Risk::SharedTarget) && handle.state().keeps_topology_state() {
+            // A failover passes this check without the operator's consent.
+            handover.start_paused(route_check::neighbours(self.api, route, &topics).await?.topics_with_shared_target());
+        }
         handover.notes.extend(cutover::note_on_ends(&handle.state(), &self.switch));
         if let Some(why) = cutover::commit(self.api, &self.switch, &handover).await? {
             return Ok(self.work.machine.report(SwitchState::Paused, Some(Obstacle::WaitingFor(why)), plan, observed));

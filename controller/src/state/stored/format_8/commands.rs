@@ -73,7 +73,7 @@ choices! {
         RemoveToken as RemoveToken { name },
         ForgetTopic as ForgetTopic { route, topic },
         Stranded as Stranded { route, action },
-        Switch as Switch { route, back, settings, topics, named, is_whole },
+        Switch as Switch { route, back, settings, topics, named, is_whole, paused },
         EnableFormat as EnableFormat { format },
         StartSwitch as StartSwitch { route, plan },
         ChangeSwitch as ChangeSwitch { route, id, change },

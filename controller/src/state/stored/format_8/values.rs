@@ -36,7 +36,8 @@ enumerations! {
     Cause { New, Released, SessionLost, Returned, Drain, Balance, Load, Paused, Removed, Operator, Pinned }
     EventKind { Topic, Pause, Move, Session, Fence, Admin, Audit }
     Role { Controller, Worker, Operator, Viewer }
-    Risk { GroupsAhead, UnreadRecords, LostRecords, OtherCluster, SplitGroups, OffsetsDiffer, StrandedRecords }
+    Risk { GroupsAhead, UnreadRecords, LostRecords, OtherCluster, SplitGroups, OffsetsDiffer, StrandedRecords,
+        SharedTarget, FedSource }
 }
 
 choices! {

@@ -1,0 +1,53 @@
+//! The routes that share topics with a route, for `route describe`.
+
+use common::ids::RouteName;
+use common::plural::listed;
+use controller::topology::{FlowState, Relation};
+use proto::v1::{GetTopologyRequest, Neighbour};
+use serde::Serialize;
+use tonic::{Code, Response};
+
+use crate::client::{Admin, Fleet};
+use crate::output::failure::Failure;
+
+/// A neighbour in JSON output.
+#[derive(Serialize)]
+pub struct NeighbourRow {
+    route: String,
+    relation: String,
+    /// Source topics of the described route.
+    topics: Vec<String>,
+}
+
+/// `None` if the leader is of an earlier release.
+pub async fn list(fleet: &Fleet, route: &RouteName) -> Result<Option<Vec<NeighbourRow>>, Failure> {
+    let request = GetTopologyRequest { route: route.to_string() };
+    let call = async |mut admin: Admin| match admin.get_topology(request.clone()).await {
+        Err(status) if status.code() == Code::Unimplemented => Ok(Response::new(None)),
+        response => Ok(response?.map(Some)),
+    };
+    let reply = fleet.client.read(call).await?;
+    Ok(reply.map(|reply| reply.neighbours.into_iter().filter_map(NeighbourRow::of).collect()))
+}
+
+impl NeighbourRow {
+    /// `None` if the neighbour has stopped copying these topics for good.
+    fn of(neighbour: Neighbour) -> Option<Self> {
+        let has_ended = |state: &str| matches!(FlowState::parse(state), Some(FlowState::Switched | FlowState::Leaving));
+        let current = neighbour.topics.into_iter().filter(|shared| !has_ended(&shared.state));
+        let topics: Vec<String> = current.map(|shared| shared.topic).collect();
+        (!topics.is_empty()).then_some(Self { route: neighbour.route, relation: neighbour.relation, topics })
+    }
+
+    /// Its label and its text on the page.
+    pub fn line(&self) -> (&'static str, String) {
+        let action = match Relation::parse(&self.relation) {
+            Some(Relation::WritesSource) => "writes the source of",
+            Some(Relation::ReadsSource) => "also reads the source of",
+            Some(Relation::WritesTarget) => "also writes the target of",
+            Some(Relation::ReadsTarget) => "reads the target of",
+            None => "shares",
+        };
+        ("Other route", format!("{} {action} {}", self.route, listed(&self.topics)))
+    }
+}

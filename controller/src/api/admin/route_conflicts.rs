@@ -1,0 +1,238 @@
+//! Refuses commands that would make a route conflict with another one: see `topology/conflicts.rs`. A topic that is
+//! not known now is checked when an inspection finds it, and waits.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use common::command;
+use common::config::{ClusterConfig, HOW_TO_AGGREGATE, RouteSettings};
+use common::ids::{RouteName, TopicId, TopicName};
+use common::plural::counted;
+use futures_util::future::join_all;
+use kafka::client::admin::ClusterAdmin;
+
+use super::route_settings::matcher;
+use crate::api::base::Api;
+use crate::api::base::errors::ApiError;
+use crate::state::State;
+use crate::switch::reverse;
+use crate::topology::{Flow, FlowState, Topology};
+
+/// How many sources of other routes one command lists. Each takes a thread.
+const LISTINGS_MAX: usize = 8;
+/// The command has waited for its own clusters before.
+const LISTING_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The topics of the source with their ids there and at the target, as far as they are known.
+pub type Topics = BTreeMap<TopicName, (TopicId, TopicId)>;
+
+/// Checks the topics that a new or changed route would copy. Returns notes.
+pub async fn check_route(
+    api: &Api,
+    route: &RouteName,
+    settings: &RouteSettings,
+    topics: Topics,
+) -> Result<Vec<String>, ApiError> {
+    let route = route.clone();
+    let wanted = settings.clone();
+    let added = api.look(move |leading| added_flows(&leading.handle.state(), &route, &wanted, topics)).await??;
+    check_writers(api, settings, added).await
+}
+
+/// Checks the topics of a route that gets `--offsets identical`, except those that it drops.
+pub async fn check_identical(
+    api: &Api,
+    route: &RouteName,
+    settings: &RouteSettings,
+    dropped: BTreeSet<TopicName>,
+) -> Result<(), ApiError> {
+    let route = route.clone();
+    let wanted = settings.clone();
+    let flows = api.look(move |leading| {
+        let state = leading.handle.state();
+        let topology = Topology::of(&state);
+        let known = state.topics_of(&route).filter_map(|(topic, _)| topology.flow(&route, topic));
+        let staying = known.filter(|flow| flow.can_continue() && !dropped.contains(&flow.source.topic));
+        let requested = |Flow { source, target, .. }| {
+            Flow::requested(&route, &wanted, &source.topic, &target.topic).with_ids((source.id, target.id))
+        };
+        Vec::from_iter(staying.map(requested))
+    });
+    check_writers(api, settings, flows.await?).await.map(drop)
+}
+
+/// Checks a topic that is added by name. Returns notes.
+pub async fn check_topic(
+    api: &Api,
+    route: &RouteName,
+    topic: &TopicName,
+    target: &TopicName,
+) -> Result<Vec<String>, ApiError> {
+    let settings = {
+        let leading = api.leading().await?;
+        let state = leading.handle.state();
+        let is_known = Topology::of(&state).flow(route, topic).is_some_and(|flow| flow.target.topic == *target);
+        state.routes().get(route).filter(|_| !is_known).map(|known| known.settings.clone())
+    };
+    let Some(settings) = settings else { return Ok(Vec::new()) };
+    check_writers(api, &settings, vec![Flow::requested(route, &settings, topic, target)]).await
+}
+
+/// Refuses to resume a switched route, or one with a topic that cannot be resumed.
+pub fn check_resumed_route(state: &State, route: &RouteName) -> Result<(), ApiError> {
+    let topology = Topology::of(state);
+    if state.routes().get(route).is_some_and(|route| route.switched) {
+        return Err(ApiError::Conflict(format!(
+            "route {route} was switched, and would copy the records of its target back to it; {}",
+            how_to_return(&topology, route, None)
+        )));
+    }
+    let mut resumed = state.topics_of(route).filter(|(_, topic)| !topic.paused);
+    resumed.try_for_each(|(topic, _)| check_resumed(&topology, route, topic))
+}
+
+pub fn check_resumed_topic(state: &State, route: &RouteName, topic: &TopicName) -> Result<(), ApiError> {
+    let topology = Topology::of(state);
+    if let Some(row) = state.topics().get(&(route.clone(), topic.clone())).filter(|row| row.switched) {
+        return Err(ApiError::Conflict(format!(
+            "topic {topic} was switched, and would get its own records back; {}",
+            how_to_return(&topology, route, Some(&row.target))
+        )));
+    }
+    check_resumed(&topology, route, topic)
+}
+
+/// Another route may copy the topic in the opposite direction by now.
+fn check_resumed(topology: &Topology<'_>, route: &RouteName, topic: &TopicName) -> Result<(), ApiError> {
+    match topology.conflict_of_resumed(route, topic) {
+        Some(conflict) => Err(ApiError::Conflict(format!("{conflict}; pause or remove the topic there first"))),
+        None => Ok(()),
+    }
+}
+
+fn how_to_return(topology: &Topology<'_>, route: &RouteName, target_topic: Option<&TopicName>) -> String {
+    let Some(reverse) = topology.reverse_route(route, target_topic) else {
+        return "its reverse route was removed, so add a new route to copy in this direction again".to_owned();
+    };
+    let back = (reverse::default_name(reverse.as_str()) != route.as_str()).then_some(route);
+    let switch = command!("replisome route switch {}", reverse).with("--topic", target_topic).with("--back", back);
+    format!("to return, switch the route in the opposite direction: {switch}")
+}
+
+/// The flows that these settings add to the table. Refuses a route that would copy the copies of another one, the same
+/// as another one, or two topics to one.
+fn added_flows(
+    state: &State,
+    route: &RouteName,
+    settings: &RouteSettings,
+    mut topics: Topics,
+) -> Result<Vec<Flow>, ApiError> {
+    let matcher = matcher(&settings.filter)?;
+    let topology = Topology::of(state);
+    // What other routes bring to the source may not be there yet.
+    for topic in topology.routes_into(&settings.source).flat_map(|(_, other)| other.sources.keys()) {
+        topics.entry(topic.clone()).or_default();
+    }
+    let known = state.routes().get(route);
+    // A switch has checks of its own, and other writers must not stop a failover.
+    let is_switch = known.is_none() && settings.way_back_of.is_some();
+    let mut sources = known.map(|known| known.sources.clone()).unwrap_or_default();
+    let mut added = Vec::new();
+    let mut conflicts = Vec::new();
+    for (topic, ids) in &topics {
+        let is_matched = matcher.matches(topic) && known.is_none_or(|known| !known.removed_topics.contains(topic));
+        let row = state.topics().get(&(route.clone(), topic.clone()));
+        let target = match row {
+            Some(row) if row.by_name || is_matched => Some(row.target.clone()),
+            _ => matcher.renamed(settings.rename.as_deref(), topic).filter(|_| is_matched),
+        };
+        let Some(target) = target else { continue };
+        let other = sources.entry(target.clone()).or_insert_with(|| topic.clone());
+        let flow = Flow::requested(route, settings, topic, &target).with_ids(*ids);
+        let exclude = || format!("leave such topics out, for example with --exclude {topic}");
+        if other != topic && settings.rename.is_some() {
+            let what = format!("topics {other} and {topic} would both be copied to topic {target}");
+            conflicts.push(Conflict { what, remedy: format!("{}; {HOW_TO_AGGREGATE}", exclude()) });
+        } else if let Some(what) = topology.conflict(&flow) {
+            conflicts.push(Conflict { what, remedy: exclude() });
+        } else if row.is_none() && !is_switch && !topology.is_returning_copy(settings, topic) {
+            added.push(flow);
+        }
+    }
+    refuse(&conflicts)?;
+    Ok(added)
+}
+
+/// Compares requested flows with the other routes at their target topics. Returns notes.
+async fn check_writers(api: &Api, settings: &RouteSettings, flows: Vec<Flow>) -> Result<Vec<String>, ApiError> {
+    if flows.is_empty() {
+        return Ok(Vec::new());
+    }
+    let leading = api.leading().await?;
+    let sources = uninspected_sources(&leading.handle.state(), settings);
+    let mut requests = Vec::new();
+    for source in sources.values() {
+        requests.push(api.probes.ask(source.clone(), LISTING_TIMEOUT, |admin: &dyn ClusterAdmin| admin.topics()));
+    }
+    let listings = join_all(requests).await;
+    api.look(move |leading| {
+        let state = leading.handle.state();
+        let mut topology = Topology::of(&state);
+        let mut notes = Vec::new();
+        for (other, listing) in sources.keys().zip(listings) {
+            match listing {
+                Ok(topics) => topology.add_source_topics(other, &Vec::from_iter(topics.into_keys())),
+                Err(error) => notes.push(format!(
+                    "the topics of route {other} are not known yet ({error}); a topic that both routes write will wait"
+                )),
+            }
+        }
+        let remedy = "give each route its own target topic, or use --offsets translated on both";
+        let conflicts = flows.iter().filter_map(|flow| topology.offsets_conflict(flow));
+        refuse(&Vec::from_iter(conflicts.map(|what| Conflict { what, remedy: remedy.to_owned() })))?;
+        notes.extend(flows.iter().find_map(|flow| note_on_switched_target(&topology, flow)));
+        Ok(notes)
+    })
+    .await?
+}
+
+/// The sources of routes that were added a moment ago, as by `apply`, and must not share a topic with this one.
+fn uninspected_sources(state: &State, settings: &RouteSettings) -> BTreeMap<RouteName, ClusterConfig> {
+    let topology = Topology::of(state);
+    let others = topology.routes_into(&settings.target).filter(|(_, other)| {
+        let keeps_offsets = settings.options.keeps_offsets() || other.settings.options.keeps_offsets();
+        keeps_offsets && !other.surveyed && !other.switched && other.settings != *settings
+    });
+    let sources =
+        others.filter_map(|(name, other)| Some((name.clone(), state.clusters().get(&other.settings.source)?.clone())));
+    sources.take(LISTINGS_MAX).collect()
+}
+
+/// A switch checks only the routes that exist at that time.
+fn note_on_switched_target(topology: &Topology<'_>, flow: &Flow) -> Option<String> {
+    let switched = topology
+        .writers(&flow.target)
+        .into_iter()
+        .find(|other| other.state == FlowState::Switched && !topology.leads_back(other))?;
+    let mut readers = topology.readers(&flow.target).into_iter();
+    let reverse = readers.find(|reader| reader.can_continue() && reader.is_opposite_of(&switched))?;
+    Some(format!(
+        "route {} was switched, so route {} will also copy the records of this route from topic {} to cluster {}",
+        switched.route, reverse.route, flow.target.topic, reverse.target.cluster
+    ))
+}
+
+struct Conflict {
+    what: String,
+    remedy: String,
+}
+
+/// Fails with the first conflict, and the number of the others.
+fn refuse(conflicts: &[Conflict]) -> Result<(), ApiError> {
+    let Some((Conflict { what, remedy }, others)) = conflicts.split_first() else { return Ok(()) };
+    let others = match others.len() {
+        0 => String::new(),
+        count => format!(" (the same applies to {})", counted(count, "more topic")),
+    };
+    Err(ApiError::Conflict(format!("{what}{others}; {remedy}")))
+}

@@ -1,0 +1,168 @@
+use std::fmt::Debug;
+use std::str::FromStr;
+
+use common::config::{ClientProperties, ClusterConfig, NameFilter};
+use common::ids::{FleetId, FleetIncarnation, Partition};
+use common::offsets::StartPosition;
+use common::route_options::Offsets;
+
+use super::*;
+use crate::state::command::{Finding, TopicReport};
+use crate::state::{Command, Envelope, PartitionFacts, TopicFacts};
+
+pub(crate) fn name<T: FromStr<Err: Debug>>(text: &str) -> T {
+    text.parse().unwrap()
+}
+
+/// A route such as `ab` copies all topics from cluster `a` to cluster `b`.
+fn settings(route: &str, offsets: Offsets) -> RouteSettings {
+    let mut settings = RouteSettings::new(name(&route[..1]), name(&route[1..2]), route.to_owned());
+    settings.filter = NameFilter { include: vec![".*".to_owned()], exclude: Vec::new() };
+    settings.options.offsets = offsets;
+    settings
+}
+
+/// Cluster `x` is another name of cluster `c`.
+fn topic_id(cluster: &str, topic: &str) -> TopicId {
+    let number = common::trail::computed(&format!("{} {topic}", cluster.replace('x', "c")));
+    TopicId(uuid::Uuid::from_u128(number.unsigned_abs().into()))
+}
+
+pub(crate) struct Table(State);
+
+impl Table {
+    /// Routes with their topics, separated by spaces.
+    pub fn copying(routes: &[(&str, &str)]) -> Self {
+        let mut table = Self(State::new(FleetId::new("f").unwrap(), FleetIncarnation::default()));
+        for cluster in ["a", "b", "c", "x"] {
+            table.apply(Command::AddCluster(ClusterConfig {
+                name: name(cluster),
+                properties: ClientProperties::default(),
+            }));
+        }
+        for (route, topics) in routes {
+            table.add(route, Offsets::Translated);
+            for topic in topics.split(' ') {
+                table.copy(route, topic, topic);
+            }
+        }
+        table
+    }
+
+    pub fn topology(&self) -> Topology<'_> {
+        Topology::of(&self.0)
+    }
+
+    pub fn pause(&mut self, route: &str) {
+        self.apply(Command::PauseRoute { route: name(route), reason: String::new() });
+    }
+
+    pub fn switch(&mut self, route: &str, reverse: &str) {
+        self.pause(route);
+        let settings = RouteSettings { way_back_of: Some(name(route)), ..settings(reverse, Offsets::Translated) };
+        let topics: BTreeSet<TopicName> = self.0.topics_of(&name(route)).map(|(topic, _)| topic.clone()).collect();
+        self.apply(Command::Switch {
+            route: name(route),
+            back: name(reverse),
+            settings,
+            topics: topics.clone(),
+            named: BTreeSet::new(),
+            is_whole: true,
+            paused: BTreeSet::new(),
+        });
+        for topic in topics {
+            self.copy(reverse, topic.as_str(), topic.as_str());
+        }
+    }
+
+    fn add(&mut self, route: &str, offsets: Offsets) {
+        self.apply(Command::AddRoute { route: name(route), settings: settings(route, offsets) });
+    }
+
+    fn copy(&mut self, route: &str, topic: &str, target: &str) {
+        let facts = TopicFacts {
+            source_topic_id: topic_id(&route[..1], topic),
+            target_topic_id: topic_id(&route[1..2], target),
+            partitions: 1,
+        };
+        let partition = PartitionFacts { stored_epoch: Default::default(), start: StartPosition::Earliest };
+        let report = TopicReport {
+            route: name(route),
+            incarnation: self.0.routes()[&name::<RouteName>(route)].incarnation,
+            seen: self.0.revision(),
+            topic: name(topic),
+            target: name(target),
+            finding: Finding::Ready { facts, new_partitions: [(Partition(0), partition)].into(), beyond: None },
+        };
+        self.apply(Command::ReportTopics(vec![report]));
+    }
+
+    fn apply(&mut self, command: Command) {
+        let envelope = Envelope { request: None, actor: "test".into(), address: None, time_ms: 0, command };
+        self.0.apply(self.0.revision().next(), envelope).unwrap();
+    }
+
+    /// Why topic `t` waits when an inspection finds it.
+    fn reason_to_wait(&self, route: &str) -> Option<String> {
+        let topology = self.topology();
+        topology.reason_to_wait(&topology.expected_flow(&name(route), &name("t")).unwrap())
+    }
+}
+
+#[test]
+fn shared_topics_are_found_across_renames_and_cluster_names() {
+    let mut table = Table::copying(&[("bc", "k m t z"), ("ab", "l m n z"), ("ba", "t"), ("ca", "k y"), ("ax", "t")]);
+    table.copy("ax", "other", "z");
+    let topology = table.topology();
+    let links = |relation| {
+        let text = |Link { own, other }| format!("{} {} {}", own.source.topic, other.route, other.source.topic);
+        Vec::from_iter(topology.links(&name("bc"), relation).into_iter().map(text))
+    };
+    assert_eq!(links(Relation::WritesSource), ["m ab m", "z ab z"]);
+    assert_eq!(links(Relation::ReadsSource), ["t ba t"]);
+    assert_eq!(links(Relation::WritesTarget), ["t ax t", "z ax other"]);
+    assert_eq!(links(Relation::ReadsTarget), ["k ca k"]);
+    assert_eq!(Vec::from_iter(topology.aliases().keys().map(|cluster| cluster.as_str())), ["c", "x"]);
+}
+
+#[test]
+fn a_topic_with_identical_offsets_gets_no_second_writer() {
+    use Offsets::{Identical, Translated};
+    for (first, second, waits) in [
+        (Identical, Identical, true),
+        (Identical, Translated, true),
+        (Translated, Identical, true),
+        (Translated, Translated, false),
+    ] {
+        let mut table = Table::copying(&[]);
+        table.add("bc", second);
+        table.add("ac", first);
+        assert_eq!(table.reason_to_wait("ac"), None, "patterns alone reserve no topic");
+        table.copy("ac", "t", "t");
+        assert_eq!(table.reason_to_wait("bc").is_some_and(|reason| reason.contains("route ac")), waits);
+        table.pause("ac");
+        assert_eq!(table.reason_to_wait("bc").is_some(), waits);
+        table.copy("bc", "t", "t");
+        assert_eq!(table.reason_to_wait("bc"), None, "what an earlier release has started continues");
+    }
+}
+
+#[test]
+fn a_new_route_writes_the_topics_of_its_source_before_its_first_inspection() {
+    let mut table = Table::copying(&[]);
+    table.add("ac", Offsets::Identical);
+    let flow = Flow::requested(&name("bc"), &settings("bc", Offsets::Identical), &name("t"), &name("t"));
+    let mut topology = table.topology();
+    assert_eq!(topology.offsets_conflict(&flow), None);
+    topology.add_source_topics(&name("ac"), &[name("t")]);
+    assert!(topology.offsets_conflict(&flow).is_some());
+}
+
+#[test]
+fn identical_offsets_do_not_stop_a_reverse_route() {
+    let mut table = Table::copying(&[("ab", "t"), ("bc", "t")]);
+    let flow = Flow::requested(&name("cb"), &settings("cb", Offsets::Identical), &name("t"), &name("t"));
+    assert!(table.topology().offsets_conflict(&flow).is_some());
+    table.switch("bc", "cb");
+    assert_eq!(table.topology().offsets_conflict(&flow), None);
+}
