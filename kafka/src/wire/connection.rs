@@ -240,6 +240,7 @@ async fn run(
     sender: &EventSender,
 ) -> Result<(), Error> {
     let mut link = Link::to_first(addresses, TaskInstant::now() + settings.connect_timeout, settings).await?;
+    link.measure_round_trip(settings).await.map_err(|error| error.context(&link.address))?;
     let (address, versions, round_trip) = (link.address.clone(), link.versions.clone(), link.round_trip);
     sender.tell(ConnectionEvent::Opened { address: address.clone(), versions, round_trip }).await;
     let named = |Error { kind, text }| Error::new(kind, format_args!("{address}: {text}"));

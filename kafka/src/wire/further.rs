@@ -11,8 +11,8 @@ use std::time::Duration;
 
 use common::ids::TopicPartition;
 
-/// A cluster is far away if a TCP connection takes so long.
-const FAR: Duration = Duration::from_millis(10);
+/// A cluster is far away if a round trip takes so long.
+pub(super) const FAR: Duration = Duration::from_millis(10);
 /// The further connections to one broker, and to all.
 const OF_BROKER_MAX: usize = 8;
 const OF_CLUSTER_MAX: usize = 24;

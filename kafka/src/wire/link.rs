@@ -21,6 +21,7 @@ use tokio::time::{Instant, sleep, timeout, timeout_at};
 
 use super::causes;
 use super::connection::read;
+use super::further::FAR;
 use super::messages::{self, Versioned, Versions};
 use super::settings::{Address, Settings};
 use crate::error::{Error, ErrorKind};
@@ -37,6 +38,8 @@ const TLS_ALERT: [u8; 2] = [21, 3];
 const VERSIONS_BYTES_MAX: u32 = 64 << 10;
 /// The part of a login's lifetime after which it is renewed. The rest is for the requests that are under way.
 const RENEW_AFTER: f64 = 0.7;
+/// How many requests in a row must be slow before a broker counts as far. A busy one delays some.
+const TIMED_REQUESTS: usize = 3;
 
 pub(super) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
 impl<T: AsyncRead + AsyncWrite + Send + Unpin> Stream for T {}
@@ -96,6 +99,27 @@ impl Link {
             Ok(Ok(Handshake::Refused(offered))) => Err(causes::needs_sasl(&offered, settings).context(address)),
             _ => Ok(()),
         }
+    }
+
+    /// Corrects `round_trip` if a nearby proxy, such as a sidecar, has completed the TCP handshake for a far broker.
+    /// It times Metadata, because some proxies respond to ApiVersions themselves.
+    pub(super) async fn measure_round_trip(&mut self, settings: &Settings) -> Result<(), Error> {
+        if self.round_trip >= FAR {
+            return Ok(());
+        }
+        let request = [messages::metadata([])];
+        let mut fastest = Duration::MAX;
+        for _ in 0..TIMED_REQUESTS {
+            let sent = Instant::now();
+            let response = timeout(settings.greeting_timeout, self.ask_all(&request, settings)).await;
+            response.map_err(|_| unreachable("the broker does not answer"))??;
+            fastest = fastest.min(sent.elapsed());
+            if fastest < FAR {
+                return Ok(());
+            }
+        }
+        self.round_trip = fastest;
+        Ok(())
     }
 
     /// Sends requests without waiting for each answer. Returns the answers in the same order.
