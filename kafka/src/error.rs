@@ -60,6 +60,8 @@ pub enum ErrorKind {
     QueueFull,
     /// The cluster lacks this request.
     Unsupported,
+    /// The target refuses the codec of a batch.
+    UnsupportedCodec,
     /// A setting is wrong.
     Config,
     /// The value of a topic setting is refused by the cluster.
@@ -112,6 +114,7 @@ impl Error {
             | ErrorKind::ProducerFatal
             | ErrorKind::Purged
             | ErrorKind::Unsupported
+            | ErrorKind::UnsupportedCodec
             | ErrorKind::Config
             | ErrorKind::InvalidConfig => false,
         }

@@ -23,6 +23,17 @@ pub enum Codec {
 impl Codec {
     pub const ALL: [Self; 5] = [Self::None, Self::Gzip, Self::Snappy, Self::Lz4, Self::Zstd];
 
+    /// As in `compression.type` of a producer.
+    pub fn name(self) -> &'static str {
+        match self {
+            Self::None => "none",
+            Self::Gzip => "gzip",
+            Self::Snappy => "snappy",
+            Self::Lz4 => "lz4",
+            Self::Zstd => "zstd",
+        }
+    }
+
     pub(super) fn from_number(number: i16) -> Option<Self> {
         Self::ALL.get(usize::try_from(number).ok()?).copied()
     }

@@ -23,25 +23,25 @@ const NO_TIMESTAMP: i64 = -1;
 ///
 /// # Panics
 /// If there are none, or more than `FILLERS_MAX`.
-pub fn fillers(log_start: i64, offsets: Range<i64>) -> Stamped {
-    static FULL: LazyLock<Batch> = LazyLock::new(|| build(FILLERS_MAX));
+pub fn fillers(log_start: i64, offsets: Range<i64>, codec: Codec) -> Stamped {
+    static FULL: LazyLock<Batch> = LazyLock::new(|| build(FILLERS_MAX, Codec::Zstd));
     let count = u32::try_from(offsets.end - offsets.start).ok().filter(|count| (1..=FILLERS_MAX).contains(count));
     let batch = match count.unwrap_or_else(|| panic!("no batch of fillers has the offsets {offsets:?}")) {
-        FILLERS_MAX => FULL.clone(),
-        count => build(count),
+        FILLERS_MAX if codec == Codec::Zstd => FULL.clone(),
+        count => build(count, codec),
     };
     let producer = PRODUCERS.start + log_start % PRODUCERS.start;
     batch.stamped(Number { producer, sequence: offsets.start.abs_diff(log_start) })
 }
 
-fn build(count: u32) -> Batch {
+fn build(count: u32, codec: Codec) -> Batch {
     let with = |codec| {
         let mut builder = Builder::new(codec);
         (0..count).for_each(|_| builder.push(&RawRecord { offset: 0, timestamp_ms: NO_TIMESTAMP, body: &BODY }));
         builder.finish(0, -1)
     };
     // A build for tests has no codecs.
-    with(Codec::Zstd).or_else(|_| with(Codec::None)).expect("without a codec nothing can fail")
+    with(codec).or_else(|_| with(Codec::None)).expect("without a codec nothing can fail")
 }
 
 /// The coordinator epoch of the marker for an offset. A broker refuses a lower one than the last of the same producer id.

@@ -693,6 +693,9 @@ fn write_outcome(data: &PartitionProduceResponse, partition: &TopicPartition) ->
     let code = Code(data.error_code.into());
     if code != Code::NONE {
         let mut error = not_written(code, partition);
+        if [Code::UNSUPPORTED_COMPRESSION_TYPE, Code::UNSUPPORTED_FOR_MESSAGE_FORMAT].contains(&code) {
+            error.kind = ErrorKind::UnsupportedCodec;
+        }
         if let Some(message) = &data.error_message {
             error.text = format!("{}: {message}", error.text);
         }

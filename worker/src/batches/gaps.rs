@@ -14,11 +14,12 @@ use std::time::Duration;
 
 use common::bug::{self, Bug};
 use common::trail::{Differing, Mark, Trail, computed};
-use kafka::batch::{FILLERS_MAX, Stamped, fillers};
+use kafka::batch::{Codec, FILLERS_MAX, Stamped, fillers};
 use kafka::client::batches::{Adjustment, MARKERS_MAX, RequestId, Written};
 use kafka::error::{Error, ErrorKind};
 use tokio::time::Instant;
 
+use super::codecs::RefusedCodecs;
 use super::placement::Placed;
 use super::search::Found;
 use crate::clock::Now;
@@ -53,6 +54,7 @@ pub(super) struct Gaps {
     /// Whether the target topic refuses to delete records, and how many fillers it accepts in a batch.
     keeps_all: bool,
     fillers_max: u32,
+    refused_codecs: RefusedCodecs,
     /// Whether this owner has moved the start of the target, and has not read the source since.
     pub has_prepared: bool,
 }
@@ -115,6 +117,7 @@ impl Gaps {
             has_fenced: false,
             keeps_all: false,
             fillers_max: FILLERS_MAX,
+            refused_codecs: RefusedCodecs::default(),
             has_prepared: false,
         })
     }
@@ -167,7 +170,7 @@ impl Gaps {
             if goes_on && deletes && end - start < UNDELETED_MAX {
                 let offsets = end..goal.min(end + i64::from(self.fillers_max));
                 self.open = Some((id, Step::Fillers(offsets.clone())));
-                return Some(Action::Write(fillers(start, offsets)));
+                return Some(Action::Write(fillers(start, offsets, self.refused_codecs.choose(Codec::Zstd))));
             }
             // The first deletion removes nothing. The start stays, so an earlier owner's fillers have the same numbers as ours.
             let before = if deletes { end } else { start };
@@ -241,6 +244,10 @@ impl Gaps {
         use ErrorKind::{ClusterDenied, InvalidRecord, RecordTooLarge, TopicDenied, Unsupported};
         match (step, error.kind) {
             (Step::Delete { .. }, InvalidRecord) => self.keeps_all = true,
+            (Step::Fillers(_), ErrorKind::UnsupportedCodec) => {
+                let codec = self.refused_codecs.choose(Codec::Zstd);
+                self.refused_codecs.insert(codec);
+            }
             (Step::Fillers(offsets), RecordTooLarge) => {
                 self.fillers_max = u32::try_from((offsets.end - offsets.start) / 2).unwrap_or(1).max(1);
             }

@@ -10,6 +10,7 @@
 //! `lane` is the loop between the client and the partitions, and `turns` keeps it to rate limits. All other modules are pure. `gaps` and
 //! `placement` serve identical offsets. `docs/design/batches.md` explains why each record arrives once.
 
+mod codecs;
 mod digest;
 mod gaps;
 mod lane;

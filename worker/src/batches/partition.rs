@@ -23,7 +23,7 @@ use common::ids::{RouteName, TopicPartition};
 use common::offsets::{NextOffset, Position, StartPosition};
 use common::reason::{Reason, Side};
 use common::trail::Trail;
-use kafka::batch::{Marker, Provenance, Stamped};
+use kafka::batch::{Codec, Marker, Provenance, Stamped};
 use kafka::client::batches::{Adjustment, Event as Answer, FetchPosition, Fetched, RequestId, Written};
 use kafka::client::record::Slot;
 use kafka::error::{Error, ErrorKind};
@@ -545,6 +545,9 @@ impl Partition {
         if failure.kind == ErrorKind::ProducerFatal {
             self.recovery.refused(failure.number);
         }
+        if failure.kind == ErrorKind::UnsupportedCodec {
+            self.codec_refused(failure.codec, cx.now);
+        }
         if failure.may_be_accepted_twice(cx.now) {
             self.recovery.await_replicas();
         }
@@ -555,6 +558,16 @@ impl Partition {
                 explained.unwrap_or_else(|| refusal(failure.kind, failure.last_offset, "refused when it was written"));
             self.claim.hold(reason, record, self.state(), cx.now);
         }
+    }
+
+    fn codec_refused(&mut self, codec: Codec, now: Now) {
+        let Some(substitute) = self.writer.size.refused_codecs.insert(codec) else {
+            let text = "the target refuses batches with each codec, and without one; set message.format.version of \
+                        the target topic to 0.11 or later; for details: `replisome cluster check NAME`";
+            return self.claim.hold(Reason::Waiting { text: text.to_owned() }, None, self.state(), now);
+        };
+        let text = format!("the target refuses the codec {}; using {} instead", codec.name(), substitute.name());
+        self.claim.report.log_shared(Level::INFO, text, None);
     }
 }
 

@@ -1,11 +1,11 @@
 //! Builds new batches where the source's cannot be forwarded. Pure.
 //!
 //! A batch is built anew if copying resumes within it, if compaction has left gaps, if the source has set the timestamps,
-//! if the target refuses its size, or if records get a provenance header.
+//! if the target refuses its size or its codec, or if records get a provenance header.
 
 use kafka::batch::{Builder, Damaged, Header, RawRecord};
 
-use super::writer::{Piece, Size, UNPACKED_BYTES_MAX, builder_like};
+use super::writer::{Piece, Size, UNPACKED_BYTES_MAX};
 
 /// The parts of a batch can be much larger than the batch, if it was compressed as a whole. This is their limit in one answer.
 const REBUILT_BYTES_MAX: usize = 256 << 20;
@@ -24,7 +24,7 @@ pub(super) struct Splitter<'a> {
 
 impl<'a> Splitter<'a> {
     pub(super) fn new(source: Header, size: Size, pieces: &'a mut Vec<Piece>, built_bytes: &'a mut usize) -> Self {
-        Self { source, size, pieces, built_bytes, builder: builder_like(&source), last_offset: 0, has_key: true }
+        Self { source, size, pieces, built_bytes, builder: size.builder_like(&source), last_offset: 0, has_key: true }
     }
 
     pub(super) fn push(&mut self, record: &RawRecord<'_>) -> Result<(), Damaged> {
@@ -50,7 +50,7 @@ impl<'a> Splitter<'a> {
     pub(super) fn finish(&mut self) -> Result<(), Damaged> {
         if self.builder.count() > 0 {
             let Header { base_offset, leader_epoch, .. } = self.source;
-            let builder = std::mem::replace(&mut self.builder, builder_like(&self.source));
+            let builder = std::mem::replace(&mut self.builder, self.size.builder_like(&self.source));
             let batch = builder.finish(base_offset, leader_epoch).map_err(|why| Damaged::new(base_offset, why))?;
             *self.built_bytes += batch.size();
             self.pieces.push(Piece { batch, last_offset: self.last_offset, has_key: self.has_key });

@@ -20,6 +20,7 @@ use kafka::client::batches::RequestId;
 use kafka::error::ErrorKind;
 use tokio::time::Instant;
 
+use super::codecs::RefusedCodecs;
 use super::read_back::{ReadBack, WriteResult};
 use super::window::Window;
 use crate::clock::Now;
@@ -90,24 +91,32 @@ impl Piece {
     }
 }
 
-/// The greatest batch that the target accepts, as far as known.
+/// The batches that the target accepts, as far as known.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) struct Size {
     pub records: u32,
     pub bytes: usize,
     /// Whether a batch must end at each gap of the source's offsets.
     pub keeps_gaps: bool,
+    pub refused_codecs: RefusedCodecs,
 }
 
 impl Default for Size {
     fn default() -> Self {
-        Self { records: u32::MAX, bytes: usize::MAX, keeps_gaps: false }
+        Self { records: u32::MAX, bytes: usize::MAX, keeps_gaps: false, refused_codecs: RefusedCodecs::default() }
     }
 }
 
 impl Size {
     pub(super) fn allows(self, batch: &Batch) -> bool {
-        batch.header.records.unsigned_abs() <= self.records && batch.size() <= self.bytes
+        batch.header.records.unsigned_abs() <= self.records
+            && batch.size() <= self.bytes
+            && !self.refused_codecs.contains(codec_of(&batch.header))
+    }
+
+    /// A builder with the codec of this batch, if the target accepts that.
+    pub(super) fn builder_like(self, header: &Header) -> Builder {
+        Builder::new(self.refused_codecs.choose(codec_of(header)))
     }
 }
 
@@ -140,6 +149,7 @@ pub(super) struct Failure {
     /// The number of its first record, and the source offset of its last.
     pub number: Number,
     pub last_offset: i64,
+    pub codec: Codec,
     records: u32,
     timestamp_ms: i64,
 }
@@ -283,6 +293,7 @@ impl Writer {
             kind,
             number,
             last_offset,
+            codec: codec_of(&header),
             records: header.records.unsigned_abs(),
             timestamp_ms: header.max_timestamp,
         };
@@ -342,7 +353,7 @@ fn is_recent(timestamp_ms: i64, now: Now) -> bool {
 /// if fewer than two.
 pub(super) fn merge(pieces: &VecDeque<Piece>, size: Size) -> Option<(Batch, usize)> {
     let first = &pieces.front()?.batch.header;
-    let mut builder = builder_like(first);
+    let mut builder = size.builder_like(first);
     let (mut count, mut bytes) = (0, 0);
     for piece @ Piece { batch, .. } in pieces {
         if size.keeps_gaps && count > 0 && piece.first_offset() != pieces[count - 1].last_offset + 1 {
@@ -365,8 +376,8 @@ pub(super) fn merge(pieces: &VecDeque<Piece>, size: Size) -> Option<(Batch, usiz
     Some((builder.finish(first.base_offset, last.leader_epoch).ok()?, count))
 }
 
-pub(super) fn builder_like(header: &Header) -> Builder {
-    Builder::new(header.codec().unwrap_or(Codec::None))
+fn codec_of(header: &Header) -> Codec {
+    header.codec().unwrap_or(Codec::None)
 }
 
 #[cfg(test)]

@@ -120,7 +120,7 @@ impl Report {
         self.notices.push(Notice { level, text: text.into(), reason: reason.cloned(), is_shared: false });
     }
 
-    pub fn log_shared(&mut self, level: Level, text: &'static str, reason: Option<&Reason>) {
+    pub fn log_shared(&mut self, level: Level, text: impl Into<Cow<'static, str>>, reason: Option<&Reason>) {
         self.notices.push(Notice { level, text: text.into(), reason: reason.cloned(), is_shared: true });
     }
 
