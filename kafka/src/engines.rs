@@ -1,5 +1,7 @@
 //! Chooses how a route copies records: one by one, or in whole batches. Pure.
 
+use std::time::Duration;
+
 use common::config::{ClientProperties, Engine};
 
 use crate::properties;
@@ -75,6 +77,18 @@ pub fn obstacle(target: &ClientProperties) -> Option<String> {
     })
 }
 
+/// The greatest age of a record at which a target with this `producer.id.expiration.ms` certainly remembers its producer.
+pub fn remembered_for(producer_expiry: Option<Duration>) -> Duration {
+    /// For a target that does not say. Kafka's default is a day, but operators lower it to save memory.
+    const ASSUMED: Duration = Duration::from_secs(600);
+    /// Only one broker is asked, and the setting can be lowered at any time.
+    const LONGEST: Duration = Duration::from_secs(3_600);
+    /// A record grows older on its way, and clocks differ.
+    const MARGIN_MIN: Duration = Duration::from_secs(30);
+    let expiry = producer_expiry.unwrap_or(ASSUMED);
+    expiry.saturating_sub(MARGIN_MIN.max(expiry / 2)).min(LONGEST)
+}
+
 /// Notes on those of the properties that do not change how whole batches are read and written.
 pub fn notes_on_unused(is_set: impl Fn(&str) -> bool) -> Vec<String> {
     let note = |(keys, instead): (&[&str], &str)| {
@@ -87,6 +101,13 @@ pub fn notes_on_unused(is_set: impl Fn(&str) -> bool) -> Vec<String> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn the_producer_expiry_is_used_with_a_margin() {
+        let seconds = [Some(86_400), Some(600), Some(40), Some(1), None];
+        let remembered = seconds.map(|seconds| remembered_for(seconds.map(Duration::from_secs)).as_secs());
+        assert_eq!(remembered, [3_600, 300, 10, 0, 300]);
+    }
 
     #[test]
     fn whole_batches_are_chosen_unless_something_is_in_the_way() {

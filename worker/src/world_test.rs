@@ -176,6 +176,7 @@ pub(super) fn committer(clients: &FakeClients, session: u128, lease: Lease) -> C
         source: clients.admin(&cluster("source")).expect("known"),
         target: clients.admin(&cluster("target")).expect("known"),
         offsets: clients.offset_store(&cluster("source")).expect("known"),
+        producer_expiry: Default::default(),
     }
 }
 

@@ -2,6 +2,7 @@
 //! request timeout, and can be made from any thread.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use common::ids::{TopicId, TopicName, TopicPartition};
 use common::offsets::NextOffset;
@@ -44,6 +45,11 @@ pub trait ClusterAdmin: Send + Sync {
 
     /// The settings that a new topic has unless they are set, by the names of topic settings, as far as they are known.
     fn topic_defaults(&self) -> Result<BTreeMap<String, String>, Error>;
+
+    /// How long after the timestamp of its last record a broker forgets a producer. `None` if it does not say.
+    fn producer_expiry(&self) -> Result<Option<Duration>, Error> {
+        Ok(None)
+    }
 
     /// Creates a topic with the cluster's own replication factor.
     fn create_topic(&self, topic: &NewTopic) -> Result<(), Error>;

@@ -1,6 +1,7 @@
 //! The administration of a cluster in memory.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use common::ids::{TopicName, TopicPartition};
 use common::offsets::NextOffset;
@@ -74,6 +75,11 @@ impl ClusterAdmin for FakeAdmin {
         let state = self.0.state();
         check(&state, "describe brokers")?;
         Ok(state.defaults.clone())
+    }
+
+    fn producer_expiry(&self) -> Result<Option<Duration>, Error> {
+        let value = self.topic_defaults()?.remove("producer.id.expiration.ms");
+        Ok(value.and_then(|value| value.parse().ok()).map(Duration::from_millis))
     }
 
     fn create_topic(&self, topic: &NewTopic) -> Result<(), Error> {

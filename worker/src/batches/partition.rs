@@ -203,6 +203,7 @@ impl Partition {
                     self.gaps = Gaps::new(&trail, cx.now);
                     self.writer.size.keeps_gaps = self.gaps.is_some();
                 }
+                self.writer.producer_expiry = self.claim.producer_expiry();
             }
             Event::Pause => self.is_paused = true,
             Event::Evict => self.stop(cx),
@@ -548,7 +549,7 @@ impl Partition {
         if failure.kind == ErrorKind::UnsupportedCodec {
             self.codec_refused(failure.codec, cx.now);
         }
-        if failure.may_be_accepted_twice(cx.now) {
+        if failure.may_be_accepted_twice(self.writer.producer_expiry, cx.now) {
             self.recovery.await_replicas();
         }
         if failure.is_lasting() {

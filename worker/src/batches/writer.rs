@@ -6,17 +6,19 @@
 //! ```
 //!
 //! Several batches are in flight while the broker remembers our numbers: it then refuses every batch after a refused one. A
-//! broker forgets a producer whose last record is a day old by its timestamp. It accepts any number then, so old records are sent
-//! one batch at a time.
+//! broker forgets a producer whose last record is older than `producer.id.expiration.ms` by its timestamp. It accepts
+//! any number then, so old records are sent one batch at a time.
 
 use std::collections::VecDeque;
 use std::ops::Range;
+use std::time::Duration;
 
 use common::bug::{self, Bug};
 use common::offsets::LeaderEpoch;
 use common::trail::{Mark, successor};
 use kafka::batch::{Batch, Builder, Codec, Header, Number, Stamped};
 use kafka::client::batches::RequestId;
+use kafka::engines::remembered_for;
 use kafka::error::ErrorKind;
 use tokio::time::Instant;
 
@@ -26,9 +28,6 @@ use super::window::Window;
 use crate::clock::Now;
 use crate::offsets::limits::RecordShape;
 
-/// How old a record may be so that the broker certainly remembers its producer. The default of `producer.id.expiration.ms` is a
-/// day.
-const REMEMBERED_MS: i64 = 3_600_000;
 /// Smaller batches are merged if more are waiting than may be in flight: at most five batches arrive in one round trip.
 const SMALL_BYTES: usize = 16 << 10;
 /// Up to this size. Merging copies the records, and may have to compress them again.
@@ -47,6 +46,8 @@ pub(super) struct Writer {
     /// What the target accepts. Refused batches are split until the refused record is alone.
     pub size: Size,
     pub read_back: ReadBack,
+    /// Of the target, if it is known.
+    pub producer_expiry: Option<Duration>,
     /// The number of the next record.
     number: Number,
     /// Whether the next batch gets the successor of the producer id.
@@ -172,8 +173,8 @@ impl Failure {
     }
 
     /// Whether the target may have the batch, and would accept it a second time.
-    pub(super) fn may_be_accepted_twice(self, now: Now) -> bool {
-        self.kind == ErrorKind::Unreachable && !is_recent(self.timestamp_ms, now)
+    pub(super) fn may_be_accepted_twice(self, producer_expiry: Option<Duration>, now: Now) -> bool {
+        self.kind == ErrorKind::Unreachable && !is_recent(self.timestamp_ms, producer_expiry, now)
     }
 
     /// Whether another attempt would fail in the same way.
@@ -228,7 +229,7 @@ impl Writer {
             .unsent
             .front()
             .filter(|_| self.first_error().is_none() && !EXHAUSTED.contains(&self.number.sequence))?;
-        let is_recent = |timestamp_ms| is_recent(timestamp_ms, now);
+        let is_recent = |timestamp_ms| is_recent(timestamp_ms, self.producer_expiry, now);
         let is_remembered = self.accepted_ms.is_some_and(is_recent)
             && self.sent.iter().all(|sent| is_recent(sent.header.max_timestamp))
             && is_recent(first.batch.header.max_timestamp);
@@ -345,8 +346,9 @@ impl Writer {
 }
 
 /// Whether a broker certainly remembers a producer whose last record has this timestamp.
-fn is_recent(timestamp_ms: i64, now: Now) -> bool {
-    timestamp_ms >= 0 && now.wall_ms.saturating_sub(timestamp_ms) < REMEMBERED_MS
+fn is_recent(timestamp_ms: i64, producer_expiry: Option<Duration>, now: Now) -> bool {
+    let age_ms = now.wall_ms.saturating_sub(timestamp_ms).max(0);
+    timestamp_ms >= 0 && Duration::from_millis(age_ms.unsigned_abs()) < remembered_for(producer_expiry)
 }
 
 /// Merges the first pieces into one batch, as many as fit into `size` and `UNPACKED_BYTES_MAX`. Returns how many that were. `None`

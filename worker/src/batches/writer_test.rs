@@ -17,7 +17,7 @@ fn piece(offset: i64, timestamp_ms: i64) -> Piece {
 
 /// Sends records of this age one by one. Returns how many are in flight before the first answer, and after it.
 fn in_flight(age_ms: i64) -> (usize, usize) {
-    let mut writer = Writer::default();
+    let mut writer = Writer { producer_expiry: Some(Duration::from_secs(120)), ..Writer::default() };
     writer.start(Number { producer: 1, sequence: 0 }, false);
     let mut offsets = 0..;
     let mut send = |writer: &mut Writer| {
@@ -40,7 +40,7 @@ fn one_batch_is_in_flight_until_the_broker_knows_the_producer() {
 
 #[test]
 fn one_batch_is_in_flight_while_the_broker_may_forget_the_producer() {
-    assert_eq!(in_flight(REMEMBERED_MS), (1, 1));
+    assert_eq!([in_flight(59_999), in_flight(60_000)], [(1, 5), (1, 1)]);
     assert_eq!(in_flight(NOW_MS + 1), (1, 1), "records without a timestamp");
 }
 

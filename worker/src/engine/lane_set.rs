@@ -71,7 +71,14 @@ impl LaneSet {
         let (source, target) = (clients.admin(&layout.source)?, clients.admin(&layout.target)?);
         let committer = || -> Result<Committer, Error> {
             let (offsets, lease) = (clients.offset_store(&layout.source)?, env.lease.clone());
-            Ok(Committer { session: env.session, lease, source: source.clone(), target: target.clone(), offsets })
+            Ok(Committer {
+                session: env.session,
+                lease,
+                source: source.clone(),
+                target: target.clone(),
+                offsets,
+                producer_expiry: Default::default(),
+            })
         };
         let (commits, [regular, slow]) = CommitQueue::new(committer()?, committer()?);
         let ((source_ends, source_poll), (target_ends, target_poll)) =

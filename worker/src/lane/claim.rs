@@ -163,6 +163,11 @@ impl Claim {
         self.history.limits.as_ref().map_or(&Limits::NONE, |(_, limits)| limits)
     }
 
+    /// How long the target remembers a producer, if that is known.
+    pub fn producer_expiry(&self) -> Option<Duration> {
+        self.history.producer_expiry
+    }
+
     pub fn handle(&mut self, event: ClaimEvent, copy: CopyState, now: Now) -> Option<Start> {
         match event {
             ClaimEvent::Stop(by) => {

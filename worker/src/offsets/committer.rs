@@ -33,6 +33,7 @@ use crate::lease::Lease;
 use crate::log::log;
 use crate::offsets::checks::{self, Job, open, unreachable};
 use crate::offsets::cut_off::CutOff;
+use crate::offsets::producer_expiry::ProducerExpiry;
 use crate::offsets::request::{Assignment, Kind, Outcome, Request, Response};
 use crate::offsets::rules::{self, Keep, Start, Terms};
 
@@ -49,6 +50,7 @@ pub struct Committer {
     pub source: Arc<dyn ClusterAdmin>,
     pub target: Arc<dyn ClusterAdmin>,
     pub offsets: Box<dyn OffsetStore>,
+    pub producer_expiry: ProducerExpiry,
 }
 
 impl Committer {
@@ -59,6 +61,7 @@ impl Committer {
         checks::topics(&*source, Side::Source, &mut jobs);
         checks::topics(&*target, Side::Target, &mut jobs);
         checks::limits(&*source, &*target, &mut jobs, now);
+        self.producer_expiry.add_to(&*target, &mut jobs, now);
         checks::target_ends(&*target, &mut jobs);
         let began = Moment::now();
         let is_detached = self.lease.is_detached(Moment::at(now));

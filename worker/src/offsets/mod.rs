@@ -6,6 +6,7 @@ pub mod committer;
 pub mod cut_off;
 pub mod ends;
 pub mod limits;
+mod producer_expiry;
 pub mod queue;
 pub mod request;
 mod rules;

@@ -1,6 +1,7 @@
 //! The requests of a lane to the committer, and the responses. A lane never waits for a response: it continues to copy.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use common::assignment::Grant;
 use common::config::RouteConfig;
@@ -52,6 +53,8 @@ pub enum Kind {
 pub struct History {
     /// The limits of the target topic, and when they were read.
     pub limits: Option<(Instant, Limits)>,
+    /// See `ClusterAdmin::producer_expiry`.
+    pub producer_expiry: Option<Duration>,
     pub committed_at: Option<Instant>,
     /// Until when offsets are stored without a trail.
     pub plain_until: Option<Instant>,

@@ -21,6 +21,7 @@ mod topics;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::slice;
+use std::time::Duration;
 
 use common::ids::{TopicName, TopicPartition};
 use common::offsets::NextOffset;
@@ -87,7 +88,16 @@ impl ClusterAdmin for WireAdmin {
     }
 
     fn topic_defaults(&self) -> Result<BTreeMap<String, String>, Error> {
-        Ok(topic_defaults::of_broker(&topics::broker_configs(&self.0)?))
+        Ok(topic_defaults::of_broker(&topics::broker_configs(&self.0, READ_TIMEOUT)?))
+    }
+
+    fn producer_expiry(&self) -> Result<Option<Duration>, Error> {
+        /// Commits wait for this request, and it can go to a broker that they do not need.
+        const TIMEOUT: Duration = Duration::from_secs(2);
+        let configs = topics::broker_configs(&self.0, TIMEOUT)?;
+        // Before Kafka 3.4 (KIP-854), the second setting applied to all producers.
+        let value = configs.value("producer.id.expiration.ms").or(configs.value("transactional.id.expiration.ms"));
+        Ok(value.and_then(|value| value.parse().ok()).map(Duration::from_millis))
     }
 
     fn create_topic(&self, topic: &NewTopic) -> Result<(), Error> {

@@ -3,6 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 use std::sync::Arc;
+use std::time::Duration;
 
 use common::ids::{TopicId, TopicName};
 use kafka_protocol::ResponseError::{InvalidPartitions, PolicyViolation};
@@ -140,13 +141,13 @@ fn topic(found: &MetadataResponseTopic) -> Result<Topic, Error> {
 
 /// The settings of up to `TOPICS_MAX` topics.
 pub(super) fn configs(pool: &Pool, topics: &[TopicName]) -> Result<Vec<Result<TopicConfigs, Error>>, Error> {
-    describe_configs(pool, None, TOPIC, &Vec::from_iter(topics.iter().map(TopicName::as_str)))
+    describe_configs(pool, None, TOPIC, &Vec::from_iter(topics.iter().map(TopicName::as_str)), READ_TIMEOUT)
 }
 
 /// The settings of any broker. Only the broker itself knows them.
-pub(super) fn broker_configs(pool: &Pool) -> Result<TopicConfigs, Error> {
+pub(super) fn broker_configs(pool: &Pool, timeout: Duration) -> Result<TopicConfigs, Error> {
     let broker = controller(pool)?;
-    let configs = describe_configs(pool, Some(&broker), BROKER, &[&broker.id.to_string()])?.remove(0);
+    let configs = describe_configs(pool, Some(&broker), BROKER, &[&broker.id.to_string()], timeout)?.remove(0);
     configs.map_err(|error| error.context("describing the settings of a broker").needing("DescribeConfigs"))
 }
 
@@ -155,13 +156,14 @@ fn describe_configs(
     broker: Option<&Broker>,
     kind: i8,
     names: &[&str],
+    timeout: Duration,
 ) -> Result<Vec<Result<TopicConfigs, Error>>, Error> {
     let resources = BTreeSet::from_iter(names).into_iter().map(|name| {
         let resource = DescribeConfigsResource::default().with_resource_type(kind);
         resource.with_resource_name(text(name)).with_configuration_keys(None)
     });
     let request = DescribeConfigsRequest::default().with_resources(resources.collect());
-    let response = pool.ask(broker, |_| request.clone(), after(READ_TIMEOUT))?;
+    let response = pool.ask(broker, |_| request.clone(), after(timeout))?;
     let found = response.results.iter().map(|result| {
         let configs = result.configs.iter().map(|config| {
             let value = config.value.as_deref().map(str::to_owned);

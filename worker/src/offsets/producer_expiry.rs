@@ -1,0 +1,41 @@
+//! Reads how long the target remembers a producer, once for all partitions of a committer.
+
+use std::time::Duration;
+
+use common::config::Engine;
+use kafka::client::admin::ClusterAdmin;
+use tokio::time::Instant;
+
+use crate::offsets::checks::{Job, open};
+
+/// The setting can change while the brokers run.
+const READ_EVERY: Duration = Duration::from_secs(60);
+const RETRY_AFTER: Duration = Duration::from_secs(15);
+
+#[derive(Debug, Default)]
+pub struct ProducerExpiry {
+    value: Option<Duration>,
+    read_due: Option<Instant>,
+}
+
+impl ProducerExpiry {
+    /// Adds it to the jobs that copy whole batches. If it cannot be read, the last known value applies.
+    pub(super) fn add_to(&mut self, target: &dyn ClusterAdmin, jobs: &mut [Job], now: Instant) {
+        for job in open(jobs).filter(|job| job.request.assignment.route.engine == Engine::Batches) {
+            if self.read_due.is_none_or(|due| due <= now) {
+                self.read(target, now);
+            }
+            let known = &mut job.request.history.producer_expiry;
+            *known = self.value.or(*known);
+        }
+    }
+
+    fn read(&mut self, target: &dyn ClusterAdmin, now: Instant) {
+        self.read_due = Some(now + READ_EVERY);
+        match target.producer_expiry() {
+            Ok(value) => self.value = value,
+            Err(error) if error.is_retryable() => self.read_due = Some(now + RETRY_AFTER),
+            Err(error) => tracing::debug!(%error, "the producer expiry of the target is unknown"),
+        }
+    }
+}
