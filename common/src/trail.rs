@@ -89,6 +89,8 @@ pub struct Trail {
     kept: u32,
     /// Set if offsets are kept identical.
     pub differing: Option<Differing>,
+    /// Whether the target returns batches without the producer id or the sequence with which they were written.
+    pub hides_sequences: bool,
 }
 
 impl Trail {
@@ -99,7 +101,7 @@ impl Trail {
 
     /// A trail with only this mark.
     pub fn at(producer: i64, mark: Mark) -> Self {
-        Self { producer, marks: [mark; MARKS], kept: 0, differing: None }
+        Self { producer, marks: [mark; MARKS], kept: 0, differing: None, hides_sequences: false }
     }
 
     /// A trail without the marks between its first and its newest one.
@@ -139,6 +141,7 @@ impl Trail {
     /// Whether both are equal apart from their older marks.
     pub fn ends_like(&self, other: &Self) -> bool {
         (self.producer, self.newest(), self.differing) == (other.producer, other.newest(), other.differing)
+            && self.hides_sequences == other.hides_sequences
     }
 
     /// The same trail for an owner that keeps offsets identical, or for one that does not.
@@ -192,13 +195,15 @@ impl Trail {
         }
     }
 
-    /// The text form: the producer id, the marks without repetitions, and the differing offsets.
+    /// The text form: the producer id, the marks without repetitions, and the differing offsets. A plus sign before the
+    /// id stands for `hides_sequences`, because earlier releases read it as a part of the number.
     pub fn to_text(self) -> String {
         let mut marks = self.marks.to_vec();
         marks.dedup();
         let mark = |Mark { source, sequence, target }: Mark| format!("{source}:{sequence}:{target}");
         let differing = self.differing.map(|differing| format!("/{differing}")).unwrap_or_default();
-        format!("{:x}/{}{differing}", self.producer, marks.into_iter().map(mark).collect::<Vec<_>>().join(","))
+        let sign = if self.hides_sequences { "+" } else { "" };
+        format!("{sign}{:x}/{}{differing}", self.producer, marks.into_iter().map(mark).collect::<Vec<_>>().join(","))
     }
 
     pub fn parse(text: &str) -> Option<Self> {
@@ -226,7 +231,7 @@ impl Trail {
         }
         let mut marks = [oldest; MARKS];
         marks[..found.len()].copy_from_slice(&found);
-        Some(Self { producer, marks, kept: 0, differing })
+        Some(Self { producer, marks, kept: 0, differing, hides_sequences: text.starts_with('+') })
     }
 }
 

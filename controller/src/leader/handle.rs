@@ -114,6 +114,11 @@ impl LeaderHandle {
         self.context.registry.reported(owner, partition)
     }
 
+    /// See `Trail::hides_sequences`.
+    pub fn routes_with_hidden_sequences(&self, state: &State) -> BTreeSet<RouteName> {
+        self.observations.positions.routes_with_hidden_sequences(state)
+    }
+
     /// How far a partition is copied and where its copies are, also if it has no owner or its source is lost.
     pub fn reached(&self, partition: &RoutePartition, slot: &Slot) -> Option<Reached> {
         self.observations.positions.of(partition, slot)

@@ -1,6 +1,7 @@
 //! The header of a batch (`org.apache.kafka.common.record.DefaultRecordBatch`).
 
 use common::offsets::LeaderEpoch;
+use common::trail::is_computed;
 
 use super::{Codec, Number};
 
@@ -148,6 +149,11 @@ impl Header {
     /// Whether it holds the end of a transaction instead of records.
     pub fn is_control(&self) -> bool {
         self.attributes & CONTROL != 0
+    }
+
+    /// Whether it has a producer id of Replisome and a sequence. A broker that drops the sequence returns -1 or 0.
+    pub fn has_computed_sequence(&self) -> bool {
+        is_computed(self.producer) && self.base_sequence > 0
     }
 
     pub fn is_transactional(&self) -> bool {

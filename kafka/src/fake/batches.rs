@@ -264,6 +264,7 @@ impl Log {
             if let Some(Numbered { producer, sequence, has_append_time }) = first.number {
                 header.attributes |= if has_append_time { APPEND_TIME } else { 0 };
                 (header.producer, header.producer_epoch, header.base_sequence) = (producer, 0, sequence);
+                (self.change_header)(header);
             }
         });
         (Some(batch.expect("there is no codec")), records[records.len() - 1].offset + 1)

@@ -137,6 +137,11 @@ impl FakeCluster {
         self.log(topic, partition, |log| log.alters = true);
     }
 
+    /// Returns batches with changed headers, like a broker that does not store them.
+    pub fn change_headers(&self, topic: &str, partition: u32, change: fn(&mut crate::batch::Header)) {
+        self.log(topic, partition, |log| log.change_header = change);
+    }
+
     /// Removes a record, as compaction does.
     pub fn compact_away(&self, topic: &str, partition: u32, offset: i64) {
         self.log(topic, partition, |log| log.hollow_out(offset..offset + 1));

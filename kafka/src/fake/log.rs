@@ -93,6 +93,8 @@ pub(super) struct Log {
     pub(super) fails_next: bool,
     /// Whether the records of batches are stored with another key.
     pub(super) alters: bool,
+    /// Changes the header of each numbered batch that is returned.
+    pub(super) change_header: fn(&mut crate::batch::Header),
     /// The epoch and the first offset of each leader, oldest first.
     epochs: Vec<(LeaderEpoch, i64)>,
 }
@@ -114,6 +116,7 @@ impl Log {
             refuses_all_producers: false,
             fails_next: false,
             alters: false,
+            change_header: |_| (),
             epochs,
         }
     }

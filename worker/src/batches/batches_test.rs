@@ -4,7 +4,7 @@ use common::config::RouteConfig;
 use common::identity::StoredOffset;
 use common::ids::{Partition, RouteName, TopicPartition};
 use common::trail::{Mark, Trail};
-use kafka::batch::{Builder, Codec, Number, RawRecord, body};
+use kafka::batch::{Builder, Codec, Header, Number, RawRecord, body};
 use kafka::client::Clients;
 use kafka::client::batches::{BatchClient, Event, RequestId};
 use kafka::client::record::Record;
@@ -416,6 +416,70 @@ fn a_batch_that_a_restarted_broker_has_but_calls_out_of_order_is_not_written_aga
     world.process = waiting;
     finish(&mut world);
     world.check_once(0);
+}
+
+/// The ways in which a target can hide sequences.
+const HIDING: [fn(&mut Header); 3] =
+    [|header| header.producer = -1, |header| header.base_sequence = -1, |header| header.base_sequence = 0];
+
+fn reports_hidden_sequences(world: &mut BatchWorld) -> bool {
+    world.statuses()[0].progress.trail.is_some_and(|trail| trail.hides_sequences)
+}
+
+#[test]
+fn a_target_that_hides_sequences_is_reported_and_a_planned_restart_at_any_moment_repeats_nothing() {
+    for (change, steps) in HIDING.into_iter().flat_map(|change| (0..30).map(move |steps| (change, steps))) {
+        let mut world = BatchWorld::new(1);
+        world.target.change_headers("t", 0, change);
+        world.commit_interval = Duration::from_micros(1);
+        fill(&world, 0, 0..50);
+        world.start(1);
+        for _ in 0..steps {
+            world.step();
+        }
+        world.stop_all(1, Duration::from_secs(10));
+        world.await_release();
+        world.start(1);
+        finish(&mut world);
+        world.run_until("it is reported", reports_hidden_sequences);
+        assert_eq!(world.target.end("t", 0).0, 50, "stopped after {steps} steps");
+    }
+}
+
+#[test]
+fn a_target_that_hides_sequences_lacks_no_record_after_a_crash_another_producer_or_a_loss() {
+    for change in HIDING {
+        let mut world = BatchWorld::new(1);
+        world.target.change_headers("t", 0, change);
+        fill(&world, 0, 0..50);
+        world.start(1);
+        world.run_for(Duration::from_secs(20));
+        die_before_storing(&mut world);
+        continue_once(&mut world);
+
+        world.target.truncate("t", 0, 65);
+        world.start(1);
+        world.run_for(Duration::from_secs(20));
+        assert_eq!(world.check_order(0), 70);
+
+        world.target.append_text("t", 0, "other", "record", 900_000);
+        fill(&world, 0, 70..80);
+        world.start(1);
+        world.run_until("everything is copied", |world| world.is_copied(0));
+        assert_eq!(world.target.end("t", 0).0, 81);
+        assert!(reports_hidden_sequences(&mut world));
+    }
+}
+
+#[test]
+fn records_without_sequences_in_the_place_of_lost_ones_are_not_taken_for_copies() {
+    let mut world = copied();
+    world.target.truncate("t", 0, 49);
+    world.target.append_text("t", 0, "other", "record", 900_000);
+    world.start(1);
+    world.run_for(Duration::from_secs(20));
+    assert_eq!(world.target.end("t", 0).0, 51);
+    assert!(!reports_hidden_sequences(&mut world));
 }
 
 fn only_empty_answers() -> Faults {

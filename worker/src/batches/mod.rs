@@ -22,6 +22,7 @@ mod read_back;
 mod reader;
 mod recovery;
 mod search;
+mod sequence_check;
 mod transform;
 mod turns;
 mod window;

@@ -15,6 +15,7 @@
 //! Invariant: the floor passes a batch only when the target has acknowledged it and all before it.
 
 use std::ops::Range;
+use std::time::Duration;
 
 use common::assignment::Progress;
 use common::backoff::Backoff;
@@ -37,6 +38,7 @@ use super::read_back::WriteResult;
 use super::reader::{Read, ReadError, Reader};
 use super::recovery::{Recovery, Resume};
 use super::search::{Found, Search, Step};
+use super::sequence_check::{SequenceCheck, Sequences};
 use super::turns::Gate;
 use super::writer::Writer;
 use crate::clock::Now;
@@ -60,6 +62,7 @@ pub struct Partition {
     floor: Position,
     writer: Writer,
     recovery: Recovery,
+    sequence_check: SequenceCheck,
     /// Set if offsets are kept identical.
     gaps: Option<Gaps>,
     outage: Outage,
@@ -174,6 +177,7 @@ impl Partition {
             floor: Position::at(NextOffset::ZERO),
             writer: Writer::default(),
             recovery: Recovery::default(),
+            sequence_check: SequenceCheck::default(),
             gaps: None,
             outage: Outage::default(),
             fetch: None,
@@ -194,6 +198,11 @@ impl Partition {
                     _ => self.source_fetched(outcome, cx),
                 }
             }
+            Event::Client(Answer::Fetched { request_id, outcome }) if self.sequence_check.has_requested(request_id) => {
+                if let Some(result) = self.sequence_check.on_fetched(request_id, outcome.unwrap_or_default()) {
+                    self.set_sequences(result, cx.now);
+                }
+            }
             Event::Client(Answer::Fetched { request_id, outcome }) => self.read_back(request_id, outcome, cx),
             Event::Client(Answer::Written { request_id, outcome }) => self.written(request_id, outcome, cx),
             Event::Claim(event) => {
@@ -202,8 +211,10 @@ impl Partition {
                     (self.floor, self.recovery) = (start.position, Recovery::new(trail));
                     self.gaps = Gaps::new(&trail, cx.now);
                     self.writer.size.keeps_gaps = self.gaps.is_some();
+                    if trail.hides_sequences {
+                        self.set_sequences(Sequences::Hidden, cx.now);
+                    }
                 }
-                self.writer.producer_expiry = self.claim.producer_expiry();
             }
             Event::Pause => self.is_paused = true,
             Event::Evict => self.stop(cx),
@@ -226,6 +237,7 @@ impl Partition {
             self.writer.clear();
             self.gaps.iter_mut().for_each(Gaps::clear);
         }
+        self.advance_sequence_check(cx);
         self.write(cx);
         self.fill(cx);
         if !self.is_writing() {
@@ -268,7 +280,7 @@ impl Partition {
                 _ => {}
             }
         }
-        if matches!(self.stage, Stage::Stopped) && self.claim.may_copy() {
+        if matches!(self.stage, Stage::Stopped) && self.claim.may_copy() && !self.sequence_check.is_awaited() {
             self.start_search(cx);
         }
     }
@@ -281,7 +293,6 @@ impl Partition {
 
     /// Requests the next batches of the stage, and those that must be read back.
     fn read(&mut self, cx: &mut Context<'_>) {
-        let at_target = |offset| FetchPosition { offset, leader_epoch: None, or_end: true };
         if let Some(offset) = self.writer.read_back.next(cx.next_id()) {
             self.outage.note(None, cx.now);
             cx.send(Request::Fetch(cx.next_id(), Side::Target, at_target(offset)));
@@ -309,6 +320,10 @@ impl Partition {
     }
 }
 
+fn at_target(offset: i64) -> FetchPosition {
+    FetchPosition { offset, leader_epoch: None, or_end: true }
+}
+
 /// Searching.
 impl Partition {
     fn start_search(&mut self, cx: &mut Context<'_>) {
@@ -316,6 +331,7 @@ impl Partition {
             Some(gaps) => self.recovery.search_with_offsets(gaps.differing, self.claim.limits().compacted),
             None => self.recovery.search(),
         };
+        let search = search.with_hidden_sequences(self.hides_sequences());
         self.stage = Stage::Searching { search: Box::new(search), next };
         self.outage.note(None, cx.now);
         if self.outage.failures > 1 {
@@ -349,6 +365,9 @@ impl Partition {
 
     fn found(&mut self, found: Found, now: Now) {
         self.outage.search_ended(now);
+        if found.has_seen_sequence {
+            self.set_sequences(Sequences::Returned, now);
+        }
         if let Some(gaps) = &mut self.gaps {
             gaps.found(&found, now);
         }
@@ -476,6 +495,9 @@ impl Partition {
     }
 
     fn write(&mut self, cx: &mut Context<'_>) {
+        // A target that hides sequences may not check them either.
+        self.writer.producer_expiry =
+            if self.hides_sequences() { Some(Duration::ZERO) } else { self.claim.producer_expiry() };
         if let Some(producer) = self.writer.take_successor() {
             self.recovery.succeeded_by(producer);
         }
@@ -487,6 +509,7 @@ impl Partition {
             if self.recovery.reads_back() {
                 self.writer.read_back.expect(cx.next_id(), &batch);
             }
+            self.sequence_check.on_sent(cx.next_id(), &batch);
             cx.send(Request::Write(cx.next_id(), batch));
             crash_point::pass("after-produce");
         }
@@ -503,6 +526,10 @@ impl Partition {
         }
         if !self.writer.awaits(id) {
             return;
+        }
+        let offset = outcome.as_ref().ok().map(|written| written.offset);
+        if let Some(offset) = self.sequence_check.on_written(id, offset, cx.next_id(), cx.now.instant) {
+            cx.send(Request::Fetch(cx.next_id(), Side::Target, at_target(offset)));
         }
         let result = match outcome {
             Ok(written) if self.recovery.doubts(written) => Err(ErrorKind::ProducerFatal),
@@ -637,9 +664,36 @@ impl Partition {
         self.gaps.as_ref().filter(|gaps| !gaps.differing.is_empty()).map(|gaps| gaps.differing.from)
     }
 
-    fn with_differing(&self, mut trail: Trail) -> Trail {
+    fn with_findings(&self, mut trail: Trail) -> Trail {
         trail.differing = self.gaps.as_ref().map(|gaps| gaps.differing);
+        trail.hides_sequences = self.hides_sequences();
         trail
+    }
+}
+
+/// Targets that hide sequences.
+impl Partition {
+    fn hides_sequences(&self) -> bool {
+        self.sequence_check.result == Sequences::Hidden
+    }
+
+    fn set_sequences(&mut self, result: Sequences, now: Now) {
+        if result == Sequences::Hidden && !self.hides_sequences() {
+            let text = "delivery is at-least-once: the target does not return the producer ids and sequences of \
+                        batches, so records can arrive twice after a failure";
+            self.claim.report.log_shared(Level::WARN, text, None);
+            self.claim.trail_changed(now);
+        }
+        self.sequence_check.result = result;
+    }
+
+    fn advance_sequence_check(&mut self, cx: &mut Context<'_>) {
+        self.sequence_check.advance(cx.now.instant);
+        if self.claim.is_overdue(cx.now) || self.claim.is_stopping() && !self.sequence_check.is_awaited() {
+            for fetch in self.sequence_check.cancel() {
+                cx.cancel(Some(fetch));
+            }
+        }
     }
 }
 
@@ -663,7 +717,7 @@ impl Partition {
 
     /// When it needs an `Event::Timer`.
     pub(super) fn timer(&self, now: Now) -> Option<Instant> {
-        self.retry_at.into_iter().chain(self.claim.deadline(now)).min()
+        self.retry_at.into_iter().chain(self.claim.deadline(now)).chain(self.sequence_check.deadline()).min()
     }
 
     pub(super) fn usage(&self, now: Now) -> Usage {
@@ -700,7 +754,9 @@ impl Partition {
         };
         let head = self.floor.next_offset.max(read.unwrap_or(NextOffset::ZERO));
         let floor = if bug::is(Bug::CommitsAhead) { Position { next_offset: head, ..self.floor } } else { self.floor };
-        CopyState { floor, head, is_writing: self.is_writing(), is_settled: true, is_counted: read.is_some() }
+        // The next owner needs the result of the check.
+        let is_writing = self.is_writing() || self.claim.is_stopping() && self.sequence_check.is_awaited();
+        CopyState { floor, head, is_writing, is_settled: true, is_counted: read.is_some() }
     }
 }
 
@@ -715,11 +771,11 @@ impl crate::lane::Partition for Partition {
 
     fn trail(&mut self) -> Option<Trail> {
         let trail = self.claim.is_claimed().then(|| self.recovery.keep_trail())?;
-        Some(self.with_differing(trail))
+        Some(self.with_findings(trail))
     }
 
     fn describe(&self, progress: &mut Progress) {
-        progress.trail = self.claim.is_claimed().then(|| self.with_differing(self.recovery.trail()));
+        progress.trail = self.claim.is_claimed().then(|| self.with_findings(self.recovery.trail()));
         progress.offsets_to_fill = self.gaps.as_ref().map_or(0, Gaps::to_fill);
     }
 }

@@ -12,8 +12,8 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use common::bug::{self, Bug};
-use common::trail::{Mark, Trail, is_successor};
-use kafka::batch::{Batch, Number};
+use common::trail::{Mark, Trail, is_computed, is_successor};
+use kafka::batch::{Batch, Header, Number};
 use kafka::client::batches::Fetched;
 
 use super::digest::Digest;
@@ -45,6 +45,7 @@ pub(super) struct Search {
     placement: Option<Placement>,
     awaits_left: u32,
     has_holes: bool,
+    has_seen_sequence: bool,
 }
 
 /// What to do about batches that the partition's leader has, and its replicas not yet. No reader sees them, but the leader checks
@@ -90,6 +91,8 @@ pub(super) struct Found {
     pub is_complete: bool,
     /// Whether the numbers must start again.
     pub starts_again: bool,
+    /// Whether the target has returned a batch with our producer id and its sequence.
+    pub has_seen_sequence: bool,
     /// Only with identical offsets.
     pub placed: Placed,
 }
@@ -111,6 +114,7 @@ impl Search {
             placement: None,
             awaits_left: 0,
             has_holes: false,
+            has_seen_sequence: false,
         };
         search.try_mark(trail.newest());
         let next = search.next;
@@ -125,6 +129,12 @@ impl Search {
         let mut search = Self { placement: Some(placement), awaits_left: AWAITS_MAX, ..search };
         search.try_mark(trail.newest());
         (search, next)
+    }
+
+    /// See `Trail::hides_sequences`.
+    pub(super) fn with_hidden_sequences(mut self, are_hidden: bool) -> Self {
+        self.trail.hides_sequences = are_hidden;
+        self
     }
 
     /// Starts at a mark. The batch before it must have our records or our marker, unless no record was written yet.
@@ -207,7 +217,8 @@ impl Search {
         while let Some(batch) = Batch::take(&mut batches) {
             // A damaged batch cannot confirm anything.
             let Ok(batch) = batch else { return Verdict::Gap };
-            let header = batch.header;
+            self.has_seen_sequence |= batch.header.has_computed_sequence();
+            let header = self.with_assumed_sequence(batch.header);
             if header.next_offset() <= self.next {
                 continue;
             }
@@ -253,6 +264,20 @@ impl Search {
         Verdict::Fine
     }
 
+    /// At a target that hides sequences, each batch that can be ours counts as our next one. The comparison with the
+    /// source shows whether that is true.
+    fn with_assumed_sequence(&self, header: Header) -> Header {
+        let is_of_other = header.is_transactional()
+            || header.is_filler()
+            || is_computed(header.producer) && header.producer != self.number.producer;
+        if !self.trail.hides_sequences || is_of_other || header.has_computed_sequence() {
+            return header;
+        }
+        let before_mark = self.mark.target.saturating_sub(header.base_offset).max(0);
+        let base_sequence = self.number.wire_sequence().wrapping_sub(before_mark as i32);
+        Header { producer: self.number.producer, base_sequence, ..header }
+    }
+
     fn try_older(&mut self, end: i64) -> Step {
         let marks = self.trail.marks();
         let (first, current) = (marks.len() - 1, self.mark);
@@ -275,6 +300,7 @@ impl Search {
         // Compacted records cannot be compared, but their offsets tell where the source continues.
         let is_told = self.placement.as_ref().is_some_and(|it| it.is_compacted && it.is_in_place())
             && !starts_again
+            && !trail.hides_sequences
             && number.producer == trail.producer;
         if is_told && beyond > 0 {
             (mark, beyond) = (Mark { source: own_end, sequence: number.sequence, target: own_end }, 0);
@@ -288,6 +314,7 @@ impl Search {
             digest,
             is_complete: self.tail == Tail::Empty,
             starts_again: starts_again || self.has_holes && !is_told,
+            has_seen_sequence: self.has_seen_sequence,
             placed,
         })
     }

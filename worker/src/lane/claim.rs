@@ -67,6 +67,8 @@ pub struct Claim {
     unanswered: Option<(Instant, Reason)>,
     /// The end of the last suspension. Responses to earlier requests are outdated.
     woke: Option<Instant>,
+    /// Only a request from after this time completes a release.
+    trail_changed_at: Option<Instant>,
     /// How often the partition was held since the last acknowledgement, and the last reason.
     holds: u32,
     last_reason: Option<Reason>,
@@ -130,6 +132,7 @@ impl Claim {
             retry_at: now.instant,
             unanswered: None,
             woke: None,
+            trail_changed_at: None,
             holds: 0,
             last_reason: None,
         }
@@ -188,6 +191,11 @@ impl Claim {
     pub fn acknowledged(&mut self, records: u32, bytes: usize, now: Now) {
         (self.holds, self.last_reason) = (0, None);
         self.report.acknowledged(records, bytes, now);
+    }
+
+    /// Called when the trail has news for the next owner, although the floor may be committed already.
+    pub fn trail_changed(&mut self, now: Now) {
+        self.trail_changed_at = Some(now.instant);
     }
 
     pub fn doubt(&mut self, doubt: Doubt) {
@@ -322,7 +330,7 @@ impl Claim {
                     hold.is_stored = is_stored;
                 }
                 match self.is_drained(copy) {
-                    true if is_stored => self.release(copy),
+                    true if is_stored && Some(request.sent) > self.trail_changed_at => self.release(copy),
                     true => {}
                     false if is_outdated => {
                         self.unanswered =

@@ -83,6 +83,9 @@ pub async fn find(
     let Obstacles { known, unknown } = obstacles(api, source, target, PATIENCE).await?;
     let mut notes = Vec::new();
     if let Some(exact) = exact {
+        if hides_sequences(api, target).await? {
+            return Err(ApiError::Conflict(needs_sequences(target.name.as_str())));
+        }
         match unreadable(api, target, exact).await {
             Ok(None) => {}
             Ok(Some(topic)) => return Err(ApiError::Conflict(needs_read(target, &topic))),
@@ -131,6 +134,9 @@ pub async fn explain(api: &Api, route: &mut v1::Route) -> Result<(), ApiError> {
         (true, false) => unknown,
         (false, _) => vec![format!("it was chosen earlier, but needs --engine records now: {}", known.join("; "))],
     };
+    if route.delivery() == v1::Delivery::AtLeastOnce {
+        reasons.push(needs_sequences(&route.target));
+    }
     match unreadable {
         Ok(None) => {}
         Ok(Some(topic)) => {
@@ -141,6 +147,34 @@ pub async fn explain(api: &Api, route: &mut v1::Route) -> Result<(), ApiError> {
     }
     route.engine_reason = reasons.join("; ");
     Ok(())
+}
+
+/// The routes that copy whole batches, but not exactly once.
+pub fn problems(routes: &[v1::Route]) -> Vec<v1::Problem> {
+    let is_limited = |route: &&v1::Route| {
+        route.engine() == v1::Engine::Batches && route.delivery() == v1::Delivery::AtLeastOnce && !route.switched
+    };
+    let describe = |route: &v1::Route| {
+        let what = format!("route {} delivers at-least-once: {}", route.name, needs_sequences(&route.target));
+        let check = command!("replisome cluster check {}", route.target);
+        v1::Problem::info(what, format!("expect repeated records after a failure; for what else holds there: {check}"))
+            .on_route(&route.name)
+    };
+    routes.iter().filter(is_limited).map(describe).collect()
+}
+
+/// Whether any route has found that out about this cluster.
+async fn hides_sequences(api: &Api, cluster: &ClusterConfig) -> Result<bool, ApiError> {
+    let leading = api.leading().await?;
+    let state = leading.handle.state();
+    let routes = leading.handle.routes_with_hidden_sequences(&state);
+    Ok(routes.iter().filter_map(|name| state.routes().get(name)).any(|route| route.settings.target == cluster.name))
+}
+
+fn needs_sequences(target: &str) -> String {
+    format!(
+        "cluster {target} does not return the producer ids and sequences of batches, which exactly-once delivery needs"
+    )
 }
 
 fn needs_read(target: &ClusterConfig, topic: &TopicName) -> String {

@@ -333,6 +333,7 @@ pub fn all(
     }
     let pauses = Pauses::of(state);
     let groups = observed.groups();
+    let with_hidden_sequences = observed.routes_with_hidden_sequences(state);
     let row = |(name, route): (&RouteName, &Route)| {
         let (topics, mut sum) = by_route.get(name).copied().unwrap_or_default();
         sum.lag = sum.lag + observed.lag_of_new_topics(state, name);
@@ -341,6 +342,10 @@ pub fn all(
         let left_out = state.left_out(name).into_iter().flatten().map(String::from).collect();
         v1::Route {
             left_out,
+            delivery: match route.settings.engine {
+                Engine::Batches if !with_hidden_sequences.contains(name) => v1::Delivery::ExactlyOnce.into(),
+                Engine::Batches | Engine::Records => v1::Delivery::AtLeastOnce.into(),
+            },
             bytes_per_second: copied.map(|copied| copied.bytes),
             records_per_second: copied.map(|copied| copied.records),
             lag_seconds: lag_time.map(|time| time.as_secs_f64()),
@@ -373,10 +378,6 @@ fn row(name: &RouteName, route: &Route, topics: u32, sum: Sum, trouble: Option<&
         name: name.to_string(),
         source: settings.source.into(),
         target: settings.target.into(),
-        delivery: match settings.engine {
-            Engine::Records => v1::Delivery::AtLeastOnce.into(),
-            Engine::Batches => v1::Delivery::ExactlyOnce.into(),
-        },
         engine: v1::Engine::from(settings.engine).into(),
         state: state.to_string(),
         topics,

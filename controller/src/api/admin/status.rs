@@ -134,6 +134,7 @@ pub fn survey(leading: &Leadership) -> Survey {
         (Kind::Topics, problems::of_incidents(&state, &leading.handle.incidents(&state))),
         (Kind::Topics, stranded::problems(&state, leading.handle.stranded())),
         (Kind::Topics, offsets.problems()),
+        (Kind::Routes, super::engines::problems(&routes)),
         (Kind::Quotas, quotas.problems(&state)),
         (Kind::Quotas, of_rate_limits(&routes, &leading.handle.rate_limited())),
         (Kind::Topics, Vec::from_iter(problems::of_timestamps(&state, &notes))),

@@ -182,6 +182,11 @@ impl Observed {
         unless_switched(state, route, topics.into_values().sum::<Lag>() + Lag::new(0, basis))
     }
 
+    /// See `Trail::hides_sequences`.
+    pub fn routes_with_hidden_sequences(&self, state: &State) -> BTreeSet<RouteName> {
+        self.handle.routes_with_hidden_sequences(state)
+    }
+
     /// See `LeaderHandle::source_seen_ms`.
     pub fn source_seen_ms(&self, state: &State, route: &RouteName) -> Option<i64> {
         self.handle.source_seen_ms(state, route)

@@ -14,6 +14,8 @@ const MARKS_MAX: usize = 256;
 pub struct OffsetMap {
     /// The producer id under which the records were copied.
     pub producer: i64,
+    /// See `Trail::hides_sequences`.
+    pub hides_sequences: bool,
     /// The source offset up to which everything is copied.
     copied: i64,
     marks: Vec<Mark>,
@@ -41,6 +43,7 @@ impl OffsetMap {
             *self = Self { producer: trail.producer, ..Self::default() };
         }
         (self.copied, self.identical) = (next_offset, trail.differing.map(|_| *trail));
+        self.hides_sequences = trail.hides_sequences;
         // If the target has lost records, they were copied again to other places.
         let newest = trail.newest();
         let is_true = |known: &Mark| {

@@ -225,8 +225,9 @@ impl Search<'_> {
     ) -> Result<Option<Searched>, Error> {
         let Question { source, next, target, .. } = question;
         let counted = self.scanner.count(source, before.source..*next, Some(deadline))?;
-        if counted.has_gaps {
-            // The source had more records when they were copied. The next one is behind those that are left.
+        if counted.has_gaps || places.hides_sequences {
+            // The source had more records when they were copied, or the target does not show which are ours. The next
+            // one is behind those that were counted.
             let first = before.target + counted.records.cast_signed();
             return self.compare_between(question, first, after).map(Searched::compared).map(Some);
         }

@@ -2,7 +2,7 @@
 //!
 //! This outlasts the owner and the source. What must also outlast the leadership goes to the table, as checkpoints.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use common::assignment::Progress;
@@ -94,6 +94,20 @@ impl Positions {
                 offsets_to_fill: 0,
             },
         })
+    }
+
+    /// The routes whose workers have found that the target hides sequences.
+    pub fn routes_with_hidden_sequences(&self, state: &State) -> BTreeSet<RouteName> {
+        let mut routes = BTreeSet::new();
+        for (id, reached) in &self.lock().partitions {
+            if reached.trail.is_some_and(|trail| trail.hides_sequences)
+                && !routes.contains(&id.route)
+                && state.slots().get(id).is_some_and(|slot| slot.is_checkpoint_epoch(reached.epoch))
+            {
+                routes.insert(id.route.clone());
+            }
+        }
+        routes
     }
 
     /// Forgets what the table no longer contains, or contains anew.

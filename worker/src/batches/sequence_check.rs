@@ -1,0 +1,128 @@
+//! Finds out whether the target returns batches with the producer id and the sequence that they were written with. Pure.
+//!
+//! A search cannot tell: a batch without them can also be that of another producer, in the place of records that the
+//! target has lost. So the first batches are fetched right after their acknowledgement, while copying continues.
+
+use std::time::Duration;
+
+use kafka::batch::{Batch, Header, Stamped};
+use kafka::client::batches::{Fetched, RequestId};
+use tokio::time::Instant;
+
+use super::digest::Digest;
+
+/// Usually two are fetched, because the sequence 0 proves nothing. A target that denies reading never gives a result.
+const FETCHES_MAX: u8 = 4;
+/// How long a search or a release waits for the result.
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+#[derive(Debug, Default)]
+pub(super) struct SequenceCheck {
+    pub result: Sequences,
+    /// At most one with the sequence 0, and one with another.
+    samples: Vec<Sample>,
+    fetches: u8,
+    /// Set while a result is awaited.
+    deadline: Option<Instant>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(super) enum Sequences {
+    #[default]
+    Unknown,
+    Returned,
+    Hidden,
+}
+
+#[derive(Debug)]
+struct Sample {
+    /// The id of the write, and then of the fetch.
+    request: RequestId,
+    sent: Header,
+    /// A target can split the batch, and then only a later part shows a wrong sequence.
+    last_record: Digest,
+    /// Of that record at the target. Set while it is fetched.
+    offset: Option<i64>,
+}
+
+impl SequenceCheck {
+    pub(super) fn on_sent(&mut self, request: RequestId, stamped: &Stamped) {
+        if self.result != Sequences::Unknown || self.fetches >= FETCHES_MAX {
+            return;
+        }
+        let Some(sent) = Header::read(&stamped.header) else { return };
+        if self.samples.iter().all(|sample| sample.sent.base_sequence.signum() != sent.base_sequence.signum()) {
+            let last_record = record_at(&stamped.to_batch(), sent.last_offset_delta.into());
+            self.samples.push(Sample { request, sent, last_record, offset: None });
+        }
+    }
+
+    /// Takes in the offset of a batch, or `None` if it has failed. Returns the offset to request with the id `fetch`.
+    pub(super) fn on_written(
+        &mut self,
+        write: RequestId,
+        offset: Option<i64>,
+        fetch: RequestId,
+        now: Instant,
+    ) -> Option<i64> {
+        let sample = self.take(write)?;
+        let offset = offset?.saturating_add(sample.sent.last_offset_delta.into());
+        self.samples.push(Sample { request: fetch, offset: Some(offset), ..sample });
+        self.fetches += 1;
+        self.deadline = Some(now + TIMEOUT);
+        Some(offset)
+    }
+
+    pub(super) fn has_requested(&self, fetch: RequestId) -> bool {
+        self.samples.iter().any(|sample| sample.request == fetch)
+    }
+
+    /// Returns what the response proves, if anything.
+    pub(super) fn on_fetched(&mut self, fetch: RequestId, mut fetched: Fetched) -> Option<Sequences> {
+        let Sample { sent, last_record, offset, .. } = self.take(fetch)?;
+        if self.samples.iter().all(|sample| sample.offset.is_none()) {
+            self.deadline = None;
+        }
+        let offset = offset?;
+        let mut batches = std::iter::from_fn(|| Batch::take(&mut fetched.batches)).map_while(Result::ok);
+        let batch = batches.find(|batch| batch.header.next_offset() > offset)?;
+        let header = batch.header;
+        let sequence = i64::from(header.base_sequence).saturating_add(offset.saturating_sub(header.base_offset));
+        let expected = i64::from(sent.base_sequence) + i64::from(sent.last_offset_delta);
+        if header.producer == sent.producer && sequence == expected {
+            return (header.base_sequence > 0).then_some(Sequences::Returned);
+        }
+        let is_same_record = record_at(&batch, offset).is_copy_of(&last_record);
+        (is_same_record && !header.has_computed_sequence()).then_some(Sequences::Hidden)
+    }
+
+    pub(super) fn deadline(&self) -> Option<Instant> {
+        self.deadline
+    }
+
+    pub(super) fn is_awaited(&self) -> bool {
+        self.deadline.is_some()
+    }
+
+    /// Ends the wait at its deadline. A later response still counts.
+    pub(super) fn advance(&mut self, now: Instant) {
+        self.deadline.take_if(|deadline| *deadline <= now);
+    }
+
+    /// Gives up the open fetches, and returns their ids.
+    pub(super) fn cancel(&mut self) -> Vec<RequestId> {
+        self.deadline = None;
+        self.samples.extract_if(.., |sample| sample.offset.is_some()).map(|sample| sample.request).collect()
+    }
+
+    fn take(&mut self, request: RequestId) -> Option<Sample> {
+        let index = self.samples.iter().position(|sample| sample.request == request)?;
+        Some(self.samples.remove(index))
+    }
+}
+
+fn record_at(batch: &Batch, offset: i64) -> Digest {
+    let mut digest = Digest::default();
+    digest.add_any_batch(batch, offset..offset.saturating_add(1));
+    digest
+}
