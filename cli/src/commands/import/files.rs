@@ -1,7 +1,9 @@
 //! Finds out what kind of MirrorMaker 2 the files configure, and reads them. Pure.
 
 use crate::input::other_tools::connect::{Part, Parts};
-use crate::input::other_tools::{self, Entry, MirrorMaker2, Properties, mirror_maker_2, strimzi};
+use crate::input::other_tools::{
+    self, Entry, MirrorMaker2, Properties, mirror_maker_2, strimzi, strimzi_connect, syntax,
+};
 
 /// The content of the files.
 pub enum Files {
@@ -32,15 +34,22 @@ impl Files {
     /// Returns a whole configuration, or adds parts of Kafka Connect.
     fn parse_one(path: &str, bytes: &[u8], secrets: &str, parts: &mut Vec<Part>) -> Result<Option<Self>, Vec<String>> {
         let text = common::text::decode(bytes).map_err(|why| vec![why])?;
-        let (is_json, before) = (text.trim_start().starts_with(['{', '[']), parts.len());
-        if (is_json || text.lines().any(|line| line.starts_with("kind:")))
-            && let Some(keys) = strimzi::keys(&text).map_err(|why| vec![why])?
-        {
-            return other_tools::check_size(&keys).map(|()| Some(Self::Strimzi(keys, secrets.to_owned())));
-        }
-        if is_json {
-            let json = serde_json::from_str(&text).map_err(|error| vec![format!("is no valid JSON: {error}")])?;
-            parts.extend(Part::of_json(&json, path));
+        let is_manifest = strimzi::is_manifest(&text);
+        let starts_as_json = text.trim_start().starts_with(['{', '[']);
+        let before = parts.len();
+        if is_manifest || starts_as_json || syntax::has_json(&text) {
+            let documents = match syntax::json(&text) {
+                Ok(json) => vec![json],
+                Err(_) if is_manifest => syntax::yaml(&text).map_err(|why| vec![why])?,
+                Err(why) => return Err(vec![why]),
+            };
+            if let Some(keys) = strimzi::keys(&documents).map_err(|why| vec![why])? {
+                return other_tools::check_size(&keys).map(|()| Some(Self::Strimzi(keys, secrets.to_owned())));
+            }
+            parts.extend(strimzi::resources(&documents).filter_map(|it| strimzi_connect::part(it, secrets)));
+            if parts.len() == before && starts_as_json {
+                parts.extend(documents.iter().flat_map(|json| Part::of_json(json, path)));
+            }
         } else {
             let properties = other_tools::parse_properties(bytes)?.properties.0;
             if mirror_maker_2::read(&properties).is_some() {
@@ -83,7 +92,8 @@ impl Files {
     }
 }
 
-const NONE: &str = "is no configuration of MirrorMaker 2: it needs `clusters` and their addresses, connectors, or a KafkaMirrorMaker2 resource";
+const NONE: &str = "is no configuration of MirrorMaker 2: it needs `clusters` and their addresses, connectors, or a \
+                    resource whose kind is exactly KafkaMirrorMaker2 or KafkaConnector";
 
 #[cfg(test)]
 #[path = "files_test.rs"]

@@ -74,6 +74,7 @@ fn what_a_route_would_do_in_another_way_is_refused() {
         (&[&connector("groups", "Checkpoint", r#""groups": "a""#)], "no connector copies records"),
         (&[r#"{"password": "c4nary",}"#], "no valid JSON"),
         (&["kind: KafkaMirrorMaker2\nspec: [c4nary"], "no valid YAML"),
+        (&[&connector("copy", "Source", r#""topics": ["a"]"#)], "one text with commas"),
         (&["{}"], "no configuration"),
     ] {
         let refusal = imported(files, &[]).err().unwrap_or_default().concat();
@@ -112,4 +113,148 @@ fn both_versions_of_the_resource_of_strimzi_give_the_same_route() {
             && store.workers == "mine"
     );
     assert!(read.notes.concat().contains("replicas"), "{:?}", read.notes);
+}
+
+const RESOURCE: &str = "\
+apiVersion: kafka.strimzi.io/v1beta2
+kind: KafkaConnector
+metadata: {name: copy}
+spec:
+  class: org.apache.kafka.connect.mirror.MirrorSourceConnector
+  tasksMax: 2
+  config:
+    topics: orders
+    source.cluster.alias: west
+    source.cluster.bootstrap.servers: w:1
+    target.cluster.alias: east
+    target.cluster.bootstrap.servers: e:1
+";
+
+#[test]
+fn connectors_of_strimzi_give_the_same_file_as_their_json() {
+    let source = connector("copy", "Source", r#""topics": "orders""#);
+    let checkpoints = connector("groups", "Checkpoint", r#""sync.group.offsets.enabled": true"#);
+    let (expected, _) = imported(&[&source, &checkpoints], &[]).unwrap();
+    let groups = RESOURCE.replace("copy", "groups").replace("MirrorSource", "MirrorCheckpoint");
+    let groups = groups.replace("topics: orders", "sync.group.offsets.enabled: true");
+    let both = format!("{RESOURCE}---\n{groups}");
+    let list = serde_json::json!({"kind": "List", "items": syntax::yaml(&both).unwrap()}).to_string();
+    for files in [&[RESOURCE, groups.as_str()][..], &[&both], &[&list], &[RESOURCE, &checkpoints]] {
+        let (fleet, read) = imported(files, &[]).unwrap();
+        assert_eq!(fleet, expected, "{files:?}");
+        assert_eq!(read.positions[0].connector, "copy");
+        assert!(read.notes.concat().contains("copy/spec.tasksMax"), "{:?}", read.notes);
+    }
+}
+
+#[test]
+fn the_workers_of_strimzi_give_the_target_and_its_positions_and_secrets_become_files() {
+    let secrets =
+        "source.cluster.ssl.truststore.password: c4nary\n    source.cluster.ssl.key.password: ${secrets:ns/me:key}";
+    let source = RESOURCE.replace("target.cluster.bootstrap.servers: e:1", secrets);
+    let workers =
+        "kind: KafkaConnect\nspec: {bootstrapServers: 'e:2', tls: {}, config: {offset.storage.topic: places}}";
+    let (fleet, read) = imported(&[&source, workers], &[]).unwrap();
+    assert_eq!(
+        fleet.clusters["west"].0["ssl.truststore.password"],
+        "${file:/secrets/copy/source.cluster.ssl.truststore.password}"
+    );
+    assert_eq!(fleet.clusters["west"].0["ssl.key.password"], "${file:/secrets/me/key}");
+    assert_eq!(fleet.clusters["east"].0["bootstrap.servers"], "e:2");
+    assert_eq!(fleet.clusters["east"].0["security.protocol"], "SSL");
+    assert_eq!(read.positions[0].topics, ["places"]);
+    assert_eq!(read.positions[0].workers, "connect-cluster");
+}
+
+/// A connector with routers, each given as its regex and its replacement.
+fn with_routers(topics: &str, routers: &[(&str, &str)]) -> String {
+    let names = Vec::from_iter((0..routers.len()).map(|index| format!("r{index}")));
+    let mut settings = format!(r#""topics": {topics:?}, "transforms": "{}""#, names.join(","));
+    for (name, (regex, replacement)) in names.iter().zip(routers) {
+        settings.push_str(&format!(
+            r#", "transforms.{name}.type": "org.apache.kafka.connect.transforms.RegexRouter",
+            "transforms.{name}.regex": {regex:?}, "transforms.{name}.replacement": {replacement:?}"#
+        ));
+    }
+    connector("copy", "Source", &settings)
+}
+
+#[test]
+fn a_regex_router_becomes_a_rename() {
+    for (topics, routers, include, rename) in [
+        (".*", &[(r"west\.(.*)", "$1")][..], ".*", ""),
+        (".*", &[("^west.(.+)$", "dr-$1_v2")], ".*", "dr-{topic}_v2"),
+        (".*", &[(".*", r"$0\.copy")], ".*", "west.{topic}.copy"),
+        ("a[0-9]", &[(r"([^.]+)\.(?<rest>.*)", "${rest}-$10")], "a[0-9]", "{topic}-west0"),
+        (".*", &[(r".*?\.(.*)", "$1.tmp"), (r"(.*)\.tmp", "new.$1")], ".*", "new.{topic}"),
+        ("orders.*", &[(r"west\.(orders.*)", "$1")], "orders.*", ""),
+        (r"prod\..*", &[(r"west\.prod\.(.*)", "test.$1")], r"prod\.(.*)", "test.{1}"),
+        ("orders|users", &[(r"(.*)\.(.*)", "$2")], "orders|users", ""),
+    ] {
+        let (fleet, read) = imported(&[&with_routers(topics, routers)], &[]).unwrap();
+        let route = &fleet.routes["west-east"];
+        assert!(route.include == [include] && route.rename == rename, "{routers:?}: {route:?}");
+        assert!(!read.notes.concat().contains("transforms"), "{:?}", read.notes);
+    }
+}
+
+#[test]
+fn topics_that_a_regex_router_renames_in_different_ways_are_copied_by_name() {
+    let file = with_routers("orders, users, old.replica", &[(".*orders", "sales")]);
+    let (fleet, _) = imported(&[&file], &[]).unwrap();
+    let route = &fleet.routes["west-east"];
+    let targets = Vec::from_iter(route.topics.iter().map(|(name, topic)| (name.as_str(), topic.target.as_deref())));
+    assert_eq!(targets, [("orders", Some("sales")), ("users", Some("west.users"))]);
+    assert!(route.include.is_empty(), "{route:?}");
+}
+
+#[test]
+fn a_regex_router_that_no_route_equals_is_refused() {
+    let plain = with_routers(".*", &[("(.*)", "$1")]);
+    for (file, why) in [
+        // These depend on the topic: `a.b` becomes `b`, and only some names have the prefix or the suffix.
+        (with_routers(".*", &[(r"(.*)\.(.*)", "$2")]), "no rename"),
+        (with_routers(".*", &[(r"west\.(?:old-)?(.*)", "$1")]), "no rename"),
+        (with_routers(".*", &[(r"west\.prod-(.*)", "$1")]), "no rename"),
+        (with_routers(".*", &[("(.*)-v1", "$1")]), "no rename"),
+        (with_routers(".*", &[(".*", "all")]), "no rename"),
+        (with_routers("x,y", &[(".*", "all")]), "no rename"),
+        (with_routers(".*", &[("(.*)", "$1/$1")]), "no rename"),
+        (with_routers(".*", &[("(.*)", "$2")]), "names no group"),
+        (with_routers(".*", &[("(.*", "$1")]), "regex is invalid"),
+        (plain.replace(r#""topics""#, r#""transforms.r0.predicate""#), "predicate"),
+        (plain.replace("RegexRouter", "Filter"), "no Java code"),
+    ] {
+        let refusal = imported(&[&file], &[]).err().unwrap_or_default().concat();
+        assert!(refusal.contains(why) && refusal.contains("--ignore transforms"), "{file}: {refusal}");
+    }
+}
+
+#[test]
+fn the_mistakes_of_pasted_text_are_named() {
+    let json = connector("copy", "Source", r#""topics": "c4nary""#);
+    let yaml = |line: &str| RESOURCE.replace("    topics: orders", line);
+    for (file, why) in [
+        (format!("# c4nary\n{json}"), "line 1, column 1: a comment"),
+        (json.replacen('\n', "\n// c4nary\n", 1), "line 2, column 1: a comment"),
+        (format!("{json}\n/* c4nary */"), "line 4, column 1: a comment"),
+        (format!("```json\n{json}\n```"), "line 1, column 1: a Markdown code fence"),
+        (format!("curl -d '{json}'"), "text before the JSON"),
+        (json.replace(' ', "\u{a0}"), "line 1, column 9: a non-breaking space"),
+        (json.replace('"', "\u{201d}"), "a typographic quote"),
+        (json.replace("c4nary", r"c4nary\.x"), "a single backslash"),
+        (format!("```yaml\n{RESOURCE}```"), "line 1: a Markdown code fence"),
+        (yaml("\ttopics: c4nary"), "line 8: a tab"),
+        (yaml("    \u{a0}topics: c4nary"), "line 8: a non-breaking space"),
+        (yaml("    topics:\u{a0}c4nary"), "line 8: a non-breaking space"),
+        (yaml("    topics\u{200b}: c4nary"), "line 8: an invisible character"),
+        (yaml("    topics: \u{201c}c4nary\u{201d}"), "line 8: a typographic quote"),
+        (yaml("    topics: a\n    topics: c4nary"), "given twice"),
+        (yaml(r#"    topics: "c4nary\..*""#), "a backslash"),
+        (yaml("    topics: *c4nary"), "starts with *"),
+    ] {
+        let refusal = imported(&[&file], &[]).err().unwrap_or_default().concat();
+        assert!(refusal.contains(why) && !refusal.contains("c4nary"), "{file}: {refusal}");
+    }
+    assert!(imported(&[&yaml("    topics: a # \u{201c}a\u{201d}\u{a0}")], &[]).is_ok());
 }

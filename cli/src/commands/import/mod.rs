@@ -45,8 +45,8 @@ enum Tool {
     #[command(after_help = "\
 Example:\n  1. Stop MirrorMaker 2.\n  2. replisome import mm2 mm2.properties > fleet.toml\n  3. replisome apply -f fleet.toml")]
     Mm2 {
-        /// mm2.properties; or a KafkaMirrorMaker2 resource of Strimzi; or the JSON of the connectors in Kafka Connect, best with the
-        /// properties file of its workers
+        /// mm2.properties; or a KafkaMirrorMaker2 resource of Strimzi; or the connectors of Kafka Connect, as JSON or
+        /// KafkaConnector resources, best with the properties file or the KafkaConnect resource of its workers
         #[arg(value_name = "FILE", required = true)]
         files: Vec<PathBuf>,
         /// For Strimzi: the directory that has each key of a Secret as a file SECRET/KEY
@@ -188,7 +188,9 @@ pub fn converted(setup: &Setup, files: &Files) -> Result<FleetFile, Vec<String>>
         let Route { source, target, include, exclude, groups, exclude_groups, rename, starts_at_end, .. } = flow;
         // The groups with the positions. At the target, a copy would be taken for those of another flow.
         let own_groups = (!groups.is_empty()).then(|| format!(r"mm2\.{}-.*", regex::escape(source)));
+        let named = |target: &String| TopicFile { target: Some(target.clone()), start: None };
         let route = RouteFile {
+            topics: flow.topics.iter().map(|(topic, target)| (topic.clone(), named(target))).collect(),
             include: include.clone(),
             exclude: exclude.clone(),
             groups: groups.clone(),
@@ -215,6 +217,13 @@ fn notes_on<'a>(fleet: &FleetFile, paths: impl Iterator<Item = &'a String>, secr
         mistakes.map(|mistake| format!("correct this before you apply the file: {mistake}")).collect();
     if fleet.routes.is_empty() {
         notes.push("MirrorMaker 2 copies nothing with this file: no SOURCE->TARGET.enabled is true".to_owned());
+    }
+    for (name, route) in &fleet.routes {
+        if !route.topics.is_empty() || route.rename.contains("{1}") {
+            notes.push(format!(
+                "route {name}: topics was rewritten for RegexRouter; a dot within a name now matches only a dot"
+            ));
+        }
     }
     for path in paths.filter(|path| text.contains(&format!("${{file:{path}:"))) {
         notes.push(format!("secrets stay in {path}: each controller and worker needs this file, or other references"));

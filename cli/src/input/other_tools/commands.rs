@@ -45,6 +45,8 @@ pub struct Route {
     pub exclude_groups: Vec<String>,
     /// The template for topic names at the target, if they change.
     pub rename: Option<String>,
+    /// Topics that are copied by name, each with its name at the target.
+    pub topics: BTreeMap<String, String>,
     /// Whether partitions without a position skip their existing records.
     pub starts_at_end: bool,
     /// The name of its connector, if several copy between the same clusters.
@@ -63,7 +65,7 @@ impl fmt::Display for Setup {
         }
         let clusters = self.clusters.iter().map(|(name, connection)| cluster(name, connection));
         let commands: Vec<String> =
-            clusters.chain(self.routes.iter().map(Route::command)).map(|one| one.to_string()).collect();
+            clusters.chain(self.routes.iter().flat_map(Route::commands)).map(|one| one.to_string()).collect();
         write!(f, "In a fleet, these commands copy the same topics: {}", commands.join(" "))?;
         let loops = |one: &Route, other: &Route| {
             one.source == other.target && one.target == other.source && one.rename.is_none()
@@ -108,6 +110,14 @@ impl Route {
         let is_legal = |letter: char| letter.is_ascii_alphanumeric() || "-_.".contains(letter);
         let connector = self.connector.as_ref().map(|name| format!("-{}", name.replace(|it| !is_legal(it), "-")));
         format!("{}-{}{}", self.source, self.target, connector.unwrap_or_default())
+    }
+
+    fn commands(&self) -> Vec<Command> {
+        let mut commands = vec![self.command()];
+        for (topic, target) in &self.topics {
+            commands.push(command!("replisome topic add --route {} {} --target {}", self.name(), topic, target));
+        }
+        commands
     }
 
     fn command(&self) -> Command {

@@ -182,6 +182,10 @@ impl Parts {
 
     fn setting<'a>(&self, key: &'a str) -> Result<&'a str, &'static str> {
         match self.parts.iter().find_map(|(prefix, part)| Some((part, key.strip_prefix(prefix)?))) {
+            Some((_, name)) if name.starts_with("spec.authentication") || name.starts_with("spec.tls") => {
+                Err("check the properties of the target cluster in the file")
+            }
+            Some((_, name)) if name.starts_with("spec.") => Err("only for Strimzi's operator and its pods"),
             Some((part, name))
                 if ["MirrorSourceConnector", "MirrorCheckpointConnector"].iter().any(|class| part.is(class)) =>
             {

@@ -28,6 +28,9 @@ pub fn setup(properties: &Properties) -> Option<Setup> {
     let flow = Flow { source: &from, target: &to, keys_of: &|name| vec![format!("source.{name}"), name.to_owned()] };
     let (mut route, _) = flow.route(&mut keys);
     if is_replicator {
+        if let Some(entry) = keys.peek(&["transforms".to_owned()]).filter(|entry| !list(&entry.value).is_empty()) {
+            keys.refuse(&entry, "the transforms of Replicator are not converted");
+        }
         let mut include = list(value(&["topic.whitelist"]).unwrap_or_default());
         include.extend(value(&["topic.regex"]).map(str::to_owned));
         let exclude = list(value(&["topic.blacklist"]).unwrap_or_default());

@@ -1,8 +1,11 @@
 //! Turns the settings of MirrorMaker 2's connectors for one direction into a route that copies the same topics under the same
 //! names. The rules are those of Kafka 4: `MirrorSourceConnector.shouldReplicateTopic`, and the classes named below.
 
+use std::collections::BTreeMap;
+
 use super::commands::Route;
 use super::keys::{Entry, Keys};
+use super::regex_router::{self, RegexRouter};
 use crate::input::java_regex;
 
 /// The default of `topics.exclude` (`DefaultTopicFilter`).
@@ -17,20 +20,23 @@ const IDENTITY_POLICIES: [&str; 2] = [
     "io.strimzi.kafka.connect.mirror.IdentityReplicationPolicy",
 ];
 
+const JAVA_CODE: &str = "Replisome runs no Java code, so it would copy what this filters out or changes";
 const BYTES: &str = "ByteArrayConverter";
 /// Keys that name Java code which selects or changes records, each with a part of the names of classes that do neither.
-const CODE: [(&str, Option<&str>); 9] = [
-    ("transforms", None),
-    ("key.converter", Some(BYTES)),
-    ("value.converter", Some(BYTES)),
-    ("header.converter", Some(BYTES)),
-    ("topic.filter.class", Some("org.apache.kafka.connect.mirror.DefaultTopicFilter")),
-    ("group.filter.class", Some("org.apache.kafka.connect.mirror.DefaultGroupFilter")),
-    ("consumer.interceptor.classes", Some(MONITORING)),
-    ("producer.override.interceptor.classes", Some(MONITORING)),
-    ("producer.interceptor.classes", Some(MONITORING)),
+const CODE: [(&str, &str); 8] = [
+    ("key.converter", BYTES),
+    ("value.converter", BYTES),
+    ("header.converter", BYTES),
+    ("topic.filter.class", "org.apache.kafka.connect.mirror.DefaultTopicFilter"),
+    ("group.filter.class", "org.apache.kafka.connect.mirror.DefaultGroupFilter"),
+    ("consumer.interceptor.classes", MONITORING),
+    ("producer.override.interceptor.classes", MONITORING),
+    ("producer.interceptor.classes", MONITORING),
 ];
 const MONITORING: &str = "io.confluent.monitoring.clients.interceptor.";
+
+/// Each router is applied to each topic that `topics` names.
+const TRANSFORMS_MAX: usize = 20;
 
 /// One direction of copying.
 pub struct Flow<'a> {
@@ -49,12 +55,14 @@ pub struct Policy {
     separator: String,
     /// Whether topics keep their names, with one [exception](Self::exception).
     is_identity: bool,
+    /// They change the names that the policy gives.
+    routers: Vec<RegexRouter>,
 }
 
 impl Flow<'_> {
     pub fn route(&self, keys: &mut Keys<'_>) -> (Route, Policy) {
         self.refuse_code(keys);
-        let policy = self.policy(keys);
+        let mut policy = self.policy(keys);
         let include = self.patterns(keys, &["topics"], &[".*"]);
         let mut exclude = self.patterns(keys, &["topics.exclude", "topics.blacklist"], &EXCLUDED);
         for pattern in policy.never_copied() {
@@ -64,7 +72,7 @@ impl Flow<'_> {
         }
         let (groups, exclude_groups) = self.groups(keys);
         let prefix = format!("{}{}", policy.source_alias, policy.separator);
-        let route = Route {
+        let mut route = Route {
             source: self.source.to_owned(),
             target: self.target.to_owned(),
             include,
@@ -74,8 +82,56 @@ impl Flow<'_> {
             rename: (!policy.is_identity && !prefix.is_empty()).then(|| format!("{prefix}{{topic}}")),
             starts_at_end: self.starts_at_end(keys),
             connector: None,
+            topics: BTreeMap::new(),
         };
+        if let Some(entry) = keys.take(&(self.keys_of)("transforms"))
+            && let Err(why) = self.transform(keys, &list(&entry.value), &mut route, &mut policy)
+        {
+            keys.refuse(&entry, &format!("{why}; {}", ways_around(&entry)));
+        }
         (route, policy)
+    }
+
+    /// Takes over transforms that only rename topics.
+    fn transform(
+        &self,
+        keys: &mut Keys<'_>,
+        names: &[String],
+        route: &mut Route,
+        policy: &mut Policy,
+    ) -> Result<(), String> {
+        if names.is_empty() {
+            return Ok(());
+        }
+        if names.len() > TRANSFORMS_MAX {
+            return Err(format!("the limit is {TRANSFORMS_MAX} transforms"));
+        }
+        for name in names {
+            policy.routers.push(self.router(keys, name).map_err(|why| format!("transform {name}: {why}"))?);
+        }
+        regex_router::rename(route, |topic| policy.target_of(topic)).ok_or_else(|| {
+            format!(
+                "no rename of a route equals this RegexRouter, which sees orders as {} (it can be converted if topics \
+                 lists plain names, and each gets a valid name of its own)",
+                policy.name_of("orders")
+            )
+        })
+    }
+
+    fn router(&self, keys: &mut Keys<'_>, name: &str) -> Result<RegexRouter, String> {
+        let mut setting = |setting: &str| {
+            let entry = keys.take_verbatim(&(self.keys_of)(&format!("transforms.{name}.{setting}")));
+            entry.map(|entry| entry.value.trim().to_owned())
+        };
+        if setting("type").as_deref() != Some(regex_router::CLASS) {
+            return Err(JAVA_CODE.to_owned());
+        }
+        if setting("predicate").is_some_and(|predicate| !predicate.is_empty()) {
+            return Err("it has a predicate, and a route renames all records alike".to_owned());
+        }
+        let regex = setting("regex").ok_or("it has no regex")?;
+        let replacement = setting("replacement").ok_or("it has no replacement")?;
+        RegexRouter::new(&regex, &replacement)
     }
 
     /// The value of a setting that is `true` or `false`.
@@ -91,16 +147,11 @@ impl Flow<'_> {
     fn refuse_code(&self, keys: &mut Keys<'_>) {
         for (name, harmless) in CODE {
             let Some(entry) = keys.peek(&(self.keys_of)(name)) else { continue };
-            if list(&entry.value).iter().all(|class| harmless.is_some_and(|part| class.contains(part))) {
+            if list(&entry.value).iter().all(|class| class.contains(harmless)) {
                 keys.pass(&[entry.key], "the routes copy records as they are");
                 continue;
             }
-            let why = format!(
-                "Replisome runs no Java code, so it would copy what this filters out or changes; leave these topics to MirrorMaker 2, \
-                 or accept that with --ignore {} of import mm2",
-                entry.key
-            );
-            keys.refuse(&entry, &why);
+            keys.refuse(&entry, &format!("{JAVA_CODE}; {}", ways_around(&entry)));
         }
     }
 
@@ -123,6 +174,7 @@ impl Flow<'_> {
             target_alias: text("target.cluster.alias", self.target),
             separator: text("replication.policy.separator", "."),
             is_identity,
+            routers: Vec::new(),
         }
     }
 
@@ -165,6 +217,9 @@ impl Flow<'_> {
     fn patterns(&self, keys: &mut Keys<'_>, names: &[&str], default: &[&str]) -> Vec<String> {
         let candidates: Vec<String> = names.iter().flat_map(|name| (self.keys_of)(name)).collect();
         let Some(entry) = keys.take(&candidates) else { return default.iter().map(|&text| text.to_owned()).collect() };
+        if entry.value.starts_with("[\"") {
+            keys.refuse(&entry, "this is a list of JSON or YAML: write one text with commas");
+        }
         let translate = |java: String| {
             java_regex::translate(&java).unwrap_or_else(|error| {
                 keys.refuse(&Entry { key: entry.key.clone(), value: java.clone() }, &error.to_string());
@@ -179,10 +234,26 @@ impl Policy {
     /// The name at the target of an application's topic, if it differs from the one that the route gives. `IdentityReplicationPolicy`
     /// takes each topic whose name ends with `heartbeats` for one of its own, and gives it a prefix.
     pub fn exception(&self, topic: &str) -> Option<String> {
-        let start = topic.strip_suffix("heartbeats").filter(|_| self.is_identity)?;
+        self.target_of(topic).filter(|_| self.is_exception(topic))
+    }
+
+    fn target_of(&self, topic: &str) -> Option<String> {
+        regex_router::routed(&self.routers, self.name_of(topic))
+    }
+
+    /// The name before the routers.
+    fn name_of(&self, topic: &str) -> String {
+        if self.is_identity && !self.is_exception(topic) {
+            return topic.to_owned();
+        }
+        format!("{}{}{topic}", self.source_alias, self.separator)
+    }
+
+    fn is_exception(&self, topic: &str) -> bool {
+        let Some(start) = topic.strip_suffix("heartbeats").filter(|_| self.is_identity) else { return false };
         let is_own =
             start.split(&self.separator).all(|part| ["", &self.source_alias, &self.target_alias].contains(&part));
-        (!is_own).then(|| format!("{}{}{topic}", self.source_alias, self.separator))
+        !is_own
     }
 
     /// Patterns for the topics that are left out, whatever `topics.exclude` says.
@@ -204,6 +275,10 @@ impl Policy {
         }
         patterns
     }
+}
+
+fn ways_around(refused: &Entry) -> String {
+    format!("leave these topics to MirrorMaker 2, or accept the difference with --ignore {} of import mm2", refused.key)
 }
 
 /// The items of a comma-separated list.

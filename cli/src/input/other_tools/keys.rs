@@ -33,12 +33,18 @@ impl<'a> Keys<'a> {
 
     /// Takes over the first of these keys that the file has. It overrides the others.
     pub fn take(&mut self, keys: &[String]) -> Option<Entry> {
-        let entry = self.peek(keys)?;
-        self.pass(keys, "a more specific key overrides it");
-        self.taken.insert(entry.key.clone());
+        let entry = self.take_verbatim(keys)?;
         if entry.value.contains("${") {
             self.refuse(&entry, "references are followed only in client properties: write the value into the file");
         }
+        Some(entry)
+    }
+
+    /// Like `take`, for a value in which `${` starts no reference.
+    pub fn take_verbatim(&mut self, keys: &[String]) -> Option<Entry> {
+        let entry = self.peek(keys)?;
+        self.pass(keys, "a more specific key overrides it");
+        self.taken.insert(entry.key.clone());
         Some(entry)
     }
 

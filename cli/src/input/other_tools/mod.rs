@@ -15,7 +15,10 @@ mod keys;
 mod left_over;
 mod limits;
 pub mod mirror_maker_2;
+mod regex_router;
 pub mod strimzi;
+pub mod strimzi_connect;
+pub mod syntax;
 
 use std::collections::BTreeMap;
 
@@ -40,7 +43,9 @@ pub fn recognize(bytes: &[u8]) -> Option<String> {
         return Some(connector::setup(&properties).map_or_else(|| no_properties.to_owned(), |setup| setup.to_string()));
     }
     let has_line = |start: &str| text.lines().any(|line| line.starts_with(start));
-    if has_line("kind: KafkaMirrorMaker2") {
+    if has_line("kind: KafkaMirrorMaker2")
+        || (has_line("kind: KafkaConnector") && text.contains("MirrorSourceConnector"))
+    {
         return Some(format!("is a Kubernetes manifest of MirrorMaker 2. {IMPORT}"));
     }
     if has_line("apiVersion:") && has_line("kind:") {

@@ -24,22 +24,27 @@ const PATTERNS: [(&str, &str); 6] = [
     ("groups.blacklist", "groupsBlacklistPattern"),
 ];
 
-/// The keys of the resource in a text of YAML or JSON. `None` if it has none.
-///
-/// # Errors
-/// No error shows a part of the text, which can have secrets.
-pub fn keys(text: &str) -> Result<Option<Properties>, String> {
-    if !text.contains(KIND) {
-        return Ok(None);
-    }
-    let documents: Vec<Value> = serde_saphyr::from_multiple(text).map_err(|error| {
-        let place = error.location().map(|at| format!("line {}, column {}: ", at.line(), at.column()));
-        format!("{}this is no valid YAML, or it is too complex", place.unwrap_or_default())
-    })?;
-    let all = documents
-        .iter()
-        .flat_map(|document| document["items"].as_array().map_or(std::slice::from_ref(document), Vec::as_slice));
-    let resource = match Vec::from_iter(all.filter(|resource| resource["kind"] == KIND))[..] {
+/// Whether a text is meant as YAML with a resource that the import reads.
+pub fn is_manifest(text: &str) -> bool {
+    let names_kind = |line: &str| {
+        let Some((key, kind)) = line.split_once(':') else { return false };
+        let key = key.trim_matches(|char: char| !char.is_alphanumeric() && char != '#');
+        key == "kind" && (kind.contains(KIND) || kind.contains("KafkaConnect"))
+    };
+    text.lines().any(names_kind)
+}
+
+/// The resources of some documents, also those in lists.
+pub fn resources(documents: &[Value]) -> impl Iterator<Item = &Value> {
+    documents.iter().flat_map(|document| {
+        let list = document["items"].as_array().or(document.as_array());
+        list.map_or(std::slice::from_ref(document), Vec::as_slice)
+    })
+}
+
+/// The keys of the `KafkaMirrorMaker2` in some documents. `None` if they have none.
+pub fn keys(documents: &[Value]) -> Result<Option<Properties>, String> {
+    let resource = match Vec::from_iter(resources(documents).filter(|resource| resource["kind"] == KIND))[..] {
         [] => return Ok(None),
         [resource] => resource,
         _ => return Err(format!("it has several resources of kind {KIND}: import one at a time")),
@@ -84,6 +89,18 @@ pub fn read(properties: &Properties, secrets: &str) -> MirrorMaker2 {
         }
         None => Err("only for Strimzi's operator and its pods"),
     })
+}
+
+/// The client properties for `bootstrapServers`, `tls` and `authentication` in the `spec` of another resource. What cannot be
+/// converted keeps its name, so that a note names it.
+pub fn client_properties(spec: &Value, secrets: &str) -> Properties {
+    let mut fields = Properties::new();
+    flatten("spec".to_owned(), spec, &mut fields);
+    let mut resource = Resource { keys: Keys::new(&fields), properties: &fields, secrets };
+    let mut properties: Properties =
+        resource.connection("spec").into_iter().map(|(name, entry)| (name, entry.value)).collect();
+    properties.extend(resource.keys.left().map(|(field, ..)| (field.to_owned(), String::new())));
+    properties
 }
 
 struct Resource<'a> {
