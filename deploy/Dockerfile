@@ -14,7 +14,8 @@ RUN test -e /etc/ssl/certs/ca-certificates.crt \
 RUN groupadd --gid 7400 replisome \
  && useradd --uid 7400 --gid 7400 --no-create-home --home-dir /var/lib/replisome --shell /usr/sbin/nologin replisome \
  && install -d -o replisome -g replisome -m 0750 /var/lib/replisome
-USER replisome
+# Kubernetes can check runAsNonRoot only for a number.
+USER 7400:7400
 WORKDIR /var/lib/replisome
 ENTRYPOINT ["replisome"]
 
@@ -25,6 +26,8 @@ COPY . .
 # The commit in the version: `--build-arg REPLISOME_COMMIT="$(tools/commit.sh)"`.
 ARG REPLISOME_COMMIT
 RUN OPENSSL_NO_VENDOR=0 cargo build --release --locked -p replisome
+RUN tools/licenses.sh >THIRD-PARTY-LICENSES
 
 FROM runtime
+COPY --from=builder /src/LICENSE /src/THIRD-PARTY-LICENSES /usr/share/doc/replisome/
 COPY --from=builder /src/target/release/replisome /usr/local/bin/replisome

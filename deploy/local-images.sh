@@ -46,8 +46,8 @@ docker info >/dev/null 2>&1 || fail "the docker daemon does not answer; start it
 scratch=$(mktemp -d)
 trap 'rm -rf "$scratch"' EXIT
 
+"$root/tools/setup.sh" build
 if [ -z "${REPLISOME_BINARY:-}" ]; then
-  "$root/tools/setup.sh" build
   (cd "$root" && REPLISOME_COMMIT=$(tools/commit.sh) OPENSSL_NO_VENDOR=0 cargo build --release --locked -p replisome)
   REPLISOME_BINARY=$(cd "$root" && tools/target-directory.sh)/release/replisome
 fi
@@ -58,9 +58,12 @@ base_image replisome-java:local default-jre-headless
 say "building replisome:latest"
 mkdir "$scratch/replisome"
 cp "$REPLISOME_BINARY" "$scratch/replisome/replisome"
+cp "$root/LICENSE" "$scratch/replisome"
+"$root/tools/licenses.sh" >"$scratch/replisome/THIRD-PARTY-LICENSES"
 docker build -q -t replisome-runtime:local --target runtime --build-arg BASE_IMAGE=replisome-base:local \
   -f "$here/Dockerfile" "$scratch/replisome" >/dev/null
-printf '%s\n' 'FROM replisome-runtime:local' 'COPY replisome /usr/local/bin/replisome' >"$scratch/Dockerfile"
+printf '%s\n' 'FROM replisome-runtime:local' 'COPY replisome /usr/local/bin/replisome' \
+  'COPY LICENSE THIRD-PARTY-LICENSES /usr/share/doc/replisome/' >"$scratch/Dockerfile"
 docker build -q -t replisome:latest -f "$scratch/Dockerfile" "$scratch/replisome" >/dev/null
 
 say "building replisome-kafka:local"

@@ -34,10 +34,14 @@ only_adds() { # FILES_BEFORE PATTERN
 }
 
 bare() {
-  local before stored controller as_user=(setpriv --reuid replisome --regid replisome --clear-groups)
+  local before library stored controller as_user=(setpriv --reuid replisome --regid replisome --clear-groups)
   before=$(files)
   install_deb
   ok "the .deb installs on Debian $(cat /etc/debian_version): $(replisome --version)"
+  for library in librdkafka/LICENSE openssl/LICENSE jemalloc/COPYING zstd/LICENSE; do
+    grep -q -- "-- $library" /usr/share/doc/replisome/THIRD-PARTY-LICENSES || fail "the package lacks the text $library"
+  done
+  ok "the package has the licenses of the bundled libraries"
   setpriv --reuid nobody --regid nogroup --clear-groups replisome demo
   ok "replisome demo passes"
 

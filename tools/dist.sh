@@ -102,6 +102,7 @@ pack() { # ARCHITECTURE
   install -D -t "$tree/usr/bin" "$(binary_of "$1")"
   sbom "$1" >"$packages/$name.cdx.json"
   cp "$packages/$name.cdx.json" "$tree/usr/share/doc/replisome/sbom.cdx.json"
+  tools/licenses.sh "$1-unknown-linux-gnu" >"$tree/usr/share/doc/replisome/THIRD-PARTY-LICENSES"
   pack_archive "$tree" "$name"
   pack_rpm "$tree" "$1"
   pack_deb "$tree" "$1"

@@ -13,5 +13,5 @@ RUN cd /opt/kafka/bin && for name in topics console-producer console-consumer ge
 ENV CLUSTER_ID=5L6g3nShT-eMCtK--X86sw
 VOLUME ["/var/lib/kafka/data", "/mnt/shared/config"]
 EXPOSE 9092
-USER appuser
+USER 1000
 CMD ["/etc/kafka/docker/run"]
