@@ -174,3 +174,192 @@ tests:
             exp_annotations:
               summary: Route r is 15m 0s behind
               runbook_url: docs/monitoring.md#replisomeroutelagging
+
+  - name: the pod of a controller is pending, so it has no series
+    interval: 1m
+    input_series:
+      - {series: 'replisome_controller_has_quorum', values: '1x10'}
+      - {series: 'replisome_voter_available{controller="3"}', values: '1 0x19'}
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="ReplisomeControllerUnavailable", severity="warning"}', value: 1}
+
+  - name: the same with a leader of an older release
+    interval: 1m
+    input_series:
+      - {series: 'replisome_controller_has_quorum', values: '1x10'}
+      - {series: 'replisome_problems{kind="controllers"}', values: '1x20'}
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="ReplisomeControllerUnavailable", severity="warning"}', value: 1}
+
+  - name: a controller crashes again and again under a new address
+    interval: 1m
+    input_series:
+      - {series: 'replisome_controller_has_quorum', values: '1x12'}
+      - {series: 'replisome_voter_available{controller="3"}', values: '1 0 0 0 1 0 0 0 0 1 0 0 0'}
+      - {series: 'replisome_build_info{job="r", instance="old", pod="c-2"}', values: '1 stale'}
+      - {series: 'up{job="r", instance="new", pod="c-2"}', values: '_ 0x19'}
+      - {series: 'up{job="r", instance="other", pod="other"}', values: '0x20'}
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 12m
+        exp_samples:
+          - {labels: '{alertname="ReplisomeControllerUnavailable", severity="warning"}', value: 1}
+          - {labels: '{alertname="ReplisomeMemberDown", severity="warning"}', value: 1}
+
+  - name: a controller has an empty volume
+    interval: 1m
+    input_series:
+      - {series: 'replisome_controller_has_quorum', values: '1x10'}
+      - {series: 'replisome_voter_available{controller="3"}', values: '0x20'}
+      - {series: 'replisome_ready{instance="c"}', values: '0x20'}
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples:
+          - {labels: '{alertname="ReplisomeControllerUnavailable", severity="warning"}', value: 1}
+          - {labels: '{alertname="ReplisomeMemberNotReady", severity="warning"}', value: 1}
+
+  - name: a restart of a controller is no alert
+    interval: 1m
+    input_series:
+      - {series: 'replisome_controller_has_quorum', values: '1x8'}
+      - {series: 'replisome_voter_available{controller="3"}', values: '1 1 0 0 1x16'}
+      - {series: 'replisome_ready{instance="c"}', values: '1 1 _ 0 1x16'}
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 8m
+        exp_samples: []
+
+  - name: a mirror holds a partition
+    interval: 1m
+    input_series:
+      - {series: 'replisome_controller_has_quorum', values: '1x5'}
+      - {series: 'replisome_partition_held{route="mirror", topic="t", partition="0", reason="denied"}', values: '1x20'}
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="ReplisomePartitionsHeld", severity="warning"}', value: 1}
+
+  - name: a mirror lags by a day, beside a fleet with a route of the same name
+    interval: 1m
+    input_series:
+      - {series: 'replisome_controller_has_quorum', values: '1x5'}
+      - {series: 'replisome_partition_lag_seconds{route="mirror", topic="t", partition="0"}', values: '86400x20'}
+      - {series: 'replisome_route_info{route="mirror"}', values: '1x20'}
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="ReplisomeTopicLagging", severity="warning"}', value: 1}
+
+  - name: the lag of a mirror is unknown
+    interval: 1m
+    input_series:
+      - {series: 'replisome_controller_has_quorum', values: '1x11'}
+      - {series: 'replisome_partition_lag_records{route="mirror", topic="t", partition="0"}', values: 'NaN NaN NaN NaN NaN NaN NaN NaN NaN NaN NaN NaN'}
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 11m
+        exp_samples:
+          - {labels: '{alertname="ReplisomeTopicLagUnknown", severity="warning"}', value: 1}
+
+  - name: the target of a mirror loses records once, and another producer writes once
+    interval: 1m
+    input_series:
+      - {series: 'replisome_controller_has_quorum', values: '1x1445'}
+      - {series: 'replisome_partition_lost_records_total{route="mirror", topic="t", partition="0"}', values: '_ _ 3x1450'}
+      - {series: 'replisome_partition_foreign_records_total{route="mirror", topic="t", partition="0"}', values: '_ _ 3x1450'}
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 2m
+        exp_samples:
+          - {labels: '{alertname="ReplisomeRecordsLost", severity="critical"}', value: 1}
+          - {labels: '{alertname="ReplisomeForeignRecords", severity="warning"}', value: 1}
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 70m
+        exp_samples:
+          - {labels: '{alertname="ReplisomeRecordsLost", severity="critical"}', value: 1}
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 1445m
+        exp_samples: []
+
+  - name: the alerts for mirrors leave a route to its leader
+    interval: 1m
+    input_series:
+      - {series: 'replisome_controller_has_quorum', values: '1x11'}
+      - {series: 'replisome_route_info{route="r"}', values: '1x20'}
+      - {series: 'replisome_partition_held{route="r", topic="t", partition="0", reason="denied"}', values: '1x20'}
+      - {series: 'replisome_partition_lag_seconds{route="r", topic="t", partition="0"}', values: '86400x20'}
+      - {series: 'replisome_partition_lag_records{route="r", topic="t", partition="0"}', values: 'NaN NaN NaN NaN NaN NaN NaN NaN NaN NaN NaN NaN'}
+      - {series: 'replisome_partition_lost_records_total{route="r", topic="t", partition="0"}', values: '3x20'}
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 11m
+        exp_samples: []
+
+  - name: offsets stop being identical
+    interval: 1m
+    input_series:
+      - {series: 'replisome_controller_has_quorum', values: '1x8'}
+      - {series: 'replisome_partition_offsets_identical{route="r", topic="t", partition="0"}', values: '1x5 0x14'}
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples: []
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 8m
+        exp_samples:
+          - {labels: '{alertname="ReplisomeOffsetsDiffer", severity="warning"}', value: 1}
+
+  - name: stranded records are unknown, then counted, then recovered
+    interval: 1m
+    input_series:
+      - {series: 'replisome_controller_has_quorum', values: '1x13'}
+      - {series: 'replisome_route_stranded_records{route="r"}', values: 'NaN NaN NaN NaN NaN NaN 250x6 0x5'}
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 10m
+        exp_samples: []
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 11m
+        exp_samples:
+          - {labels: '{alertname="ReplisomeRecordsStranded", severity="warning"}', value: 1}
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 13m
+        exp_samples: []
+
+  - name: a slow disk is a warning only if it lasts, and a rate limit is none
+    interval: 1m
+    input_series:
+      - {series: 'replisome_controller_has_quorum', values: '1x20'}
+      - {series: 'replisome_problems{kind="controllers"}', values: '1x20'}
+      - {series: 'replisome_problems_by_severity{kind="controllers", severity="warning"}', values: '1x20'}
+      - {series: 'replisome_problems_by_severity{kind="controllers", severity="critical"}', values: '0x20'}
+      - {series: 'replisome_problems_by_severity{kind="quotas", severity="info"}', values: '1x20'}
+      - {series: 'replisome_voter_available{controller="3"}', values: '1x20'}
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 14m
+        exp_samples: []
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 20m
+        exp_samples:
+          - {labels: '{alertname="ReplisomeWarnings", severity="warning"}', value: 1}
+
+  - name: a critical problem without an alert of its own is critical
+    interval: 1m
+    input_series:
+      - {series: 'replisome_controller_has_quorum', values: '1x5'}
+      - {series: 'replisome_problems_by_severity{kind="topics", severity="critical"}', values: '1x20'}
+    promql_expr_test:
+      - expr: count by (alertname, severity) (ALERTS{alertstate="firing"})
+        eval_time: 5m
+        exp_samples:
+          - {labels: '{alertname="ReplisomeCriticalProblems", severity="critical"}', value: 1}

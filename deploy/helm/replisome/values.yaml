@@ -31,6 +31,8 @@ tls:
 controller:
   # 1, 3 or 5. A later change needs `replisome controller add` or `remove`.
   replicas: 3
+  # How long a new pod runs before the next one is replaced. Until their DNS caches expire, the other members use its old address.
+  minReadySeconds: 30
   storage:
     size: 1Gi
     # Default: the default class of the cluster.
@@ -88,6 +90,8 @@ routes: {}
 apply:
   # Remove clusters, routes and topics that the values do not name, and the stored offsets of these routes.
   prune: false
+  # Keep it below Helm's --timeout, by default five minutes, so that the Job changes nothing after Helm has failed. At most 600.
+  timeoutSeconds: 270
   resources:
     requests: {cpu: 50m, memory: 128Mi}
     limits: {memory: 128Mi}
@@ -99,6 +103,21 @@ serviceMonitor:
   enabled: false
   interval: 15s
   labels: {}
+
+# The alerts of docs/monitoring.md as a PrometheusRule. They cover all fleets that a Prometheus scrapes, so enable it in one release.
+prometheusRule:
+  enabled: false
+  labels: {}
+  # Makes the links to the manual absolute, such as https://git.example.com/replisome/blob/main/
+  runbookPrefix: ""
+
+# The identity of controllers and workers, which AWS_MSK_IAM needs on EKS. It gets no rights in Kubernetes.
+serviceAccount:
+  create: false
+  # Default: NAME, or "default" if none is created.
+  name: ""
+  # Such as eks.amazonaws.com/role-arn. They imply `create`.
+  annotations: {}
 
 # text or json.
 logFormat: text

@@ -13,6 +13,7 @@ use serde_json::Value;
 
 const DOCS: &str = include_str!("../../../docs/monitoring.md");
 const RULES: &str = include_str!("../../../deploy/monitoring/alerts.yml");
+const RULE_TESTS: &str = include_str!("../../../deploy/monitoring/alerts_test.yml");
 /// The name of the route, of its topic and of its group.
 const NAME: &str = "monitored";
 /// What Grafana puts in place of the variables.
@@ -28,6 +29,7 @@ fn promtool_accepts_the_rules_and_each_alert_links_to_its_section() {
         let name = rule.lines().next().expect("a name");
         assert!(rule.contains(&format!("runbook_url: docs/monitoring.md#{}\n", name.to_lowercase())), "{rule}");
         assert!(DOCS.contains(&format!("### {name}\n")), "{name} has no section");
+        assert!(RULE_TESTS.contains(&format!("alertname=\"{name}\"")), "{name} fires in no test");
     }
 }
 
@@ -96,6 +98,7 @@ fn each_panel_has_data_and_an_alert_fires_and_resolves() {
     let leader = fleet.leader();
     fleet.controllers[leader].kill();
     wait_for(&prometheus, r#"count(replisome_problems{kind="controllers"} > 0) == 1"#);
+    wait_for(&prometheus, "count(replisome_voter_available == 0) == 1");
     fleet.ok(&["cluster", "add", "nowhere", "--bootstrap", &format!("127.0.0.1:{}", ports::free())]);
     wait_for(&prometheus, r#"replisome_cluster_reachable{cluster="nowhere"} == 0"#);
     wait_for(&prometheus, "sum(replisome_cluster_reachable) == 2");

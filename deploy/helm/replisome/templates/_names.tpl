@@ -28,6 +28,13 @@ app.kubernetes.io/managed-by: {{ .root.Release.Service }}
 helm.sh/chart: {{ printf "%s-%s" .root.Chart.Name .root.Chart.Version | replace "+" "_" }}
 {{- end }}
 
+{{/* After `helm upgrade --reuse-values` from an earlier release, these values are missing. */}}
+{{- define "replisome.serviceAccount" -}}
+{{- $account := .Values.serviceAccount | default dict -}}
+{{- $default := or $account.create $account.annotations | empty | ternary "default" (include "replisome.name" .) -}}
+{{- $account.name | default $default -}}
+{{- end }}
+
 {{/* Takes root and role. */}}
 {{- define "replisome.tlsSecret" -}}
 {{- get .root.Values.tls.secrets .role | default (printf "%s-%s-tls" (include "replisome.name" .root) .role) -}}

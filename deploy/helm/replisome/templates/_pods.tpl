@@ -61,6 +61,7 @@ resources:
 
 {{- define "replisome.memberPod" -}}
 {{ include "replisome.pod" . }}
+serviceAccountName: {{ include "replisome.serviceAccount" .root | quote }}
 # A worker needs at most 20 s to finish its records.
 terminationGracePeriodSeconds: 30
 topologySpreadConstraints:
@@ -108,6 +109,10 @@ livenessProbe:
   failureThreshold: 6
 readinessProbe:
   httpGet: {path: /readyz, port: http}
+  {{- with .values.minReadySeconds }}
+  # A drain ignores minReadySeconds, and so do many releases of Kubernetes with podManagementPolicy: Parallel.
+  initialDelaySeconds: {{ int . }}
+  {{- end }}
   periodSeconds: 2
   timeoutSeconds: 2
 {{- end }}
@@ -145,6 +150,8 @@ metadata:
     {{- include "replisome.labels" . | nindent 4 }}
 spec:
   maxUnavailable: 1
+  # Otherwise pods that never become ready block the drain of their nodes.
+  unhealthyPodEvictionPolicy: AlwaysAllow
   selector:
     matchLabels:
       {{- include "replisome.selector" . | nindent 6 }}

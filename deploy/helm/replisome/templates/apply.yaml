@@ -24,7 +24,8 @@ metadata:
     helm.sh/hook: post-install,post-upgrade,post-rollback
     helm.sh/hook-delete-policy: before-hook-creation,hook-succeeded
 spec:
-  # The command fails at once while no controller runs. These attempts take ten minutes.
+  # The command fails at once while no controller runs, so it is repeated until the deadline.
+  activeDeadlineSeconds: {{ .Values.apply.timeoutSeconds | default 270 | int }}
   backoffLimit: 6
   podFailurePolicy:
     rules:

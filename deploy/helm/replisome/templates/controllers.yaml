@@ -32,6 +32,7 @@ spec:
   replicas: {{ .Values.controller.replicas }}
   # After an outage, no controller is ready until a majority runs. Updates still replace one pod at a time.
   podManagementPolicy: Parallel
+  minReadySeconds: {{ int .Values.controller.minReadySeconds }}
   selector:
     matchLabels:
       {{- include "replisome.selector" $it | nindent 6 }}

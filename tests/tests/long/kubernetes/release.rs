@@ -40,6 +40,8 @@ impl<'a> Release<'a> {
             })
         };
         let values = json!({
+            // The node has no DNS cache.
+            "controller": {"minReadySeconds": 0},
             "worker": {"replicas": 2},
             "clusters": {"west": properties(&kafka.0), "east": properties(&kafka.1)},
             "routes": {namespace: {"source": "west", "target": "east", "include": [namespace]}},
