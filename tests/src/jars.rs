@@ -26,6 +26,7 @@ pub enum Jars {
     /// Kafka Connect with MirrorMaker 2.
     Connect,
     Streams,
+    Flink,
 }
 
 impl Jars {
@@ -39,6 +40,7 @@ impl Jars {
         static KAFKA_2_8: OnceLock<PathBuf> = OnceLock::new();
         static MIRROR_MAKER: OnceLock<PathBuf> = OnceLock::new();
         static CONNECT: OnceLock<PathBuf> = OnceLock::new();
+        static FLINK: OnceLock<PathBuf> = OnceLock::new();
         static STREAMS: OnceLock<PathBuf> = OnceLock::new();
         match self {
             Self::Kafka => KAFKA.get_or_init(|| self.fetch()),
@@ -46,6 +48,7 @@ impl Jars {
             Self::Kafka28 => KAFKA_2_8.get_or_init(|| self.fetch()),
             Self::MirrorMaker => MIRROR_MAKER.get_or_init(|| self.fetch()),
             Self::Connect => CONNECT.get_or_init(|| self.fetch()),
+            Self::Flink => FLINK.get_or_init(|| self.fetch()),
             Self::Streams => STREAMS.get_or_init(|| self.fetch()),
         }
     }
@@ -57,7 +60,7 @@ impl Jars {
         command.arg(format!("-Xmx{heap_mib_max}m")).arg("-cp").arg(directory.join("*"));
         let logging = directory.join(self.logging().0);
         match self {
-            Self::Kafka | Self::Connect | Self::Streams => {
+            Self::Kafka | Self::Connect | Self::Streams | Self::Flink => {
                 command.arg(format!("-Dlog4j2.configurationFile={}", logging.display()))
             }
             Self::Kafka24 | Self::Kafka28 | Self::MirrorMaker => {
@@ -89,6 +92,7 @@ impl Jars {
             Self::MirrorMaker => "mirror-maker",
             Self::Connect => "connect",
             Self::Streams => "streams",
+            Self::Flink => "flink",
         }
     }
 
@@ -100,12 +104,15 @@ impl Jars {
             Self::MirrorMaker => include_str!("../jars/mirror-maker.xml"),
             Self::Connect => include_str!("../jars/connect.xml"),
             Self::Streams => include_str!("../jars/streams.xml"),
+            Self::Flink => include_str!("../jars/flink.xml"),
         }
     }
 
     fn logging(self) -> (&'static str, &'static str) {
         match self {
-            Self::Kafka | Self::Connect | Self::Streams => ("log4j2.xml", include_str!("../jars/log4j2.xml")),
+            Self::Kafka | Self::Connect | Self::Streams | Self::Flink => {
+                ("log4j2.xml", include_str!("../jars/log4j2.xml"))
+            }
             Self::Kafka24 | Self::Kafka28 | Self::MirrorMaker => {
                 ("log4j.properties", include_str!("../jars/log4j.properties"))
             }

@@ -25,6 +25,7 @@ pub mod http;
 pub mod identical;
 pub mod identity_provider;
 pub mod jars;
+pub mod java;
 pub mod kafka_cluster;
 pub mod kafka_tools;
 pub mod load;

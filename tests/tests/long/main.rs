@@ -2,6 +2,7 @@
 //! previous release.
 
 mod backlogs;
+mod flink;
 mod identical_offsets;
 mod kafka_connect;
 mod kafka_streams;
