@@ -15,6 +15,9 @@ use crate::error::{Error, ErrorKind};
 /// The offsets of a consumer group.
 pub type GroupOffsets = Vec<(TopicPartition, GroupOffset)>;
 
+/// The start offsets of a share group.
+pub type StartOffsets = Vec<(TopicPartition, StartOffset)>;
+
 /// The administration of one cluster.
 pub trait ClusterAdmin: Send + Sync {
     /// The cluster's id: two clients with the same answer speak to the same cluster. `None` where there is none.
@@ -98,11 +101,23 @@ pub trait ClusterAdmin: Send + Sync {
     /// The live members of a consumer group; empty when there are none or the group is unknown.
     fn group_members(&self, group: &str) -> Result<Vec<GroupMember>, Error>;
 
-    /// The consumer groups that we may see.
-    fn groups(&self) -> Result<Vec<String>, Error>;
+    /// The groups of all types that we may see.
+    fn list_groups(&self) -> Result<Vec<ListedGroup>, Error>;
 
-    /// Those without members.
-    fn empty_groups(&self) -> Result<Vec<String>, Error>;
+    /// Their names.
+    fn groups(&self) -> Result<Vec<String>, Error> {
+        Ok(self.list_groups()?.into_iter().map(|group| group.name).collect())
+    }
+
+    /// The start offsets of different share groups, in the order asked. A group that does not exist has none.
+    fn start_offsets(&self, groups: &[String]) -> Result<Vec<Result<StartOffsets, Error>>, Error> {
+        Ok(groups.iter().map(|_| Err(no_share_groups())).collect())
+    }
+
+    /// Like `set_offsets_of_groups`, for share groups. A group fails with `Unsupported` if the cluster cannot have it.
+    fn set_start_offsets(&self, groups: &[(String, GroupOffsets)]) -> Result<Vec<Result<(), Error>>, Error> {
+        Ok(groups.iter().map(|_| Err(no_share_groups())).collect())
+    }
 
     /// Every offset that a consumer group holds.
     fn group_offsets(&self, group: &str) -> Result<GroupOffsets, Error>;
@@ -128,6 +143,10 @@ pub trait ClusterAdmin: Send + Sync {
     /// Deletes a consumer group with its offsets (KIP-229). One that does not exist is deleted already; one with members
     /// is refused (`GroupHasMembers`).
     fn delete_group(&self, group: &str) -> Result<(), Error>;
+}
+
+fn no_share_groups() -> Error {
+    Error::new(ErrorKind::Unsupported, "the cluster has no share groups")
 }
 
 fn no_acls() -> Error {
@@ -192,6 +211,44 @@ pub enum OffsetQuery {
     /// The first record with this timestamp (milliseconds since the Unix epoch) or a later one; the last stable offset
     /// if there is none.
     Time(i64),
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct ListedGroup {
+    pub name: String,
+    pub group_type: GroupType,
+    /// False if the broker does not tell, as before Kafka 2.6.
+    pub has_members: bool,
+}
+
+/// How a group keeps its progress.
+#[derive(Clone, PartialEq, Eq, Debug, Default)]
+pub enum GroupType {
+    /// In committed offsets: Kafka's types `classic`, `consumer` (KIP-848) and `streams` (KIP-1071).
+    #[default]
+    Consumer,
+    /// In start offsets (KIP-932).
+    Share,
+    Unknown(String),
+}
+
+impl GroupType {
+    pub fn name(&self) -> &str {
+        match self {
+            Self::Consumer => "consumer",
+            Self::Share => "share",
+            Self::Unknown(name) => name,
+        }
+    }
+}
+
+/// Where a share group continues in a partition.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct StartOffset {
+    /// It has processed all records before this one. `None` until its first acknowledgement.
+    pub offset: Option<NextOffset>,
+    /// Whether it has certainly processed no later record.
+    pub is_exact: bool,
 }
 
 /// A live member of a consumer group.

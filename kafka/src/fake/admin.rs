@@ -8,7 +8,8 @@ use common::offsets::NextOffset;
 
 use crate::client::acl::Acl;
 use crate::client::admin::{
-    ClusterAdmin, GroupMember, GroupOffsets, NewTopic, OffsetQuery, TopicConfig, TopicConfigs, TopicDescription,
+    ClusterAdmin, GroupMember, GroupOffsets, GroupType, ListedGroup, NewTopic, OffsetQuery, TopicConfig, TopicConfigs,
+    TopicDescription,
 };
 use crate::client::offsets::{GroupOffset, GroupStore, OffsetStore};
 use crate::error::{Error, ErrorKind};
@@ -160,17 +161,15 @@ impl ClusterAdmin for FakeAdmin {
         }
     }
 
-    fn groups(&self) -> Result<Vec<String>, Error> {
+    fn list_groups(&self) -> Result<Vec<ListedGroup>, Error> {
         let state = self.0.state();
         check(&state, "list groups")?;
-        Ok(state.groups.iter().filter(|(_, group)| !group.is_denied).map(|(name, _)| name.clone()).collect())
-    }
-
-    fn empty_groups(&self) -> Result<Vec<String>, Error> {
-        let state = self.0.state();
-        check(&state, "list groups")?;
-        let empty = state.groups.iter().filter(|(_, group)| group.members.is_empty() && !group.is_denied);
-        Ok(empty.map(|(name, _)| name.clone()).collect())
+        let groups = state.groups.iter().filter(|(_, group)| !group.is_denied).map(|(name, group)| ListedGroup {
+            name: name.clone(),
+            group_type: GroupType::Consumer,
+            has_members: !group.members.is_empty(),
+        });
+        Ok(groups.collect())
     }
 
     fn group_offsets(&self, group: &str) -> Result<Vec<(TopicPartition, GroupOffset)>, Error> {

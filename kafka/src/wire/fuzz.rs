@@ -11,12 +11,13 @@ use kafka_protocol::messages::metadata_response::{
     MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
 };
 use kafka_protocol::messages::{
-    ApiVersionsRequest, ConsumerGroupDescribeRequest, CreateAclsRequest, CreatePartitionsRequest, CreateTopicsRequest,
-    DeleteAclsRequest, DeleteGroupsRequest, DeleteRecordsRequest, DeleteTopicsRequest, DescribeAclsRequest,
-    DescribeConfigsRequest, DescribeGroupsRequest, DescribeUserScramCredentialsRequest, FetchRequest,
-    FindCoordinatorRequest, IncrementalAlterConfigsRequest, JoinGroupRequest, LeaveGroupRequest, ListGroupsRequest,
-    ListOffsetsRequest, MetadataRequest, MetadataResponse, OffsetCommitRequest, OffsetFetchRequest,
-    OffsetForLeaderEpochRequest, ProduceRequest, SaslAuthenticateRequest, SaslHandshakeRequest, WriteTxnMarkersRequest,
+    AlterShareGroupOffsetsRequest, ApiVersionsRequest, ConsumerGroupDescribeRequest, CreateAclsRequest,
+    CreatePartitionsRequest, CreateTopicsRequest, DeleteAclsRequest, DeleteGroupsRequest, DeleteRecordsRequest,
+    DeleteTopicsRequest, DescribeAclsRequest, DescribeConfigsRequest, DescribeGroupsRequest,
+    DescribeShareGroupOffsetsRequest, DescribeUserScramCredentialsRequest, FetchRequest, FindCoordinatorRequest,
+    IncrementalAlterConfigsRequest, JoinGroupRequest, LeaveGroupRequest, ListGroupsRequest, ListOffsetsRequest,
+    MetadataRequest, MetadataResponse, OffsetCommitRequest, OffsetFetchRequest, OffsetForLeaderEpochRequest,
+    ProduceRequest, ReadShareGroupStateRequest, SaslAuthenticateRequest, SaslHandshakeRequest, WriteTxnMarkersRequest,
 };
 use kafka_protocol::protocol::Encodable;
 use openssl::hash::MessageDigest;
@@ -43,6 +44,7 @@ pub const DECODERS: &[fn(&[u8])] = &[
     |bytes| route(LEADER, 2, bytes),
     |bytes| route(LEADER, 3, bytes),
     fetch,
+    decode::<AlterShareGroupOffsetsRequest>,
     decode::<ApiVersionsRequest>,
     decode::<ConsumerGroupDescribeRequest>,
     decode::<CreateAclsRequest>,
@@ -55,6 +57,7 @@ pub const DECODERS: &[fn(&[u8])] = &[
     decode::<DescribeAclsRequest>,
     decode::<DescribeConfigsRequest>,
     decode::<DescribeGroupsRequest>,
+    decode::<DescribeShareGroupOffsetsRequest>,
     decode::<DescribeUserScramCredentialsRequest>,
     decode::<FindCoordinatorRequest>,
     decode::<IncrementalAlterConfigsRequest>,
@@ -67,6 +70,7 @@ pub const DECODERS: &[fn(&[u8])] = &[
     decode::<OffsetFetchRequest>,
     decode::<OffsetForLeaderEpochRequest>,
     decode::<ProduceRequest>,
+    decode::<ReadShareGroupStateRequest>,
     decode::<SaslAuthenticateRequest>,
     decode::<SaslHandshakeRequest>,
     decode::<WriteTxnMarkersRequest>,

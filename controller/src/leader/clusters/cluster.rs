@@ -11,7 +11,9 @@ use common::config::ClusterConfig;
 use common::ids::{TopicName, TopicPartition};
 use common::offsets::NextOffset;
 use kafka::client::acl::Acl;
-use kafka::client::admin::{ClusterAdmin, GroupOffsets, OffsetQuery, TopicConfigs, TopicDescription};
+use kafka::client::admin::{
+    ClusterAdmin, GroupOffsets, GroupType, ListedGroup, OffsetQuery, TopicConfigs, TopicDescription,
+};
 use kafka::client::offsets::{GroupOffset, GroupStore, OffsetStore};
 use kafka::error::{Error, ErrorKind};
 
@@ -56,6 +58,7 @@ pub(crate) struct Cluster {
     topics: OnceLock<Result<BTreeMap<TopicName, u32>, Error>>,
     topic_defaults: OnceLock<Result<BTreeMap<String, String>, Error>>,
     acls: OnceLock<Result<Option<BTreeSet<Acl>>, Error>>,
+    listed_groups: OnceLock<Result<Vec<ListedGroup>, Error>>,
     groups: OnceLock<Result<Vec<String>, Error>>,
     empty_groups: OnceLock<Result<Vec<String>, Error>>,
     descriptions: Batched<TopicName, TopicDescription>,
@@ -74,6 +77,7 @@ impl Cluster {
             topics: OnceLock::new(),
             topic_defaults: OnceLock::new(),
             acls: OnceLock::new(),
+            listed_groups: OnceLock::new(),
             groups: OnceLock::new(),
             empty_groups: OnceLock::new(),
             descriptions: Batched::new(expected.descriptions),
@@ -112,12 +116,22 @@ impl Cluster {
         once(&self.acls, || self.admin().acls()).map(Option::as_ref)
     }
 
-    pub fn groups(&self) -> Result<&[String], Error> {
-        once(&self.groups, || self.admin().groups()).map(Vec::as_slice)
+    pub fn list_groups(&self) -> Result<&[ListedGroup], Error> {
+        once(&self.listed_groups, || self.admin().list_groups()).map(Vec::as_slice)
     }
 
+    pub fn groups(&self) -> Result<&[String], Error> {
+        once(&self.groups, || self.group_names(|_| true)).map(Vec::as_slice)
+    }
+
+    /// The consumer groups without members.
     pub fn empty_groups(&self) -> Result<&[String], Error> {
-        once(&self.empty_groups, || self.admin().empty_groups()).map(Vec::as_slice)
+        let is_empty = |group: &ListedGroup| group.group_type == GroupType::Consumer && !group.has_members;
+        once(&self.empty_groups, || self.group_names(is_empty)).map(Vec::as_slice)
+    }
+
+    fn group_names(&self, is_wanted: impl Fn(&ListedGroup) -> bool) -> Result<Vec<String>, Error> {
+        Ok(self.list_groups()?.iter().filter(|group| is_wanted(group)).map(|group| group.name.clone()).collect())
     }
 
     pub fn describe_topics(&self, topics: &[TopicName]) -> Answers<TopicDescription> {

@@ -34,6 +34,8 @@ pub(super) trait Query {
     const BATCHED_SINCE: i16 = i16::MAX;
     /// More queries than this are spread over connections. A broker serves the requests of a connection one by one.
     const PER_CONNECTION: usize = GROUPS_MAX;
+    /// The kind of coordinator, as in FindCoordinator. `group` returns its key.
+    const KEY_TYPE: i8 = 0;
 
     fn group(&self) -> &str;
 
@@ -85,7 +87,7 @@ pub(super) fn ask_one<Q: Query>(pool: &Pool, query: Q, deadline: Instant) -> Res
 }
 
 fn attempt<Q: Query>(pool: &Pool, queries: &[&Q], deadline: Instant) -> Vec<Attempt<Q::Answer>> {
-    let coordinators = find(pool, queries.iter().map(|query| query.group()).collect(), deadline);
+    let coordinators = find(pool, Q::KEY_TYPE, queries.iter().map(|query| query.group()).collect(), deadline);
     let mut attempts = Vec::with_capacity(queries.len());
     let mut by_broker = BTreeMap::<&Broker, Vec<(usize, &Q)>>::new();
     for (at, query) in queries.iter().enumerate() {
@@ -106,20 +108,25 @@ fn attempt<Q: Query>(pool: &Pool, queries: &[&Q], deadline: Instant) -> Vec<Atte
 }
 
 /// The coordinator of each group. Looks up those that are not remembered.
-fn find<'a>(pool: &Pool, groups: BTreeSet<&'a str>, deadline: Instant) -> BTreeMap<&'a str, Attempt<Broker>> {
+fn find<'a>(
+    pool: &Pool,
+    key_type: i8,
+    groups: BTreeSet<&'a str>,
+    deadline: Instant,
+) -> BTreeMap<&'a str, Attempt<Broker>> {
     let (mut found, mut unknown) = (BTreeMap::new(), Vec::new());
     for group in groups {
         match pool.coordinators.lock().get(group) {
             Some(broker) => drop(found.insert(group, Ok(Ok(broker.clone())))),
-            None => unknown.push(Find(group)),
+            None => unknown.push(Find { key: group, key_type }),
         }
     }
     if !unknown.is_empty() {
         for (find, attempt) in unknown.iter().zip(send(pool, &[(None, unknown.iter().collect())], deadline)) {
             if let Ok(Ok(broker)) = &attempt {
-                pool.coordinators.lock().insert(find.0.to_owned(), broker.clone());
+                pool.coordinators.lock().insert(find.key.to_owned(), broker.clone());
             }
-            found.insert(find.0, attempt);
+            found.insert(find.key, attempt);
         }
     }
     found
@@ -146,10 +153,13 @@ fn send<Q: Query>(pool: &Pool, calls: &[(Option<&Broker>, Vec<&Q>)], deadline: I
 }
 
 /// Which broker coordinates a group?
-struct Find<'a>(&'a str);
+struct Find<'a> {
+    key: &'a str,
+    key_type: i8,
+}
 
 impl Versioned for FindCoordinatorRequest {
-    const USED: RangeInclusive<i16> = 0..=4;
+    const USED: RangeInclusive<i16> = 0..=6;
 }
 
 impl Query for Find<'_> {
@@ -159,13 +169,14 @@ impl Query for Find<'_> {
     const BATCHED_SINCE: i16 = 4;
 
     fn group(&self) -> &str {
-        self.0
+        self.key
     }
 
     fn request(queries: &[&Self], version: i16) -> Self::Request {
+        let request = Self::Request::default().with_key_type(queries[0].key_type);
         match version >= Self::BATCHED_SINCE {
-            true => Self::Request::default().with_coordinator_keys(queries.iter().map(|find| text(find.0)).collect()),
-            false => Self::Request::default().with_key(text(queries[0].0)),
+            true => request.with_coordinator_keys(queries.iter().map(|find| text(find.key)).collect()),
+            false => request.with_key(text(queries[0].key)),
         }
     }
 
@@ -176,6 +187,6 @@ impl Query for Find<'_> {
         }
         let found = response.coordinators.iter();
         let found = found.map(|one| (one.key.as_str(), broker(one.error_code, one.node_id, &one.host, one.port)));
-        in_order(queries.iter().map(|find| find.0), found)
+        in_order(queries.iter().map(|find| find.key), found)
     }
 }

@@ -19,17 +19,15 @@ use super::answers::{CHANGE_TIMEOUT, READ_TIMEOUT, after, check, check_with, lef
 use super::coordinators::{BACKOFF, Query, ask_one};
 use super::pool::{Pool, is_unreachable};
 use super::topics;
-use crate::client::admin::GroupMember;
+use crate::client::admin::{GroupMember, GroupType, ListedGroup};
 use crate::error::{Error, ErrorKind};
 use crate::wire::messages::Versioned;
 
-/// The protocols of groups that have offsets. A group that has never had members has none.
-const PROTOCOLS: [&str; 3] = ["", "consumer", "streams"];
 /// The default of the brokers' `group.min.session.timeout.ms`.
 const SESSION: Duration = Duration::from_secs(6);
 
 impl Versioned for ListGroupsRequest {
-    const USED: RangeInclusive<i16> = 0..=4;
+    const USED: RangeInclusive<i16> = 0..=5;
 }
 impl Versioned for DescribeGroupsRequest {
     const USED: RangeInclusive<i16> = 0..=5;
@@ -49,9 +47,8 @@ impl Versioned for LeaveGroupRequest {
     const USED: RangeInclusive<i16> = 0..=2;
 }
 
-/// The groups that read topics. Fails if one broker does, because each knows only its own. Brokers before Kafka 2.6 do not
-/// tell which groups are empty, and list all.
-pub(super) fn list(pool: &Pool, only_empty: bool) -> Result<Vec<String>, Error> {
+/// Fails if one broker does, because each knows only its own groups.
+pub(super) fn list(pool: &Pool) -> Result<Vec<ListedGroup>, Error> {
     topics::cluster(pool)?;
     let (brokers, deadline, mut retries) = (pool.brokers(), after(READ_TIMEOUT), 0);
     let lists = loop {
@@ -66,10 +63,21 @@ pub(super) fn list(pool: &Pool, only_empty: bool) -> Result<Vec<String>, Error> 
         thread::sleep(pause);
         retries += 1;
     };
-    let groups = lists.iter().flat_map(|list| &list.groups);
-    let groups = groups.filter(|group| PROTOCOLS.contains(&group.protocol_type.as_str()));
-    let groups = groups.filter(|group| !only_empty || ["", "Empty", "Dead"].contains(&group.group_state.as_str()));
-    Ok(groups.map(|group| group.group_id.to_string()).collect())
+    let groups = lists.iter().flat_map(|list| &list.groups).map(|group| ListedGroup {
+        name: group.group_id.to_string(),
+        group_type: group_type(&group.group_type, &group.protocol_type),
+        has_members: !["", "Empty", "Dead"].contains(&group.group_state.as_str()),
+    });
+    Ok(groups.collect())
+}
+
+/// Responses before version 5 have only the protocol. A classic group can commit offsets with any protocol.
+fn group_type(name: &str, protocol: &str) -> GroupType {
+    match (name.to_ascii_lowercase().as_str(), protocol) {
+        ("share", _) | ("", "share") => GroupType::Share,
+        ("" | "classic" | "consumer" | "streams", _) => GroupType::Consumer,
+        _ => GroupType::Unknown(name.to_owned()),
+    }
 }
 
 /// The members of a group of any kind, such as the workers of Kafka Connect.
@@ -257,4 +265,19 @@ fn exists(code: i16, message: &Option<StrBytes>) -> Result<bool, Error> {
 
 fn member(id: &str, client_id: &str, host: &str) -> GroupMember {
     GroupMember { member_id: id.to_owned(), client_id: client_id.to_owned(), host: host.to_owned() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn each_listed_group_has_a_type() {
+        for (name, protocol) in [("", ""), ("Classic", "connect"), ("consumer", "consumer"), ("streams", "streams")] {
+            assert_eq!(group_type(name, protocol), GroupType::Consumer, "{name} {protocol}");
+        }
+        assert_eq!(group_type("Share", "share"), GroupType::Share);
+        assert_eq!(group_type("", "share"), GroupType::Share);
+        assert_eq!(group_type("queue", "consumer"), GroupType::Unknown("queue".to_owned()));
+    }
 }

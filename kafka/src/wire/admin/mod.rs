@@ -16,6 +16,7 @@ mod groups;
 mod list_offsets;
 mod offsets;
 mod pool;
+mod share_groups;
 mod topic_defaults;
 mod topics;
 
@@ -30,7 +31,8 @@ use kafka_protocol::messages::{FetchRequest, ListOffsetsRequest, MetadataRequest
 
 use crate::client::acl::{Acl, ScramUser};
 use crate::client::admin::{
-    ClusterAdmin, GroupMember, GroupOffsets, NewTopic, OffsetQuery, TopicConfigs, TopicDescription,
+    ClusterAdmin, GroupMember, GroupOffsets, ListedGroup, NewTopic, OffsetQuery, StartOffsets, TopicConfigs,
+    TopicDescription,
 };
 use crate::error::Error;
 use crate::settings::Settings;
@@ -148,12 +150,16 @@ impl ClusterAdmin for WireAdmin {
         groups::members(&self.0, group)
     }
 
-    fn groups(&self) -> Result<Vec<String>, Error> {
-        groups::list(&self.0, false)
+    fn list_groups(&self) -> Result<Vec<ListedGroup>, Error> {
+        groups::list(&self.0)
     }
 
-    fn empty_groups(&self) -> Result<Vec<String>, Error> {
-        groups::list(&self.0, true)
+    fn start_offsets(&self, groups: &[String]) -> Result<Vec<Result<StartOffsets, Error>>, Error> {
+        unless_cluster_failed(&self.0, share_groups::read(&self.0, groups))
+    }
+
+    fn set_start_offsets(&self, groups: &[(String, GroupOffsets)]) -> Result<Vec<Result<(), Error>>, Error> {
+        unless_cluster_failed(&self.0, share_groups::set(&self.0, groups))
     }
 
     fn group_offsets(&self, group: &str) -> Result<GroupOffsets, Error> {

@@ -51,6 +51,8 @@ pub(super) struct Pool {
     brokers: Mutex<Arc<BTreeMap<i32, Broker>>>,
     /// By group.
     pub coordinators: Cache<String, Broker>,
+    /// The share groups whose state may not be read. Brokers log each denied request.
+    pub denied_share_states: Cache<String, ()>,
     /// By topic: the id of each partition's leader.
     pub leaders: Cache<String, Arc<[i32]>>,
     /// Only missing while this is dropped.
@@ -83,6 +85,7 @@ impl Pool {
             connects_slowly: AtomicBool::new(false),
             brokers: Mutex::default(),
             coordinators: Cache::default(),
+            denied_share_states: Cache::default(),
             leaders: Cache::default(),
             runtime: Some(link::runtime()?),
         })

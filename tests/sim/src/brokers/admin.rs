@@ -6,7 +6,7 @@ use std::sync::Arc;
 use common::ids::{TopicName, TopicPartition};
 use common::offsets::NextOffset;
 use kafka::client::admin::{
-    ClusterAdmin, GroupMember, GroupOffsets, NewTopic, OffsetQuery, TopicConfigs, TopicDescription,
+    ClusterAdmin, GroupMember, GroupOffsets, ListedGroup, NewTopic, OffsetQuery, TopicConfigs, TopicDescription,
 };
 use kafka::client::offsets::GroupOffset;
 use kafka::error::Error;
@@ -76,12 +76,8 @@ impl ClusterAdmin for ViewedAdmin {
         self.reached()?.group_members(group)
     }
 
-    fn groups(&self) -> Result<Vec<String>, Error> {
-        self.reached()?.groups()
-    }
-
-    fn empty_groups(&self) -> Result<Vec<String>, Error> {
-        self.reached()?.empty_groups()
+    fn list_groups(&self) -> Result<Vec<ListedGroup>, Error> {
+        self.reached()?.list_groups()
     }
 
     fn group_offsets(&self, group: &str) -> Result<Vec<(TopicPartition, GroupOffset)>, Error> {

@@ -1,0 +1,278 @@
+//! Reads and sets the start offsets of share groups (KIP-932).
+//!
+//! A broker stores an acknowledgement together with the start offset from before it. So the offset that
+//! DescribeShareGroupOffsets returns is too early, also after the last member has left. ReadShareGroupState adds the
+//! acknowledged ranges, but needs `ClusterAction`.
+
+use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
+
+use common::ids::{TopicId, TopicPartition};
+use common::offsets::NextOffset;
+use kafka_protocol::ResponseError::GroupIdNotFound;
+use kafka_protocol::messages::alter_share_group_offsets_request::{
+    AlterShareGroupOffsetsRequestPartition, AlterShareGroupOffsetsRequestTopic,
+};
+use kafka_protocol::messages::describe_share_group_offsets_request::DescribeShareGroupOffsetsRequestGroup;
+use kafka_protocol::messages::describe_share_group_offsets_response::DescribeShareGroupOffsetsResponseGroup;
+use kafka_protocol::messages::read_share_group_state_request::{PartitionData, ReadStateData};
+use kafka_protocol::messages::read_share_group_state_response::StateBatch;
+use kafka_protocol::messages::{
+    AlterShareGroupOffsetsRequest, AlterShareGroupOffsetsResponse, DescribeShareGroupOffsetsRequest,
+    DescribeShareGroupOffsetsResponse, ReadShareGroupStateRequest, ReadShareGroupStateResponse,
+};
+use openssl::base64::encode_block;
+
+use super::answers::{CHANGE_TIMEOUT, READ_TIMEOUT, after, check_with, in_order, key, left_out, text};
+use super::coordinators::{self, Query};
+use super::pool::Pool;
+use crate::client::admin::{GroupOffsets, StartOffset, StartOffsets};
+use crate::error::{Error, ErrorKind};
+use crate::wire::link::unreachable;
+use crate::wire::messages::{Versioned, by_topic, place, wire_name};
+
+/// The delivery states `Acknowledged` and `Archived`. Such a record is never delivered again.
+const FINAL_STATES: [i8; 2] = [2, 4];
+
+impl Versioned for DescribeShareGroupOffsetsRequest {
+    const USED: RangeInclusive<i16> = 0..=0;
+}
+impl Versioned for ReadShareGroupStateRequest {
+    const USED: RangeInclusive<i16> = 0..=0;
+}
+impl Versioned for AlterShareGroupOffsetsRequest {
+    const USED: RangeInclusive<i16> = 0..=0;
+}
+
+/// The start offsets of each group. The names must differ.
+pub(super) fn read(pool: &Pool, groups: &[String]) -> Vec<Result<StartOffsets, Error>> {
+    let described = describe(pool, groups.iter());
+    let mut queries = Vec::new();
+    for (group, partitions) in groups.iter().zip(&described) {
+        if !pool.denied_share_states.lock().contains_key(group) {
+            let started = partitions.iter().flatten().filter(|partition| partition.start_offset.is_some());
+            queries.extend(started.map(|partition| ReadState::new(group, partition)));
+        }
+    }
+    let keys = queries.iter().map(|query| (query.group, &query.described.partition));
+    let states: BTreeMap<_, _> = keys.zip(coordinators::ask(pool, &queries, after(READ_TIMEOUT))).collect();
+    let mut results = Vec::with_capacity(groups.len());
+    for (group, partitions) in groups.iter().zip(&described) {
+        let offsets = partitions.as_ref().map_err(Error::clone).and_then(|partitions| {
+            let mut offsets = StartOffsets::new();
+            for Described { partition, start_offset, .. } in partitions {
+                let mut start = StartOffset { offset: *start_offset, is_exact: false };
+                match states.get(&(group.as_str(), partition)) {
+                    Some(Ok(exact)) => start = *exact,
+                    Some(Err(error)) if error.kind == ErrorKind::Unreachable => return Err(error.clone()),
+                    Some(Err(error)) if error.kind == ErrorKind::ClusterDenied => {
+                        pool.denied_share_states.lock().insert(group.clone(), ());
+                    }
+                    Some(Err(_)) | None => {}
+                }
+                offsets.push((partition.clone(), start));
+            }
+            Ok(offsets)
+        });
+        results.push(offsets);
+    }
+    results
+}
+
+/// Sets start offsets, and reads them back: the share coordinators store them, not the broker that responds.
+pub(super) fn set(pool: &Pool, groups: &[(String, GroupOffsets)]) -> Vec<Result<(), Error>> {
+    let queries: Vec<_> = groups.iter().map(|(group, offsets)| Alter { group, offsets }).collect();
+    let altered = coordinators::ask(pool, &queries, after(CHANGE_TIMEOUT));
+    let described = describe(pool, groups.iter().map(|(group, _)| group));
+    let outcomes = queries.iter().zip(altered).zip(described);
+    outcomes.map(|((query, altered), described)| query.confirm(&altered.and(described)?)).collect()
+}
+
+fn describe<'a>(pool: &Pool, groups: impl Iterator<Item = &'a String>) -> Vec<Result<Vec<Described>, Error>> {
+    let queries: Vec<_> = groups.map(|group| Describe(group)).collect();
+    coordinators::ask(pool, &queries, after(READ_TIMEOUT))
+}
+
+/// A partition of a share group.
+#[derive(Clone)]
+struct Described {
+    partition: TopicPartition,
+    topic_id: TopicId,
+    leader_epoch: i32,
+    start_offset: Option<NextOffset>,
+}
+
+struct Describe<'a>(&'a str);
+
+impl Query for Describe<'_> {
+    type Request = DescribeShareGroupOffsetsRequest;
+    type Answer = Vec<Described>;
+    const ACTION: (&'static str, &'static str) = ("reading the start offsets of share", "Describe");
+    const BATCHED_SINCE: i16 = 0;
+
+    fn group(&self) -> &str {
+        self.0
+    }
+
+    fn request(queries: &[&Self], _: i16) -> Self::Request {
+        let all_topics = DescribeShareGroupOffsetsRequestGroup::default().with_topics(None);
+        let groups = queries.iter().map(|query| all_topics.clone().with_group_id(text(query.0).into()));
+        Self::Request::default().with_groups(groups.collect())
+    }
+
+    fn answers(
+        queries: &[&Self],
+        response: DescribeShareGroupOffsetsResponse,
+        _: i16,
+    ) -> Vec<Result<Self::Answer, Error>> {
+        let found = response.groups.iter().map(|group| (group.group_id.as_str(), partitions_of(group)));
+        in_order(queries.iter().map(|query| query.0), found)
+    }
+}
+
+fn partitions_of(group: &DescribeShareGroupOffsetsResponseGroup) -> Result<Vec<Described>, Error> {
+    if group.error_code != GroupIdNotFound.code() {
+        check_with(group.error_code, &group.error_message)?;
+    }
+    let mut partitions = Vec::new();
+    for topic in &group.topics {
+        for found in &topic.partitions {
+            check_with(found.error_code, &found.error_message)?;
+            partitions.push(Described {
+                partition: place(&topic.topic_name, found.partition_index).ok_or_else(left_out)?,
+                topic_id: TopicId(topic.topic_id),
+                leader_epoch: found.leader_epoch,
+                start_offset: (found.start_offset >= 0).then_some(NextOffset(found.start_offset)),
+            });
+        }
+    }
+    Ok(partitions)
+}
+
+/// Asks the share coordinator of one partition.
+struct ReadState<'a> {
+    group: &'a str,
+    described: &'a Described,
+    coordinator_key: String,
+}
+
+impl<'a> ReadState<'a> {
+    fn new(group: &'a str, described: &'a Described) -> Self {
+        // Kafka writes ids in the Base64 alphabet for URLs, without padding.
+        let topic_id =
+            encode_block(described.topic_id.0.as_bytes()).replace('+', "-").replace('/', "_").replace('=', "");
+        Self { group, described, coordinator_key: format!("{group}:{topic_id}:{}", described.partition.partition.0) }
+    }
+}
+
+impl Query for ReadState<'_> {
+    type Request = ReadShareGroupStateRequest;
+    type Answer = StartOffset;
+    const ACTION: (&'static str, &'static str) = ("reading the state of share", "ClusterAction");
+    const KEY_TYPE: i8 = 2;
+
+    fn group(&self) -> &str {
+        &self.coordinator_key
+    }
+
+    fn request(queries: &[&Self], _: i16) -> Self::Request {
+        let Described { partition, topic_id, leader_epoch, .. } = queries[0].described;
+        // Only a greater epoch than the stored one would change the state.
+        let partition = PartitionData::default().with_partition(key(partition).1).with_leader_epoch(*leader_epoch);
+        let topic = ReadStateData::default().with_topic_id(topic_id.0).with_partitions(vec![partition]);
+        Self::Request::default().with_group_id(text(queries[0].group)).with_topics(vec![topic])
+    }
+
+    fn answers(_: &[&Self], response: ReadShareGroupStateResponse, _: i16) -> Vec<Result<StartOffset, Error>> {
+        let state = response.results.into_iter().flat_map(|topic| topic.partitions).next();
+        vec![state.ok_or_else(left_out).and_then(|state| {
+            check_with(state.error_code, &state.error_message)?;
+            Ok(first_undelivered(state.start_offset, state.state_batches))
+        })]
+    }
+}
+
+fn first_undelivered(mut offset: i64, mut batches: Vec<StateBatch>) -> StartOffset {
+    batches.retain(|batch| FINAL_STATES.contains(&batch.delivery_state));
+    batches.sort_by_key(|batch| batch.first_offset);
+    let mut is_exact = true;
+    for batch in batches {
+        if batch.first_offset > offset {
+            is_exact = false;
+            break;
+        }
+        offset = offset.max(batch.last_offset.saturating_add(1));
+    }
+    StartOffset { offset: (offset >= 0).then_some(NextOffset(offset)), is_exact }
+}
+
+struct Alter<'a> {
+    group: &'a str,
+    offsets: &'a GroupOffsets,
+}
+
+impl Alter<'_> {
+    fn confirm(&self, described: &[Described]) -> Result<(), Error> {
+        let stored: BTreeMap<_, _> = described.iter().map(|found| (&found.partition, found.start_offset)).collect();
+        for (partition, offset) in self.offsets {
+            if stored.get(partition) != Some(&Some(offset.next_offset)) {
+                let group = self.group;
+                return Err(unreachable(format_args!("share group {group} lacks its new start offset in {partition}")));
+            }
+        }
+        Ok(())
+    }
+}
+
+impl Query for Alter<'_> {
+    type Request = AlterShareGroupOffsetsRequest;
+    type Answer = ();
+    const ACTION: (&'static str, &'static str) = ("setting the start offsets of share", "Read");
+    const PER_CONNECTION: usize = 25;
+
+    fn group(&self) -> &str {
+        self.group
+    }
+
+    fn request(queries: &[&Self], _: i16) -> Self::Request {
+        let partition = |(number, offset): (i32, NextOffset)| {
+            AlterShareGroupOffsetsRequestPartition::default().with_partition_index(number).with_start_offset(offset.0)
+        };
+        let offsets = queries[0].offsets.iter().map(|(partition, offset)| (partition, offset.next_offset));
+        let topics = by_topic(BTreeMap::from_iter(offsets)).map(|(topic, partitions)| {
+            let partitions = partitions.into_iter().map(partition).collect();
+            AlterShareGroupOffsetsRequestTopic::default().with_topic_name(wire_name(topic)).with_partitions(partitions)
+        });
+        Self::Request::default().with_group_id(text(queries[0].group).into()).with_topics(topics.collect())
+    }
+
+    fn answers(_: &[&Self], response: AlterShareGroupOffsetsResponse, _: i16) -> Vec<Result<(), Error>> {
+        if response.error_code == GroupIdNotFound.code() {
+            let why = "a group of another type has this name, or the broker does not create share groups";
+            return vec![Err(Error::new(ErrorKind::Unsupported, why))];
+        }
+        let mut partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
+        let of_partitions = partitions.try_for_each(|found| check_with(found.error_code, &found.error_message));
+        vec![check_with(response.error_code, &response.error_message).and(of_partitions)]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn the_start_offset_passes_acknowledged_records_but_no_released_or_acquired_one() {
+        let start = |batches: &[(i64, i64, i8)]| {
+            let batches = batches.iter().map(|&(first, last, state)| {
+                StateBatch::default().with_first_offset(first).with_last_offset(last).with_delivery_state(state)
+            });
+            let found = first_undelivered(10, batches.collect());
+            (found.offset.unwrap().0, found.is_exact)
+        };
+        assert_eq!(start(&[]), (10, true));
+        assert_eq!(start(&[(20, 29, 4), (5, 19, 2), (30, 39, 0)]), (30, true));
+        assert_eq!(start(&[(10, 19, 2), (20, 20, 0), (21, 29, 2)]), (20, false));
+        assert_eq!(start(&[(11, 19, 2)]), (10, false));
+    }
+}
