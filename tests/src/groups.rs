@@ -43,7 +43,7 @@ pub fn next_record(records: &[Record], offset: i64) -> Option<Record> {
 pub fn wait_for_state(fleet: &Fleet, groups: &[String], state: &str) {
     let mut last = serde_json::Value::Null;
     let found = wait::until_or_none(PATIENCE, || {
-        last = fleet.json_or_none(&["group", "list"])?;
+        last = serde_json::from_str(&fleet.cli(&["group", "list", "-o", "json"]).stdout).ok()?;
         let states: BTreeMap<&str, &str> =
             last.as_array()?.iter().filter_map(|row| Some((row["group"].as_str()?, row["state"].as_str()?))).collect();
         groups.iter().all(|group| states.get(group.as_str()) == Some(&state)).then_some(())
@@ -79,8 +79,8 @@ pub fn wait_for_offsets(fleet: &Fleet, clusters: [&str; 2], topics: &[&str], gro
             found = at_target.committed(group, topic).get(&partition).map(|stored| stored.offset);
             (next(clusters[1], found?) == next(clusters[0], from)).then_some(())
         });
-        let details = || fleet.json(&["group", "list"]);
-        assert!(is_there.is_some(), "{topic}-{partition} {group}: {from} became {found:?}: {:#}", details());
+        let details = || fleet.cli(&["group", "list", "-o", "json"]);
+        assert!(is_there.is_some(), "{topic}-{partition} {group}: {from} became {found:?}: {}", details());
     });
 }
 

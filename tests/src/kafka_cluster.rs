@@ -360,6 +360,9 @@ const QUICK_START: &[(&str, &str)] = &[
     ("transaction.state.log.num.partitions", "8"),
     ("share.coordinator.state.topic.replication.factor", "1"),
     ("share.coordinator.state.topic.min.isr", "1"),
+    ("share.coordinator.state.topic.num.partitions", "2"),
+    ("group.share.min.heartbeat.interval.ms", "500"),
+    ("group.share.heartbeat.interval.ms", "500"),
     ("group.initial.rebalance.delay.ms", "0"),
     // A killed broker cannot register again until its old session expires (after 9 s by default).
     ("broker.session.timeout.ms", "3000"),

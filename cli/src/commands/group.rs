@@ -1,15 +1,21 @@
 //! `replisome group …`: consumer groups whose offsets routes keep at their targets.
 
+use std::time::{Duration, Instant};
+
 use clap::Subcommand;
 use common::ids::RouteName;
 use proto::v1::{Group, GroupOffset, ListGroupsRequest};
 use serde::Serialize;
+use tokio::time::sleep;
 
 use crate::client::{Fleet, FleetArgs};
-use crate::output;
 use crate::output::failure::Failure;
 use crate::output::print::{self, Row};
 use crate::output::units;
+
+/// How long a command waits for the first sync of a new route or leader.
+const FIRST_SYNC_TIMEOUT: Duration = Duration::from_secs(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(200);
 
 /// Show consumer groups whose offsets are kept at the target of a route
 ///
@@ -56,6 +62,8 @@ impl GroupCommand {
 struct GroupRow {
     route: String,
     group: String,
+    #[serde(rename = "type")]
+    group_type: String,
     state: String,
     trouble: Option<String>,
     /// Unread records that the target lacks and will not get.
@@ -75,13 +83,26 @@ struct OffsetRow {
     target_offset: Option<i64>,
     stored_offset: Option<i64>,
     missing_records: u64,
+    /// Why the group can read records again.
+    repeats: Option<String>,
 }
 
 impl From<Group> for GroupRow {
-    fn from(Group { route, name, state, trouble, offsets, left_out, .. }: Group) -> Self {
+    fn from(Group { route, name, state, trouble, offsets, left_out, group_type, .. }: Group) -> Self {
+        // Older leaders list only consumer groups.
+        let group_type = units::given(group_type).unwrap_or_else(|| "consumer".to_owned());
         let missing_records = offsets.iter().map(|offset| offset.missing_records).sum();
         let offsets = offsets.into_iter().map(OffsetRow::from).collect();
-        Self { route, group: name, state, trouble: units::given(trouble), missing_records, left_out, offsets }
+        Self {
+            route,
+            group: name,
+            group_type,
+            state,
+            trouble: units::given(trouble),
+            missing_records,
+            left_out,
+            offsets,
+        }
     }
 }
 
@@ -95,8 +116,10 @@ impl From<GroupOffset> for OffsetRow {
             target_offset,
             stored_offset,
             missing_records,
+            repeats,
         } = offset;
-        Self { topic, partition, target_topic, source_offset, target_offset, stored_offset, missing_records }
+        let repeats = units::given(repeats);
+        Self { topic, partition, target_topic, source_offset, target_offset, stored_offset, missing_records, repeats }
     }
 }
 
@@ -134,19 +157,26 @@ impl Row for OffsetRow {
 /// The groups, and for each route why the list can lack some of its groups.
 async fn groups(fleet: &Fleet, route: String, group: String) -> Result<(Vec<GroupRow>, Vec<String>), Failure> {
     let request = ListGroupsRequest { route, group, ..Default::default() };
-    let reply = fleet.client.read(async |mut admin| admin.list_groups(request.clone()).await).await?;
+    let deadline = Instant::now() + FIRST_SYNC_TIMEOUT;
+    let reply = loop {
+        let reply = fleet.client.read(async |mut admin| admin.list_groups(request.clone()).await).await?;
+        if !reply.is_starting || Instant::now() >= deadline {
+            break reply;
+        }
+        sleep(POLL_INTERVAL).await;
+    };
     let unread = reply.unread.iter().map(|(route, why)| format!("the groups of route {route} are not known: {why}"));
     Ok((reply.groups.into_iter().map(GroupRow::from).collect(), unread.collect()))
 }
 
 async fn list(fleet: Fleet, route: Option<RouteName>) -> Result<(), Failure> {
     let (rows, unread) = groups(&fleet, route.map(String::from).unwrap_or_default(), String::new()).await?;
-    unread.iter().for_each(|text| output::note(format!("warning: {text}")));
-    let empty = match unread.is_empty() {
-        true => "no groups; select some with: `replisome route update ROUTE --groups REGEX`",
-        false => "no groups are known",
-    };
-    print::list(fleet.format, &rows, empty)
+    if unread.is_empty() {
+        let empty = "no groups; select some with: `replisome route update ROUTE --groups REGEX`";
+        return print::list(fleet.format, &rows, empty);
+    }
+    print::list(fleet.format, &rows, "no groups are known")?;
+    Err(Failure::failed(unread.join("; ")))
 }
 
 async fn describe(fleet: Fleet, route: RouteName, group: String) -> Result<(), Failure> {
@@ -160,6 +190,7 @@ async fn describe(fleet: Fleet, route: RouteName, group: String) -> Result<(), F
         let page = print::page(&[
             ("Route", row.route.clone()),
             ("Group", row.group.clone()),
+            ("Type", row.group_type.clone()),
             ("State", row.state.clone()),
             ("Trouble", row.trouble.clone().unwrap_or_default()),
             ("Not copied", row.left_out.join(", ")),

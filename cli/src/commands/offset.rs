@@ -1,20 +1,20 @@
 //! `replisome offset translate`: the target offsets for offsets that an application keeps outside Kafka.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use clap::Subcommand;
 use common::file::{SETTINGS_MIB_MAX, read_from};
 use common::ids::{RouteName, TopicName};
-use common::plural::counted_with;
+use common::plural::{counted_with, listed};
 use proto::v1::{self, TargetOffset, TranslateOffsetsReply, TranslateOffsetsRequest};
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 use tokio::time::sleep;
 
 use crate::client::{Fleet, FleetArgs};
-use crate::input::values;
+use crate::input::{unique_keys, values};
 use crate::output::failure::Failure;
 use crate::output::print::{self, Row};
 use crate::output::{self, units};
@@ -35,7 +35,7 @@ enum Verb {
     /// Find the target offsets of source offsets
     #[command(after_help = "\
 An offset is that of the next record to read, as for a consumer group. An application that continues at the result skips no \
-record that the target has. If the result is not exact, a warning says so, and the application may read records again.\n\n\
+copy of this route. If the result is not exact, a warning says so, and the application may read records again.\n\n\
 Examples:\n  replisome offset translate --route west-east orders:0:600 orders:1:598\n  \
 replisome offset translate --route west-east --file offsets.json -o json")]
     Translate(TranslateArgs),
@@ -75,6 +75,8 @@ struct OffsetRow {
     exact: bool,
     /// Why it is not exact.
     reason: Option<String>,
+    /// Other routes with copies in the target topic.
+    shared_with: Vec<String>,
 }
 
 impl Row for OffsetRow {
@@ -120,6 +122,7 @@ async fn translate(fleet: Fleet, args: TranslateArgs) -> Result<(), Failure> {
         target_offset: found.offset,
         exact: found.inexact.is_empty(),
         reason: units::given(found.inexact),
+        shared_with: found.shared_with,
     };
     let rows: Vec<OffsetRow> = args.offsets.into_iter().zip(offsets).map(row).collect();
     if !source_trouble.is_empty() {
@@ -127,6 +130,14 @@ async fn translate(fleet: Fleet, args: TranslateArgs) -> Result<(), Failure> {
     }
     if let inexact @ 1.. = rows.iter().filter(|row| !row.exact).count() {
         output::note(format!("warning: {} not exact", counted_with(inexact, "offset", ["is", "are"])));
+    }
+    let other_routes: BTreeSet<&String> = rows.iter().flat_map(|row| &row.shared_with).collect();
+    if !other_routes.is_empty() {
+        output::note(format!(
+            "warning: other routes write the same topics, and these results can skip their records: {}; translate \
+             the offsets of each source, and use the smallest result for each partition",
+            listed(other_routes)
+        ));
     }
     print::list(fleet.format, &rows, "no offsets")
 }
@@ -185,7 +196,9 @@ pub fn parse_json(text: &str) -> Result<Vec<SourceOffset>, String> {
     let wrong = |error: serde_json::Error| {
         format!(r#"{error}; give [{{"topic": "orders", "partition": 0, "offset": 600}}] or {{"orders": {{"0": 600}}}}"#)
     };
-    let offsets: Vec<SourceOffset> = match serde_json::from_str(text).map_err(wrong)? {
+    let json: Value = serde_json::from_str(text).map_err(wrong)?;
+    unique_keys::check(text).map_err(|error| format!("{error}; remove one"))?;
+    let offsets: Vec<SourceOffset> = match json {
         list @ Value::Array(_) => serde_json::from_value(list).map_err(wrong)?,
         mut object if object["partitions"].is_array() => {
             serde_json::from_value(object["partitions"].take()).map_err(wrong)?
@@ -226,6 +239,21 @@ mod tests {
             assert_eq!(parse_json(&json), parse("a.b:2:600").map(|offset| vec![offset]), "{json}");
         }
         assert_eq!(parse("a.b:2:600").map(|found| (found.partition, found.offset)), Ok((2, 600)));
+    }
+
+    #[test]
+    fn a_repeated_key_is_refused_at_each_level() {
+        for (json, key) in [
+            (r#"{"a": {"0": 1}, "a": {"1": 2}}"#, "a"),
+            (r#"{"a": {"0": 1, "0": 2}}"#, "0"),
+            (r#"[{"topic": "a", "partition": 0, "offset": 1, "offset": 2}]"#, "offset"),
+            (r#"{"partitions": [], "partitions": [{"topic": "a", "partition": 0, "offset": 1}]}"#, "partitions"),
+        ] {
+            let error = parse_json(json).unwrap_err();
+            assert!(error.starts_with(&format!("the key {key:?} is given twice at line 1")), "{json}: {error}");
+        }
+        assert!(parse_json(r#"{"a": {"0": 1, "00": 2}}"#).is_err());
+        assert!(parse_json(r#"{"a": {"0": 1}, "b": {"0": 1}}"#).is_ok());
     }
 
     #[test]

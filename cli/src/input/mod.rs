@@ -6,4 +6,5 @@ pub mod properties;
 pub mod properties_file;
 pub mod route_options;
 pub mod start;
+pub mod unique_keys;
 pub mod values;

@@ -258,6 +258,7 @@ mod tests {
     fn the_series_of_groups_are_bounded_and_unread_groups_are_not_zero() {
         let group = |number: usize| GroupStatus {
             name: format!("g{number}"),
+            group_type: Default::default(),
             state: if number == 2 * GROUPS_MAX { GroupState::Copying } else { GroupState::Synced },
             positions: Vec::new(),
             left_out: BTreeSet::new(),

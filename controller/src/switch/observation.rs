@@ -73,6 +73,8 @@ pub(super) struct Group {
     /// By all topics of the route.
     pub state: GroupState,
     pub trouble: String,
+    /// Whether its offsets cannot move, however long the switch waits.
+    pub is_unsupported: bool,
     /// In the topics of the switch.
     pub offsets: Vec<v1::GroupOffset>,
     /// Its other topics: those that the route goes on copying, and those that it does not copy.
@@ -179,7 +181,7 @@ impl Observation {
             ));
         }
         let behind = self.groups().filter(|group| group.state == GroupState::Failing || group.is_behind());
-        let behind: Vec<&String> = behind.map(|group| &group.name).collect();
+        let behind: Vec<&String> = behind.filter(|group| !group.is_unsupported).map(|group| &group.name).collect();
         if !behind.is_empty() {
             texts.push(format!("the offsets of these groups are not at the target yet: {}", listed(behind)));
         } else if self.committed_offsets().ne(before.committed_offsets()) {
@@ -209,6 +211,7 @@ impl Groups {
                 name: group.name.clone(),
                 state: GroupState::parse(&group.state).unwrap_or(GroupState::Failing),
                 trouble: group.trouble.clone(),
+                is_unsupported: group.is_unsupported,
                 offsets,
                 staying: staying.into_iter().map(|offset| offset.topic).collect(),
                 left_out: group.left_out.iter().filter(|topic| !switched.contains(topic)).cloned().collect(),

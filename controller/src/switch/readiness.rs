@@ -209,6 +209,10 @@ fn groups(observed: &Observation) -> Vec<Check> {
 }
 
 fn findings(group: &Group) -> Vec<Check> {
+    if group.is_unsupported {
+        let detail = format!("the offsets cannot move, so unread records can be skipped: {}", group.trouble);
+        return vec![Check::stop("groups", Risk::UnreadRecords, detail)];
+    }
     let mut checks = Vec::new();
     let is_in_use = group.state == GroupState::InUse;
     let lead = |offset: &GroupOffset| {
@@ -236,6 +240,9 @@ fn findings(group: &Group) -> Vec<Check> {
         checks.push(Check::new("groups", Verdict::Wait, format!("failing: {}", group.trouble)));
     } else if group.is_behind() {
         checks.push(Check::new("groups", Verdict::Wait, "behind: the offsets are not at the target yet"));
+    }
+    if !is_in_use && let Some(offset) = group.offsets.iter().find(|offset| !offset.repeats.is_empty()) {
+        checks.push(Check::new("groups", Verdict::Warning, format!("can read records again: {}", offset.repeats)));
     }
     if !group.left_out.is_empty() {
         let detail = format!("offsets in topics that the route does not copy stay behind: {}", listed(&group.left_out));

@@ -1,6 +1,7 @@
 //! `make test-faults`: faults, refusals and rare paths on real Kafka. All tests run in one process and share three brokers.
 //! A test that disturbs a broker starts its own.
 
+mod aggregated_groups;
 mod broker_outages;
 mod console;
 mod controller_membership;
@@ -29,6 +30,7 @@ mod provenance;
 mod rate_limit;
 mod refused_producers;
 mod same_configuration;
+mod share_groups;
 mod stranded_records;
 mod switch;
 mod switch_checks;

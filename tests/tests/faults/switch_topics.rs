@@ -77,7 +77,7 @@ fn three_services_move_one_by_one_and_one_moves_back() {
     refused.expect(4, &["service-audit: also reads topics that stay: service-b", "--accept split-groups"]);
     fleet.cli(&["route", "switch", "move", "--topic", "nothing"]).expect(3, &["does not copy topic nothing"]);
     here.delete_group("service-audit");
-    let has_audit = || fleet.ok(&["group", "list"]).stdout.contains("service-audit");
+    let has_audit = || fleet.cli(&["group", "list"]).stdout.contains("service-audit");
     wait::until_true("the group is gone", PATIENCE, || !has_audit());
     Admin::new(at_east).delete_group("service-audit");
 

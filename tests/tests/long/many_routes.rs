@@ -39,7 +39,7 @@ fn two_hundred_idle_routes_need_few_threads_and_little_cpu_timed(engine: Engine)
     wait_until_stored(&fleet, &topics, 1);
     let groups = (0..ROUTES).filter(|number| has_group(*number)).count();
     wait::until_true("all groups are at the target", DEADLINE, || {
-        let rows = fleet.json(&["group", "list"]);
+        let Some(rows) = fleet.json_or_none(&["group", "list"]) else { return false };
         rows.as_array().expect("a list").iter().filter(|group| group["state"] == "synced").count() == groups
     });
 

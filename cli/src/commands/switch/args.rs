@@ -63,7 +63,7 @@ fn risk_parser() -> impl TypedValueParser<Value = Risk> {
 fn help(risk: Risk) -> &'static str {
     match risk {
         Risk::GroupsAhead => "A group has greater offsets at the target than it should have",
-        Risk::UnreadRecords => "The target lacks records that a group has not read",
+        Risk::UnreadRecords => "The target lacks records that a group has not read, or cannot get its offsets",
         Risk::LostRecords => "The target has lost records that are not copied again",
         Risk::OtherCluster => "A cluster does not have the topics that the route knew, or does not tell",
         Risk::SplitGroups => "A group reads topics that move and topics that stay",

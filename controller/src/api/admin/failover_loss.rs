@@ -59,7 +59,13 @@ mod tests {
     #[test]
     fn groups_are_unknown_until_they_are_read_and_while_only_their_sync_fails() {
         assert_eq!(groups_not_current(Lag::ZERO, &SyncResult::default()), None);
-        let group = |state| GroupStatus { name: "g".into(), state, positions: Vec::new(), left_out: BTreeSet::new() };
+        let group = |state| GroupStatus {
+            name: "g".into(),
+            group_type: Default::default(),
+            state,
+            positions: Vec::new(),
+            left_out: BTreeSet::new(),
+        };
         let groups = [GroupState::Synced, GroupState::Copying].map(group).into();
         let mut sync = SyncResult { groups, begun: Some(Instant::now()), ..SyncResult::default() };
         assert_eq!(groups_not_current(Lag::ZERO, &sync), Some(1));

@@ -1,9 +1,11 @@
 //! Lists the consumer groups whose offsets routes keep at their targets.
 
+use std::collections::BTreeSet;
+
 use common::ids::RouteName;
-use common::plural::counted_with;
+use common::plural::{counted_with, listed};
 use common::states;
-use kafka::error::Error;
+use kafka::error::{Error, ErrorKind};
 use proto::v1;
 
 use super::routes;
@@ -31,6 +33,7 @@ pub async fn list(api: &Api, asked: v1::ListGroupsRequest) -> Result<v1::ListGro
         let groups = groups.filter(|_| page.takes_next());
         reply.groups.extend(groups.map(|group| row(&route, group, failure.as_ref(), asked.without_offsets)));
         reply.age_ms = begun.filter(|_| wanted.is_some()).map(|begun| begun.elapsed().as_millis() as u64);
+        reply.is_starting |= begun.is_none() && failure.is_none();
         let not_yet = || begun.is_none().then(|| "the leader has not read them yet".to_owned());
         reply.unread.extend(
             failure.or(unlisted).map(|error| error.to_string()).or_else(not_yet).map(|why| (route.to_string(), why)),
@@ -66,7 +69,12 @@ fn row(route: &RouteName, group: &GroupStatus, failure: Option<&Error>, without_
     let trouble = match (failure, &group.state) {
         (Some(error), _) | (None, GroupState::Failing(error)) => error.to_string(),
         (None, GroupState::Incomplete) => lacking(group.missing(), &left_out),
-        (None, _) => String::new(),
+        (None, GroupState::Copying) => waiting(group),
+        (None, GroupState::Synced) => {
+            let repeats = group.positions.iter().find_map(|position| position.repeats.as_ref());
+            repeats.map(|why| format!("can read records again: {why}")).unwrap_or_default()
+        }
+        (None, GroupState::InUse | GroupState::Ahead) => String::new(),
     };
     let offset = |position: &Position| v1::GroupOffset {
         topic: position.source.topic.to_string(),
@@ -76,6 +84,7 @@ fn row(route: &RouteName, group: &GroupStatus, failure: Option<&Error>, without_
         target_offset: position.next_at_target,
         stored_offset: position.stored_at_target,
         missing_records: position.missing,
+        repeats: position.repeats.as_ref().map(ToString::to_string).unwrap_or_default(),
     };
     v1::Group {
         route: route.to_string(),
@@ -85,7 +94,18 @@ fn row(route: &RouteName, group: &GroupStatus, failure: Option<&Error>, without_
         offsets: if without_offsets { Vec::new() } else { group.positions.iter().map(offset).collect() },
         partitions: group.positions.len() as u32,
         left_out,
+        group_type: group.group_type.name().to_owned(),
+        is_unsupported: failure.is_none()
+            && matches!(&group.state, GroupState::Failing(error) if error.kind == ErrorKind::Unsupported),
     }
+}
+
+fn waiting(group: &GroupStatus) -> String {
+    let routes: BTreeSet<_> = group.positions.iter().filter_map(|position| position.waits_for.as_ref()).collect();
+    if routes.is_empty() {
+        return String::new();
+    }
+    format!("waits for its offsets at the sources of other routes into the same topic: {}", listed(routes))
 }
 
 fn lacking(missing: u64, left_out: &[String]) -> String {

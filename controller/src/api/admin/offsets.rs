@@ -4,13 +4,14 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
-use common::ids::{Partition, RouteName, RoutePartition};
+use common::ids::{Partition, RouteName, RoutePartition, TopicName};
 use proto::v1;
 
 use super::{clusters, routes};
 use crate::api::base::errors::ApiError;
 use crate::api::base::{Api, Leadership, parse};
 use crate::leader::groups::lookup::{Answer, Inexact, Lookup};
+use crate::leader::groups::other_copies;
 
 const OFFSETS_MAX: usize = 100_000;
 /// Shorter than the default timeout of commands.
@@ -26,6 +27,8 @@ pub async fn translate(api: &Api, asked: v1::TranslateOffsetsRequest) -> Result<
     if asked == v1::TranslateOffsetsRequest::default() {
         return api.look(|_| v1::TranslateOffsetsReply::default()).await;
     }
+    let route: RouteName = parse::name(&asked.route)?;
+    let other_writers = api.look(move |leading| other_writers(leading, &route)).await?;
     let (lookup, is_running) = api.look(move |leading| lookup(leading, &asked)).await??;
     let (lookup, access) = (Arc::new(lookup), api.probes.access());
     let (to_search, to_estimate) = (lookup.clone(), lookup.clone());
@@ -48,6 +51,7 @@ pub async fn translate(api: &Api, asked: v1::TranslateOffsetsRequest) -> Result<
         None => *inexact == Inexact::Searching || is_running && *inexact == Inexact::NotCopied,
     };
     let row = |Answer { target, offset, inexact }| v1::TargetOffset {
+        shared_with: other_writers.get(&target).cloned().unwrap_or_default(),
         topic: target.into(),
         offset,
         may_improve: inexact.as_ref().is_some_and(may_improve),
@@ -55,6 +59,15 @@ pub async fn translate(api: &Api, asked: v1::TranslateOffsetsRequest) -> Result<
     };
     let source_trouble = trouble.as_ref().map(ToString::to_string).unwrap_or_default();
     Ok(v1::TranslateOffsetsReply { offsets: answers.into_iter().map(row).collect(), source_trouble })
+}
+
+/// The other routes with copies in each target topic.
+fn other_writers(leading: &Leadership, route: &RouteName) -> BTreeMap<TopicName, Vec<String>> {
+    let mut writers: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for link in other_copies(&leading.handle.state(), route) {
+        writers.entry(link.own.target.topic).or_default().push(link.other.route.to_string());
+    }
+    writers
 }
 
 /// Also returns whether all the topics are still being copied.

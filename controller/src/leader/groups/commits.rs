@@ -85,6 +85,9 @@ mod tests {
             is_exact,
             stored_at_target: None,
             missing: 0,
+            target_start: 0,
+            waits_for: None,
+            repeats: None,
         };
         let target = AtTarget { current: &offsets(current), ours: &offsets(ours), rewinds, renews: false };
         let (mut commits, state) = plan(&[position], &target);

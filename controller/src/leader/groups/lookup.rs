@@ -169,7 +169,7 @@ impl Lookup {
         self.check_ids(target, |_, name, facts| (name, facts.target_topic_id))?;
         let question = |(source, next): &(TopicPartition, i64)| {
             let target = TopicPartition::new(self.topics[&source.topic].0.clone(), source.partition);
-            Question { source: source.clone(), next: *next, target, target_start: 0 }
+            Question { source: source.clone(), next: *next, target, target_start: 0, is_shared: false }
         };
         let questions: Vec<Question> = self.offsets.iter().map(question).collect();
         let starts = offsets(target, &questions, |it| &it.target, OffsetQuery::Earliest)?;

@@ -7,20 +7,25 @@
 //! ```
 //!
 //! - The next record that a group reads at the target is the next one that it would read at the source.
+//! - If several routes write a partition, it is the first unread record of any of them: see `limits` and `shared`.
 //! - If the target lacks records that a group has not read, the group says how many.
 //! - A group that has members at the target is left alone, and offsets there go back only on request.
 //! - Nothing is stored in the table: a new leader finds out everything again.
 
 mod commits;
+mod group_types;
+mod limits;
 pub(crate) mod lookup;
 mod offset_map;
+mod route_limits;
 mod scan;
+mod shared;
 mod status;
 mod sync;
 mod translate;
 mod view;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -29,15 +34,16 @@ use kafka::error::{Error, ErrorKind};
 use tokio::time::{Instant, sleep_until};
 
 use crate::leader::base::context::Context;
-use crate::leader::base::each_route::{Incarnation, each_route};
+use crate::leader::base::each_route::{Incarnation, all, each_route};
 use crate::leader::base::route_errors::RouteErrors;
 use crate::leader::base::tasks::End;
 use crate::leader::clusters::{OffRuntime, Pools, REUSE_MAX};
-use crate::state::State;
+use shared::SharedTopics;
 use sync::Syncer;
 use view::View;
 
-pub use status::{GroupState, GroupStatus, Position, SyncResult};
+pub use status::{GroupState, GroupStatus, Position, Repeats, SyncResult};
+pub(crate) use view::other_copies;
 
 /// The interval of syncs.
 const INTERVAL: Duration = Duration::from_secs(2);
@@ -49,6 +55,7 @@ const REST_MAX: Duration = Duration::from_secs(1);
 pub(crate) struct Results {
     pub errors: RouteErrors,
     routes: Mutex<BTreeMap<RouteName, SyncResult>>,
+    shared: Arc<SharedTopics>,
 }
 
 impl Results {
@@ -79,29 +86,38 @@ impl Results {
     }
 }
 
-/// Syncs each route that keeps groups.
+/// Syncs each route that keeps groups, or shares a target topic with one that does.
 pub(crate) async fn run(context: Context, pools: Pools<2>, results: Arc<Results>) -> Option<End> {
-    let keeps_groups = |state: &State| -> BTreeSet<Incarnation> {
-        let routes = state.routes().iter().filter(|(_, route)| route.settings.groups.is_some());
-        routes.map(|(name, route)| (name.clone(), route.incarnation)).collect()
-    };
-    each_route(&context, keeps_groups, |route| watch(context.clone(), pools.clone(), results.clone(), route)).await
+    each_route(&context, all, |route| watch(context.clone(), pools.clone(), results.clone(), route)).await
 }
 
-/// Syncs one route until it keeps no groups.
+/// Syncs one incarnation of a route.
 async fn watch(context: Context, mut pools: Pools<2>, results: Arc<Results>, incarnation: Incarnation) -> Option<End> {
     let (route, access) = (&incarnation.0, pools.access());
+    let keeps_groups = view::current_route(&context.log.read(), &incarnation)?.settings.groups.is_some();
     let mut known = None;
     loop {
-        let view = View::of(&context.log.read(), &incarnation);
-        let Some(view) = view else {
-            results.clear(route);
+        if view::current_route(&context.log.read(), &incarnation).is_none() {
+            if keeps_groups {
+                results.clear(route);
+            }
             return None;
+        }
+        let may_have_work = keeps_groups || !results.shared.is_empty();
+        let view = may_have_work.then(|| View::of(&context.log.read(), &incarnation)).flatten();
+        let Some(view) = view else {
+            known = None;
+            pools.release();
+            sleep_until(pools.next_tick(INTERVAL, Duration::ZERO)).await;
+            continue;
         };
         let (clusters, begun) = ([view.source.clone(), view.target.clone()], Instant::now());
         let syncer = match known.take() {
             Some((before, syncer)) if before == clusters => syncer,
-            _ => Arc::new(OffRuntime::new(access.clone(), Mutex::new(Syncer::new(access.clone())))),
+            _ => Arc::new(OffRuntime::new(
+                access.clone(),
+                Mutex::new(Syncer::new(access.clone(), results.shared.clone())),
+            )),
         };
         let (to_expect, to_sync) = (syncer.clone(), syncer.clone());
         let (own_group, log, id) = (view.own_group.clone(), context.log.clone(), incarnation.clone());
@@ -111,7 +127,8 @@ async fn watch(context: Context, mut pools: Pools<2>, results: Arc<Results>, inc
             move |clusters| {
                 // The route may have been paused or switched while it waited for a thread.
                 let is_current = begun.elapsed() < REUSE_MAX
-                    || View::of(&log.read(), &id).is_some_and(|now| now.rewinds == view.rewinds);
+                    || View::of(&log.read(), &id)
+                        .is_some_and(|now| now.rewinds == view.rewinds && now.shared == view.shared);
                 is_current.then(|| lock(&to_sync).sync(&view, clusters)).transpose()
             },
         );
@@ -123,7 +140,9 @@ async fn watch(context: Context, mut pools: Pools<2>, results: Arc<Results>, inc
         if !result.as_ref().is_err_and(|error| error.kind == ErrorKind::Authentication) {
             known = Some((clusters, syncer));
         }
-        results.set(route, begun, result);
+        if keeps_groups {
+            results.set(route, begun, result);
+        }
         sleep_until(pools.next_tick(INTERVAL, (begun.elapsed() * 2).min(REST_MAX))).await;
     }
 }

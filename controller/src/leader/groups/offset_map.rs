@@ -98,6 +98,25 @@ impl OffsetMap {
         }
     }
 
+    /// Like `of`, but never before records of other routes, which can be between a mark and the next copy.
+    pub fn of_next_copy(&self, source: i64) -> Mapping {
+        let mark = self.marks.iter().rfind(|mark| mark.source == source).filter(|_| self.identical.is_none());
+        match mark.and_then(|mark| Some((*mark, self.mark_after(mark.sequence)?))) {
+            Some((mark, after)) if !mark.is_gapless_to(after) => Mapping::Between(mark, after),
+            _ => self.of(source),
+        }
+    }
+
+    /// The first mark after the copy with this sequence.
+    pub fn mark_after(&self, sequence: u64) -> Option<Mark> {
+        self.marks.iter().find(|mark| mark.sequence > sequence).copied()
+    }
+
+    /// The first and the newest mark.
+    pub fn ends(&self) -> Option<(Mark, Mark)> {
+        Some((*self.marks.first()?, *self.marks.last()?))
+    }
+
     /// A target offset that is not after that record, without a look at any records. `None` if the marks tell nothing.
     pub fn at_least(&self, source: i64) -> Option<i64> {
         match self.of(source) {
@@ -198,6 +217,13 @@ mod tests {
         let places = places(&[mark(10, 0, 100), mark(130, 100, 200)]);
         let found = [5, 10, 20, 70, 129, 130].map(|source| places.at_least(source));
         assert_eq!(found, [None, Some(100), Some(100), Some(140), Some(199), Some(200)]);
+    }
+
+    #[test]
+    fn the_copy_after_a_mark_is_searched_if_others_have_written_in_between() {
+        let marks = [mark(0, 0, 0), mark(100, 100, 100), mark(150, 150, 250)];
+        let found = [0, 100, 150].map(|source| places(&marks).of_next_copy(source));
+        assert_eq!(found, [Mapping::At(0), Mapping::Between(marks[1], marks[2]), Mapping::At(250)]);
     }
 
     #[test]

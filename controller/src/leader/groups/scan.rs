@@ -114,6 +114,25 @@ impl Scanner {
         Ok(last.max(first))
     }
 
+    /// The same for a record before the second mark. Tries the last possible offset first: while the route had nothing
+    /// to copy, others can have written any number of records.
+    pub fn find_number_among_others(
+        &mut self,
+        partition: &TopicPartition,
+        number: Number,
+        (from, to): (Mark, Mark),
+    ) -> Result<i64, Error> {
+        let last = to.target - to.sequence.abs_diff(number.sequence).cast_signed();
+        let mut fetched = self.read(Side::Target, partition, last)?;
+        while let Some(batch) = Batch::take(&mut fetched.batches) {
+            let batch = batch.map_err(damaged)?;
+            if batch.header.base_offset <= last && place_by_batch(&batch, number) == Some(last) {
+                return Ok(last);
+            }
+        }
+        self.find_number(partition, number, (from, to))
+    }
+
     /// Finds the first of some records of the source that the target also has. Both sides have them in the same order.
     pub fn find_record(
         &mut self,

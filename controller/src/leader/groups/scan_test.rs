@@ -128,6 +128,11 @@ fn a_number_is_found_between_records_of_others_and_after_compaction() {
     };
     let found: Vec<i64> = (0..9).map(find).collect();
     assert_eq!(found, [10, 11, 12, 15, 16, 18, 19, 20, 21], "the records 5 and 6 are gone");
+    for (sequence, expected) in (0..8).zip(found) {
+        let number = Number { producer: OURS, sequence };
+        let found = scanner(Vec::new(), target.clone()).find_number_among_others(&place(), number, ends);
+        assert_eq!(found, Ok(expected));
+    }
 }
 
 #[test]

@@ -3,7 +3,8 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use common::ids::{TopicName, TopicPartition};
+use common::ids::{RouteName, TopicName, TopicPartition};
+use kafka::client::admin::GroupType;
 use kafka::error::Error;
 use tokio::time::Instant;
 
@@ -23,6 +24,7 @@ pub struct SyncResult {
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct GroupStatus {
     pub name: String,
+    pub group_type: GroupType,
     pub state: GroupState,
     pub positions: Vec<Position>,
     /// The topics in which it has offsets, and which the route does not copy.
@@ -53,7 +55,9 @@ pub struct Position {
     pub next_at_source: i64,
     /// What the group has committed with it.
     pub metadata: String,
-    /// The same record at the target, if it is known.
+    /// The first available offset of the target.
+    pub target_start: i64,
+    /// The same record at the target, if it is known. In a shared partition, the first unread one of any route.
     pub next_at_target: Option<i64>,
     /// Whether that is known, and all records before it are copied.
     pub is_copied: bool,
@@ -63,6 +67,18 @@ pub struct Position {
     pub stored_at_target: Option<i64>,
     /// How many unread records the target lacks and will not get.
     pub missing: u64,
+    /// Another route into the partition that has not found its first unread copy yet.
+    pub waits_for: Option<RouteName>,
+    pub repeats: Option<Repeats>,
+}
+
+/// Why a group can get records at the target that it has processed.
+#[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
+pub enum Repeats {
+    #[error("several routes write one topic, and the group must not skip the unread records of route {0}")]
+    HeldBy(RouteName),
+    #[error("the share group may have processed records after its start offset")]
+    StartOffset,
 }
 
 impl GroupState {

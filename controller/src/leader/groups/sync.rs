@@ -8,14 +8,18 @@ use std::time::{Duration, Instant};
 
 use common::identity::StoredOffset;
 use common::ids::{TopicName, TopicPartition};
+use common::reason::Side;
 use kafka::checkpoints::{Checkpoint, CheckpointWriter};
-use kafka::client::admin::GroupOffsets;
+use kafka::client::admin::{GroupOffsets, GroupType, ListedGroup};
 use kafka::client::offsets::GroupOffset;
 use kafka::error::{Error, ErrorKind};
 
 use super::commits::{self, AtTarget, Offsets};
+use super::group_types::{self, Committed};
+use super::route_limits::Logs;
 use super::scan::Scanner;
-use super::status::{GroupState, GroupStatus, Position, SyncResult};
+use super::shared::{Locked, Open, SharedTopics};
+use super::status::{GroupState, GroupStatus, Position, Repeats, SyncResult};
 use super::translate::{Question, Translator};
 use super::view::View;
 use crate::leader::base::context::now_ms;
@@ -34,8 +38,10 @@ const OWN_GROUPS: &str = "replisome.";
 /// What is known of one route.
 pub(super) struct Syncer {
     access: Arc<dyn ClusterAccess>,
-    /// Kept, so that its patterns are compiled only once.
-    matcher: Option<NameMatcher>,
+    all_shared: Arc<SharedTopics>,
+    shared: Open,
+    /// Kept, so that their patterns are compiled only once.
+    matchers: Vec<NameMatcher>,
     /// The groups and partitions that the last sync has asked for, at the source and at the target.
     selected: Vec<String>,
     partitions: (Vec<TopicPartition>, Vec<TopicPartition>),
@@ -49,6 +55,9 @@ pub(super) struct Syncer {
 /// What was last stored at the target for a group.
 #[derive(Default)]
 struct Stored {
+    group_type: GroupType,
+    /// False if only another route keeps it.
+    is_kept: bool,
     offsets: Offsets,
     renewed: Option<Instant>,
 }
@@ -57,16 +66,17 @@ struct Stored {
 type Starts = BTreeMap<TopicPartition, Result<(i64, i64), Error>>;
 
 impl Syncer {
-    pub fn new(access: Arc<dyn ClusterAccess>) -> Self {
-        let (matcher, selected, partitions, translator, known, checkpoints) = Default::default();
-        Self { access, matcher, selected, partitions, translator, known, checkpoints }
+    pub fn new(access: Arc<dyn ClusterAccess>, all_shared: Arc<SharedTopics>) -> Self {
+        let (shared, matchers, selected, partitions, translator, known, checkpoints) = Default::default();
+        Self { access, all_shared, shared, matchers, selected, partitions, translator, known, checkpoints }
     }
 
     /// What the next sync will probably ask.
     pub fn expect(&self, own_group: String, [source, target]: &mut [Expected; 2]) {
         source.route_groups.insert(own_group);
         source.groups.extend(self.selected.iter().cloned());
-        target.groups.extend(self.known.keys().cloned());
+        let kept = self.known.iter().filter(|(_, known)| known.is_kept && known.group_type == GroupType::Consumer);
+        target.groups.extend(kept.map(|(name, _)| name.clone()));
         source.partitions.extend(self.partitions.0.iter().cloned());
         target.partitions.extend(self.partitions.1.iter().cloned());
     }
@@ -74,8 +84,9 @@ impl Syncer {
     /// Brings the offsets of all groups to the target.
     pub fn sync(&mut self, view: &View, clusters: &[Cluster; 2]) -> Result<SyncResult, Error> {
         let [source, target] = clusters;
+        self.shared = self.all_shared.open(view);
         // The known groups do not wait for a broker that fails to list its own.
-        let (listed, unlisted) = match source.groups() {
+        let (listed, unlisted) = match source.list_groups() {
             Ok(listed) => (listed, None),
             Err(error) if self.known.is_empty() || error.kind == ErrorKind::Authentication => return Err(error),
             Err(error) => (&[][..], Some(error)),
@@ -83,39 +94,54 @@ impl Syncer {
         let mut groups = self.read(view, source, listed)?;
         // Read after the offsets of the groups, so that it covers more of them.
         self.learn(&*source.offsets_of_route(&view.own_group)?);
-        self.translate(view, clusters, &mut groups)?;
-        self.store(view, target, &mut groups)?;
+        let logs = Logs::read(view, clusters)?;
+        self.translate(view, clusters, &logs, &mut groups)?;
+        let limits = logs.limits(view, &self.translator, &groups, unlisted.is_none());
+        groups.retain(|group| self.known[&group.name].is_kept);
+        let open = self.shared.clone();
+        let mut shared = open.lock(view);
+        shared.publish(limits);
+        self.store(view, target, shared, &mut groups)?;
         if view.mm2_checkpoints {
             self.write_checkpoints(view, target, &groups)?;
         }
         Ok(SyncResult { groups: groups.into(), unlisted, ..SyncResult::default() })
     }
 
-    /// The selected groups that read topics of the route, with their offsets at the source.
-    fn read(&mut self, view: &View, source: &Cluster, listed: &[String]) -> Result<Vec<GroupStatus>, Error> {
-        let matcher = NameMatcher::new(&view.filter).map_err(|error| Error::new(ErrorKind::Config, error))?;
-        let matcher = self.matcher.insert(matcher);
+    /// The groups that read topics of the route and that a route keeps there, with their offsets at the source.
+    fn read(&mut self, view: &View, source: &Cluster, listed: &[ListedGroup]) -> Result<Vec<GroupStatus>, Error> {
+        let matchers: Result<_, _> = view.filter.iter().chain(&view.other_filters).map(NameMatcher::new).collect();
+        self.matchers = matchers.map_err(|error| Error::new(ErrorKind::Config, error))?;
         // `import mm2` keeps the positions of MirrorMaker in such groups.
         let imported = format!("mm2.{}-", view.source.name);
         // No broker lists a group while its coordinator is replaced.
-        let names = listed.iter().chain(self.known.keys());
-        let names = names.filter(|name| !name.starts_with(OWN_GROUPS) && !name.starts_with(&imported));
-        let selections = names.map(|name| (name, matcher.selects(name)));
-        let selections: BTreeMap<_, _> = selections.filter(|(_, selection)| *selection != Ok(false)).collect();
-        self.selected = selections.keys().copied().cloned().collect();
-        let offsets = source.offsets_of_groups(&self.selected)?;
-        let mut groups = Vec::new();
-        for ((name, selection), offsets) in selections.into_iter().zip(offsets) {
-            let Some(mut group) = status_of(view, name, offsets) else { continue };
-            if let Err(undecided) = selection {
-                group.state = GroupState::Failing(Error::new(ErrorKind::Config, undecided));
-                group.positions.clear();
-            }
-            groups.push(group);
-        }
+        let mut types: BTreeMap<_, _> = self.known.iter().map(|(name, known)| (name, &known.group_type)).collect();
+        types.extend(listed.iter().map(|group| (&group.name, &group.group_type)));
+        types.retain(|name, _| !name.starts_with(OWN_GROUPS) && !name.starts_with(&imported));
+        types.retain(|name, _| self.matchers.iter().any(|matcher| matcher.selects(name) != Ok(false)));
+        let selected = Vec::from_iter(types);
+        let consumer_groups = selected.iter().filter(|(_, group_type)| **group_type == GroupType::Consumer);
+        self.selected = consumer_groups.map(|(name, _)| (*name).clone()).collect();
+        let committed = selected.iter().zip(group_types::read(source, Side::Source, &selected)?);
+        let groups = committed.filter_map(|(&(name, group_type), found)| status_of(view, name, group_type, found));
+        let mut groups: Vec<GroupStatus> = groups.collect();
+        let own_matcher = self.matchers.first().filter(|_| view.filter.is_some());
         let mut before = std::mem::take(&mut self.known);
-        let keep = |group: &GroupStatus| (group.name.clone(), before.remove(&group.name).unwrap_or_default());
-        self.known = groups.iter().map(keep).collect();
+        for group in &mut groups {
+            let selection = own_matcher.map_or(Ok(false), |matcher| matcher.selects(&group.name));
+            let mut known = before.remove(&group.name).unwrap_or_default();
+            known.group_type = group.group_type.clone();
+            known.is_kept = selection != Ok(false);
+            self.known.insert(group.name.clone(), known);
+            match selection {
+                Ok(true) => {}
+                Ok(false) => group.positions.retain(|position| view.is_shared(&position.target)),
+                Err(undecided) => {
+                    group.state = GroupState::Failing(Error::new(ErrorKind::Config, undecided));
+                    group.positions.clear();
+                }
+            }
+        }
         Ok(groups)
     }
 
@@ -128,15 +154,24 @@ impl Syncer {
     }
 
     /// Finds the target offset of each position, and how many unread records the target lacks.
-    fn translate(&mut self, view: &View, clusters: &[Cluster; 2], groups: &mut [GroupStatus]) -> Result<(), Error> {
+    fn translate(
+        &mut self,
+        view: &View,
+        clusters: &[Cluster; 2],
+        logs: &Logs,
+        groups: &mut [GroupStatus],
+    ) -> Result<(), Error> {
         let starts = self.starts(view, clusters, groups)?;
         // The offset of a group, and the first record that it can still read at the source.
         let questions = |Position { source, target, next_at_source, .. }: &Position| {
             let (source_start, target_start) = starts[source].clone()?;
-            let question = |next| Question { source: source.clone(), next, target: target.clone(), target_start };
+            let is_shared = view.is_shared(target);
+            let question =
+                |next| Question { source: source.clone(), next, target: target.clone(), target_start, is_shared };
             Ok::<_, Error>([*next_at_source, source_start.max(*next_at_source)].map(question))
         };
         let all = groups.iter().flat_map(|group| &group.positions).flat_map(questions).flatten();
+        let all = all.chain(logs.questions(&self.translator));
         let connect = || Ok(Scanner::new(self.access.batch_client(&view.source, &view.target)?, READ_MAX));
         self.translator.search(&all.collect(), clusters[1].admin(), &view.filters, connect)?;
         let translate = |position: &mut Position| {
@@ -146,7 +181,16 @@ impl Syncer {
             };
             // The target may have deleted more than the source.
             position.next_at_target = Some(found.offset.max(next.target_start));
-            position.missing = unread.missing + u64::try_from(next.target_start - unread.offset).unwrap_or(0);
+            position.target_start = next.target_start;
+            let deleted_until = match self.translator.marks(&next.source) {
+                Some((_, newest)) if next.is_shared => next.target_start.min(newest.target),
+                _ => next.target_start,
+            };
+            position.missing = unread.missing + u64::try_from(deleted_until - unread.offset).unwrap_or(0);
+            if self.translator.marks(&next.source).is_some_and(|(_, newest)| newest.target <= found.offset) {
+                // The target has no further copy that it could read again.
+                position.repeats = None;
+            }
             position.is_copied = self.translator.has_copied(&next.source, next.next);
             position.is_exact = position.is_copied && found.is_exact;
             Ok(())
@@ -188,10 +232,14 @@ impl Syncer {
         now: Instant,
     ) -> Result<Vec<Result<Offsets, Error>>, Error> {
         let read = |target: &Cluster, groups: Vec<&GroupStatus>| {
-            let names: Vec<String> = groups.iter().map(|group| group.name.clone()).collect();
-            let answers = groups.into_iter().zip(target.offsets_of_groups(&names)?);
-            Ok::<Vec<_>, Error>(answers.map(|(group, all)| Ok(of_positions(group, &*all?))).collect())
+            let names: Vec<_> = groups.iter().map(|group| (&group.name, &group.group_type)).collect();
+            let answers = groups.iter().zip(group_types::read(target, Side::Target, &names)?);
+            Ok::<Vec<_>, Error>(answers.map(|(group, all)| Ok(of_positions(group, &all?.offsets))).collect())
         };
+        if !view.shared.is_empty() {
+            // Another route may have committed during this round.
+            return read(&target.fresh(), groups.iter().collect());
+        }
         let mut current = read(target, groups.iter().collect())?;
         let (changing, outdated): (Vec<_>, Vec<_>) = groups
             .iter()
@@ -216,18 +264,28 @@ impl Syncer {
     ) -> (GroupOffsets, GroupState, bool) {
         let rewinds = view.rewinds && group.positions.iter().all(|position| position.is_exact);
         let known = &self.known[&group.name];
-        let renews = known.renewed.is_none_or(|renewed| now - renewed >= RENEW_EVERY);
+        // Start offsets do not expire, and setting one drops the acknowledgements after it.
+        let expires = group.group_type == GroupType::Consumer;
+        let renews = expires && known.renewed.is_none_or(|renewed| now - renewed >= RENEW_EVERY);
         let (offsets, state) =
             commits::plan(&group.positions, &AtTarget { current, ours: &known.offsets, rewinds, renews });
         (offsets, state, renews)
     }
 
     /// Stores the offsets at the target, and decides the state of each group.
-    fn store(&mut self, view: &View, target: &Cluster, groups: &mut [GroupStatus]) -> Result<(), Error> {
-        let (mut commits, mut committing) = (Vec::new(), Vec::new());
+    fn store(
+        &mut self,
+        view: &View,
+        target: &Cluster,
+        mut shared: Locked<'_>,
+        groups: &mut [GroupStatus],
+    ) -> Result<(), Error> {
+        let mut committing = Vec::new();
         let now = Instant::now();
         let current = self.current(view, target, groups, now)?;
         for (group, current) in groups.iter_mut().zip(current) {
+            let ours = &mut self.known.entry(group.name.clone()).or_default().offsets;
+            shared.restrict(group, current.as_ref().unwrap_or(&Offsets::new()), ours);
             let current = match current {
                 Ok(current) => current,
                 Err(error) => {
@@ -246,12 +304,12 @@ impl Syncer {
                 group.worsen(GroupState::Incomplete);
             }
             if !offsets.is_empty() {
-                commits.push((group.name.clone(), offsets));
-                committing.push((group, renews));
+                committing.push((group, offsets, renews));
             }
         }
-        let outcomes = if commits.is_empty() { Vec::new() } else { target.admin().set_offsets_of_groups(&commits)? };
-        for (((group, renews), (name, offsets)), outcome) in committing.into_iter().zip(commits).zip(outcomes) {
+        let commits: Vec<_> = committing.iter().map(|(group, offsets, _)| (&**group, offsets)).collect();
+        let outcomes = group_types::commit(target, &commits)?;
+        for ((group, offsets, renews), outcome) in committing.into_iter().zip(outcomes) {
             match outcome {
                 Err(error) if error.kind == ErrorKind::GroupHasMembers => group.worsen(GroupState::InUse),
                 Err(error) => group.worsen(GroupState::Failing(error)),
@@ -261,12 +319,14 @@ impl Syncer {
                         let committed = offsets.get(&position.target).map(|offset| offset.next_offset.0);
                         position.stored_at_target = committed.or(position.stored_at_target);
                     }
-                    let known = self.known.entry(name).or_default();
+                    shared.note_commit(&group.name, &offsets);
+                    let known = self.known.entry(group.name.clone()).or_default();
                     known.offsets.extend(offsets);
                     known.renewed = renews.then(Instant::now).or(known.renewed);
                 }
             }
         }
+        drop(shared);
         find_moved(target, groups);
         Ok(())
     }
@@ -298,10 +358,9 @@ impl Syncer {
 fn find_moved(target: &Cluster, groups: &mut [GroupStatus]) {
     let mut ahead = groups.iter_mut().filter(|group| group.state == GroupState::Ahead).peekable();
     if ahead.peek().is_some()
-        && let Ok(all) = target.groups()
-        && let Ok(empty) = target.empty_groups()
+        && let Ok(all) = target.list_groups()
     {
-        let busy = &BTreeSet::from_iter(all) - &BTreeSet::from_iter(empty);
+        let busy: BTreeSet<_> = all.iter().filter(|group| group.has_members).map(|group| &group.name).collect();
         ahead.filter(|group| busy.contains(&group.name)).for_each(|group| group.state = GroupState::InUse);
     }
 }
@@ -313,9 +372,14 @@ fn of_positions(group: &GroupStatus, all: &GroupOffsets) -> Offsets {
 }
 
 /// A group with its offsets at the source. `None` if it does not concern the route.
-fn status_of(view: &View, name: &str, offsets: Result<Arc<GroupOffsets>, Error>) -> Option<GroupStatus> {
+fn status_of(
+    view: &View,
+    name: &str,
+    group_type: &GroupType,
+    committed: Result<Committed, Error>,
+) -> Option<GroupStatus> {
     let concerns = |topic| view.topics.contains_key(topic) || view.copies_of_target.contains(topic);
-    let (mut state, offsets) = match &offsets {
+    let (mut state, offsets) = match committed.as_ref().map(|committed| &committed.offsets) {
         Ok(offsets) if !offsets.iter().any(|(place, _)| concerns(&place.topic)) => return None,
         // The group of a mirror.
         Ok(offsets) if offsets.iter().any(|(_, offset)| parsed(offset).owner().is_some()) => return None,
@@ -329,19 +393,24 @@ fn status_of(view: &View, name: &str, offsets: Result<Arc<GroupOffsets>, Error>)
         state = GroupState::Incomplete;
     }
     copied.sort_by(|(one, _), (other, _)| one.cmp(other));
+    let is_inexact = |source: &TopicPartition| committed.as_ref().is_ok_and(|found| found.inexact.contains(source));
     let position = |(source, offset): (TopicPartition, GroupOffset)| Position {
         target: view.at_target(&source),
+        repeats: is_inexact(&source).then_some(Repeats::StartOffset),
         source,
         next_at_source: offset.next_offset.0,
         metadata: offset.metadata,
+        target_start: 0,
         next_at_target: None,
         is_copied: false,
         is_exact: false,
         stored_at_target: None,
         missing: 0,
+        waits_for: None,
     };
     Some(GroupStatus {
         name: name.to_owned(),
+        group_type: group_type.clone(),
         state,
         positions: copied.into_iter().cloned().map(position).collect(),
         left_out,

@@ -35,6 +35,8 @@ pub(super) struct Question {
     pub target: TopicPartition,
     /// The first available offset of the target partition.
     pub target_start: i64,
+    /// Whether other routes write the target partition. The result is then after their records, at the next copy.
+    pub is_shared: bool,
 }
 
 /// The translation of an offset.
@@ -100,6 +102,11 @@ impl Translator {
     /// Whether everything before this source offset is copied.
     pub fn has_copied(&self, source: &TopicPartition, next: i64) -> bool {
         self.places.get(source).is_some_and(|places| places.has_copied(next))
+    }
+
+    /// The first and the newest mark of a partition.
+    pub fn marks(&self, source: &TopicPartition) -> Option<(Mark, Mark)> {
+        self.places.get(source)?.ends()
     }
 
     /// The translation of an offset. `None` if it is not known yet.
@@ -203,7 +210,11 @@ impl Translator {
     }
 
     fn place(&self, question: &Question) -> Mapping {
-        self.places.get(&question.source).map_or(Mapping::Unknown, |places| places.of(question.next))
+        match self.places.get(&question.source) {
+            Some(places) if question.is_shared => places.of_next_copy(question.next),
+            Some(places) => places.of(question.next),
+            None => Mapping::Unknown,
+        }
     }
 }
 
@@ -232,9 +243,19 @@ impl Search<'_> {
             return self.compare_between(question, first, after).map(Searched::compared).map(Some);
         }
         let sequence = before.sequence + counted.records;
-        let offset =
-            self.scanner.find_number(target, Number { producer: places.producer, sequence }, (before, after))?;
-        places.add(Mark { source: counted.until, sequence, target: offset });
+        let number = Number { producer: places.producer, sequence };
+        let offset = match places.mark_after(sequence) {
+            _ if !question.is_shared => self.scanner.find_number(target, number, (before, after))?,
+            Some(after) => self.scanner.find_number_among_others(target, number, (before, after))?,
+            None => {
+                // The next copy does not exist yet. Until then, this mark is the result.
+                places.add(Mark { source: counted.until, sequence, target: after.target });
+                return Ok(None);
+            }
+        };
+        if counted.until > before.source {
+            places.add(Mark { source: counted.until, sequence, target: offset });
+        }
         Ok((counted.until == *next).then_some(Searched { found: Translation::at(offset), due: None }))
     }
 

@@ -1,0 +1,106 @@
+//! Reads and commits the offsets of groups with the requests of their types. Blocks.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use common::ids::TopicPartition;
+use common::offsets::NextOffset;
+use common::reason::Side;
+use kafka::client::admin::{GroupOffsets, GroupType, StartOffsets};
+use kafka::client::offsets::GroupOffset;
+use kafka::error::{Error, ErrorKind};
+
+use super::status::GroupStatus;
+use crate::leader::clusters::Cluster;
+
+/// The offsets of a group in one cluster.
+pub(super) struct Committed {
+    pub offsets: Arc<GroupOffsets>,
+    /// The partitions in which it may have processed records after its offset.
+    pub inexact: BTreeSet<TopicPartition>,
+}
+
+/// One result for each of these different groups.
+pub(super) fn read(
+    cluster: &Cluster,
+    side: Side,
+    groups: &[(&String, &GroupType)],
+) -> Result<Vec<Result<Committed, Error>>, Error> {
+    let names_of = |wanted: GroupType| -> Vec<String> {
+        groups.iter().filter(|(_, group_type)| **group_type == wanted).map(|(name, _)| (*name).clone()).collect()
+    };
+    let mut found = BTreeMap::new();
+    let consumer_groups = names_of(GroupType::Consumer);
+    for (name, offsets) in consumer_groups.iter().zip(cluster.offsets_of_groups(&consumer_groups)?) {
+        found.insert(name, offsets.map(|offsets| Committed { offsets, inexact: BTreeSet::new() }));
+    }
+    let share_groups = names_of(GroupType::Share);
+    for (name, offsets) in share_groups.iter().zip(cluster.admin().start_offsets(&share_groups)?) {
+        found.insert(name, offsets.map(|offsets| of_share_group(offsets, side)));
+    }
+    Ok(groups
+        .iter()
+        .map(|&(name, group_type)| found.remove(name).unwrap_or_else(|| Err(unknown(group_type))))
+        .collect())
+}
+
+/// One outcome for each of these different groups.
+pub(super) fn commit(
+    target: &Cluster,
+    commits: &[(&GroupStatus, &GroupOffsets)],
+) -> Result<Vec<Result<(), Error>>, Error> {
+    let commits_of = |wanted: GroupType| -> Vec<(String, GroupOffsets)> {
+        let commits = commits.iter().filter(|(group, _)| group.group_type == wanted);
+        commits.map(|&(group, offsets)| (group.name.clone(), offsets.clone())).collect()
+    };
+    let mut outcomes = BTreeMap::new();
+    let consumer_groups = commits_of(GroupType::Consumer);
+    if !consumer_groups.is_empty() {
+        let names = consumer_groups.iter().map(|(name, _)| name);
+        outcomes.extend(names.zip(target.admin().set_offsets_of_groups(&consumer_groups)?));
+    }
+    let share_groups = commits_of(GroupType::Share);
+    let names = share_groups.iter().map(|(name, _)| name);
+    outcomes.extend(names.zip(target.admin().set_start_offsets(&share_groups)?));
+    let groups = commits.iter().map(|(group, _)| group);
+    Ok(groups.map(|group| outcomes.remove(&group.name).unwrap_or_else(|| Err(unknown(&group.group_type)))).collect())
+}
+
+fn of_share_group(starts: StartOffsets, side: Side) -> Committed {
+    let mut offsets = GroupOffsets::new();
+    let mut inexact = BTreeSet::new();
+    for (partition, start) in starts {
+        // Until the first acknowledgement, only the leader of the partition knows where the group has started. Without
+        // an offset, it would start at the end of the target.
+        let Some(next_offset) = start.offset.or((side == Side::Source).then_some(NextOffset::ZERO)) else { continue };
+        if !start.is_exact {
+            inexact.insert(partition.clone());
+        }
+        offsets.push((partition, GroupOffset { next_offset, leader_epoch: None, metadata: String::new() }));
+    }
+    Committed { offsets: Arc::new(offsets), inexact }
+}
+
+fn unknown(group_type: &GroupType) -> Error {
+    Error::new(
+        ErrorKind::Unsupported,
+        format_args!("this release does not know the group type {:?}", group_type.name()),
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use kafka::fake::FakeCluster;
+
+    use super::*;
+
+    #[test]
+    fn a_group_that_cannot_move_fails_alone() {
+        let names = ["a", "b", "c"].map(str::to_owned);
+        let types = [GroupType::Unknown("queue".to_owned()), GroupType::Consumer, GroupType::Share];
+        let groups = Vec::from_iter(names.iter().zip(&types));
+        let found = read(&Cluster::from(&FakeCluster::new("west")), Side::Source, &groups).unwrap();
+        let errors = Vec::from_iter(found.into_iter().map(|result| result.err().map(|error| error.kind)));
+        assert_eq!(errors, [Some(ErrorKind::Unsupported), None, Some(ErrorKind::Unsupported)]);
+    }
+}

@@ -1,0 +1,73 @@
+//! Decides the offset of a group in a target partition that several routes write. Pure.
+//!
+//! ```text
+//!   target:  w w n n W n W N N      lowercase: the group has read this record at its source
+//!                    ^     ^
+//!                    │     └ the limit of route north
+//!                    └ the limit of route west, and the offset of the group
+//! ```
+//!
+//! Copies are only appended. So a limit stays safe while its source does not respond, and when another route joins.
+
+use common::ids::RouteName;
+
+/// How far the copies of one route let a group advance. All offsets are those of the target.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(super) struct Limit {
+    /// No unread copy is before this offset.
+    pub offset: i64,
+    /// Whether an unread copy is at that offset. If not, a greater offset can be right, too.
+    pub is_unread: bool,
+    /// The copies that the group has read are before this offset.
+    pub read_until: i64,
+}
+
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub(super) struct Combined<'a> {
+    pub offset: i64,
+    /// The route whose limit keeps the group before records that it may have read.
+    pub held_by: Option<&'a RouteName>,
+}
+
+/// The offset by the limits of all routes. `current` is the one that the group has at the target.
+pub(super) fn combine<'a>(limits: &[(&'a RouteName, Limit)], current: Option<i64>) -> Option<Combined<'a>> {
+    let (route, least) = *limits.iter().min_by_key(|(_, limit)| limit.offset)?;
+    // The records after the last copy are from producers at the target.
+    let read_until = limits.iter().map(|(_, limit)| limit.read_until).max()?;
+    let skips = |current: &i64| limits.iter().any(|(_, limit)| limit.is_unread && limit.offset < *current);
+    let kept = current.filter(|current| !skips(current)).unwrap_or(0);
+    let offset = least.offset.min(read_until).max(kept);
+    Some(Combined { offset, held_by: (offset < read_until).then_some(route) })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn unread(offset: i64) -> Limit {
+        Limit { offset, is_unread: true, read_until: offset }
+    }
+
+    fn read(read_until: i64, offset: i64) -> Limit {
+        Limit { offset, is_unread: false, read_until }
+    }
+
+    #[test]
+    fn a_group_gets_the_first_unread_copy_of_any_route() {
+        let [west, north]: [RouteName; 2] = ["west", "north"].map(|name| name.parse().unwrap());
+        for (case, of_west, of_north, current, offset, held_by) in [
+            ("both have unread copies", unread(20), unread(190), None, 20, Some(&west)),
+            ("the current offset skips some", unread(20), unread(190), Some(190), 20, Some(&west)),
+            ("one source is read", read(100, 200), unread(190), Some(20), 190, None),
+            ("both are read", read(100, 200), read(200, 200), Some(190), 200, None),
+            ("a producer has written to the target", read(100, 230), read(200, 230), None, 200, None),
+            ("a copy is in flight", read(100, 100), read(200, 200), Some(200), 200, None),
+            ("a source has stopped responding", read(100, 200), read(300, 300), Some(200), 200, Some(&west)),
+        ] {
+            let mut limits = [(&west, of_west), (&north, of_north)];
+            assert_eq!(combine(&limits, current), Some(Combined { offset, held_by }), "{case}");
+            limits.reverse();
+            assert_eq!(combine(&limits, current), Some(Combined { offset, held_by }), "{case}");
+        }
+    }
+}

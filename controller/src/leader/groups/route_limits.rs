@@ -1,0 +1,112 @@
+//! Finds the limits of one route in the target partitions that it shares with others. Blocks.
+
+use std::collections::BTreeMap;
+
+use common::ids::TopicPartition;
+use kafka::error::Error;
+
+use super::limits::Limit;
+use super::shared::Limits;
+use super::status::GroupStatus;
+use super::translate::{Question, Translator};
+use super::view::View;
+use crate::leader::clusters::Cluster;
+
+/// The shared partitions of a route whose offsets could be read, by source partition.
+pub(super) struct Logs(BTreeMap<TopicPartition, Log>);
+
+struct Log {
+    /// The first available offset of the source.
+    start: Question,
+    source_end: i64,
+    target_end: i64,
+}
+
+impl Logs {
+    pub fn read(view: &View, [source, target]: &[Cluster; 2]) -> Result<Self, Error> {
+        let sources = view.shared_sources();
+        let targets: Vec<_> = sources.iter().map(|source| view.at_target(source)).collect();
+        // The target first: each copy that it has then is before the end of the source.
+        let at_target = target.starts(&targets)?.into_iter().zip(target.ends(&targets)?);
+        let at_source = source.starts(&sources)?.into_iter().zip(source.fresh().ends(&sources)?);
+        let mut logs = BTreeMap::new();
+        for ((source, target), offsets) in sources.into_iter().zip(targets).zip(at_source.zip(at_target)) {
+            let ((Ok(source_start), Ok(source_end)), (Ok(target_start), Ok(target_end))) = offsets else { continue };
+            let start =
+                Question { source, next: source_start.0, target, target_start: target_start.0, is_shared: true };
+            logs.insert(start.source.clone(), Log { start, source_end: source_end.0, target_end: target_end.0 });
+        }
+        Ok(Self(logs))
+    }
+
+    /// What `limits` needs translated besides the offsets of the groups.
+    pub fn questions(&self, translator: &Translator) -> Vec<Question> {
+        let mut questions = Vec::new();
+        for log in self.0.values() {
+            questions.push(log.question(log.first_offset(translator)));
+            questions.extend(translator.marks(&log.start.source).map(|(first, _)| log.question(first.source)));
+        }
+        questions
+    }
+
+    /// By target partition. `is_complete` tells whether the source has listed all its groups.
+    pub fn limits(
+        &self,
+        view: &View,
+        translator: &Translator,
+        groups: &[GroupStatus],
+        is_complete: bool,
+    ) -> BTreeMap<TopicPartition, Limits> {
+        let unreadable = groups.iter().filter(|group| group.positions.is_empty() && group.failure().is_some());
+        let unknown: BTreeMap<_, _> = unreadable.map(|group| (group.name.clone(), None)).collect();
+        let mut all = BTreeMap::new();
+        for log in self.0.values() {
+            let first = log.limit(view, translator, log.first_offset(translator)).filter(|_| is_complete);
+            let other_groups = first.map(|limit| Limit { read_until: 0, ..limit });
+            all.insert(log.start.target.clone(), Limits { groups: unknown.clone(), other_groups });
+        }
+        for group in groups {
+            for position in &group.positions {
+                let Some((log, limits)) = self.0.get(&position.source).zip(all.get_mut(&position.target)) else {
+                    continue;
+                };
+                limits.groups.insert(group.name.clone(), log.limit(view, translator, position.next_at_source));
+            }
+        }
+        all
+    }
+}
+
+impl Log {
+    fn question(&self, next: i64) -> Question {
+        Question { next, ..self.start.clone() }
+    }
+
+    /// The source offset of a group that has read nothing. The target can have records that the source has deleted.
+    fn first_offset(&self, translator: &Translator) -> i64 {
+        translator.marks(&self.start.source).map_or(0, |(first, _)| first.source.min(self.start.next))
+    }
+
+    /// The limit for a group with this source offset.
+    fn limit(&self, view: &View, translator: &Translator, next: i64) -> Option<Limit> {
+        let source = &self.start.source;
+        let has_read_source = next >= self.source_end;
+        let Some((first, newest)) = translator.marks(source) else {
+            if has_read_source {
+                return Some(Limit { offset: self.target_end, ..Limit::default() });
+            }
+            return (!view.has_marks).then(Limit::default);
+        };
+        let translate = |next| Some(translator.get(&self.question(next)).ok()??.offset);
+        let mut found = translate(next)?;
+        if next < first.source && found == first.target {
+            // Records of other routes can be between that mark and the first copy.
+            found = translate(first.source)?;
+        }
+        let found = found.max(self.start.target_start);
+        let is_unread = found < newest.target;
+        let has_read_all = !is_unread && (has_read_source || translator.has_copied(source, self.source_end));
+        let offset = if has_read_all { found.max(self.target_end) } else { found };
+        Some(Limit { offset, is_unread, read_until: found })
+    }
+}

@@ -1,0 +1,59 @@
+//! A share group continues at the target, or the switch names it.
+
+use replisome_tests::admin::Admin;
+use replisome_tests::fleet::{Fleet, PATIENCE};
+use replisome_tests::groups::{records, wait_for_state};
+use replisome_tests::jars::Jars;
+use replisome_tests::java::Program;
+use replisome_tests::kafka_cluster::shared;
+use replisome_tests::produce::{NewRecord, Producer};
+use replisome_tests::proxy::{ApiKey, Proxy};
+use replisome_tests::wait;
+
+const TOPIC: &str = "queued-jobs";
+const GROUP: &str = "queued-workers";
+
+#[test]
+fn a_share_group_gets_its_remaining_records_at_the_target_or_stops_the_switch() {
+    let reader = Program::compile(Jars::Kafka, "ShareReader", include_str!("../../java/ShareReader.java"));
+    let (west, east) = shared();
+    let admin = Admin::new(west.bootstrap());
+    admin.create_topic(TOPIC, 2, &[]);
+    let producer = Producer::new(west.bootstrap());
+    producer.send_all(TOPIC, &records("deleted", 30));
+    admin.delete_records(TOPIC, 0, 30);
+    producer.send_all(TOPIC, &records("done", 100));
+    reader.run(&[west.bootstrap(), GROUP, TOPIC, "100", "earliest"]);
+    producer.send_all(TOPIC, &records("left", 60));
+
+    let older = Proxy::to(east.bootstrap());
+    older.limit_versions(&[(ApiKey::DescribeShareGroupOffsets, -1), (ApiKey::AlterShareGroupOffsets, -1)]);
+    let fleet = Fleet::start(1, 1);
+    let flags = ["--include", TOPIC, "--groups", GROUP];
+    fleet.add_route("jobs", west, east, &flags);
+    wait_for_state(&fleet, &[GROUP.to_owned()], "synced");
+    let group = fleet.json(&["group", "describe", "--route", "jobs", GROUP]);
+    assert_eq!(group["type"], "share", "{group:#}");
+    assert_eq!(group["offsets"][0]["source_offset"], 130, "{group:#}");
+    assert_eq!(group["offsets"][0]["stored_offset"], 100, "{group:#}");
+    assert!(group["trouble"].is_null(), "{group:#}");
+
+    // The group has acknowledged nothing in this partition, so the source has no start offset for it.
+    producer.send_all(TOPIC, &[NewRecord::new(1, "key", "left 60")]);
+    fleet.ok(&["route", "wait", "jobs"]);
+    fleet.ok(&["cluster", "add", "older", "--bootstrap", older.bootstrap()]);
+    let add = ["route", "add", "old", "--source", "west", "--target", "older", "--rename", "older.{topic}"];
+    fleet.ok(&[&add[..], &flags].concat());
+    let printed = reader.run(&[east.bootstrap(), GROUP, TOPIC, "61", "latest"]);
+    let mut values = printed.after("value: ");
+    values.sort_by_key(|value| (value.len(), *value));
+    assert_eq!(values, Vec::from_iter((0..=60).map(|number| format!("left {number}"))));
+
+    wait::until_true("the group is failing at the older broker", PATIENCE, || {
+        fleet.cli(&["group", "list", "--route", "old"]).stdout.contains("failing")
+    });
+    let refused = fleet.cli(&["route", "switch", "old"]);
+    println!("{refused}");
+    refused.expect(4, &["unread-records"]);
+    assert!(refused.to_string().contains(GROUP), "{refused}");
+}
