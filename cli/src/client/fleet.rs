@@ -1,8 +1,8 @@
 //! What a command works with, and the requests that several commands send.
 
 use proto::v1::{
-    ChangeReply, ListGroupsRequest, ListRoutesRequest, ListTopicsRequest, RequestContext, Route, RouteOptions, Topic,
-    TranslateOffsetsRequest,
+    ChangeReply, GetTopologyRequest, ListGroupsRequest, ListRoutesRequest, ListTopicsRequest, RequestContext, Route,
+    RouteOptions, Topic, TranslateOffsetsRequest,
 };
 use tonic::{Response, Status};
 
@@ -50,6 +50,11 @@ pub async fn check_recent_leader(fleet: &Fleet) -> Result<(), Failure> {
 /// Checks that the leader would not ignore one of these options.
 pub async fn check_options(fleet: &Fleet, options: Option<RouteOptions>) -> Result<(), Failure> {
     match options {
+        Some(options) if options.follow_settings == Some(false) => {
+            // Both came with the same release.
+            let call = async |mut admin: super::Admin| admin.get_topology(GetTopologyRequest::default()).await;
+            fleet.client.read(call).await.map(drop)
+        }
         Some(options) if options.identical_offsets() || options.rate_limit_bytes() > 0 => {
             check_recent_leader(fleet).await
         }

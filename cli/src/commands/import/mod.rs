@@ -17,6 +17,7 @@ use clap::Subcommand;
 use common::config::{ClientProperties, ClusterConfig, NameFilter};
 use common::ids::TopicName;
 use common::plural::{counted, counted_with};
+use common::route_options::RouteOptions;
 use controller::leader::topics::NameMatcher;
 
 use super::apply::{FleetFile, Properties, RouteFile, TopicFile};
@@ -197,6 +198,7 @@ pub fn converted(setup: &Setup, files: &Files) -> Result<FleetFile, Vec<String>>
             exclude_groups: exclude_groups.iter().cloned().chain(own_groups).collect(),
             rename: rename.clone().unwrap_or_default(),
             start: starts_at_end.then(|| "latest".to_owned()),
+            options: RouteOptions { follow_settings: !flow.leaves_settings, ..RouteOptions::default() },
             ..RouteFile::between(source.clone(), target.clone())
         };
         if fleet.routes.insert(flow.name(), route).is_some() {

@@ -49,6 +49,8 @@ pub struct Route {
     pub topics: BTreeMap<String, String>,
     /// Whether partitions without a position skip their existing records.
     pub starts_at_end: bool,
+    /// Whether target topics keep the settings with which they were created.
+    pub leaves_settings: bool,
     /// The name of its connector, if several copy between the same clusters.
     pub connector: Option<String>,
 }
@@ -128,5 +130,6 @@ impl Route {
             .with("--exclude-groups", &self.exclude_groups)
             .with("--rename", &self.rename)
             .with("--start", self.starts_at_end.then_some("latest"))
+            .with("--follow-settings", self.leaves_settings.then_some("off"))
     }
 }

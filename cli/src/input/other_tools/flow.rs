@@ -81,6 +81,7 @@ impl Flow<'_> {
             exclude_groups,
             rename: (!policy.is_identity && !prefix.is_empty()).then(|| format!("{prefix}{{topic}}")),
             starts_at_end: self.starts_at_end(keys),
+            leaves_settings: self.leaves_settings(keys),
             connector: None,
             topics: BTreeMap::new(),
         };
@@ -198,6 +199,11 @@ impl Flow<'_> {
             keys.pass(&[entry.key], why);
         }
         (groups, self.patterns(keys, &EXCLUDE, &EXCLUDED_GROUPS))
+    }
+
+    fn leaves_settings(&self, keys: &mut Keys<'_>) -> bool {
+        const NAME: &str = "sync.topic.configs.enabled";
+        keys.peek(&(self.keys_of)(NAME)).is_some() && !self.is_on(keys, NAME)
     }
 
     fn starts_at_end(&self, keys: &mut Keys<'_>) -> bool {

@@ -27,7 +27,7 @@ const AGREEING: [(&str, &str); 6] = [
 const REASONS: &[(&[&str], &str)] = &[
     (&["sync.topic.acls.enabled"], ACLS),
     (&["sync.topic.configs.enabled"],
-        "a route copies the settings of topics; with manage-topics = false it neither changes nor creates topics"),
+        "no enabled flow reads it at this place; a route has follow-settings for it"),
     (&["config.properties.exclude", "config.properties.blacklist", "config.property.filter.class", "use.defaults.from"],
         "a route copies the settings of topics, except those for brokers, storage and timestamps, and those changed at the target"),
     (&["replication.factor"], "new topics get the default.replication.factor of the target's brokers"),

@@ -110,7 +110,6 @@ fn each_key_is_taken_over_or_named_with_its_reason() {
     let named = [
         ("auto.offset.reset = latest", "ALIAS.consumer.auto.offset.reset"),
         ("sync.topic.acls.enabled = true", "acls = true"),
-        ("a->b.sync.topic.configs.enabled = false", "manage-topics = false"),
         ("refresh.topics.enabled = true", "without it"),
         ("replication.factor = 3", "default.replication.factor"),
         ("b.producer.compression.type = zstd", "add it to its cluster"),
@@ -158,5 +157,17 @@ fn flows_in_both_directions_have_a_warning_if_names_stay() {
     for (more, loops) in [("", false), (IDENTITY, true)] {
         let text = recognize(format!("{ONE_FLOW}b->a.enabled = true\n{more}").as_bytes()).unwrap();
         assert_eq!(text.contains("in a loop"), loops, "{text}");
+    }
+}
+
+#[test]
+fn a_flow_that_syncs_no_settings_becomes_a_route_that_does_not_follow_them() {
+    for (lines, expected) in [
+        ("", false),
+        ("sync.topic.configs.enabled = false", true),
+        ("a->b.sync.topic.configs.enabled = false", true),
+        ("sync.topic.configs.enabled = false\na->b.sync.topic.configs.enabled = true", false),
+    ] {
+        assert_eq!(with(lines).setup.routes[0].leaves_settings, expected, "{lines}");
     }
 }
