@@ -127,6 +127,11 @@ impl RouteSettings {
         self.options.provenance == Provenance::Header
     }
 
+    /// Whether target topics get later changes of the settings of their source topics.
+    pub fn follows_settings(&self) -> bool {
+        self.manage_topics && self.options.follow_settings
+    }
+
     /// The flag of a setting that only whole batches support.
     pub fn needs_batches(&self) -> Option<&'static str> {
         let flags = [

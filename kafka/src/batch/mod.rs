@@ -20,6 +20,7 @@ mod builder;
 mod checksum;
 mod codec;
 mod filler;
+mod footprint;
 #[cfg(any(test, feature = "fuzz"))]
 pub mod fuzz;
 mod header;
@@ -34,6 +35,7 @@ use bytes::Bytes;
 pub use builder::Builder;
 pub use codec::Codec;
 pub use filler::{FILLERS_MAX, fillers, marker_epoch};
+pub use footprint::{Footprint, MARKER_BYTES};
 #[cfg(any(test, feature = "fake"))]
 pub(crate) use header::{APPEND_TIME, CONTROL, TRANSACTIONAL};
 pub use header::{HEADER_BYTES, Header};

@@ -37,6 +37,14 @@ pub trait ClusterAdmin: Send + Sync {
         Ok(())
     }
 
+    /// Checks that a broker accepts markers from this client, and writes none.
+    ///
+    /// # Errors
+    /// `Unsupported` if it lacks or refuses the request, and `ClusterDenied` without the permission.
+    fn check_markers(&self) -> Result<(), Error> {
+        Ok(())
+    }
+
     /// Every topic we may see, with its partition count.
     fn topics(&self) -> Result<BTreeMap<TopicName, u32>, Error>;
 
@@ -185,6 +193,26 @@ impl TopicConfigs {
     /// The value in force.
     pub fn value(&self, key: &str) -> Option<&str> {
         self.0.get(key)?.value.as_deref()
+    }
+
+    /// Whether retention and DeleteRecords apply to the topic.
+    pub fn deletes(&self) -> bool {
+        self.value("cleanup.policy").is_none_or(|policy| policy.contains("delete"))
+    }
+
+    /// The size beyond which a partition loses its oldest records, if there is one.
+    pub fn retention_bytes(&self) -> Option<u64> {
+        self.value("retention.bytes").filter(|_| self.deletes())?.parse().ok()
+    }
+
+    /// The settings after these values are set on the topic.
+    #[must_use]
+    pub fn with(&self, values: &BTreeMap<String, String>) -> Self {
+        let mut configs = self.clone();
+        for (key, value) in values {
+            configs.0.insert(key.clone(), TopicConfig { value: Some(value.clone()), is_override: true });
+        }
+        configs
     }
 }
 

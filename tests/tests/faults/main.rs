@@ -29,6 +29,7 @@ mod other_brokers;
 mod provenance;
 mod rate_limit;
 mod refused_producers;
+mod safe_settings;
 mod same_configuration;
 mod share_groups;
 mod stranded_records;

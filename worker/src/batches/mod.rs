@@ -21,6 +21,7 @@ mod placement;
 mod read_back;
 mod reader;
 mod recovery;
+mod retention;
 mod search;
 mod sequence_check;
 mod transform;

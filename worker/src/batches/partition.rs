@@ -37,6 +37,7 @@ use super::outage::Outage;
 use super::read_back::WriteResult;
 use super::reader::{Read, ReadError, Reader};
 use super::recovery::{Recovery, Resume};
+use super::retention::RetentionGuard;
 use super::search::{Found, Search, Step};
 use super::sequence_check::{SequenceCheck, Sequences};
 use super::turns::Gate;
@@ -65,6 +66,7 @@ pub struct Partition {
     sequence_check: SequenceCheck,
     /// Set if offsets are kept identical.
     gaps: Option<Gaps>,
+    retention: RetentionGuard,
     outage: Outage,
     /// The open request of the stage, and when the last one was answered.
     fetch: Option<RequestId>,
@@ -179,6 +181,7 @@ impl Partition {
             recovery: Recovery::default(),
             sequence_check: SequenceCheck::default(),
             gaps: None,
+            retention: RetentionGuard::default(),
             outage: Outage::default(),
             fetch: None,
             source_end: None,
@@ -428,6 +431,14 @@ impl Partition {
         }
         if fetched.batches.is_empty() {
             self.retry_at = Some(now.instant + BACKOFF.first);
+        }
+        let fills_gaps = !reader.is_skipping() && self.gaps.as_ref().is_some_and(|gaps| gaps.differing.until <= next);
+        if let Some(limit) = self.claim.limits().retention_bytes.filter(|_| fills_gaps) {
+            // The target of a reverse route has the earlier records from the start.
+            let has_copies = self.writer.number().sequence > 0 || self.recovery.trail().first().target > 0;
+            if let Err(reason) = self.retention.admit(&fetched, next, has_copies, limit) {
+                return self.claim.hold(reason, None, self.state(), now);
+            }
         }
         let read = reader.read(fetched, self.writer.size, self.marker.as_ref(), cx.room.is_slow);
         cx.read_bytes = Some(read.bytes);

@@ -17,6 +17,8 @@ pub struct Limits {
     pub batch_bytes_max: u64,
     /// Whether `cleanup.policy` contains `compact`. Each record then needs a key.
     pub compacted: bool,
+    /// `retention.bytes`, if it applies. Markers count towards it.
+    pub retention_bytes: Option<u64>,
     /// Whether `compression.type` is `uncompressed`. The broker then checks the size of the uncompressed batch.
     pub unpacks: bool,
     /// `max.message.bytes` of the source topic, if it is known. The source stored a larger record in a compressed
@@ -35,6 +37,7 @@ impl Limits {
     pub const NONE: Self = Self {
         batch_bytes_max: u64::MAX,
         compacted: false,
+        retention_bytes: None,
         unpacks: false,
         source_batch_bytes_max: None,
         has_one_window: false,
@@ -51,6 +54,7 @@ impl Limits {
         Self {
             batch_bytes_max: batch_bytes_max(configs),
             compacted: configs.value("cleanup.policy").is_some_and(|policy| policy.contains("compact")),
+            retention_bytes: configs.retention_bytes(),
             source_batch_bytes_max: None,
             unpacks: configs.value("compression.type") == Some("uncompressed"),
             has_one_window: number(BEFORE).is_none() && number(DIFFERENCE).is_some(),

@@ -3,6 +3,7 @@
 use common::ids::RouteName;
 use proto::v1::{self, CheckOutcome, RouteCheck};
 
+use super::marker_check::Markers;
 use super::route_check::{Access, compare};
 use super::routes;
 use crate::api::base::errors::ApiError;
@@ -28,12 +29,16 @@ pub async fn plan(api: &Api, asked: v1::PlanRouteRequest) -> Result<v1::PlanRout
     let preview = api.look(move |leading| preview(&leading.handle.state(), &route, command)).await??;
     let clusters = (preview.view.source.clone(), preview.view.target.clone());
     let settings = preview.view.settings.clone();
-    let (changes, access) = tokio::join!(
+    let markers = Markers::of(api, preview.view.clone());
+    let responses = tokio::try_join!(
         api.probes.ask_both(clusters.clone(), PATIENCE, move |source, target| preview.changes(source, target)),
-        Access::of_both(api, &settings, clusters)
+        async { Ok(tokio::join!(Access::of_both(api, &settings, clusters), markers)) }
     );
-    let (changes, topics) =
-        changes.map_err(|error| ApiError::Conflict(format!("a plan needs both clusters: {error}")))?;
+    let ((mut changes, topics), (access, markers)) =
+        responses.map_err(|error| ApiError::Conflict(format!("a plan needs both clusters: {error}")))?;
+    if let Some(markers) = markers {
+        markers.add_to_plan(&mut changes);
+    }
     let row = |Change { topics, action, detail }| {
         let (topic, target_topic) = topics.map(|(topic, target)| (topic.into(), target.into())).unwrap_or_default();
         v1::TopicChange { topic, target_topic, action: action.to_owned(), detail }

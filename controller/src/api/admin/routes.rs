@@ -9,6 +9,7 @@ use common::plural::counted_with;
 use common::states::RouteState;
 use kafka::error::Error;
 use proto::v1;
+use tokio::time::Instant;
 
 use super::engines::{self, TargetTopics};
 use super::outages::without_address_advice;
@@ -16,7 +17,7 @@ use super::pauses::Pauses;
 use super::route_conflicts::{self, Topics};
 use super::route_settings::{self, matcher};
 use super::same_cluster::{self, Comparison};
-use super::{clusters, failover_loss, path_change, route_recover, route_start, stranded};
+use super::{clusters, failover_loss, marker_check, path_change, route_recover, route_start, stranded};
 use crate::api::base::errors::ApiError;
 use crate::api::base::view::{Observed, Sum};
 use crate::api::base::{Api, parse};
@@ -28,6 +29,7 @@ pub type Troubles = BTreeMap<RouteName, Error>;
 /// Adds a route. Clusters that do not answer are accepted. Two names of one cluster are refused, because the route
 /// would copy its own copies.
 pub async fn add(api: &Api, asked: v1::AddRouteRequest) -> Result<v1::ChangeReply, ApiError> {
+    let received_at = Instant::now();
     let context = parse::asked(asked.context.clone())?;
     // A repeated request could select another engine, so it gets the first answer.
     if let Some(reply) = api.repeated(&context).await? {
@@ -63,7 +65,14 @@ pub async fn add(api: &Api, asked: v1::AddRouteRequest) -> Result<v1::ChangeRepl
         route_start::wait_for_deletion(api, &route).await?;
         route_start::after_copies(api, paused, &settings, source).await?;
     }
-    path_change::propose(api, context, Command::AddRoute { route, settings }, notes).await
+    // An older CLI adds the reverse route during a failover, which must not wait for the lost cluster.
+    let may_get_markers = settings.options.keeps_offsets() && settings.way_back_of.is_none();
+    let command = Command::AddRoute { route: route.clone(), settings };
+    let mut reply = path_change::propose(api, context, command, notes).await?;
+    if may_get_markers {
+        reply.notes.extend(marker_check::notes(api, &route, received_at).await);
+    }
+    Ok(reply)
 }
 
 /// The settings of a new route, and notes on it.
@@ -115,12 +124,20 @@ async fn check_workers(api: &Api, route: &RouteName, settings: &RouteSettings) -
 
 /// Changes settings of a route.
 pub async fn update(api: &Api, asked: v1::UpdateRouteRequest) -> Result<v1::ChangeReply, ApiError> {
+    let received_at = Instant::now();
     let context = parse::asked(asked.context.clone())?;
     if let Some(reply) = api.repeated(&context).await? {
         return Ok(reply);
     }
     let (command, notes) = check_update(api, asked).await?;
-    path_change::propose(api, context, command, notes).await
+    let mut reply = path_change::propose(api, context, command.clone(), notes).await?;
+    if let Command::UpdateRoute { route, from, to, .. } = command
+        && to.options.keeps_offsets()
+        && (!from.options.keeps_offsets() || from.filter != to.filter)
+    {
+        reply.notes.extend(marker_check::notes(api, &route, received_at).await);
+    }
+    Ok(reply)
 }
 
 /// The command for an update, and notes on it.

@@ -138,6 +138,7 @@ pub fn survey(leading: &Leadership) -> Survey {
         (Kind::Quotas, quotas.problems(&state)),
         (Kind::Quotas, of_rate_limits(&routes, &leading.handle.rate_limited())),
         (Kind::Topics, Vec::from_iter(problems::of_timestamps(&state, &notes))),
+        (Kind::Topics, super::settings_check::problems(&notes)),
         (Kind::Topics, problems::of_acls(&notes).collect()),
         (Kind::Routes, problems::of_retired(&state, &troubles)),
         (Kind::Balancing, Vec::from_iter(problems::of_balance(state.balance()))),

@@ -14,6 +14,7 @@ use kafka::client::acl::Acl;
 use kafka::client::admin::{
     ClusterAdmin, GroupOffsets, GroupType, ListedGroup, OffsetQuery, TopicConfigs, TopicDescription,
 };
+use kafka::client::batches::BatchClient;
 use kafka::client::offsets::{GroupOffset, GroupStore, OffsetStore};
 use kafka::error::{Error, ErrorKind};
 
@@ -97,6 +98,11 @@ impl Cluster {
 
     pub fn admin(&self) -> &dyn ClusterAdmin {
         &*self.client.0.admin
+    }
+
+    /// A new client that reads batches of this cluster as the source, and of `target`.
+    pub fn batch_client(&self, target: &Self) -> Result<Box<dyn BatchClient>, Error> {
+        self.client.0.access.batch_client(&self.client.0.config, &target.client.0.config)
     }
 
     /// Reads and commits the offsets of a group.

@@ -6,18 +6,25 @@
 //! ```
 //!
 //! So a new leader recognises a value that the previous one has set in its last moment, and does not take it for an
-//! operator's.
+//! operator's. A shared target topic takes only the changes that `shared_target` allows. With identical offsets, a
+//! lower limit on the size waits for `marker_watch`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use common::ids::TopicName;
+use common::command;
+use common::ids::{RouteName, TopicName};
+use common::plural;
 use kafka::client::admin::TopicConfigs;
 use kafka::error::{Error, ErrorKind};
 use tokio::time::Instant;
 
-use super::configs::{comparable, is_compacted, listed, replaces_timestamps};
+use super::configs::{
+    CLEANUP_POLICY, RETENTION_BYTES, comparable, is_compacted, listed, not_copied, replaces_timestamps,
+};
 use super::create::each;
+use super::marker_survey::Retention;
+use super::shared_target::{Peer, is_safe, widening};
 use crate::leader::clusters::Cluster;
 use crate::state::{ConfigBaseline, SyncChange, Synced};
 
@@ -45,6 +52,35 @@ struct Known {
     is_refused: bool,
     /// Whether a cluster refused to tell the settings when they were last read.
     is_hidden: bool,
+    /// Whether both clusters have responded, at least with a refusal.
+    is_compared: bool,
+    retention: Option<Retention>,
+    /// A lower limit that the target gets once it is approved.
+    lower_retention: Option<Retention>,
+    approved_retention: Option<Retention>,
+    /// The other routes that write the topic.
+    peers: Vec<RouteName>,
+    /// The settings that have changed at the source and are not safe for the peers, with their values at the target. An
+    /// election drops them, so that the target stays as it is.
+    deferred: BTreeMap<String, String>,
+    /// What a shared target needs for this source, and did not get.
+    lacking: BTreeMap<String, String>,
+}
+
+/// What decides about the changes of a target topic.
+pub struct Rules {
+    pub mode: Mode,
+    pub peers: Vec<Peer>,
+    pub keeps_offsets: bool,
+}
+
+/// A topic with its current settings on both clusters.
+struct Pair<'a> {
+    topic: &'a TopicName,
+    /// The target topic.
+    name: &'a TopicName,
+    source: &'a TopicConfigs,
+    target: &'a TopicConfigs,
 }
 
 /// What an inspection may do with a topic.
@@ -56,12 +92,14 @@ pub enum Mode {
     Watch,
     /// The same, for a topic whose ids the table does not have. A baseline there belongs to an earlier topic.
     New,
+    /// Like `New`, but a shared target is widened before the first copy.
+    Join,
 }
 
 /// The news of one inspection, by source topic.
 #[derive(Debug, Default)]
 pub struct News {
-    /// Settings that the target topic has got.
+    /// Settings that the target topic has got, or has kept for another source.
     pub followed: Vec<(TopicName, String)>,
     pub warnings: Vec<(TopicName, String)>,
     /// The baselines that the table does not have.
@@ -90,7 +128,7 @@ impl ConfigSync {
         target: &Cluster,
         topics: impl Iterator<Item = (&'a TopicName, &'a TopicName)>,
         synced: Option<&Synced>,
-        mode: impl Fn(&TopicName) -> Mode,
+        rules: impl Fn(&TopicName) -> Rules,
     ) -> News {
         let (topics, now): (BTreeMap<_, _>, _) = (topics.collect(), Instant::now());
         self.0.retain(|topic, _| topics.contains_key(topic));
@@ -99,15 +137,18 @@ impl ConfigSync {
         let at_source = settings(|names| source.topic_configs(names), due.iter().map(|(topic, _)| *topic));
         let mut news = News::default();
         for (topic, name) in due {
-            let mode = mode(topic);
+            let rules = rules(topic);
+            let mode = rules.mode;
             let restore = || {
-                let baseline = synced.filter(|_| mode != Mode::New).and_then(|synced| synced.baseline(topic));
+                let is_new = matches!(mode, Mode::New | Mode::Join);
+                let baseline = synced.filter(|_| !is_new).and_then(|synced| synced.baseline(topic));
                 Known { baseline: baseline.cloned().unwrap_or_default(), ..Known::default() }
             };
             let known = self.0.entry(topic.clone()).or_insert_with(restore);
             known.read = Some(now);
             let (of_source, of_target) = (&at_source[topic], &at_target[name]);
             let mut errors = [of_source, of_target].into_iter().filter_map(|answer| answer.as_ref().err());
+            known.is_compared |= !errors.clone().any(|error| error.is_retryable());
             match errors.find(|error| error.kind == ErrorKind::TopicDenied) {
                 Some(error) if !known.is_hidden && mode == Mode::Follow => {
                     known.is_hidden = true;
@@ -119,23 +160,25 @@ impl ConfigSync {
             }
             // Without an answer, the last one stays valid.
             let Ok(configs) = of_target else { continue };
+            let mut applied = BTreeMap::new();
             if let Ok(of_source) = of_source {
                 known.settle_pending(configs);
-                let changed = known.changed(of_source, configs);
-                if changed.is_empty() {
-                    known.baseline.copied = comparable(of_source);
-                } else if mode == Mode::Follow {
-                    known.baseline.pending = changed;
-                    if synced.is_none_or(|synced| synced.has_baseline(topic, &known.baseline)) {
-                        known.set_pending(target, topic, name, of_source, &mut news);
-                    } else {
-                        known.read = None;
-                        news.awaits_table = true;
-                    }
-                }
+                known.note_peers(&rules.peers);
+                known.lower_retention = None;
+                known.lacking.clear();
+                let pair = Pair { topic, name, source: of_source, target: configs };
+                applied = if rules.peers.is_empty() {
+                    known.follow(target, &pair, &rules, synced, &mut news)
+                } else {
+                    known.follow_shared(target, &pair, &rules, synced.is_some(), &mut news)
+                };
+                // For a switch without the source.
+                known.baseline.copied.extend(not_copied(of_source));
             }
+            let configs = &configs.with(&applied);
             let before = known.clone();
             known.restamps = replaces_timestamps(configs);
+            known.retention = Some(Retention::of(configs));
             known.compacts =
                 is_compacted(configs) && of_source.as_ref().map_or(before.compacts, |source| !is_compacted(source));
             if known.restamps && !before.restamps {
@@ -171,6 +214,44 @@ impl ConfigSync {
         groups.into_iter().map(|(baseline, topics)| SyncChange::SetBaseline { baseline, topics }).collect()
     }
 
+    pub fn is_compared(&self, topic: &TopicName) -> bool {
+        self.0.get(topic).is_some_and(|known| known.is_compared)
+    }
+
+    /// That of the target topic, if it is known.
+    pub(super) fn retention(&self, topic: &TopicName) -> Option<Retention> {
+        self.0.get(topic)?.retention
+    }
+
+    /// What the target topic would have after a change that waits for approval.
+    pub(super) fn lower_retention(&self, topic: &TopicName) -> Option<Retention> {
+        self.0.get(topic)?.lower_retention
+    }
+
+    pub fn approve_lower_retention(&mut self, topic: &TopicName) {
+        if let Some(known) = self.0.get_mut(topic) {
+            known.approved_retention = known.lower_retention.take();
+            known.read = None;
+        }
+    }
+
+    /// The shared target topics that could not be widened, each with the remedy.
+    pub fn problems(&self, targets: &BTreeMap<TopicName, TopicName>) -> Vec<(String, String)> {
+        let problem = |(topic, known): (&TopicName, &Known)| {
+            let name = &targets[topic];
+            let what = format!(
+                "target topic {name} is shared with route {}, and can lose or refuse records without {}",
+                plural::listed(&known.peers),
+                listed(&known.lacking)
+            );
+            let values = listed(&known.lacking).replace(' ', "");
+            let alter =
+                command!("kafka-configs --bootstrap-server TARGET --alter --topic {} --add-config {}", name, values);
+            (what, format!("the route may not change it: {alter}"))
+        };
+        self.0.iter().filter(|(_, known)| !known.lacking.is_empty()).map(problem).collect()
+    }
+
     /// The topics whose target topic replaces timestamps.
     pub fn restamped(&self) -> BTreeSet<TopicName> {
         self.0.iter().filter(|(_, known)| known.restamps).map(|(topic, _)| topic.clone()).collect()
@@ -185,29 +266,145 @@ impl Known {
         self.baseline.copied.extend(arrived);
     }
 
-    /// Sets the pending values on target topic `name`. `source` has the settings that they are from.
-    fn set_pending(
+    /// The records of a removed route are still in the topic, so changes that were deferred for it are never made.
+    fn note_peers(&mut self, peers: &[Peer]) {
+        let routes: Vec<RouteName> = peers.iter().map(|peer| peer.route.clone()).collect();
+        if self.peers.iter().any(|route| !routes.contains(route)) {
+            self.deferred.clear();
+        }
+        self.peers = routes;
+    }
+
+    /// Lets a target topic follow its only source. Returns the values that it has got.
+    fn follow(
         &mut self,
-        target: &Cluster,
-        topic: &TopicName,
-        name: &TopicName,
-        source: &TopicConfigs,
+        cluster: &Cluster,
+        pair: &Pair<'_>,
+        rules: &Rules,
+        synced: Option<&Synced>,
         news: &mut News,
-    ) {
-        let list = listed(&self.baseline.pending);
-        let outcome = target.admin().set_topic_configs(name, &self.baseline.pending);
-        match &outcome {
-            Ok(()) => {
-                self.baseline = ConfigBaseline { copied: comparable(source), pending: BTreeMap::new() };
-                news.followed.push((topic.clone(), format!("target topic {name} follows its source: {list}")));
+    ) -> BTreeMap<String, String> {
+        let mut changes = self.changed(pair.source, pair.target);
+        if !changes.is_empty() && rules.mode != Mode::Follow {
+            return BTreeMap::new();
+        }
+        let mut copied = comparable(pair.source);
+        let retention = Retention::of(&pair.target.with(&changes));
+        let is_lower = retention.bytes.unwrap_or(u64::MAX) < pair.target.retention_bytes().unwrap_or(u64::MAX);
+        self.approved_retention.take_if(|approved| *approved != retention);
+        if rules.keeps_offsets && is_lower && self.approved_retention.is_none() {
+            self.lower_retention = Some(retention);
+            for key in [RETENTION_BYTES, CLEANUP_POLICY] {
+                changes.remove(key);
+                copied.extend(self.baseline.copied.get(key).map(|before| (key.to_owned(), before.clone())));
             }
+        }
+        self.baseline.pending = changes.clone();
+        if !changes.is_empty() && synced.is_some_and(|synced| !synced.has_baseline(pair.topic, &self.baseline)) {
+            self.read = None;
+            news.awaits_table = true;
+            return BTreeMap::new();
+        }
+        if !self.set(cluster, pair, &changes, news) {
+            return BTreeMap::new();
+        }
+        self.baseline = ConfigBaseline { copied, pending: BTreeMap::new() };
+        changes
+    }
+
+    /// The same for a topic with several sources. `has_baselines` tells whether the table keeps those of the peers.
+    fn follow_shared(
+        &mut self,
+        cluster: &Cluster,
+        pair: &Pair<'_>,
+        rules: &Rules,
+        has_baselines: bool,
+        news: &mut News,
+    ) -> BTreeMap<String, String> {
+        let Pair { topic, name, source, target } = *pair;
+        let needed = widening(target, source, |key| !has_baselines || self.may_widen(key, pair, &rules.peers));
+        let mut wanted = self.changed(source, target);
+        if matches!(rules.mode, Mode::Watch | Mode::New) {
+            if wanted.is_empty() && needed.is_empty() || self.baseline.copied.is_empty() {
+                self.baseline.copied = comparable(source);
+            }
+            // Only what another route has brought about is a problem. Defaults are the operator's choice here.
+            let is_from_peer = |key: &str| {
+                let is_set = target.0.get(key).is_some_and(|config| config.is_override);
+                let mut sources = rules.peers.iter().filter(|peer| peer.is_current).flat_map(|peer| &peer.source);
+                is_set && sources.any(|other| other.value(key) == target.value(key))
+            };
+            self.lacking = widening(target, source, is_from_peer);
+            return BTreeMap::new();
+        }
+        let deferred_before = std::mem::take(&mut self.deferred);
+        for (key, there) in deferred_before.iter().filter(|(key, there)| target.value(key) == Some(there.as_str())) {
+            if let Some(value) = source.value(key).filter(|value| *value != there.as_str()) {
+                wanted.insert(key.clone(), value.to_owned());
+            }
+        }
+        wanted.retain(|key, _| !needed.contains_key(key));
+        let mut changes = needed.clone();
+        for (key, value) in wanted {
+            if is_safe(&target.with(&changes), &key, &value, source, &rules.peers) {
+                changes.insert(key, value);
+                continue;
+            }
+            let there = target.value(&key).unwrap_or_default();
+            if !deferred_before.contains_key(&key) {
+                let text = format!(
+                    "target topic {name} keeps {key}={there} although its source has {value}, because it also has \
+                     the records of route {}",
+                    plural::listed(&self.peers)
+                );
+                news.followed.push((topic.clone(), text));
+            }
+            self.deferred.insert(key, there.to_owned());
+        }
+        if !self.set(cluster, pair, &changes, news) {
+            self.lacking = needed;
+            self.deferred.extend(deferred_before);
+            return BTreeMap::new();
+        }
+        if needed.contains_key(RETENTION_BYTES) {
+            let text = format!(
+                "target topic {name} has no limit on its size any more, because one source would push out the records \
+                 of another; watch its disks, or give it a retention.bytes that no source has"
+            );
+            news.warnings.push((topic.clone(), text));
+        }
+        self.baseline.copied = comparable(source);
+        changes
+    }
+
+    /// A value that is set on the target and that no source has is an operator's. It stays until the source changes.
+    fn may_widen(&self, key: &str, pair: &Pair<'_>, peers: &[Peer]) -> bool {
+        let Some(there) = pair.target.0.get(key).filter(|config| config.is_override) else { return true };
+        let before = self.baseline.copied.get(key).map(String::as_str);
+        let has_changed = before.is_some() && before != pair.source.value(key);
+        let mut sources = peers.iter().filter_map(|peer| peer.source.as_ref()).chain([pair.source]);
+        has_changed || sources.any(|source| source.value(key) == there.value.as_deref())
+    }
+
+    /// Sets values on the target topic, and returns whether it has them.
+    fn set(&mut self, cluster: &Cluster, pair: &Pair<'_>, values: &BTreeMap<String, String>, news: &mut News) -> bool {
+        if values.is_empty() {
+            return true;
+        }
+        let Pair { topic, name, .. } = *pair;
+        let list = listed(values);
+        let sources = if self.peers.is_empty() { "its source" } else { "all its sources" };
+        let outcome = cluster.admin().set_topic_configs(name, values);
+        match &outcome {
+            Ok(()) => news.followed.push((topic.clone(), format!("target topic {name} follows {sources}: {list}"))),
             Err(_) if self.is_refused => {}
             Err(error) => {
-                let text = format!("target topic {name} cannot follow its source ({list}): {error}");
+                let text = format!("target topic {name} cannot follow {sources} ({list}): {error}");
                 news.warnings.push((topic.clone(), text));
             }
         }
         self.is_refused = outcome.is_err();
+        outcome.is_ok()
     }
 
     /// The settings that have changed at the source and differ at the target, without those that somebody has set there.

@@ -3,6 +3,10 @@ use tokio::time::advance;
 
 use super::*;
 
+fn alone(mode: Mode) -> Rules {
+    Rules { mode, peers: Vec::new(), keeps_offsets: false }
+}
+
 #[tokio::test(start_paused = true)]
 async fn every_altering_target_topic_is_found_however_many_topics_there_are() {
     let (source, target) = (FakeCluster::new("source"), FakeCluster::new("target"));
@@ -16,7 +20,7 @@ async fn every_altering_target_topic_is_found_however_many_topics_there_are() {
     for _ in 0..3 {
         warned += config_sync
             .inspect(&Cluster::from(&source), &Cluster::from(&target), topics.iter().zip(&topics), None, |_| {
-                Mode::Follow
+                alone(Mode::Follow)
             })
             .warnings
             .len();
@@ -46,7 +50,7 @@ async fn an_alteration_is_reported_once_although_the_clusters_do_not_always_answ
                     &Cluster::from(&target),
                     std::iter::once((&topic, &topic)),
                     None,
-                    |_| Mode::Follow,
+                    |_| alone(Mode::Follow),
                 )
                 .warnings
                 .len(),
@@ -74,7 +78,7 @@ async fn a_target_topic_follows_its_source_except_where_somebody_has_set_it() {
             &Cluster::from(&target),
             std::iter::once((&topic, &topic)),
             None,
-            |_| if follows { Mode::Follow } else { Mode::Watch },
+            |_| alone(if follows { Mode::Follow } else { Mode::Watch }),
         );
         assert!(news.warnings.is_empty(), "{news:?}");
         news.followed

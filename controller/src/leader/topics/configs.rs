@@ -39,10 +39,13 @@ const COPIED: &[&str] = &[
 const KEEPING: &[&str] =
     &[CLEANUP_POLICY, "delete.retention.ms", "min.compaction.lag.ms", "retention.bytes", "retention.ms"];
 
-const CLEANUP_POLICY: &str = "cleanup.policy";
+pub(super) const CLEANUP_POLICY: &str = "cleanup.policy";
+pub(super) const RETENTION_BYTES: &str = "retention.bytes";
+pub(super) const RETENTION_MS: &str = "retention.ms";
+const MIN_IN_SYNC: &str = "min.insync.replicas";
 const TIMESTAMP_TYPE: &str = "message.timestamp.type";
 const CREATE_TIME: &str = "CreateTime";
-const TIMESTAMP_AFTER: &str = "message.timestamp.after.max.ms";
+pub(super) const TIMESTAMP_AFTER: &str = "message.timestamp.after.max.ms";
 const TIMESTAMP_BEFORE: &str = "message.timestamp.before.max.ms";
 /// The limit of Kafka before 3.6, in both directions (KIP-937).
 const TIMESTAMP_DIFFERENCE: &str = "message.timestamp.difference.max.ms";
@@ -132,6 +135,35 @@ pub fn comparable(source: &TopicConfigs) -> BTreeMap<String, String> {
     values.filter_map(|(key, config)| Some((key.clone(), config.value.clone()?))).collect()
 }
 
+/// The values that applications rely on, and that a copy does not get.
+pub fn not_copied(source: &TopicConfigs) -> BTreeMap<String, String> {
+    let values = source.0.iter().filter(|(key, config)| match key.as_str() {
+        TIMESTAMP_TYPE | TIMESTAMP_AFTER | TIMESTAMP_BEFORE | TIMESTAMP_DIFFERENCE => true,
+        // An inherited value belongs to the size of its cluster.
+        MIN_IN_SYNC => config.is_override,
+        _ => false,
+    });
+    values.filter_map(|(key, config)| Some((key.clone(), config.value.clone()?))).collect()
+}
+
+/// The values of `not_copied` for which the target has a less strict one, by the names that the target knows.
+pub fn relaxed(source: &TopicConfigs, target: &TopicConfigs) -> BTreeMap<String, String> {
+    let mut values = not_copied(source);
+    if let Some(both) = values.get(TIMESTAMP_DIFFERENCE).cloned() {
+        for key in [TIMESTAMP_AFTER, TIMESTAMP_BEFORE] {
+            values.entry(key.to_owned()).or_insert_with(|| both.clone());
+        }
+    }
+    values.retain(|key, value| {
+        target.value(key).is_some_and(|there| match key.as_str() {
+            TIMESTAMP_TYPE => there == CREATE_TIME && value.as_str() != CREATE_TIME,
+            MIN_IN_SYNC => limit(there) < limit(value),
+            _ => limit(there) > limit(value),
+        })
+    });
+    values
+}
+
 /// Settings as text.
 pub fn listed(settings: &BTreeMap<String, String>) -> String {
     settings.iter().map(|(key, value)| format!("{key}={value}")).collect::<Vec<_>>().join(", ")
@@ -170,7 +202,7 @@ fn policies(value: &str) -> BTreeSet<&str> {
 }
 
 /// A number of bytes or milliseconds; a negative one means "no limit".
-fn limit(value: &str) -> i64 {
+pub(super) fn limit(value: &str) -> i64 {
     value.parse().ok().filter(|limit| *limit >= 0).unwrap_or(i64::MAX)
 }
 
@@ -266,6 +298,22 @@ mod tests {
         let lifted = [format!("{TIMESTAMP_AFTER}={unlimited}"), format!("{TIMESTAMP_BEFORE}={unlimited}")];
         assert_eq!(selected(&source, &strict), lifted);
         assert_eq!(selected(&[], &usual), lifted[..1], "an old source accepts any future timestamp");
+    }
+
+    #[test]
+    fn only_settings_that_are_less_strict_at_the_target_count_as_relaxed() {
+        let target =
+            configs(&[(TIMESTAMP_TYPE, CREATE_TIME, true), (TIMESTAMP_BEFORE, "9", true), (MIN_IN_SYNC, "1", false)]);
+        for (source, expected) in [
+            ((TIMESTAMP_TYPE, "LogAppendTime", false), "message.timestamp.type=LogAppendTime"),
+            ((TIMESTAMP_TYPE, CREATE_TIME, false), ""),
+            ((TIMESTAMP_DIFFERENCE, "5", true), "message.timestamp.before.max.ms=5"),
+            ((TIMESTAMP_BEFORE, "10", true), ""),
+            ((MIN_IN_SYNC, "2", true), "min.insync.replicas=2"),
+            ((MIN_IN_SYNC, "2", false), ""),
+        ] {
+            assert_eq!(listed(&relaxed(&configs(&[source]), &target)), expected, "{source:?}");
+        }
     }
 
     #[test]

@@ -6,6 +6,7 @@ use common::identity::StoredOffset;
 use common::ids::{Partition, TopicName, TopicPartition};
 use common::offsets::StartPosition;
 use common::plural::counted;
+use kafka::batch::MARKER_BYTES;
 use kafka::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka::error::Error;
 
@@ -32,6 +33,8 @@ struct Sums {
     rest: u64,
     /// The first partition in which the target is too far: its end, and the next offset of the source.
     ahead: Option<(Partition, i64, i64)>,
+    /// Whether a partition without a committed offset has records at the target, which a worker compares first.
+    is_compared: bool,
     /// The first partition whose copies so far have other offsets.
     displaced: Option<Partition>,
 }
@@ -79,7 +82,9 @@ pub(super) fn rows(
             None => start != end && end < Some(next),
         };
         sum.displaced = sum.displaced.or(differs.then_some(place.partition));
-        let allowed = if stored.contains_key(place) { source_end } else { next };
+        let is_compared = !stored.contains_key(place) && start != end && end > Some(next);
+        sum.is_compared |= is_compared;
+        let allowed = if stored.contains_key(place) || is_compared { source_end } else { next };
         sum.ahead = sum.ahead.or(end.filter(|end| *end > allowed).map(|end| (place.partition, end.0, next.0)));
     }
     let configs = (
@@ -105,21 +110,26 @@ impl Sums {
             (count > 0)
                 .then(|| ("fill", format!("{} {what}: about {}", counted(count, "offset"), time(count.div_ceil(rate)))))
         };
+        let mark = |count: u64, what: &str| {
+            let bytes = count.saturating_mul(MARKER_BYTES);
+            fill(count, &format!("{what}, with markers of {bytes} bytes"), MARKERS_PER_SECOND)
+        };
         let ahead = self.ahead.map(|(partition, end, next)| {
             ("differs", format!("partition {partition} ends at offset {end} at the target, and the source continues at {next}: its offsets cannot be identical"))
         });
         let displaced = self.displaced.map(|partition| {
             ("differs", format!("partition {partition} has records with other offsets at the target: only later ones can be identical"))
         });
+        let compared = self.is_compared.then(|| {
+            let detail = "the target has records: copying continues behind them if they equal those of the source, and \
+                          otherwise the offsets cannot be identical";
+            ("compare", detail.to_owned())
+        });
         let rows = [
             fill(fillers, "before the first records, with records that are deleted again", FILLERS_PER_SECOND),
-            fill(markers, "before the next records, with markers", MARKERS_PER_SECOND),
-            fill(
-                if is_compacted { self.rest } else { 0 },
-                "at most that compaction has removed, with markers",
-                MARKERS_PER_SECOND,
-            ),
-            ahead.or(displaced),
+            mark(markers, "before the next records"),
+            mark(if is_compacted { self.rest } else { 0 }, "at most that compaction has removed"),
+            ahead.or(displaced).or(compared),
         ];
         rows.into_iter().flatten().collect()
     }

@@ -4,8 +4,9 @@
 //! observe both clusters --> plan (pure) --> apply: settings, ACLs, deletions, partitions, new topics --> check --> Inspection
 //! ```
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
 
 use common::ids::{SessionId, TopicName};
 use common::reason::Reason;
@@ -15,21 +16,28 @@ use tracing::debug;
 
 use super::acls::Acls;
 use super::advice::Advisor;
-use super::config_sync::{ConfigSync, Mode};
+use super::config_sync::{ConfigSync, Mode, Rules};
 use super::create::{TopicCreator, grow};
 use super::deletions::Deletions;
+use super::marker_watch::{MarkerWatch, held_for};
 use super::observe::{Observed, Observer};
 use super::opposite::{Opposite, Verdict};
 use super::outcome::{Findings, Inspection, is_known};
 use super::plan::{Plan, Planner};
+use super::shared_target::peers;
 use super::view::RouteView;
 use super::{announcement, notes, way_back};
+use crate::leader::base::command_log::CommandLog;
 use crate::leader::clusters::{Cluster, Expected};
 use crate::state::command::{Finding, TopicReport};
 use crate::state::{EventKind, NewEvent, Synced, Topic, TopicFacts};
+use crate::topology::Flow;
 
 /// The number of missing topics with suggestions. Each is compared with all topics of the source.
 const MISSING_NAMED_MAX: usize = 10;
+/// How long a route waits before it uses a target topic that another route may just have created, with a shorter
+/// retention. By then, the table has the topic of that route.
+const ADOPTION_DELAY: Duration = Duration::from_secs(2);
 
 /// Inspects one route repeatedly, and remembers what it must not ask or report again.
 pub(super) struct Inspector {
@@ -38,6 +46,10 @@ pub(super) struct Inspector {
     creator: TopicCreator,
     deletions: Deletions,
     advisor: Advisor,
+    markers: MarkerWatch,
+    /// The topics that are about to use an existing target topic which may be shared, and since when.
+    adopting: BTreeMap<TopicName, Instant>,
+    log: Arc<dyn CommandLog>,
     pub opposite: Opposite,
     memory: Arc<Mutex<Memory>>,
 }
@@ -57,10 +69,21 @@ impl Memory {
 }
 
 impl Inspector {
-    pub fn new(may_have_rival: bool, memory: Arc<Mutex<Memory>>) -> Self {
+    pub fn new(may_have_rival: bool, memory: Arc<Mutex<Memory>>, log: Arc<dyn CommandLog>) -> Self {
         let (observer, creator, deletions) = Default::default();
         let opposite = Opposite::new(may_have_rival.then(|| announcement::session(SessionId::generate())));
-        Self { may_have_rival, observer, creator, deletions, advisor: Advisor::new(may_have_rival), opposite, memory }
+        Self {
+            may_have_rival,
+            observer,
+            creator,
+            deletions,
+            advisor: Advisor::new(may_have_rival),
+            markers: MarkerWatch::new(may_have_rival),
+            adopting: BTreeMap::new(),
+            log,
+            opposite,
+            memory,
+        }
     }
 
     /// What the next inspection will probably ask.
@@ -97,12 +120,17 @@ impl Inspector {
         }
 
         if !view.is_recovery {
-            self.follow(view, clusters, &observed, &mut inspection);
+            self.note_adopted(view, &adopted);
+            self.follow(view, clusters, &observed, &mut findings, &mut inspection);
         }
         grow(&view.route, target.admin(), too_small, &mut findings, &mut inspection);
         self.creator.create(&view.route, clusters, create, &mut findings, &mut inspection);
 
         way_back::check(view, clusters, &observed, &mut findings, &mut inspection)?;
+        if view.settings.options.keeps_offsets() {
+            let sync = &mut self.memory.lock().unwrap_or_else(PoisonError::into_inner).config_sync;
+            self.markers.inspect(view, clusters, &observed, sync, &mut findings, &mut inspection);
+        }
         self.search_opposite(view, clusters, &observed, &findings)?;
         self.report(view, observed, findings, &mut inspection);
         Ok(inspection)
@@ -113,8 +141,21 @@ impl Inspector {
         self.deletions = Deletions::default();
     }
 
+    fn note_adopted(&mut self, view: &RouteView, adopted: &[TopicName]) {
+        let may_be_shared = view.may_share_targets && view.settings.way_back_of.is_none();
+        let since = |topic: &TopicName| self.adopting.get(topic).copied().unwrap_or_else(Instant::now);
+        self.adopting = adopted.iter().filter(|_| may_be_shared).map(|topic| (topic.clone(), since(topic))).collect();
+    }
+
     /// Lets the target topics follow their source topics: settings, ACLs and deletion.
-    fn follow(&mut self, view: &RouteView, clusters: &[Cluster; 2], observed: &Observed, inspection: &mut Inspection) {
+    fn follow(
+        &mut self,
+        view: &RouteView,
+        clusters: &[Cluster; 2],
+        observed: &Observed,
+        findings: &mut Findings,
+        inspection: &mut Inspection,
+    ) {
         let [source, target] = clusters;
         let ids = observed.ids();
         let existing = observed.selected.topics.iter().filter(|(topic, _)| ids.contains_key(*topic));
@@ -126,16 +167,43 @@ impl Inspector {
             !view.paused && view.topics.get(topic).is_some_and(is_copied)
         };
         let mode = |topic: &TopicName| {
-            if view.facts(topic).is_none_or(|facts| ids.get(topic) != Some(&facts.ids())) {
-                Mode::New
-            } else if view.settings.manage_topics && view.settings.options.follow_settings && may_change(topic) {
+            let is_new = view.facts(topic).is_none_or(|facts| ids.get(topic) != Some(&facts.ids()));
+            let is_paused = view.paused || view.topics.get(topic).is_some_and(|known| known.paused);
+            let is_ready = !is_paused && matches!(findings.get(topic), Some(Finding::Ready { .. }));
+            // A higher limit at the source must reach a topic that waits for it.
+            let awaits_limit = is_ready && held_for(view, topic).is_some() && !view.is_accepting(topic);
+            if view.settings.follows_settings() && (may_change(topic) || awaits_limit) {
                 Mode::Follow
-            } else {
+            } else if !is_new {
                 Mode::Watch
+            } else if view.settings.manage_topics && is_ready && view.facts(topic).is_none() {
+                Mode::Join
+            } else {
+                Mode::New
             }
         };
+        let rules = |topic: &TopicName| {
+            let name = &observed.selected.topics[topic];
+            let mut others = Vec::new();
+            if view.facts(topic).is_none() || view.other_writers.contains_key(name) {
+                let state = self.log.read();
+                if let Some(route) = state.routes().get(&view.route) {
+                    let own = Flow::new(&view.route, route, topic, name, view.topics.get(topic));
+                    others = peers(&state, &own.with_ids(ids[topic]));
+                }
+            }
+            Rules { mode: mode(topic), peers: others, keeps_offsets: view.settings.options.keeps_offsets() }
+        };
+        let is_delayed =
+            |topic: &TopicName| self.adopting.get(topic).is_some_and(|since| since.elapsed() < ADOPTION_DELAY);
+        let compared = existing.clone().filter(|(topic, _)| !is_delayed(topic));
         let Memory { config_sync, acls } = &mut *self.memory.lock().unwrap_or_else(PoisonError::into_inner);
-        let news = config_sync.inspect(source, target, existing.clone(), view.synced.as_deref(), mode);
+        let news = config_sync.inspect(source, target, compared, view.synced.as_deref(), rules);
+        for topic in self.adopting.keys().filter(|topic| !config_sync.is_compared(topic)) {
+            findings.remove(topic);
+            inspection.awaits_topics = true;
+        }
+        inspection.notes.settings = config_sync.problems(&observed.selected.topics);
         inspection.synced.extend(news.synced);
         inspection.again |= news.awaits_table;
         let event = |(topic, text)| NewEvent::new(EventKind::Topic, text).on_topic(&view.route, &topic);

@@ -29,6 +29,9 @@ mod deletions;
 mod fill_cost;
 mod inspect;
 mod loops;
+pub(crate) mod marker_report;
+mod marker_survey;
+mod marker_watch;
 pub mod notes;
 mod observe;
 mod offsets;
@@ -40,6 +43,9 @@ pub(crate) mod positions;
 pub(crate) mod preview;
 mod report;
 pub(crate) mod selection;
+#[cfg(test)]
+mod settings_test;
+mod shared_target;
 mod state_topics;
 #[cfg(test)]
 mod synced_test;
@@ -113,7 +119,8 @@ pub(crate) async fn run(
             Arc::new(Mutex::new(memory.unwrap_or_default()))
         };
         let memory = memories.entry((route.0.clone(), added(&route.0))).or_insert_with(restore).clone();
-        let inspector = Arc::new(Mutex::new(Inspector::new(context.config.may_have_rival, memory)));
+        let inspector =
+            Arc::new(Mutex::new(Inspector::new(context.config.may_have_rival, memory, context.log.clone())));
         let (context, pools, work) = (context.clone(), pools.clone(), work.clone());
         RouteTask { context, pools, work, route, inspector, inspections: 0, compared: None }
             .run(results.clone(), observations.clone())

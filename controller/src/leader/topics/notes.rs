@@ -15,6 +15,8 @@ pub struct Notes {
     pub restamped: BTreeSet<TopicName>,
     /// What is wrong with the ACLs at the target, and the remedy.
     pub acls: Vec<(String, String)>,
+    /// The same for the settings of target topics.
+    pub settings: Vec<(String, String)>,
 }
 
 /// The notes on all routes.

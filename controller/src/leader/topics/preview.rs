@@ -17,6 +17,11 @@ use super::selection::{Selected, describe};
 use super::view::RouteView;
 use crate::state::State;
 
+/// What follows if a target topic has more partitions than its source.
+pub(crate) const WIDER_TARGET: &str = "after a switch, producers send keys to other partitions than those with their \
+                                       copies, which breaks the order and the compaction of a key, and the reverse \
+                                       route waits until the source topic has as many partitions";
+
 /// A route after a change of the table.
 pub(crate) struct Preview {
     pub view: RouteView,
@@ -100,13 +105,24 @@ impl Preview {
                 true => action(topic, name),
                 false => Some(("remove", "no pattern matches it; the target topic remains".to_owned())),
             };
-            let rows = change.into_iter().chain(costs.remove(topic).unwrap_or_default());
+            let wider = match (at_source.get(topic), at_target.get(name)) {
+                (Some(Ok(Some(source))), Some(Ok(Some(target)))) if target.partitions > source.partitions => {
+                    let counts = partition_counts(source.partitions, target.partitions);
+                    Some(("differs", format!("{counts}: {WIDER_TARGET}")))
+                }
+                _ => None,
+            };
+            let rows = change.into_iter().chain(wider).chain(costs.remove(topic).unwrap_or_default());
             rows.map(|(action, detail)| Change { topics: Some((topic.clone(), name.clone())), action, detail })
         });
         let needs = keeps_offsets.then(|| Change { topics: None, action: "needs", detail: fill_cost::needs(view) });
         let changes = changes.chain(needs).collect();
         Ok((changes, topics))
     }
+}
+
+pub(crate) fn partition_counts(source: u32, target: u32) -> String {
+    format!("{} at the source and {target} at the target", counted(source, "partition"))
 }
 
 fn of_missing(action: Option<&Action<'_>>) -> (&'static str, String) {

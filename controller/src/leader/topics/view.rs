@@ -46,6 +46,8 @@ pub(crate) struct RouteView {
     pub groups_at_target: BTreeSet<String>,
     /// The other routes that write the target topics of the table.
     pub other_writers: OtherWriters,
+    /// Whether another route can bring other records to a target topic of this one.
+    pub may_share_targets: bool,
     /// Whether a route into its target cluster keeps offsets identical. Two such routes can find topics with the same
     /// target at the same moment, and only one may start.
     pub competes_for_targets: bool,
@@ -68,6 +70,7 @@ impl RouteView {
         let cluster = |name| state.clusters().get(name).cloned();
         let (switched, topics): (Vec<_>, Vec<_>) = state.topics_of(name).partition(|(_, topic)| topic.switched);
         let topology = Topology::of(state);
+        let has_other_names = route.sources.iter().any(|(target, source)| target != source);
         Some(Self {
             route: name.clone(),
             incarnation,
@@ -98,6 +101,10 @@ impl RouteView {
                 .map(|(_, other)| other.settings.group.clone())
                 .collect(),
             other_writers: topology.other_writers(name),
+            may_share_targets: topology.routes_into(&route.settings.target).any(|(other, row)| {
+                let renames = has_other_names || row.settings.rename.is_some() || route.settings.rename.is_some();
+                other != name && !row.switched && (renames || row.settings.source != route.settings.source)
+            }),
             competes_for_targets: topology
                 .routes_into(&route.settings.target)
                 .any(|(_, writer)| writer.settings.options.keeps_offsets()),

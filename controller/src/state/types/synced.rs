@@ -16,7 +16,8 @@ pub struct Synced {
     pub acls: BTreeSet<AddedAcl>,
 }
 
-/// What the settings of a topic are compared with. Contains only the settings that routes copy, and none is a secret.
+/// What the settings of a topic are compared with. Contains only the settings that routes copy or that a switch names,
+/// and none is a secret.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub struct ConfigBaseline {
     /// The settings of the source topic when the target topic last followed them.

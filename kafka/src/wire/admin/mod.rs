@@ -14,6 +14,7 @@ mod answers;
 mod coordinators;
 mod groups;
 mod list_offsets;
+mod markers;
 mod offsets;
 mod pool;
 mod share_groups;
@@ -72,6 +73,10 @@ impl ClusterAdmin for WireAdmin {
         let versions = self.0.versions(after(READ_TIMEOUT))?;
         versions.of::<MetadataRequest>().and(versions.of::<ListOffsetsRequest>()).and(versions.of::<FetchRequest>())?;
         if side == Side::Target { versions.of::<ProduceRequest>().map(drop) } else { Ok(()) }
+    }
+
+    fn check_markers(&self) -> Result<(), Error> {
+        markers::probe(&self.0)
     }
 
     fn topics(&self) -> Result<BTreeMap<TopicName, u32>, Error> {

@@ -1,0 +1,194 @@
+//! What the plan, `route add` and the switch say about the markers of identical offsets.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use common::command;
+use common::ids::{RouteName, TopicName};
+use common::plural::{counted, listed};
+use kafka::client::admin::ClusterAdmin;
+use kafka::error::{Error, ErrorKind};
+use proto::v1::RouteCheck;
+use tokio::time::{Instant, timeout_at};
+
+use super::route_check::{failed, passed, unknown};
+use crate::api::base::Api;
+use crate::api::base::errors::ApiError;
+use crate::api::base::probes::{BRIEFLY, PATIENCE};
+use crate::leader::topics::marker_report::{EFFECTS, MarkerReport, reports};
+use crate::leader::topics::preview::Change;
+use crate::leader::topics::view::RouteView;
+
+const SUBJECT: &str = "markers";
+/// How many waiting topics get a note of their own.
+const NOTES_MAX: usize = 10;
+/// The CLI waits ten seconds for the response to a change.
+const RESPONSE_TIME_MAX: Duration = Duration::from_secs(8);
+/// For the plan and for notes. A switch has less time.
+const SURVEY_TIMEOUT: Duration = Duration::from_secs(6);
+
+/// What both clusters tell about the markers of a route.
+pub struct Markers {
+    /// Whether the target accepts them.
+    support: Result<(), Error>,
+    topics: Result<Vec<MarkerReport>, Error>,
+}
+
+impl Markers {
+    /// `None` unless the route has identical offsets.
+    pub async fn of(api: &Api, view: RouteView) -> Option<Self> {
+        if !view.settings.options.keeps_offsets() {
+            return None;
+        }
+        let support = api.probes.ask(view.target.clone(), PATIENCE, |admin| admin.check_markers());
+        let (support, topics) = tokio::join!(support, survey(api, view, BTreeSet::new(), SURVEY_TIMEOUT));
+        Some(Self { support, topics })
+    }
+
+    /// Why the target takes no markers, if that is certain.
+    fn refusal(&self) -> Option<String> {
+        let error = self.support.as_ref().err()?;
+        let remedy = match error.kind {
+            ErrorKind::Unsupported => "use --offsets translated for such topics",
+            ErrorKind::ClusterDenied => "grant Alter on the target cluster (ClusterAction on older brokers)",
+            _ => return None,
+        };
+        Some(format!(
+            "the target takes no markers ({error}), so offsets differ from the first gap on in topics with \
+             transactions or compaction; {remedy}"
+        ))
+    }
+
+    /// Adds its rows to a plan. A target without markers comes first.
+    pub fn add_to_plan(&self, changes: &mut Vec<Change>) {
+        let general = |action, detail| Change { topics: None, action, detail };
+        if self.support.as_ref().is_err_and(|error| error.kind == ErrorKind::Unsupported) {
+            // No permission helps, and no topic gets markers.
+            for change in changes.iter_mut().filter(|change| change.action == "needs") {
+                change.detail = "identical offsets need Read and Delete on the target topics".to_owned();
+            }
+        } else if let Ok(topics) = &self.topics {
+            add_topics(topics, changes);
+        }
+        if let Some(refusal) = self.refusal() {
+            changes.insert(0, general("lacks", refusal));
+        } else if let Err(error) = &self.support {
+            changes.push(general("unknown", format!("the target may take no markers: {error}")));
+        }
+        changes.extend(unread(&self.topics).map(|why| general("unknown", why)));
+    }
+
+    fn notes(&self, route: &RouteName) -> Vec<String> {
+        if let Some(refusal) = self.refusal() {
+            return vec![refusal];
+        }
+        let topics = self.topics.as_deref().unwrap_or_default();
+        let waiting = |report: &MarkerReport| {
+            report.reason_to_wait().map(|reason| format!("topic {} waits: {reason}", report.subject.topic))
+        };
+        let mut notes: Vec<String> = topics.iter().filter_map(waiting).take(NOTES_MAX).collect();
+        let marked = with_markers(topics);
+        if !marked.is_empty() {
+            notes.push(format!(
+                "{}: the target gets markers that the source lacks: {EFFECTS}; for each topic: {}",
+                listed(marked),
+                command!("replisome route plan {}", route)
+            ));
+        }
+        notes.extend(unread(&self.topics));
+        notes
+    }
+}
+
+/// The notes on a route that was just added or changed. The change stands, so nothing here can fail.
+pub async fn notes(api: &Api, route: &RouteName, received_at: Instant) -> Vec<String> {
+    let Ok(Some(view)) = view(api, route).await else { return Vec::new() };
+    let Ok(markers) = timeout_at(received_at + RESPONSE_TIME_MAX, Markers::of(api, view)).await else {
+        let plan = command!("replisome route plan {}", route);
+        return vec![format!("the clusters did not tell in time which topics get markers: {plan}")];
+    };
+    markers.map(|markers| markers.notes(route)).unwrap_or_default()
+}
+
+/// The check for a switch of these topics, or of all if there are none.
+pub async fn check(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -> Result<Option<RouteCheck>, ApiError> {
+    let Some(view) = view(api, route).await? else { return Ok(None) };
+    let timeout = if api.probes.has_lost_cluster() { BRIEFLY } else { PATIENCE };
+    let topics = survey(api, view, moving.clone(), timeout).await;
+    let found = topics.as_deref().unwrap_or_default();
+    let marked = with_markers(found);
+    if !marked.is_empty() {
+        let summary = format!("the target has markers that the source lacks: {EFFECTS}");
+        return Ok(Some(failed(SUBJECT, summary, marked, "check the consumers of these topics")));
+    }
+    Ok(Some(match unread(&topics) {
+        Some(why) => unknown(SUBJECT, why),
+        None => passed(SUBJECT, "none were found at the target that the source lacks"),
+    }))
+}
+
+/// `None` unless the route runs with identical offsets.
+async fn view(api: &Api, route: &RouteName) -> Result<Option<RouteView>, ApiError> {
+    let route = route.clone();
+    api.look(move |leading| {
+        let state = leading.handle.state();
+        let row = state.routes().get(&route).filter(|row| row.settings.options.keeps_offsets())?;
+        RouteView::of(&state, &route, row.incarnation)
+    })
+    .await
+}
+
+async fn survey(
+    api: &Api,
+    view: RouteView,
+    topics: BTreeSet<TopicName>,
+    timeout: Duration,
+) -> Result<Vec<MarkerReport>, Error> {
+    // The last partition is read beyond the deadline.
+    let deadline = Instant::now() + timeout * 3 / 4;
+    let access = api.probes.access();
+    let clusters = (view.source.clone(), view.target.clone());
+    let request = move |source: &dyn ClusterAdmin, target: &dyn ClusterAdmin| {
+        let client = access.batch_client(&view.source, &view.target)?;
+        reports(&view, source, target, client, |topic| topics.is_empty() || topics.contains(topic), deadline)
+    };
+    api.probes.ask_both(clusters, timeout, request).await
+}
+
+/// Adds the rows about single topics, and keeps the plan ordered by topic.
+fn add_topics(reports: &[MarkerReport], changes: &mut Vec<Change>) {
+    let mut waiting = BTreeSet::new();
+    for report in reports {
+        let topics = Some((report.subject.topic.clone(), report.subject.target.clone()));
+        if let Some(detail) = report.reason_to_wait() {
+            waiting.insert(report.subject.topic.clone());
+            changes.push(Change { topics: topics.clone(), action: "wait", detail });
+        }
+        if let Some(markers) = report.markers() {
+            changes.push(Change { topics, action: "markers", detail: format!("the target gets {markers}: {EFFECTS}") });
+        }
+    }
+    let waits = |change: &Change| change.topics.as_ref().is_some_and(|(topic, _)| waiting.contains(topic));
+    changes.retain(|change| change.action != "copy" || !waits(change));
+    changes.sort_by_cached_key(|change| (change.topics.is_none(), change.topics.clone()));
+}
+
+fn with_markers(reports: &[MarkerReport]) -> BTreeSet<String> {
+    let name = |report: &MarkerReport| {
+        format!("{}{}", report.subject.topic, if report.has_found_markers() { "" } else { " (perhaps)" })
+    };
+    reports.iter().filter(|report| report.markers().is_some()).map(name).collect()
+}
+
+/// Which topics could not be judged, and why.
+fn unread(reports: &Result<Vec<MarkerReport>, Error>) -> Option<String> {
+    let why = match reports {
+        Err(error) => error.to_string(),
+        Ok(reports) => {
+            let unread = Vec::from_iter(reports.iter().filter(|report| !report.is_complete()));
+            let cause = unread.first()?.error.as_ref().map_or("the time was up".to_owned(), ToString::to_string);
+            format!("{} could not be read: {cause}", counted(unread.len(), "topic"))
+        }
+    };
+    Some(format!("compaction and aborted transactions may leave markers at the target that the source lacks ({why})"))
+}

@@ -1,0 +1,151 @@
+//! What applications find different in their topics after a switch: more partitions, and less strict settings.
+//!
+//! The switch names the settings and does not restore them. A topic with `LogAppendTime` or a limit on timestamps would
+//! change or refuse recovered records, and the copies after a switch back.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use common::command;
+use common::config::ClusterConfig;
+use common::ids::{RouteName, TopicName};
+use kafka::client::admin::{ClusterAdmin, TopicConfigs};
+use kafka::error::Error;
+use proto::v1::{Problem, RouteCheck};
+
+use super::route_check::{failed, unknown};
+use super::{clusters, routes};
+use crate::api::base::Api;
+use crate::api::base::errors::ApiError;
+use crate::api::base::probes::PATIENCE;
+use crate::leader::topics::configs::{listed, not_copied, relaxed};
+use crate::leader::topics::notes::Notes;
+use crate::leader::topics::preview::{WIDER_TARGET, partition_counts};
+use crate::state::{Route, State};
+use crate::topology::Topology;
+
+/// How many problems with settings one route has in the status.
+const PROBLEMS_MAX: usize = 10;
+
+type Configs = Vec<Result<TopicConfigs, Error>>;
+
+/// What the table knows of a topic that moves.
+struct Moving {
+    topic: TopicName,
+    target: TopicName,
+    partitions: u32,
+    /// The last known settings of the source topic that are not copied.
+    at_source: Option<BTreeMap<String, String>>,
+    /// For a switch back: those of the target topic when the applications left it.
+    at_origin: Option<BTreeMap<String, String>>,
+}
+
+/// The findings for a switch of these topics, or of all if there are none. They need no response of the source.
+pub async fn check(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -> Result<Vec<RouteCheck>, ApiError> {
+    let route = route.clone();
+    let moving = moving.clone();
+    let read = move |state: &State| {
+        let row = routes::find(state, &route)?;
+        let source = clusters::find(state, &row.settings.source)?;
+        let target = clusters::find(state, &row.settings.target)?;
+        Ok::<_, ApiError>((source, target, topics(state, &route, row, &moving)))
+    };
+    let (source, target, topics) = api.look(move |leading| read(&leading.handle.state())).await??;
+    if topics.is_empty() {
+        return Ok(Vec::new());
+    }
+    let (at_source, at_target, counts) = tokio::join!(
+        configs(api, source, topics.iter().map(|one| one.topic.clone()).collect()),
+        configs(api, target.clone(), topics.iter().map(|one| one.target.clone()).collect()),
+        api.probes.ask(target, PATIENCE, |admin| admin.topics())
+    );
+    Ok(partitions(&topics, counts).into_iter().chain(settings(&topics, at_source, at_target)).collect())
+}
+
+fn topics(state: &State, name: &RouteName, route: &Route, moving: &BTreeSet<TopicName>) -> Vec<Moving> {
+    let topology = Topology::of(state);
+    let opposite = Vec::from_iter(topology.opposite_routes(&route.settings));
+    let remembered = |route: &Route, topic: &TopicName| {
+        let values = not_copied(&TopicConfigs::default().with(&route.synced.baseline(topic)?.copied));
+        // Earlier releases have recorded none.
+        (!values.is_empty()).then_some(values)
+    };
+    let mut topics = Vec::new();
+    for (topic, row) in state.topics_of(name).filter(|(topic, _)| moving.is_empty() || moving.contains(*topic)) {
+        let Some(facts) = row.facts.filter(|_| !row.leaving && !row.switched) else { continue };
+        let origin = opposite.iter().find(|(_, other)| other.sources.get(topic) == Some(&row.target));
+        topics.push(Moving {
+            topic: topic.clone(),
+            target: row.target.clone(),
+            partitions: facts.partitions,
+            at_source: remembered(route, topic),
+            at_origin: origin.and_then(|(_, other)| remembered(other, &row.target)),
+        });
+    }
+    topics
+}
+
+async fn configs(api: &Api, cluster: ClusterConfig, topics: Vec<TopicName>) -> Configs {
+    let count = topics.len();
+    let request = move |admin: &dyn ClusterAdmin| admin.topic_configs(&topics);
+    api.probes.ask(cluster, PATIENCE, request).await.unwrap_or_else(|error| vec![Err(error); count])
+}
+
+fn partitions(topics: &[Moving], counts: Result<BTreeMap<TopicName, u32>, Error>) -> Option<RouteCheck> {
+    let counts = match counts {
+        Ok(counts) => counts,
+        Err(error) => return Some(unknown("partitions", format_args!("the target may have more partitions: {error}"))),
+    };
+    let mut wider = Vec::new();
+    for one in topics {
+        wider.extend(counts.get(&one.target).filter(|count| **count > one.partitions).map(|count| (one, *count)));
+    }
+    let (first, count) = wider.first()?;
+    let grow =
+        command!("kafka-topics --bootstrap-server SOURCE --alter --topic {} --partitions {}", first.topic, count);
+    let findings =
+        wider.iter().map(|(one, count)| format!("{} ({})", one.topic, partition_counts(one.partitions, *count)));
+    Some(failed("partitions", WIDER_TARGET.to_owned(), findings, format!("add them after the switch, as in {grow}")))
+}
+
+/// One check for the topics that lack the same values.
+fn settings(topics: &[Moving], at_source: Configs, at_target: Configs) -> Vec<RouteCheck> {
+    let mut lacking: BTreeMap<String, Vec<&TopicName>> = BTreeMap::new();
+    let mut last_error = None;
+    let from_table = |values: &BTreeMap<String, String>| TopicConfigs::default().with(values);
+    for ((one, source), target) in topics.iter().zip(at_source).zip(at_target) {
+        let source = source.or_else(|error| one.at_source.as_ref().map(from_table).ok_or(error));
+        match (source, target) {
+            (Ok(source), Ok(target)) => {
+                let origin = one.at_origin.as_ref().map(from_table).unwrap_or_default();
+                let mut values = relaxed(&origin, &target);
+                values.extend(relaxed(&source, &target));
+                if !values.is_empty() {
+                    lacking.entry(listed(&values)).or_default().push(&one.target);
+                }
+            }
+            (Err(error), _) | (_, Err(error)) => last_error = Some(error),
+        }
+    }
+    let check = |(values, names): (String, Vec<&TopicName>)| {
+        let alter = command!(
+            "kafka-configs --bootstrap-server TARGET --alter --topic {} --add-config {}",
+            names[0],
+            values.replace(' ', "")
+        );
+        let summary = format!("the applications had {values}, which the target lacks");
+        failed("settings", summary, names, format!("set that after the switch, before producers start, as in {alter}"))
+    };
+    let unread = last_error.map(|error| unknown("settings", format_args!("the target may be less strict: {error}")));
+    lacking.into_iter().map(check).chain(unread).collect()
+}
+
+/// Target topics that do not have the settings which their routes would give them.
+pub fn problems(notes: &BTreeMap<RouteName, Notes>) -> Vec<Problem> {
+    let mut problems = Vec::new();
+    for (route, notes) in notes {
+        for (what, remedy) in notes.settings.iter().take(PROBLEMS_MAX) {
+            problems.push(Problem::warning(format!("route {route}: {what}"), remedy).on_route(route));
+        }
+    }
+    problems
+}

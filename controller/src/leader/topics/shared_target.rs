@@ -1,0 +1,155 @@
+//! Which settings are safe for a target topic that several routes write. Pure.
+//!
+//! Each route widens the topic until it keeps and accepts the records of its own source. A change that narrows it needs
+//! the settings of all other sources. So a source that is unknown loses nothing.
+
+use std::collections::BTreeMap;
+
+use common::ids::RouteName;
+use kafka::client::admin::TopicConfigs;
+
+use super::configs::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS, TIMESTAMP_AFTER, is_compacted, limit};
+use crate::state::State;
+use crate::topology::{Flow, FlowState, Topology};
+
+/// Another route that writes the topic, or has written it.
+#[derive(Clone, Debug)]
+pub struct Peer {
+    pub route: RouteName,
+    /// The last known settings of its source topic.
+    pub source: Option<TopicConfigs>,
+    /// Whether its route keeps them up to date.
+    pub is_current: bool,
+}
+
+/// The routes that bring records to the target of a flow which its own source does not have.
+pub fn peers(state: &State, own: &Flow) -> Vec<Peer> {
+    let peer = |flow: Flow| {
+        let row = state.routes().get(&flow.route)?;
+        let baseline = row.synced.baseline(&flow.source.topic);
+        Some(Peer {
+            source: baseline.map(|baseline| TopicConfigs::default().with(&baseline.copied).with(&baseline.pending)),
+            is_current: flow.state == FlowState::Copying && row.settings.follows_settings(),
+            route: flow.route,
+        })
+    };
+    let topology = Topology::of(state);
+    let mut writers = topology.writers(&own.target);
+    writers.retain(|flow| flow.route != own.route && flow.has_started && !flow.is_recovery);
+    // A flow that will not be copied must not change the topic of another route.
+    if writers.is_empty() || !own.has_started && topology.reason_to_wait(own).is_some() {
+        return Vec::new();
+    }
+    let is_reverse = topology.is_reverse(own);
+    let upstream = topology.writers(&own.source);
+    writers.retain(|flow| {
+        let is_predecessor = is_reverse && flow.state == FlowState::Switched;
+        let is_in_mesh = flow.has_provenance && upstream.iter().any(|other| other.source.is(&flow.source));
+        !is_predecessor && !is_in_mesh && !flow.is_parallel_to(own)
+    });
+    writers.into_iter().filter_map(peer).collect()
+}
+
+/// What a shared target must change to keep and accept all that it does now, and all that `source` does.
+pub fn widening(
+    target: &TopicConfigs,
+    source: &TopicConfigs,
+    may_change: impl Fn(&str) -> bool,
+) -> BTreeMap<String, String> {
+    let mut changes = BTreeMap::new();
+    let ends_compaction = is_compacted(target) && !is_compacted(source) && may_change(CLEANUP_POLICY);
+    if ends_compaction {
+        changes.insert(CLEANUP_POLICY.to_owned(), "delete".to_owned());
+    }
+    let starts_retention = ends_compaction && !target.deletes();
+    if starts_retention {
+        changes.insert(RETENTION_MS.to_owned(), "-1".to_owned());
+        changes.insert(RETENTION_BYTES.to_owned(), "-1".to_owned());
+    }
+    let mut raise = |key: &str, needed: Option<&str>| {
+        if let Some((value, needed)) = target.value(key).zip(needed)
+            && limit(value) < limit(needed)
+            && may_change(key)
+        {
+            changes.insert(key.to_owned(), needed.to_owned());
+        }
+    };
+    if target.deletes() {
+        raise(RETENTION_MS, if source.deletes() { source.value(RETENTION_MS) } else { Some("-1") });
+        // Even with the sum of the limits, a busy source would push out the records of a quiet one.
+        raise(RETENTION_BYTES, Some("-1"));
+    }
+    if is_compacted(target) && is_compacted(source) {
+        for key in ["delete.retention.ms", "min.compaction.lag.ms"] {
+            raise(key, source.value(key));
+        }
+    }
+    for key in ["max.message.bytes", TIMESTAMP_AFTER] {
+        raise(key, source.value(key));
+    }
+    changes
+}
+
+/// Whether a new value takes nothing from `source` or from the sources of the peers.
+pub fn is_safe(target: &TopicConfigs, key: &str, value: &str, source: &TopicConfigs, peers: &[Peer]) -> bool {
+    let changed = target.with(&BTreeMap::from([(key.to_owned(), value.to_owned())]));
+    // An unknown source may need all that the target offers.
+    let others = peers.iter().map(|peer| peer.source.as_ref().filter(|_| peer.is_current).unwrap_or(target));
+    others.chain([source]).all(|source| {
+        let lacking_before = widening(target, source, |_| true);
+        let lacking = widening(&changed, source, |_| true);
+        lacking.keys().all(|other| other != key && lacking_before.contains_key(other))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::configs::listed;
+    use super::*;
+
+    fn configs(own: &str) -> TopicConfigs {
+        let usual = "cleanup.policy=delete retention.ms=7 retention.bytes=-1 delete.retention.ms=7 max.message.bytes=7";
+        let pairs = usual.split(' ').chain(own.split(' ')).filter_map(|pair| pair.split_once('='));
+        TopicConfigs::default().with(&pairs.map(|(key, value)| (key.to_owned(), value.to_owned())).collect())
+    }
+
+    #[test]
+    fn a_target_is_widened_for_a_source_and_loses_nothing_by_that() {
+        for (target, source, expected) in [
+            ("", "retention.ms=1 max.message.bytes=1", ""),
+            ("", "retention.ms=9 max.message.bytes=9", "max.message.bytes=9, retention.ms=9"),
+            ("retention.bytes=5", "retention.bytes=5", "retention.bytes=-1"),
+            ("", "cleanup.policy=compact", "retention.ms=-1"),
+            ("cleanup.policy=compact", "", "cleanup.policy=delete, retention.bytes=-1, retention.ms=-1"),
+            ("cleanup.policy=compact,delete", "", "cleanup.policy=delete"),
+            ("cleanup.policy=compact", "cleanup.policy=compact delete.retention.ms=9", "delete.retention.ms=9"),
+        ] {
+            let changes = widening(&configs(target), &configs(source), |_| true);
+            assert_eq!(listed(&changes), expected, "{target} for {source}");
+            assert!(widening(&configs(target), &configs(source), |_| false).is_empty());
+        }
+    }
+
+    #[test]
+    fn a_target_is_narrowed_only_if_all_sources_are_known_to_agree() {
+        for (target, change) in [
+            ("", "retention.ms=1"),
+            ("", "max.message.bytes=1"),
+            ("", "cleanup.policy=compact"),
+            ("cleanup.policy=compact", "cleanup.policy=compact,delete"),
+            ("cleanup.policy=compact", "delete.retention.ms=1"),
+        ] {
+            let (key, value) = change.split_once('=').unwrap();
+            let changed = configs(&format!("{target} {change}"));
+            for (source, is_current, expected) in [
+                (Some(changed.clone()), true, true),
+                (Some(changed.clone()), false, false),
+                (Some(configs(target)), true, false),
+                (None, true, false),
+            ] {
+                let peers = [Peer { route: "other".parse().unwrap(), source, is_current }];
+                assert_eq!(is_safe(&configs(target), key, value, &changed, &peers), expected, "{change}: {peers:?}");
+            }
+        }
+    }
+}

@@ -1,0 +1,28 @@
+//! Finds out whether a cluster accepts markers from this client, without writing one.
+
+use kafka_protocol::messages::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
+use kafka_protocol::messages::{TopicName, WriteTxnMarkersRequest};
+
+use super::answers::{READ_TIMEOUT, after, check, left_out, text};
+use super::pool::Pool;
+use crate::error::{Error, ErrorKind};
+
+/// Sends a marker for a partition that cannot exist. A broker checks the permission before it looks for the partition.
+pub(super) fn probe(pool: &Pool) -> Result<(), Error> {
+    pool.versions(after(READ_TIMEOUT))?.of::<WriteTxnMarkersRequest>()?;
+    let topic = WritableTxnMarkerTopic::default()
+        .with_name(TopicName(text("replisome-marker-probe")))
+        .with_partition_indexes(vec![i32::MAX]);
+    let marker = WritableTxnMarker::default().with_topics(vec![topic]);
+    let request = WriteTxnMarkersRequest::default().with_markers(vec![marker]);
+    let response = pool.ask(None, |_| request.clone(), after(READ_TIMEOUT))?;
+    let topics = response.markers.iter().flat_map(|marker| &marker.topics);
+    let code = topics.flat_map(|topic| &topic.partitions).next().ok_or_else(left_out)?.error_code;
+    let Err(error) = check(code) else { return Ok(()) };
+    let kind = match error.kind {
+        ErrorKind::UnknownTopic => return Ok(()),
+        ErrorKind::ClusterDenied | ErrorKind::TopicDenied | ErrorKind::Unreachable => error.kind,
+        _ => ErrorKind::Unsupported,
+    };
+    Err(Error::new(kind, format_args!("the broker refuses WriteTxnMarkers with error {code}: {error}")))
+}

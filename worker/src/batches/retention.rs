@@ -1,0 +1,85 @@
+//! Stops a partition with identical offsets before its markers push records out of the target. Pure.
+//!
+//! It counts what this owner reads, so it sees a gap before the first marker is written. The leader measures whole
+//! partitions, but only from time to time.
+
+use common::reason::Reason;
+use kafka::batch::Footprint;
+use kafka::client::batches::Fetched;
+
+/// The most recently read part of the source.
+#[derive(Clone, Copy, Debug, Default)]
+pub(super) struct RetentionGuard {
+    start_offset: i64,
+    next_offset: i64,
+    footprint: Footprint,
+}
+
+impl RetentionGuard {
+    /// Counts the response to a fetch at `offset`, unless the target cannot keep it within `retention_bytes`.
+    /// `has_copies` tells whether earlier records were copied.
+    pub(super) fn admit(
+        &mut self,
+        fetched: &Fetched,
+        offset: i64,
+        has_copies: bool,
+        retention_bytes: u64,
+    ) -> Result<(), Reason> {
+        let is_outdated = fetched.start > self.start_offset || offset > self.next_offset;
+        // Records alone have filled the target, so the earlier ones are gone anyway.
+        let is_full = self.footprint.bytes() > retention_bytes && self.footprint.retention_bytes_min() == 0;
+        if is_outdated || is_full {
+            let footprint = Footprint { has_record: has_copies && fetched.start < offset, ..Footprint::default() };
+            *self = Self { start_offset: offset, next_offset: offset, footprint };
+        }
+        let mut footprint = self.footprint;
+        let next_offset = footprint.add_batches(fetched.batches.clone(), &fetched.aborted, self.next_offset..i64::MAX);
+        if footprint.retention_bytes_min() > retention_bytes {
+            let text = format!(
+                "markers for identical offsets would push records out of the target topic: the partition needs at \
+                 least {} bytes, and retention.bytes is {retention_bytes}; raise it on the target topic, or set \
+                 --offsets translated",
+                footprint.bytes()
+            );
+            return Err(Reason::Waiting { text });
+        }
+        self.footprint = footprint;
+        self.next_offset = next_offset;
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kafka::batch::{Builder, Codec, RawRecord};
+
+    use super::*;
+
+    /// One record of a log that begins at `start`.
+    fn record_at(offset: i64, start: i64) -> Fetched {
+        let mut builder = Builder::new(Codec::None);
+        builder.push(&RawRecord { offset, timestamp_ms: 0, body: &[0, 1, 0] });
+        Fetched { batches: builder.finish(offset, 0).unwrap().bytes().clone(), start, ..Fetched::default() }
+    }
+
+    #[test]
+    fn gaps_add_up_until_the_limit_is_raised_or_the_source_deletes_the_records() {
+        let mut guard = RetentionGuard::default();
+        guard.admit(&record_at(0, 0), 0, false, 10_000).unwrap();
+        for _ in 0..2 {
+            guard.admit(&record_at(100, 0), 1, true, 10_000).unwrap();
+        }
+        for (start, limit, is_admitted) in [(0, 10_000, false), (0, 20_000, true), (101, 10_000, true)] {
+            let mut guard = guard;
+            assert_eq!(guard.admit(&record_at(200, start), 101, true, limit).is_ok(), is_admitted, "{start} {limit}");
+        }
+    }
+
+    #[test]
+    fn records_without_gaps_may_exceed_the_limit() {
+        let mut guard = RetentionGuard::default();
+        for offset in 0..100 {
+            guard.admit(&record_at(offset, 0), offset, true, 500).unwrap();
+        }
+    }
+}
