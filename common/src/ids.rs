@@ -132,10 +132,19 @@ impl Default for PoolName {
 const INTERNAL_TOPICS: [&str; 5] =
     ["__consumer_offsets", "__transaction_state", "__share_group_state", "__cluster_metadata", "__remote_log_metadata"];
 
+/// The name of a scratch topic ends with this, a hyphen and a ULID.
+pub const SCRATCH_TOPIC: &str = "replisome-check";
+
 impl TopicName {
-    /// Whether this is one of Kafka's internal topics, which are never copied.
+    /// Whether this is one of Kafka's internal topics or a scratch topic, which are never copied.
     pub fn is_internal(&self) -> bool {
-        INTERNAL_TOPICS.contains(&self.as_str())
+        INTERNAL_TOPICS.contains(&self.as_str()) || self.is_scratch()
+    }
+
+    /// Whether it belongs to one run of `cluster check`.
+    pub fn is_scratch(&self) -> bool {
+        let Some((name, id)) = self.as_str().rsplit_once('-') else { return false };
+        name.ends_with(SCRATCH_TOPIC) && ulid::Ulid::from_string(id).is_ok()
     }
 }
 

@@ -7,6 +7,7 @@
 //!     librdkafka/    over librdkafka: single records
 //!   fake/          clients for a cluster in memory, for tests
 //!   batch/         the format of record batches
+//!   check/         tries what a cluster can do, on a scratch topic
 //!   properties/    client properties: which are allowed, and how Java's names translate
 //!   auth/          certificates, key stores and OAuth tokens
 //!   settings.rs    the settings that all real clients share
@@ -18,6 +19,7 @@
 #[cfg(feature = "librdkafka")]
 mod auth;
 pub mod batch;
+pub mod check;
 pub mod checkpoints;
 pub mod client;
 #[cfg(feature = "librdkafka")]

@@ -127,6 +127,11 @@ impl FleetArgs {
         Self { timeout: None, ..self }
     }
 
+    /// For a request that takes longer than others, unless `--timeout` is given.
+    pub fn with_default_timeout(self, timeout: Duration) -> Self {
+        Self { timeout: self.timeout.or(Some(timeout)), ..self }
+    }
+
     /// Runs one command.
     pub fn run(&self, work: impl AsyncFnOnce(Fleet) -> Result<(), Failure>) -> Result<(), Failure> {
         let fleet = self.fleet()?;

@@ -13,6 +13,7 @@ use proto::v1::{
 };
 use serde::Serialize;
 
+use super::cluster_check::CheckArgs;
 use crate::client::{Admin, Fleet, FleetArgs, routes};
 use crate::input::properties::PropertyArgs;
 use crate::output::failure::{Exit, Failure};
@@ -69,6 +70,8 @@ enum Verb {
         /// Name of the cluster
         name: ClusterName,
     },
+    /// Try which guarantees and options hold with a cluster as the target
+    Check(CheckArgs),
     /// Remove a cluster that no route uses
     #[command(visible_alias = "rm")]
     Remove {
@@ -97,6 +100,7 @@ impl ClusterCommand {
             }
             Verb::List => self.fleet.run(list),
             Verb::Describe { name } => self.fleet.run(async |fleet| describe(fleet, &name).await),
+            Verb::Check(args) => args.run(self.fleet),
             Verb::Remove { name } => self.fleet.run(async |fleet| remove(fleet, &name).await),
         }
     }

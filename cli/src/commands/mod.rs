@@ -8,6 +8,7 @@ pub mod assignment;
 mod backup;
 mod batch_reader;
 pub mod cluster;
+mod cluster_check;
 #[cfg(test)]
 mod columns_test;
 pub mod console;

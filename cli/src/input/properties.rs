@@ -3,7 +3,8 @@
 use std::collections::BTreeMap;
 use std::path::PathBuf;
 
-use kafka::properties::{check_for_table, is_needless_secret};
+use common::config::ClientProperties;
+use kafka::properties::{Role, check, check_for_table, is_needless_secret};
 
 use super::properties_file::PropertiesFile;
 use crate::output::failure::Failure;
@@ -42,6 +43,18 @@ impl PropertyArgs {
     /// Like `read`, for properties that are added to those of an existing cluster. The controller checks them together.
     pub fn read_changes(&self) -> Result<(BTreeMap<String, String>, Vec<String>), Failure> {
         self.given().map(|(given, notes)| (given.properties.0, notes))
+    }
+
+    /// The properties for a client in this process, so they may contain secrets. `None` if no flag is given.
+    pub fn read_for_own_use(&self) -> Result<Option<ClientProperties>, Failure> {
+        if self.bootstrap.is_none() && self.property.is_empty() && self.properties.is_none() {
+            return Ok(None);
+        }
+        let (given, _notes_on_storage) = self.given()?;
+        match check(&given.properties, &[Role::Consumer, Role::Producer, Role::Admin]) {
+            Ok(_) => Ok(Some(given.properties)),
+            Err(refusals) => Err(Failure::all(given.mistakes(refusals.0))),
+        }
     }
 
     fn given(&self) -> Result<(PropertiesFile, Vec<String>), Failure> {

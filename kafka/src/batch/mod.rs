@@ -188,6 +188,11 @@ impl Batch {
         self.bytes = Bytes::copy_from_slice(&self.bytes);
     }
 
+    /// A batch of a `Builder` as it is sent without a producer id.
+    pub(crate) fn unstamped(&self) -> Stamped {
+        Stamped { header: self.header.written(), records: self.bytes.slice(HEADER_BYTES..) }
+    }
+
     /// The batch as the target stores it, under this number. Its records must be as `Header::is_forwardable` requires.
     pub fn stamped(&self, number: Number) -> Stamped {
         let records = self.bytes.slice(HEADER_BYTES..);

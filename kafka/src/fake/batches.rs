@@ -164,7 +164,9 @@ impl State {
             return Err(ErrorKind::ProducerFatal);
         }
         let (first, last) = (base_sequence, sequence(records.len() - 1));
-        if let Some(offset) = log.producers.check(producer, first, last)? {
+        if producer >= 0
+            && let Some(offset) = log.producers.check(producer, first, last)?
+        {
             return Ok(Written { offset, is_repeated: true });
         }
         let offset = log.end;

@@ -2,6 +2,7 @@
 
 mod assignments;
 mod backup;
+mod cluster_check;
 pub(super) mod clusters;
 mod controller_lag;
 pub(super) mod controllers;
@@ -45,6 +46,7 @@ use tonic::{Request, Response, Status};
 
 use crate::api::base::Api;
 
+pub use cluster_check::check_cluster;
 pub use route_recover::check_recovery_template;
 pub use route_settings::check_new_route;
 
@@ -105,6 +107,7 @@ macro_rules! service {
 service! {
     reads {
         list_clusters: ListClustersRequest => ListClustersReply by clusters::list;
+        check_cluster: CheckClusterRequest => CheckClusterReply by cluster_check::check;
         list_routes: ListRoutesRequest => ListRoutesReply by routes::list;
         get_history: GetHistoryRequest => GetHistoryReply by routes::history;
         get_topology: GetTopologyRequest => GetTopologyReply by topology::get;

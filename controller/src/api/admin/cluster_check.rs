@@ -1,0 +1,68 @@
+//! Tries what a cluster can do. The leader does that, because only members can read the secrets of a cluster.
+
+use std::sync::atomic::AtomicBool;
+use std::time::Duration;
+
+use common::config::ClusterConfig;
+use common::ids::{ClusterName, SCRATCH_TOPIC, TopicName};
+use kafka::check::conclusions::{FEATURES, delivery};
+use kafka::check::findings::{Finding, Probe};
+use kafka::client::admin::ClusterAdmin;
+use kafka::error::Error;
+use proto::v1;
+
+use super::clusters;
+use crate::api::base::errors::ApiError;
+use crate::api::base::{Api, parse};
+use crate::leader::clusters::ClusterAccess;
+
+/// Longer than a check with all its timeouts.
+const TIMEOUT: Duration = Duration::from_secs(300);
+
+pub async fn check(api: &Api, request: v1::CheckClusterRequest) -> Result<v1::CheckClusterReply, ApiError> {
+    let name: ClusterName = parse::name(&request.name)?;
+    let topic: TopicName = parse::name(&request.scratch_topic)?;
+    if !topic.is_scratch() {
+        return Err(ApiError::Invalid(format!("scratch_topic: {topic} must end with {SCRATCH_TOPIC}- and a ULID")));
+    }
+    let cluster = api.look(move |leading| clusters::find(&leading.handle.state(), &name)).await??;
+    tracing::info!(cluster = %cluster.name, %topic, "checking a cluster on a scratch topic");
+    let access = api.probes.access();
+    let checking = api.probes.ask(cluster.clone(), TIMEOUT, move |admin| {
+        let reply = check_cluster(admin, &*access, &cluster, &topic, &AtomicBool::new(false))?;
+        if reply.scratch_topic_left {
+            // The caller may have left.
+            tracing::warn!(cluster = %cluster.name, %topic, "the scratch topic of a check was not deleted");
+        }
+        Ok(reply)
+    });
+    Ok(checking.await.unwrap_or_else(|error| v1::CheckClusterReply { error: error.text, ..Default::default() }))
+}
+
+/// Checks a cluster from this process. Blocks.
+///
+/// # Errors
+/// See `kafka::check::run`.
+pub fn check_cluster(
+    admin: &dyn ClusterAdmin,
+    access: &dyn ClusterAccess,
+    cluster: &ClusterConfig,
+    topic: &TopicName,
+    is_interrupted: &AtomicBool,
+) -> Result<v1::CheckClusterReply, Error> {
+    let mut client = access.batch_client(cluster, cluster)?;
+    let findings = kafka::check::run(admin, &mut *client, &cluster.properties, topic, is_interrupted)?;
+    Ok(v1::CheckClusterReply {
+        error: String::new(),
+        delivery: delivery(&findings).unwrap_or_default().to_owned(),
+        findings: Probe::ALL.iter().map(|probe| row(probe.name(), findings.get(*probe))).collect(),
+        features: FEATURES.iter().map(|feature| row(feature.name, feature.conclude(&findings))).collect(),
+        round_trip_ms: findings.round_trip.map(|time| time.as_micros() as f64 / 1_000.0),
+        producer_expiry_ms: findings.producer_expiry.map(|time| time.as_millis() as u64),
+        scratch_topic_left: findings.is_topic_left,
+    })
+}
+
+fn row(name: &str, Finding { outcome, detail }: Finding) -> v1::ClusterFinding {
+    v1::ClusterFinding { name: name.to_owned(), result: outcome.to_string(), detail }
+}

@@ -1,0 +1,281 @@
+//! The requests of a check, in their order.
+
+use std::collections::BTreeMap;
+use std::slice;
+use std::sync::atomic::AtomicBool;
+use std::time::{Duration, Instant, UNIX_EPOCH};
+
+use common::config::ClientProperties;
+use common::ids::{Partition, TopicName, TopicPartition};
+use common::offsets::NextOffset;
+use common::reason::Side;
+use common::trail::computed;
+
+use super::findings::{Finding, Findings, Outcome, Probe};
+use super::scratch::Scratch;
+use crate::batch::{Batch, Builder, Codec, Number, RawRecord, body};
+use crate::client::admin::{ClusterAdmin, NewTopic};
+use crate::client::batches::{Adjustment, BatchClient};
+use crate::engines;
+use crate::error::{Error, ErrorKind};
+use crate::record::{Header, Record};
+
+const TIMED_REQUESTS: usize = 5;
+const DELETE_ATTEMPTS: usize = 3;
+/// Deletions and the mark of a repeated batch can be observed only with these settings.
+const CONFIGS: [(&str, &str); 2] = [("cleanup.policy", "delete"), ("message.timestamp.type", "CreateTime")];
+/// A change that services allow which limit the retention: a day.
+const RETENTION: (&str, &str) = ("retention.ms", "86400000");
+
+/// Checks the cluster of these clients. After an interruption, it only removes the topic.
+///
+/// # Errors
+/// If the cluster cannot be reached, or the name is not that of a scratch topic. Nothing was created then.
+pub fn run(
+    admin: &dyn ClusterAdmin,
+    client: &mut dyn BatchClient,
+    properties: &ClientProperties,
+    topic: &TopicName,
+    is_interrupted: &AtomicBool,
+) -> Result<Findings, Error> {
+    if !topic.is_scratch() {
+        return Err(Error::new(ErrorKind::Config, format_args!("{topic} is not the name of a scratch topic")));
+    }
+    let partition = &TopicPartition::new(topic.clone(), Partition(0));
+    let scratch = Scratch::new(client, partition, is_interrupted);
+    let now_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as i64;
+    let mut check = Check { admin, scratch, partition, now_ms, findings: Findings::default() };
+    check.brokers(properties)?;
+    if check.create_topic() {
+        check.records();
+        check.administration();
+    }
+    if check.findings.is_topic_left {
+        check.delete_topic();
+    }
+    Ok(check.findings)
+}
+
+struct Check<'a> {
+    admin: &'a dyn ClusterAdmin,
+    scratch: Scratch<'a>,
+    partition: &'a TopicPartition,
+    now_ms: i64,
+    findings: Findings,
+}
+
+/// The cluster and the topic.
+impl Check<'_> {
+    fn brokers(&mut self, properties: &ClientProperties) -> Result<(), Error> {
+        let unreachable = self.admin.check_brokers()?;
+        self.findings.note(Probe::Brokers, unreachable.map_or(Ok(()), Err));
+        let mut fastest = Duration::MAX;
+        for _ in 0..TIMED_REQUESTS {
+            let sent = Instant::now();
+            self.admin.cluster_id()?;
+            fastest = fastest.min(sent.elapsed());
+        }
+        self.findings.round_trip = Some(fastest);
+        self.findings.note(Probe::Batches, self.admin.check_batches(Side::Target));
+        if let Some(obstacle) = engines::obstacle(properties) {
+            self.findings.set(Probe::Batches, Finding::no(obstacle));
+        }
+        let expiry = self.scratch.retry(|_| self.admin.producer_expiry());
+        let finding = match &expiry {
+            Ok(Some(_)) => Finding::yes(),
+            Ok(None) => Finding::unknown("the broker does not show producer.id.expiration.ms"),
+            Err(error) => Finding::unknown(error),
+        };
+        self.findings.set(Probe::ProducerExpiry, finding);
+        self.findings.producer_expiry = expiry.ok().flatten();
+        Ok(())
+    }
+
+    fn create_topic(&mut self) -> bool {
+        let create = |settings: &[(&str, &str)]| {
+            let topic = NewTopic { name: self.partition.topic.clone(), partitions: 1, configs: configs(settings) };
+            match self.admin.create_topic(&topic) {
+                // The name is unique, so this request has arrived twice.
+                Err(error) if error.kind == ErrorKind::TopicExists => Ok(()),
+                result => result,
+            }
+        };
+        let created = match create(&CONFIGS) {
+            Err(error) if matches!(error.kind, ErrorKind::InvalidConfig | ErrorKind::Other) => create(&[]),
+            result => result,
+        };
+        let is_created = self.findings.note(Probe::CreateTopic, created).is_some();
+        self.findings.is_topic_left = self.findings.get(Probe::CreateTopic).outcome != Outcome::No;
+        is_created
+    }
+
+    fn administration(&mut self) {
+        let Self { admin, scratch, partition, findings, .. } = self;
+        let topic = &partition.topic;
+        findings
+            .note(Probe::DescribeConfigs, scratch.retry(|_| admin.topic_configs(slice::from_ref(topic))?.remove(0)));
+        findings.note(Probe::AlterConfigs, scratch.retry(|_| admin.set_topic_configs(topic, &configs(&[RETENTION]))));
+        findings.note(Probe::AddPartitions, scratch.retry(|_| admin.grow_topic(topic, 2)));
+        if findings.note(Probe::DescribeAcls, scratch.retry(|_| admin.acls())) == Some(None) {
+            findings.set(Probe::DescribeAcls, Finding::no("the cluster has no authorizer"));
+        }
+        let offsets = [(TopicPartition::clone(partition), NextOffset::ZERO)];
+        let committed = scratch.retry(|_| admin.set_group_offsets(topic.as_str(), &offsets));
+        if findings.note(Probe::CommitOffsets, committed).is_some() {
+            // If that is denied, the group loses its only offset with the topic, and the brokers remove it.
+            let _ = admin.delete_group(topic.as_str());
+        }
+    }
+
+    fn delete_topic(&mut self) {
+        // A creation without a response can still take effect.
+        let was_created = self.findings.get(Probe::CreateTopic).outcome == Outcome::Yes;
+        for _ in 0..DELETE_ATTEMPTS {
+            let deleted = match self.admin.delete_topic(&self.partition.topic) {
+                Err(error) if error.kind == ErrorKind::UnknownTopic && was_created => Ok(()),
+                result => result,
+            };
+            self.findings.is_topic_left = self.findings.note(Probe::DeleteTopic, deleted).is_none();
+            if self.findings.get(Probe::DeleteTopic).outcome != Outcome::Unknown {
+                return;
+            }
+            std::thread::sleep(Duration::from_secs(1));
+        }
+    }
+}
+
+/// The partition. Each batch has one record.
+impl Check<'_> {
+    fn records(&mut self) {
+        let Some((batch, offset)) = self.codecs() else { return };
+        if let Some(copy) = self.findings.note(Probe::Read, self.scratch.read(offset)) {
+            // Routes accept a target that sets the timestamps.
+            let without_time = copy.header.has_append_time();
+            let is_equal = fingerprint(&copy, offset, without_time) == fingerprint(&batch, 0, without_time);
+            self.findings.set(Probe::RecordsUnchanged, Finding::yes_if(is_equal, "another record was returned"));
+        }
+        // Each probe has its own producer id, so that one refusal does not change the other findings.
+        if self.producer_ids(&batch) {
+            let dropped = self.repeated_batch(&batch).unwrap_or_else(Finding::unknown);
+            self.findings.set(Probe::RepeatDropped, dropped);
+            let refused = self.skipped_sequence(&batch).unwrap_or_else(Finding::unknown);
+            self.findings.set(Probe::SkipRefused, refused);
+            let markers = self.markers(&batch).unwrap_or_else(Finding::unknown);
+            self.findings.set(Probe::Markers, markers);
+        }
+        let before = offset.saturating_add(1);
+        let deleted = match self.scratch.adjust(Adjustment::Delete { before }) {
+            Ok(start) => Finding::yes_if(start == before, "the partition does not start at the requested offset"),
+            Err(error) => Finding::of_error(&error.needing("Delete")),
+        };
+        self.findings.set(Probe::DeleteRecords, deleted);
+    }
+
+    /// Writes a batch without a producer id in each codec. Returns the first accepted one, and its offset.
+    fn codecs(&mut self) -> Option<(Batch, i64)> {
+        let mut accepted = None;
+        for codec in Codec::ALL {
+            let Ok(batch) = self.batch(codec) else { continue };
+            let written = self.scratch.retry(|scratch| scratch.write(batch.unstamped()));
+            if accepted.is_none() {
+                self.findings.note(Probe::Write, written.clone());
+                accepted = written.as_ref().ok().map(|written| (batch, written.offset));
+            }
+            match &written {
+                // The engine `records` has older versions of the request.
+                Err(error) if error.kind == ErrorKind::Unsupported && accepted.is_none() => {
+                    self.findings.set(Probe::Write, Finding::unknown(error));
+                    break;
+                }
+                Err(error) if error.kind != ErrorKind::UnsupportedCodec && accepted.is_none() => break,
+                _ => {}
+            }
+            self.findings.note(codec.into(), written);
+        }
+        accepted
+    }
+
+    /// Returns whether the cluster accepts a producer id that it did not allocate.
+    fn producer_ids(&mut self, batch: &Batch) -> bool {
+        let [first, second] = self.numbers(Probe::IdsAccepted);
+        let written = self.scratch.write(batch.stamped(first)).and_then(|_| self.scratch.write(batch.stamped(second)));
+        let Some(written) = self.findings.note(Probe::IdsAccepted, written) else { return false };
+        let returned = match self.scratch.read(written.offset) {
+            Ok(Batch { header, .. }) if header.producer != second.producer => Finding::no("the producer id is lost"),
+            Ok(Batch { header, .. }) => {
+                let sequence = i64::from(header.base_sequence) + (written.offset - header.base_offset);
+                Finding::yes_if(sequence == i64::from(second.wire_sequence()), "the sequence is lost")
+            }
+            Err(error) => Finding::unknown(error),
+        };
+        self.findings.set(Probe::IdsReturned, returned);
+        true
+    }
+
+    /// Notes whether a repeated batch is marked, and returns whether it is dropped.
+    fn repeated_batch(&mut self, batch: &Batch) -> Result<Finding, Error> {
+        let [first, second] = self.numbers(Probe::RepeatDropped);
+        let original = self.scratch.write(batch.stamped(first))?;
+        let is_marked = match self.scratch.write(batch.stamped(first)) {
+            // If the broker sets timestamps, all responses are marked, and routes read each batch back.
+            Ok(repeated) => repeated.is_repeated,
+            Err(error) if error.kind == ErrorKind::ProducerFatal => true,
+            Err(error) => return Err(error),
+        };
+        self.findings.set(Probe::RepeatMarked, Finding::yes_if(is_marked, "its response is like that to a new batch"));
+        let next = self.scratch.write(batch.stamped(second))?;
+        Ok(Finding::yes_if(next.offset.abs_diff(original.offset) == 1, "it was stored twice"))
+    }
+
+    fn skipped_sequence(&mut self, batch: &Batch) -> Result<Finding, Error> {
+        let [first, _, third] = self.numbers(Probe::SkipRefused);
+        self.scratch.write(batch.stamped(first))?;
+        match self.scratch.write(batch.stamped(third)) {
+            Ok(_) => Ok(Finding::no("a batch can overtake one that has failed")),
+            Err(error) if error.kind == ErrorKind::ProducerFatal => Ok(Finding::yes()),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Fills a gap of two offsets between two records, as a route with identical offsets does.
+    fn markers(&mut self, batch: &Batch) -> Result<Finding, Error> {
+        let [first, second] = self.numbers(Probe::Markers);
+        let record = self.scratch.write(batch.stamped(first))?.offset;
+        let gap = record.saturating_add(1)..record.saturating_add(3);
+        let markers = Adjustment::Markers { producer: first.producer, producer_epoch: 0, offsets: gap.clone() };
+        match self.scratch.adjust(markers).and_then(|_| self.scratch.write(batch.stamped(second))) {
+            Err(error) => Ok(Finding::of_error(&error.needing("Alter (ClusterAction on older brokers)"))),
+            Ok(next) if next.offset != gap.end => Ok(Finding::no("a marker does not take up one offset")),
+            Ok(_) => {
+                let marker = self.scratch.read(gap.start)?;
+                Ok(Finding::yes_if(marker.is_marker_in_place(), "a marker is not returned as it was written"))
+            }
+        }
+    }
+
+    /// The first numbers of a new producer id.
+    fn numbers<const N: usize>(&self, probe: Probe) -> [Number; N] {
+        let producer = computed(&format!("{} {} {probe}", self.partition, self.now_ms));
+        std::array::from_fn(|sequence| Number { producer, sequence: sequence as u64 })
+    }
+
+    fn batch(&self, codec: Codec) -> Result<Batch, String> {
+        let name = codec.name().as_bytes();
+        let headers = &[Header { name, value: Some(name) }];
+        let record =
+            Record { offset: 0, leader_epoch: None, timestamp_ms: None, key: Some(name), value: Some(name), headers };
+        let mut builder = Builder::new(codec);
+        builder.push(&RawRecord { offset: 0, timestamp_ms: self.now_ms, body: &body(&record) });
+        builder.finish(0, -1)
+    }
+}
+
+fn fingerprint(batch: &Batch, offset: i64, without_time: bool) -> Option<u64> {
+    let records = batch.records().ok()?;
+    let record = records.iter().map_while(Result::ok).find(|record| record.offset == offset)?;
+    Some(record.fingerprint(without_time))
+}
+
+fn configs(settings: &[(&str, &str)]) -> BTreeMap<String, String> {
+    settings.iter().map(|(key, value)| ((*key).to_owned(), (*value).to_owned())).collect()
+}
