@@ -6,7 +6,7 @@ use std::net::Ipv4Addr;
 use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
-use std::{fs, thread};
+use std::{fs, io, thread};
 
 use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::metadata::Metadata;
@@ -24,6 +24,7 @@ const STOP_DEADLINE: Duration = Duration::from_secs(60);
 pub enum Release {
     #[default]
     Current,
+    V4_4,
     V3_9,
     /// With ZooKeeper.
     V2_8,
@@ -35,6 +36,7 @@ impl Release {
     fn jars(self) -> Jars {
         match self {
             Self::Current => Jars::Kafka,
+            Self::V4_4 => Jars::Kafka44,
             Self::V3_9 => Jars::MirrorMaker,
             Self::V2_8 => Jars::Kafka28,
             Self::V2_4 => Jars::Kafka24,
@@ -111,7 +113,8 @@ pub fn shared() -> (&'static KafkaCluster, &'static KafkaCluster) {
 /// A third shared cluster, with [`Options::users`] whose password is `secret`. Each test that changes ACLs must add its own user.
 pub fn shared_with_users() -> &'static KafkaCluster {
     static SHARED: OnceLock<KafkaCluster> = OnceLock::new();
-    let users = ["alice", "clients", "helpers", "identical", "batches", "records"].map(|user| (user, "secret"));
+    let users =
+        ["alice", "check", "clients", "helpers", "identical", "batches", "records"].map(|user| (user, "secret"));
     let options = Options { users: &users, properties: OF_SHARED, ..Options::default() };
     SHARED.get_or_init(|| KafkaCluster::start("shared-users", options))
 }
@@ -434,10 +437,7 @@ fn format_storage(jars: Jars, data: &Path, cluster: u16, node: i32) {
         let text = String::from_utf8_lossy(&output.stdout).into_owned() + &String::from_utf8_lossy(&output.stderr);
         assert!(output.status.success(), "formatting the storage failed:\n{text}");
     });
-    fs::create_dir_all(data).expect("create the data directory");
-    for file in fs::read_dir(&template).expect("read the formatted storage").flatten() {
-        fs::copy(file.path(), data.join(file.file_name())).expect("copy the formatted storage");
-    }
+    copy_directory(&template, data).expect("copy the formatted storage");
     let meta = data.join("meta.properties");
     let text = fs::read_to_string(&meta).expect("read meta.properties");
     assert!(text.contains(TEMPLATE_ID), "no cluster id in meta.properties:\n{text}");
@@ -450,4 +450,18 @@ fn format_storage(jars: Jars, data: &Path, cluster: u16, node: i32) {
     };
     let lines: Vec<String> = text.replace(TEMPLATE_ID, &cluster_id).lines().map(directory).collect();
     fs::write(&meta, lines.join("\n") + "\n").expect("write meta.properties");
+}
+
+fn copy_directory(from: &Path, to: &Path) -> io::Result<()> {
+    fs::create_dir_all(to)?;
+    for entry in fs::read_dir(from)? {
+        let entry = entry?;
+        let copy = to.join(entry.file_name());
+        if entry.file_type()?.is_dir() {
+            copy_directory(&entry.path(), &copy)?;
+        } else {
+            fs::copy(entry.path(), copy)?;
+        }
+    }
+    Ok(())
 }

@@ -14,6 +14,7 @@ pub mod arrivals;
 pub mod browser;
 pub mod certificates;
 pub mod child;
+pub mod cluster_check;
 pub mod compare;
 pub mod contents;
 pub mod engine;

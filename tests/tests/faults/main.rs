@@ -3,6 +3,7 @@
 
 mod aggregated_groups;
 mod broker_outages;
+mod cluster_check;
 mod console;
 mod controller_membership;
 mod controller_storage;
@@ -26,6 +27,7 @@ mod mirror_discovery;
 mod mirror_groups;
 mod offset_translation;
 mod other_brokers;
+mod other_targets;
 mod provenance;
 mod rate_limit;
 mod refused_producers;

@@ -18,6 +18,7 @@ mod mirror_maker_2;
 mod monitoring;
 mod nearest_replica;
 mod old_brokers;
+mod other_targets;
 mod previous_release;
 mod rebuilt_cluster;
 mod stalls;
