@@ -47,6 +47,8 @@ impl Mark {
 }
 
 /// For a partition with identical offsets: outside of this range, both clusters have each copied record at the same offset.
+///
+/// A reversed range is empty too. It says that the offsets `until..from`, before the first mark, are identical.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Differing {
     pub from: i64,
@@ -160,8 +162,30 @@ impl Trail {
         let Mark { source, target, .. } = self.newest();
         // Offsets without records are passed only when the target has them, too.
         let reached = if source == target { next_offset.max(source) } else { source.min(target) };
-        (self.first().source..=reached).contains(&offset)
+        (self.identical_from()..=reached).contains(&offset)
             && self.differing.is_some_and(|differing| !(differing.from..differing.until).contains(&offset))
+    }
+
+    /// The first offset that `differing` speaks for.
+    pub fn identical_from(&self) -> i64 {
+        match self.differing {
+            Some(Differing { from, until }) if from > until => until,
+            _ => self.first().source,
+        }
+    }
+
+    /// A trail for a target that may have the records of the source at these offsets. Its first mark is at their
+    /// end, and its newest one follows the comparison.
+    pub fn comparing(producer: i64, offsets: Range<i64>) -> Self {
+        let newest = Mark { source: offsets.start, sequence: 0, target: offsets.start };
+        Self::between(producer, Mark { target: offsets.end, ..newest }, newest, Some(Differing::default()))
+    }
+
+    /// The offsets that such a trail has not compared yet.
+    pub fn uncompared(&self) -> Option<Range<i64>> {
+        let Mark { source, sequence, target } = self.newest();
+        let end = self.first().target;
+        (sequence == 0 && source == target && target < end).then_some(target..end)
     }
 
     /// Moves the newest mark forward.

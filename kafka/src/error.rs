@@ -54,6 +54,8 @@ pub enum ErrorKind {
     Truncated,
     /// The producer cannot go on: it must be thrown away and its unacknowledged records read again.
     ProducerFatal,
+    /// The producer of a marker has written one with a greater coordinator epoch.
+    CoordinatorFenced,
     /// The record was thrown away unsent because its producer was.
     Purged,
     /// The client's own queue is full.
@@ -112,6 +114,7 @@ impl Error {
             | ErrorKind::OffsetOutOfRange
             | ErrorKind::Truncated
             | ErrorKind::ProducerFatal
+            | ErrorKind::CoordinatorFenced
             | ErrorKind::Purged
             | ErrorKind::Unsupported
             | ErrorKind::UnsupportedCodec

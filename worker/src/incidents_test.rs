@@ -43,6 +43,19 @@ fn records_of_another_producer_are_counted() {
     foreign_records_are_counted(BatchWorld::new(1));
 }
 
+#[test]
+fn a_marker_of_another_producer_is_no_record() {
+    let mut world = copied(BatchWorld::new(1));
+    world.target.append_control("t", 0);
+    world.run_for(MINUTE);
+    assert_eq!(world.incidents(), (0, 0));
+    write_as_another_producer(&world, 3);
+    world.target.append_control("t", 0);
+    copy(&mut world, 50..60);
+    world.run_for(MINUTE);
+    assert_eq!(world.incidents(), (3, 0));
+}
+
 /// Returns how many records the last owner has counted as repeated.
 fn owners_are_not_foreign<K: Tested>(world: WorldOf<K>) -> u64 {
     let mut world = copied(world);

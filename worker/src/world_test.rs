@@ -120,6 +120,7 @@ pub(super) struct WorldOf<K: Tested> {
     pub(super) memory_bytes: usize,
     pub(super) commit_interval: Duration,
     pub(super) options: RouteOptions,
+    pub(super) start_position: StartPosition,
     pub(super) rates: Arc<Rates>,
     pub(super) now: Instant,
     /// When the end offsets of source partitions are requested next.
@@ -192,6 +193,7 @@ impl<K: Tested> WorldOf<K> {
             memory_bytes,
             commit_interval,
             options: RouteOptions::default(),
+            start_position: StartPosition::Earliest,
             rates: Arc::default(),
             now,
             ends_due: now,
@@ -199,6 +201,14 @@ impl<K: Tested> WorldOf<K> {
             epoch: 0,
             process: None,
         }
+    }
+
+    /// A world with one partition whose source is the target of this one.
+    pub(super) fn next_in_chain(&self) -> Self {
+        let next = Self::new(1);
+        let source = self.target.clone();
+        let clusters = [(cluster("source").name, source.clone()), (cluster("target").name, next.target.clone())];
+        Self { source, clients: Arc::new(FakeClients::new(clusters)), options: self.options, ..next }
     }
 
     /// Starts a new process, with every partition granted under the next epoch.
@@ -222,6 +232,7 @@ impl<K: Tested> WorldOf<K> {
             target_topic: topic(target),
             source_topic_id: self.source.topic_id("t").unwrap_or_default(),
             target_topic_id: self.target.topic_id(target).unwrap_or_default(),
+            start: self.start_position,
             ..grant(partition, self.epoch)
         };
         let (route, now) = (Arc::new(RouteConfig { engine: K::ENGINE, ..route.clone() }), self.clock());

@@ -1,7 +1,7 @@
 //! What takes up offsets of a log and is no record of an application: fillers and markers.
 //!
 //! A *filler* is an empty record. Consumers see it, so fillers only move the start of an empty log, and are deleted. A *marker* ends a
-//! transaction that never began. Consumers never see it, but it costs a broker two hundred times as much.
+//! transaction that never began. Most consumers hide it, but it costs a broker two hundred times as much.
 
 use std::ops::Range;
 use std::sync::LazyLock;
@@ -55,6 +55,22 @@ impl Header {
         PRODUCERS.contains(&self.producer)
             && self.producer - PRODUCERS.start <= self.base_offset
             && !self.is_transactional()
+    }
+
+    /// Whether it has fillers at the offsets that they were meant for. The log then had nothing else before them.
+    pub fn follows_only_fillers(&self) -> bool {
+        self.is_filler() && self.producer - PRODUCERS.start + i64::from(self.base_sequence) == self.base_offset
+    }
+
+    /// Whether it is a marker of a route, of which the log cleaner has kept only the header.
+    pub fn is_emptied_marker(&self) -> bool {
+        self.is_control() && self.records == 0 && common::trail::is_computed(self.producer)
+    }
+}
+
+impl Stamped {
+    pub fn has_fillers(&self) -> bool {
+        Header::read(&self.header).is_some_and(|header| PRODUCERS.contains(&header.producer))
     }
 }
 

@@ -38,7 +38,7 @@ pub trait BatchClient: Send {
     fn write(&mut self, request_id: RequestId, target: &TopicPartition, batch: Stamped);
 
     /// Moves the start or the end of a target partition. One `Written` event follows, whose offset is the new start or end. No batch of
-    /// the partition may be in flight.
+    /// the partition may be in flight with markers.
     fn adjust(&mut self, request_id: RequestId, target: &TopicPartition, adjustment: Adjustment);
 
     /// The next event. Waits up to `wait` for it, and only then sends new requests.

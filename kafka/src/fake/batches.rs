@@ -49,14 +49,11 @@ pub(super) struct Producers(BTreeMap<i64, Remembered>);
 impl Producers {
     /// Checks the numbers of a batch. Returns the offset of a batch that has the same ones.
     fn check(&self, producer: i64, first: i32, last: i32) -> Result<Option<i64>, ErrorKind> {
-        let Some(known) = self.0.get(&producer).and_then(|batches| Some((batches, batches.back()?))) else {
-            return Ok(None);
-        };
-        let (batches, newest) = known;
+        let Some(batches) = self.0.get(&producer) else { return Ok(None) };
         if let Some((.., offset)) = batches.iter().find(|batch| (batch.0, batch.1) == (first, last)) {
             return Ok(Some(*offset));
         }
-        let expected = newest.1.wrapping_add(1) & i32::MAX;
+        let expected = batches.back().map_or(0, |newest| newest.1.wrapping_add(1) & i32::MAX);
         if first == expected { Ok(None) } else { Err(ErrorKind::ProducerFatal) }
     }
 
@@ -66,6 +63,14 @@ impl Producers {
         if batches.len() > REMEMBERED_MAX {
             batches.pop_front();
         }
+    }
+
+    pub(super) fn remember_marker(&mut self, producer: i64) {
+        self.0.entry(producer).or_default();
+    }
+
+    pub(super) fn has_only_markers(&self, producer: i64) -> bool {
+        self.0.get(&producer).is_some_and(VecDeque::is_empty)
     }
 
     pub(super) fn ids(&self) -> impl Iterator<Item = i64> {
@@ -112,11 +117,13 @@ impl State {
             Adjustment::Markers { .. } if is_denied => Err(ErrorKind::ClusterDenied),
             Adjustment::Markers { producer, producer_epoch, ref offsets } => {
                 // The answer has only the last result.
-                let mut is_accepted = true;
+                let mut result = Ok(());
                 for offset in offsets.clone() {
-                    is_accepted = log.append_marker(producer, (producer_epoch, marker_epoch(offset)));
+                    if log.dropped_marker.take_if(|dropped| *dropped == offset).is_none() {
+                        result = log.append_marker(producer, (producer_epoch, marker_epoch(offset)));
+                    }
                 }
-                if is_accepted { Ok(log.end) } else { Err(ErrorKind::ProducerFatal) }
+                result.map(|()| log.end)
             }
         }
     }

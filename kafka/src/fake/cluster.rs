@@ -209,9 +209,25 @@ impl FakeCluster {
             let Some((&first, &(epoch, _))) = log.markers.first_key_value() else { return };
             for _ in 0..count {
                 let next = log.markers.values().rfind(|(own, _)| *own == epoch).map_or(0, |(_, last)| last + 1);
-                log.append_marker(log.controls[&first], (epoch, next));
+                let _ = log.append_marker(log.controls[&first], (epoch, next));
             }
         });
+    }
+
+    /// Leaves out the next marker for this offset, and writes the others of its request.
+    pub fn drop_marker_once(&self, topic: &str, partition: u32, offset: i64) {
+        self.log(topic, partition, |log| log.dropped_marker = Some(offset));
+    }
+
+    /// Removes markers before the last offset, as the log cleaner does. Returns how many stay because their producer
+    /// has no records.
+    pub fn clean_markers(&self, topic: &str, partition: u32) -> usize {
+        self.log(topic, partition, |log| {
+            let last = log.end - 1;
+            log.controls.retain(|offset, producer| *offset == last || log.producers.has_only_markers(*producer));
+            log.markers.retain(|offset, _| log.controls.contains_key(offset));
+            log.markers.range(..last).count()
+        })
     }
 
     /// Whether the partition has a marker that was meant for an earlier offset.

@@ -6,6 +6,7 @@ use std::sync::Arc;
 use common::offsets::LeaderEpoch;
 
 use crate::client::record::{Header, Record};
+use crate::error::ErrorKind;
 use crate::fake::batches::{Numbered, Producers};
 use crate::fake::headers;
 
@@ -82,6 +83,8 @@ pub(super) struct Log {
     pub(super) controls: BTreeMap<i64, i64>,
     /// The producer epochs and the coordinator epochs of those that a client has written.
     pub(super) markers: BTreeMap<i64, (i16, i32)>,
+    /// The next marker for this offset is not written.
+    pub(super) dropped_marker: Option<i64>,
     /// The offsets of aborted transactions, with their producers.
     pub(super) aborted: Vec<(std::ops::Range<i64>, i64)>,
     /// What is known of the sequence numbers of producers.
@@ -110,6 +113,7 @@ impl Log {
             records,
             controls,
             markers: BTreeMap::new(),
+            dropped_marker: None,
             aborted,
             producers,
             refused_producers: BTreeSet::new(),
@@ -148,15 +152,17 @@ impl Log {
         self.skip_to(self.end + 1)
     }
 
-    /// Appends a marker, unless its producer has one with a greater epoch. Returns whether it did.
-    pub(super) fn append_marker(&mut self, producer: i64, epochs: (i16, i32)) -> bool {
-        let last = self.markers.iter().rfind(|(offset, _)| self.controls[*offset] == producer);
-        let is_accepted = last.is_none_or(|(_, last)| last.0 <= epochs.0 && last.1 <= epochs.1);
-        if is_accepted {
-            let offset = self.append_control(producer);
-            self.markers.insert(offset, epochs);
+    /// Appends a marker, unless its producer has one with a greater epoch.
+    pub(super) fn append_marker(&mut self, producer: i64, epochs: (i16, i32)) -> Result<(), ErrorKind> {
+        match self.markers.iter().rfind(|(offset, _)| self.controls[*offset] == producer) {
+            Some((_, last)) if last.0 > epochs.0 => return Err(ErrorKind::ProducerFatal),
+            Some((_, last)) if last.1 > epochs.1 => return Err(ErrorKind::CoordinatorFenced),
+            _ => {}
         }
-        is_accepted
+        let offset = self.append_control(producer);
+        self.markers.insert(offset, epochs);
+        self.producers.remember_marker(producer);
+        Ok(())
     }
 
     /// Removes records of a range, like compaction or an aborted transaction. Their offsets stay used.

@@ -16,6 +16,7 @@ use super::messages::{REPLICATION, by_topic, place, wire_name};
 use crate::batch::marker_epoch;
 use crate::client::batches::Adjustment;
 use crate::code::Code;
+use crate::error::{Error, ErrorKind};
 
 /// One adjustment of each partition.
 pub(super) type Adjustments = BTreeMap<TopicPartition, Adjustment>;
@@ -77,6 +78,14 @@ pub(super) fn ends(answer: &ListOffsetsResponse) -> Results {
         topic.partitions.iter().map(|it| (place(&topic.name, it.partition_index), it.error_code, it.offset))
     });
     collect(results)
+}
+
+/// Some brokers offer these requests, and refuse them for each topic or for each client.
+pub(super) fn classify(code: Code, error: Error) -> Error {
+    match code {
+        Code::TOPIC_EXCEPTION | Code::INVALID_REQUEST => Error { kind: ErrorKind::Unsupported, ..error },
+        _ => error,
+    }
 }
 
 fn collect(results: impl Iterator<Item = (Option<TopicPartition>, i16, i64)>) -> Results {

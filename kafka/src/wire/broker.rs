@@ -47,6 +47,19 @@ pub(super) enum Content {
     Adjustment(Adjustment),
 }
 
+impl Content {
+    /// Whether it keeps a broker busy for much longer than a batch of records does.
+    pub(super) fn is_slow(&self) -> bool {
+        /// A broker needs about two milliseconds for them.
+        const QUICK_MARKERS_MAX: i64 = 100;
+        match self {
+            Self::Batch(batch) => batch.has_fillers(),
+            Self::Adjustment(Adjustment::Delete { .. }) => true,
+            Self::Adjustment(Adjustment::Markers { offsets, .. }) => offsets.end - offsets.start > QUICK_MARKERS_MAX,
+        }
+    }
+}
+
 /// The ids of the writes in a request.
 pub(super) type RequestIds = BTreeMap<TopicPartition, RequestId>;
 

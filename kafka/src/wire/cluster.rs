@@ -139,15 +139,17 @@ impl Cluster {
             self.unrouted_writes.push_back(Write { request_id, partition: partition.clone(), content });
             return self.metadata.hurry();
         };
+        let slow_channel = content.is_slow().then(|| self.further.for_slow_write(id));
         match content {
             Content::Batch(content) => {
                 let is_open_at =
                     |channel| self.brokers.get(&channel).is_some_and(|broker| broker.is_writing(partition));
-                let channel = self.further.for_write(id, partition, content.records.len(), is_open_at);
+                let channel = slow_channel
+                    .unwrap_or_else(|| self.further.for_write(id, partition, content.records.len(), is_open_at));
                 self.channel(channel).writes.push_back(Write { request_id, partition: partition.clone(), content });
             }
             Content::Adjustment(content) => {
-                self.channel((id, 0)).adjustments.push_back(Write {
+                self.channel(slow_channel.unwrap_or((id, 0))).adjustments.push_back(Write {
                     request_id,
                     partition: partition.clone(),
                     content,
@@ -592,7 +594,8 @@ impl Cluster {
         for (place, result) in results.iter().flatten() {
             let Some(request_id) = request_ids.remove(place) else { continue };
             let outcome = result.map(|offset| Written { offset, is_repeated: false });
-            self.end_write(request_id, place.clone(), outcome.map_err(|code| not_written(code, place)), events);
+            let outcome = outcome.map_err(|code| adjustments::classify(code, not_written(code, place)));
+            self.end_write(request_id, place.clone(), outcome, events);
         }
         fail(request_ids.into_values(), &unanswered(), events);
         results.map(drop)

@@ -5,6 +5,8 @@
 //!
 //! A broker handles one request of a connection at a time. So a near broker gets the large batches of every second partition on a
 //! second connection: it then receives one batch while it stores another. Small batches stay together, because each request costs.
+//!
+//! Fillers, deletions and long runs of markers have a connection of their own, so that records do not wait behind them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,6 +18,8 @@ pub(super) const FAR: Duration = Duration::from_millis(10);
 /// The further connections to one broker, and to all.
 const OF_BROKER_MAX: usize = 8;
 const OF_CLUSTER_MAX: usize = 24;
+/// The number of the connection for slow writes.
+const SLOW: usize = OF_BROKER_MAX + 1;
 /// Each connection needs memory for its answer and its buffers.
 const CONNECTION_BYTES: usize = 1 << 20;
 
@@ -33,13 +37,15 @@ pub(super) struct Further {
     of_broker: usize,
     /// For each broker, the connection of each partition that it has led.
     numbers: BTreeMap<i32, BTreeMap<TopicPartition, usize>>,
+    /// The connection for slow writes of each broker that has refused `SLOW`.
+    slow_substitutes: BTreeMap<i32, usize>,
 }
 
 impl Further {
     /// For a client whose open answers may have so many bytes.
     pub(super) fn new(answer_bytes_max: i32) -> Self {
         let of_cluster = (answer_bytes_max.unsigned_abs() as usize / CONNECTION_BYTES).min(OF_CLUSTER_MAX);
-        Self { is_far: None, of_cluster, of_broker: 0, numbers: BTreeMap::new() }
+        Self { is_far: None, of_cluster, of_broker: 0, numbers: BTreeMap::new(), slow_substitutes: BTreeMap::new() }
     }
 
     pub(super) fn connected(&mut self, round_trip: Duration) {
@@ -75,6 +81,10 @@ impl Further {
         }
     }
 
+    pub(super) fn for_slow_write(&self, broker: i32) -> Channel {
+        (broker, self.slow_substitutes.get(&broker).copied().unwrap_or(SLOW))
+    }
+
     fn own(&mut self, broker: i32, partition: &TopicPartition) -> Channel {
         let is_far = self.is_far();
         let numbers = self.numbers.entry(broker).or_default();
@@ -89,6 +99,9 @@ impl Further {
     /// Moves the partitions of a connection that the broker has refused, for example because of `max.connections.per.ip`. It must
     /// have no batch in flight.
     pub(super) fn replace(&mut self, (broker, refused): Channel, (_, open): Channel) {
+        if self.for_slow_write(broker) == (broker, refused) {
+            self.slow_substitutes.insert(broker, open);
+        }
         let numbers = self.numbers.get_mut(&broker).into_iter().flat_map(BTreeMap::values_mut);
         numbers.filter(|number| **number == refused).for_each(|number| *number = open);
     }
@@ -130,6 +143,15 @@ mod tests {
     fn only_far_brokers_are_read_on_further_connections_and_many_brokers_get_few() {
         let found = [(1, 1), (50, 1), (50, 12), (50, 30)].map(|(ms, brokers)| numbers(&mut further(ms, brokers)));
         assert_eq!(found, [[0; 4], [1, 2, 3, 4], [1, 2, 1, 2], [0; 4]]);
+    }
+
+    #[test]
+    fn slow_writes_have_their_own_connection_unless_the_broker_refuses_it() {
+        let mut further = further(50, 1);
+        let slow = further.for_slow_write(7);
+        assert!(slow.1 != 0 && !numbers(&mut further).contains(&slow.1));
+        further.replace(slow, (7, 0));
+        assert_eq!(further.for_slow_write(7), (7, 0));
     }
 
     #[test]

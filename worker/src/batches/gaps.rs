@@ -13,17 +13,19 @@ use std::ops::Range;
 use std::time::Duration;
 
 use common::bug::{self, Bug};
-use common::trail::{Differing, Mark, Trail, computed};
+use common::trail::{Differing, Mark, Trail};
 use kafka::batch::{Codec, FILLERS_MAX, Stamped, fillers};
 use kafka::client::batches::{Adjustment, MARKERS_MAX, RequestId, Written};
 use kafka::error::{Error, ErrorKind};
 use tokio::time::Instant;
 
 use super::codecs::RefusedCodecs;
+use super::marker_producer::{MarkerProducer, Owner};
 use super::placement::Placed;
+use super::returned_fillers::ReturnedFillers;
 use super::search::Found;
+use super::writer::Acknowledged;
 use crate::clock::Now;
-use crate::offsets::request::Assignment;
 
 /// An earlier owner writes for at most this long after a claim, because it reads the stored offset once a second.
 const RIVAL_WRITES_FOR: Duration = Duration::from_millis(2_500);
@@ -36,6 +38,9 @@ const GRANT: &str = "grant Alter on the target cluster (ClusterAction on older b
 #[derive(Debug)]
 pub(super) struct Gaps {
     pub differing: Differing,
+    /// The first offset that it speaks for. That stays when the producer id changes.
+    identical_from: i64,
+    pub returned_fillers: ReturnedFillers,
     /// Where the target ends when all that was sent is written, and where it should end before the next record.
     end: i64,
     goal: i64,
@@ -48,8 +53,8 @@ pub(super) struct Gaps {
     open: Option<(RequestId, Step)>,
     /// Set while other markers may be on their way: when to search again before the next ones.
     search_at: Option<Instant>,
-    /// How many requests with markers have failed, and whether one has succeeded since the last search.
-    failures: u8,
+    marker_producer: MarkerProducer,
+    /// Whether a request with markers has succeeded since the last search.
     has_fenced: bool,
     /// Whether the target topic refuses to delete records, and how many fillers it accepts in a batch.
     keeps_all: bool,
@@ -82,6 +87,8 @@ pub(super) enum Action {
     Adjust(Adjustment),
     /// Search again, at this time.
     Search(Instant),
+    /// Change to the successor of the producer id, and ask again.
+    ChangeProducer,
 }
 
 /// What follows from the answer to a step.
@@ -104,7 +111,9 @@ impl Gaps {
     pub(super) fn new(trail: &Trail, now: Now) -> Option<Self> {
         let Mark { source, sequence, target } = trail.newest();
         Some(Self {
-            differing: trail.differing?,
+            differing: Some(trail.differing?).filter(|differing| !differing.is_empty()).unwrap_or_default(),
+            identical_from: trail.identical_from(),
+            returned_fillers: ReturnedFillers::new(trail.identical_from(), now),
             end: target,
             goal: source,
             start: if sequence == 0 { source } else { 0 },
@@ -113,7 +122,7 @@ impl Gaps {
             preparation: None,
             open: None,
             search_at: Some(now.instant + RIVAL_WRITES_FOR),
-            failures: 0,
+            marker_producer: MarkerProducer::default(),
             has_fenced: false,
             keeps_all: false,
             fillers_max: FILLERS_MAX,
@@ -122,9 +131,30 @@ impl Gaps {
         })
     }
 
-    /// Takes in the result of a search.
-    pub(super) fn found(&mut self, found: &Found, now: Now) {
-        let (Placed { fillers, displaced }, mark, end) = (found.placed.clone(), found.mark, found.end);
+    /// Called when the first record of the target is at a later offset than the claim has expected.
+    pub(super) fn start_at(&mut self, offset: i64, now: Now) {
+        self.start = offset;
+        self.identical_from = offset;
+        self.returned_fillers = ReturnedFillers::new(offset, now);
+    }
+
+    /// The range for a trail with this first mark.
+    pub(super) fn differing_for(&self, first: Mark) -> Differing {
+        if self.differing.is_empty() && self.identical_from < first.source {
+            Differing { from: first.source, until: self.identical_from }
+        } else {
+            self.differing
+        }
+    }
+
+    /// Takes in the result of a search. Without `judges_earlier`, records from before the route do not differ.
+    pub(super) fn found(&mut self, found: &Found, judges_earlier: bool, now: Now) {
+        let Found { mark, end, .. } = *found;
+        let Placed { fillers, displaced, after_earlier, last_own, .. } = Placed::clone(&found.placed);
+        self.marker_producer.on_searched(last_own.map(|header| header.max_timestamp));
+        if let Some(offsets) = after_earlier {
+            self.differ(if judges_earlier { 0..offsets.end } else { offsets });
+        }
         (self.end, self.goal, self.fills, self.has_fenced) = (end, mark.source, true, false);
         if !found.is_complete {
             self.search_at = Some(now.instant + RIVAL_WRITES_FOR);
@@ -151,16 +181,18 @@ impl Gaps {
         self.end += records.cast_signed();
     }
 
-    /// Called when the target has these records before this mark. `in_flight` more were sent.
-    pub(super) fn acknowledged(&mut self, Mark { source, target, .. }: Mark, records: u32, in_flight: u64) {
+    /// Called when the target has acknowledged a batch. `in_flight` more records were sent.
+    pub(super) fn acknowledged(&mut self, batch: &Acknowledged, in_flight: u64, now: Now) {
+        let Mark { source, target, .. } = batch.mark;
+        self.marker_producer.on_written(batch.timestamp_ms, now);
         self.end = target + in_flight.cast_signed();
         if source != target && !bug::is(Bug::UncheckedOffsets) {
-            self.differ(source.min(target) - i64::from(records)..target.max(source + 1));
+            self.differ(source.min(target) - i64::from(batch.records)..target.max(source + 1));
         }
     }
 
     /// The next step towards the record at this source offset, to be sent with this id. No batch may be in flight.
-    pub(super) fn next(&mut self, goal: i64, id: RequestId, owner: (&Assignment, i64)) -> Option<Action> {
+    pub(super) fn next(&mut self, goal: i64, id: RequestId, owner: Owner<'_>, now: Now) -> Option<Action> {
         self.goal = goal;
         if self.open.is_some() {
             return None;
@@ -192,8 +224,11 @@ impl Gaps {
         let count = if self.has_fenced { MARKERS_MAX } else { 1 };
         // All markers of a request share the producer id, which changes where their epoch wraps.
         let offsets = self.end..goal.min(self.end + count).min((self.end | i64::from(i32::MAX)) + 1);
-        self.open = Some((id, Step::Markers(offsets.clone())));
-        Some(Action::Adjust(markers(owner, self.failures, offsets)))
+        let Some(markers) = self.marker_producer.request(offsets.clone(), owner, now) else {
+            return Some(Action::ChangeProducer);
+        };
+        self.open = Some((id, Step::Markers(offsets)));
+        Some(Action::Adjust(markers))
     }
 
     /// Takes in the answer to a request. `None` if that is not the open step.
@@ -216,10 +251,10 @@ impl Gaps {
             return Some(Outcome::Allowed);
         }
         self.denied_since = None;
-        Some(Outcome::Done(self.done(step)))
+        Some(Outcome::Done(self.done(step, now)))
     }
 
-    fn done(&mut self, step: Step) -> Option<i64> {
+    fn done(&mut self, step: Step, now: Now) -> Option<i64> {
         match (step, &mut self.preparation) {
             (Step::Fillers(offsets), Some(preparation)) => {
                 (preparation.fillers.end, self.end) = (offsets.end, offsets.end)
@@ -233,6 +268,7 @@ impl Gaps {
             }
             (Step::Markers(offsets), _) => {
                 (self.end, self.has_fenced) = (offsets.end, true);
+                self.marker_producer.on_written(now.wall_ms, now);
                 return Some(offsets.end);
             }
             (_, None) => {}
@@ -251,30 +287,48 @@ impl Gaps {
             (Step::Fillers(offsets), RecordTooLarge) => {
                 self.fillers_max = u32::try_from((offsets.end - offsets.start) / 2).unwrap_or(1).max(1);
             }
-            (Step::Delete { .. }, TopicDenied | Unsupported) | (Step::Fillers(_), TopicDenied) => {
+            (Step::Delete { .. }, Unsupported) => {
+                return Outcome::Denied(format!(
+                    "the target cannot be made to start at offset {}, because it does not delete records: {error}; \
+                     set --offsets translated",
+                    self.goal
+                ));
+            }
+            (Step::Delete { .. } | Step::Fillers(_), TopicDenied) => {
                 return Outcome::Denied(format!(
                     "the target cannot be made to start at offset {}: {error}; grant Delete and Write on the target topic, or set --offsets \
                      translated",
                     self.goal
                 ));
             }
-            (Step::Markers(offsets), ClusterDenied | Unsupported) => {
+            (Step::Markers(offsets), Unsupported | InvalidRecord) => {
+                return self.give_up(format!(
+                    "the gap at offset {} cannot be filled, because the target does not accept transaction markers \
+                     from clients: {error}; set --offsets translated",
+                    offsets.start
+                ));
+            }
+            (Step::Markers(offsets), ClusterDenied) => {
                 let why = format!("the gap at offset {} cannot be filled: {error}; {GRANT}", offsets.start);
                 let waited = now.instant - *self.denied_since.get_or_insert(now.instant);
                 if waited >= DENIED_MAX || self.differing.until > offsets.start {
-                    self.fills = false;
-                    self.differ(self.end..self.goal + 1);
-                    return Outcome::GivenUp(format!("{why}, then pause and resume the topic"));
+                    return self.give_up(format!("{why}, then pause and resume the topic"));
                 }
                 return Outcome::Denied(format!(
                     "{why}; otherwise copying continues with other offsets after {} s",
                     DENIED_MAX.as_secs()
                 ));
             }
-            (Step::Markers(_), _) => self.failures = self.failures.saturating_add(1),
+            (Step::Markers(offsets), kind) => self.marker_producer.on_failed(offsets.start, kind),
             _ => {}
         }
         Outcome::Failed(error.text.clone())
+    }
+
+    fn give_up(&mut self, why: String) -> Outcome {
+        self.fills = false;
+        self.differ(self.end..self.goal + 1);
+        Outcome::GivenUp(why)
     }
 
     /// Called when the source has shown that the records up to its offset `source` end at `target`.
@@ -287,7 +341,7 @@ impl Gaps {
         }
     }
 
-    fn differ(&mut self, offsets: Range<i64>) {
+    pub(super) fn differ(&mut self, offsets: Range<i64>) {
         self.differing = self.differing.with(offsets);
     }
 
@@ -317,23 +371,5 @@ impl Gaps {
             false if self.fills && missing > MARKERS_MAX.unsigned_abs() => missing,
             false => 0,
         }
-    }
-}
-
-/// Markers of the owner of a grant, whose records have this producer id. Their producer epoch grows with each grant and each failure, so
-/// the broker refuses the rest of an earlier request after them. It also refuses them after those for later offsets.
-fn markers(
-    (Assignment { route, grant }, producer): (&Assignment, i64),
-    failures: u8,
-    offsets: Range<i64>,
-) -> Adjustment {
-    const GRANT_BITS: u32 = 9;
-    const FAILURE_BITS: u32 = i16::BITS - 1 - GRANT_BITS;
-    let (epoch, wraps) = (grant.epoch.0, offsets.start >> (i32::BITS - 1));
-    Adjustment::Markers {
-        producer: computed(&format!("markers {producer} {} {} {wraps}", route.incarnation, epoch >> GRANT_BITS)),
-        producer_epoch: ((epoch % (1 << GRANT_BITS)) as i16) << FAILURE_BITS
-            | i16::from(failures.min((1 << FAILURE_BITS) - 1)),
-        offsets,
     }
 }

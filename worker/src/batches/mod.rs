@@ -12,18 +12,23 @@
 
 mod codecs;
 mod digest;
+mod foreign_markers;
 mod gaps;
 mod lane;
+mod marker_producer;
 mod memory;
 mod outage;
 mod partition;
 mod placement;
+mod prefix;
 mod read_back;
 mod reader;
 mod recovery;
 mod retention;
+mod returned_fillers;
 mod search;
 mod sequence_check;
+mod source_start;
 mod transform;
 mod turns;
 mod window;

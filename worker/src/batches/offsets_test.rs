@@ -1,5 +1,6 @@
 //! Tests identical offsets on clusters in memory.
 
+use common::identity::StoredOffset;
 use common::route_options::Offsets;
 use kafka::fake::Faults;
 
@@ -245,5 +246,194 @@ fn compacted_copies_of_an_owner_without_the_option_are_reported() {
         world.options.offsets = Offsets::Identical;
         world.start(1);
         assert_eq!((finish(&mut world), world.target.records("t", 0).len()), (Some(0), 2), "{start}");
+    }
+}
+
+fn compacted_world() -> BatchWorld {
+    let world = world(0);
+    world.target.set_config("t", "cleanup.policy", "compact");
+    world
+}
+
+fn event(world: &mut BatchWorld) -> String {
+    world.statuses().remove(0).progress.offsets_event.unwrap_or_default()
+}
+
+fn is_identical_at(world: &BatchWorld, offset: i64) -> bool {
+    let committed = world.source.group_offset(GROUP, "t", 0).unwrap();
+    let trail = StoredOffset::parse(committed.next_offset, None, &committed.metadata).trail.unwrap();
+    trail.is_identical_at(offset, committed.next_offset.0)
+}
+
+#[test]
+fn markers_of_a_compacted_topic_are_cleaned_and_a_crash_at_any_step_changes_no_offset() {
+    for steps in 100..300 {
+        for is_cleaned_meanwhile in [false, true] {
+            let mut world = compacted_world();
+            (0..3).for_each(|round| write_round(&world, round));
+            world.start(1);
+            (0..steps).for_each(|_| world.step());
+            if is_cleaned_meanwhile {
+                world.target.clean_markers("t", 0);
+            }
+            world.start(1);
+            fill(&world, 0, 30..31);
+            assert_identical(&mut world);
+            assert_eq!(world.target.clean_markers("t", 0), 0, "after {steps} steps");
+            assert!(is_identical_at(&world, 3), "after {steps} steps");
+        }
+    }
+}
+
+#[test]
+fn a_producer_that_expires_before_a_marker_changes_no_offset() {
+    for is_foreseen in [true, false] {
+        let mut world = compacted_world();
+        world.target.set_config("t", "delete.retention.ms", "1000");
+        write_round(&world, 0);
+        // A record without a timestamp counts as old.
+        let mut last = world.source.records("t", 0).remove(0);
+        last.timestamp_ms = (!is_foreseen).then_some(900_000);
+        world.source.append("t", 0, &last.as_record());
+        world.start(1);
+        assert_identical(&mut world);
+        world.run_for(MINUTE);
+        world.target.forget_producers("t", 0);
+        world.source.append_control("t", 0);
+        write_round(&world, 1);
+        assert_identical(&mut world);
+        assert!(is_identical_at(&world, 3));
+        assert_eq!(world.target.clean_markers("t", 0) == 0, is_foreseen);
+        assert_eq!(event(&mut world).contains("delete.retention.ms"), !is_foreseen);
+    }
+}
+
+#[test]
+fn copying_continues_after_a_broker_has_written_only_the_last_markers_of_a_request() {
+    for (mut world, before) in [(world(0), 5), (compacted_world(), 5), (compacted_world(), 0)] {
+        fill(&world, 0, 0..before);
+        world.source.skip_to("t", 0, 100);
+        fill(&world, 0, 10..20);
+        world.target.drop_marker_once("t", 0, 50);
+        world.start(1);
+        assert_identical(&mut world);
+    }
+}
+
+/// Gives the target records as `fill` gives them to the source.
+fn fill_target(world: &BatchWorld, records: std::ops::Range<u32>) {
+    for number in records {
+        world.target.append_text("t", 0, "key", &format!("0-{number}"), 900_000);
+    }
+}
+
+#[test]
+fn a_new_route_continues_behind_equal_records_with_a_crash_at_any_step() {
+    for steps in 0..120 {
+        let mut world = world(0);
+        fill(&world, 0, 0..120);
+        fill_target(&world, 0..100);
+        world.start(1);
+        (0..steps).for_each(|_| world.step());
+        world.start(1);
+        assert_identical(&mut world);
+        assert!(is_identical_at(&world, 50));
+        world.run_for(Duration::from_secs(5));
+        assert_eq!((event(&mut world), world.incidents()), (String::new(), (0, 0)));
+    }
+}
+
+#[test]
+fn a_target_that_is_ahead_differs_until_the_source_has_the_same_records() {
+    for (later, differs_from, end) in [(100..130, None, 130), (500..530, Some(100), 150)] {
+        let mut world = world(0);
+        fill(&world, 0, 0..100);
+        fill_target(&world, 0..120);
+        world.start(1);
+        assert_eq!(finish(&mut world), Some(100));
+        world.start(1);
+        fill(&world, 0, later);
+        assert_eq!((finish(&mut world), world.target.end("t", 0).0), (differs_from, end));
+    }
+}
+
+#[test]
+fn a_target_that_has_deleted_records_is_continued_only_if_others_are_equal() {
+    for (start, differs_from, end, text) in [(40, None, 120, "not copied again"), (100, Some(0), 220, "twice")] {
+        let mut world = world(0);
+        fill(&world, 0, 0..120);
+        fill_target(&world, 0..100);
+        world.target.delete_records("t", 0, start);
+        world.start(1);
+        assert_eq!((finish(&mut world), world.target.end("t", 0).0), (differs_from, end));
+        assert!(event(&mut world).contains(text), "{}", event(&mut world));
+    }
+}
+
+#[test]
+fn a_compacted_target_is_continued_unless_it_lacks_a_key() {
+    for (key, differs_from) in [("key", None), ("only-at-the-source", Some(0))] {
+        let mut world = compacted_world();
+        world.source.append_text("t", 0, key, "first", 900_000);
+        fill(&world, 0, 1..120);
+        fill_target(&world, 0..100);
+        world.target.compact_away("t", 0, 0);
+        world.source.compact_away("t", 0, 30);
+        world.start(1);
+        assert_eq!(finish(&mut world), differs_from);
+        assert_eq!(world.target.end("t", 0).0 == 120, differs_from.is_none());
+    }
+}
+
+#[test]
+fn a_chain_follows_deleted_fillers_but_not_deleted_records() {
+    for offsets in [Offsets::Identical, Offsets::Translated] {
+        for (restarts, start) in [(false, 700), (true, 700), (false, 705), (true, 705)] {
+            let mut first = world(700);
+            fill(&first, 0, 0..10);
+            let mut second = first.next_in_chain();
+            second.options.offsets = offsets;
+            second.start(1);
+            second.run_for(Duration::from_secs(3));
+            first.start(1);
+            assert_identical(&mut first);
+            first.target.delete_records("t", 0, start);
+            if restarts {
+                second.start(1);
+            }
+            second.run_for(Duration::from_secs(10));
+            let is_out_of_range = matches!(second.held(0), Some(Reason::OutOfRange { .. }));
+            assert_eq!((second.is_copied(0), is_out_of_range), (start == 700, start == 705), "{offsets:?} {restarts}");
+            assert_eq!(event(&mut second), "");
+            if start == 700 && offsets == Offsets::Identical {
+                assert_identical(&mut second);
+            }
+        }
+    }
+}
+
+#[test]
+fn a_chain_writes_no_markers_for_fillers_that_it_reads() {
+    let mut first = world(700);
+    fill(&first, 0, 0..10);
+    let mut second = first.next_in_chain();
+    first.start(1);
+    first.run_until("the fillers are written", |world| world.target.end("t", 0).0 > 0);
+    second.start(1);
+    second.run_for(Duration::from_secs(10));
+    assert_identical(&mut first);
+    assert_identical(&mut second);
+    assert_eq!(second.target.start("t", 0).0, 700);
+}
+
+#[test]
+fn a_reverse_route_differs_from_where_the_clusters_have_diverged() {
+    for (old_source_end, differs_from) in [(110, 100), (90, 90)] {
+        let mut world = world(0);
+        world.start_position = common::offsets::StartPosition::Offset(NextOffset(100));
+        fill(&world, 0, 0..120);
+        fill_target(&world, 0..old_source_end);
+        world.start(1);
+        assert_eq!(finish(&mut world), Some(differs_from));
     }
 }

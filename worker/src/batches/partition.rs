@@ -10,9 +10,13 @@
 //!         a write has failed, or the claim allows no copying
 //! ```
 //!
-//! A batch is never sent twice blindly: after each stop, a search finds out what the target has.
+//! A batch is never sent twice blindly: after each stop, a search finds out what the target has. With identical
+//! offsets, `Comparing` comes before it if the target has records that no trail accounts for.
 //!
 //! Invariant: the floor passes a batch only when the target has acknowledged it and all before it.
+
+mod start;
+mod target_checks;
 
 use std::ops::Range;
 use std::time::Duration;
@@ -31,15 +35,19 @@ use kafka::error::{Error, ErrorKind};
 use tokio::time::Instant;
 use tracing::Level;
 
+use super::foreign_markers::ForeignMarkers;
 use super::gaps::{Action, Gaps, Outcome};
+use super::marker_producer::Owner;
 use super::memory::{Room, Usage};
 use super::outage::Outage;
+use super::prefix::Prefix;
 use super::read_back::WriteResult;
 use super::reader::{Read, ReadError, Reader};
 use super::recovery::{Recovery, Resume};
 use super::retention::RetentionGuard;
 use super::search::{Found, Search, Step};
 use super::sequence_check::{SequenceCheck, Sequences};
+use super::source_start::SourceStart;
 use super::turns::Gate;
 use super::writer::Writer;
 use crate::clock::Now;
@@ -50,6 +58,8 @@ use crate::offsets::limits::RecordShape;
 
 /// The pause before a search after repeated failures, and before a read is repeated.
 const BACKOFF: Backoff = Backoff::from_millis(20, 2_000);
+/// Of `producer.id.expiration.ms`.
+const DEFAULT_PRODUCER_EXPIRY: Duration = Duration::from_secs(86_400);
 
 #[derive(Debug)]
 pub struct Partition {
@@ -66,6 +76,12 @@ pub struct Partition {
     sequence_check: SequenceCheck,
     /// Set if offsets are kept identical.
     gaps: Option<Gaps>,
+    /// Set until the records that the target already has are compared.
+    prefix: Option<Box<Prefix>>,
+    source_start: SourceStart,
+    /// Whether it stays stopped until the floor is committed.
+    awaits_commit: bool,
+    foreign_markers: Option<ForeignMarkers>,
     retention: RetentionGuard,
     outage: Outage,
     /// The open request of the stage, and when the last one was answered.
@@ -82,6 +98,7 @@ pub struct Partition {
 #[derive(Debug)]
 enum Stage {
     Stopped,
+    Comparing,
     /// Reads the target from `next` on.
     Searching {
         search: Box<Search>,
@@ -181,6 +198,10 @@ impl Partition {
             recovery: Recovery::default(),
             sequence_check: SequenceCheck::default(),
             gaps: None,
+            prefix: None,
+            source_start: SourceStart::default(),
+            awaits_commit: false,
+            foreign_markers: None,
             retention: RetentionGuard::default(),
             outage: Outage::default(),
             fetch: None,
@@ -198,8 +219,12 @@ impl Partition {
                 (self.fetch, self.fetched_at) = (None, cx.now.instant);
                 match self.stage {
                     Stage::Searching { .. } => self.target_fetched(outcome, cx.now),
+                    Stage::Comparing => self.prefix_fetched(outcome, cx),
                     _ => self.source_fetched(outcome, cx),
                 }
+            }
+            Event::Client(response) if self.is_target_check(response.request_id()) => {
+                self.target_checked(response, cx.now)
             }
             Event::Client(Answer::Fetched { request_id, outcome }) if self.sequence_check.has_requested(request_id) => {
                 if let Some(result) = self.sequence_check.on_fetched(request_id, outcome.unwrap_or_default()) {
@@ -214,6 +239,7 @@ impl Partition {
                     (self.floor, self.recovery) = (start.position, Recovery::new(trail));
                     self.gaps = Gaps::new(&trail, cx.now);
                     self.writer.size.keeps_gaps = self.gaps.is_some();
+                    self.begin_comparison(false);
                     if trail.hides_sequences {
                         self.set_sequences(Sequences::Hidden, cx.now);
                     }
@@ -221,7 +247,7 @@ impl Partition {
             }
             Event::Pause => self.is_paused = true,
             Event::Evict => self.stop(cx),
-            Event::Recall if matches!(self.stage, Stage::Copying(_)) => cx.cancel(self.fetch.take()),
+            Event::Recall if !self.reads_target() => cx.cancel(self.fetch.take()),
             Event::Recall | Event::Timer => {}
         }
         self.advance(cx);
@@ -251,12 +277,15 @@ impl Partition {
         if self.retry_at.is_none() {
             self.read(cx);
         }
+        self.send_target_checks(cx);
     }
 
     /// Reads nothing more, and sends no further batch. Those in flight are still answered.
     fn stop(&mut self, cx: &mut Context<'_>) {
         self.stage = Stage::Stopped;
         self.writer.drop_unsent();
+        self.source_start = SourceStart::default();
+        self.cancel_target_checks(cx);
         cx.cancel(self.fetch.take());
     }
 
@@ -284,7 +313,12 @@ impl Partition {
             }
         }
         if matches!(self.stage, Stage::Stopped) && self.claim.may_copy() && !self.sequence_check.is_awaited() {
-            self.start_search(cx);
+            self.awaits_commit = self.awaits_commit && !self.claim.is_stored(self.state());
+            if self.prefix.is_some() {
+                self.stage = Stage::Comparing;
+            } else if !self.awaits_commit {
+                self.start_search(cx);
+            }
         }
     }
 
@@ -304,8 +338,13 @@ impl Partition {
             Stage::Copying(_) if self.is_paused => return cx.cancel(self.fetch.take()),
             _ if self.fetch.is_some() => return,
             Stage::Searching { next, .. } => (Side::Target, at_target(*next)),
-            Stage::Copying(reader) if self.may_read(cx.room) => (Side::Source, reader.next()),
-            _ => return,
+            Stage::Copying(reader) if self.may_read(cx.room) => {
+                (Side::Source, self.source_start.position().unwrap_or(reader.next()))
+            }
+            _ => match self.comparison() {
+                Some(prefix) => (prefix.side(), prefix.position()),
+                None => return,
+            },
         };
         let id = cx.next_id();
         cx.send(match (side, cx.gate) {
@@ -372,9 +411,21 @@ impl Partition {
             self.set_sequences(Sequences::Returned, now);
         }
         if let Some(gaps) = &mut self.gaps {
-            gaps.found(&found, now);
+            // A reverse route starts at an offset, and the records before it are the originals.
+            let judges_earlier = !matches!(self.claim.assignment.grant.start, StartPosition::Offset(_));
+            gaps.found(&found, judges_earlier, now);
         }
+        if let Some(offsets) = found.placed.unproven.clone() {
+            self.recovery.compare(offsets);
+            self.begin_comparison(true);
+            self.stage = Stage::Comparing;
+            return;
+        }
+        let ends_with_marker = found.placed.last_own.is_some_and(|header| header.is_control());
         let resume = self.recovery.found(found, self.floor, &mut self.claim.report, now);
+        if resume.retires && ends_with_marker {
+            self.warn_of_emptied_markers(now);
+        }
         self.resume(resume, now);
     }
 
@@ -410,7 +461,7 @@ impl Partition {
 /// Copying.
 impl Partition {
     fn source_fetched(&mut self, outcome: Result<Fetched, Error>, cx: &mut Context<'_>) {
-        let (Stage::Copying(reader), now) = (&mut self.stage, cx.now) else { return };
+        let (Stage::Copying(reader), now) = (&self.stage, cx.now) else { return };
         let fetched = match outcome {
             Ok(fetched) => fetched,
             Err(error) => return self.stage = Stage::Finishing(Obstacle::Source(error)),
@@ -420,15 +471,16 @@ impl Partition {
         if self.recovery.were_copied(next..start) {
             return self.source_deleted(next..start, now);
         }
-        let starts_first = self.claim.assignment.grant.start == StartPosition::Earliest;
-        if self.gaps.as_mut().is_some_and(|gaps| std::mem::take(&mut gaps.has_prepared)) && next < start && starts_first
-        {
-            return self.start_later(next..start, cx);
+        let is_before_first_copy =
+            self.writer.number().sequence == 0 && self.writer.is_empty() && !reader.is_skipping();
+        let has_end = self.claim.assignment.grant.ends_before(i64::MAX);
+        if is_before_first_copy && !has_end && !self.follow_source_start(next, &fetched, cx) {
+            return;
         }
         if fetched.batches.is_empty() && !(start..=end).contains(&next) {
-            let text = format!("{} has offsets {start} to {end}, not {next}", self.source);
-            return self.stage = Stage::Finishing(Obstacle::Source(Error::new(ErrorKind::OffsetOutOfRange, text)));
+            return self.source_lacks(next, &fetched);
         }
+        let Stage::Copying(reader) = &mut self.stage else { return };
         if fetched.batches.is_empty() {
             self.retry_at = Some(now.instant + BACKOFF.first);
         }
@@ -447,6 +499,11 @@ impl Partition {
             return self.resume(resume, now);
         }
         self.enqueue(read, NextOffset(next), now);
+    }
+
+    fn source_lacks(&mut self, next: i64, fetched: &Fetched) {
+        let text = format!("{} has offsets {} to {}, not {next}", self.source, fetched.start, fetched.end);
+        self.stage = Stage::Finishing(Obstacle::Source(Error::new(ErrorKind::OffsetOutOfRange, text)));
     }
 
     /// Called when the source has deleted offsets that were copied before.
@@ -573,7 +630,7 @@ impl Partition {
             self.floor = Position { next_offset: NextOffset(acknowledged.mark.source), leader_epoch };
             self.recovery.acknowledged(acknowledged.mark, self.writer.number().producer);
             if let Some(gaps) = &mut self.gaps {
-                gaps.acknowledged(acknowledged.mark, acknowledged.records, self.writer.in_flight());
+                gaps.acknowledged(&acknowledged, self.writer.in_flight(), cx.now);
             }
             self.claim.acknowledged(acknowledged.records, acknowledged.bytes, cx.now);
             (self.outage, self.is_paused) = (Outage::default(), false);
@@ -623,10 +680,21 @@ impl Partition {
             Stage::Finishing(_) => self.writer.next_offset(),
             _ => None,
         };
-        let (id, owner) = (cx.next_id(), (&*self.claim.assignment, self.recovery.trail().producer));
-        match goal.and_then(|goal| gaps.next(goal, id, owner)) {
+        let id = cx.next_id();
+        let owner = Owner {
+            assignment: &self.claim.assignment,
+            next: self.writer.number(),
+            is_compacted: self.claim.limits().compacted,
+            producer_expiry: self.claim.producer_expiry().unwrap_or(DEFAULT_PRODUCER_EXPIRY),
+        };
+        match goal.and_then(|goal| gaps.next(goal, id, owner, cx.now)) {
             Some(Action::Write(fillers)) => cx.send(Request::Write(id, fillers)),
             Some(Action::Adjust(adjustment)) => cx.send(Request::Adjust(id, adjustment)),
+            Some(Action::ChangeProducer) => {
+                let successor = self.writer.succeed();
+                self.recovery.succeeded_by(successor);
+                return self.fill(cx);
+            }
             Some(Action::Search(at)) => {
                 self.stop(cx);
                 self.retry_at = Some(at);
@@ -658,17 +726,18 @@ impl Partition {
         }
     }
 
-    /// Called when the source has deleted its first records while the target was prepared for them.
-    fn start_later(&mut self, deleted: Range<i64>, cx: &mut Context<'_>) {
-        let text = format!(
-            "the source has deleted offsets {} to {} while the target was prepared",
-            deleted.start,
-            deleted.end - 1
-        );
-        self.claim.report.tell_of_offsets(text, cx.now);
-        self.recovery.start_at(deleted.end, deleted.start);
-        self.floor = Position::at(NextOffset(deleted.end));
-        self.stop(cx);
+    /// Called when the target has refused a producer id after its marker, so the log cleaner keeps all its markers.
+    fn warn_of_emptied_markers(&mut self, now: Now) {
+        let retention_ms = self.claim.limits().delete_retention_ms;
+        let expiry_ms = self.claim.producer_expiry().unwrap_or(DEFAULT_PRODUCER_EXPIRY).as_millis();
+        if u128::from(retention_ms.unsigned_abs()) < expiry_ms {
+            let text = format!(
+                "the producer id has expired at the target just before a marker, so its log cleaner can keep emptied \
+                 markers for a while, on which kafka-go and aiokafka fail; to prevent that, raise delete.retention.ms \
+                 of the topic from {retention_ms} to {expiry_ms}"
+            );
+            self.claim.report.tell_of_offsets(text, now);
+        }
     }
 
     fn differs_from(&self) -> Option<i64> {
@@ -676,7 +745,7 @@ impl Partition {
     }
 
     fn with_findings(&self, mut trail: Trail) -> Trail {
-        trail.differing = self.gaps.as_ref().map(|gaps| gaps.differing);
+        trail.differing = self.gaps.as_ref().map(|gaps| gaps.differing_for(trail.first()));
         trail.hides_sequences = self.hides_sequences();
         trail
     }
@@ -712,6 +781,10 @@ impl Partition {
 impl Partition {
     /// Whether it would read the source now, and then whether the source is known to have more.
     pub(super) fn wants_to_read(&self, room: Room) -> Option<bool> {
+        if let Some(prefix) = self.comparison() {
+            let is_ready = self.fetch.is_none() && self.retry_at.is_none() && prefix.side() == Side::Source;
+            return is_ready.then_some(!prefix.is_ahead());
+        }
         let Stage::Copying(reader) = &self.stage else { return None };
         let is_ready = self.fetch.is_none() && self.retry_at.is_none() && !self.is_paused && self.may_read(room);
         let end = self.source_end.max(self.claim.report.source_end.map(|end| end.last_stable.0))?;
@@ -743,12 +816,17 @@ impl Partition {
 
     /// The open request of the stage, if it goes to this cluster.
     pub(super) fn open_fetch(&self, side: Side) -> Option<RequestId> {
-        self.fetch.filter(|_| matches!(self.stage, Stage::Searching { .. }) == (side == Side::Target))
+        self.fetch.filter(|_| self.reads_target() == (side == Side::Target))
+    }
+
+    fn reads_target(&self) -> bool {
+        matches!(self.stage, Stage::Searching { .. })
+            || self.comparison().is_some_and(|prefix| prefix.side() == Side::Target)
     }
 
     /// Since when the target has accepted nothing, and why. `trouble` is what the client reports.
     pub(super) fn outage(&self, trouble: Option<&str>, now: Now) -> Option<(Instant, String)> {
-        let is_searching = matches!(self.stage, Stage::Searching { .. });
+        let is_searching = self.reads_target();
         let (since, why) = self.outage.current(is_searching || self.is_writing(), now)?;
         Some((since, format!("{}{}", trouble.filter(|_| is_searching).unwrap_or(why), self.recovery.remedy())))
     }
@@ -788,5 +866,13 @@ impl crate::lane::Partition for Partition {
     fn describe(&self, progress: &mut Progress) {
         progress.trail = self.claim.is_claimed().then(|| self.with_findings(self.recovery.trail()));
         progress.offsets_to_fill = self.gaps.as_ref().map_or(0, Gaps::to_fill);
+        let (Some(prefix), Some(trail)) = (&self.prefix, &mut progress.trail) else { return };
+        let unconfirmed = prefix.unconfirmed();
+        if prefix.is_ahead() {
+            // This is not committed, because the source can still get the same records.
+            trail.differing = trail.differing.map(|differing| differing.with(unconfirmed));
+        } else {
+            progress.offsets_to_fill = unconfirmed.end.abs_diff(unconfirmed.start);
+        }
     }
 }

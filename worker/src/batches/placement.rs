@@ -2,13 +2,13 @@
 //!
 //! An owner sends a record only when the target has reached its offset. So a record can only be too late, and then something else takes
 //! up an offset before it. It is in place if each offset since the mark has one of our numbers or a marker that was meant for it, or if
-//! it directly follows such a marker.
+//! it directly follows such a marker. If the log cleaner has removed offsets in between, only the source can tell.
 
 use std::ops::Range;
 
 use bytes::Bytes;
 use common::trail::{Differing, Mark, Trail};
-use kafka::batch::Batch;
+use kafka::batch::{Batch, Header};
 
 #[derive(Clone, Debug)]
 pub(super) struct Placement {
@@ -24,7 +24,13 @@ pub(super) struct Placement {
     markers: i64,
     /// The offset after the last of these markers.
     marked: i64,
+    /// Whether anything else was seen since the mark.
+    has_others: bool,
     is_displaced: bool,
+    /// Whether the records can be in place, although the target alone does not show it.
+    is_unproven: bool,
+    /// The last batch or marker with our producer id.
+    pub last_own: Option<Header>,
     /// From the first record of another producer to the last one, or to the last filler behind it.
     foreign: Option<Range<i64>>,
 }
@@ -35,6 +41,11 @@ pub(super) struct Placed {
     pub fillers: Option<Range<i64>>,
     /// Offsets that differ, or may differ.
     pub displaced: Vec<Range<i64>>,
+    /// The offsets from the end of earlier records of others to the start of this route.
+    pub after_earlier: Option<Range<i64>>,
+    /// Offsets that must be compared with the source.
+    pub unproven: Option<Range<i64>>,
+    pub last_own: Option<Header>,
 }
 
 impl Placement {
@@ -50,6 +61,9 @@ impl Placement {
             markers: 0,
             marked: 0,
             is_displaced: false,
+            is_unproven: false,
+            last_own: None,
+            has_others: false,
             foreign: None,
         }
     }
@@ -84,9 +98,17 @@ impl Placement {
     pub(super) fn begin(&mut self, Mark { source, target, .. }: Mark) {
         (self.reached, self.markers, self.marked, self.foreign) = (target, 0, target, None);
         self.is_displaced = target > source || self.differing.until > source;
+        self.is_unproven = false;
+        self.has_others = false;
+        self.last_own = None;
     }
 
-    /// Takes in a batch of another producer id.
+    /// Takes in the first batch of a successor of the producer id. Without a marker, an owner may have left out a gap.
+    pub(super) fn see_successor(&mut self, header: &Header) {
+        self.is_unproven |= self.is_compacted && (header.is_control() || self.markers > 0);
+    }
+
+    /// Takes in a marker, or a batch of another producer id.
     pub(super) fn see_other(&mut self, batch: &Batch) {
         let header = &batch.header;
         if header.base_offset < self.reached {
@@ -94,7 +116,10 @@ impl Placement {
         }
         if batch.is_marker_in_place() {
             (self.markers, self.marked) = (self.markers + 1, header.next_offset());
-        } else if !header.is_control() && (self.foreign.is_some() || !header.is_filler()) {
+            return;
+        }
+        self.has_others |= !header.is_emptied_marker();
+        if !header.is_control() && (self.foreign.is_some() || !header.is_filler()) {
             // In a gap they displace no record, but consumers read them.
             self.foreign.get_or_insert(header.base_offset..0).end = header.next_offset();
         }
@@ -103,7 +128,12 @@ impl Placement {
     /// Takes in our records at these offsets. Compaction has removed so many since the last ones.
     pub(super) fn see_own(&mut self, offsets: Range<i64>, removed: i64) {
         let follows_marker = removed == 0 && offsets.start == self.marked;
-        self.is_displaced |= !follows_marker && offsets.start != self.reached + self.markers + removed;
+        let expected = self.reached + self.markers + removed;
+        if !follows_marker && offsets.start != expected {
+            let may_be_cleaned = self.is_compacted && !self.has_others && offsets.start > expected;
+            self.is_unproven |= may_be_cleaned;
+            self.is_displaced |= !may_be_cleaned;
+        }
         if !self.is_displaced {
             (self.reached, self.markers) = (offsets.end, 0);
         }
@@ -118,8 +148,13 @@ impl Placement {
         let beyond = (self.is_displaced && own_end > mark.target).then_some(self.reached..own_end);
         // Another tool or route has copied them, and has not reached the offset of the source.
         let has_earlier = self.fillers.as_ref().is_some_and(|fillers| fillers.end < first.target);
-        let earlier = has_earlier.then_some(0..first.source);
-        let displaced = [beyond, earlier, self.foreign.clone()].into_iter().flatten().collect();
-        Placed { fillers: self.fillers.clone(), displaced }
+        let is_unproven = self.is_unproven && !self.is_displaced && own_end > mark.source;
+        Placed {
+            fillers: self.fillers.clone(),
+            displaced: [beyond, self.foreign.clone()].into_iter().flatten().collect(),
+            after_earlier: has_earlier.then_some(first.target..first.source),
+            unproven: is_unproven.then_some(mark.source..own_end),
+            last_own: self.last_own,
+        }
     }
 }

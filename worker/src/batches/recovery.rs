@@ -189,6 +189,11 @@ impl Recovery {
         self.trail = self.trail.begin_again(source, target);
     }
 
+    /// Forgets the count, because these offsets are compared with the source instead.
+    pub(super) fn compare(&mut self, offsets: Range<i64>) {
+        self.trail = Trail::comparing(self.trail.begin_again(offsets.start, offsets.end).producer, offsets);
+    }
+
     pub(super) fn take_reason(&mut self) -> Option<String> {
         self.reason.take()
     }
@@ -276,7 +281,11 @@ impl Recovery {
     }
 
     pub(super) fn succeeded_by(&mut self, producer: i64) {
-        self.trail = Trail::at(producer, Mark { sequence: 0, ..self.trail.newest() });
+        match self.trail.newest() {
+            // The first mark tells what the target had before it was filled.
+            Mark { sequence: 0, .. } => self.trail.producer = producer,
+            newest => self.trail = Trail::at(producer, Mark { sequence: 0, ..newest }),
+        }
     }
 
     pub(super) fn trail(&self) -> Trail {

@@ -94,7 +94,7 @@ pub(super) struct Found {
     /// Whether the target has returned a batch with our producer id and its sequence.
     pub has_seen_sequence: bool,
     /// Only with identical offsets.
-    pub placed: Placed,
+    pub placed: Box<Placed>,
 }
 
 impl Search {
@@ -230,13 +230,22 @@ impl Search {
                 && is_successor(header.producer, producer, written)
             {
                 self.number = Number { producer: header.producer, sequence: 0 };
+                if let Some(placement) = &mut self.placement {
+                    placement.see_successor(&header);
+                }
             }
-            let is_ours = header.producer == self.number.producer;
+            let has_our_id = header.producer == self.number.producer;
+            if has_our_id && let Some(placement) = &mut self.placement {
+                placement.last_own = Some(header);
+            }
+            // Markers can have our producer id, but have no sequence.
+            let is_ours = has_our_id && !header.is_control();
             // The first offset beyond the mark, and its number.
             let first = header.base_offset.max(target);
             let number = header.base_sequence.wrapping_add((first - header.base_offset) as i32) & i32::MAX;
             // If compaction has removed the batch before the mark, nothing can be compared.
-            let confirms = || is_ours && number == wire(sequence) || batch.is_marker_in_place();
+            let confirms =
+                || is_ours && number == wire(sequence) || batch.is_marker_in_place() || header.is_emptied_marker();
             if !std::mem::replace(&mut self.is_confirmed, true) && header.base_offset < target && !confirms() {
                 return Verdict::Lost;
             }
@@ -315,7 +324,7 @@ impl Search {
             is_complete: self.tail == Tail::Empty,
             starts_again: starts_again || self.has_holes && !is_told,
             has_seen_sequence: self.has_seen_sequence,
-            placed,
+            placed: Box::new(placed),
         })
     }
 }

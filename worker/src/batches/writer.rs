@@ -139,6 +139,7 @@ pub(super) struct Acknowledged {
     /// The place after the batch.
     pub mark: Mark,
     pub leader_epoch: Option<LeaderEpoch>,
+    pub timestamp_ms: i64,
     pub records: u32,
     pub bytes: usize,
 }
@@ -216,11 +217,15 @@ impl Writer {
 
     /// Changes to the successor of a retired producer id, if there is something to send. Returns it.
     pub(super) fn take_successor(&mut self) -> Option<i64> {
-        (self.retires && !self.unsent.is_empty()).then(|| {
-            self.number = Number { producer: successor(self.number.producer, self.number.sequence), sequence: 0 };
-            self.retires = false;
-            self.number.producer
-        })
+        (self.retires && !self.unsent.is_empty()).then(|| self.succeed())
+    }
+
+    /// Changes to the successor now, and returns it. No batch may be in flight.
+    pub(super) fn succeed(&mut self) -> i64 {
+        self.number = Number { producer: successor(self.number.producer, self.number.sequence), sequence: 0 };
+        self.retires = false;
+        self.accepted_ms = None;
+        self.number.producer
     }
 
     /// The next batch to send with this id, if one may be sent.
@@ -283,7 +288,13 @@ impl Writer {
         self.size.records = self.size.records.saturating_mul(2);
         let (sequence, target) = (number.sequence + u64::from(records), written.offset + i64::from(records));
         let mark = Mark { source: last_offset + 1, sequence, target };
-        Some(Acknowledged { mark, leader_epoch: header.known_leader_epoch(), records, bytes: source_bytes })
+        Some(Acknowledged {
+            mark,
+            leader_epoch: header.known_leader_epoch(),
+            timestamp_ms: header.max_timestamp,
+            records,
+            bytes: source_bytes,
+        })
     }
 
     /// Gives up all batches, if the first one has failed and all are answered.

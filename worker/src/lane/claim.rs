@@ -198,6 +198,10 @@ impl Claim {
         self.trail_changed_at = Some(now.instant);
     }
 
+    pub fn commit_with_next_check(&mut self) {
+        self.commit_due = self.commit_due.min(self.check_due);
+    }
+
     pub fn doubt(&mut self, doubt: Doubt) {
         if let State::Owned = self.state {
             self.state = State::Checking(doubt);
@@ -398,7 +402,7 @@ impl Claim {
     }
 
     /// Whether the floor is stored, as far as known.
-    fn is_stored(&self, copy: CopyState) -> bool {
+    pub fn is_stored(&self, copy: CopyState) -> bool {
         matches!(&self.state, State::Held(hold) if hold.awaits_an_offset())
             || self.stored == Some(copy.floor.next_offset)
     }

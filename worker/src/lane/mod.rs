@@ -10,7 +10,7 @@ pub mod claim;
 mod hold;
 pub mod partitions;
 pub mod report;
-mod tally;
+pub mod tally;
 
 use std::sync::Arc;
 use std::time::Duration;

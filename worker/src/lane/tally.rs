@@ -12,6 +12,8 @@
 //! - An owner that uses our producer id. Its records are in the trail's count when we have passed them at the source.
 //! - *Strays*: copies that we do not count, because their delivery has failed, or because an earlier owner wrote them under
 //!   another producer id. Their number has a limit, and only what exceeds it is foreign.
+//!
+//! Transaction markers take offsets too. So before the first report, the engine `batches` reads them.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -43,6 +45,9 @@ pub struct Tally {
     since: Instant,
     /// How many offsets of others are explained or reported.
     settled: Option<i64>,
+    /// The target offset up to which that is so.
+    settled_until: i64,
+    unexplained: Option<Unexplained>,
     sample: Option<Sample>,
     /// When the last check began that found the partition still ours.
     owned: Option<Instant>,
@@ -56,11 +61,19 @@ pub struct Tally {
     pub lost: Option<Incident>,
 }
 
+/// Offsets of the target, of which others have taken `count`.
+#[derive(Clone, Debug)]
+pub struct Unexplained {
+    pub offsets: Range<i64>,
+    pub count: u64,
+}
+
 /// What was known of the target at one time.
 #[derive(Debug)]
 struct Sample {
     at: Instant,
     others: Option<i64>,
+    acknowledged_end: i64,
     target_end: Option<i64>,
 }
 
@@ -74,6 +87,8 @@ impl Tally {
             target_end: None,
             since: now,
             settled: None,
+            settled_until: 0,
+            unexplained: None,
             sample: None,
             owned: None,
             strays: (0, now),
@@ -126,6 +141,7 @@ impl Tally {
         let before = self.producer.replace(trail.producer);
         if before != self.producer {
             (self.settled, self.sample) = (Some(newest.target - self.written), None);
+            self.settled_until = newest.target;
             if let Some(first) = trail.marks().last().filter(|_| before.is_some()) {
                 self.expect_rival(first.source, now);
             }
@@ -154,28 +170,52 @@ impl Tally {
         if now.instant.saturating_duration_since(self.strays.1) > STRAYS_FOR {
             self.strays.0 = 0;
         }
+        if self.unexplained.is_some() {
+            return;
+        }
         if let Some(sample) = self.sample.take_if(|sample| Some(sample.at) <= self.owned && sample.at <= source.asked) {
             // If the source had nothing more even later, each copy that the target had then is counted.
             let is_counted = floor >= source.last_stable && (self.settled.is_some() || self.written == 0);
             let written = if self.keeps_offsets { floor.0 } else { self.written };
-            let at_end = sample.target_end.filter(|_| is_counted).map(|end| end - written);
+            let counted_end = sample.target_end.filter(|_| is_counted);
+            let at_end = counted_end.map(|end| end - written);
             if let Some(others) = sample.others.max(at_end) {
-                self.settle(others, now.wall_ms);
+                self.settle(others, sample.acknowledged_end.max(counted_end.unwrap_or(0)), now.wall_ms);
             }
         }
         let others = self.acknowledged.map(|(_, others)| others);
-        self.sample.get_or_insert(Sample { at: now.instant, others, target_end: self.target_end });
+        let acknowledged_end = self.acknowledged.map_or(0, |(end, _)| end);
+        self.sample.get_or_insert(Sample { at: now.instant, others, acknowledged_end, target_end: self.target_end });
     }
 
-    fn settle(&mut self, others: i64, wall_ms: i64) {
+    /// The offsets that the engine must read before they are reported.
+    pub fn unexplained(&self) -> Option<Unexplained> {
+        self.unexplained.clone()
+    }
+
+    /// So many of them are transaction markers.
+    pub fn explain(&mut self, markers: u64, now: Now) {
+        if let Some(Unexplained { count, .. }) = self.unexplained.take()
+            && count > markers
+        {
+            self.foreign = Some(Incident::after(self.foreign, count - markers, now.wall_ms));
+        }
+    }
+
+    fn settle(&mut self, others: i64, until: i64, wall_ms: i64) {
         let settled = self.settled.get_or_insert(others);
         let new = (others - *settled).max(0);
         let strays = new.min(self.strays.0);
         *settled += new;
         self.strays.0 -= strays;
         self.repeated += strays.unsigned_abs();
-        if new > strays {
-            self.foreign = Some(Incident::after(self.foreign, (new - strays).unsigned_abs(), wall_ms));
+        let offsets = self.settled_until..until;
+        self.settled_until = self.settled_until.max(until);
+        let count = (new - strays).unsigned_abs();
+        if count > 0 && self.producer.is_some() && self.foreign.is_none() {
+            self.unexplained = Some(Unexplained { offsets, count });
+        } else if count > 0 {
+            self.foreign = Some(Incident::after(self.foreign, count, wall_ms));
         }
     }
 }

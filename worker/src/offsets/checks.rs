@@ -184,7 +184,10 @@ pub(super) fn starts(source: &dyn ClusterAdmin, jobs: &mut [Job]) {
         job.outcome = match range.and_then(|range| Ok((range, start?))) {
             Ok((range, start)) => {
                 job.position = job.position.or(start.map(Position::at));
-                job.position.and_then(|position| range.lacks(position.next_offset)).map(Outcome::Blocked)
+                // Before the first copy, the source may have deleted only fillers. The lane finds out.
+                let has_no_copy = job.target_end.and(job.request.trail).is_some_and(|it| it.newest().sequence == 0);
+                let checked = job.position.filter(|position| !has_no_copy || position.next_offset >= range.start);
+                checked.and_then(|position| range.lacks(position.next_offset)).map(Outcome::Blocked)
             }
             Err(error) => Some(unreachable(Side::Source, &error)),
         };

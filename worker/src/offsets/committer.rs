@@ -19,9 +19,9 @@ use common::assignment::Grant;
 use common::bug::{self, Bug};
 use common::identity::{StoredBy, StoredOffset};
 use common::ids::SessionId;
-use common::offsets::Position;
+use common::offsets::{Position, StartPosition};
 use common::reason::{Reason, Side};
-use common::trail::Trail;
+use common::trail::{Differing, Mark, Trail};
 use kafka::client::admin::ClusterAdmin;
 use kafka::client::offsets::OffsetStore;
 use kafka::error::ErrorKind;
@@ -246,7 +246,30 @@ fn begin_trail(job: &mut Job) {
     {
         *differing = differing.with(0..until);
     }
-    job.request.trail = trail;
+    job.request.trail = trail.map(|trail| with_earlier_records(job, trail));
+}
+
+/// Adapts the first trail of a route with identical offsets to a target that ends beyond the route's start.
+fn with_earlier_records(job: &Job, mut trail: Trail) -> Trail {
+    let grant = &job.request.assignment.grant;
+    let Mark { source, target, .. } = trail.newest();
+    if job.request.trail.is_some() || trail.differing.is_none() || target <= source {
+        return trail;
+    }
+    // Under epoch 0, a mirror has only announced the partition.
+    let is_announcement = |stored: &StoredOffset| stored.owner().is_some() && stored.epoch().0 == 0;
+    let is_first_claim = grant.noted_offset.is_none() && job.stored.as_ref().is_none_or(is_announcement);
+    match grant.start {
+        // Behind the start of a reverse route, the old source has records that were never copied.
+        StartPosition::Offset(start) if start.0 == source => {
+            trail.differing = Some(Differing { from: source, until: target });
+            trail
+        }
+        StartPosition::Earliest | StartPosition::Time(_) if is_first_claim => {
+            Trail::comparing(trail.producer, source..target)
+        }
+        _ => trail,
+    }
 }
 
 /// Up to where nothing can tell whether copies have their source offsets.

@@ -17,6 +17,8 @@ pub struct Limits {
     pub batch_bytes_max: u64,
     /// Whether `cleanup.policy` contains `compact`. Each record then needs a key.
     pub compacted: bool,
+    /// `delete.retention.ms`: how long the log cleaner keeps markers.
+    pub delete_retention_ms: i64,
     /// `retention.bytes`, if it applies. Markers count towards it.
     pub retention_bytes: Option<u64>,
     /// Whether `compression.type` is `uncompressed`. The broker then checks the size of the uncompressed batch.
@@ -37,6 +39,7 @@ impl Limits {
     pub const NONE: Self = Self {
         batch_bytes_max: u64::MAX,
         compacted: false,
+        delete_retention_ms: i64::MAX,
         retention_bytes: None,
         unpacks: false,
         source_batch_bytes_max: None,
@@ -56,6 +59,7 @@ impl Limits {
             compacted: configs.value("cleanup.policy").is_some_and(|policy| policy.contains("compact")),
             retention_bytes: configs.retention_bytes(),
             source_batch_bytes_max: None,
+            delete_retention_ms: number("delete.retention.ms").unwrap_or(i64::MAX),
             unpacks: configs.value("compression.type") == Some("uncompressed"),
             has_one_window: number(BEFORE).is_none() && number(DIFFERENCE).is_some(),
             timestamp_before_ms_max: window(BEFORE),

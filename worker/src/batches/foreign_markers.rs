@@ -1,0 +1,57 @@
+//! Counts the transaction markers among target offsets that others have taken. Pure.
+//!
+//! A marker is no record. For example, after a switch the old source aborts a transaction that was left open.
+
+use common::trail::is_computed;
+use kafka::batch::Batch;
+use kafka::client::batches::{Fetched, RequestId};
+
+use crate::lane::tally::Unexplained;
+
+/// Offsets that are not read with so many responses count as records.
+const FETCHES_MAX: u32 = 64;
+
+#[derive(Debug)]
+pub(super) struct ForeignMarkers {
+    /// What is still to be read and to be found.
+    rest: Unexplained,
+    markers: u64,
+    fetches: u32,
+    pub request: Option<RequestId>,
+}
+
+impl ForeignMarkers {
+    pub(super) fn new(rest: Unexplained) -> Self {
+        Self { rest, markers: 0, fetches: 0, request: None }
+    }
+
+    /// The offset to fetch with this id, unless a request is open.
+    pub(super) fn next(&mut self, id: RequestId) -> Option<i64> {
+        if self.request.is_some() {
+            return None;
+        }
+        self.request = Some(id);
+        Some(self.rest.offsets.start)
+    }
+
+    /// Returns the number of markers when nothing more is read. `None` stands for an error. `producer` is our own.
+    pub(super) fn on_fetched(&mut self, fetched: Option<Fetched>, producer: i64) -> Option<u64> {
+        self.request = None;
+        self.fetches += 1;
+        let Some(mut fetched) = fetched else { return Some(self.markers) };
+        let Unexplained { offsets, count } = &mut self.rest;
+        *offsets = offsets.start.max(fetched.start)..offsets.end.min(fetched.end);
+        while offsets.start < offsets.end
+            && let Some(Ok(batch)) = Batch::take(&mut fetched.batches)
+        {
+            let header = batch.header;
+            let fills_gap = is_computed(header.producer) && batch.is_marker_in_place();
+            if header.next_offset() > offsets.start && header.producer != producer && !fills_gap {
+                self.markers += u64::from(header.is_control());
+                *count = count.saturating_sub(header.records.unsigned_abs().into());
+            }
+            offsets.start = offsets.start.max(header.next_offset());
+        }
+        (offsets.start >= offsets.end || *count == 0 || self.fetches == FETCHES_MAX).then_some(self.markers)
+    }
+}

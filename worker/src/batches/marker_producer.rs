@@ -1,0 +1,110 @@
+//! Chooses the producer id and epoch of markers. Pure.
+//!
+//! The log cleaner empties the markers of an active producer without records, and keeps them (`Cleaner.cleanInto`).
+//! Several clients fail on such a batch. So in a compacted topic, markers have the producer id of the records.
+//! In other topics they have an id of their own, whose epoch fences the requests of earlier owners.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use common::trail::computed;
+use kafka::batch::Number;
+use kafka::client::batches::Adjustment;
+use kafka::error::ErrorKind;
+use tokio::time::Instant;
+
+use crate::clock::Now;
+use crate::offsets::request::Assignment;
+
+/// A producer of old records expires with the broker's next check, which is every ten minutes by default. For this long
+/// after a write, it is assumed to exist. Otherwise each gap of a backlog would take a new producer id.
+const JUST_WRITTEN: Duration = Duration::from_secs(2);
+/// One refusal can be caused by the markers of another owner. The search after it would show them.
+const FENCED_MAX: u32 = 2;
+
+/// The owner of a partition, and what it knows of the target.
+#[derive(Clone, Copy)]
+pub(super) struct Owner<'a> {
+    pub assignment: &'a Assignment,
+    /// The producer id and sequence of the next record.
+    pub next: Number,
+    pub is_compacted: bool,
+    /// `producer.id.expiration.ms` of the target.
+    pub producer_expiry: Duration,
+}
+
+#[derive(Debug, Default)]
+pub(super) struct MarkerProducer {
+    /// How many requests have failed.
+    failures: u8,
+    /// The last offset whose marker was refused for its coordinator epoch, and how often.
+    fenced_offset: i64,
+    fenced_count: u32,
+    /// The offset at which an id of their own was last replaced.
+    replaced_at: Option<i64>,
+    /// The timestamp of the last batch or marker, and when this owner has written it.
+    last_timestamp_ms: Option<i64>,
+    written_at: Option<Instant>,
+}
+
+impl MarkerProducer {
+    /// The request for these offsets. `None` if the records must get the successor of their producer id first.
+    pub(super) fn request(&mut self, offsets: Range<i64>, owner: Owner<'_>, now: Now) -> Option<Adjustment> {
+        // The target has a marker that was meant for a later offset, or the coordinator epoch has wrapped.
+        let is_fenced = self.fenced_count >= FENCED_MAX && self.fenced_offset == offsets.start;
+        if is_fenced {
+            self.fenced_count = 0;
+            self.replaced_at = Some(offsets.start);
+        }
+        if !owner.is_compacted {
+            return Some(self.with_own_id(offsets, owner));
+        }
+        // After a marker of an expired producer, a broker accepts only sequence 0 (`ProducerAppendInfo.checkSequence`).
+        if is_fenced || (owner.next.sequence > 0 && self.may_have_expired(owner.producer_expiry, now)) {
+            return None;
+        }
+        Some(Adjustment::Markers { producer: owner.next.producer, producer_epoch: 0, offsets })
+    }
+
+    pub(super) fn on_searched(&mut self, last_timestamp_ms: Option<i64>) {
+        self.last_timestamp_ms = last_timestamp_ms;
+        self.written_at = None;
+    }
+
+    pub(super) fn on_written(&mut self, timestamp_ms: i64, now: Now) {
+        self.last_timestamp_ms = Some(timestamp_ms);
+        self.written_at = Some(now.instant);
+    }
+
+    /// Called when the markers from `offset` on have failed.
+    pub(super) fn on_failed(&mut self, offset: i64, kind: ErrorKind) {
+        self.failures = self.failures.saturating_add(1);
+        if kind == ErrorKind::CoordinatorFenced {
+            self.fenced_count = if self.fenced_offset == offset { self.fenced_count + 1 } else { 1 };
+            self.fenced_offset = offset;
+        }
+    }
+
+    /// Half of the time is a margin for different clocks.
+    fn may_have_expired(&self, expiry: Duration, now: Now) -> bool {
+        let is_just_written = self.written_at.is_some_and(|at| now.instant - at < JUST_WRITTEN);
+        let age = |timestamp_ms| Duration::from_millis(now.wall_ms.saturating_sub(timestamp_ms).max(0).unsigned_abs());
+        !is_just_written && self.last_timestamp_ms.is_none_or(|time| time < 0 || age(time) >= expiry / 2)
+    }
+
+    /// The producer epoch grows with each grant and each failure, so the broker refuses the rest of an earlier request.
+    fn with_own_id(&self, offsets: Range<i64>, owner: Owner<'_>) -> Adjustment {
+        const GRANT_BITS: u32 = 9;
+        const FAILURE_BITS: u32 = i16::BITS - 1 - GRANT_BITS;
+        let Assignment { route, grant } = owner.assignment;
+        let grant_wraps = grant.epoch.0 >> GRANT_BITS;
+        let offset_wraps = offsets.start >> (i32::BITS - 1);
+        let mut name = format!("markers {} {} {grant_wraps} {offset_wraps}", owner.next.producer, route.incarnation);
+        if let Some(offset) = self.replaced_at {
+            name = format!("{name} {offset}");
+        }
+        let grants = (grant.epoch.0 % (1 << GRANT_BITS)) as i16;
+        let failures = i16::from(self.failures.min((1 << FAILURE_BITS) - 1));
+        Adjustment::Markers { producer: computed(&name), producer_epoch: grants << FAILURE_BITS | failures, offsets }
+    }
+}

@@ -1,0 +1,64 @@
+//! Sends the requests of `ForeignMarkers` and `ReturnedFillers` while a partition is copied.
+
+use common::reason::Side;
+use kafka::client::batches::{Adjustment, Event, RequestId};
+
+use super::{Context, Partition, Request, Stage, at_target};
+use crate::batches::foreign_markers::ForeignMarkers;
+use crate::batches::returned_fillers::Check;
+use crate::clock::Now;
+
+impl Partition {
+    pub(super) fn send_target_checks(&mut self, cx: &mut Context<'_>) {
+        if !matches!(self.stage, Stage::Copying(_)) {
+            return;
+        }
+        if self.foreign_markers.is_none() {
+            self.foreign_markers = self.claim.report.tally.unexplained().map(ForeignMarkers::new);
+        }
+        if let Some(offset) = self.foreign_markers.as_mut().and_then(|markers| markers.next(cx.next_id())) {
+            cx.send(Request::Fetch(cx.next_id(), Side::Target, at_target(offset)));
+        }
+        let Some(gaps) = self.gaps.as_mut().filter(|gaps| !gaps.is_preparing()) else { return };
+        let id = cx.next_id();
+        match gaps.returned_fillers.next(id, self.recovery.trail().newest().target, cx.now) {
+            Some(Check::Fetch { offset }) => cx.send(Request::Fetch(id, Side::Target, at_target(offset))),
+            Some(Check::Delete { before }) => cx.send(Request::Adjust(id, Adjustment::Delete { before })),
+            None => {}
+        }
+    }
+
+    pub(super) fn cancel_target_checks(&mut self, cx: &mut Context<'_>) {
+        cx.cancel(self.foreign_markers.as_mut().and_then(|markers| markers.request.take()));
+        cx.cancel(self.gaps.as_mut().and_then(|gaps| gaps.returned_fillers.cancel()));
+    }
+
+    pub(super) fn is_target_check(&self, id: RequestId) -> bool {
+        self.foreign_markers.as_ref().is_some_and(|markers| markers.request == Some(id))
+            || self.gaps.as_ref().is_some_and(|gaps| gaps.returned_fillers.awaits(id))
+    }
+
+    pub(super) fn target_checked(&mut self, response: Event, now: Now) {
+        let fillers = self.gaps.as_mut().map(|gaps| &mut gaps.returned_fillers);
+        match (fillers.filter(|fillers| fillers.awaits(response.request_id())), response) {
+            (Some(fillers), Event::Fetched { outcome, .. }) => fillers.on_fetched(outcome.ok(), now),
+            (Some(fillers), Event::Written { outcome, .. }) => {
+                let end = fillers.on_deleted(outcome.is_ok());
+                let result = match outcome {
+                    Ok(_) => "they were deleted again".to_owned(),
+                    Err(error) => format!("they cannot be deleted: {error}; use kafka-delete-records"),
+                };
+                let text = format!("the target has brought back the fillers before offset {end}; {result}");
+                self.claim.report.tell_of_offsets(text, now);
+            }
+            (None, Event::Fetched { outcome, .. }) => {
+                let Some(markers) = &mut self.foreign_markers else { return };
+                if let Some(count) = markers.on_fetched(outcome.ok(), self.writer.number().producer) {
+                    self.claim.report.tally.explain(count, now);
+                    self.foreign_markers = None;
+                }
+            }
+            (None, Event::Written { .. }) => {}
+        }
+    }
+}

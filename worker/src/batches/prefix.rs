@@ -1,0 +1,249 @@
+//! Finds out how far a target already has the records of the source at their offsets. Pure.
+//!
+//! ```text
+//!   source   [a][b][c][d][e][f]
+//!   target      [b][c][d] end       equal: copying continues with e
+//! ```
+//!
+//! It reads a window of the target, and then the same offsets of the source. A record that only one cluster has must be
+//! explained by retention, compaction or an aborted transaction, and then at least one other record must be equal.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::ops::Range;
+
+use common::reason::Side;
+use kafka::batch::{Batch, Damaged, RawRecord, Transactions};
+use kafka::client::batches::{FetchPosition, Fetched};
+
+use super::digest::hash;
+
+/// The records in a window. They take 256 KiB.
+const WINDOW_MAX: usize = 8_192;
+/// The size of the sample of keys that must appear later in a compacted target.
+const MISSING_KEYS_MAX: usize = 4_096;
+
+#[derive(Debug)]
+pub(super) struct Prefix {
+    is_compacted: bool,
+    /// The offsets that are not compared yet.
+    rest: Range<i64>,
+    /// The records of the target from the start of `rest` to `window_end`.
+    window: VecDeque<TargetRecord>,
+    window_end: i64,
+    /// Hashes of keys whose last value so far only the source has.
+    missing_keys: BTreeSet<u64>,
+    has_equal: bool,
+    has_uncompared: bool,
+    /// No record before this offset must be copied.
+    equal_until: i64,
+    /// The log start offset of the target, if that has deleted offsets before they were compared.
+    deleted_until: Option<i64>,
+    is_ahead: bool,
+}
+
+#[derive(Debug)]
+struct TargetRecord {
+    offset: i64,
+    key: u64,
+    content: u64,
+    has_append_time: bool,
+    /// The target is read without its list of aborted transactions.
+    may_be_aborted: bool,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Step {
+    Read,
+    /// The response had nothing to compare.
+    Retry,
+    /// The source ends before the records that would decide.
+    SourceEnded,
+    Done,
+}
+
+/// The clusters have different records, or a batch cannot be read.
+struct Mismatch;
+
+impl From<Damaged> for Mismatch {
+    fn from(_: Damaged) -> Self {
+        Self
+    }
+}
+
+impl Prefix {
+    /// `is_copy` tells that the target is known to have copies of this source.
+    pub(super) fn new(offsets: Range<i64>, is_compacted: bool, is_copy: bool) -> Self {
+        Self {
+            is_compacted,
+            window: VecDeque::new(),
+            window_end: offsets.start,
+            missing_keys: BTreeSet::new(),
+            has_equal: is_copy,
+            has_uncompared: false,
+            equal_until: offsets.start,
+            deleted_until: None,
+            is_ahead: false,
+            rest: offsets,
+        }
+    }
+
+    /// The cluster to read next.
+    pub(super) fn side(&self) -> Side {
+        if self.rest.start < self.window_end { Side::Source } else { Side::Target }
+    }
+
+    pub(super) fn position(&self) -> FetchPosition {
+        let waits = self.is_ahead && self.side() == Side::Source;
+        FetchPosition { offset: self.rest.start, leader_epoch: None, or_end: !waits }
+    }
+
+    /// The offsets of the target that are not known to be equal.
+    pub(super) fn unconfirmed(&self) -> Range<i64> {
+        self.equal_until.min(self.rest.end)..self.rest.end
+    }
+
+    pub(super) fn deleted_until(&self) -> Option<i64> {
+        self.deleted_until
+    }
+
+    /// Whether the target has all records of the source, and further offsets. The source may still get the same.
+    pub(super) fn is_ahead(&self) -> bool {
+        self.is_ahead
+    }
+
+    pub(super) fn on_fetched(&mut self, fetched: Fetched) -> Step {
+        let before = (self.rest.start, self.window_end);
+        let source_end = (self.side() == Side::Source).then_some(fetched.end);
+        let result = match self.side() {
+            Side::Source => self.on_source(fetched),
+            Side::Target => self.on_target(fetched),
+        };
+        if result.is_err() || self.rest.is_empty() {
+            Step::Done
+        } else if !self.is_ahead && source_end.is_some_and(|end| self.rest.start >= end) {
+            Step::SourceEnded
+        } else if (self.rest.start, self.window_end) == before {
+            Step::Retry
+        } else {
+            Step::Read
+        }
+    }
+
+    fn on_target(&mut self, mut fetched: Fetched) -> Result<(), Mismatch> {
+        self.rest.end = self.rest.end.min(fetched.end);
+        if self.rest.start < fetched.start {
+            self.deleted_until = Some(fetched.start);
+            self.skip_to(fetched.start);
+            return Ok(());
+        }
+        let mut wanted = self.rest.clone();
+        while self.window_end < wanted.end
+            && let Some(batch) = Batch::take(&mut fetched.batches)
+        {
+            let batch = batch?;
+            let header = batch.header;
+            if !header.is_control() && header.records > 0 {
+                batch.each_record(|record| {
+                    if self.window.len() == WINDOW_MAX {
+                        wanted.end = wanted.end.min(record.offset);
+                    }
+                    if wanted.contains(&record.offset) {
+                        self.window.push_back(TargetRecord {
+                            offset: record.offset,
+                            key: key_hash(&record),
+                            content: content_hash(&record, header.has_append_time()),
+                            has_append_time: header.has_append_time(),
+                            may_be_aborted: header.is_transactional(),
+                        });
+                    }
+                    Ok::<_, Damaged>(())
+                })?;
+            }
+            self.window_end = header.next_offset().min(wanted.end);
+        }
+        Ok(())
+    }
+
+    fn on_source(&mut self, mut fetched: Fetched) -> Result<(), Mismatch> {
+        if self.rest.start < fetched.start {
+            self.skip_to(fetched.start);
+            return Ok(());
+        }
+        let mut transactions = Transactions::new(fetched.aborted);
+        while self.rest.start < self.window_end
+            && let Some(batch) = Batch::take(&mut fetched.batches)
+        {
+            let batch = batch?;
+            if transactions.shows(&batch) && batch.header.records > 0 {
+                batch.each_record(|record| self.compare(&record))?;
+            }
+            self.pass_gap(batch.header.next_offset().min(self.window_end))?;
+        }
+        self.is_ahead = self.equal_until == fetched.end;
+        Ok(())
+    }
+
+    fn compare(&mut self, record: &RawRecord<'_>) -> Result<(), Mismatch> {
+        if !(self.rest.start..self.window_end).contains(&record.offset) {
+            return Ok(());
+        }
+        self.pass_gap(record.offset)?;
+        match self.take_before(record.offset + 1) {
+            Some(copy) if copy.content == content_hash(record, copy.has_append_time) => self.has_equal = true,
+            None if self.is_compacted => self.on_missing(record),
+            _ => return Err(Mismatch),
+        }
+        self.advance(record.offset + 1);
+        Ok(())
+    }
+
+    /// Compaction explains a record that the target lacks if a later one has its key, or if it is a tombstone.
+    fn on_missing(&mut self, record: &RawRecord<'_>) {
+        self.has_uncompared = true;
+        if record.read(|record| record.value.is_none()) == Some(true) {
+            self.missing_keys.remove(&key_hash(record));
+        } else if self.missing_keys.len() < MISSING_KEYS_MAX {
+            self.missing_keys.insert(key_hash(record));
+        }
+    }
+
+    /// Passes offsets at which the source has no record.
+    fn pass_gap(&mut self, end: i64) -> Result<(), Mismatch> {
+        while let Some(record) = self.take_before(end) {
+            if !self.is_compacted && !record.may_be_aborted {
+                return Err(Mismatch);
+            }
+            self.has_uncompared = true;
+        }
+        self.advance(end);
+        Ok(())
+    }
+
+    /// Passes offsets that one of the clusters has deleted.
+    fn skip_to(&mut self, offset: i64) {
+        self.window.retain(|record| record.offset >= offset);
+        self.has_uncompared = true;
+        self.advance(offset);
+    }
+
+    fn take_before(&mut self, offset: i64) -> Option<TargetRecord> {
+        let first = self.window.front().filter(|first| first.offset < offset)?;
+        self.missing_keys.remove(&first.key);
+        self.window.pop_front()
+    }
+
+    fn advance(&mut self, offset: i64) {
+        self.rest.start = self.rest.start.max(offset);
+        if self.missing_keys.is_empty() && (self.has_equal || !self.has_uncompared) {
+            self.equal_until = self.rest.start;
+        }
+    }
+}
+
+fn key_hash(record: &RawRecord<'_>) -> u64 {
+    record.read(|record| hash(record.key)).unwrap_or_default()
+}
+
+fn content_hash(record: &RawRecord<'_>, without_timestamp: bool) -> u64 {
+    hash((record.body, (!without_timestamp).then_some(record.timestamp_ms)))
+}

@@ -1,0 +1,75 @@
+//! Explains why the start of a source has moved before its first record was copied. Pure.
+//!
+//! In a chain, the source is the target of another route, which writes fillers and deletes them. Nothing is lost then.
+//! The first batch at the new start tells: it has further fillers, or the first record that the other route has copied.
+
+use std::time::Duration;
+
+use common::trail::is_computed;
+use kafka::batch::Batch;
+use kafka::client::batches::{FetchPosition, Fetched};
+use tokio::time::Instant;
+
+use crate::clock::Now;
+
+/// How long to wait for that batch. The other route can need several seconds for its first markers.
+const EMPTY_MAX: Duration = Duration::from_secs(10);
+
+#[derive(Debug, Default)]
+pub(super) struct SourceStart {
+    /// The new log start offset while it is read, and when it was first seen.
+    moved: Option<(i64, Instant)>,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Verdict {
+    /// The response has what was asked for.
+    Unchanged,
+    /// Another response is needed.
+    Retry,
+    /// The source had only fillers before this offset.
+    FillersUntil(i64),
+    /// The source has deleted records.
+    Deleted,
+    /// The source has no record that would tell what it has deleted.
+    Empty,
+}
+
+impl SourceStart {
+    /// Where to read instead of the next offset to copy.
+    pub(super) fn position(&self) -> Option<FetchPosition> {
+        self.moved.map(|(offset, _)| FetchPosition { offset, leader_epoch: None, or_end: true })
+    }
+
+    /// `next` is the next offset to copy.
+    pub(super) fn on_fetched(&mut self, next: i64, fetched: &Fetched, now: Now) -> Verdict {
+        let (requested, since) = self.moved.take().unwrap_or((next, now.instant));
+        let has_moved = next < fetched.start;
+        if requested != next.max(fetched.start) {
+            self.moved = has_moved.then_some((fetched.start, now.instant));
+            return Verdict::Retry;
+        }
+        let mut bytes = fetched.batches.clone();
+        let mut headers = std::iter::from_fn(|| Batch::take(&mut bytes)?.ok())
+            .map(|batch| batch.header)
+            .filter(|header| !header.is_control() && header.next_offset() > requested);
+        match headers.next() {
+            Some(first) if first.is_filler() => {
+                let last = headers.take_while(|header| header.is_filler()).last().unwrap_or(first);
+                Verdict::FillersUntil(last.next_offset())
+            }
+            _ if !has_moved => Verdict::Unchanged,
+            Some(first)
+                if is_computed(first.producer) && first.base_sequence == 0 && first.base_offset >= requested =>
+            {
+                Verdict::FillersUntil(requested)
+            }
+            Some(_) => Verdict::Deleted,
+            None if now.instant - since >= EMPTY_MAX => Verdict::Empty,
+            None => {
+                self.moved = Some((requested, since));
+                Verdict::Retry
+            }
+        }
+    }
+}
