@@ -87,6 +87,7 @@ check: ## check formatting and lints; change nothing
 	@tools/setup.sh check
 	@git grep -Ilz '^#!.*sh$$' -- ':!*.md' ':!*.rs' | xargs -0 shellcheck
 	@cd tests/go && diff /dev/null <(gofmt -d .) && go vet ./...
+	@$$(command -v pyflakes3 || echo pyflakes) tests/python
 	@cargo fmt --all --check
 	@cargo clippy --workspace --all-targets --locked -- -D warnings
 

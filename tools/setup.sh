@@ -10,11 +10,11 @@ Usage: tools/setup.sh build|check|test|chaos|test-faults|test-long|dist|test-dis
           of OpenSSL, pkg-config, Rust
   test    installs the same, and for the tests git, Java 17 or later, Maven
   chaos   installs the same as test, and iproute2 and util-linux
-  check   installs what a build needs, ShellCheck and Go
+  check   installs what a build needs, ShellCheck, Pyflakes and Go
   test-faults
           installs the same as chaos, and Chromium with its driver
   test-long
-          installs the same as test-faults, Prometheus and Go
+          installs the same as test-faults, Prometheus, Python and Go
   dist    installs what a build needs, and for the packages Perl, Python, jq,
           readelf, dpkg-deb, rpmbuild
   test-dist
@@ -91,6 +91,10 @@ package_of() {
     python:apt-get) echo python3-venv ;;
     python:pacman) echo python ;;
     python:*) echo python3 ;;
+    pyflakes:apt-get) echo pyflakes3 ;;
+    pyflakes:apk) echo py3-pyflakes ;;
+    pyflakes:pacman) echo python-pyflakes ;;
+    pyflakes:*) echo python3-pyflakes ;;
     chromedriver:apt-get) echo chromium chromium-driver ;;
     chromedriver:apk) echo chromium chromium-chromedriver ;;
     chromedriver:pacman) echo chromium ;;
@@ -140,6 +144,8 @@ missing_tools() {
   if ! has_rust && ! has rustup; then has curl || { echo curl; echo certificates; }; fi
   if [ "$purpose" = test-long ]; then has prometheus && has promtool || echo prometheus; fi
   if [ "$purpose" = check ]; then has shellcheck || echo shellcheck; fi
+  if [ "$purpose" = check ]; then has pyflakes3 || has pyflakes || echo pyflakes; fi
+  case $purpose in dist | test-long) python3 -c 'import ensurepip, venv' 2>/dev/null || echo python ;; esac
   case $purpose in check | test-long) has_go || echo go ;; esac
   case $purpose in test-faults | test-long) has chromedriver || echo chromedriver ;; esac
   case $purpose in
@@ -152,7 +158,6 @@ missing_tools() {
   fi
   if [ "$purpose" = dist ]; then
     has_perl_modules || echo perl
-    python3 -c 'import ensurepip, venv' 2>/dev/null || echo python
     for tool in jq readelf dpkg-deb rpmbuild; do has "$tool" || echo "$tool"; done
   fi
   if [ "$purpose" = test-dist ]; then

@@ -1,5 +1,9 @@
 //! Checks identical offsets with the consumers of librdkafka and Java.
 
+use std::fs;
+use std::time::Duration;
+
+use bytes::Buf;
 use rdkafka::consumer::{BaseConsumer, Consumer};
 use rdkafka::error::KafkaError;
 use rdkafka::{Message, Offset, TopicPartitionList};
@@ -7,9 +11,55 @@ use serde_json::Value;
 
 use crate::admin::{self, Admin, CALL_DEADLINE};
 use crate::fleet::{Fleet, PATIENCE};
+use crate::kafka_cluster::KafkaCluster;
+use crate::produce::{NewRecord, Producer};
 use crate::{contents, kafka_tools, wait};
 
 const LEVELS: [&str; 2] = ["read_committed", "read_uncommitted"];
+/// Settings with which the log cleaner removes markers within seconds.
+pub const EAGER: [(&str, &str); 4] = [
+    ("cleanup.policy", "compact"),
+    ("segment.ms", "500"),
+    ("min.cleanable.dirty.ratio", "0.0001"),
+    ("delete.retention.ms", "1000"),
+];
+
+/// Writes single records to partition 0 of an [`EAGER`] topic, so that its segments roll, until the target has no
+/// control batch. The source, which is the first cluster, keeps the last marker of up to two active producers.
+#[track_caller]
+pub fn clean_markers(fleet: &Fleet, clusters: [&KafkaCluster; 2], topic: &str) {
+    let source = clusters[0].bootstrap();
+    let producer = Producer::new(source);
+    let mut counts = [None; 2];
+    let cleaned = wait::until_or_none(PATIENCE, || {
+        let key = format!("tick-{}", Admin::new(source).offsets(topic, 0, true).1);
+        producer.send_all(topic, &[NewRecord::new(0, key, "")]);
+        fleet.wait_until_caught_up(source, &[topic]);
+        // The next record must be later than `segment.ms`.
+        wait::pass(Duration::from_millis(500));
+        counts = clusters.map(|cluster| control_batches(cluster, topic));
+        matches!(counts, [Some(0..=2), Some(0)]).then_some(())
+    });
+    assert!(cleaned.is_some(), "control batches at the source and the target: {counts:?}\n{}", fleet.tail());
+}
+
+/// Counts them in the files of partition 0. `None` if the broker changes a file meanwhile.
+fn control_batches(cluster: &KafkaCluster, topic: &str) -> Option<usize> {
+    // The layout of `DefaultRecordBatch`.
+    const LENGTH: std::ops::Range<usize> = 8..12;
+    const ATTRIBUTES: std::ops::Range<usize> = 21..23;
+    const CONTROL: u16 = 1 << 5;
+    let mut count = 0;
+    for path in cluster.segments(topic, 0) {
+        let segment = fs::read(path).ok()?;
+        let mut rest = &segment[..];
+        while !rest.is_empty() {
+            count += usize::from(rest.get(ATTRIBUTES)?.get_u16() & CONTROL != 0);
+            rest = rest.get(LENGTH.end + rest.get(LENGTH)?.get_u32() as usize..)?;
+        }
+    }
+    Some(count)
+}
 
 /// Waits until the fleet reports this state of the offsets for all partitions of a topic, and returns the first one.
 #[track_caller]

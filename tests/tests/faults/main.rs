@@ -10,6 +10,7 @@ mod controller_storage;
 mod disaster_manual;
 mod distant_controllers;
 mod engine_change;
+mod filled_targets;
 mod fleet_changes;
 mod fleet_protocol;
 mod fleet_tls;

@@ -2,6 +2,8 @@
 //! previous release.
 
 mod backlogs;
+mod compacted_transactions;
+mod fillers;
 mod flink;
 mod identical_offsets;
 mod kafka_connect;
