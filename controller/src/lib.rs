@@ -18,6 +18,7 @@
 //! plans as text. `leader` is the only part that acts, and it runs only on the leader.
 
 pub mod api;
+pub mod compare;
 pub mod leader;
 pub mod metrics;
 pub mod name_matcher;

@@ -36,6 +36,8 @@ const NOT_IN_ISLANDS: &[&str] = &[
 /// Further pure modules. They get the time as a value, and return what to send and to log.
 const PURE: &[&str] = &[
     "controller/src/leader/last_copy/search.rs",
+    "controller/src/leader/tombstones/topic.rs",
+    "controller/src/leader/tombstones/window.rs",
     "controller/src/switch/",
     "controller/src/topology/",
     "worker/src/batches/",

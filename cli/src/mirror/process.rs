@@ -4,12 +4,13 @@
 use std::future::Future;
 use std::sync::Arc;
 
-use common::ids::{PoolName, WorkerId};
+use common::ids::{PoolName, RouteName, WorkerId};
 use common::lag::Lag;
 use common::net::{Closed, LeaderLink};
 use common::weight::Weight;
 use controller::leader::command_log::{CommandLog, LocalLog};
 use controller::leader::net::{self, Dialer};
+use controller::leader::tombstones::describe_stale_keys;
 use controller::leader::{Leader, LeaderConfig, LeaderHandle, now_ms};
 use controller::state::{Command, Envelope, TopicState};
 use kafka::client::Clients;
@@ -102,6 +103,25 @@ impl Process {
             }
         }
         view
+    }
+
+    /// Fails if the source has removed tombstones before this run could copy them.
+    pub async fn check_tombstones(&self, route: &RouteName) -> Result<(), Failure> {
+        self.handle.tombstones().refresh(route).await;
+        let mut lines = Vec::new();
+        for (topic, finding) in self.handle.tombstones().of(route) {
+            if finding.stale_keys > 0 {
+                lines.push(format!("{topic}: {}", describe_stale_keys(finding.stale_keys)));
+            } else if let Some(error) = finding.error.filter(|_| finding.is_unchecked) {
+                tracing::warn!(%topic, %error, "tombstones may have been missed, and that cannot be checked");
+            }
+        }
+        if lines.is_empty() {
+            return Ok(());
+        }
+        let text = "all records are copied, but deleted keys live on; write their tombstones to the source again, or \
+                    delete these target topics and copy them from the earliest offset under a new group.id:";
+        Err(Failure::failed(text).with_lines(lines))
     }
 
     /// Waits until the leader or the worker fails. Cancel-safe.

@@ -157,13 +157,17 @@ impl Mirror<'_> {
                     self.progress.show(&self.totals.status(&view), watch.left(&view), Instant::now());
                     match watch.judge(&view, Instant::now()) {
                         NextStep::GoOn => {}
-                        NextStep::Done => return End::Decided(Ok(())),
+                        NextStep::Done => break,
                         NextStep::Stop(failure) => return End::Decided(Err(failure)),
                     }
                 }
                 name = signals.next() => return End::Signal(name),
                 failure = self.process.broken() => return End::Broken(failure),
             }
+        }
+        tokio::select! {
+            outcome = self.process.check_tombstones(&self.config.route) => End::Decided(outcome),
+            name = signals.next() => End::Signal(name),
         }
     }
 

@@ -23,6 +23,7 @@ use super::observed::positions::Reached;
 use super::observed::registry::Liveness;
 use super::observed::throughput::Copied;
 use super::stranded;
+use super::tombstones;
 use super::topics;
 use super::topics::notes::Notes;
 use crate::state::{Command, Envelope, Outcome, RequestId, Slot, State, Topic};
@@ -48,6 +49,7 @@ pub struct LeaderHandle {
     pub(super) groups: Arc<groups::Results>,
     pub(super) lags: Arc<Lags>,
     pub(super) stranded: Arc<stranded::Reports>,
+    pub(super) tombstones: Arc<tombstones::Findings>,
     work: TableWork,
 }
 
@@ -57,6 +59,7 @@ impl LeaderHandle {
         Self {
             work: context.table_work(),
             stranded: Arc::default(),
+            tombstones: Arc::default(),
             context,
             observations,
             topics,
@@ -229,6 +232,11 @@ impl LeaderHandle {
     /// The last scans for stranded records.
     pub fn stranded(&self) -> &stranded::Reports {
         &self.stranded
+    }
+
+    /// The topics whose tombstones were not copied in time.
+    pub fn tombstones(&self) -> &tombstones::Findings {
+        &self.tombstones
     }
 
     /// The notes of the last inspection of each route.

@@ -13,7 +13,8 @@
 //!  groups       keeps the offsets of consumer groups at the target
 //!  lag          reads the lag of partitions that no worker reports
 //!  retire       deletes the offsets of removed routes
-//!  stranded counts the records that switches have left behind
+//!  stranded     counts the records that switches have left behind
+//!  tombstones   finds keys whose tombstones a source has removed before they were copied
 //! ```
 //!
 //! All of them build on `base/`, and reach Kafka through `clusters/`.
@@ -41,6 +42,7 @@ mod operators_test;
 mod retire;
 mod sessions;
 pub mod stranded;
+pub mod tombstones;
 pub mod topics;
 
 use std::sync::Arc;
@@ -101,6 +103,12 @@ impl Leader {
         ));
         tasks.spawn(groups::run(context.clone(), kafka.pools(), handle.groups.clone()));
         tasks.spawn(stranded::run(context.clone(), kafka.pools(), handle.stranded.clone()));
+        let inputs = tombstones::Inputs {
+            observations: handle.observations.clone(),
+            lags: handle.lags.clone(),
+            findings: handle.tombstones.clone(),
+        };
+        tasks.spawn(tombstones::run(context.clone(), kafka.pools(), inputs));
         tasks.spawn(retire::run(context.clone(), kafka.pools(), handle.topics.errors.clone()));
         tasks.spawn(reconcile::run(context.clone(), handle.observations.clone()));
         tasks.spawn(traffic::run(context.clone(), handle.observations.clone()));

@@ -61,3 +61,4 @@ pub use types::outcome::{Effect, Outcome, Rejection};
 pub use types::request_id::RequestId;
 pub use types::switch::{Cutover, Risk, SwitchChange, SwitchPlan};
 pub use types::synced::{AddedAcl, ConfigBaseline, SyncChange, Synced};
+pub use types::tombstones::TombstoneCheck;

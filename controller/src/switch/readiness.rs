@@ -15,6 +15,8 @@ pub fn readiness(observed: &Observation, clusters: &[RouteCheck], plan: &SwitchP
     let mut checks =
         [split(observed), records(observed, plan), offsets(observed), groups(observed), vec![writers(observed)]]
             .concat();
+    // What the clusters say about a subject is more recent than a good result from the lists.
+    checks.retain(|check| check.result != Verdict::Ok || clusters.iter().all(|found| found.subject != check.check));
     checks.extend(clusters.iter().cloned().map(of_cluster));
     with_plan(checks, plan)
 }

@@ -40,23 +40,24 @@ fn groups_that_would_skip_records_stop_a_switch_until_that_is_accepted() {
     assert_eq!(there.committed(exact, topic)[&0], Committed { offset: 60, metadata: "stream time 7".to_owned() });
 
     let tried = fleet.cli(&["route", "switch", "checked", "--dry-run"]);
-    tried.expect(4, &["add --accept groups-ahead,unread-records", "nothing was changed"]);
+    tried.expect(4, &["add --accept groups-ahead,lost-records,unread-records", "nothing was changed"]);
     eprintln!("{}{}", tried.stdout, tried.stderr);
     for line in [
         "checked-early: 70 unread records are not at the target",
         "checked-deleted: 7 unread records are not at the target",
         "checked-ahead: ahead at the target, and can skip 40 records",
         "checked-exact: synced",
+        "checked-orders: the target has deleted 20 records that the source still has",
     ] {
         assert!(tried.stdout.contains(line), "{tried}");
     }
-    let refused = fleet.cli(&["route", "switch", "checked", "--accept", "unread-records"]);
+    let refused = fleet.cli(&["route", "switch", "checked", "--accept", "lost-records,unread-records"]);
     refused.expect(4, &["checked-ahead", "add --accept groups-ahead;"]);
     assert_eq!(fleet.json(&["route", "describe", "checked"])["state"], "running");
 
-    let switched = fleet.json(&["route", "switch", "checked", "--accept", "groups-ahead,unread-records"]);
+    let switched = fleet.json(&["route", "switch", "checked", "--accept", "groups-ahead,lost-records,unread-records"]);
     let checks = switched["checks"].as_array().expect("a list");
-    assert_eq!(checks.iter().filter(|check| check["result"] == "accepted").count(), 3, "{switched:#}");
+    assert_eq!(checks.iter().filter(|check| check["result"] == "accepted").count(), 4, "{switched:#}");
     there.commit(exact, topic, 0, 70, "stream time 8");
     let back = Committed { offset: 170, metadata: "stream time 8".to_owned() };
     wait::until_true("offset and metadata have come back", PATIENCE, || here.committed(exact, topic)[&0] == back);

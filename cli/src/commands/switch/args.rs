@@ -64,12 +64,13 @@ fn help(risk: Risk) -> &'static str {
     match risk {
         Risk::GroupsAhead => "A group has greater offsets at the target than it should have",
         Risk::UnreadRecords => "The target lacks records that a group has not read, or cannot get its offsets",
-        Risk::LostRecords => "The target has lost records that are not copied again",
+        Risk::LostRecords => "The target has lost or deleted records that are not copied again",
         Risk::OtherCluster => "A cluster does not have the topics that the route knew, or does not tell",
         Risk::SplitGroups => "A group reads topics that move and topics that stay",
         Risk::OffsetsDiffer => "The route has --offsets identical, but some offsets are not",
         Risk::StrandedRecords => "The target has stranded records that are neither recovered nor dismissed",
         Risk::SharedTarget => "Another route writes a target topic, and its records would be copied to the source",
         Risk::FedSource => "Another route writes a source topic, and its records would stay there",
+        Risk::StaleKeys => "The target has keys that the source has deleted",
     }
 }

@@ -13,7 +13,7 @@ use kafka::client::admin::ClusterAdmin;
 use kafka::error::Error;
 use proto::v1::{self, CheckOutcome, RouteCheck};
 
-use super::{clusters, marker_check, routes, settings_check, stranded};
+use super::{clusters, deleted_records, marker_check, routes, settings_check, stranded, tombstones};
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::PATIENCE;
 use crate::api::base::{Api, parse};
@@ -54,17 +54,25 @@ pub async fn check(api: &Api, asked: v1::CheckRouteRequest) -> Result<v1::CheckR
     let name = route.clone();
     let RouteView { settings, clusters, topics, source_ids, target_ids } =
         api.look(move |leading| RouteView::of(&leading.handle.state(), &name)).await??;
-    let (source, target, access, markers, of_topics, stranded) = tokio::join!(
+    let (source, target, deleted, tombstones, access, markers, of_topics, stranded) = tokio::join!(
         identity(api, &route, "source", clusters.0.clone(), source_ids),
         identity(api, &route, "target", clusters.1.clone(), target_ids),
+        deleted_records::check(api, &route, &moving, clusters.clone()),
+        tombstones::check(api, &route, &moving),
         Access::of_both(api, &settings, clusters),
         marker_check::check(api, &route, &moving),
         settings_check::check(api, &route, &moving),
         stranded::check(api, &route)
     );
+    let mut of_contents = deleted?;
+    of_contents.extend(tombstones?);
+    if source.outcome() != CheckOutcome::Passed || target.outcome() != CheckOutcome::Passed {
+        // That check names the cause, and stops the switch.
+        of_contents.retain(|check| check.outcome() != CheckOutcome::Unknown);
+    }
     let checks = [source, target].into_iter().chain(compare(&settings, &topics, &access)).chain(stranded?);
     let checks = checks.chain(markers?).chain(of_topics?);
-    Ok(v1::CheckRouteReply { checks: checks.chain(of_routes).collect() })
+    Ok(v1::CheckRouteReply { checks: checks.chain(of_contents).chain(of_routes).collect() })
 }
 
 /// The other routes that a switch of these topics affects. `topics` is empty for the whole route.

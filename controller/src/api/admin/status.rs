@@ -12,7 +12,7 @@ use tls::Role;
 use super::outages::{CopyingRoutes, Outages};
 use super::problems::{self, Stall};
 use super::quotas::{Quotas, of_rate_limits};
-use super::{clusters, controllers, format, identical, rebalance, routes, stranded, switch, workers};
+use super::{clusters, controllers, format, identical, rebalance, routes, stranded, switch, tombstones, workers};
 use crate::api::base::view::{Condition, NEVER_SEEN, Observed, Sum};
 use crate::api::base::{Api, Caller, Leadership};
 use crate::state::DesiredState;
@@ -132,6 +132,7 @@ pub fn survey(leading: &Leadership) -> Survey {
         (Kind::Routes, problems::of_routes(&state, &troubles)),
         (Kind::Partitions, problems::of_stalls(stalls)),
         (Kind::Topics, problems::of_incidents(&state, &leading.handle.incidents(&state))),
+        (Kind::Topics, tombstones::problems(&state, &leading.handle)),
         (Kind::Topics, stranded::problems(&state, leading.handle.stranded())),
         (Kind::Topics, offsets.problems()),
         (Kind::Routes, super::engines::problems(&routes)),

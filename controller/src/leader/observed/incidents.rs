@@ -8,10 +8,11 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use common::assignment::{Incident, Progress};
 use common::command;
-use common::ids::{Epoch, RouteName, RoutePartition, TopicId, TopicName};
+use common::ids::{Epoch, RouteName, RoutePartition, TopicName};
 use common::plural::counted;
 
 use crate::state::{EventKind, NewEvent, State};
+use crate::topology::Topology;
 
 const HOUR_MS: i64 = 3_600_000;
 
@@ -126,17 +127,7 @@ impl Sums {
 /// Whether nobody else is meant to write to the target of a topic. A provenance header is for clusters that applications use
 /// at the same time.
 fn is_sole_writer(state: &State, route: &RouteName, topic: &TopicName) -> bool {
-    let key = (route.clone(), topic.clone());
-    let Some((ours, settings)) = state.topics().get(&key).zip(state.routes().get(route).map(|route| &route.settings))
-    else {
-        return false;
-    };
-    let id = ours.facts.map(|facts| facts.target_topic_id).filter(|id| *id != TopicId::NONE);
-    let mut others = state.topics().iter().filter(|(other, theirs)| **other != key && theirs.target == ours.target);
-    let is_shared = others.any(|((other, _), theirs)| {
-        // Two names can mean one cluster.
-        state.routes()[other].settings.target == settings.target
-            || id.is_some() && theirs.facts.map(|facts| facts.target_topic_id) == id
-    });
-    !is_shared && !settings.has_provenance()
+    let topology = Topology::of(state);
+    let Some(flow) = topology.flow(route, topic) else { return false };
+    !flow.has_provenance && topology.writers(&flow.target).iter().all(|writer| writer.route == *route)
 }

@@ -1,5 +1,6 @@
 //! What the leader has observed of its workers. Only in memory: the next leader learns it from the workers again.
 
+pub(crate) mod first_offsets;
 pub(crate) mod foreign_workers;
 pub mod incidents;
 pub(crate) mod meters;
@@ -15,6 +16,7 @@ pub mod throughput;
 /// The sums and histories that outlast a session. The sessions themselves are in the `registry`.
 #[derive(Default)]
 pub(crate) struct Observations {
+    pub first_offsets: first_offsets::FirstOffsets,
     pub foreign_workers: foreign_workers::ForeignWorkers,
     pub incidents: incidents::Incidents,
     pub meters: meters::Meters,

@@ -9,7 +9,7 @@ use common::trail::{Mark, Trail, is_successor};
 use kafka::batch::{Batch, Damaged};
 use kafka::error::Error;
 
-use super::log::Log;
+use crate::compare::Log;
 use crate::state::Cursor;
 
 /// How much of one partition is read in a scan. The next scan continues.

@@ -15,7 +15,7 @@ use kafka::batch::{Batch, Damaged, Marker, Number, RawRecord};
 use kafka::error::Error;
 use tokio_util::bytes::BytesMut;
 
-use super::log::Log;
+use crate::compare::Log;
 
 /// The search for late copies ends after so many bytes of other producers. A worker that copies for more than a
 /// second commits a newer mark.

@@ -9,7 +9,6 @@
 
 mod count;
 mod locate;
-mod log;
 mod observe;
 mod reports;
 mod scan;

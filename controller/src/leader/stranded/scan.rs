@@ -19,10 +19,10 @@ use kafka::error::{Error, ErrorKind};
 
 use super::count;
 use super::locate::{Located, Locator};
-use super::log::Log;
 use super::observe::{Committed, Observed, Offsets, committed, offsets, partitions_of};
 use super::reports::{Cleanup, Findings, Obstacle};
 use super::view::View;
+use crate::compare::Log;
 use crate::leader::clusters::{Cluster, ClusterAccess};
 use crate::state::{Cursor, EventKind, HandedTopic, Handover, LastKnown, NewEvent};
 

@@ -7,7 +7,7 @@ use kafka::error::Error;
 
 use super::count;
 use super::locate::{Located, Locator};
-use super::log::Log;
+use crate::compare::Log;
 use crate::state::Cursor;
 
 const OURS: i64 = 1 << 62;

@@ -132,6 +132,7 @@ impl Inspector {
             self.markers.inspect(view, clusters, &observed, sync, &mut findings, &mut inspection);
         }
         self.search_opposite(view, clusters, &observed, &findings)?;
+        inspection.committed = observed.committed(&findings);
         self.report(view, observed, findings, &mut inspection);
         Ok(inspection)
     }

@@ -153,6 +153,7 @@ impl RouteTask {
                 Ok(Some(mut inspection)) => {
                     failures = 0;
                     observations.positions.note_source_seen(&route, begun_ms);
+                    observations.first_offsets.note(&route, std::mem::take(&mut inspection.committed));
                     results.errors.clear(&route);
                     results.notes.set(&route, std::mem::take(&mut inspection.notes));
                     let competes = view.competes_for_targets && !inspection.reports.is_empty();

@@ -17,6 +17,8 @@ use super::outcome::Inspection;
 use super::selection::{Described, Selected, describe_shared};
 use super::view::RouteView;
 use crate::leader::clusters::Cluster;
+use crate::leader::observed::first_offsets::TopicOffsets;
+use crate::state::command::Finding;
 use crate::state::{EventKind, NewEvent};
 
 /// The answers of both clusters.
@@ -32,6 +34,19 @@ pub(super) struct Observed {
 }
 
 impl Observed {
+    /// The committed offsets of the partitions that these findings add to the table.
+    pub fn committed(&self, findings: &BTreeMap<TopicName, Finding>) -> BTreeMap<TopicName, TopicOffsets> {
+        let mut topics = BTreeMap::<TopicName, TopicOffsets>::new();
+        for (topic, finding) in findings {
+            let Finding::Ready { new_partitions, .. } = finding else { continue };
+            for &partition in new_partitions.keys() {
+                let stored = self.stored.get(&TopicPartition::new(topic.clone(), partition));
+                topics.entry(topic.clone()).or_default().insert(partition, stored.map(|it| it.position.next_offset));
+            }
+        }
+        topics
+    }
+
     /// The ids of the topics that both clusters have.
     pub fn ids(&self) -> BTreeMap<TopicName, (TopicId, TopicId)> {
         let ids = |(topic, target): (&TopicName, &TopicName)| match (&self.source[topic], &self.target[target]) {

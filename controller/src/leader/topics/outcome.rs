@@ -7,6 +7,7 @@ use common::ids::TopicName;
 use tokio::time::Instant;
 
 use super::notes::Notes;
+use crate::leader::observed::first_offsets::TopicOffsets;
 use crate::state::command::{Finding, TopicReport};
 use crate::state::{NewEvent, SyncChange, Topic};
 
@@ -21,6 +22,8 @@ pub(super) type Findings = BTreeMap<TopicName, Finding>;
 pub(crate) struct Inspection {
     /// Facts that are not in the table yet.
     pub reports: Vec<TopicReport>,
+    /// The committed offsets of their new partitions.
+    pub committed: BTreeMap<TopicName, TopicOffsets>,
     /// Settings and ACLs of the target that the table does not have yet.
     pub synced: Vec<SyncChange>,
     /// Information for operators.

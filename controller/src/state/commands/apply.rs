@@ -174,6 +174,9 @@ impl State {
             Command::EnableFormat { format } => Ok(self.enable_format(stamp, format)),
             Command::NoteCheckpoints(all) => Ok(batch(all, |noted| self.note_checkpoint(noted))),
             Command::NoteSources(all) => Ok(batch(all, |noted| self.note_source(&noted))),
+            Command::NoteTombstones { route, topic, facts, checks } => {
+                self.note_tombstones(&route, &topic, facts, checks)
+            }
             Command::StartSwitch { route, plan } => self.start_switch(stamp, &route, plan),
             Command::ChangeSwitch { route, id, change } => self.change_switch(stamp, &route, id, change),
             Command::CancelSwitch { route, topics } => self.cancel_switch(stamp, &route, &topics),

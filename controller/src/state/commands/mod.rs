@@ -50,6 +50,7 @@ mod synced;
 mod tokens;
 #[cfg(test)]
 mod tokens_test;
+mod tombstones;
 mod topics;
 mod workers;
 

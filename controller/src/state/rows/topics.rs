@@ -18,6 +18,7 @@ use common::reason::Reason;
 
 use super::{Later, Rows};
 use crate::state::types::command::TopicFacts;
+use crate::state::types::tombstones::TombstoneCheck;
 
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Topic {
@@ -41,6 +42,8 @@ pub struct Topic {
     pub leaving: bool,
     /// Set while an operator's acceptance of re-created topics waits for the next inspection.
     pub accepting: Option<Accepting>,
+    /// The partitions that have missed tombstones, or may have.
+    pub tombstones: Vec<TombstoneCheck>,
     pub later: Later,
 }
 
@@ -77,6 +80,7 @@ impl Topic {
             beyond: None,
             leaving: false,
             accepting: None,
+            tombstones: Vec::new(),
             later: Later::default(),
         }
     }
@@ -161,6 +165,10 @@ impl Rows<(RouteName, TopicName), Topic> {
         (topic.facts, topic.waiting, topic.beyond, topic.accepting) = (None, None, None, None);
     }
 
+    pub fn set_tombstones(&mut self, route: &RouteName, name: &TopicName, checks: Vec<TombstoneCheck>) {
+        self.topic(route, name).tombstones = checks;
+    }
+
     /// Records why a topic gets no new grants. Returns whether the reason is new.
     pub fn wait(&mut self, route: &RouteName, name: &TopicName, reason: Reason) -> bool {
         let waiting = &mut self.topic(route, name).waiting;
@@ -179,6 +187,9 @@ impl Rows<(RouteName, TopicName), Topic> {
         seen: Revision,
     ) -> Replaced {
         let topic = self.topic(route, name);
+        if topic.facts.is_none_or(|known| known.ids() != facts.ids()) {
+            topic.tombstones.clear();
+        }
         Replaced {
             waited: topic.waiting.take().is_some(),
             beyond: std::mem::replace(&mut topic.beyond, beyond),

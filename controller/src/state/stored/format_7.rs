@@ -127,7 +127,7 @@ frozen! {
         beyond: Option<Reason>,
         leaving: bool,
         accepting: Option<Accepting>,
-    } new { switched, later };
+    } new { switched, tombstones, later };
 
     struct Accepting { asked: Revision, partitions: Option<BTreeSet<Partition>> };
 
@@ -250,7 +250,8 @@ frozen! {
         RecordEvents(events: Vec<NewEvent>),
     } new {
         UpdateCluster, UpdateRoute, AddToken, RemoveToken, ForgetTopic, Switch, Stranded,
-        EnableFormat, NoteCheckpoints, NoteSources, StartSwitch, ChangeSwitch, CancelSwitch, UpdateSynced
+        EnableFormat, NoteCheckpoints, NoteSources, StartSwitch, ChangeSwitch, CancelSwitch, UpdateSynced,
+        NoteTombstones
     };
 
     struct Move { partition: RoutePartition, planned_on: Epoch, step: Step, cause: Cause };

@@ -75,6 +75,7 @@ pub fn format_of(command: &Command, is_audited: bool) -> u8 {
         Command::NoteCheckpoints(_) | Command::NoteSources(_) => FAILOVER,
         Command::StartSwitch { plan, .. } => format_of_plan(plan),
         Command::ChangeSwitch { .. } | Command::CancelSwitch { .. } => FAILOVER,
+        Command::NoteTombstones { .. } => TOPOLOGIES,
         Command::Stranded { .. } => FAILOVER,
         Command::AddRoute { settings, .. } => format_of_settings(settings),
         Command::UpdateRoute { from, to, .. } => format_of_settings(from).max(format_of_settings(to)),

@@ -20,6 +20,7 @@ use super::handover::StrandedAction;
 use super::request_id::RequestId;
 use super::switch::{SwitchChange, SwitchPlan};
 use super::synced::SyncChange;
+use super::tombstones::TombstoneCheck;
 
 /// A command with its origin. `apply` reads no clock, so the time is part of the data.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -265,6 +266,13 @@ pub enum Command {
     },
     NoteCheckpoints(Vec<NotedCheckpoint>),
     NoteSources(Vec<NotedSource>),
+    /// Replaces the checks of a topic, if it still has these facts.
+    NoteTombstones {
+        route: RouteName,
+        topic: TopicName,
+        facts: TopicFacts,
+        checks: Vec<TombstoneCheck>,
+    },
     /// Starts a switch, or gives a new plan to the one in progress for the same topics. `Switch` completes it.
     StartSwitch {
         route: RouteName,
@@ -298,6 +306,7 @@ impl Command {
                 | Self::Stranded { action: StrandedAction::Note { .. }, .. }
                 | Self::NoteCheckpoints(_)
                 | Self::NoteSources(_)
+                | Self::NoteTombstones { .. }
                 | Self::UpdateSynced { .. }
         )
     }

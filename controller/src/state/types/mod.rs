@@ -9,3 +9,4 @@ pub mod outcome;
 pub mod request_id;
 pub mod switch;
 pub mod synced;
+pub mod tombstones;

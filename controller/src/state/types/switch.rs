@@ -34,6 +34,7 @@ common::named_enums! {
         StrandedRecords = "stranded-records",
         SharedTarget = "shared-target",
         FedSource = "fed-source",
+        StaleKeys = "stale-keys",
     }
 }
 

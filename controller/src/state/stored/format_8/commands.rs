@@ -75,6 +75,7 @@ choices! {
         Stranded as Stranded { route, action },
         Switch as Switch { route, back, settings, topics, named, is_whole, paused },
         EnableFormat as EnableFormat { format },
+        NoteTombstones as NoteTombstones { route, topic, facts, checks },
         StartSwitch as StartSwitch { route, plan },
         ChangeSwitch as ChangeSwitch { route, id, change },
         CancelSwitch as CancelSwitch { route, topics },

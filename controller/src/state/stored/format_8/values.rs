@@ -14,11 +14,13 @@ use crate::state::types::command::{Cause, TopicFacts};
 use crate::state::types::event::{Change, EventKind, NewEvent};
 use crate::state::types::format::Unreadable;
 use crate::state::types::switch::{Risk, SwitchPlan};
+use crate::state::types::tombstones::TombstoneCheck;
 
 messages! {
     RoutePartition as Partition { route, topic, partition };
     ClusterConfig as Cluster { name, properties };
     NameFilter as Filter { include, exclude };
+    TombstoneCheck as TombstoneCheck { partition, unchecked_from, stale_keys };
     TopicFacts as TopicFacts { source_topic_id, target_topic_id, partitions };
     NewEvent as NewEvent { kind, route, topic, partition, text, detail, change };
     Change as Change { address, request, old, new };
@@ -37,7 +39,7 @@ enumerations! {
     EventKind { Topic, Pause, Move, Session, Fence, Admin, Audit }
     Role { Controller, Worker, Operator, Viewer }
     Risk { GroupsAhead, UnreadRecords, LostRecords, OtherCluster, SplitGroups, OffsetsDiffer, StrandedRecords,
-        SharedTarget, FedSource }
+        SharedTarget, FedSource, StaleKeys }
 }
 
 choices! {

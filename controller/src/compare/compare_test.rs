@@ -1,0 +1,151 @@
+use std::cell::{Cell, RefCell};
+use std::ops::Range;
+
+use common::ids::{Partition, TopicName, TopicPartition};
+use common::offsets::{NextOffset, StartPosition};
+use common::trail::{Differing, Mark, Trail};
+use kafka::batch::{Builder, Codec, RawRecord, body};
+use kafka::client::batches::Fetched;
+use kafka::error::Error;
+use kafka::fake::FakeCluster;
+use kafka::record::Record;
+
+use super::deleted::{Counter, Deleted, Location, locate};
+use super::keys::{ComparedKeys, KeyComparison};
+use super::{CopiedPartition, Log};
+use crate::leader::clusters::Cluster;
+
+/// Offset, key and value.
+type Row = (i64, u8, Option<u8>);
+
+/// Each key with the value 0.
+fn rows(first_offset: i64, keys: Range<u8>) -> Vec<Row> {
+    (first_offset..).zip(keys).map(|(offset, key)| (offset, key, Some(0))).collect()
+}
+
+fn end(rows: &[Row]) -> i64 {
+    rows.last().map_or(0, |row| row.0 + 1)
+}
+
+/// A response with one record.
+fn fetch(rows: &[Row], from: i64) -> Result<Fetched, Error> {
+    let (offset, key, value) = rows.iter().find(|row| row.0 >= from).expect("a read before the end");
+    let key = Some(std::slice::from_ref(key));
+    let value = value.as_ref().map(std::slice::from_ref);
+    let body = body(&Record { offset: 0, leader_epoch: None, timestamp_ms: None, key, value, headers: &[] });
+    let mut builder = Builder::new(Codec::None);
+    builder.push(&RawRecord { offset: 0, timestamp_ms: 1, body: &body });
+    Ok(Fetched { batches: builder.finish(*offset, 0).unwrap().bytes().clone(), end: end(rows), ..Fetched::default() })
+}
+
+fn partition(copied_until: i64) -> CopiedPartition {
+    let name = TopicPartition::new(TopicName::new("t").unwrap(), Partition(0));
+    CopiedPartition {
+        source: name.clone(),
+        target: name,
+        start: StartPosition::Earliest,
+        copied_until,
+        trail: None,
+        originals: None,
+        provenance: None,
+        is_shared: false,
+    }
+}
+
+fn compare(source: &Log<'_>, target: &[Row], other: &[Row], copied_until: i64, keys_max: usize) -> ComparedKeys {
+    KeyComparison {
+        partition: &partition(copied_until),
+        source,
+        target: &Log { offsets: 0..end(target), fetch: &|offset| fetch(target, offset) },
+        other_sources: &[Log { offsets: 0..end(other), fetch: &|offset| fetch(other, offset) }],
+        is_foreign: &|_, _| false,
+        source_alone_until: 0,
+        target_alone_until: 0,
+        keys_max,
+    }
+    .run()
+    .unwrap()
+}
+
+#[test]
+fn the_same_keys_differ_with_any_limit_of_memory() {
+    // Key 0 is stale, 1 changed, 2 deleted on both sides, 50 missing, 3 and 4 not copied yet, and 60 of another route.
+    let changes = vec![(50, 1, Some(1)), (52, 50, Some(0)), (60, 3, Some(1)), (61, 4, None)];
+    let source = [rows(5, 5..40), changes].concat();
+    let target = [rows(0, 0..40), vec![(40, 2, None), (41, 60, Some(0))]].concat();
+    let log = Log { offsets: 0..end(&source), fetch: &|offset| fetch(&source, offset) };
+    for keys_max in [1, 7, 1_000] {
+        let compared = compare(&log, &target, &rows(0, 60..61), 60, keys_max);
+        let found: Vec<_> =
+            compared.differences.iter().map(|it| (it.key[0], it.source_offset, it.target_offset)).collect();
+        assert_eq!(found, [(0, None, Some(0)), (1, Some(50), Some(1)), (50, Some(52), None)], "{keys_max}");
+        assert_eq!((compared.equal, compared.extra, compared.foreign, compared.uncopied_from), (35, 1, 1, Some(60)));
+    }
+}
+
+#[test]
+fn a_cleaner_that_runs_during_the_comparison_causes_no_difference() {
+    let before = [rows(0, 0..5), vec![(5, 0, None), (6, 9, Some(0))]].concat();
+    // The tombstone is gone, and key 3 has a new value behind the end that was known at the start.
+    let after = [rows(1, 1..3), vec![(4, 4, Some(0)), (6, 9, Some(0)), (7, 3, Some(1))]].concat();
+    for cleaned_at in 0..8 {
+        let source = RefCell::new(&before);
+        let fetches = Cell::new(0);
+        let fetch_source = |offset| {
+            if fetches.replace(fetches.get() + 1) == cleaned_at {
+                source.replace(&after);
+            }
+            fetch(&source.borrow(), offset)
+        };
+        let compared = compare(&Log { offsets: 0..7, fetch: &fetch_source }, &before, &[], 7, 100);
+        assert_eq!(compared.differing, 0, "cleaned at fetch {cleaned_at}: {compared:?}");
+    }
+}
+
+#[test]
+fn only_deleted_copies_whose_originals_exist_are_located() {
+    let with_trail = |source, target, records: u64, differing| {
+        let first = Mark { source, sequence: 0, target };
+        let newest = Mark { source: source + 100, sequence: records, target: target + 100 };
+        CopiedPartition { trail: Some(Trail::between(1, first, newest, differing)), ..partition(source + 100) }
+    };
+    let plain = with_trail(0, 0, 100, None);
+    assert_eq!(locate(&plain, 10, 90), Some(Location::Gapless(10..90)));
+    assert_eq!(locate(&plain, 90, 90), None);
+    let after_earlier_records = with_trail(0, 50, 100, None);
+    assert_eq!(locate(&after_earlier_records, 0, 50), None);
+    assert_eq!(locate(&after_earlier_records, 0, 57), Some(Location::Gapless(0..7)));
+    let after_fillers = with_trail(500, 500, 80, Some(Differing::default()));
+    assert_eq!(locate(&after_fillers, 0, 500), None);
+    assert_eq!(locate(&after_fillers, 0, 520), Some(Location::Within(500..520)));
+    let latest = CopiedPartition { start: StartPosition::Offset(NextOffset(500)), ..with_trail(500, 0, 100, None) };
+    assert_eq!(locate(&latest, 0, 20), Some(Location::Gapless(500..520)));
+    let second_producer = with_trail(500, 500, 100, None);
+    assert_eq!(locate(&second_producer, 0, 20), Some(Location::From(0)));
+    let reverse = CopiedPartition { originals: Some(0..300), ..partition(100) };
+    assert_eq!(locate(&reverse, 0, 300), None);
+}
+
+#[test]
+fn without_a_trail_the_first_record_of_the_target_is_searched() {
+    let cluster = Cluster::from(&FakeCluster::new("source"));
+    let count = |source: &[Row], target: &[Row], is_compacted| {
+        Counter {
+            partition: &partition(end(source)),
+            source: &Log { offsets: 0..end(source), fetch: &|offset| fetch(source, offset) },
+            target: &Log { offsets: 70..end(target), fetch: &|offset| fetch(target, offset) },
+            source_admin: cluster.admin(),
+            is_compacted,
+            bytes_max: usize::MAX,
+        }
+        .count()
+        .unwrap()
+    };
+    let source = [rows(0, 0..10), rows(20, 10..30)].concat();
+    assert_eq!(count(&source, &rows(70, 15..30), false), Deleted { records: 15, until: 25, is_estimate: false });
+    assert_eq!(count(&source, &[], false).records, 30);
+    let after_earlier_records = [rows(70, 100..110), rows(80, 0..30)].concat();
+    assert_eq!(count(&source, &after_earlier_records, false).records, 0);
+    let replaced = [(0, 1, Some(0)), (1, 1, Some(1))];
+    assert_eq!(count(&replaced, &[(71, 1, Some(1))], true).records, 0);
+}

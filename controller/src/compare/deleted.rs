@@ -1,0 +1,232 @@
+//! Counts the records that the route has copied, the target has deleted, and the source still has.
+//!
+//! ```text
+//!   source   start ── from ══════════ until ─────────── copied_until
+//!   target            ░░░░░ deleted ░░░ start ───────── end
+//! ```
+//!
+//! The trail gives `until` if offsets are identical or have no gaps. Otherwise the first records of the target are
+//! searched at the source.
+
+use std::collections::HashSet;
+use std::ops::{ControlFlow, Range};
+
+use common::offsets::StartPosition;
+use common::reason::Side;
+use kafka::batch::{Damaged, RawRecord};
+use kafka::client::admin::{ClusterAdmin, OffsetQuery};
+use kafka::error::{Error, ErrorKind};
+
+use super::keys::key_hash;
+use super::{CopiedPartition, Log, list_offset};
+
+/// What a record counts for a limit in addition to its content: about the memory of its hashes.
+const RECORD_OVERHEAD_BYTES: usize = 32;
+/// How much is read of a target whose first record is expected to be a copy.
+const PLAIN_HEAD_BYTES: usize = 1 << 20;
+
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub struct Deleted {
+    pub records: u64,
+    /// The source offset behind them.
+    pub until: i64,
+    /// Whether a part was counted in offsets, which include gaps.
+    pub is_estimate: bool,
+}
+
+/// Where the originals of the deleted copies are.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub enum Location {
+    /// Each of these offsets had one when it was copied.
+    Gapless(Range<i64>),
+    Within(Range<i64>),
+    /// From this offset up to the first record that the target has.
+    From(i64),
+}
+
+/// Decides by the log start offsets. `None` if the target has deleted no copy that the source has, as far as it is
+/// known where the copies begin.
+pub fn locate(partition: &CopiedPartition, source_start: i64, target_start: i64) -> Option<Location> {
+    let CopiedPartition { trail, copied_until, .. } = *partition;
+    let originals = partition.originals.as_ref().filter(|_| trail.is_none());
+    if target_start <= originals.map_or(0, |originals| originals.end) {
+        return None;
+    }
+    let copied_from = match (partition.start, trail) {
+        // Before the trail, the target has deleted fillers.
+        (_, Some(trail)) if trail.differing.is_some() => trail.first().source,
+        (StartPosition::Offset(offset), _) => offset.0,
+        (StartPosition::Earliest, _) | (StartPosition::Time(_), None) => 0,
+        (StartPosition::Latest | StartPosition::Time(_), _) => trail?.first().source,
+    };
+    let from = copied_from.max(source_start);
+    let range = |until: i64| Some(from..until.min(copied_until)).filter(|range| !range.is_empty());
+    range(copied_until)?;
+    // A trail begins again with each producer id, so it may not cover the first copies.
+    let Some(trail) = trail.filter(|trail| trail.first().source <= from) else { return Some(Location::From(from)) };
+    if target_start <= trail.first().target {
+        None
+    } else if let Some(mark) = trail.mark_at(target_start) {
+        range(mark.source).map(Location::Gapless)
+    } else if trail.differing.is_some_and(|differing| differing.is_empty() || target_start <= differing.from) {
+        range(target_start).map(Location::Within)
+    } else {
+        Some(Location::From(from))
+    }
+}
+
+pub struct Counter<'a> {
+    pub partition: &'a CopiedPartition,
+    pub source: &'a Log<'a>,
+    pub target: &'a Log<'a>,
+    pub source_admin: &'a dyn ClusterAdmin,
+    /// Whether one of the two topics is.
+    pub is_compacted: bool,
+    /// How much of each side is read.
+    pub bytes_max: usize,
+}
+
+/// The first records of the target.
+#[derive(Default)]
+struct Head {
+    fingerprints: HashSet<u64>,
+    /// Only of a compacted topic.
+    keys: HashSet<u64>,
+    first_timestamp_ms: i64,
+    max_timestamp_ms: i64,
+    /// Whether the target has no further records.
+    is_complete: bool,
+}
+
+impl Counter<'_> {
+    /// # Errors
+    /// `Unsupported` if the limit does not suffice for an estimate.
+    pub fn count(&self) -> Result<Deleted, Error> {
+        let mut source_start = self.source.offsets.start;
+        if let StartPosition::Time(ms) = self.partition.start {
+            source_start = self.source_offset_at(ms)?;
+        }
+        match locate(self.partition, source_start, self.target.offsets.start) {
+            None => Ok(Deleted::default()),
+            Some(Location::Gapless(offsets)) if !self.is_compacted => {
+                Ok(Deleted { records: offsets.end.abs_diff(offsets.start), until: offsets.end, is_estimate: false })
+            }
+            Some(Location::Gapless(offsets) | Location::Within(offsets)) => self.count_within(offsets),
+            Some(Location::From(offset)) => self.search(offset),
+        }
+    }
+
+    fn count_within(&self, offsets: Range<i64>) -> Result<Deleted, Error> {
+        let until = offsets.end;
+        let mut records = 0;
+        let unread_from = self.each_copy(Side::Source, offsets, self.bytes_max, |_, _| {
+            records += 1;
+            ControlFlow::Continue(())
+        })?;
+        records += unread_from.map_or(0, |offset| until.abs_diff(offset));
+        Ok(Deleted { records, until, is_estimate: unread_from.is_some() })
+    }
+
+    fn search(&self, from: i64) -> Result<Deleted, Error> {
+        let head = self.head()?;
+        let copied_until = self.partition.copied_until;
+        let mut deleted = Deleted::default();
+        let mut is_found = false;
+        let unread_from = self.each_copy(Side::Source, from..copied_until, self.bytes_max, |record, _| {
+            let source_starts_later =
+                deleted.records == 0 && !head.is_complete && record.timestamp_ms >= head.max_timestamp_ms;
+            is_found = source_starts_later || head.contains(record);
+            if is_found {
+                return ControlFlow::Break(());
+            }
+            if !self.is_compacted || !head.may_have_compacted(record) {
+                deleted.records += 1;
+                deleted.until = record.offset + 1;
+            }
+            ControlFlow::Continue(())
+        })?;
+        let is_read = is_found || head.is_complete && unread_from.is_none();
+        if is_read && (deleted.records == 0 || head.is_complete || !self.is_compacted) {
+            return Ok(deleted);
+        }
+        let until = if head.is_complete && head.fingerprints.is_empty() {
+            copied_until
+        } else if self.is_compacted || self.partition.is_shared || unread_from.is_none() {
+            return Err(Error::new(ErrorKind::Unsupported, "too many records would have to be compared"));
+        } else {
+            self.source_offset_at(head.first_timestamp_ms)?.clamp(from, copied_until)
+        };
+        Ok(Deleted { records: until.abs_diff(from), until, is_estimate: true })
+    }
+
+    fn head(&self) -> Result<Head, Error> {
+        let is_plain = !self.is_compacted && !self.partition.is_shared && self.partition.provenance.is_none();
+        let bytes_max = if is_plain { PLAIN_HEAD_BYTES.min(self.bytes_max) } else { self.bytes_max };
+        let mut head = Head::default();
+        let offsets = self.target.offsets.clone();
+        let unread_from = self.each_copy(Side::Target, offsets, bytes_max, |record, has_append_time| {
+            if head.fingerprints.is_empty() {
+                head.first_timestamp_ms = record.timestamp_ms;
+            }
+            head.max_timestamp_ms = head.max_timestamp_ms.max(record.timestamp_ms);
+            head.fingerprints.insert(record.fingerprint(has_append_time));
+            if self.is_compacted {
+                head.keys.extend(record.read(|record| record.key.map(key_hash)).flatten());
+            }
+            ControlFlow::Continue(())
+        })?;
+        head.is_complete = unread_from.is_none();
+        Ok(head)
+    }
+
+    /// Visits the route's records, and tells whether the broker has set their time. Returns the next offset if the
+    /// limit has ended that.
+    fn each_copy(
+        &self,
+        side: Side,
+        offsets: Range<i64>,
+        bytes_max: usize,
+        mut visit: impl FnMut(&RawRecord<'_>, bool) -> ControlFlow<()>,
+    ) -> Result<Option<i64>, Error> {
+        let log = if side == Side::Source { self.source } else { self.target };
+        let mut bytes = 0;
+        let mut unread_from = None;
+        let _ = log.each_batch(offsets.clone(), |batch, is_visible| {
+            if bytes >= bytes_max {
+                unread_from = Some(batch.header.base_offset);
+                return Ok(ControlFlow::Break(()));
+            }
+            bytes += batch.size() + RECORD_OVERHEAD_BYTES * batch.header.records.unsigned_abs() as usize;
+            let mut flow = ControlFlow::Continue(());
+            if is_visible
+                && batch.header.records > 0
+                && let Some(copies) = self.partition.copies_in(side, batch)?
+            {
+                copies.each_record::<Damaged>(|record| {
+                    if flow.is_continue() && offsets.contains(&record.offset) {
+                        flow = visit(&record, batch.header.has_append_time());
+                    }
+                    Ok(())
+                })?;
+            }
+            Ok(flow)
+        })?;
+        Ok(unread_from)
+    }
+
+    fn source_offset_at(&self, timestamp_ms: i64) -> Result<i64, Error> {
+        list_offset(self.source_admin, &self.partition.source, OffsetQuery::Time(timestamp_ms.max(0)))
+    }
+}
+
+impl Head {
+    fn contains(&self, record: &RawRecord<'_>) -> bool {
+        self.fingerprints.contains(&record.fingerprint(false)) || self.fingerprints.contains(&record.fingerprint(true))
+    }
+
+    /// Whether it is a tombstone, or the target has a later record of its key.
+    fn may_have_compacted(&self, record: &RawRecord<'_>) -> bool {
+        let has_key = |key: &[u8]| self.keys.contains(&key_hash(key));
+        record.read(|record| record.value.is_none() || record.key.is_some_and(has_key)) == Some(true)
+    }
+}

@@ -1,0 +1,16 @@
+//! Compares a partition with its copy, for the leader, the switch and `verify`. The caller supplies the I/O.
+//!
+//! ```text
+//!   CopiedPartition, and the Log of each side ──┬─> deleted  which copies has the target deleted?
+//!                                               └─> keys     would an application build the same table?
+//! ```
+
+#[cfg(test)]
+mod compare_test;
+pub mod deleted;
+pub mod keys;
+mod log;
+mod partition;
+
+pub use log::Log;
+pub use partition::{CopiedPartition, RouteCopies, list_offset, readable_offsets};

@@ -1,0 +1,116 @@
+//! What is known about the copy of a partition before any record is read.
+
+use std::ops::Range;
+
+use common::ids::{RouteName, RoutePartition, TopicName, TopicPartition};
+use common::offsets::{NextOffset, StartPosition};
+use common::reason::Side;
+use common::trail::Trail;
+use kafka::batch::{Batch, Damaged, Marker, Provenance};
+use kafka::client::admin::{ClusterAdmin, OffsetQuery};
+use kafka::error::{Error, ErrorKind};
+
+use crate::state::State;
+use crate::topology::{OtherWriters, Topology, Writer};
+
+#[derive(Clone, Debug)]
+pub struct CopiedPartition {
+    pub source: TopicPartition,
+    pub target: TopicPartition,
+    /// Where the route began to copy. `Latest` if only the trail can tell.
+    pub start: StartPosition,
+    /// The target had acknowledged the records before this source offset when the comparison began.
+    pub copied_until: i64,
+    /// `None` with the engine `records`.
+    pub trail: Option<Trail>,
+    /// For a reverse route: the offsets of its target that the switched route has copied.
+    pub originals: Option<Range<i64>>,
+    pub provenance: Option<Marker>,
+    /// Whether other routes write to the target.
+    pub is_shared: bool,
+}
+
+impl CopiedPartition {
+    /// The route's records in a batch, as the target must have them.
+    pub(super) fn copies_in(&self, side: Side, batch: &Batch) -> Result<Option<Batch>, Damaged> {
+        match &self.provenance {
+            Some(marker) => marker.copies_in(side, batch),
+            None => Ok(Some(batch.clone())),
+        }
+    }
+
+    /// A target offset from which on no record is the copy of one before `source_start`.
+    pub fn target_bound(&self, source_start: i64) -> i64 {
+        if source_start == 0 {
+            return 0;
+        }
+        match self.trail.map(|trail| trail.first()) {
+            Some(first) if source_start <= first.source => first.target,
+            Some(first) if !self.is_shared && self.provenance.is_none() => first.target + (source_start - first.source),
+            _ => i64::MAX,
+        }
+    }
+}
+
+/// Describes the partitions of one route from the table.
+pub struct RouteCopies<'a> {
+    state: &'a State,
+    provenance: Option<Provenance>,
+    other_writers: OtherWriters,
+}
+
+impl<'a> RouteCopies<'a> {
+    pub fn of(state: &'a State, route: &RouteName) -> Self {
+        let provenance = state.route_config(route).and_then(|config| Provenance::of(&config));
+        Self { state, provenance, other_writers: Topology::of(state).other_writers(route) }
+    }
+
+    /// The other routes that can have records in a target topic.
+    pub fn other_writers(&self, target: &TopicName) -> Vec<Writer> {
+        let writers = self.other_writers.get(target).into_iter().flatten();
+        writers.filter(|writer| writer.flow.has_started).cloned().collect()
+    }
+
+    /// `None` if the table does not have it.
+    pub fn partition(&self, id: &RoutePartition, next: NextOffset, trail: Option<Trail>) -> Option<CopiedPartition> {
+        let topic = self.state.topics().get(&(id.route.clone(), id.topic.clone()))?;
+        let target = TopicPartition::new(topic.target.clone(), id.partition);
+        let switched = self.state.routes().get(&id.route)?.settings.way_back_of.as_ref();
+        let start = match (switched, trail) {
+            (Some(_), Some(_)) => StartPosition::Latest,
+            _ => self.state.slots().get(id)?.start,
+        };
+        Some(CopiedPartition {
+            source: id.source(),
+            start,
+            copied_until: next.0,
+            trail,
+            originals: switched.and_then(|route| self.copied_by(route, &target)),
+            provenance: self.provenance.as_ref().map(|provenance| provenance.marker(&id.topic, &target.topic)),
+            is_shared: self.other_writers.contains_key(&target.topic),
+            target,
+        })
+    }
+
+    fn copied_by(&self, route: &RouteName, source: &TopicPartition) -> Option<Range<i64>> {
+        let id = RoutePartition { route: route.clone(), topic: source.topic.clone(), partition: source.partition };
+        let slot = self.state.slots().get(&id)?;
+        let checkpoint = slot.checkpoint.as_deref()?;
+        let start = match slot.start {
+            StartPosition::Earliest => 0,
+            StartPosition::Offset(offset) => offset.0,
+            StartPosition::Latest | StartPosition::Time(_) => checkpoint.trail.map_or(0, |trail| trail.first.source),
+        };
+        Some(start..checkpoint.copied_until().0)
+    }
+}
+
+/// From the log start offset to the last stable offset.
+pub fn readable_offsets(admin: &dyn ClusterAdmin, partition: &TopicPartition) -> Result<Range<i64>, Error> {
+    Ok(list_offset(admin, partition, OffsetQuery::Earliest)?..list_offset(admin, partition, OffsetQuery::LastStable)?)
+}
+
+pub fn list_offset(admin: &dyn ClusterAdmin, partition: &TopicPartition, query: OffsetQuery) -> Result<i64, Error> {
+    let offset = admin.offsets(&[(partition.clone(), query)])?.pop();
+    Ok(offset.ok_or_else(|| Error::new(ErrorKind::Other, "the response is incomplete"))??.0)
+}

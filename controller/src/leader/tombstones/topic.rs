@@ -1,0 +1,113 @@
+//! The windows of a topic's partitions, and the settings that they depend on. Pure.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use common::ids::Partition;
+use kafka::client::admin::TopicConfigs;
+use kafka::error::Error;
+use tokio::time::Instant;
+
+use super::findings::Finding;
+use super::window::Window;
+use crate::leader::topics::configs::is_compacted;
+use crate::state::{TombstoneCheck, TopicFacts};
+
+/// Kafka's default, for a broker that does not tell the setting.
+const DEFAULT_RETENTION: Duration = Duration::from_secs(86_400);
+/// How long a cluster that has refused a request does not get it again.
+const REFUSAL_INTERVAL: Duration = Duration::from_secs(30);
+
+pub(super) struct WatchedTopic {
+    pub facts: TopicFacts,
+    pub windows: BTreeMap<Partition, Window>,
+    /// What the table has.
+    pub noted: Vec<TombstoneCheck>,
+    /// The number in the last event.
+    pub announced_stale_keys: u64,
+    /// `delete.retention.ms`; `None` unless the source topic is compacted.
+    retention: Option<Duration>,
+    settings_read_at: Option<Instant>,
+    last_error: Option<(Instant, Error)>,
+}
+
+impl WatchedTopic {
+    pub fn new(facts: TopicFacts, noted: Vec<TombstoneCheck>) -> Self {
+        Self {
+            facts,
+            windows: BTreeMap::new(),
+            announced_stale_keys: noted.iter().map(|check| check.stale_keys).sum(),
+            noted,
+            retention: None,
+            settings_read_at: None,
+            last_error: None,
+        }
+    }
+
+    /// The window of a partition. A new one begins where the table says, or else at `from`.
+    pub fn window(&mut self, partition: Partition, now: Instant, from: impl FnOnce() -> Option<i64>) -> &mut Window {
+        self.windows.entry(partition).or_insert_with(|| {
+            let noted = self.noted.iter().find(|check| check.partition == partition);
+            let unchecked_from = noted.and_then(|check| check.unchecked_from);
+            let mut window = Window::new(unchecked_from.or_else(from), now);
+            window.unchecked_from = unchecked_from;
+            window.stale_keys = noted.map_or(0, |check| check.stale_keys);
+            window
+        })
+    }
+
+    pub fn needs_settings(&self, now: Instant) -> bool {
+        let age_max = self.windows.values().filter(|window| window.is_open()).map(Window::settings_age_max).min();
+        age_max.is_some_and(|age_max| self.settings_read_at.is_none_or(|read_at| now - read_at > age_max))
+    }
+
+    pub fn on_settings(&mut self, configs: &TopicConfigs, now: Instant) {
+        let retention_ms = configs.value("delete.retention.ms").and_then(|value| value.parse().ok());
+        self.retention = is_compacted(configs).then(|| retention_ms.map_or(DEFAULT_RETENTION, Duration::from_millis));
+        self.settings_read_at = Some(now);
+    }
+
+    /// Gives the settings to the open windows, unless they are too old.
+    pub fn apply_settings(&mut self, now: Instant) {
+        if self.needs_settings(now) {
+            return;
+        }
+        for window in self.windows.values_mut().filter(|window| window.is_open()) {
+            window.on_settings(self.retention);
+        }
+        self.forget_outdated_error();
+    }
+
+    pub fn on_error(&mut self, error: Error, now: Instant) {
+        self.last_error = Some((now, error));
+    }
+
+    pub fn forget_outdated_error(&mut self) {
+        if self.last_error.is_some() && self.windows.values().all(|window| window.request(false).is_none()) {
+            self.last_error = None;
+        }
+    }
+
+    pub fn was_just_refused(&self, now: Instant) -> bool {
+        self.last_error.as_ref().is_some_and(|(at, error)| !error.is_retryable() && now - *at < REFUSAL_INTERVAL)
+    }
+
+    pub fn finding(&self) -> Finding {
+        Finding {
+            stale_keys: self.windows.values().map(|window| window.stale_keys).sum(),
+            waiting: self.windows.values().find_map(Window::waiting),
+            is_unchecked: self.windows.values().any(Window::is_unchecked),
+            error: self.last_error.as_ref().map(|(_, error)| error.clone()),
+        }
+    }
+
+    /// What the table should have.
+    pub fn checks(&self) -> Vec<TombstoneCheck> {
+        let checks = self.windows.iter().map(|(partition, window)| TombstoneCheck {
+            partition: *partition,
+            unchecked_from: window.unchecked_from,
+            stale_keys: window.stale_keys,
+        });
+        checks.filter(|check| check.unchecked_from.is_some() || check.stale_keys > 0).collect()
+    }
+}

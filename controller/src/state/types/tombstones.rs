@@ -1,0 +1,13 @@
+//! What the table keeps about tombstones that a source may have removed before they were copied.
+
+use common::ids::Partition;
+
+/// A partition that the next leader must check, or that has stale keys.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub struct TombstoneCheck {
+    pub partition: Partition,
+    /// The source offset from which on tombstones may have been missed.
+    pub unchecked_from: Option<i64>,
+    /// How many keys the source has deleted and the target still has.
+    pub stale_keys: u64,
+}
