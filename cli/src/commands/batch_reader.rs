@@ -45,7 +45,7 @@ impl Throttled {
     }
 
     /// The batches from an offset on, which is before the end.
-    fn read(&mut self, side: Side, partition: &TopicPartition, offset: i64) -> Result<Fetched, Error> {
+    pub fn read(&mut self, side: Side, partition: &TopicPartition, offset: i64) -> Result<Fetched, Error> {
         self.keep_rate();
         let reader = if side == Side::Source { &mut self.source } else { &mut self.target };
         reader.read(Side::Source, partition, offset)

@@ -7,6 +7,7 @@ mod cluster_check;
 mod console;
 mod controller_membership;
 mod controller_storage;
+mod deleted_data;
 mod disaster_manual;
 mod distant_controllers;
 mod engine_change;

@@ -172,3 +172,14 @@ fn a_compacted_copy_that_has_lost_its_end_lacks_records() {
     let lost = Difference { kind: Kind::Missing, source_offset: Some(15), target_offset: None, records: 5 };
     assert_eq!((found.equal, found.unpaired, found.differences), (10, 5, vec![lost]));
 }
+
+#[test]
+fn among_the_records_of_other_routes_only_missing_ones_are_differences() {
+    // Another source has an equal record 70, which arrives first.
+    let mixed = (0..90).filter(|number| ![40, 41].contains(number)).flat_map(|number| [number, 1_000 + number]);
+    let logs =
+        &mut Logs { source: log(0, 10, 0..100), target: log(0, 7, [70].into_iter().chain(mixed)), has_gap: false };
+    let found = compare_shared(logs, Bounds { copied_until: 80, ..ALL }).unwrap();
+    assert_eq!((found.equal, found.foreign, found.uncopied_from), (88, 89, Some(90)));
+    assert_eq!(found.differences, [difference(Kind::Missing, 40, None, 2)]);
+}

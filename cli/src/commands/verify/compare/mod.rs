@@ -12,6 +12,7 @@
 
 mod by_offset;
 mod past;
+mod shared;
 
 use std::collections::{HashMap, HashSet, VecDeque};
 
@@ -23,6 +24,7 @@ use similar::{Algorithm, DiffOp};
 
 pub use by_offset::compare_by_offset;
 use past::Past;
+pub use shared::compare_shared;
 
 /// How many differences are described for each partition.
 pub const DIFFERENCES_MAX: usize = 1_000;
@@ -98,6 +100,8 @@ pub struct Compared {
     pub skipped: u64,
     /// How many records of a compacted topic only one side has.
     pub unpaired: u64,
+    /// How many records of a shared target are not from this source.
+    pub foreign: u64,
     /// The first source offset that is not copied yet, if there is one.
     pub uncopied_from: Option<i64>,
 }

@@ -1,0 +1,80 @@
+//! Compares a partition with a target that other routes write too. Pure.
+//!
+//! Each record of the target settles one equal record of the source. Nothing tells whose the other ones are, so they
+//! are only counted. A record that was changed is therefore missing.
+
+use std::collections::BTreeSet;
+
+use common::reason::Side;
+use kafka::error::Error;
+
+use super::{AHEAD_MAX, Bounds, Compared, DIFFERENCES_MAX, Difference, Feed, Item, Kind, items};
+
+/// Records of the source that were not found yet, as body, time and offset.
+type Pending = BTreeSet<(u64, Option<i64>, i64)>;
+
+pub fn compare_shared(feed: &mut impl Feed, bounds: Bounds) -> Result<Compared, Error> {
+    let mut compared = Compared::default();
+    let mut pending = Pending::new();
+    let mut has_source_ended = false;
+    // Whether the target may lack the records before the next equal one.
+    let mut may_lack = bounds.may_lack.target;
+    let mut expected_from = 0;
+    loop {
+        while !has_source_ended && pending.len() < AHEAD_MAX {
+            match feed.next(Side::Source)? {
+                Some(batch) => {
+                    let wanted = items(&batch)?.into_iter().filter(|item| item.offset >= bounds.starts.0);
+                    pending.extend(wanted.map(|item| (item.body, item.time, item.offset)));
+                }
+                None => has_source_ended = true,
+            }
+        }
+        let batch = feed.next(Side::Target)?;
+        may_lack |= feed.take_gap();
+        let Some(batch) = batch else { break };
+        for item in items(&batch)?.into_iter().filter(|item| item.offset >= bounds.starts.1) {
+            let Some(offset) = settle(&mut pending, item) else {
+                compared.foreign += 1;
+                continue;
+            };
+            compared.equal += 1;
+            if may_lack {
+                expected_from = offset;
+                may_lack = false;
+            }
+        }
+    }
+    let mut offsets: Vec<i64> = pending.into_iter().map(|(.., offset)| offset).collect();
+    offsets.sort_unstable();
+    for offset in offsets {
+        if offset >= bounds.copied_until {
+            compared.uncopied_from = Some(offset);
+            return Ok(compared);
+        } else if may_lack || offset < expected_from {
+            compared.skipped += 1;
+        } else if compared.differences.len() < DIFFERENCES_MAX {
+            compared.add(Difference {
+                kind: Kind::Missing,
+                source_offset: Some(offset),
+                target_offset: None,
+                records: 1,
+            });
+        } else {
+            compared.is_cut = true;
+        }
+    }
+    compared.is_cut |= !has_source_ended;
+    Ok(compared)
+}
+
+/// Removes the first record that equals one of the target, and returns its offset.
+fn settle(pending: &mut Pending, Item { body, time, .. }: Item) -> Option<i64> {
+    let first_between = |first, last| pending.range((body, first, i64::MIN)..=(body, last, i64::MAX)).next().copied();
+    let found = match time {
+        Some(_) => first_between(time, time).or_else(|| first_between(None, None)),
+        None => first_between(None, Some(i64::MAX)),
+    }?;
+    pending.remove(&found);
+    Some(found.2)
+}

@@ -1,0 +1,124 @@
+//! Asks the fleet what to compare.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use common::config::{ClientProperties, ClusterConfig};
+use common::ids::{RouteName, TopicName};
+use controller::topology::Relation;
+use kafka::batch::Provenance;
+use proto::v1::{
+    Assignment, GetTopologyReply, GetTopologyRequest, ListAssignmentsRequest, ListClustersRequest, ListRoutesRequest,
+    ListTopicsRequest, Neighbour,
+};
+use tonic::{Code, Response};
+
+use crate::client::{Admin, Fleet};
+use crate::input::start;
+use crate::output::failure::{Exit, Failure};
+use crate::output::print::{self, Format};
+
+pub struct Plan {
+    pub format: Format,
+    pub source: ClusterConfig,
+    pub target: ClusterConfig,
+    /// The group with the route's committed offsets.
+    pub group: String,
+    pub partitions: Vec<Assignment>,
+    /// Topics that are copied from their first record on.
+    pub complete: BTreeSet<String>,
+    /// Topics that were switched or have no partitions in the table, with the reason.
+    pub left_out: BTreeMap<String, String>,
+    /// By source topic: what other routes copy into its target topic.
+    pub other_sources: BTreeMap<String, Vec<OtherSource>>,
+    pub provenance: Option<Provenance>,
+    pub keeps_offsets: bool,
+    pub is_reverse: bool,
+}
+
+pub struct OtherSource {
+    pub cluster: ClusterConfig,
+    pub topic: TopicName,
+}
+
+impl Plan {
+    pub async fn of(fleet: &Fleet, name: &RouteName, topic: Option<&TopicName>) -> Result<Self, Failure> {
+        let name = name.to_string();
+        let request = ListRoutesRequest { name: name.clone(), ..Default::default() };
+        let routes = fleet.client.read(async |mut admin| admin.list_routes(request.clone()).await).await?.routes;
+        let route = print::only(routes, &format!("route {name}"))?;
+        let request = ListClustersRequest::default();
+        let clusters = fleet.client.read(async |mut admin| admin.list_clusters(request.clone()).await).await?.clusters;
+        let cluster = |name: &str| {
+            let found = clusters.iter().filter_map(|status| status.cluster.as_ref()).find(|known| known.name == name);
+            let found = found.ok_or_else(|| Failure::failed(format!("cluster {name} has been removed")))?;
+            let name = found.name.parse().map_err(|error| Failure::failed(format!("cluster {name}: {error}")))?;
+            Ok::<_, Failure>(ClusterConfig { name, properties: ClientProperties::from_iter(found.properties.clone()) })
+        };
+        let source = cluster(&route.source)?;
+        let target = cluster(&route.target)?;
+        let topic = topic.map(ToString::to_string).unwrap_or_default();
+        let request = ListTopicsRequest { route: name.clone(), ..ListTopicsRequest::default() };
+        let topics = fleet.client.read(async |mut admin| admin.list_topics(request.clone()).await).await?.topics;
+        let is_complete = |start: Option<&_>| start::shown(start) == "earliest";
+        let complete = topics.iter().filter(|topic| is_complete(topic.start.as_ref().or(route.start.as_ref())));
+        let complete = complete.map(|topic| topic.topic.clone()).collect();
+        let request = ListAssignmentsRequest { route: name.clone(), topic: topic.clone(), ..Default::default() };
+        let partitions =
+            fleet.client.read(async |mut admin| admin.list_assignments(request.clone()).await).await?.assignments;
+        let chosen = topics.into_iter().filter(|row| topic.is_empty() || row.topic == topic);
+        let left_out = chosen.filter_map(|row| match row.switched {
+            true => Some((row.topic, "it was switched; verify its way back".to_owned())),
+            false => (row.partitions == 0).then(|| (row.topic, row.reason.unwrap_or_default().text)),
+        });
+        let left_out = left_out.collect();
+        if partitions.is_empty() {
+            let what = if topic.is_empty() { "no topic".to_owned() } else { format!("no topic {topic}") };
+            return Err(Failure {
+                exit: Exit::NotFound,
+                text: format!("route {name} copies {what}: see `replisome topic list`"),
+            });
+        }
+        let provenance = route.options.is_some_and(|options| options.provenance_header()).then(|| Provenance {
+            source: source.name.clone(),
+            target: target.name.clone(),
+            left_out: route.left_out.iter().filter_map(|cluster| cluster.parse().ok()).collect(),
+        });
+        let keeps_offsets = route.options.is_some_and(|options| options.identical_offsets());
+        let mut other_sources = BTreeMap::<String, Vec<OtherSource>>::new();
+        for writer in other_writers(fleet, &name).await? {
+            // The header tells the records of other clusters apart.
+            if provenance.is_some() && writer.source != route.source {
+                continue;
+            }
+            for shared in writer.topics.into_iter().filter(|shared| shared.started) {
+                let topic = TopicName::new(shared.source_topic).map_err(Failure::failed)?;
+                let other = OtherSource { cluster: cluster(&writer.source)?, topic };
+                other_sources.entry(shared.topic).or_default().push(other);
+            }
+        }
+        Ok(Self {
+            format: fleet.format,
+            source,
+            target,
+            group: route.group,
+            partitions,
+            complete,
+            left_out,
+            other_sources,
+            provenance,
+            keeps_offsets,
+            is_reverse: !route.way_back_of.is_empty(),
+        })
+    }
+}
+
+/// A leader of an earlier release names none.
+async fn other_writers(fleet: &Fleet, route: &str) -> Result<Vec<Neighbour>, Failure> {
+    let call = async |mut admin: Admin| match admin.get_topology(GetTopologyRequest { route: route.to_owned() }).await {
+        Err(status) if status.code() == Code::Unimplemented => Ok(Response::new(GetTopologyReply::default())),
+        response => response,
+    };
+    let mut neighbours = fleet.client.read(call).await?.neighbours;
+    neighbours.retain(|neighbour| Relation::parse(&neighbour.relation) == Some(Relation::WritesTarget));
+    Ok(neighbours)
+}

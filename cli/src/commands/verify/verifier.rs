@@ -1,0 +1,412 @@
+//! Reads both clusters, and chooses the comparison for each partition. Blocks.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+
+use common::config::ClusterConfig;
+use common::identity::StoredOffset;
+use common::ids::{ClusterName, Partition, TopicName, TopicPartition};
+use common::offsets::StartPosition;
+use common::reason::Side;
+use common::trail::is_computed;
+use controller::compare::deleted::{Counter, Deleted};
+use controller::compare::keys::{ComparedKeys, KeyComparison};
+use controller::compare::{CopiedPartition, Log, list_offset, readable_offsets};
+use controller::leader::topics::configs::is_compacted;
+use kafka::batch::{Batch, Marker};
+use kafka::client::Clients;
+use kafka::client::admin::{ClusterAdmin, OffsetQuery};
+use kafka::client::batches::Fetched;
+use kafka::clients::KafkaClients;
+use kafka::error::{Error, ErrorKind};
+use proto::v1::Assignment;
+
+use super::compare::{Bounds, Compared, Feed, MayLack, compare, compare_by_offset, compare_shared};
+use super::plan::Plan;
+use super::progress::VerifyProgress;
+use super::report::Report;
+use crate::commands::batch_reader::{Span, Throttled};
+use crate::output;
+use crate::output::failure::Failure;
+
+/// About 150 MB. A partition with more keys is read several times.
+const KEYS_MAX: usize = 1_000_000;
+/// How much is read of each side to count deleted records.
+const COUNT_BYTES_MAX: usize = 64 << 20;
+
+pub struct Verifier<'a> {
+    plan: &'a Plan,
+    since_ms: Option<i64>,
+    rate: Option<usize>,
+    source: Arc<dyn ClusterAdmin>,
+    target: Arc<dyn ClusterAdmin>,
+    /// Empty if the route's group cannot be read.
+    committed: BTreeMap<TopicPartition, StoredOffset>,
+    throttled: RefCell<Throttled>,
+    progress: RefCell<VerifyProgress>,
+    /// The sources of other routes that were needed so far; `None` for one that cannot be read.
+    other_clusters: BTreeMap<ClusterName, Option<OtherCluster>>,
+}
+
+struct OtherCluster {
+    admin: Arc<dyn ClusterAdmin>,
+    throttled: RefCell<Throttled>,
+}
+
+/// The offsets of a partition that are compared.
+struct Extent {
+    source: Range<i64>,
+    target: Range<i64>,
+    may_lack: MayLack,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum TopicKind {
+    Plain,
+    Compacted,
+    Deleted,
+}
+
+impl<'a> Verifier<'a> {
+    pub fn connect(plan: &'a Plan, since_ms: Option<i64>, rate: Option<usize>) -> Result<Self, Failure> {
+        let on = |cluster: &ClusterConfig, error: Error| Failure::failed(format!("cluster {}: {error}", cluster.name));
+        let admin = |cluster: &ClusterConfig| KafkaClients.admin(cluster).map_err(|error| on(cluster, error));
+        let source = admin(&plan.source)?;
+        let target = admin(&plan.target)?;
+        let throttled = Throttled::new(&plan.source, &plan.target, rate).map_err(|error| on(&plan.source, error))?;
+        let offsets = source.group_offsets(&plan.group).unwrap_or_default().into_iter();
+        let committed = offsets
+            .map(|(partition, it)| (partition, StoredOffset::parse(it.next_offset, it.leader_epoch, &it.metadata)));
+        let start = since_ms.map_or(OffsetQuery::Earliest, OffsetQuery::Time);
+        Ok(Self {
+            plan,
+            since_ms,
+            rate,
+            committed: committed.collect(),
+            throttled: RefCell::new(throttled),
+            progress: RefCell::new(VerifyProgress::start(&*source, &plan.partitions, start)),
+            source,
+            target,
+            other_clusters: BTreeMap::new(),
+        })
+    }
+
+    pub fn run(mut self) -> Result<Report, Failure> {
+        let plan = self.plan;
+        let mut report = Report { left_out: plan.left_out.clone(), ..Report::default() };
+        let mut kind = TopicKind::Plain;
+        for assignment in &plan.partitions {
+            let (partition, is_position_known) = self.describe(assignment)?;
+            let topic = partition.source.topic.as_str();
+            let name = format!("{topic}-{}", partition.source.partition);
+            let failed = |error: Error| Failure::failed(format!("{name}: {error}"));
+            if partition.source.partition.0 == 0 && !report.left_out.contains_key(topic) {
+                kind = self.kind_of(&partition).map_err(failed)?;
+                match kind {
+                    TopicKind::Plain => {}
+                    TopicKind::Compacted => self.connect_other_sources(topic),
+                    TopicKind::Deleted => {
+                        report.left_out.insert(topic.to_owned(), "the source has deleted it".to_owned());
+                    }
+                }
+            }
+            if report.left_out.contains_key(topic) {
+                self.progress.get_mut().skip();
+                continue;
+            }
+            let lag = self.verify(&partition, kind == TopicKind::Compacted, &mut report).map_err(failed)?;
+            self.progress.get_mut().finish();
+            if !is_position_known && lag > 0 {
+                let why =
+                    "the fleet does not know how far it is copied; wait until a worker has it, then repeat the command";
+                return Err(Failure::failed(format!("{name}: {why}")));
+            }
+            report.lag += lag;
+        }
+        report.bytes = self.throttled.get_mut().bytes();
+        Ok(report)
+    }
+
+    /// Also returns whether it is known how far the partition is copied.
+    fn describe(&self, assignment: &Assignment) -> Result<(CopiedPartition, bool), Failure> {
+        let id = assignment.partition.clone().unwrap_or_default();
+        let named = |topic: &str| {
+            TopicName::new(topic)
+                .map(|topic| TopicPartition::new(topic, Partition(id.partition)))
+                .map_err(Failure::failed)
+        };
+        let source = named(&id.topic)?;
+        let target = named(&assignment.target_topic)?;
+        let committed = self.committed.get(&source);
+        let reported = assignment.next_offset.or(assignment.stored_offset);
+        let copied_until = reported.or(committed.map(|committed| committed.position.next_offset.0));
+        let copies_all = self.plan.complete.contains(&id.topic) && !self.plan.is_reverse;
+        let partition = CopiedPartition {
+            start: if copies_all { StartPosition::Earliest } else { StartPosition::Latest },
+            copied_until: copied_until.unwrap_or(0),
+            trail: committed.and_then(|committed| committed.trail),
+            originals: None,
+            provenance: self.plan.provenance.as_ref().map(|provenance| provenance.marker(&source.topic, &target.topic)),
+            is_shared: self.plan.other_sources.contains_key(&id.topic),
+            source,
+            target,
+        };
+        Ok((partition, copied_until.is_some()))
+    }
+
+    fn kind_of(&self, partition: &CopiedPartition) -> Result<TopicKind, Error> {
+        let configs = |admin: &dyn ClusterAdmin, of: &TopicPartition| {
+            admin.topic_configs(std::slice::from_ref(&of.topic)).and_then(|mut all| all.remove(0))
+        };
+        let source = match configs(&*self.source, &partition.source) {
+            Err(error) if error.kind == ErrorKind::UnknownTopic => return Ok(TopicKind::Deleted),
+            source => source?,
+        };
+        let is_either = is_compacted(&source) || is_compacted(&configs(&*self.target, &partition.target)?);
+        Ok(if is_either { TopicKind::Compacted } else { TopicKind::Plain })
+    }
+
+    fn connect_other_sources(&mut self, topic: &str) {
+        let rate = self.rate;
+        let connect = |cluster: &ClusterConfig| {
+            let admin = KafkaClients.admin(cluster)?;
+            admin.cluster_id()?;
+            Ok::<_, Error>(OtherCluster { admin, throttled: RefCell::new(Throttled::new(cluster, cluster, rate)?) })
+        };
+        for other in self.plan.other_sources.get(topic).into_iter().flatten() {
+            let name = &other.cluster.name;
+            let note = |error: &Error| {
+                output::note(format!("note: keys that may come from cluster {name} are not compared: {error}"));
+            };
+            self.other_clusters.entry(name.clone()).or_insert_with(|| connect(&other.cluster).inspect_err(note).ok());
+        }
+    }
+
+    /// Returns how many offsets are not copied yet.
+    fn verify(&self, partition: &CopiedPartition, is_compacted: bool, report: &mut Report) -> Result<u64, Error> {
+        let mut extent = self.extent(partition)?;
+        let deleted = self.count_deleted(partition, &extent, is_compacted)?;
+        report.deleted += deleted.map_or(0, |deleted| deleted.records);
+        report.deleted_is_estimate |= deleted.is_none_or(|deleted| deleted.is_estimate);
+        if let Some(time) = self.since_ms {
+            let start = list_offset(&*self.target, &partition.target, OffsetQuery::Time(time))?;
+            // A target that sets timestamps begins earlier. One that has older records has deleted none of these.
+            extent.may_lack = MayLack { source: true, target: extent.may_lack.target && start == extent.target.start };
+            extent.target.start = start;
+        } else if !is_compacted && partition.is_shared {
+            report.skipped += skip_to_first_copy(partition, deleted.unwrap_or_default(), &mut extent);
+        } else if !is_compacted {
+            report.skipped += self.align_starts(partition, &mut extent)?;
+        }
+        let compares_records = !is_compacted || self.plan.keeps_offsets;
+        let mut uncopied_from = None;
+        if compares_records {
+            let compared = self.compare_records(partition, &extent, is_compacted)?;
+            uncopied_from = compared.uncopied_from;
+            report.add_records(partition, compared);
+        }
+        if is_compacted {
+            let compared = self.compare_keys(partition, &extent)?;
+            if !compares_records {
+                uncopied_from = compared.uncopied_from;
+                report.equal += compared.equal;
+            }
+            report.add_keys(partition, compared);
+        }
+        Ok(uncopied_from.map_or(0, |from| u64::try_from(extent.source.end - from).unwrap_or(0)))
+    }
+
+    /// All of the target, and the source from `--since` on.
+    fn extent(&self, partition: &CopiedPartition) -> Result<Extent, Error> {
+        // The target first: what it has then, the source has, too.
+        let target = readable_offsets(&*self.target, &partition.target)?;
+        let mut source = readable_offsets(&*self.source, &partition.source)?;
+        let is_partial = !self.plan.complete.contains(partition.source.topic.as_str());
+        let may_lack = MayLack { source: is_partial || source.start > 0, target: is_partial || target.start > 0 };
+        if let Some(time) = self.since_ms {
+            source.start = list_offset(&*self.source, &partition.source, OffsetQuery::Time(time))?;
+        }
+        Ok(Extent { source, target, may_lack })
+    }
+
+    /// `None` if the number is unknown.
+    fn count_deleted(
+        &self,
+        partition: &CopiedPartition,
+        extent: &Extent,
+        is_compacted: bool,
+    ) -> Result<Option<Deleted>, Error> {
+        let source = Log { offsets: extent.source.clone(), fetch: &|at| self.fetch(Side::Source, partition, at) };
+        let target = Log { offsets: extent.target.clone(), fetch: &|at| self.fetch(Side::Target, partition, at) };
+        let counter = Counter {
+            partition,
+            source: &source,
+            target: &target,
+            source_admin: &*self.source,
+            is_compacted,
+            bytes_max: COUNT_BYTES_MAX,
+        };
+        match counter.count() {
+            Err(error) if matches!(error.kind, ErrorKind::Unsupported | ErrorKind::OffsetOutOfRange) => {
+                output::note(format!("note: {}: deleted records were not counted: {error}", partition.source));
+                Ok(None)
+            }
+            deleted => deleted.map(Some),
+        }
+    }
+
+    /// Retention may have removed more on one side. Lets the other one begin at the same record or before it, and
+    /// returns how many offsets of the source that skips.
+    fn align_starts(&self, partition: &CopiedPartition, extent: &mut Extent) -> Result<u64, Error> {
+        if !extent.may_lack.source && !extent.may_lack.target {
+            return Ok(0);
+        }
+        let first_time = |side| {
+            let first = extent.span(side, partition).next(&mut self.throttled.borrow_mut())?;
+            Ok::<_, Error>(first.map(|batch| batch.header.base_timestamp))
+        };
+        let times = first_time(Side::Source)?.zip(first_time(Side::Target)?);
+        let before = extent.source.start;
+        match times {
+            Some((source, target)) if source < target && extent.may_lack.target => {
+                extent.source.start = list_offset(&*self.source, &partition.source, OffsetQuery::Time(target))?;
+            }
+            Some((source, target)) if source > target && extent.may_lack.source => {
+                extent.target.start = list_offset(&*self.target, &partition.target, OffsetQuery::Time(source))?;
+            }
+            _ => {}
+        }
+        Ok(extent.source.start.abs_diff(before))
+    }
+
+    fn compare_records(
+        &self,
+        partition: &CopiedPartition,
+        extent: &Extent,
+        is_compacted: bool,
+    ) -> Result<Compared, Error> {
+        let bounds = Bounds {
+            copied_until: partition.copied_until,
+            starts: (extent.source.start, extent.target.start),
+            may_lack: extent.may_lack,
+            keeps_offsets: self.plan.keeps_offsets,
+        };
+        let mut throttled = self.throttled.borrow_mut();
+        let mut progress = self.progress.borrow_mut();
+        let mut sides = Sides {
+            throttled: &mut throttled,
+            source: extent.span(Side::Source, partition),
+            target: extent.span(Side::Target, partition),
+            marker: partition.provenance.clone(),
+            progress: &mut progress,
+        };
+        if is_compacted {
+            compare_by_offset(&mut sides, bounds, extent.target.end)
+        } else if partition.is_shared {
+            compare_shared(&mut sides, bounds)
+        } else {
+            compare(&mut sides, bounds)
+        }
+    }
+
+    fn compare_keys(&self, partition: &CopiedPartition, extent: &Extent) -> Result<ComparedKeys, Error> {
+        let topic = partition.source.topic.as_str();
+        let mut others = Vec::new();
+        let mut lacks_other_source = false;
+        for other in self.plan.other_sources.get(topic).into_iter().flatten() {
+            let Some(Some(cluster)) = self.other_clusters.get(&other.cluster.name) else {
+                lacks_other_source = true;
+                continue;
+            };
+            let theirs = TopicPartition::new(other.topic.clone(), partition.source.partition);
+            let offsets = match readable_offsets(&*cluster.admin, &theirs) {
+                Err(error) if error.kind == ErrorKind::UnknownTopic => continue,
+                offsets => offsets?,
+            };
+            others.push((offsets, move |at: i64| cluster.throttled.borrow_mut().read(Side::Source, &theirs, at)));
+        }
+        let other_sources: Vec<Log<'_>> =
+            others.iter().map(|(offsets, fetch)| Log { offsets: offsets.clone(), fetch }).collect();
+        let is_foreign = |producer: i64, _offset: i64| {
+            let is_own = partition.trail.is_some_and(|trail| trail.producer == producer);
+            partition.is_shared && !is_own && (lacks_other_source || is_computed(producer))
+        };
+        let is_partial = self.since_ms.is_some() || !self.plan.complete.contains(topic);
+        let source = Log { offsets: extent.source.clone(), fetch: &|at| self.fetch(Side::Source, partition, at) };
+        let target = Log { offsets: extent.target.clone(), fetch: &|at| self.fetch(Side::Target, partition, at) };
+        // A route that began later has not written the target's earlier records.
+        let source_start = extent.source.start.max(i64::from(is_partial));
+        let comparison = KeyComparison {
+            partition,
+            source: &source,
+            target: &target,
+            other_sources: &other_sources,
+            is_foreign: &is_foreign,
+            source_alone_until: if is_partial || extent.may_lack.target { i64::MAX } else { 0 },
+            target_alone_until: partition.target_bound(source_start),
+            keys_max: KEYS_MAX,
+        };
+        comparison.run()
+    }
+
+    fn fetch(&self, side: Side, partition: &CopiedPartition, offset: i64) -> Result<Fetched, Error> {
+        let mut throttled = self.throttled.borrow_mut();
+        if side == Side::Target {
+            return throttled.read(side, &partition.target, offset);
+        }
+        self.progress.borrow_mut().show(offset, throttled.bytes());
+        throttled.read(side, &partition.source, offset)
+    }
+}
+
+/// The first record of a shared target can be another route's, so its time tells nothing. Returns how many offsets of
+/// the source are skipped.
+fn skip_to_first_copy(partition: &CopiedPartition, deleted: Deleted, extent: &mut Extent) -> u64 {
+    let before = extent.source.start;
+    let late_trail = partition.trail.filter(|_| partition.start == StartPosition::Latest);
+    extent.source.start = before.max(deleted.until).max(late_trail.map_or(0, |trail| trail.first().source));
+    extent.source.start.abs_diff(before)
+}
+
+impl Extent {
+    fn span(&self, side: Side, partition: &CopiedPartition) -> Span {
+        match side {
+            Side::Source => Span::new(side, partition.source.clone(), (self.source.start, self.source.end)),
+            Side::Target => Span::new(side, partition.target.clone(), (self.target.start, self.target.end)),
+        }
+    }
+}
+
+/// Both sides of a partition.
+struct Sides<'a> {
+    throttled: &'a mut Throttled,
+    source: Span,
+    target: Span,
+    /// Set if both sides also have records that the route does not copy.
+    marker: Option<Marker>,
+    progress: &'a mut VerifyProgress,
+}
+
+impl Feed for Sides<'_> {
+    fn next(&mut self, side: Side) -> Result<Option<Batch>, Error> {
+        let span = if side == Side::Source { &mut self.source } else { &mut self.target };
+        loop {
+            let batch = span.next(self.throttled)?;
+            if let (Side::Source, Some(batch)) = (side, &batch) {
+                self.progress.show(batch.header.base_offset, self.throttled.bytes());
+            }
+            let (Some(batch), Some(marker)) = (&batch, &self.marker) else { return Ok(batch) };
+            if let Some(copies) =
+                marker.copies_in(side, batch).map_err(|error| Error::new(ErrorKind::Corrupt, error))?
+            {
+                return Ok(Some(copies));
+            }
+        }
+    }
+
+    fn take_gap(&mut self) -> bool {
+        std::mem::take(&mut self.source.has_gap) | std::mem::take(&mut self.target.has_gap)
+    }
+}
