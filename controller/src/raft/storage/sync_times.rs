@@ -8,7 +8,7 @@ use tokio::time::Instant;
 
 /// The number of syncs in the window, enough for the 99th percentile.
 const WINDOW: usize = 200;
-/// The minimum number of syncs for a result. A single slow sync means nothing.
+/// The minimum number of syncs for a result.
 const ENOUGH: usize = 10;
 /// A greater latency delays heartbeats, because openraft waits for the disk in the same loop. One tenth of the shortest
 /// election timeout (`RaftTuning`), as recommended in openraft's guide ("frequent elections").
@@ -58,11 +58,11 @@ impl SyncTimes {
         self.slow_since.is_some()
     }
 
-    /// The 99th percentile.
+    /// The 99th percentile, but never the slowest sync: a single one means nothing.
     pub fn p99(&self) -> Duration {
         let mut sorted: Vec<_> = self.window.iter().copied().collect();
         sorted.sort_unstable();
-        let rank = (sorted.len() * 99).div_ceil(100);
+        let rank = (sorted.len() * 99).div_ceil(100).min(sorted.len().saturating_sub(1));
         rank.checked_sub(1).map_or(Duration::ZERO, |rank| sorted[rank])
     }
 }
@@ -90,6 +90,15 @@ mod tests {
         assert_eq!(add(SLOW, 300), Some(DiskSpeed::Slow(SLOW)));
         let said: Vec<_> = (0..WINDOW).filter_map(|_| add(FAST, 301)).collect();
         assert_eq!(said, [DiskSpeed::Fine(FAST)]);
+    }
+
+    #[test]
+    fn one_slow_sync_at_the_start_makes_no_slow_disk() {
+        let mut times = SyncTimes::default();
+        times.add(SLOW, Instant::now());
+        for _ in 0..WINDOW {
+            assert_eq!(times.add(FAST, Instant::now()), None);
+        }
     }
 
     #[test]
