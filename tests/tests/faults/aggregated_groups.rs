@@ -93,4 +93,13 @@ fn a_group_continues_at_the_first_unread_record_of_any_source() {
     wait_for(&fleet, "tolls-done", "synced", 200);
     let checks = fleet.cli(&["route", "switch", "from-north", "--dry-run"]);
     assert!(checks.to_string().contains("can read records again"), "{checks}");
+
+    // The unread copies of a switched route still count.
+    fleet.ok(&["route", "switch", "from-west", "--now"]);
+    at_north.commit(BILL, TOPIC, 0, 95, "");
+    wait::until_true("the new offset is synced", PATIENCE, || {
+        wait_for(&fleet, BILL, "synced", 50)["offsets"][0]["source_offset"] == 95
+    });
+    let removed = fleet.cli(&["route", "remove", "from-west"]);
+    assert!(removed.to_string().contains("tolls-bill at offset 50"), "{removed}");
 }

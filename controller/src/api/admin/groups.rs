@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use common::ids::RouteName;
+use common::ids::{RouteName, TopicName};
 use common::plural::{counted_with, listed};
 use common::states;
 use kafka::error::{Error, ErrorKind};
@@ -12,7 +12,7 @@ use super::routes;
 use crate::api::base::errors::ApiError;
 use crate::api::base::page::Page;
 use crate::api::base::{Api, parse};
-use crate::leader::groups::{GroupState, GroupStatus, Position, SyncResult};
+use crate::leader::groups::{GroupState, GroupStatus, Position, Repeats, SyncResult, other_copies};
 use crate::state::State;
 
 pub async fn list(api: &Api, asked: v1::ListGroupsRequest) -> Result<v1::ListGroupsReply, ApiError> {
@@ -40,6 +40,41 @@ pub async fn list(api: &Api, asked: v1::ListGroupsRequest) -> Result<v1::ListGro
         );
     }
     Ok(v1::ListGroupsReply { total: page.total, ..reply })
+}
+
+/// Names the groups that other routes will move past unread copies of a route, once it or this topic of it is removed.
+pub async fn note_on_removal(
+    api: &Api,
+    route: RouteName,
+    topic: Option<TopicName>,
+) -> Result<Option<String>, ApiError> {
+    api.look(move |leading| {
+        let mut links = other_copies(&leading.handle.state(), &route);
+        links.retain(|link| topic.as_ref().is_none_or(|topic| *topic == link.own.source.topic));
+        let shared: BTreeSet<_> = links.iter().map(|link| (&link.other.route, &link.other.source.topic)).collect();
+        let held = Some(Repeats::HeldBy(route.clone()));
+        let mut offsets = BTreeSet::new();
+        for (other, result) in &leading.handle.groups() {
+            for group in result.groups.iter() {
+                for position in &group.positions {
+                    if (position.repeats == held || position.waits_for.as_ref() == Some(&route))
+                        && shared.contains(&(other, &position.source.topic))
+                    {
+                        let offset = position.stored_at_target.unwrap_or(position.target_start);
+                        offsets.insert(format!("{} at offset {offset} of {}", group.name, position.target));
+                    }
+                }
+            }
+        }
+        (!offsets.is_empty()).then(|| {
+            format!(
+                "other routes will move these groups past unread records of route {route}: {}; to read those, leave \
+                 the groups out with --exclude-groups, and reset them to these offsets",
+                listed(&offsets)
+            )
+        })
+    })
+    .await
 }
 
 /// The routes that keep groups at their targets.
@@ -105,7 +140,11 @@ fn waiting(group: &GroupStatus) -> String {
     if routes.is_empty() {
         return String::new();
     }
-    format!("waits for its offsets at the sources of other routes into the same topic: {}", listed(routes))
+    format!(
+        "waits for its offsets at the sources of other routes into the same topic: {}; if such a source is lost, switch \
+         its route with --now",
+        listed(routes)
+    )
 }
 
 fn lacking(missing: u64, left_out: &[String]) -> String {

@@ -17,7 +17,7 @@ use super::pauses::Pauses;
 use super::route_conflicts::{self, Topics};
 use super::route_settings::{self, matcher};
 use super::same_cluster::{self, Comparison};
-use super::{clusters, failover_loss, marker_check, path_change, route_recover, route_start, stranded};
+use super::{clusters, failover_loss, groups, marker_check, path_change, route_recover, route_start, stranded};
 use crate::api::base::errors::ApiError;
 use crate::api::base::view::{Observed, Sum};
 use crate::api::base::{Api, parse};
@@ -275,8 +275,9 @@ async fn compare(
 
 /// Removes a route.
 pub async fn remove(api: &Api, asked: v1::RemoveRouteRequest) -> Result<v1::ChangeReply, ApiError> {
-    let route = parse::name(&asked.name)?;
-    let notes = stranded::check_removal(api, &route).await?;
+    let route: RouteName = parse::name(&asked.name)?;
+    let mut notes = stranded::check_removal(api, &route).await?;
+    notes.extend(groups::note_on_removal(api, route.clone(), None).await?);
     let command = Command::RemoveRoute { route, keep_offsets: asked.keep_offsets };
     path_change::propose(api, parse::asked(asked.context)?, command, notes).await
 }

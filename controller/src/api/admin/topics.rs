@@ -8,7 +8,7 @@ use kafka::error::ErrorKind;
 use proto::v1;
 
 use super::pauses::Pauses;
-use super::{clusters, route_conflicts, route_settings, route_start, routes};
+use super::{clusters, groups, route_conflicts, route_settings, route_start, routes};
 use crate::api::base::errors::ApiError;
 use crate::api::base::page::Page;
 use crate::api::base::probes::BRIEFLY;
@@ -95,8 +95,10 @@ async fn look_for(api: &Api, route: RouteName, topic: TopicName) -> Option<Strin
 
 /// Removes a topic.
 pub async fn remove(api: &Api, asked: v1::RemoveTopicRequest) -> Result<v1::ChangeReply, ApiError> {
-    let command = Command::RemoveTopic { route: parse::name(&asked.route)?, topic: parse::name(&asked.topic)? };
-    api.change(parse::asked(asked.context)?, command, Vec::new()).await
+    let route: RouteName = parse::name(&asked.route)?;
+    let topic: TopicName = parse::name(&asked.topic)?;
+    let note = groups::note_on_removal(api, route.clone(), Some(topic.clone())).await?;
+    api.change(parse::asked(asked.context)?, Command::RemoveTopic { route, topic }, Vec::from_iter(note)).await
 }
 
 /// Stops a topic or one partition of it until it is resumed.

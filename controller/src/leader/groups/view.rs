@@ -132,12 +132,14 @@ pub(super) fn current_route<'a>(state: &'a State, (name, incarnation): &Incarnat
 
 /// The flows whose copies are in the target topics of a route, and which the offsets of its source do not cover.
 pub(crate) fn other_copies(state: &State, route: &RouteName) -> Vec<Link> {
-    let is_reverse = state.routes().get(route).is_some_and(|route| route.settings.way_back_of.is_some());
-    let mut links = Topology::of(state).links(route, Relation::WritesTarget);
+    let was_added_by_switch = state.routes().get(route).is_some_and(|route| route.settings.way_back_of.is_some());
+    let topology = Topology::of(state);
+    let mut links = topology.links(route, Relation::WritesTarget);
     links.retain(|Link { own, other }| {
         let has_copies = other.has_started && !own.target.id.contradicts(other.target.id);
         // The source of a reverse route has copies of the earlier records of its target.
-        let is_covered = other.state == FlowState::Switched && (is_reverse || other.source.is(&own.source));
+        let is_covered = other.state == FlowState::Switched
+            && (was_added_by_switch || topology.is_reverse(own) || other.is_parallel_to(own));
         has_copies && !is_covered && other.state != FlowState::Leaving && !own.is_recovery && !other.is_recovery
     });
     links
