@@ -13,7 +13,7 @@ use crate::state::{Risk, SwitchPlan};
 /// All checks. `clusters` is the response to `CheckRoute`.
 pub fn readiness(observed: &Observation, clusters: &[RouteCheck], plan: &SwitchPlan) -> Vec<Check> {
     let mut checks =
-        [split(observed), records(observed, plan), offsets(observed), groups(observed), vec![writers(observed)]]
+        [split(observed), records(observed, plan), offsets(observed, plan), groups(observed), vec![writers(observed)]]
             .concat();
     // What the clusters say about a subject is more recent than a good result from the lists.
     checks.retain(|check| check.result != Verdict::Ok || clusters.iter().all(|found| found.subject != check.check));
@@ -170,7 +170,7 @@ fn split(observed: &Observation) -> Vec<Check> {
 }
 
 /// A partition that is prepared counts as not copied.
-fn offsets(observed: &Observation) -> Vec<Check> {
+fn offsets(observed: &Observation, plan: &SwitchPlan) -> Vec<Check> {
     let findings = [
         (OffsetsState::Differ, "some offsets are not identical"),
         (OffsetsState::Unknown, "unknown: no worker has reported the offsets"),
@@ -180,6 +180,12 @@ fn offsets(observed: &Observation) -> Vec<Check> {
         Some(Check::stop("offsets", Risk::OffsetsDiffer, detail).about(observed.topics.offsets.get(&state)?))
     };
     let mut checks: Vec<Check> = findings.into_iter().filter_map(check).collect();
+    // Even without a known lag, an application can have read records after the last response of the source.
+    if plan.now && !observed.topics.offsets.is_empty() {
+        let detail = "an offset outside Kafka can be beyond the last copy, and would skip new records; use `replisome \
+                      offset translate` before producers start";
+        checks.push(Check::new("offsets", Verdict::Warning, detail));
+    }
     if checks.is_empty() && observed.topics.offsets.contains_key(&OffsetsState::Identical) {
         checks.push(Check::new("offsets", Verdict::Ok, "the copied records have identical offsets"));
     }

@@ -120,6 +120,16 @@ fn a_check_with_a_risk_stops_or_waits_until_that_risk_is_accepted() {
 }
 
 #[test]
+fn a_failover_warns_that_identical_offsets_end_with_the_last_copy() {
+    let mut listing = listing(Lag::ZERO, Vec::new());
+    assert!(lines(&listing, &plan(true, &[]), "offsets").is_empty());
+    listing.partitions[0].offsets = "identical".into();
+    assert_eq!(lines(&listing, &plan(false, &[]), "offsets"), ["ok the copied records have identical offsets"]);
+    let found = lines(&listing, &plan(true, &[]), "offsets").concat();
+    assert!(found.starts_with("warning an offset outside Kafka can be beyond the last copy"), "{found}");
+}
+
+#[test]
 fn only_the_target_can_stop_a_failover() {
     use CheckOutcome::{Failed, Passed, Unknown};
     for (subject, outcome, usually, now) in [
