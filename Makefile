@@ -55,7 +55,7 @@ test-one: ## run the tests whose names contain NAME=TEXT
 	@tools/setup.sh test
 	@tools/test.sh one "$(NAME)"
 
-chaos: ## inject faults; SCENARIOS=faults for all kinds, or random
+chaos: ## inject faults; SCENARIOS=faults, random or migrations
 	@tools/setup.sh chaos
 	@tools/chaos.sh $(SCENARIOS) $(ARGS)
 

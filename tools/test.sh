@@ -58,6 +58,7 @@ faults() {
   section "faults on real Kafka" run --test faults -- --skip broker_outages:: --skip three_brokers:: --skip "$catch_up"
   section "broker outages" run --test faults -- broker_outages:: --test-threads $(((RUST_TEST_THREADS + 1) / 2))
   section "three brokers" run --test faults -- three_brokers:: --test-threads "$threads_with_many_brokers"
+  section "generated migrations" "$target/debug/replisome-chaos" migrations --seed 14 --rounds 4
   # These assert limits on time.
   section "chaos" "$target/debug/replisome-chaos" short
   section "a lost site" "$target/debug/replisome-chaos" lost-site
@@ -70,6 +71,7 @@ long() {
   REPLISOME_PREVIOUS='' section "chaos with the engine records" tools/chaos.sh short --engine records
   section "random faults on clusters of three brokers" tools/chaos.sh random --minutes 5
   section "a lost majority, and a site that is cut off" tools/chaos.sh lost-majority cut-off-site
+  section "generated migrations" tools/chaos.sh migrations
   provide_previous_release
   section "old brokers and MirrorMakers" run --test long -- --skip _timed --skip three_brokers::
   section "three brokers" run --test long -- three_brokers:: --test-threads "$threads_with_many_brokers"

@@ -65,6 +65,11 @@ impl Drop for Scratch {
     }
 }
 
+/// Keeps the logs from now on, after a failure that is no panic.
+pub fn keep_all_logs() {
+    FAILED.store(true, Ordering::Relaxed);
+}
+
 /// The last `lines` lines of a text file, for failure messages.
 pub fn tail(path: &Path, lines: usize) -> String {
     let text = fs::read(path).unwrap_or_default();

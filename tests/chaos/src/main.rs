@@ -4,6 +4,7 @@
 //! scenarios/faults/*.toml ──> faults: any fault on clusters of three brokers. Are all records and group offsets right?
 //! scenarios/disasters/*.toml ──> faults::disaster: a site is lost and returns. Is each record accounted for?
 //! scenarios/failover/*.toml ──> failover: faults of the fleet. Which partitions move, and how fast?
+//! seeds ──> migrations: generated topologies, topics and steps. Do applications get what they would without a move?
 //! ```
 //!
 //! Owns the choice of scenarios and the exit code. It knows the product only through commands, signals and the contents of Kafka.
@@ -11,7 +12,9 @@
 mod failover;
 mod faults;
 mod history;
+mod migrations;
 
+use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::time::{Duration, UNIX_EPOCH};
@@ -28,13 +31,13 @@ use faults::{Plan, Run};
 #[command(after_help = "Exit codes: 0 all checks passed; 1 a check failed; 2 wrong command line or scenario file.")]
 struct Args {
     /// Names of scenarios or paths of their files; `faults`, `disasters` or `failover` for a folder, `all` for all three;
-    /// `random` mixes faults; `bugs` plants bugs that a scenario must find
+    /// `random` mixes faults; `bugs` plants bugs that a scenario must find; `migrations` generates whole migrations
     #[arg(default_value = "short")]
     scenarios: Vec<String>,
-    /// Rounds per scenario, instead of the number in its file
+    /// Rounds per scenario, instead of the number in its file; or the number of migrations, instead of 300
     #[arg(long, value_parser = clap::builder::RangedU64ValueParser::<usize>::new().range(1..))]
     rounds: Option<usize>,
-    /// Seed for the victims, the load and the order of random faults
+    /// Seed for the victims, the load and the order of random faults; or of the first migration
     #[arg(long)]
     seed: Option<u64>,
     /// The engine of the route
@@ -43,6 +46,9 @@ struct Args {
     /// How long `random` injects faults
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..))]
     minutes: u32,
+    /// How many fleets run `migrations` at a time; each needs up to two cores
+    #[arg(long, default_value_t = 1, value_parser = clap::value_parser!(u8).range(1..=32))]
+    fleets: u8,
     /// The binary that the scenario `upgrade` starts with; default: REPLISOME_PREVIOUS
     #[arg(long, value_name = "FILE")]
     previous: Option<PathBuf>,
@@ -55,6 +61,8 @@ struct Args {
 struct Chosen {
     failover: Vec<failover::Scenario>,
     faults: Vec<Run>,
+    /// Their seeds.
+    migrations: Option<Range<u64>>,
 }
 
 fn main() -> ExitCode {
@@ -74,6 +82,18 @@ fn main() -> ExitCode {
         }
         failed.extend(outcomes.iter().filter(|outcome| !outcome.passed).map(|outcome| outcome.scenario.clone()));
         reports.extend(outcomes.iter().map(|outcome| json!(outcome)));
+    }
+    match chosen.migrations.map(|seeds| migrations::run(seeds, args.fleets)) {
+        Some(Ok(outcomes)) => {
+            let failures = outcomes.iter().filter(|outcome| outcome.has_failed());
+            failed.extend(failures.map(|outcome| format!("migration {}", outcome.seed)));
+            reports.extend(outcomes.iter().map(|outcome| json!(outcome)));
+        }
+        Some(Err(error)) => {
+            eprintln!("{error}");
+            failed.push("migrations".to_owned());
+        }
+        None => {}
     }
     time_limit::enforce();
     for scenario in chosen.failover {
@@ -110,6 +130,12 @@ impl Chosen {
                     let seed = args.seed.unwrap_or_else(|| UNIX_EPOCH.elapsed().map_or(1, |time| time.as_secs()));
                     let plan = Plan::Random(all, Duration::from_secs(u64::from(args.minutes) * 60));
                     chosen.faults.push(Run { seed, ..args.run(plan) });
+                }
+                "migrations" => {
+                    let first = args.seed.unwrap_or(0);
+                    let count = args.rounds.map_or(migrations::BLOCK, |rounds| rounds as u64);
+                    let end = first.checked_add(count).ok_or_else(|| format!("--seed {first}: give a smaller one"))?;
+                    chosen.migrations = Some(first..end);
                 }
                 "bugs" => {
                     for bug in faults::BUGS {

@@ -1,0 +1,315 @@
+//! The producers and consumers of one migration, on real Kafka. They tell the model what they write and read, and
+//! never use Replisome.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, UNIX_EPOCH};
+
+use replisome_tests::random::Random;
+use replisome_tests::wait;
+
+use super::choices::{Choice, Choices};
+use super::client::{Client, Transaction};
+use super::model::{Consumer, Model, Offsets, Record, RecordId, Topic, Write};
+use super::setup::{COMPACTION, OLD_RECORD_AGE_MS, PARTITIONS, SHORT_RETENTION, Setting};
+use super::site::{Route, Site};
+use super::steps::Action;
+
+const CLEANUP_TIMEOUT: Duration = Duration::from_secs(180);
+const CLEANUP_POLL_INTERVAL: Duration = Duration::from_secs(2);
+/// Time for a setting to do harm at a target that must not get it. The leader reads settings every 10 s.
+const SETTING_DELAY: Duration = Duration::from_secs(11);
+/// The keys from here on are written again and again.
+const HOT_KEY: i32 = 996;
+const OVERWRITES: usize = 600;
+
+pub struct Applications<'a> {
+    pub model: Model,
+    choices: &'a Choices,
+    clients: [Client; 3],
+    random: Random,
+    /// The current site of each producer, by its origin.
+    producers: BTreeMap<Site, Site>,
+    consumers: BTreeMap<(Consumer, Site), Offsets>,
+    next_id: RecordId,
+    next_key: i32,
+}
+
+#[derive(Clone, Copy)]
+enum Update {
+    Put(i32),
+    Delete(i32),
+}
+
+impl<'a> Applications<'a> {
+    pub fn new(choices: &'a Choices, brokers: [&str; 3]) -> Self {
+        let mut consumers = vec![(Consumer::Group, Site::West), (Consumer::External, Site::West)];
+        if choices.has(Choice::Aggregate) {
+            consumers.push((Consumer::Group, Site::North));
+        }
+        Self {
+            model: Model::default(),
+            choices,
+            clients: brokers.map(Client::connect),
+            random: Random::new(choices.seed),
+            producers: choices.origins().iter().map(|origin| (*origin, *origin)).collect(),
+            consumers: consumers.into_iter().map(|consumer| (consumer, Offsets::new())).collect(),
+            next_id: 0,
+            next_key: 0,
+        }
+    }
+
+    /// Returns what it has done, in one line.
+    pub fn act(&mut self, action: Action) -> String {
+        match action {
+            Action::CreateTopic { site, partitions } => self.create_topic(site, partitions),
+            Action::Produce { is_old } => self.produce(if is_old { OLD_RECORD_AGE_MS } else { 0 }),
+            Action::Overwrite => {
+                format!(
+                    "produce {} with one key",
+                    self.write(&[Update::Put(HOT_KEY); OVERWRITES], 0, Transaction::None)
+                )
+            }
+            Action::Consume { to_end } => self.consume(to_end),
+            Action::CommitMirrorGroup => {
+                let (client, topic) = self.at(Site::West);
+                client.commit(&self.choices.mirror_group(), &topic, &client.start_offsets(&topic));
+                format!("commit the start offsets at west for group {}", self.choices.mirror_group())
+            }
+            Action::AwaitCleaner => self.await_cleaner(),
+            Action::AwaitRetention => {
+                for &origin in self.choices.origins() {
+                    self.model.on_expiry(origin, i64::MAX);
+                    wait::until_true("retention deletes the records", CLEANUP_TIMEOUT, || {
+                        wait::pass(CLEANUP_POLL_INTERVAL);
+                        self.read(origin).is_empty()
+                    });
+                }
+                "wait until retention has deleted them".to_owned()
+            }
+            Action::CutSources => {
+                for &origin in self.choices.origins() {
+                    self.model.on_expiry(origin, i64::MAX);
+                    let (client, topic) = self.at(origin);
+                    client.delete_records(&topic, &client.end_offsets(&topic));
+                }
+                "delete these records".to_owned()
+            }
+            Action::CutTarget => {
+                let last = self.read(Site::East).iter().map(|record| (record.partition, record.offset)).collect();
+                let (client, topic) = self.at(Site::East);
+                client.delete_records(&topic, &last);
+                format!("delete the records at east before {last:?}")
+            }
+            Action::ShortenRetention => {
+                for &site in self.choices.owned_sites() {
+                    self.model.on_expiry(site, now_ms() - OLD_RECORD_AGE_MS / 2);
+                }
+                self.configure(&[SHORT_RETENTION])
+            }
+            Action::EnableCompaction => {
+                for &site in self.choices.owned_sites() {
+                    self.model.topics.entry(site).or_default().is_compacted = true;
+                }
+                self.configure(&COMPACTION)
+            }
+            Action::AddPartition => self.add_partition(),
+        }
+    }
+
+    /// The offsets of the consumer that keeps them outside Kafka.
+    pub fn external_offsets(&self, site: Site) -> &Offsets {
+        &self.consumers[&(Consumer::External, site)]
+    }
+
+    /// Moves the producer of the route's source and all consumers to its target.
+    pub fn move_along(&mut self, route: Route, external: Offsets) -> String {
+        let target = route.target;
+        for site in self.producers.values_mut().filter(|site| **site == route.source) {
+            *site = target;
+        }
+        let (client, topic) = self.at(target);
+        let committed = client.committed(&self.choices.group(), &topic);
+        let ends = client.end_offsets(&topic);
+        let text = format!("move to {target}: Group at {committed:?}, External at {external:?}, end at {ends:?}");
+        self.consumers = [((Consumer::Group, target), committed), ((Consumer::External, target), external)].into();
+        // An offset that is out of range is reset.
+        for offsets in self.consumers.values_mut() {
+            offsets.retain(|partition, offset| ends.get(partition).is_some_and(|end| *offset <= *end));
+        }
+        text
+    }
+
+    pub fn check_log(&mut self, site: Site) {
+        let log = self.read(site);
+        self.model.check_log(site, &log);
+    }
+
+    /// Checks what the consumers get from their offsets on.
+    pub fn check_consumers(&mut self) {
+        for (&(consumer, site), offsets) in &self.consumers {
+            let origins = self.choices.origins();
+            let origins = if consumer == Consumer::Group { origins } else { &origins[..1] };
+            let log = self.read(site);
+            self.model.check_consumer(consumer, origins, site, offsets, &log);
+        }
+    }
+
+    pub fn check_recovered(&mut self, site: Site, topic: &str) {
+        self.model.check_recovered(site, &self.clients[site as usize].read(topic));
+    }
+
+    fn read(&self, site: Site) -> Vec<Record> {
+        let (client, topic) = self.at(site);
+        client.read(&topic)
+    }
+
+    fn create_topic(&mut self, site: Site, partitions: i32) -> String {
+        let settings = self.choices.topic_settings(site);
+        let (client, name) = self.at(site);
+        client.create_topic(&name, partitions, &settings);
+        if self.producers.contains_key(&site) {
+            let routes = self.choices.routes();
+            let outgoing = routes.iter().filter(|route| route.source == site);
+            let topic = Topic {
+                partitions,
+                is_compacted: self.choices.is_compacted(),
+                drops_tombstones: self.choices.has(Choice::ShortTombstones),
+                has_broker_time: self.choices.has(Choice::LogAppendTime),
+                readers: outgoing.flat_map(|route| route.downstream(&routes)).chain([site]).collect(),
+            };
+            self.model.topics.insert(site, topic);
+        }
+        format!("create {name} at {site} with {partitions} partitions and {}", listed(&settings))
+    }
+
+    fn configure(&self, settings: &[Setting]) -> String {
+        let sites = self.choices.owned_sites();
+        for site in sites {
+            let (client, topic) = self.at(*site);
+            client.configure(&topic, settings);
+        }
+        wait::pass(SETTING_DELAY);
+        format!("set {} at {sites:?}, and wait {SETTING_DELAY:?}", listed(settings))
+    }
+
+    fn add_partition(&mut self) -> String {
+        let sites = if self.choices.has(Choice::Unmanaged) { self.choices.sites() } else { self.choices.owned_sites() };
+        for site in sites {
+            let (client, topic) = self.at(*site);
+            client.grow(&topic, PARTITIONS + 1);
+            if let Some(topic) = self.model.topics.get_mut(site) {
+                topic.partitions = topic.partitions.max(PARTITIONS + 1);
+            }
+        }
+        format!("grow the topic to {} partitions at {sites:?}", PARTITIONS + 1)
+    }
+
+    /// Of the eight keys of one call, the next one replaces two, and deletes two if the topic is compacted.
+    fn produce(&mut self, age_ms: i64) -> String {
+        let first = self.next_key;
+        self.next_key += 6;
+        let mut updates = Vec::from_iter((first..first + 8).map(Update::Put));
+        if self.choices.is_compacted() && first > 0 {
+            updates.extend((first - 2..first).map(Update::Delete));
+        }
+        let age = if age_ms > 0 { format!(", {} minutes old", age_ms / 60_000) } else { String::new() };
+        if !self.choices.is_transactional() {
+            return format!("produce {}{age}", self.write(&updates, age_ms, Transaction::None));
+        }
+        let aborted = self.write(&updates[..2], age_ms, Transaction::Abort);
+        format!("abort {aborted}, commit {}{age}", self.write(&updates, age_ms, Transaction::Commit))
+    }
+
+    /// Each producer writes these updates, with keys of its own. Returns the ids of the records as text.
+    fn write(&mut self, updates: &[Update], age_ms: i64, transaction: Transaction) -> String {
+        let mut written = Vec::new();
+        for (&origin, &site) in &self.producers {
+            let (client, topic) = self.at(site);
+            let partitions = client.partitions(&topic);
+            let ids = self.next_id..self.next_id + updates.len() as RecordId;
+            let mut records = Vec::from_iter(updates.iter().zip(ids.clone()).map(|(update, id)| Record {
+                id,
+                key: format!("{origin}{}", update.key()),
+                value: matches!(update, Update::Put(_)).then(|| id.to_string()),
+                timestamp: now_ms() - age_ms,
+                partition: update.key() % partitions,
+                offset: 0,
+            }));
+            let has_broker_time = client.produce(&topic, &mut records, transaction);
+            if transaction != Transaction::Abort {
+                for (record, update) in records.into_iter().zip(updates) {
+                    self.model.on_write(Write { origin, site, key_hash: update.key(), has_broker_time, record });
+                }
+            }
+            self.next_id = ids.end;
+            written.push(format!("records {ids:?} at {site}"));
+        }
+        written.join(" and ")
+    }
+
+    /// The cleaner leaves the active segment alone, so the producers go on writing.
+    fn await_cleaner(&mut self) -> String {
+        let earlier = ..self.next_id;
+        let updates = Vec::from_iter((HOT_KEY..HOT_KEY + PARTITIONS + 2).map(Update::Put));
+        let mut interval = CLEANUP_POLL_INTERVAL;
+        wait::until_true("the cleaner removes the replaced records", CLEANUP_TIMEOUT, || {
+            wait::pass(CLEANUP_POLL_INTERVAL / 4);
+            self.write(&updates, 0, Transaction::None);
+            wait::pass(interval);
+            // Each write is more work for a cleaner that is behind.
+            interval += interval / 2;
+            self.choices.origins().iter().all(|origin| {
+                let mut own =
+                    self.read(*origin).into_iter().filter(|record| record.key.starts_with(&origin.to_string()));
+                own.all(|record| !earlier.contains(&record.id) || self.model.is_retained(record.id))
+            })
+        });
+        format!("produce records {:?} until the earlier ones are compacted", earlier.end..self.next_id)
+    }
+
+    fn consume(&mut self, to_end: bool) -> String {
+        let mut positions = Vec::new();
+        for ((consumer, site), mut offsets) in self.consumers.clone() {
+            let log = self.read(site);
+            let (client, topic) = self.at(site);
+            for (partition, start) in client.start_offsets(&topic) {
+                let next = offsets.entry(partition).or_default();
+                *next = start.max(*next);
+                let unread =
+                    Vec::from_iter(log.iter().filter(|record| record.partition == partition && record.offset >= *next));
+                let count = if to_end { unread.len() } else { self.random.below(unread.len() as u64 + 1) as usize };
+                for record in &unread[..count] {
+                    self.model.on_consumed(consumer, record.id);
+                    *next = record.offset + 1;
+                }
+            }
+            if consumer == Consumer::Group {
+                self.clients[site as usize].commit(&self.choices.group(), &topic, &offsets);
+            }
+            positions.push(format!("{consumer:?} at {site} to {offsets:?}"));
+            self.consumers.insert((consumer, site), offsets);
+        }
+        format!("consume: {}", positions.join(", "))
+    }
+
+    /// The client of a site, and the name of the topic there.
+    fn at(&self, site: Site) -> (&Client, String) {
+        (&self.clients[site as usize], self.choices.topic(site))
+    }
+}
+
+impl Update {
+    fn key(self) -> i32 {
+        match self {
+            Self::Put(key) | Self::Delete(key) => key,
+        }
+    }
+}
+
+fn listed(settings: &[Setting]) -> String {
+    Vec::from_iter(settings.iter().map(|(key, value)| format!("{key}={value}"))).join(" ")
+}
+
+fn now_ms() -> i64 {
+    UNIX_EPOCH.elapsed().expect("the clock is after 1970").as_millis() as i64
+}

@@ -1,0 +1,121 @@
+//! Requests about topics and groups.
+
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::create_partitions_request::CreatePartitionsTopic;
+use kafka_protocol::messages::create_topics_request::{CreatableTopic, CreatableTopicConfig};
+use kafka_protocol::messages::delete_records_request::{DeleteRecordsPartition, DeleteRecordsTopic};
+use kafka_protocol::messages::incremental_alter_configs_request::{AlterConfigsResource, AlterableConfig};
+use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
+use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartition, OffsetCommitRequestTopic};
+use kafka_protocol::messages::{
+    CreatePartitionsRequest, CreateTopicsRequest, DeleteGroupsRequest, DeleteRecordsRequest, DeleteTopicsRequest,
+    FindCoordinatorRequest, IncrementalAlterConfigsRequest, ListGroupsRequest, MetadataRequest, OffsetCommitRequest,
+    OffsetFetchRequest,
+};
+use replisome_tests::wait;
+
+use super::{Client, RETRY_BACKOFF, TIMEOUT, TIMEOUT_MS, text};
+use crate::migrations::model::Offsets;
+
+const TOPIC_RESOURCE: i8 = 2;
+
+impl Client {
+    /// Makes the broker create its topics for groups and for transactions.
+    pub fn start_coordinators(&self) {
+        for key_type in [0, 1] {
+            let request = FindCoordinatorRequest::default().with_key(text("any")).with_key_type(key_type);
+            self.call(2, &request, |response| response.error_code);
+        }
+    }
+
+    pub fn create_topic(&self, topic: &str, partitions: i32, settings: &[(&str, &str)]) {
+        let config = |&(key, value)| CreatableTopicConfig::default().with_name(text(key)).with_value(Some(text(value)));
+        let creatable = CreatableTopic::default()
+            .with_name(text(topic))
+            .with_num_partitions(partitions)
+            .with_replication_factor(1)
+            .with_configs(settings.iter().map(config).collect());
+        let request = CreateTopicsRequest::default().with_topics(vec![creatable]).with_timeout_ms(TIMEOUT_MS);
+        self.call(4, &request, |response| response.topics[0].error_code);
+        self.await_partitions(topic, partitions);
+    }
+
+    /// Does nothing if the topic has that many partitions or more.
+    pub fn grow(&self, topic: &str, partitions: i32) {
+        let grown =
+            CreatePartitionsTopic::default().with_name(text(topic)).with_count(partitions).with_assignments(None);
+        let request = CreatePartitionsRequest::default().with_topics(vec![grown]).with_timeout_ms(TIMEOUT_MS);
+        self.call(1, &request, |response| match response.results[0].error_code {
+            code if code == ResponseError::InvalidPartitions.code() => 0,
+            code => code,
+        });
+        self.await_partitions(topic, partitions);
+    }
+
+    fn await_partitions(&self, topic: &str, partitions: i32) {
+        wait::until_true("the broker shows the partitions", TIMEOUT, || {
+            wait::pass(RETRY_BACKOFF);
+            self.partitions(topic) >= partitions
+        });
+    }
+
+    /// 0 if the topic does not exist.
+    pub fn partitions(&self, topic: &str) -> i32 {
+        let topics = vec![MetadataRequestTopic::default().with_name(Some(text(topic)))];
+        let request = MetadataRequest::default().with_topics(Some(topics)).with_allow_auto_topic_creation(false);
+        self.send(7, &request).topics[0].partitions.len() as i32
+    }
+
+    pub fn configure(&self, topic: &str, settings: &[(&str, &str)]) {
+        let config = |&(key, value)| AlterableConfig::default().with_name(text(key)).with_value(Some(text(value)));
+        let resource = AlterConfigsResource::default()
+            .with_resource_type(TOPIC_RESOURCE)
+            .with_resource_name(text(topic))
+            .with_configs(settings.iter().map(config).collect());
+        let request = IncrementalAlterConfigsRequest::default().with_resources(vec![resource]);
+        self.call(1, &request, |response| response.responses[0].error_code);
+    }
+
+    pub fn delete_records(&self, topic: &str, before: &Offsets) {
+        for (&partition, &offset) in before {
+            let partitions =
+                vec![DeleteRecordsPartition::default().with_partition_index(partition).with_offset(offset)];
+            let topics = vec![DeleteRecordsTopic::default().with_name(text(topic)).with_partitions(partitions)];
+            let request = DeleteRecordsRequest::default().with_topics(topics).with_timeout_ms(TIMEOUT_MS);
+            self.call(1, &request, |response| response.topics[0].partitions[0].error_code);
+        }
+    }
+
+    pub fn commit(&self, group: &str, topic: &str, offsets: &Offsets) {
+        let partitions = offsets.iter().map(|(partition, offset)| {
+            OffsetCommitRequestPartition::default().with_partition_index(*partition).with_committed_offset(*offset)
+        });
+        let topic = OffsetCommitRequestTopic::default().with_name(text(topic)).with_partitions(partitions.collect());
+        let request = OffsetCommitRequest::default().with_group_id(text(group)).with_topics(vec![topic]);
+        self.call(7, &request, |response| {
+            response.topics[0]
+                .partitions
+                .iter()
+                .map(|partition| partition.error_code)
+                .find(|code| *code != 0)
+                .unwrap_or(0)
+        });
+    }
+
+    pub fn committed(&self, group: &str, topic: &str) -> Offsets {
+        let request = OffsetFetchRequest::default().with_group_id(text(group)).with_topics(None);
+        let topics = self.call(5, &request, |response| response.error_code).topics;
+        let partitions = topics.iter().filter(|found| found.name.as_str() == topic).flat_map(|found| &found.partitions);
+        partitions.map(|partition| (partition.partition_index, partition.committed_offset)).collect()
+    }
+
+    /// Deletes topics and groups, so that later fleets need not list them. A failure only costs that time.
+    pub fn delete_all(&self, is_selected: impl Fn(&str) -> bool) {
+        let groups = self.send(2, &ListGroupsRequest::default()).groups.into_iter().map(|group| group.group_id);
+        let groups = groups.filter(|group| is_selected(group)).collect();
+        self.send(1, &DeleteGroupsRequest::default().with_groups_names(groups));
+        let topics = self.send(7, &MetadataRequest::default().with_topics(None)).topics;
+        let topics = topics.into_iter().filter_map(|topic| topic.name).filter(|topic| is_selected(topic)).collect();
+        self.send(3, &DeleteTopicsRequest::default().with_topic_names(topics).with_timeout_ms(TIMEOUT_MS));
+    }
+}

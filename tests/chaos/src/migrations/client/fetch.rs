@@ -1,0 +1,124 @@
+//! Reads a topic like a consumer with `isolation.level=read_committed`.
+
+use bytes::{Buf, Bytes};
+use kafka_protocol::ResponseError;
+use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+use kafka_protocol::messages::fetch_response::PartitionData;
+use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
+use kafka_protocol::messages::{FetchRequest, ListOffsetsRequest};
+use kafka_protocol::records::{RecordBatchDecoder, TimestampType};
+use replisome_tests::wait;
+
+use super::{Client, ID_HEADER, RETRY_BACKOFF, TIMEOUT, text};
+use crate::migrations::model::{Offsets, Record, RecordId};
+
+const EARLIEST: i64 = -2;
+const LATEST: i64 = -1;
+const READ_UNCOMMITTED: i8 = 0;
+const READ_COMMITTED: i8 = 1;
+/// More than any partition has, so no batch is cut off.
+const FETCH_BYTES_MAX: i32 = 8 << 20;
+/// The positions of two fields in the header of a batch, which the decoder does not return.
+const LAST_OFFSET_DELTA_AT: usize = 23;
+const MAX_TIMESTAMP_AT: usize = 35;
+
+impl Client {
+    /// All records, ordered by partition and offset.
+    pub fn read(&self, topic: &str) -> Vec<Record> {
+        let mut log = Vec::new();
+        for (partition, end) in self.end_offsets(topic) {
+            log.extend(wait::until("a partition is read", TIMEOUT, || self.read_partition(topic, partition, end)));
+        }
+        log
+    }
+
+    pub fn start_offsets(&self, topic: &str) -> Offsets {
+        self.list_offsets(topic, EARLIEST, READ_COMMITTED)
+    }
+
+    pub fn end_offsets(&self, topic: &str) -> Offsets {
+        self.list_offsets(topic, LATEST, READ_UNCOMMITTED)
+    }
+
+    /// The coordinator writes the markers of a transaction after its response.
+    pub(super) fn await_markers(&self, topic: &str) {
+        wait::until_true("the transaction has ended", TIMEOUT, || {
+            wait::pass(RETRY_BACKOFF);
+            self.list_offsets(topic, LATEST, READ_COMMITTED) == self.end_offsets(topic)
+        });
+    }
+
+    fn list_offsets(&self, topic: &str, timestamp: i64, isolation_level: i8) -> Offsets {
+        let offset = |partition| (partition, self.list_offset(topic, partition, timestamp, isolation_level));
+        (0..self.partitions(topic)).map(offset).collect()
+    }
+
+    fn list_offset(&self, topic: &str, partition: i32, timestamp: i64, isolation_level: i8) -> i64 {
+        let partitions =
+            vec![ListOffsetsPartition::default().with_partition_index(partition).with_timestamp(timestamp)];
+        let request = ListOffsetsRequest::default()
+            .with_replica_id((-1).into())
+            .with_isolation_level(isolation_level)
+            .with_topics(vec![ListOffsetsTopic::default().with_name(text(topic)).with_partitions(partitions)]);
+        self.call(4, &request, |response| response.topics[0].partitions[0].error_code).topics[0].partitions[0].offset
+    }
+
+    /// `None` if retention overtakes the reader, or a response is empty.
+    fn read_partition(&self, topic: &str, partition: i32, end: i64) -> Option<Vec<Record>> {
+        let mut log = Vec::new();
+        let mut next = self.list_offset(topic, partition, EARLIEST, READ_COMMITTED);
+        while next < end {
+            let fetched = FetchPartition::default()
+                .with_partition(partition)
+                .with_fetch_offset(next)
+                .with_partition_max_bytes(FETCH_BYTES_MAX);
+            let topics = vec![FetchTopic::default().with_topic(text(topic)).with_partitions(vec![fetched])];
+            let request = FetchRequest::default().with_isolation_level(READ_COMMITTED).with_topics(topics);
+            let mut response =
+                self.call(11, &request, |response| match response.responses[0].partitions[0].error_code {
+                    code if code == ResponseError::OffsetOutOfRange.code() => 0,
+                    code => code,
+                });
+            next = decode(response.responses[0].partitions.remove(0), next, &mut log)?;
+        }
+        Some(log)
+    }
+}
+
+/// Appends the committed records from offset `first` on. Returns the offset after the last batch.
+fn decode(data: PartitionData, first: i64, log: &mut Vec<Record>) -> Option<i64> {
+    let string = |bytes: &Bytes| String::from_utf8_lossy(bytes).into_owned();
+    let mut aborted = data.aborted_transactions.unwrap_or_default();
+    let mut bytes = data.records?;
+    let mut next = None;
+    while !bytes.is_empty() {
+        let base_offset = (&bytes[..]).get_i64();
+        let max_timestamp = (&bytes[MAX_TIMESTAMP_AT..]).get_i64();
+        next = Some(base_offset + i64::from((&bytes[LAST_OFFSET_DELTA_AT..]).get_i32()) + 1);
+        for record in RecordBatchDecoder::decode(&mut bytes).expect("decode an uncompressed batch").records {
+            let transaction = aborted
+                .iter()
+                .position(|open| open.producer_id.0 == record.producer_id && open.first_offset <= record.offset);
+            if let Some(index) = transaction.filter(|_| record.control) {
+                aborted.remove(index);
+            }
+            if record.control || record.transactional && transaction.is_some() || record.offset < first {
+                continue;
+            }
+            let id = record.headers.get(ID_HEADER.as_bytes()).and_then(|id| string(id.as_ref()?).parse().ok());
+            log.push(Record {
+                id: id.unwrap_or(RecordId::MAX),
+                key: record.key.as_ref().map(string).unwrap_or_default(),
+                value: record.value.as_ref().map(string),
+                timestamp: if record.timestamp_type == TimestampType::LogAppend {
+                    max_timestamp
+                } else {
+                    record.timestamp
+                },
+                partition: data.partition_index,
+                offset: record.offset,
+            });
+        }
+    }
+    next
+}

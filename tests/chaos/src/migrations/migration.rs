@@ -1,0 +1,254 @@
+//! Takes the steps of one migration: the applications and the operator act, and the verdict gets what both see.
+//!
+//! ```text
+//! running ── a topic is held for a good reason ──> held: only checks follow
+//!    └────── a route is refused, or a step fails ──> ended
+//! ```
+
+use std::collections::BTreeSet;
+use std::panic::{self, AssertUnwindSafe};
+use std::time::{Duration, Instant};
+
+use replisome_tests::{scratch, wait};
+
+use super::applications::Applications;
+use super::choices::{Choice, Choices};
+use super::model::Harm;
+use super::operator::{Operator, Result, TIMEOUT};
+use super::outcome::{Ending, Outcome};
+use super::reports::Report;
+use super::site::{Route, Site};
+use super::steps::Step;
+use super::transcript::Transcript;
+use super::verdict::Verdict;
+
+/// How long `status` may take to show a problem, or to drop one whose cause has ended.
+const STATUS_TIMEOUT: Duration = Duration::from_secs(45);
+const STATUS_POLL_INTERVAL: Duration = Duration::from_secs(8);
+/// After this time, the operator looks whether a topic is held. It doubles, so a slow machine gets fewer commands.
+const FIRST_WAIT: Duration = Duration::from_secs(20);
+
+pub struct Migration<'a> {
+    choices: &'a Choices,
+    applications: Applications<'a>,
+    operator: Operator<'a>,
+    verdict: Verdict,
+    reports: BTreeSet<Report>,
+    /// The sites behind a route that holds its topic.
+    unfed: BTreeSet<Site>,
+    /// Whether the applications have moved since the last check.
+    has_moved: bool,
+    has_ended: bool,
+}
+
+impl<'a> Migration<'a> {
+    pub fn new(choices: &'a Choices, brokers: [&str; 3], controllers: String) -> Self {
+        let mut verdict = Verdict::default();
+        verdict.routes = choices.routes();
+        Self {
+            choices,
+            applications: Applications::new(choices, brokers),
+            operator: Operator { choices, controllers, transcript: Transcript::new(choices.seed) },
+            verdict,
+            reports: BTreeSet::new(),
+            unfed: BTreeSet::new(),
+            has_moved: false,
+            has_ended: false,
+        }
+    }
+
+    /// A failure ends only this migration, and not the others of its wave.
+    pub fn take(&mut self, step: Step) {
+        if self.skips(step) {
+            return;
+        }
+        let result = panic::catch_unwind(AssertUnwindSafe(|| self.try_take(step)));
+        let result = result.unwrap_or_else(|_| Err(format!("{step:?} has panicked; see the message above")));
+        if let Err(error) = result {
+            self.comment(error.lines().next().unwrap_or_default());
+            self.verdict.fail(format!("a step has failed: {error}"));
+            self.has_ended = true;
+        }
+    }
+
+    pub fn into_outcome(self) -> Outcome {
+        let harms = self.applications.model.harms();
+        let failures = self.verdict.into_failures(harms);
+        let ending = if !failures.is_empty() {
+            scratch::keep_all_logs();
+            Ending::Failed
+        } else if self.has_ended || !self.unfed.is_empty() {
+            Ending::Refused
+        } else if harms.is_empty() {
+            Ending::Unharmed
+        } else {
+            Ending::HarmReported
+        };
+        Outcome::new(self.choices, ending, self.operator.transcript.lines, failures)
+    }
+
+    fn skips(&self, step: Step) -> bool {
+        let is_possible = match step {
+            Step::Wait(route) => self.has_moved && !self.unfed.contains(&route.source) || self.unfed.is_empty(),
+            Step::CheckMove(_) => self.has_moved,
+            Step::CheckSites => true,
+            _ => self.unfed.is_empty(),
+        };
+        self.has_ended || !is_possible
+    }
+
+    fn try_take(&mut self, step: Step) -> Result<()> {
+        match step {
+            Step::Kafka(action) => {
+                let done = self.applications.act(action);
+                self.comment(&done);
+            }
+            Step::Fleet(fault) => self.comment(&format!("{fault:?}")),
+            Step::Add(route) => self.add(route)?,
+            Step::Remove(route) => self.operator.change("remove", route)?,
+            Step::Pause(route) => self.operator.change("pause", route)?,
+            Step::Resume(route) => self.operator.change("resume", route)?,
+            Step::Wait(route) => self.wait(route)?,
+            Step::Switch { route, now } => self.switch(route, now)?,
+            Step::Recover => {
+                let topic = self.choices.topic(Site::West) + "-recovered";
+                self.operator.recover(Route::MAIN, "{topic}-recovered")?;
+                self.applications.check_recovered(Site::East, &topic);
+                self.verdict.check_harms(self.applications.model.harms(), &[Site::East]);
+            }
+            Step::CheckMove(site) => {
+                self.applications.check_log(site);
+                self.applications.check_consumers();
+                self.verdict.check_harms(self.applications.model.harms(), &[site]);
+                self.has_moved = false;
+            }
+            Step::CheckSites => self.check_sites()?,
+            Step::Verify(route) => self.verify(route)?,
+        }
+        Ok(())
+    }
+
+    fn add(&mut self, route: Route) -> Result<()> {
+        self.note_route(route);
+        let (is_added, reports) = self.operator.add(route)?;
+        self.on_reports(reports);
+        self.has_ended = !is_added;
+        if route == Route::MAIN && self.choices.has(Choice::StartLatest) {
+            for site in route.downstream(&self.verdict.routes) {
+                self.applications.model.on_left_out(route.source, site);
+            }
+        }
+        Ok(())
+    }
+
+    fn wait(&mut self, route: Route) -> Result<()> {
+        let mut timeout = FIRST_WAIT;
+        while let Some(reasons) = self.operator.wait(route, timeout)? {
+            if let Some(hold) = reasons.iter().find(|reason| reason.is_hold(self.choices)) {
+                self.on_reports([hold.clone()]);
+                self.unfed.extend(route.downstream(&self.verdict.routes));
+                return Ok(());
+            }
+            timeout *= 2;
+            if timeout >= TIMEOUT {
+                return Err(Vec::from_iter(reasons.into_iter().map(|reason| reason.text)).join("\n"));
+            }
+        }
+        self.applications.model.on_copied(route);
+        Ok(())
+    }
+
+    fn switch(&mut self, route: Route, now: bool) -> Result<()> {
+        let checks = self.operator.switch(route, now)?;
+        let offsets_differ = checks.iter().any(|check| check.text.starts_with("offsets:"));
+        self.on_reports(checks);
+        self.note_route(route.reverse());
+        if !now {
+            self.applications.model.on_copied(route);
+        }
+        let mut offsets = self.applications.external_offsets(route.source).clone();
+        if offsets_differ || !self.choices.has(Choice::Identical) {
+            let (translated, inexact) = self.operator.translate(route, &offsets, now)?;
+            offsets = translated;
+            self.on_reports(inexact);
+        }
+        let done = self.applications.move_along(route, offsets);
+        self.comment(&done);
+        self.has_moved = true;
+        Ok(())
+    }
+
+    /// A difference excuses nothing. It is false if the applications find all records at both sites.
+    fn verify(&mut self, route: Route) -> Result<()> {
+        let sites = [route.source, route.target];
+        for site in sites {
+            self.applications.check_log(site);
+        }
+        let comparison = self.operator.verify(route)?;
+        // Applications that move must be warned by the switch.
+        self.on_reports(comparison.deleted.filter(|_| self.choices.has(Choice::Stay)));
+        let is_harmed = self.applications.model.harms().keys().any(|(site, harm)| {
+            sites.contains(site)
+                && !matches!(harm, Harm::Skipped(_) | Harm::Repeated(_) | Harm::KeyMoved | Harm::OtherClock)
+        });
+        if let Some(difference) = comparison.differences.first().filter(|_| !is_harmed) {
+            let name = self.choices.route_name(route);
+            self.verdict.fail(format!("verify of {name} reports what no application finds: {difference}"));
+        }
+        self.read_statements()
+    }
+
+    fn check_sites(&mut self) -> Result<()> {
+        // After a hold, the operator has not waited for all routes.
+        let sites =
+            if self.unfed.is_empty() { self.choices.sites().to_vec() } else { self.unfed.iter().copied().collect() };
+        for site in &sites {
+            self.applications.check_log(*site);
+        }
+        let started = Instant::now();
+        loop {
+            let problems = self.operator.problems(&self.verdict.routes)?;
+            let (caused, uncaused): (Vec<_>, Vec<_>) =
+                problems.into_iter().partition(|problem| problem.meaning(self.choices).is_some());
+            self.on_reports(caused);
+            self.read_statements()?;
+            let is_settled = uncaused.is_empty() && self.verdict.is_all_announced(self.applications.model.harms());
+            if is_settled || started.elapsed() > STATUS_TIMEOUT {
+                self.on_reports(uncaused);
+                self.verdict.check_harms(self.applications.model.harms(), &Site::ALL);
+                return Ok(());
+            }
+            wait::pass(STATUS_POLL_INTERVAL);
+        }
+    }
+
+    /// `status` names only one example of similar problems, and the example can be another migration.
+    fn read_statements(&mut self) -> Result<()> {
+        if !self.verdict.is_all_announced(self.applications.model.harms()) {
+            let mut statements = self.operator.statements(&self.verdict.routes)?;
+            statements.retain(|statement| statement.meaning(self.choices).is_some());
+            self.on_reports(statements);
+        }
+        Ok(())
+    }
+
+    fn on_reports(&mut self, reports: impl IntoIterator<Item = Report>) {
+        for report in reports {
+            self.verdict.on_report(self.choices, &report);
+            if !self.reports.contains(&report) {
+                self.comment(&format!("> {}", report.text));
+                self.reports.insert(report);
+            }
+        }
+    }
+
+    fn note_route(&mut self, route: Route) {
+        if !self.verdict.routes.contains(&route) {
+            self.verdict.routes.push(route);
+        }
+    }
+
+    fn comment(&mut self, text: &str) {
+        self.operator.transcript.push(format!("# {text}"));
+    }
+}

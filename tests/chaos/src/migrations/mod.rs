@@ -1,0 +1,100 @@
+//! Generated migrations on real brokers: each consumer gets the records, and each table the content, that it would have
+//! got without the move, or Replisome has refused or reported exactly that before.
+//!
+//! ```text
+//!                                            ┌─> applications ─> model ─── harms ───┐
+//! seed ─> choices ─> steps ─> wave ─> migration                                     ├─> verdict ─> outcome
+//!                                            └─> operator ─> commands ─── reports ──┘
+//! ```
+
+mod applications;
+mod choices;
+mod client;
+mod migration;
+mod model;
+mod operator;
+mod outcome;
+mod reports;
+mod setup;
+mod site;
+mod steps;
+mod transcript;
+mod verdict;
+mod wave;
+
+use std::ops::Range;
+use std::sync::Mutex;
+use std::{iter, thread};
+
+use replisome_tests::fleet::run_cli;
+use replisome_tests::kafka_cluster::{KafkaCluster, Options};
+
+pub use choices::BLOCK;
+use choices::{Choices, WAVE};
+use client::Client;
+use outcome::Outcome;
+use site::Site;
+
+const BROKER_PROPERTIES: &[(&str, &str)] = &[
+    ("auto.create.topics.enable", "false"),
+    ("authorizer.class.name", "org.apache.kafka.metadata.authorizer.StandardAuthorizer"),
+    ("super.users", "User:ANONYMOUS"),
+    ("broker.session.timeout.ms", "60000"),
+    ("log.initial.task.delay.ms", "0"),
+    // These make requests, cleanings and commits cheaper.
+    ("num.network.threads", "1"),
+    ("num.io.threads", "2"),
+    ("broker.heartbeat.interval.ms", "2000"),
+    ("metadata.max.idle.interval.ms", "0"),
+    ("group.coordinator.threads", "1"),
+    ("log.cleaner.dedupe.buffer.size", "2097152"),
+    ("log.cleaner.backoff.ms", "500"),
+    ("log.index.size.max.bytes", "65536"),
+    ("offsets.topic.num.partitions", "1"),
+    ("transaction.state.log.num.partitions", "1"),
+];
+
+/// Runs the migrations of these seeds on so many fleets at a time, and prints each result and a summary.
+///
+/// # Errors
+/// If the binary has a route option that no migration uses.
+pub fn run(seeds: Range<u64>, fleets: u8) -> Result<Vec<Outcome>, String> {
+    let help = run_cli(&["route", "add", "--help"], &[]).stdout;
+    if let Some(option) = setup::unknown_options(&help).first() {
+        return Err(format!(
+            "no migration uses {option}: add it to choices.rs and setup.rs in tests/chaos/src/migrations"
+        ));
+    }
+    let mut migrations = Choices::of_seeds(seeds);
+    migrations.retain(|choices| {
+        let lacking = choices.lacking_option(&help);
+        if let Some(option) = &lacking {
+            eprintln!("skipping migration {}: the binary has no {option}", choices.seed);
+        }
+        lacking.is_none()
+    });
+    let clusters = thread::scope(|scope| {
+        Site::ALL.map(|site| scope.spawn(move || start_cluster(site))).map(|thread| thread.join().expect("start Kafka"))
+    });
+    let mut outcomes = run_waves(&migrations, fleets, clusters.each_ref().map(KafkaCluster::bootstrap));
+    outcomes.sort_by_key(|outcome| outcome.seed);
+    eprintln!("{}", outcome::summary(&migrations, &outcomes));
+    Ok(outcomes)
+}
+
+fn start_cluster(site: Site) -> KafkaCluster {
+    let cluster =
+        KafkaCluster::start(&site.to_string(), Options { properties: BROKER_PROPERTIES, ..Options::default() });
+    Client::connect(cluster.bootstrap()).start_coordinators();
+    cluster
+}
+
+fn run_waves(migrations: &[Choices], fleets: u8, brokers: [&str; 3]) -> Vec<Outcome> {
+    let waves = Mutex::new(migrations.chunk_by(|one, next| one.seed / WAVE == next.seed / WAVE));
+    let next_wave = || waves.lock().expect("no thread panics with the lock").next();
+    let run_fleets = || Vec::from_iter(iter::from_fn(next_wave).flat_map(|wave| wave::run(wave, brokers)));
+    thread::scope(|scope| {
+        let threads = Vec::from_iter((0..fleets).map(|_| scope.spawn(run_fleets)));
+        threads.into_iter().flat_map(|thread| thread.join().expect("run a fleet")).collect()
+    })
+}

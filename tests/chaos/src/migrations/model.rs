@@ -1,0 +1,256 @@
+//! The oracle: what applications would have got without a move. Pure.
+//!
+//! It has the journal of the producers, and knows what their own topics may delete. It compares that with what readers
+//! find at a site, and each difference is a harm. It knows neither the product nor the choices of a migration.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::site::{Route, Site};
+
+/// Grows with each record of a migration.
+pub type RecordId = u32;
+/// The next offset to read in each partition. A consumer starts any other partition at its first record.
+pub type Offsets = BTreeMap<i32, i64>;
+
+/// A committed record.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Record {
+    pub id: RecordId,
+    pub key: String,
+    /// `None` for a tombstone.
+    pub value: Option<String>,
+    pub timestamp: i64,
+    pub partition: i32,
+    pub offset: i64,
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Harm {
+    /// The site lacks a record, and no command has said that it has arrived.
+    Uncopied,
+    /// The site lacks a record that it should have by now.
+    Lost,
+    /// An uncopied record is not among the recovered ones.
+    Unrecovered,
+    /// The record was never committed, or is not meant for this site.
+    Foreign,
+    Duplicated,
+    Reordered,
+    /// It has another key, value or partition.
+    Changed,
+    /// The copy has another timestamp than the original.
+    Restamped,
+    /// A table has an outdated value for the key of this record.
+    StaleKey,
+    /// The producer has put the key into another partition than it would have.
+    KeyMoved,
+    /// The record has the producer's time in place of the broker's, or the reverse.
+    OtherClock,
+    Skipped(Consumer),
+    Repeated(Consumer),
+}
+
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Consumer {
+    Group,
+    /// It keeps its offsets outside Kafka.
+    External,
+}
+
+/// The topic of a producer, as it would be without a move.
+#[derive(Clone, Debug, Default)]
+pub struct Topic {
+    pub partitions: i32,
+    pub is_compacted: bool,
+    pub drops_tombstones: bool,
+    pub has_broker_time: bool,
+    /// The sites whose readers expect its records.
+    pub readers: BTreeSet<Site>,
+}
+
+/// A record that a broker has acknowledged.
+pub struct Write {
+    /// Where its producer has started.
+    pub origin: Site,
+    pub site: Site,
+    pub key_hash: i32,
+    pub has_broker_time: bool,
+    pub record: Record,
+}
+
+#[derive(Default)]
+pub struct Model {
+    /// By the origin of the producer.
+    pub topics: BTreeMap<Site, Topic>,
+    journal: BTreeMap<RecordId, Write>,
+    /// The last record of each key in each partition.
+    latest: BTreeMap<(i32, String), RecordId>,
+    expired: BTreeSet<RecordId>,
+    arrived: BTreeSet<(Site, RecordId)>,
+    /// What the operator has chosen not to copy.
+    left_out: BTreeSet<(Site, RecordId)>,
+    consumed: BTreeSet<(Consumer, RecordId)>,
+    /// What a consumer has missed at an earlier move.
+    missed: BTreeSet<(Consumer, RecordId)>,
+    harms: BTreeMap<(Site, Harm), BTreeSet<RecordId>>,
+}
+
+impl Model {
+    pub fn harms(&self) -> &BTreeMap<(Site, Harm), BTreeSet<RecordId>> {
+        &self.harms
+    }
+
+    pub fn on_write(&mut self, write: Write) {
+        let Record { id, partition, .. } = write.record;
+        if partition != write.key_hash % self.topics[&write.origin].partitions {
+            self.add(write.site, Harm::KeyMoved, id);
+        }
+        if write.has_broker_time != self.topics[&write.origin].has_broker_time {
+            self.add(write.site, Harm::OtherClock, id);
+        }
+        self.arrived.insert((write.site, id));
+        self.latest.insert((partition, write.record.key.clone()), id);
+        self.journal.insert(id, write);
+    }
+
+    /// A producer gives up its records from before this time.
+    pub fn on_expiry(&mut self, origin: Site, timestamp: i64) {
+        let expired =
+            self.journal.values().filter(|write| write.origin == origin && write.record.timestamp < timestamp);
+        self.expired.extend(expired.map(|write| write.record.id));
+    }
+
+    /// A command has said that the target has all records of the source.
+    pub fn on_copied(&mut self, route: Route) {
+        for id in self.arrived_at(route.source) {
+            self.arrived.insert((route.target, id));
+        }
+    }
+
+    /// The operator does not want the present records of `source` at `site`.
+    pub fn on_left_out(&mut self, source: Site, site: Site) {
+        for id in self.arrived_at(source) {
+            self.left_out.insert((site, id));
+        }
+    }
+
+    pub fn on_consumed(&mut self, consumer: Consumer, id: RecordId) {
+        self.consumed.insert((consumer, id));
+    }
+
+    /// Whether the topic of its producer must still have this record.
+    pub fn is_retained(&self, id: RecordId) -> bool {
+        let Some(Write { origin, record, .. }) = self.journal.get(&id) else { return false };
+        let topic = &self.topics[origin];
+        let is_replaced = self.latest[&(record.partition, record.key.clone())] != id;
+        let is_cleanable = is_replaced || record.value.is_none() && topic.drops_tombstones;
+        !(self.expired.contains(&id) || topic.is_compacted && is_cleanable)
+    }
+
+    /// A new consumer reads all records of a site, and builds a table from them.
+    pub fn check_log(&mut self, site: Site, log: &[Record]) {
+        let mut found = Vec::new();
+        let mut seen = BTreeSet::new();
+        let mut previous = BTreeMap::new();
+        let mut table = BTreeMap::new();
+        for record in log {
+            let write = self.journal.get(&record.id).filter(|write| self.is_for(write, site));
+            let Some(Write { origin, record: original, .. }) = write else {
+                found.push((Harm::Foreign, record.id));
+                continue;
+            };
+            if !seen.insert(record.id) {
+                found.push((Harm::Duplicated, record.id));
+            } else if previous.insert((origin, record.partition), record.id) > Some(record.id) {
+                found.push((Harm::Reordered, record.id));
+            }
+            if record.key != original.key || record.value != original.value || record.partition != original.partition {
+                found.push((Harm::Changed, record.id));
+            }
+            if record.timestamp != original.timestamp {
+                found.push((Harm::Restamped, record.id));
+            }
+            table.insert((record.partition, record.key.clone()), &record.value);
+        }
+        for (&id, write) in &self.journal {
+            if !self.is_for(write, site) || self.left_out.contains(&(site, id)) {
+                continue;
+            }
+            let key = (write.record.partition, write.record.key.clone());
+            let is_in_table = self.topics[&write.origin].is_compacted && self.latest[&key] == id;
+            let harm = if self.is_retained(id) && !seen.contains(&id) {
+                Harm::Lost
+            } else if is_in_table && table.get(&key).is_some_and(|value| **value != write.record.value) {
+                Harm::StaleKey
+            } else {
+                continue;
+            };
+            found.push((if self.has_arrived(site, id) { harm } else { Harm::Uncopied }, id));
+        }
+        for (harm, id) in found {
+            self.add(site, harm, id);
+        }
+    }
+
+    /// A consumer of the producers from `origins` continues at these offsets of another site.
+    pub fn check_consumer(
+        &mut self,
+        consumer: Consumer,
+        origins: &[Site],
+        site: Site,
+        offsets: &Offsets,
+        log: &[Record],
+    ) {
+        let is_ahead = |record: &&Record| offsets.get(&record.partition).is_none_or(|next| record.offset >= *next);
+        let ahead: BTreeSet<RecordId> = log.iter().filter(is_ahead).map(|record| record.id).collect();
+        let writes = self.journal.values().filter(|write| origins.contains(&write.origin));
+        for id in Vec::from_iter(writes.map(|write| write.record.id)) {
+            if ahead.contains(&id) {
+                if self.consumed.remove(&(consumer, id)) {
+                    self.add(site, Harm::Repeated(consumer), id);
+                }
+                continue;
+            }
+            if self.consumed.contains(&(consumer, id)) || !self.is_retained(id) {
+                continue;
+            }
+            let is_new = self.missed.insert((consumer, id));
+            // `check_log` finds absent records. Only for a group can others know that they were unread.
+            let is_present = log.iter().any(|record| record.id == id);
+            if is_new && (is_present || consumer == Consumer::Group && self.has_arrived(site, id)) {
+                self.add(site, Harm::Skipped(consumer), id);
+            }
+        }
+    }
+
+    /// The owners of the applications look for the uncopied records of a site in this log.
+    pub fn check_recovered(&mut self, site: Site, log: &[Record]) {
+        for id in self.harms.get(&(site, Harm::Uncopied)).cloned().unwrap_or_default() {
+            if self.is_retained(id) && !log.iter().any(|record| record.id == id) {
+                self.add(site, Harm::Unrecovered, id);
+            }
+        }
+    }
+
+    fn is_for(&self, write: &Write, site: Site) -> bool {
+        self.topics[&write.origin].readers.contains(&site)
+    }
+
+    /// A record that a move has left behind stays there, whatever is copied later.
+    fn has_arrived(&self, site: Site, id: RecordId) -> bool {
+        let was_uncopied = self.harms.get(&(site, Harm::Uncopied)).is_some_and(|ids| ids.contains(&id));
+        self.arrived.contains(&(site, id)) && !was_uncopied
+    }
+
+    fn arrived_at(&self, site: Site) -> Vec<RecordId> {
+        self.journal.keys().copied().filter(|id| self.has_arrived(site, *id)).collect()
+    }
+
+    fn add(&mut self, site: Site, harm: Harm, id: RecordId) {
+        self.harms.entry((site, harm)).or_default().insert(id);
+    }
+}
+
+#[cfg(test)]
+#[path = "model_test.rs"]
+mod tests;

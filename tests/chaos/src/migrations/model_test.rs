@@ -1,0 +1,117 @@
+use super::Site::{East, North, West};
+use super::*;
+
+/// The records 0 to 3: `a` is replaced, and `b` deleted.
+fn record(id: RecordId) -> Record {
+    let key = ["a", "b"][id as usize % 2].to_owned();
+    Record { id, key, value: (id != 3).then(|| id.to_string()), timestamp: id.into(), partition: 0, offset: id.into() }
+}
+
+fn log(ids: &[RecordId]) -> Vec<Record> {
+    ids.iter().zip(0..).map(|(id, offset)| Record { offset, ..record(*id) }).collect()
+}
+
+fn written(topic: Topic) -> Model {
+    let mut model = Model::default();
+    model.topics.insert(West, Topic { partitions: 2, readers: [West, East].into(), ..topic });
+    for id in 0..4 {
+        model.on_write(Write { origin: West, site: West, key_hash: 2, has_broker_time: false, record: record(id) });
+    }
+    model
+}
+
+fn copied(topic: Topic) -> Model {
+    let mut model = written(topic);
+    model.on_copied(Route::MAIN);
+    model
+}
+
+fn harms(model: &Model) -> Vec<(Harm, RecordId)> {
+    model.harms().iter().flat_map(|((_, harm), ids)| ids.iter().map(|id| (*harm, *id))).collect()
+}
+
+fn harms_of_log(mut model: Model, ids: &[RecordId]) -> Vec<(Harm, RecordId)> {
+    model.check_log(East, &log(ids));
+    harms(&model)
+}
+
+#[test]
+fn a_reader_needs_each_record_once_and_in_order() {
+    let check = |ids| harms_of_log(copied(Topic::default()), ids);
+    assert_eq!(check(&[0, 1, 2, 3]), []);
+    assert_eq!(check(&[1, 2, 3]), [(Harm::Lost, 0)]);
+    assert_eq!(check(&[0, 1, 2, 1, 3]), [(Harm::Duplicated, 1)]);
+    assert_eq!(check(&[0, 2, 1, 3]), [(Harm::Reordered, 1)]);
+    assert_eq!(check(&[0, 1, 2, 3, 9]), [(Harm::Foreign, 9)]);
+}
+
+#[test]
+fn a_copy_must_be_equal_and_at_a_site_that_expects_it() {
+    let mut model = copied(Topic::default());
+    let mut copies = log(&[0, 1, 2, 3]);
+    copies[1].value = None;
+    copies[2].timestamp = 7;
+    model.check_log(East, &copies);
+    model.check_log(North, &log(&[0]));
+    assert_eq!(harms(&model), [(Harm::Changed, 1), (Harm::Restamped, 2), (Harm::Foreign, 0)]);
+}
+
+#[test]
+fn a_table_needs_the_last_value_of_each_key() {
+    let check = |drops_tombstones, ids| {
+        harms_of_log(copied(Topic { is_compacted: true, drops_tombstones, ..Topic::default() }), ids)
+    };
+    assert_eq!(check(true, &[2]), []);
+    assert_eq!(check(true, &[1, 2]), [(Harm::StaleKey, 3)]);
+    assert_eq!(check(true, &[0]), [(Harm::Lost, 2)]);
+    assert_eq!(check(false, &[2]), [(Harm::Lost, 3)]);
+}
+
+#[test]
+fn only_the_retention_of_its_own_producer_may_delete_a_record() {
+    let mut model = copied(Topic::default());
+    model.on_expiry(West, 1);
+    model.on_expiry(North, 9);
+    assert_eq!(harms_of_log(model, &[2, 3]), [(Harm::Lost, 1)]);
+}
+
+#[test]
+fn records_that_a_failover_leaves_behind_must_be_recovered() {
+    let mut model = written(Topic::default());
+    model.check_log(East, &log(&[0, 1]));
+    model.check_recovered(East, &log(&[2]));
+    model.on_copied(Route::MAIN);
+    assert_eq!(harms_of_log(model, &[0, 1]), [(Harm::Uncopied, 2), (Harm::Uncopied, 3), (Harm::Unrecovered, 3)]);
+}
+
+#[test]
+fn a_consumer_continues_with_its_next_record() {
+    let check = |offsets: Offsets| {
+        let mut model = copied(Topic::default());
+        model.on_consumed(Consumer::Group, 0);
+        model.check_consumer(Consumer::Group, &[West], East, &offsets, &log(&[0, 1, 2, 3]));
+        harms(&model)
+    };
+    assert_eq!(check([(0, 1)].into()), []);
+    assert_eq!(check([(0, 2)].into()), [(Harm::Skipped(Consumer::Group), 1)]);
+    assert_eq!(check([].into()), [(Harm::Repeated(Consumer::Group), 0)]);
+}
+
+#[test]
+fn records_that_are_left_out_harm_only_a_group_that_has_not_read_them() {
+    let mut model = copied(Topic::default());
+    model.on_left_out(West, East);
+    for id in 0..3 {
+        model.on_consumed(Consumer::Group, id);
+    }
+    model.check_consumer(Consumer::Group, &[West], East, &Offsets::new(), &[]);
+    assert_eq!(harms_of_log(model, &[]), [(Harm::Skipped(Consumer::Group), 3)]);
+}
+
+#[test]
+fn a_producer_keeps_its_partitions_and_its_clock() {
+    let mut model = copied(Topic::default());
+    let record = Record { partition: 2, ..record(4) };
+    model.on_write(Write { origin: West, site: East, key_hash: 2, has_broker_time: true, record });
+    assert_eq!(harms(&model), [(Harm::KeyMoved, 4), (Harm::OtherClock, 4)]);
+}

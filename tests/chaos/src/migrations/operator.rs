@@ -1,0 +1,227 @@
+//! Runs the commands of one migration, and turns their output into reports. Never judges a report.
+
+use std::process::Command;
+use std::time::{Duration, Instant};
+
+use replisome_tests::fleet::Output;
+use replisome_tests::process::binary;
+use replisome_tests::wait;
+use serde_json::Value;
+
+use super::choices::Choices;
+use super::model::Offsets;
+use super::reports::Report;
+use super::site::Route;
+use super::transcript::Transcript;
+
+/// For anything that a healthy fleet does, on an overloaded machine.
+pub const TIMEOUT: Duration = Duration::from_secs(120);
+const REPEAT_INTERVAL: Duration = Duration::from_secs(2);
+const FAILED: i32 = 1;
+const NOT_FOUND: i32 = 3;
+const CONFLICT: i32 = 4;
+const TIMED_OUT: i32 = 7;
+
+pub struct Operator<'a> {
+    pub choices: &'a Choices,
+    pub controllers: String,
+    pub transcript: Transcript,
+}
+
+/// A command has ended in a way that the operator cannot handle.
+pub type Result<T> = std::result::Result<T, String>;
+
+/// The result of `verify`.
+pub struct Comparison {
+    pub differences: Vec<Value>,
+    pub deleted: Option<Report>,
+}
+
+impl Operator<'_> {
+    /// Returns whether the route is added, and the notes or the refusal.
+    pub fn add(&mut self, route: Route) -> Result<(bool, Vec<Report>)> {
+        let flags = self.choices.route_flags(route).join(" ");
+        let command = format!("route add {} {flags}", self.choices.route_name(route));
+
+        // A slow broker leaves the outcome open, and the command asks to be repeated.
+        let output = self.repeat_while("some offsets may be taken over", &command, &[CONFLICT])?;
+        if output.code == CONFLICT {
+            return Ok((false, vec![Report::new(route, format!("refused: {}", output.stderr.trim()))]));
+        }
+        let notes = output.stderr.lines().filter(|line| line.starts_with("note:") || line.starts_with("warning:"));
+        Ok((true, notes.map(|note| Report::new(route, note)).collect()))
+    }
+
+    pub fn change(&mut self, verb: &str, route: Route) -> Result<()> {
+        self.run(&format!("route {verb} {}", self.choices.route_name(route)), &[]).map(drop)
+    }
+
+    ///  Returns `None` if all records are copied, and otherwise the reasons.
+    pub fn wait(&mut self, route: Route, timeout: Duration) -> Result<Option<Vec<Report>>> {
+        /// A slow leader looks like none.
+        const NO_LEADER: i32 = 6;
+        let name = self.choices.route_name(route);
+        let output = self.run(&format!("route wait {name} --timeout {timeout:?}"), &[TIMED_OUT, NO_LEADER])?;
+        if output.code == 0 {
+            return Ok(None);
+        }
+        let mut reasons = vec![Report::new(route, output.stderr.trim())];
+        for noun in ["topic", "assignment"] {
+            let rows = self.query(&format!("{noun} list --route {name}"))?;
+            if let Some(failed) = items(&rows).iter().find(|row| row["state"] == "failed") {
+                return Err(format!("a partition of route {name} has failed: {}", failed["reason"]["text"]));
+            }
+            if items(&rows).iter().any(|row| row["state"] == "paused") {
+                reasons.push(Report::new(route, "held as paused"));
+            }
+            for reason in items(&rows).iter().map(|row| &row["reason"]).filter(|reason| reason.is_object()) {
+                reasons
+                    .push(Report::new(route, format!("held as {}: {}", text(&reason["kind"]), text(&reason["text"]))));
+            }
+        }
+        Ok(Some(reasons))
+    }
+
+    /// Switches, and accepts each risk that a refusal names. Returns the checks that are not `ok`.
+    pub fn switch(&mut self, route: Route, now: bool) -> Result<Vec<Report>> {
+        let [name, back] = [route, route.reverse()].map(|route| self.choices.route_name(route));
+        let when = if now { "--now".to_owned() } else { format!("--wait {TIMEOUT:?}") };
+        let mut command = format!("route switch {name} --back {back} {when}");
+        let mut refusal = None;
+        let switched = loop {
+            let output = self.run(&command, &[CONFLICT])?;
+            if output.code == 0 {
+                break output.json();
+            }
+            let risks =
+                output.stderr.rsplit_once("--accept ").and_then(|(_, rest)| rest.split([';', ' ', '\n']).next());
+            let risks = risks.filter(|risks| !command.contains(risks)).ok_or_else(|| output.to_string())?;
+            command += &format!(" --accept {risks}");
+            refusal = Some(output.stderr);
+        };
+        let checks = items(&switched["checks"]);
+        if let Some(refusal) = refusal.filter(|_| !checks.iter().any(|check| check["result"] == "accepted")) {
+            return Err(format!("the switch was refused, and then had nothing to accept:\n{refusal}"));
+        }
+        let report = |check: &Value| {
+            let text = format!("{}: {} {}", text(&check["check"]), text(&check["detail"]), check["names"]);
+            Report { is_failover: now, ..Report::new(route, text) }
+        };
+        Ok(checks.iter().filter(|check| check["result"] != "ok").map(report).collect())
+    }
+
+    /// Returns the offsets at the target, and the reasons why some are not exact.
+    pub fn translate(&mut self, route: Route, offsets: &Offsets, is_failover: bool) -> Result<(Offsets, Vec<Report>)> {
+        let wait = if is_failover { Duration::from_secs(1) } else { TIMEOUT };
+        let mut command = format!("offset translate --route {} --wait {wait:?}", self.choices.route_name(route));
+        for (partition, offset) in offsets {
+            command += &format!(" {}:{partition}:{offset}", self.choices.topic(route.source));
+        }
+        let rows = self.run(&command, &[])?.json();
+        let offset = |row: &Value| Some((row["partition"].as_i64()? as i32, row["target_offset"].as_i64()?));
+        let report =
+            |row: &Value| Report { is_failover, ..Report::new(route, format!("not exact: {}", text(&row["reason"]))) };
+        let inexact = items(&rows).iter().filter(|row| row["exact"] != true);
+        Ok((items(&rows).iter().filter_map(offset).collect(), inexact.map(report).collect()))
+    }
+
+    pub fn recover(&mut self, route: Route, template: &str) -> Result<()> {
+        self.run(&format!("route recover {} --to {template}", self.choices.route_name(route)), &[]).map(drop)
+    }
+
+    pub fn verify(&mut self, route: Route) -> Result<Comparison> {
+        let command = format!("verify --route {} --allow-empty", self.choices.route_name(route));
+        // A reverse route with nothing to copy has no lag even before the leader has found its topics.
+        let output = self.repeat_while("copies no topic", &command, &[FAILED, NOT_FOUND])?;
+        let result: Value = serde_json::from_str(&output.stdout).map_err(|_| output.to_string())?;
+        let differences = items(&result["differences"]).to_vec();
+        let deleted = result["deleted"].as_u64().filter(|records| *records > 0);
+        if output.code != 0 && differences.is_empty() && deleted.is_none() {
+            return Err(output.to_string());
+        }
+        Ok(Comparison {
+            differences,
+            deleted: deleted.map(|records| Report::new(route, format!("verify: {records} deleted"))),
+        })
+    }
+
+    /// The problems of `status` that name a route or a topic of this migration.
+    pub fn problems(&self, routes: &[Route]) -> Result<Vec<Report>> {
+        let status = self.query("status")?;
+        let problems = items(&status["problems"]).iter().map(|problem| text(&problem["what"]));
+        let report = |what: &str| {
+            let named = routes.iter().filter_map(|route| Some((what.find(&self.choices.route_name(*route))?, *route)));
+            let by_target = routes.iter().find(|route| what.contains(&format!("cluster {}", route.target)));
+            let route = named.min().map(|(_, route)| route).or(by_target.copied()).unwrap_or(Route::MAIN);
+            Report::new(route, format!("problem: {what}"))
+        };
+        Ok(problems.filter(|what| what.contains(&self.choices.prefix())).map(report).collect())
+    }
+
+    /// What is said without being a warning: the events of topics, and the guarantees of the routes.
+    pub fn statements(&self, routes: &[Route]) -> Result<Vec<Report>> {
+        let described = self.query("route list")?;
+        let mut statements = Vec::new();
+        for &route in routes {
+            let name = self.choices.route_name(route);
+            let Some(row) = items(&described).iter().find(|row| row["name"] == name) else { continue };
+            statements.push(Report::new(route, format!("delivery: {}", text(&row["delivery"]))));
+            for event in items(&self.query(&format!("event list --route {name}"))?) {
+                statements.push(Report::new(route, format!("event: {}", text(&event["text"]))));
+            }
+        }
+        Ok(statements)
+    }
+
+    fn repeat_while(&mut self, error: &str, command: &str, other_codes: &[i32]) -> Result<Output> {
+        let started = Instant::now();
+        loop {
+            let output = self.run(command, other_codes)?;
+            if !output.stderr.contains(error) || started.elapsed() > TIMEOUT {
+                return Ok(output);
+            }
+            wait::pass(REPEAT_INTERVAL);
+        }
+    }
+
+    fn run(&mut self, command: &str, other_codes: &[i32]) -> Result<Output> {
+        self.transcript.push(format!("replisome {command}"));
+        self.execute(command, other_codes)
+    }
+
+    fn query(&self, command: &str) -> Result<Value> {
+        Ok(self.execute(command, &[])?.json())
+    }
+
+    /// Blocks until the command ends. To poll dozens of processes would take much of a core.
+    fn execute(&self, command: &str, other_codes: &[i32]) -> Result<Output> {
+        let mut process = Command::new("timeout");
+        process
+            .arg("--foreground")
+            .arg(format!("{:?}", 3 * TIMEOUT))
+            .arg(binary())
+            .args(command.split(' ').map(|word| word.trim_matches('\'')));
+        process.args(["-o", "json", "--controllers", &self.controllers]);
+        if !command.contains("--timeout") {
+            process.arg(format!("--timeout={TIMEOUT:?}"));
+        }
+        let started = Instant::now();
+        let ended = process.output().map_err(|error| format!("`{command}`: {error}"))?;
+        let output = Output {
+            command: command.to_owned(),
+            code: ended.status.code().unwrap_or(-1),
+            stdout: String::from_utf8_lossy(&ended.stdout).into_owned(),
+            stderr: String::from_utf8_lossy(&ended.stderr).into_owned(),
+            took: started.elapsed(),
+        };
+        if output.code == 0 || other_codes.contains(&output.code) { Ok(output) } else { Err(output.to_string()) }
+    }
+}
+
+fn items(list: &Value) -> &[Value] {
+    list.as_array().unwrap_or_else(|| panic!("no list: {list}"))
+}
+
+fn text(value: &Value) -> &str {
+    value.as_str().unwrap_or_else(|| panic!("no text: {value}"))
+}

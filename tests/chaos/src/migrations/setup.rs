@@ -1,0 +1,167 @@
+//! The names, the topology, the topic settings and the route flags that follow from the choices. Pure.
+
+use std::collections::BTreeSet;
+
+use super::choices::Choice::*;
+use super::choices::{BLOCK, Choices};
+use super::site::Site::{East, North, West};
+use super::site::{Route, Site};
+
+pub type Setting = (&'static str, &'static str);
+
+pub const PARTITIONS: i32 = 2;
+/// Twenty minutes: far less than the age of old records, and far more than the duration of a migration.
+pub const SHORT_RETENTION: Setting = ("retention.ms", "1200000");
+pub const OLD_RECORD_AGE_MS: i64 = 2_400_000;
+/// Each write closes a segment, which is then cleaned.
+pub const COMPACTION: [Setting; 3] =
+    [("cleanup.policy", "compact"), ("segment.ms", "100"), ("min.cleanable.dirty.ratio", "0.0001")];
+pub const POOL: &str = "migrations";
+
+impl Choices {
+    /// The beginning of each name. No name of another migration contains it.
+    pub fn prefix(&self) -> String {
+        format!("mig{}-", self.seed)
+    }
+
+    pub fn topic(&self, site: Site) -> String {
+        self.prefix() + if site == East && self.has(Renamed) { "new-orders" } else { "orders" }
+    }
+
+    pub fn group(&self) -> String {
+        self.prefix() + "billing"
+    }
+
+    /// The group of an earlier replicator, which has copied nothing.
+    pub fn mirror_group(&self) -> String {
+        self.prefix() + "mirror"
+    }
+
+    pub fn route_name(&self, route: Route) -> String {
+        format!("{}{}-{}", self.prefix(), route.source, route.target)
+    }
+
+    /// The first routes, in the order in which records pass them.
+    pub fn routes(&self) -> Vec<Route> {
+        match self.all[0] {
+            FanOut => vec![Route::MAIN, West.to(North)],
+            ChainHead => vec![Route::MAIN, East.to(North)],
+            ChainTail => vec![North.to(West), Route::MAIN],
+            Aggregate => vec![Route::MAIN, North.to(East)],
+            BothDirections => vec![Route::MAIN, East.to(West)],
+            _ => vec![Route::MAIN],
+        }
+    }
+
+    pub fn sites(&self) -> &'static [Site] {
+        if self.has_any(&[Pair, BothDirections]) { &[West, East] } else { &Site::ALL }
+    }
+
+    /// Where producers start.
+    pub fn origins(&self) -> &'static [Site] {
+        match self.all[0] {
+            ChainTail => &[North],
+            Aggregate => &[West, North],
+            BothDirections => &[West, East],
+            _ => &[West],
+        }
+    }
+
+    /// Where the owner of the first producer changes its topic. With both directions, one application has both topics.
+    pub fn owned_sites(&self) -> &'static [Site] {
+        if self.has(BothDirections) { self.origins() } else { &self.origins()[..1] }
+    }
+
+    pub fn topic_settings(&self, site: Site) -> Vec<Setting> {
+        // Old and new records get different segments.
+        let mut settings = if self.is_compacted() { COMPACTION.to_vec() } else { vec![("segment.ms", "600000")] };
+        for choice in &self.all {
+            match choice {
+                ShortTombstones => settings.push(("delete.retention.ms", "1000")),
+                SmallRetention => {
+                    settings.retain(|(key, _)| *key != "cleanup.policy");
+                    settings.extend([("cleanup.policy", "compact,delete"), ("retention.bytes", "32768")]);
+                }
+                ShortRetention => settings.push(SHORT_RETENTION),
+                LogAppendTime if self.origins().contains(&site) => {
+                    settings.push(("message.timestamp.type", "LogAppendTime"));
+                }
+                _ => {}
+            }
+        }
+        settings
+    }
+
+    /// The flags of `route add`, each with its value.
+    pub fn route_flags(&self, route: Route) -> Vec<String> {
+        let Route { source, target } = route;
+        let prefix = self.prefix();
+        let mut flags = vec![
+            format!("--source {source} --target {target} --pool {POOL}"),
+            format!("--include '{prefix}(?:new-)?(.+)' --exclude .+-recovered"),
+        ];
+        if self.topic(source) != self.topic(target) {
+            flags.push(format!("--rename {}", self.topic(target).replace("orders", "{1}")));
+        }
+        if !self.has(NoGroups) {
+            flags.push(format!("--groups {prefix}.+ --exclude-groups {}", self.mirror_group()));
+        }
+        for choice in &self.all {
+            let flag = match choice {
+                RewindGroups => "--rewind-groups on",
+                Mm2Checkpoints => "--mm2-checkpoints on",
+                Identical => "--offsets identical",
+                Provenance => "--provenance header",
+                EngineRecords => "--engine records",
+                StartLatest if route == Route::MAIN => "--start latest",
+                TakeOverGroup if route == Route::MAIN => &format!("--take-over-group {}", self.mirror_group()),
+                Unmanaged => "--manage-topics off",
+                FixedSettings => "--follow-settings off",
+                KeepOnDelete => "--on-delete keep --on-delete-after 1s",
+                DeleteOnDelete => "--on-delete delete --on-delete-after 1s",
+                ExactlyOnce => "--delivery exactly-once",
+                Acls => "--acls on",
+                RateLimit => "--rate-limit 64KiB",
+                Continue => "--continue",
+                _ => continue,
+            };
+            flags.push(flag.to_owned());
+        }
+        flags
+    }
+
+    /// An option of this migration that the help of `route add` lacks, as that of an earlier release can.
+    pub fn lacking_option(&self, help: &str) -> Option<String> {
+        let flags = self.route_flags(Route::MAIN).join(" ");
+        flags.split(' ').find(|word| word.starts_with("--") && !help.contains(word)).map(str::to_owned)
+    }
+}
+
+/// The route options in the help of `route add` that no migration uses.
+pub fn unknown_options(help: &str) -> Vec<&str> {
+    let flags = Vec::from_iter(Choices::of_seeds(0..BLOCK).iter().flat_map(|choices| choices.route_flags(Route::MAIN)));
+    let known: BTreeSet<&str> = flags.iter().flat_map(|flag| flag.split(' ')).collect();
+    let lines = help.lines().take_while(|line| *line != "Fleet options:");
+    // A long flag begins in the seventh column, after the short one.
+    let words = lines.filter_map(|line| line.get(6..)?.split(' ').next());
+    let options = Vec::from_iter(words.filter(|word| word.starts_with("--") && *word != "--help"));
+    assert!(options.contains(&"--source"), "the help has another layout:\n{help}");
+    options.into_iter().filter(|option| !known.contains(option)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn a_new_route_option_is_unknown() {
+        let help = [
+            "Options:",
+            "      --source <CLUSTER>  Source cluster",
+            "  -s, --shuffle <on|off>  Mix the records, unlike",
+            "                          --sort",
+            "      --acls <on|off>     Copy ACLs",
+            "Fleet options:",
+            "      --tls <DIR>         Certificates",
+        ];
+        assert_eq!(super::unknown_options(&help.join("\n")), ["--shuffle"]);
+    }
+}

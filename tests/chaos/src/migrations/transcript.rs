@@ -1,0 +1,25 @@
+//! The commands of a migration, and what happens between them. A log has the same lines with their times, to compare
+//! them with the logs of the fleet.
+
+use std::io::Write;
+use std::time::UNIX_EPOCH;
+
+use replisome_tests::scratch::Scratch;
+
+pub struct Transcript {
+    pub lines: Vec<String>,
+    scratch: Scratch,
+}
+
+impl Transcript {
+    pub fn new(seed: u64) -> Self {
+        Self { lines: Vec::new(), scratch: Scratch::new(&format!("migration-{seed}")) }
+    }
+
+    pub fn push(&mut self, line: String) {
+        let seconds = UNIX_EPOCH.elapsed().expect("the clock is after 1970").as_secs();
+        let time = format!("{:02}:{:02}:{:02}", seconds / 3_600 % 24, seconds / 60 % 60, seconds % 60);
+        writeln!(self.scratch.log("steps.log"), "{time} {line}").expect("write the log");
+        self.lines.push(line);
+    }
+}

@@ -1,0 +1,104 @@
+//! A wave: migrations with the same faults, which share a fleet of one controller and one worker. Each has a thread,
+//! and they meet at each fault. So a migration has the same steps in a wave as alone.
+
+use std::thread;
+
+use replisome_tests::fleet::{Fleet, Node};
+use replisome_tests::proxy::Proxy;
+
+use super::choices::Choices;
+use super::client::Client;
+use super::migration::Migration;
+use super::outcome::Outcome;
+use super::setup::POOL;
+use super::site::Site;
+use super::steps::{self, Fault, Step};
+
+pub fn run(wave: &[Choices], brokers: [&str; 3]) -> Vec<Outcome> {
+    let faults = Vec::from_iter(steps::of(&wave[0]).iter().filter_map(Step::fault));
+    let west = Proxy::to(brokers[Site::West as usize]);
+    let mut addresses = brokers;
+    if faults.contains(&Fault::LoseWest) {
+        addresses[Site::West as usize] = west.bootstrap();
+    }
+    let mut fleet = start_fleet(addresses);
+    let mut members = Vec::from_iter(wave.iter().map(|choices| Member {
+        migration: Migration::new(choices, brokers, fleet.addresses().join(",")),
+        steps: steps::of(choices),
+    }));
+    let next_fault = |steps: &[Step]| steps.iter().position(|step| step.fault().is_some()).expect("a fault");
+    for fault in &faults {
+        advance(&mut members, |steps| next_fault(steps).saturating_sub(1));
+        // All take their last step together, so that the fault hits records in flight.
+        advance(&mut members, |steps| next_fault(steps) + 1);
+        match fault {
+            Fault::KillLeader => {
+                restart(&mut fleet.controllers[0]);
+                fleet.leader();
+            }
+            Fault::KillWorker => restart(&mut fleet.workers[0]),
+            Fault::LoseWest => west.set_down(true),
+            Fault::RestoreWest => west.set_down(false),
+        }
+    }
+    let outcomes = thread::scope(|scope| {
+        let threads = Vec::from_iter(members.into_iter().map(|member| scope.spawn(|| member.finish())));
+        Vec::from_iter(threads.into_iter().map(|thread| thread.join().expect("a migration catches its panics")))
+    });
+
+    drop(fleet);
+    let prefixes = Vec::from_iter(wave.iter().map(|choices| choices.prefix()));
+    for broker in brokers {
+        Client::connect(broker).delete_all(|name| prefixes.iter().any(|prefix| name.contains(prefix)));
+    }
+    outcomes
+}
+
+struct Member<'a> {
+    migration: Migration<'a>,
+    /// Those that are left.
+    steps: Vec<Step>,
+}
+
+impl Member<'_> {
+    fn finish(mut self) -> Outcome {
+        for step in self.steps {
+            self.migration.take(step);
+        }
+        let outcome = self.migration.into_outcome();
+        eprintln!("{outcome}");
+        outcome
+    }
+}
+
+/// Lets all members take as many steps as `count` returns for each.
+fn advance(members: &mut [Member<'_>], count: impl Fn(&[Step]) -> usize) {
+    thread::scope(|scope| {
+        for Member { migration, steps } in members {
+            let count = count(steps);
+            scope.spawn(move || {
+                for step in steps.drain(..count) {
+                    migration.take(step);
+                }
+            });
+        }
+    });
+}
+
+fn start_fleet(addresses: [&str; 3]) -> Fleet {
+    let mut fleet = Fleet::prepare(1, 1);
+    // A busy machine must not look like a lost worker.
+    fleet.controllers[0].set_environment("REPLISOME_TIMING_LEASE", "60s");
+    fleet.workers[0].set_environment("REPLISOME_POOL", POOL);
+    fleet.workers[0].set_environment("REPLISOME_LANES", "1");
+    fleet.start_all();
+    for (site, address) in Site::ALL.iter().zip(addresses) {
+        fleet.ok(&["cluster", "add", &site.to_string(), "--bootstrap", address, "--timeout", "50s"]);
+    }
+    fleet
+}
+
+fn restart(node: &mut Node) {
+    node.kill();
+    node.start();
+}
