@@ -121,6 +121,9 @@ impl Wait<'_> {
                 }
                 trouble = "the source shows no topic of the route: check its patterns and its permissions".to_owned();
             }
+            if trouble.is_empty() && route.partitions == 0 {
+                trouble = "the route copies none of its topics yet".to_owned();
+            }
             lag = if trouble.is_empty() { self.goal.lag(&reply.positions) } else { Lag::UNKNOWN };
             if lag == Lag::ZERO {
                 return Ok(Poll::Done { partitions: reply.positions.len() });

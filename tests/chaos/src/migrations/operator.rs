@@ -18,7 +18,6 @@ use super::transcript::Transcript;
 pub const TIMEOUT: Duration = Duration::from_secs(120);
 const REPEAT_INTERVAL: Duration = Duration::from_secs(2);
 const FAILED: i32 = 1;
-const NOT_FOUND: i32 = 3;
 const CONFLICT: i32 = 4;
 const TIMED_OUT: i32 = 7;
 
@@ -56,7 +55,7 @@ impl Operator<'_> {
         self.run(&format!("route {verb} {}", self.choices.route_name(route)), &[]).map(drop)
     }
 
-    ///  Returns `None` if all records are copied, and otherwise the reasons.
+    /// Returns `None` if all records are copied, and otherwise the reasons.
     pub fn wait(&mut self, route: Route, timeout: Duration) -> Result<Option<Vec<Report>>> {
         /// A slow leader looks like none.
         const NO_LEADER: i32 = 6;
@@ -131,8 +130,7 @@ impl Operator<'_> {
 
     pub fn verify(&mut self, route: Route) -> Result<Comparison> {
         let command = format!("verify --route {} --allow-empty", self.choices.route_name(route));
-        // A reverse route with nothing to copy has no lag even before the leader has found its topics.
-        let output = self.repeat_while("copies no topic", &command, &[FAILED, NOT_FOUND])?;
+        let output = self.run(&command, &[FAILED])?;
         let result: Value = serde_json::from_str(&output.stdout).map_err(|_| output.to_string())?;
         let differences = items(&result["differences"]).to_vec();
         let deleted = result["deleted"].as_u64().filter(|records| *records > 0);
