@@ -96,9 +96,10 @@ impl<'a> Topology<'a> {
         self.writers(&flow.source).iter().any(|other| is_older(other) && other.is_opposite_of(flow))
     }
 
-    /// Whether the patterns of a route must leave a source topic out, because it is a renamed copy.
-    pub fn is_returning_copy(&self, settings: &RouteSettings, topic: &TopicName) -> bool {
-        self.origins.get_or_init(|| Origins::of(self.state)).returns(settings, topic)
+    /// Whether the patterns of a route must leave a source topic out, because it is a copy that does not belong at
+    /// its target.
+    pub fn excludes(&self, settings: &RouteSettings, topic: &TopicName) -> bool {
+        self.origins.get_or_init(|| Origins::of(self.state)).excludes(settings, topic)
     }
 
     /// The flow of a source topic that a route has in the table.
@@ -159,7 +160,7 @@ impl<'a> Topology<'a> {
         let mut matchers = self.matchers.borrow_mut();
         let matcher =
             matchers.entry(name.clone()).or_insert_with(|| NameMatcher::new(&settings.filter).ok()).as_ref()?;
-        if route.removed_topics.contains(topic) || !matcher.matches(topic) || self.is_returning_copy(settings, topic) {
+        if route.removed_topics.contains(topic) || !matcher.matches(topic) || self.excludes(settings, topic) {
             return None;
         }
         Some(Flow::new(name, route, topic, &matcher.renamed(settings.rename.as_deref(), topic)?, None))

@@ -1,4 +1,5 @@
-//! Finds out where a topic comes from if routes rename topics. Names alone do not show then that a record returns. Pure.
+//! Finds out where a topic comes from if routes rename topics, or if a reverse route reads a cluster that several others
+//! feed. Patterns alone would select the wrong topics then. Pure.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,13 +9,15 @@ use common::ids::{ClusterName, TopicName};
 use crate::name_matcher::NameMatcher;
 use crate::state::{Route, State};
 
-/// What each route copies. Empty if no route renames topics.
+/// What each route copies. Empty if no route needs to know.
 #[derive(Clone, Debug, Default)]
 pub struct Origins(Vec<Writer>);
 
 #[derive(Clone, Debug)]
 struct Writer {
     settings: RouteSettings,
+    /// Whether it was added as the reverse of an older route.
+    is_reverse: bool,
     /// Only for routes that rename topics.
     matcher: Option<NameMatcher>,
     removed: BTreeSet<TopicName>,
@@ -24,24 +27,51 @@ struct Writer {
 
 impl Origins {
     pub fn of(state: &State) -> Self {
-        if state.routes().values().all(|route| route.settings.rename.is_none()) {
+        let routes = state.routes();
+        let is_reverse = |route: &Route| {
+            let switched = route.settings.way_back_of.as_ref().and_then(|name| routes.get(name));
+            switched.is_some_and(|switched| switched.offsets_since < route.offsets_since)
+        };
+        let needs_origins = |route: &Route| {
+            let feeds = |other: &Route| feeds_from_third_cluster(&other.settings, &route.settings);
+            route.settings.rename.is_some() || is_reverse(route) && routes.values().any(feeds)
+        };
+        if !routes.values().any(needs_origins) {
             return Self::default();
         }
         let writer = |route: &Route| {
             let renames = route.settings.rename.is_some();
             Writer {
+                is_reverse: is_reverse(route),
                 matcher: renames.then(|| NameMatcher::new(&route.settings.filter).ok()).flatten(),
                 removed: route.removed_topics.clone(),
                 sources: route.sources.clone(),
                 settings: route.settings.clone(),
             }
         };
-        Self(state.routes().values().map(writer).collect())
+        Self(routes.values().map(writer).collect())
     }
 
-    /// Whether a route must leave out a topic that its patterns match: it is a copy of a topic of the target cluster and was renamed
-    /// on its way, or would be now, or this route has renamed it before.
-    pub fn returns(&self, route: &RouteSettings, topic: &TopicName) -> bool {
+    /// Whether a route must leave out a topic that its patterns match.
+    pub fn excludes(&self, route: &RouteSettings, topic: &TopicName) -> bool {
+        self.returns(route, topic) || self.is_of_third_cluster(route, topic)
+    }
+
+    /// Whether a reverse route finds a topic that other clusters feed, and that its own target never had.
+    fn is_of_third_cluster(&self, route: &RouteSettings, topic: &TopicName) -> bool {
+        if !self.0.iter().any(|writer| writer.is_reverse && writer.settings == *route) {
+            return false;
+        }
+        let writes_topic = |writer: &&Writer| {
+            !writer.is_reverse && writer.settings.target == route.source && writer.source_of(topic).is_some()
+        };
+        let writers = Vec::from_iter(self.0.iter().filter(writes_topic));
+        !writers.is_empty() && writers.iter().all(|writer| feeds_from_third_cluster(&writer.settings, route))
+    }
+
+    /// Whether a topic is a copy of a topic of the target cluster and was renamed on its way, or would be now, or this
+    /// route has renamed it before.
+    fn returns(&self, route: &RouteSettings, topic: &TopicName) -> bool {
         let is_renamed = route.rename.is_some();
         is_renamed && self.has_renamed(route, topic)
             || self.leads_to(&route.target, &route.source, topic, is_renamed, &mut BTreeSet::new())
@@ -85,6 +115,10 @@ impl Origins {
                 .filter_map(|writer| writer.settings.source_of(topic))
                 .any(|name| self.has_renamed(route, &name))
     }
+}
+
+fn feeds_from_third_cluster(other: &RouteSettings, route: &RouteSettings) -> bool {
+    other.target == route.source && other.source != route.target
 }
 
 /// Whether a topic has the name that the same route in the opposite direction would give it: `east.orders`, for a route from `west` to
@@ -134,6 +168,7 @@ mod tests {
     fn origins(routes: &[(&RouteSettings, &[(&str, &str)])]) -> Origins {
         let writer = |(settings, copied): &(&RouteSettings, &[(&str, &str)])| Writer {
             settings: (*settings).clone(),
+            is_reverse: false,
             matcher: settings.rename.as_ref().and_then(|_| NameMatcher::new(&settings.filter).ok()),
             removed: BTreeSet::new(),
             sources: copied.iter().map(|(target, source)| (topic(target), topic(source))).collect(),

@@ -166,3 +166,21 @@ fn identical_offsets_do_not_stop_a_reverse_route() {
     table.switch("bc", "cb");
     assert_eq!(table.topology().offsets_conflict(&flow), None);
 }
+
+#[test]
+fn a_reverse_route_leaves_out_the_topics_of_other_regions() {
+    let mut table = Table::copying(&[("ac", "of-a shared"), ("bc", "of-b shared")]);
+    table.switch("bc", "cb");
+    let reverse = &table.0.routes()[&name::<RouteName>("cb")].settings;
+    let excluded = ["of-a", "of-b", "shared", "new"].map(|topic| table.topology().excludes(reverse, &name(topic)));
+    assert_eq!(excluded, [true, false, false, false]);
+}
+
+#[test]
+fn a_route_that_was_switched_back_still_continues_a_chain() {
+    let mut table = Table::copying(&[("ab", "t"), ("bc", "t")]);
+    table.switch("bc", "cb");
+    table.switch("cb", "bc");
+    table.copy("ab", "new", "new");
+    assert!(!table.topology().excludes(&table.0.routes()[&name::<RouteName>("bc")].settings, &name("new")));
+}

@@ -155,7 +155,7 @@ fn added_flows(
             conflicts.push(Conflict { what, remedy: format!("{}; {HOW_TO_AGGREGATE}", exclude()) });
         } else if let Some(what) = topology.conflict(&flow) {
             conflicts.push(Conflict { what, remedy: exclude() });
-        } else if row.is_none() && !is_switch && !topology.is_returning_copy(settings, topic) {
+        } else if row.is_none() && !is_switch && !topology.excludes(settings, topic) {
             added.push(flow);
         }
     }

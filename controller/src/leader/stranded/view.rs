@@ -90,7 +90,7 @@ impl View {
         for name in listing.keys() {
             let is_known =
                 topics.contains_key(name) || self.topics.contains(name) || self.route.removed_topics.contains(name);
-            if is_known || !matcher.matches(name) || self.origins.returns(settings, name) {
+            if is_known || !matcher.matches(name) || self.origins.excludes(settings, name) {
                 continue;
             }
             if anonymous.is_none_or(|reverse| !reverse.sources.contains_key(name)) {
