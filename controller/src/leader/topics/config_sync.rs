@@ -24,7 +24,7 @@ use super::configs::{
 };
 use super::create::each;
 use super::marker_survey::Retention;
-use super::shared_target::{Peer, is_safe, widening};
+use super::shared_target::{Peer, is_safe, record_peers, widening};
 use crate::leader::clusters::Cluster;
 use crate::state::{ConfigBaseline, SyncChange, Synced};
 
@@ -174,6 +174,7 @@ impl ConfigSync {
                 };
                 // For a switch without the source.
                 known.baseline.copied.extend(not_copied(of_source));
+                record_peers(&mut known.baseline, &rules.peers);
             }
             let configs = &configs.with(&applied);
             let before = known.clone();
@@ -322,7 +323,7 @@ impl Known {
         news: &mut News,
     ) -> BTreeMap<String, String> {
         let Pair { topic, name, source, target } = *pair;
-        let needed = widening(target, source, |key| !has_baselines || self.may_widen(key, pair, &rules.peers));
+        let needed = widening(target, source, |key| self.may_widen(key, pair, rules, has_baselines));
         let mut wanted = self.changed(source, target);
         if matches!(rules.mode, Mode::Watch | Mode::New) {
             if wanted.is_empty() && needed.is_empty() || self.baseline.copied.is_empty() {
@@ -378,12 +379,18 @@ impl Known {
     }
 
     /// A value that is set on the target and that no source has is an operator's. It stays until the source changes.
-    fn may_widen(&self, key: &str, pair: &Pair<'_>, peers: &[Peer]) -> bool {
-        let Some(there) = pair.target.0.get(key).filter(|config| config.is_override) else { return true };
+    /// Where that cannot be told, and for the brokers' limit on the size, only a new or changed source widens the topic.
+    fn may_widen(&self, key: &str, pair: &Pair<'_>, rules: &Rules, has_baselines: bool) -> bool {
         let before = self.baseline.copied.get(key).map(String::as_str);
-        let has_changed = before.is_some() && before != pair.source.value(key);
-        let mut sources = peers.iter().filter_map(|peer| peer.source.as_ref()).chain([pair.source]);
-        has_changed || sources.any(|source| source.value(key) == there.value.as_deref())
+        if before.is_some() && before != pair.source.value(key) {
+            return true;
+        }
+        let is_new = rules.mode == Mode::Join;
+        let Some(there) = pair.target.0.get(key).filter(|config| config.is_override) else {
+            return is_new || key != RETENTION_BYTES;
+        };
+        let mut sources = rules.peers.iter().filter_map(|peer| peer.source.as_ref()).chain([pair.source]);
+        if has_baselines { sources.any(|source| source.value(key) == there.value.as_deref()) } else { is_new }
     }
 
     /// Sets values on the target topic, and returns whether it has them.

@@ -24,7 +24,7 @@ use super::observe::{Observed, Observer};
 use super::opposite::{Opposite, Verdict};
 use super::outcome::{Findings, Inspection, is_known};
 use super::plan::{Plan, Planner};
-use super::shared_target::peers;
+use super::shared_target::{peers, was_shared};
 use super::view::RouteView;
 use super::{announcement, notes, way_back};
 use crate::leader::base::command_log::CommandLog;
@@ -186,7 +186,7 @@ impl Inspector {
         let rules = |topic: &TopicName| {
             let name = &observed.selected.topics[topic];
             let mut others = Vec::new();
-            if view.facts(topic).is_none() || view.other_writers.contains_key(name) {
+            if view.facts(topic).is_none() || view.other_writers.contains_key(name) || was_shared(view, topic) {
                 let state = self.log.read();
                 if let Some(route) = state.routes().get(&view.route) {
                     let own = Flow::new(&view.route, route, topic, name, view.topics.get(topic));

@@ -24,14 +24,23 @@ struct Site {
 
 impl Site {
     async fn start(clusters: (FakeCluster, FakeCluster), settings: RouteSettings) -> Self {
+        let site = Self::without_baselines(clusters, settings).await;
+        site.fleet.handle.propose("test", Command::EnableFormat { format: NEWEST }).await.unwrap();
+        site
+    }
+
+    async fn without_baselines(clusters: (FakeCluster, FakeCluster), settings: RouteSettings) -> Self {
         let log = SlowLog::new();
         let fleet = lead_over(log.clone(), clusters, settings.clone()).await;
-        fleet.handle.propose("test", Command::EnableFormat { format: NEWEST }).await.unwrap();
         Self { log, settings, fleet }
     }
 
     /// Two routes that start together, and copy `short` and `long` into `all`.
     async fn aggregate() -> Self {
+        Self::aggregate_with(Self::start).await
+    }
+
+    async fn aggregate_with(start: impl AsyncFnOnce((FakeCluster, FakeCluster), RouteSettings) -> Self) -> Self {
         let (source, target) = clusters(&[("short", 1), ("long", 1)]);
         source.set_config("short", "retention.ms", "10");
         source.set_config("long", "retention.ms", "30");
@@ -41,7 +50,7 @@ impl Site {
             group: name.into(),
             ..settings()
         };
-        let site = Self::start((source, target), into_all("long")).await;
+        let site = start((source, target), into_all("long")).await;
         let add = Command::AddRoute { route: "second".parse().unwrap(), settings: into_all("short") };
         site.fleet.handle.propose("test", add).await.unwrap();
         site.fleet.until(|state| state.slots().len() == 2).await;
@@ -116,6 +125,9 @@ async fn the_records_of_a_lost_or_removed_source_keep_their_retention() {
     site.fleet.handle.propose("test", Command::RemoveTopic { route: route(), topic: topic("long") }).await.unwrap();
     sleep(ROUNDS).await;
     assert_eq!(site.at_target("all", "retention.ms"), "30");
+    site.change_source("short", "retention.ms", "30").await;
+    site.change_source("short", "retention.ms", "2").await;
+    assert_eq!(site.at_target("all", "retention.ms"), "30");
 }
 
 #[tokio::test(start_paused = true)]
@@ -124,6 +136,17 @@ async fn an_operators_value_on_a_shared_target_stays() {
     site.fleet.target.set_config("all", "retention.ms", "5");
     sleep(ROUNDS).await;
     assert_eq!(site.at_target("all", "retention.ms"), "5");
+}
+
+#[tokio::test(start_paused = true)]
+async fn an_upgraded_fleet_without_baselines_keeps_an_operators_values_too() {
+    let site = Site::aggregate_with(Site::without_baselines).await;
+    for key in ["retention.ms", "retention.bytes"] {
+        site.fleet.target.set_config("all", key, "5");
+    }
+    let site = site.elect().await;
+    sleep(ROUNDS).await;
+    assert_eq!(["retention.ms", "retention.bytes"].map(|key| site.at_target("all", key)), ["5", "5"]);
 }
 
 #[tokio::test(start_paused = true)]
