@@ -122,6 +122,10 @@ fn only_deleted_copies_whose_originals_exist_are_located() {
     assert_eq!(locate(&latest, 0, 20), Some(Location::Gapless(500..520)));
     let second_producer = with_trail(500, 500, 100, None);
     assert_eq!(locate(&second_producer, 0, 20), Some(Location::From(0)));
+    assert_eq!(locate(&plain, 0, 150), Some(Location::Within(0..100)), "behind the records of another route");
+    let identical_before = with_trail(500, 500, 100, Some(Differing { from: 500, until: 10 }));
+    assert_eq!(locate(&identical_before, 0, 10), None);
+    assert_eq!(locate(&identical_before, 0, 20), Some(Location::Within(10..20)));
     let reverse = CopiedPartition { originals: Some(0..300), ..partition(100) };
     assert_eq!(locate(&reverse, 0, 300), None);
 }
@@ -142,7 +146,10 @@ fn without_a_trail_the_first_record_of_the_target_is_searched() {
         .unwrap()
     };
     let source = [rows(0, 0..10), rows(20, 10..30)].concat();
-    assert_eq!(count(&source, &rows(70, 15..30), false), Deleted { records: 15, until: 25, is_estimate: false });
+    assert_eq!(
+        count(&source, &rows(70, 15..30), false),
+        Deleted { records: 15, until: 25, is_estimate: false, max_timestamp_ms: Some(1) }
+    );
     assert_eq!(count(&source, &[], false).records, 30);
     let after_earlier_records = [rows(70, 100..110), rows(80, 0..30)].concat();
     assert_eq!(count(&source, &after_earlier_records, false).records, 0);

@@ -13,6 +13,7 @@ use std::ops::{ControlFlow, Range};
 
 use common::offsets::StartPosition;
 use common::reason::Side;
+use common::trail::Differing;
 use kafka::batch::{Damaged, RawRecord};
 use kafka::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka::error::{Error, ErrorKind};
@@ -32,6 +33,8 @@ pub struct Deleted {
     pub until: i64,
     /// Whether a part was counted in offsets, which include gaps.
     pub is_estimate: bool,
+    /// Set if all of them were read.
+    pub max_timestamp_ms: Option<i64>,
 }
 
 /// Where the originals of the deleted copies are.
@@ -54,7 +57,7 @@ pub fn locate(partition: &CopiedPartition, source_start: i64, target_start: i64)
     }
     let copied_from = match (partition.start, trail) {
         // Before the trail, the target has deleted fillers.
-        (_, Some(trail)) if trail.differing.is_some() => trail.first().source,
+        (_, Some(trail)) if trail.differing.is_some() => trail.identical_from(),
         (StartPosition::Offset(offset), _) => offset.0,
         (StartPosition::Earliest, _) | (StartPosition::Time(_), None) => 0,
         (StartPosition::Latest | StartPosition::Time(_), _) => trail?.first().source,
@@ -62,6 +65,9 @@ pub fn locate(partition: &CopiedPartition, source_start: i64, target_start: i64)
     let from = copied_from.max(source_start);
     let range = |until: i64| Some(from..until.min(copied_until)).filter(|range| !range.is_empty());
     range(copied_until)?;
+    if trail.is_some_and(|trail| from < trail.first().source && trail.differing.is_some_and(Differing::is_empty)) {
+        return range(target_start).map(Location::Within);
+    }
     // A trail begins again with each producer id, so it may not cover the first copies.
     let Some(trail) = trail.filter(|trail| trail.first().source <= from) else { return Some(Location::From(from)) };
     if target_start <= trail.first().target {
@@ -70,6 +76,8 @@ pub fn locate(partition: &CopiedPartition, source_start: i64, target_start: i64)
         range(mark.source).map(Location::Gapless)
     } else if trail.differing.is_some_and(|differing| differing.is_empty() || target_start <= differing.from) {
         range(target_start).map(Location::Within)
+    } else if target_start >= trail.newest().target && trail.newest().source >= copied_until {
+        range(copied_until).map(Location::Within)
     } else {
         Some(Location::From(from))
     }
@@ -109,7 +117,7 @@ impl Counter<'_> {
         match locate(self.partition, source_start, self.target.offsets.start) {
             None => Ok(Deleted::default()),
             Some(Location::Gapless(offsets)) if !self.is_compacted => {
-                Ok(Deleted { records: offsets.end.abs_diff(offsets.start), until: offsets.end, is_estimate: false })
+                Ok(Deleted { records: offsets.end.abs_diff(offsets.start), until: offsets.end, ..Deleted::default() })
             }
             Some(Location::Gapless(offsets) | Location::Within(offsets)) => self.count_within(offsets),
             Some(Location::From(offset)) => self.search(offset),
@@ -119,12 +127,15 @@ impl Counter<'_> {
     fn count_within(&self, offsets: Range<i64>) -> Result<Deleted, Error> {
         let until = offsets.end;
         let mut records = 0;
-        let unread_from = self.each_copy(Side::Source, offsets, self.bytes_max, |_, _| {
+        let mut max_timestamp_ms = None;
+        let unread_from = self.each_copy(Side::Source, offsets, self.bytes_max, |record, _| {
             records += 1;
+            max_timestamp_ms = max_timestamp_ms.max(Some(record.timestamp_ms));
             ControlFlow::Continue(())
         })?;
         records += unread_from.map_or(0, |offset| until.abs_diff(offset));
-        Ok(Deleted { records, until, is_estimate: unread_from.is_some() })
+        let is_estimate = unread_from.is_some();
+        Ok(Deleted { records, until, is_estimate, max_timestamp_ms: max_timestamp_ms.filter(|_| !is_estimate) })
     }
 
     fn search(&self, from: i64) -> Result<Deleted, Error> {
@@ -142,6 +153,7 @@ impl Counter<'_> {
             if !self.is_compacted || !head.may_have_compacted(record) {
                 deleted.records += 1;
                 deleted.until = record.offset + 1;
+                deleted.max_timestamp_ms = deleted.max_timestamp_ms.max(Some(record.timestamp_ms));
             }
             ControlFlow::Continue(())
         })?;
@@ -156,7 +168,7 @@ impl Counter<'_> {
         } else {
             self.source_offset_at(head.first_timestamp_ms)?.clamp(from, copied_until)
         };
-        Ok(Deleted { records: until.abs_diff(from), until, is_estimate: true })
+        Ok(Deleted { records: until.abs_diff(from), until, is_estimate: true, max_timestamp_ms: None })
     }
 
     fn head(&self) -> Result<Head, Error> {

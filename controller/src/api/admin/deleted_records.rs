@@ -9,6 +9,7 @@
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use common::command;
@@ -18,16 +19,17 @@ use common::plural::{counted, grouped};
 use common::reason::Side;
 use kafka::batch::Batch;
 use kafka::client::admin::{ClusterAdmin, OffsetQuery, TopicConfigs};
+use kafka::client::batches::Fetched;
 use kafka::client::reader::Reader;
 use kafka::error::{Error, ErrorKind};
-use proto::v1::RouteCheck;
+use proto::v1::{CheckOutcome, RouteCheck};
 
 use super::route_check::{failed, passed, unknown};
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::PATIENCE;
 use crate::api::base::{Api, Leadership};
 use crate::compare::deleted::{Counter, Deleted, locate};
-use crate::compare::{CopiedPartition, Log, RouteCopies, list_offset};
+use crate::compare::{CopiedPartition, Log, RouteCopies};
 use crate::leader::now_ms;
 use crate::leader::topics::configs::is_compacted;
 use crate::state::Risk;
@@ -35,17 +37,19 @@ use crate::state::Risk;
 const SUBJECT: &str = "records";
 /// The number of partitions in one request.
 const PARTITIONS_MAX: usize = 1_000;
-/// After this time, a step begins no further partitions. That leaves it time to finish within `PATIENCE`.
+/// After this time, a step begins no further fetch or chunk. That leaves it time to finish within `PATIENCE`.
 const STEP_MAX: Duration = Duration::from_millis(2_500);
-/// How many partitions are counted however long that takes.
-const COUNTED_MIN: usize = 8;
 /// How much is read of each side of a partition.
 const READ_BYTES_MAX: usize = 8 << 20;
 
 /// A partition whose target may have deleted copies.
 struct Candidate {
     partition: CopiedPartition,
-    target_start: i64,
+    /// The readable offsets of the target.
+    offsets: Range<i64>,
+    retention: Retention,
+    /// Whether the first record of the target has expired, as those before it probably had.
+    starts_expired: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -57,18 +61,20 @@ enum Cause {
     SameRetention,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Sum {
     records: u64,
     is_estimate: bool,
     topics: BTreeSet<TopicName>,
 }
 
-#[derive(Default)]
+#[derive(Clone, Default)]
 struct Findings {
     sums: BTreeMap<Cause, Sum>,
-    /// The number of partitions that time did not suffice for.
-    unchecked: usize,
+    /// The topics that could not be counted, although nothing points to their retention.
+    uncounted: BTreeSet<TopicName>,
+    /// Those that could not be counted, and whose retention may keep less than the source has.
+    uncounted_with_retention: BTreeSet<TopicName>,
     error: Option<Error>,
 }
 
@@ -109,143 +115,158 @@ async fn find(
     if candidates.is_empty() {
         return Ok(findings);
     }
+    let is_suspicious = !candidates.iter().all(Candidate::points_to_retention);
+    let of_target = findings.clone();
     let access = api.probes.access();
     let configs = clusters.clone();
-    let request = move |source: &dyn ClusterAdmin, target: &dyn ClusterAdmin| {
+    let request = move |source: &dyn ClusterAdmin, _: &dyn ClusterAdmin| {
         let reader =
             |cluster: &ClusterConfig| access.target_reader(cluster).map(|client| Reader::new(client, PATIENCE));
         let clusters = Clusters {
             source,
-            target,
             source_reader: RefCell::new(reader(&configs.0)?),
             target_reader: RefCell::new(reader(&configs.1)?),
             deadline: Instant::now() + STEP_MAX,
         };
+        let mut described = Vec::new();
         for chunk in candidates.chunks(PARTITIONS_MAX) {
             if Instant::now() < clusters.deadline {
-                clusters.count_all(chunk, &mut findings)?;
+                described.extend(clusters.describe(chunk, &mut findings)?);
             } else {
-                findings.unchecked += chunk.len();
+                let suspicious = chunk.iter().filter(|candidate| !candidate.points_to_retention());
+                findings.uncounted.extend(suspicious.map(|candidate| candidate.partition.source.topic.clone()));
             }
+        }
+        described.sort_by_key(Described::points_to_retention);
+        for partition in &described {
+            findings.add(partition, clusters.count(partition));
         }
         Ok(findings)
     };
-    api.probes.ask_both(clusters, PATIENCE, request).await
+    match api.probes.ask_both(clusters, PATIENCE, request).await {
+        Err(_) if !is_suspicious => Ok(of_target),
+        findings => findings,
+    }
 }
 
 fn candidates(target: &dyn ClusterAdmin, partitions: &[CopiedPartition]) -> Result<(Vec<Candidate>, Findings), Error> {
-    let deadline = Instant::now() + STEP_MAX;
-    let mut candidates = Vec::new();
     let mut findings = Findings::default();
-    for chunk in partitions.chunks(PARTITIONS_MAX) {
-        if Instant::now() >= deadline {
-            findings.unchecked += chunk.len();
-            continue;
+    let starts = offsets(target, partitions.iter().map(|partition| (&partition.target, OffsetQuery::Earliest)))?;
+    let mut shortened = Vec::new();
+    for (partition, start) in partitions.iter().zip(starts) {
+        match start {
+            Ok(start) if locate(partition, 0, start).is_none() => {}
+            Ok(start) => shortened.push((partition, start)),
+            Err(error) => findings.note_error(error),
         }
-        let starts = offsets(target, chunk.iter().map(|partition| (&partition.target, OffsetQuery::Earliest)))?;
-        for (partition, start) in chunk.iter().zip(starts) {
-            match start {
-                Ok(start) if locate(partition, 0, start).is_none() => {}
-                Ok(target_start) => candidates.push(Candidate { partition: partition.clone(), target_start }),
-                Err(error) => findings.note_error(error),
+    }
+    let targets = shortened.iter().map(|(partition, _)| &partition.target);
+    let ends = offsets(target, targets.clone().map(|partition| (partition, OffsetQuery::LastStable)))?;
+    let retentions = retentions(target, targets)?;
+    let mut candidates = Vec::new();
+    for ((partition, start), end) in shortened.into_iter().zip(ends) {
+        match (end, retentions[&partition.target.topic].clone()) {
+            (Ok(end), Ok(retention)) => {
+                let partition = partition.clone();
+                candidates.push(Candidate { partition, offsets: start..end, retention, starts_expired: false });
             }
+            (Err(error), _) | (_, Err(error)) => findings.note_error(error),
         }
+    }
+    let retained = offsets(target, candidates.iter().map(|it| (&it.partition.target, it.retention.first_retained())))?;
+    for (candidate, retained) in candidates.iter_mut().zip(retained) {
+        candidate.starts_expired =
+            candidate.retention.ms < i64::MAX && retained.is_ok_and(|offset| offset > candidate.offsets.start);
     }
     Ok((candidates, findings))
 }
 
+impl Candidate {
+    /// A guess without reading records. It decides only about partitions that cannot be counted.
+    fn points_to_retention(&self) -> bool {
+        self.starts_expired && !self.retention.is_compacted
+    }
+}
+
+/// A candidate with the responses of the source.
+struct Described<'a> {
+    candidate: &'a Candidate,
+    source_start: i64,
+    source: Retention,
+    /// The first offset of the source that is too young for the retention of the target.
+    retained_from: i64,
+}
+
+impl Described<'_> {
+    /// Also true if the target has a limit on its size, or as many offsets as its retention must keep.
+    fn points_to_retention(&self) -> bool {
+        let Candidate { partition, offsets, retention, starts_expired } = self.candidate;
+        let has_only_copies = !partition.is_shared && partition.provenance.is_none();
+        let kept = if has_only_copies { offsets.end - offsets.start } else { 0 };
+        *starts_expired || retention.bytes < i64::MAX || kept >= partition.copied_until - self.retained_from
+    }
+
+    fn has_shorter_retention(&self) -> bool {
+        self.candidate.retention.ms < self.source.ms || self.candidate.retention.bytes < self.source.bytes
+    }
+}
+
 struct Clusters<'a> {
     source: &'a dyn ClusterAdmin,
-    target: &'a dyn ClusterAdmin,
     source_reader: RefCell<Reader>,
     target_reader: RefCell<Reader>,
     deadline: Instant,
 }
 
-/// A candidate with the responses of both clusters.
-struct Described<'a> {
-    candidate: &'a Candidate,
-    source_start: i64,
-    source: Retention,
-    target: Retention,
-    /// Whether the first record of the target has expired, as those before it probably had.
-    starts_expired: bool,
-}
-
 impl Clusters<'_> {
-    fn count_all(&self, candidates: &[Candidate], findings: &mut Findings) -> Result<(), Error> {
-        let mut described = self.describe(candidates, findings)?;
-        described.sort_by_key(|partition| partition.starts_expired);
-        for (index, partition) in described.iter().enumerate() {
-            if index >= COUNTED_MIN && Instant::now() >= self.deadline {
-                findings.unchecked += usize::from(!partition.starts_expired);
-                continue;
-            }
-            match self.count(partition) {
-                Ok(Some((deleted, cause))) => {
-                    let sum = findings.sums.entry(cause).or_default();
-                    sum.records += deleted.records;
-                    sum.is_estimate |= deleted.is_estimate;
-                    sum.topics.insert(partition.candidate.partition.source.topic.clone());
-                }
-                Err(error) if !partition.starts_expired => findings.note_error(error),
-                Ok(None) | Err(_) => {}
-            }
-        }
-        Ok(())
-    }
-
     /// Leaves out the candidates whose source has deleted as much.
     fn describe<'a>(&self, candidates: &'a [Candidate], findings: &mut Findings) -> Result<Vec<Described<'a>>, Error> {
         let sources = candidates.iter().map(|candidate| &candidate.partition.source);
         let starts = offsets(self.source, sources.clone().map(|partition| (partition, OffsetQuery::Earliest)))?;
-        let at_source = retentions(self.source, sources)?;
-        let at_target = retentions(self.target, candidates.iter().map(|candidate| &candidate.partition.target))?;
+        let queries = candidates.iter().map(|it| (&it.partition.source, it.retention.first_retained()));
+        let retained = offsets(self.source, queries)?;
+        let retentions = retentions(self.source, sources)?;
         let mut described = Vec::new();
-        for (candidate, start) in candidates.iter().zip(starts) {
+        for ((candidate, start), retained) in candidates.iter().zip(starts).zip(retained) {
             let partition = &candidate.partition;
-            match (start, at_source[&partition.source.topic].clone(), at_target[&partition.target.topic].clone()) {
-                (Ok(start), ..) if locate(partition, start, candidate.target_start).is_none() => {}
-                (Ok(source_start), Ok(source), Ok(target)) => {
-                    described.push(Described { candidate, source_start, source, target, starts_expired: false });
+            match (start, retentions[&partition.source.topic].clone(), retained) {
+                (Ok(start), ..) if locate(partition, start, candidate.offsets.start).is_none() => {}
+                (Ok(source_start), Ok(source), Ok(retained_from)) => {
+                    described.push(Described { candidate, source_start, source, retained_from });
                 }
                 (Err(error), ..) | (_, Err(error), _) | (.., Err(error)) => findings.note_error(error),
             }
         }
-        let queries = described.iter().map(|it| (&it.candidate.partition.target, it.target.first_retained()));
-        let retained = offsets(self.target, queries)?;
-        for (partition, retained) in described.iter_mut().zip(retained) {
-            partition.starts_expired = partition.target.ms < i64::MAX
-                && !partition.target.is_compacted
-                && retained.is_ok_and(|offset| offset > partition.candidate.target_start);
-        }
         Ok(described)
     }
 
+    /// After the deadline, it succeeds only where offsets give the number.
     fn count(&self, described: &Described<'_>) -> Result<Option<(Deleted, Cause)>, Error> {
-        let Candidate { partition, target_start } = described.candidate;
+        let Candidate { partition, offsets, retention, .. } = described.candidate;
         let source = Log {
             offsets: described.source_start..partition.copied_until,
-            fetch: &|offset| self.source_reader.borrow_mut().read(Side::Source, &partition.source, offset),
+            fetch: &|offset| self.fetch(&self.source_reader, &partition.source, offset),
         };
         let target = Log {
-            offsets: *target_start..list_offset(self.target, &partition.target, OffsetQuery::LastStable)?,
-            fetch: &|offset| self.target_reader.borrow_mut().read(Side::Source, &partition.target, offset),
+            offsets: offsets.clone(),
+            fetch: &|offset| self.fetch(&self.target_reader, &partition.target, offset),
         };
         let counter = Counter {
             partition,
             source: &source,
             target: &target,
             source_admin: self.source,
-            is_compacted: described.source.is_compacted || described.target.is_compacted,
+            is_compacted: described.source.is_compacted || retention.is_compacted,
             bytes_max: READ_BYTES_MAX,
         };
         let deleted = counter.count()?;
         if deleted.records == 0 {
             return Ok(None);
         }
-        let retention = described.target;
-        let is_shorter = if list_offset(self.source, &partition.source, retention.first_retained())? >= deleted.until {
+        // A search by time also finds transaction markers, which can be younger than their records.
+        let have_expired = described.retained_from >= deleted.until
+            || deleted.max_timestamp_ms.is_some_and(|timestamp| timestamp < retention.expired_before_ms());
+        let is_shorter = if have_expired {
             retention.ms < described.source.ms
         } else if retention.bytes < i64::MAX && estimate_bytes(&target)? >= retention.bytes / 2 {
             // A broker deletes a segment only if `retention.bytes` remain. Half of that allows for the estimate.
@@ -254,6 +275,13 @@ impl Clusters<'_> {
             return Ok(Some((deleted, Cause::Unexplained)));
         };
         Ok(Some((deleted, if is_shorter { Cause::ShorterRetention } else { Cause::SameRetention })))
+    }
+
+    fn fetch(&self, reader: &RefCell<Reader>, partition: &TopicPartition, offset: i64) -> Result<Fetched, Error> {
+        if Instant::now() >= self.deadline {
+            return Err(Error::new(ErrorKind::Unsupported, "there was no time to count"));
+        }
+        reader.borrow_mut().read(Side::Source, partition, offset)
     }
 }
 
@@ -290,9 +318,14 @@ impl Retention {
         Self { ms: limit("retention.ms"), bytes: limit("retention.bytes"), is_compacted: is_compacted(configs) }
     }
 
-    /// Finds the first record that is too young to be deleted. One percent allows for clocks that differ.
+    /// One percent allows for clocks that differ.
+    fn expired_before_ms(self) -> i64 {
+        now_ms().saturating_sub(self.ms - self.ms / 100)
+    }
+
+    /// Finds the first record that is too young to be deleted.
     fn first_retained(self) -> OffsetQuery {
-        match now_ms().saturating_sub(self.ms - self.ms / 100) {
+        match self.expired_before_ms() {
             time_ms if time_ms > 0 => OffsetQuery::Time(time_ms),
             _ => OffsetQuery::Earliest,
         }
@@ -305,6 +338,9 @@ fn retentions<'a>(
 ) -> Result<BTreeMap<TopicName, Result<Retention, Error>>, Error> {
     let mut topics: Vec<TopicName> = partitions.map(|partition| partition.topic.clone()).collect();
     topics.dedup();
+    if topics.is_empty() {
+        return Ok(BTreeMap::new());
+    }
     let found = admin.topic_configs(&topics)?.into_iter().map(|configs| configs.map(|it| Retention::of(&it)));
     Ok(topics.into_iter().zip(found).collect())
 }
@@ -319,6 +355,30 @@ fn offsets<'a>(
 }
 
 impl Findings {
+    fn add(&mut self, described: &Described<'_>, counted: Result<Option<(Deleted, Cause)>, Error>) {
+        let Candidate { partition, starts_expired, retention, .. } = described.candidate;
+        let topic = partition.source.topic.clone();
+        match counted {
+            Ok(None) => {}
+            Ok(Some((deleted, cause))) => {
+                let sum = self.sums.entry(cause).or_default();
+                sum.records += deleted.records;
+                sum.is_estimate |= deleted.is_estimate;
+                sum.topics.insert(topic);
+            }
+            Err(_) if described.points_to_retention() => {
+                let rests_on_size = !starts_expired && retention.bytes < i64::MAX;
+                if rests_on_size || described.has_shorter_retention() {
+                    self.uncounted_with_retention.insert(topic);
+                }
+            }
+            Err(error) if error.kind == ErrorKind::Unsupported => {
+                self.uncounted.insert(topic);
+            }
+            Err(error) => self.note_error(error),
+        }
+    }
+
     /// The checks of the clusters report missing topics.
     fn note_error(&mut self, error: Error) {
         if error.kind != ErrorKind::UnknownTopic && !self.error.as_ref().is_some_and(Error::is_retryable) {
@@ -357,11 +417,13 @@ impl Findings {
             let check = unknown(SUBJECT, format_args!("{doubt}: {error}"));
             checks.push(if error.is_retryable() { stopping(check) } else { check });
         }
-        if self.unchecked > 0 {
-            let partitions = counted(self.unchecked, "partition");
-            let verify = command!("replisome verify --route {}", route);
-            checks.push(unknown(SUBJECT, format_args!("{doubt}: there was no time for {partitions}; see {verify}")));
-        }
+        let uncounted = |cause: &str, topics: BTreeSet<TopicName>| {
+            let remedy = format!("to count them: {}", command!("replisome verify --route {}", route));
+            let check = failed(SUBJECT, format!("{doubt}, {cause}"), &topics, remedy);
+            (!topics.is_empty()).then_some(RouteCheck { outcome: CheckOutcome::Unknown.into(), ..check })
+        };
+        checks.extend(uncounted("and nothing points to its retention", self.uncounted).map(stopping));
+        checks.extend(uncounted("probably by its retention", self.uncounted_with_retention));
         checks
     }
 }

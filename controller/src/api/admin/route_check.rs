@@ -64,12 +64,12 @@ pub async fn check(api: &Api, asked: v1::CheckRouteRequest) -> Result<v1::CheckR
         settings_check::check(api, &route, &moving),
         stranded::check(api, &route)
     );
-    let mut of_contents = deleted?;
-    of_contents.extend(tombstones?);
-    if source.outcome() != CheckOutcome::Passed || target.outcome() != CheckOutcome::Passed {
-        // That check names the cause, and stops the switch.
-        of_contents.retain(|check| check.outcome() != CheckOutcome::Unknown);
-    }
+    // The check of a cluster names the cause, and stops the switch. The target alone can show that it has deleted copies.
+    let is_known = |check: &RouteCheck| check.outcome() != CheckOutcome::Unknown;
+    let has_target = target.outcome() == CheckOutcome::Passed;
+    let has_both = has_target && source.outcome() == CheckOutcome::Passed;
+    let deleted = deleted?.into_iter().filter(|check| has_target || is_known(check));
+    let of_contents = deleted.chain(tombstones?.filter(|check| has_both || is_known(check)));
     let checks = [source, target].into_iter().chain(compare(&settings, &topics, &access)).chain(stranded?);
     let checks = checks.chain(markers?).chain(of_topics?);
     Ok(v1::CheckRouteReply { checks: checks.chain(of_contents).chain(of_routes).collect() })

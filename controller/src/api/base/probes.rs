@@ -24,17 +24,21 @@ pub const BRIEFLY: Duration = Duration::from_secs(1);
 /// out, so a limit for all clusters would let a lost one block the others.
 const QUESTIONS_MAX: usize = 16;
 
+type Threads = Arc<Mutex<BTreeMap<ClusterName, Arc<Semaphore>>>>;
+
 #[derive(Clone)]
 pub struct Probes {
     clusters: Arc<dyn ClusterAccess>,
-    threads: Arc<Mutex<BTreeMap<ClusterName, Arc<Semaphore>>>>,
+    threads: Threads,
+    /// For `ask_both`, whose requests can read records for seconds. They must not delay the short ones.
+    reading_threads: Threads,
     /// A cluster that is waited for only briefly.
     lost: Option<ClusterName>,
 }
 
 impl Probes {
     pub fn new(clusters: Arc<dyn ClusterAccess>) -> Self {
-        Self { clusters, threads: Arc::default(), lost: None }
+        Self { clusters, threads: Arc::default(), reading_threads: Arc::default(), lost: None }
     }
 
     /// The same probes for an operator who has declared a cluster lost.
@@ -65,7 +69,8 @@ impl Probes {
         question: impl FnOnce(&dyn ClusterAdmin, &dyn ClusterAdmin) -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Error> {
         let clusters = self.clusters.clone();
-        self.ask(source, patience, move |source| question(source, &*clusters.admin(&target)?)).await
+        let probes = Self { threads: self.reading_threads.clone(), ..self.clone() };
+        probes.ask(source, patience, move |source| question(source, &*clusters.admin(&target)?)).await
     }
 
     /// Sends a request to one cluster.

@@ -51,11 +51,16 @@ const MEANINGS: &[Meaning] = &[
     says(&["uncounted:"], |choices, _| choices.has(EngineRecords)),
     says(&["delivery: at-least-once"], repeats_records).may(&[Duplicated, Repeated(External)]),
     // Topics.
+    says(&["event:", "so records can arrive twice"], compacts_during_fault).may(&[
+        Duplicated,
+        Repeated(Group),
+        Repeated(External),
+    ]),
     says(&["the target has deleted", "that the source still has"], |choices, _| choices.has(CutTarget)).states(&[Lost]),
     says(&["verify:", "deleted"], |choices, _| choices.has(CutTarget)).may(&[Lost]),
     says(&["that the source has deleted"], misses_tombstones).states(&[StaleKey]),
-    says(&["held as", "retention.bytes"], |choices, _| choices.has(SmallRetention) && choices.has(Identical))
-        .may(&[Uncopied]),
+    says(&["held as", "retention.bytes"], lacks_room_for_markers).may(&[Uncopied]),
+    says(&["note:", "waits", "retention.bytes"], lacks_room_for_markers),
     says(&["held as too-few-partitions"], leaves_wider_topic).may(&[Uncopied]),
     says(&["problem:", "too-few-partitions"], leaves_wider_topic),
     says(&["the timestamps of the records by the time of the copy"], restamps).may(&[Restamped]),
@@ -66,7 +71,7 @@ const MEANINGS: &[Meaning] = &[
     says(&["more than half of delete.retention.ms"], |choices, report| {
         choices.has(ShortTombstones) && (report.is_failover || choices.has(WiderTarget))
     }),
-    says(&["problem:", "retention.bytes"], |choices, _| choices.has(SmallRetention) && choices.has(Identical)),
+    says(&["problem:", "retention.bytes"], lacks_room_for_markers),
     // Topologies.
     says(&["readers:", "only while cluster west runs"], |choices, report| choices.has(FanOut) && report.is_failover),
     says(&["refused:", "needs the topic for itself"], |choices, _| choices.has(Aggregate) && choices.has(Identical)),
@@ -141,12 +146,22 @@ fn is_aggregate(choices: &Choices, _: &Report) -> bool {
     choices.has(Aggregate)
 }
 
+/// Transaction markers are younger than old records, and keep their segment at the source.
 fn lacks_first_records(choices: &Choices, _: &Report) -> bool {
-    choices.has_any(&[StartLatest, CutTarget])
+    choices.has_any(&[StartLatest, CutTarget]) || choices.has(ShortenRetention) && choices.is_transactional()
+}
+
+fn lacks_room_for_markers(choices: &Choices, _: &Report) -> bool {
+    choices.has(SmallRetention) && choices.has(Identical)
 }
 
 fn repeats_records(choices: &Choices, _: &Report) -> bool {
     choices.has(EngineRecords) && choices.has_any(&[Kill, Outage])
+}
+
+/// The cleaner can remove records that a worker needs to find out how far the target is.
+fn compacts_during_fault(choices: &Choices, _: &Report) -> bool {
+    (choices.is_compacted() || choices.has(EnableCompaction)) && choices.has_any(&[Kill, Outage])
 }
 
 fn misses_tombstones(choices: &Choices, _: &Report) -> bool {
