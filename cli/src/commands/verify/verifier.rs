@@ -195,7 +195,7 @@ impl<'a> Verifier<'a> {
             // A target that sets timestamps begins earlier. One that has older records has deleted none of these.
             extent.may_lack = MayLack { source: true, target: extent.may_lack.target && start == extent.target.start };
             extent.target.start = start;
-        } else if !is_compacted && partition.is_shared {
+        } else if !is_compacted && self.is_interleaved(partition) {
             report.skipped += skip_to_first_copy(partition, deleted.unwrap_or_default(), &mut extent);
         } else if !is_compacted {
             report.skipped += self.align_starts(partition, &mut extent)?;
@@ -216,6 +216,11 @@ impl<'a> Verifier<'a> {
             report.add_keys(partition, compared);
         }
         Ok(uncopied_from.map_or(0, |from| u64::try_from(extent.source.end - from).unwrap_or(0)))
+    }
+
+    /// Whether records of other routes can lie between the copies. With identical offsets, those are a difference.
+    fn is_interleaved(&self, partition: &CopiedPartition) -> bool {
+        partition.is_shared && !self.plan.keeps_offsets
     }
 
     /// All of the target, and the source from `--since` on.
@@ -304,7 +309,7 @@ impl<'a> Verifier<'a> {
         };
         if is_compacted {
             compare_by_offset(&mut sides, bounds, extent.target.end)
-        } else if partition.is_shared {
+        } else if self.is_interleaved(partition) {
             compare_shared(&mut sides, bounds)
         } else {
             compare(&mut sides, bounds)

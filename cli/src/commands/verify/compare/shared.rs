@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use common::reason::Side;
-use kafka::error::Error;
+use kafka::error::{Error, ErrorKind};
 
 use super::{AHEAD_MAX, Bounds, Compared, DIFFERENCES_MAX, Difference, Feed, Item, Kind, items};
 
@@ -63,6 +63,10 @@ pub fn compare_shared(feed: &mut impl Feed, bounds: Bounds) -> Result<Compared, 
         } else {
             compared.is_cut = true;
         }
+    }
+    if !has_source_ended && compared.differences.is_empty() {
+        let text = format!("the target has none of {AHEAD_MAX} records; compare a later part with --since");
+        return Err(Error::new(ErrorKind::Unsupported, text));
     }
     compared.is_cut |= !has_source_ended;
     Ok(compared)
