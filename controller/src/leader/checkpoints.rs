@@ -146,7 +146,7 @@ fn changed_checkpoint(
 ) -> Option<NotedCheckpoint> {
     let reached = handle.reached(id, slot)?;
     let epoch = reached.epoch;
-    let checkpoint = reached.checkpoint();
+    let checkpoint = state.storable(reached.checkpoint());
     let stored = committed
         .filter(|stored| slot.noted_offset.get() != Some(*stored))
         .filter(|&stored| state.check_noted(&NotedOffset { partition: id.clone(), epoch, stored }).is_ok());

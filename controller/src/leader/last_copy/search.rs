@@ -74,15 +74,17 @@ impl Search {
     pub fn new(checkpoint: Checkpoint, log: Range<i64>) -> Option<Self> {
         let trail = checkpoint.trail?;
         let log = log.start.max(trail.first.target).min(log.end)..log.end;
-        let last = (log.end - 1).max(log.start);
+        // Without sequences, no batch can be recognised as a copy. So the mark stands, if the target reaches it.
+        let is_assumed = trail.hides_sequences && trail.newest.target <= log.end;
+        let last = if trail.hides_sequences { log.end } else { (log.end - 1).max(log.start) };
         Some(Self {
             checkpoint,
             trail,
-            stage: if log.is_empty() { Stage::Done } else { Stage::LastBatch },
+            stage: if last == log.end { Stage::Done } else { Stage::LastBatch },
             window: last..log.end,
             next: last,
             // There is no batch before the mark, or retention has deleted it.
-            is_confirmed: trail.newest.sequence == 0 || trail.newest.target <= log.start,
+            is_confirmed: trail.newest.sequence == 0 || trail.newest.target <= log.start || is_assumed,
             log,
             last_own: None,
             copies_end: None,

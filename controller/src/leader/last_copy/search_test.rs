@@ -21,7 +21,7 @@ fn mark(source: i64, sequence: u64, target: i64) -> Mark {
 }
 
 fn trail(first_source: i64, newest: Mark) -> ShortTrail {
-    ShortTrail { producer: OURS, first: mark(first_source, 0, 0), newest, differing: None }
+    ShortTrail { producer: OURS, first: mark(first_source, 0, 0), newest, differing: None, hides_sequences: false }
 }
 
 /// Searches a log with batches of these producers and sizes, one batch for each read. Each read first gets an empty
@@ -94,4 +94,12 @@ fn a_mark_goes_back_if_the_target_has_lost_records() {
         assert_eq!(search(with_transactions, log).0, Found { mark: mark(100, 0, 0), beyond: 10, end: 10 });
     }
     assert_eq!(search(gapless, &[(APPLICATION, 9_000)]).0, Found { mark: mark(100, 0, 0), beyond: 0, end: 0 });
+}
+
+#[test]
+fn at_a_target_without_producer_ids_the_copies_end_at_the_mark() {
+    let newest = mark(130, 30, 30);
+    let trail = ShortTrail { hides_sequences: true, ..trail(100, newest) };
+    assert_eq!(search(trail, &[(-1, 10); 5]), (Found { mark: newest, beyond: 0, end: 30 }, 0));
+    assert_eq!(search(trail, &[(-1, 10); 2]), (Found { mark: trail.first, beyond: 0, end: 20 }, 0));
 }

@@ -59,6 +59,9 @@ impl Locator<'_> {
     pub fn locate(&self, trail: Trail, at_switch: Option<Number>) -> Result<Located, Error> {
         let at_switch = at_switch.filter(|number| number.producer == trail.producer).map(|number| number.sequence);
         let mark = self.newest_true_mark(trail)?;
+        if trail.hides_sequences {
+            return Ok(Located { offset: mark.source, is_exact: false, late_copies: 0 });
+        }
         let mut copies = self.copies_behind(trail.producer, mark)?;
         if copies.has_holes {
             copies.written = copies.written.max(at_switch.unwrap_or(0).saturating_sub(mark.sequence));
@@ -75,7 +78,7 @@ impl Locator<'_> {
         let between = (10..40).filter_map(|power| trail.mark_at(trail.newest().target - (1 << power)));
         let marks: BTreeSet<Mark> = trail.marks().iter().copied().chain(between).collect();
         for mark in marks.into_iter().rev() {
-            if self.is_true(trail.producer, mark)? {
+            if self.is_true(&trail, mark)? {
                 return Ok(mark);
             }
         }
@@ -83,7 +86,7 @@ impl Locator<'_> {
     }
 
     /// Whether both clusters have the same record before a mark, unless retention or compaction has removed it.
-    fn is_true(&self, producer: i64, mark: Mark) -> Result<bool, Error> {
+    fn is_true(&self, trail: &Trail, mark: Mark) -> Result<bool, Error> {
         if mark.source > self.source.offsets.end || mark.target > self.target.offsets.end {
             return Ok(false);
         }
@@ -92,7 +95,8 @@ impl Locator<'_> {
         };
         let header = copies.header;
         let sequence = i64::from(header.base_sequence) + (mark.target - header.base_offset);
-        if header.producer != producer || sequence != mark.sequence.cast_signed() {
+        let is_other = header.producer != trail.producer || sequence != mark.sequence.cast_signed();
+        if is_other && !trail.hides_sequences {
             return Ok(false);
         }
         let Some(originals) = self.source.batch_at(mark.source - 1)? else { return Ok(true) };

@@ -9,7 +9,13 @@ use crate::state::{Checkpoint, Command, NotedCheckpoint, Rejection, ShortTrail, 
 /// The source ends at offset 500.
 pub(super) fn checkpoint(next: i64) -> Checkpoint {
     let newest = Mark { source: next, sequence: next.unsigned_abs(), target: next };
-    let trail = ShortTrail { producer: 1 << 62, first: Mark::default(), newest, differing: Some(Differing::default()) };
+    let trail = ShortTrail {
+        producer: 1 << 62,
+        first: Mark::default(),
+        newest,
+        differing: Some(Differing::default()),
+        hides_sequences: false,
+    };
     Checkpoint {
         next_offset: NextOffset(next),
         source_end: Some(NextOffset(500)).into(),

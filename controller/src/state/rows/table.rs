@@ -10,6 +10,7 @@ use common::ids::{
 
 use super::requests::Requests;
 use super::{Balance, Events, Hold, Retired, Route, Rows, Session, Slot, Token, Topic, UnknownRows, Worker};
+use crate::state::types::checkpoint::Checkpoint;
 use crate::state::types::event::Event;
 use crate::state::types::format::{FAILOVER, TOPOLOGIES};
 use crate::state::types::request_id::RequestId;
@@ -118,6 +119,14 @@ impl State {
     /// Whether the leader may write what format 13 has added. In an upgraded fleet, an operator must allow that first.
     pub fn keeps_topology_state(&self) -> bool {
         self.enabled_format >= TOPOLOGIES
+    }
+
+    /// A checkpoint without what the enabled format cannot store.
+    pub fn storable(&self, mut checkpoint: Checkpoint) -> Checkpoint {
+        if let Some(trail) = &mut checkpoint.trail {
+            trail.hides_sequences &= self.keeps_topology_state();
+        }
+        checkpoint
     }
 
     pub fn clusters(&self) -> &BTreeMap<ClusterName, ClusterConfig> {

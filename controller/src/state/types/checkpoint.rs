@@ -27,6 +27,8 @@ pub struct ShortTrail {
     pub first: Mark,
     pub newest: Mark,
     pub differing: Option<Differing>,
+    /// Needs data format 13.
+    pub hides_sequences: bool,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -72,12 +74,20 @@ impl Checkpoint {
 
 impl From<Trail> for ShortTrail {
     fn from(trail: Trail) -> Self {
-        Self { producer: trail.producer, first: trail.first(), newest: trail.newest(), differing: trail.differing }
+        Self {
+            producer: trail.producer,
+            first: trail.first(),
+            newest: trail.newest(),
+            differing: trail.differing,
+            hides_sequences: trail.hides_sequences,
+        }
     }
 }
 
 impl From<ShortTrail> for Trail {
-    fn from(trail: ShortTrail) -> Self {
-        Self::between(trail.producer, trail.first, trail.newest, trail.differing)
+    fn from(short: ShortTrail) -> Self {
+        let mut trail = Self::between(short.producer, short.first, short.newest, short.differing);
+        trail.hides_sequences = short.hides_sequences;
+        trail
     }
 }

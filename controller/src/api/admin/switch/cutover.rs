@@ -132,7 +132,7 @@ impl Query {
                 let Some(mut reached) = handle.reached(id, slot) else { continue };
                 // A trail from before a change of the engine does not know the later copies.
                 reached.trail = reached.trail.filter(|_| row.settings.engine == Engine::Batches);
-                checkpoints.insert(id.partition, reached.checkpoint());
+                checkpoints.insert(id.partition, state.storable(reached.checkpoint()));
             }
             let stranded = state.routes().get(&switch.plan.back).and_then(|back| back.handed_over(&topic.target));
             let queried = QueriedTopic {

@@ -25,7 +25,7 @@ messages! {
     NewEvent as NewEvent { kind, route, topic, partition, text, detail, change };
     Change as Change { address, request, old, new };
     Checkpoint as Checkpoint { next_offset, source_end, trail, records_beyond };
-    ShortTrail as ShortTrail { producer, first, newest, differing };
+    ShortTrail as ShortTrail { producer, first, newest, differing, hides_sequences };
     Mark as Mark { source, sequence, target };
     Differing as Differing { from, until };
     SourceSeen as SourceSeen { at_ms, lag_time };
