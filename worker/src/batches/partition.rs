@@ -227,7 +227,7 @@ impl Partition {
                 self.target_checked(response, cx.now)
             }
             Event::Client(Answer::Fetched { request_id, outcome }) if self.sequence_check.has_requested(request_id) => {
-                if let Some(result) = self.sequence_check.on_fetched(request_id, outcome.unwrap_or_default()) {
+                if let Some(result) = self.sequence_check.on_fetched(request_id, outcome) {
                     self.set_sequences(result, cx.now);
                 }
             }
@@ -488,6 +488,7 @@ impl Partition {
         if let Some(limit) = self.claim.limits().retention_bytes.filter(|_| fills_gaps) {
             // The target of a reverse route has the earlier records from the start.
             let has_copies = self.writer.number().sequence > 0 || self.recovery.trail().first().target > 0;
+            self.retention.is_compacted = self.claim.limits().compacted;
             if let Err(reason) = self.retention.admit(&fetched, next, has_copies, limit) {
                 return self.claim.hold(reason, None, self.state(), now);
             }
@@ -693,6 +694,9 @@ impl Partition {
             Some(Action::ChangeProducer) => {
                 let successor = self.writer.succeed();
                 self.recovery.succeeded_by(successor);
+                if self.writer.next_offset().is_none() && goal >= self.source_end {
+                    self.warn_of_emptied_markers(cx.now);
+                }
                 return self.fill(cx);
             }
             Some(Action::Search(at)) => {
@@ -726,13 +730,13 @@ impl Partition {
         }
     }
 
-    /// Called when the target has refused a producer id after its marker, so the log cleaner keeps all its markers.
+    /// Called when no record follows the first markers of a producer id, so the log cleaner keeps them.
     fn warn_of_emptied_markers(&mut self, now: Now) {
         let retention_ms = self.claim.limits().delete_retention_ms;
         let expiry_ms = self.claim.producer_expiry().unwrap_or(DEFAULT_PRODUCER_EXPIRY).as_millis();
         if u128::from(retention_ms.unsigned_abs()) < expiry_ms {
             let text = format!(
-                "the producer id has expired at the target just before a marker, so its log cleaner can keep emptied \
+                "the producer id may have expired at the target before a marker, so its log cleaner can keep emptied \
                  markers for a while, on which kafka-go and aiokafka fail; to prevent that, raise delete.retention.ms \
                  of the topic from {retention_ms} to {expiry_ms}"
             );

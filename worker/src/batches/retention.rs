@@ -13,6 +13,10 @@ pub(super) struct RetentionGuard {
     start_offset: i64,
     next_offset: i64,
     footprint: Footprint,
+    /// Whether the log cleaner removes a part of what is counted.
+    pub is_compacted: bool,
+    /// Whether the end of the source was reached. Before that, all counted records exist at the same time.
+    was_at_end: bool,
 }
 
 impl RetentionGuard {
@@ -30,11 +34,16 @@ impl RetentionGuard {
         let is_full = self.footprint.bytes() > retention_bytes && self.footprint.retention_bytes_min() == 0;
         if is_outdated || is_full {
             let footprint = Footprint { has_record: has_copies && fetched.start < offset, ..Footprint::default() };
-            *self = Self { start_offset: offset, next_offset: offset, footprint };
+            *self = Self { start_offset: offset, next_offset: offset, footprint, ..*self };
         }
         let mut footprint = self.footprint;
         let next_offset = footprint.add_batches(fetched.batches.clone(), &fetched.aborted, self.next_offset..i64::MAX);
-        if footprint.retention_bytes_min() > retention_bytes {
+        let is_exceeded = footprint.retention_bytes_min() > retention_bytes;
+        // Updates of keys exceed any limit in time, while both logs stay small. The leader measures their real size.
+        let are_updates = self.was_at_end && footprint.added_markers == self.footprint.added_markers;
+        if is_exceeded && self.is_compacted && are_updates {
+            footprint = Footprint { has_record: true, ..Footprint::default() };
+        } else if is_exceeded {
             let text = format!(
                 "markers for identical offsets would push records out of the target topic: the partition needs at \
                  least {} bytes, and retention.bytes is {retention_bytes}; raise it on the target topic, or set \
@@ -45,6 +54,7 @@ impl RetentionGuard {
         }
         self.footprint = footprint;
         self.next_offset = next_offset;
+        self.was_at_end |= next_offset >= fetched.end;
         Ok(())
     }
 }
@@ -73,6 +83,17 @@ mod tests {
             let mut guard = guard;
             assert_eq!(guard.admit(&record_at(200, start), 101, true, limit).is_ok(), is_admitted, "{start} {limit}");
         }
+    }
+
+    #[test]
+    fn updates_of_a_compacted_topic_do_not_add_up_with_the_markers_of_its_backlog() {
+        let mut guard = RetentionGuard { is_compacted: true, ..RetentionGuard::default() };
+        guard.admit(&record_at(0, 0), 0, false, 10_000).unwrap();
+        guard.admit(&record_at(100, 0), 1, true, 10_000).unwrap();
+        for offset in 101..1_000 {
+            guard.admit(&record_at(offset, 0), offset, true, 10_000).unwrap();
+        }
+        assert!(guard.admit(&record_at(1_200, 0), 1_000, true, 10_000).is_err());
     }
 
     #[test]

@@ -7,6 +7,7 @@ use std::time::Duration;
 
 use kafka::batch::{Batch, Header, Stamped};
 use kafka::client::batches::{Fetched, RequestId};
+use kafka::error::Error;
 use tokio::time::Instant;
 
 use super::digest::Digest;
@@ -78,12 +79,17 @@ impl SequenceCheck {
     }
 
     /// Returns what the response proves, if anything.
-    pub(super) fn on_fetched(&mut self, fetch: RequestId, mut fetched: Fetched) -> Option<Sequences> {
+    pub(super) fn on_fetched(&mut self, fetch: RequestId, outcome: Result<Fetched, Error>) -> Option<Sequences> {
         let Sample { sent, last_record, offset, .. } = self.take(fetch)?;
         if self.samples.iter().all(|sample| sample.offset.is_none()) {
             self.deadline = None;
         }
         let offset = offset?;
+        if outcome.as_ref().map_or_else(Error::is_retryable, |fetched| fetched.batches.is_empty()) {
+            // A later batch takes its place.
+            self.fetches -= 1;
+        }
+        let mut fetched = outcome.ok()?;
         let mut batches = std::iter::from_fn(|| Batch::take(&mut fetched.batches)).map_while(Result::ok);
         let batch = batches.find(|batch| batch.header.next_offset() > offset)?;
         let header = batch.header;

@@ -136,7 +136,16 @@ pub(super) fn limits(source: &dyn ClusterAdmin, target: &dyn ClusterAdmin, jobs:
     let found = BTreeMap::from_iter(found.into_iter().map(|(topic, configs)| (topic, read(configs))));
     for job in open(jobs) {
         let found = found.get(job.topic(Side::Target));
-        job.was_delayed |= matches!(found, Some(Err(error)) if error.is_retryable());
+        if let Some(Err(error)) = found
+            && error.is_retryable()
+        {
+            job.was_delayed = true;
+            // Markers and comparisons depend on whether the topic is compacted.
+            let needs_limits = job.is_claim() && job.request.assignment.route.options.keeps_offsets();
+            if needs_limits && job.request.history.limits.is_none() {
+                job.outcome = Some(unreachable(Side::Target, error));
+            }
+        }
         let Some(Ok(limits)) = found else { continue };
         let known = &mut job.request.history.limits;
         let source_batch_bytes_max = known.and_then(|(_, known)| known.source_batch_bytes_max);
