@@ -8,11 +8,11 @@ use controller::topology::Relation;
 use kafka::batch::Provenance;
 use proto::v1::{
     Assignment, GetTopologyReply, GetTopologyRequest, ListAssignmentsRequest, ListClustersRequest, ListRoutesRequest,
-    ListTopicsRequest, Neighbour,
+    ListTopicsRequest, Neighbour, Route, Topic,
 };
 use tonic::{Code, Response};
 
-use crate::client::{Admin, Fleet};
+use crate::client::{self, Admin, Fleet};
 use crate::input::start;
 use crate::output::failure::{Exit, Failure};
 use crate::output::print::{self, Format};
@@ -59,8 +59,8 @@ impl Plan {
         let topic = topic.map(ToString::to_string).unwrap_or_default();
         let request = ListTopicsRequest { route: name.clone(), ..ListTopicsRequest::default() };
         let topics = fleet.client.read(async |mut admin| admin.list_topics(request.clone()).await).await?.topics;
-        let is_complete = |start: Option<&_>| start::shown(start) == "earliest";
-        let complete = topics.iter().filter(|topic| is_complete(topic.start.as_ref().or(route.start.as_ref())));
+        let partial = partial_copies(fleet, &route.way_back_of).await?;
+        let complete = topics.iter().filter(|topic| starts_first(&route, topic) && !partial.contains(&topic.topic));
         let complete = complete.map(|topic| topic.topic.clone()).collect();
         let request = ListAssignmentsRequest { route: name.clone(), topic: topic.clone(), ..Default::default() };
         let partitions =
@@ -110,6 +110,22 @@ impl Plan {
             is_reverse: !route.way_back_of.is_empty(),
         })
     }
+}
+
+fn starts_first(route: &Route, topic: &Topic) -> bool {
+    start::shown(topic.start.as_ref().or(route.start.as_ref())) == "earliest"
+}
+
+/// The target topics of a switched route that never got the first records. Its reverse route finds those at its target.
+async fn partial_copies(fleet: &Fleet, switched: &str) -> Result<BTreeSet<String>, Failure> {
+    if switched.is_empty() {
+        return Ok(BTreeSet::new());
+    }
+    let routes =
+        fleet.client.read(async |mut admin| admin.list_routes(ListRoutesRequest::default()).await).await?.routes;
+    let Some(route) = routes.iter().find(|route| route.name == switched) else { return Ok(BTreeSet::new()) };
+    let late = client::topics(fleet, switched).await?.into_iter().filter(|topic| !starts_first(route, topic));
+    Ok(late.map(|topic| topic.target_topic).collect())
 }
 
 /// A leader of an earlier release names none.
