@@ -71,7 +71,7 @@ impl Findings {
 pub fn describe_stale_keys(keys: u64) -> String {
     format!(
         "the target still has {} that the source has deleted: compaction removed the tombstones before they were \
-         copied (delete.retention.ms)",
+         copied (delete.retention.ms), or a failover has stranded them",
         counted(grouped(keys), "key")
     )
 }

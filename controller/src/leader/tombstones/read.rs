@@ -33,6 +33,8 @@ pub(super) struct Job {
     pub partition: CopiedPartition,
     pub other_writers: Vec<Writer>,
     pub copies_batches: bool,
+    /// For a reverse route: the target offset before which records can be stranded.
+    pub stranded_until: i64,
 }
 
 pub(super) struct Reads<'a> {
@@ -98,10 +100,12 @@ impl Reads<'_> {
     fn is_foreign(&self, job: &Job, producer: i64, offset: i64) -> bool {
         let partition = &job.partition;
         let Some(trail) = partition.trail else {
-            // With the engine `records`, nothing tells stranded records from copies.
-            return partition.originals.as_ref().is_some_and(|originals| {
-                offset < originals.start || offset >= originals.end && job.copies_batches && !is_computed(producer)
-            });
+            // With the engine `records`, only offsets tell stranded records from copies.
+            let is_stranded = if job.copies_batches { !is_computed(producer) } else { offset < job.stranded_until };
+            return partition
+                .originals
+                .as_ref()
+                .is_some_and(|originals| offset < originals.start || offset >= originals.end && is_stranded);
         };
         if offset >= trail.first().target {
             // Some brokers return no producer ids.

@@ -291,8 +291,13 @@ impl Route {
             let reached = self.inputs.observations.positions.of(id, state.slots().get(id)?)?;
             let partition = copies.partition(id, reached.next_offset, reached.trail)?;
             let other_writers = copies.other_writers(&partition.target.topic);
-            let copies_batches = state.routes().get(&self.name)?.settings.engine == Engine::Batches;
-            Some(Job { request: *request, partition, other_writers, copies_batches })
+            let settings = &state.routes().get(&self.name)?.settings;
+            let copies_batches = settings.engine == Engine::Batches;
+            let switched = settings.way_back_of.as_ref().and_then(|name| state.routes().get(name));
+            let handed_over = switched.and_then(|route| route.handed_over(&partition.target.topic));
+            let cursor = handed_over.and_then(|topic| topic.cursors.get(id.partition.0 as usize));
+            let stranded_until = cursor.map_or(0, |cursor| cursor.end.unwrap_or(i64::MAX));
+            Some(Job { request: *request, partition, other_writers, copies_batches, stranded_until })
         };
         requests.iter().map(job).collect()
     }
