@@ -56,21 +56,29 @@ const MEANINGS: &[Meaning] = &[
         Repeated(Group),
         Repeated(External),
     ]),
+    // The group of north moves too, and the switch names only the unread records of its own route.
+    says(&["the target has deleted", "that the source still has"], |choices, _| {
+        choices.has(CutTarget) && choices.has(Aggregate)
+    })
+    .states(&[Lost, Skipped(Group)]),
     says(&["the target has deleted", "that the source still has"], |choices, _| choices.has(CutTarget)).states(&[Lost]),
     says(&["verify:", "deleted"], |choices, _| choices.has(CutTarget)).may(&[Lost]),
+    says(&["that the source has deleted"], has_stranded_tombstones).states(&[StaleKey, Uncopied]),
     says(&["that the source has deleted"], misses_tombstones).states(&[StaleKey]),
+    says(&["event:", "differ from the source"], joins_stale_keys).may(&[Duplicated, Reordered, StaleKey]),
+    says(&["problem:", "offsets", "not identical"], joins_stale_keys),
     says(&["held as", "retention.bytes"], lacks_room_for_markers).may(&[Uncopied]),
     says(&["note:", "waits", "retention.bytes"], lacks_room_for_markers),
     says(&["held as too-few-partitions"], leaves_wider_topic).may(&[Uncopied]),
     says(&["problem:", "too-few-partitions"], leaves_wider_topic),
     says(&["the timestamps of the records by the time of the copy"], restamps).may(&[Restamped]),
+    // The producer at north does not move.
+    says(&["partitions:", "send keys"], |choices, report| is_wider(choices, report) && choices.has(ChainTail)),
     says(&["partitions:", "send keys to other partitions"], is_wider).states(&[KeyMoved]),
     says(&["settings:", "LogAppendTime"], |choices, _| choices.has(LogAppendTime)).states(&[OtherClock]),
     says(&["markers that the source lacks"], has_gaps),
     says(&["markers at the target that the source lacks"], has_gaps),
-    says(&["more than half of delete.retention.ms"], |choices, report| {
-        choices.has(ShortTombstones) && (report.is_failover || choices.has(WiderTarget))
-    }),
+    says(&["more than half of delete.retention.ms"], delays_tombstones),
     says(&["problem:", "retention.bytes"], lacks_room_for_markers),
     // Topologies.
     says(&["readers:", "only while cluster west runs"], |choices, report| choices.has(FanOut) && report.is_failover),
@@ -166,6 +174,26 @@ fn compacts_during_fault(choices: &Choices, _: &Report) -> bool {
 
 fn misses_tombstones(choices: &Choices, _: &Report) -> bool {
     choices.has(ShortTombstones)
+}
+
+/// They are at west again after a failback, and were never copied.
+fn has_stranded_tombstones(choices: &Choices, report: &Report) -> bool {
+    choices.is_compacted() && choices.has(Failback) && report.route == Route::MAIN
+}
+
+/// A new route connects two copies, of which one has missed tombstones.
+fn joins_stale_keys(choices: &Choices, report: &Report) -> bool {
+    let was_delayed = choices.has_any(&[Pause, PauseOther, Kill, Outage]);
+    choices.has(ShortTombstones)
+        && was_delayed
+        && choices.has(SwitchAndReplaceRoute)
+        && report.route.target == Site::North
+}
+
+/// The reverse route waits for partitions, or a failover has paused its shared topic.
+fn delays_tombstones(choices: &Choices, report: &Report) -> bool {
+    let is_paused = choices.has(Aggregate) && choices.has(Failover) && report.route.source == Site::East;
+    choices.has(ShortTombstones) && (report.is_failover || choices.has(WiderTarget) || is_paused)
 }
 
 fn has_gaps(choices: &Choices, _: &Report) -> bool {
