@@ -16,8 +16,8 @@ pub struct Origins(Vec<Writer>);
 #[derive(Clone, Debug)]
 struct Writer {
     settings: RouteSettings,
-    /// Whether it was added as the reverse of an older route.
-    is_reverse: bool,
+    /// Whether it was added as the reverse of an older route. `None` if the other route of its switch is removed.
+    is_reverse: Option<bool>,
     /// Only for routes that rename topics.
     matcher: Option<NameMatcher>,
     removed: BTreeSet<TopicName>,
@@ -28,13 +28,13 @@ struct Writer {
 impl Origins {
     pub fn of(state: &State) -> Self {
         let routes = state.routes();
-        let is_reverse = |route: &Route| {
-            let switched = route.settings.way_back_of.as_ref().and_then(|name| routes.get(name));
-            switched.is_some_and(|switched| switched.offsets_since < route.offsets_since)
+        let is_reverse = |route: &Route| match &route.settings.way_back_of {
+            Some(name) => routes.get(name).map(|switched| switched.offsets_since < route.offsets_since),
+            None => Some(false),
         };
         let needs_origins = |route: &Route| {
             let feeds = |other: &Route| feeds_from_third_cluster(&other.settings, &route.settings);
-            route.settings.rename.is_some() || is_reverse(route) && routes.values().any(feeds)
+            route.settings.rename.is_some() || is_reverse(route) == Some(true) && routes.values().any(feeds)
         };
         if !routes.values().any(needs_origins) {
             return Self::default();
@@ -59,14 +59,15 @@ impl Origins {
 
     /// Whether a reverse route finds a topic that other clusters feed, and that its own target never had.
     fn is_of_third_cluster(&self, route: &RouteSettings, topic: &TopicName) -> bool {
-        if !self.0.iter().any(|writer| writer.is_reverse && writer.settings == *route) {
+        if !self.0.iter().any(|writer| writer.is_reverse == Some(true) && writer.settings == *route) {
             return false;
         }
-        let writes_topic = |writer: &&Writer| {
-            !writer.is_reverse && writer.settings.target == route.source && writer.source_of(topic).is_some()
-        };
+        let writes_topic =
+            |writer: &&Writer| writer.settings.target == route.source && writer.source_of(topic).is_some();
         let writers = Vec::from_iter(self.0.iter().filter(writes_topic));
-        !writers.is_empty() && writers.iter().all(|writer| feeds_from_third_cluster(&writer.settings, route))
+        let is_foreign =
+            |writer: &&Writer| writer.is_reverse == Some(false) && feeds_from_third_cluster(&writer.settings, route);
+        !writers.is_empty() && writers.iter().all(is_foreign)
     }
 
     /// Whether a topic is a copy of a topic of the target cluster and was renamed on its way, or would be now, or this
@@ -168,7 +169,7 @@ mod tests {
     fn origins(routes: &[(&RouteSettings, &[(&str, &str)])]) -> Origins {
         let writer = |(settings, copied): &(&RouteSettings, &[(&str, &str)])| Writer {
             settings: (*settings).clone(),
-            is_reverse: false,
+            is_reverse: Some(false),
             matcher: settings.rename.as_ref().and_then(|_| NameMatcher::new(&settings.filter).ok()),
             removed: BTreeSet::new(),
             sources: copied.iter().map(|(target, source)| (topic(target), topic(source))).collect(),

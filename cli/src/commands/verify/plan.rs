@@ -26,6 +26,8 @@ pub struct Plan {
     pub partitions: Vec<Assignment>,
     /// Topics that are copied from their first record on.
     pub complete: BTreeSet<String>,
+    /// Source topics that are copies without the first records. The target can have those.
+    pub partial_copies: BTreeSet<String>,
     /// Topics that were switched or have no partitions in the table, with the reason.
     pub left_out: BTreeMap<String, String>,
     /// By source topic: what other routes copy into its target topic.
@@ -59,8 +61,7 @@ impl Plan {
         let topic = topic.map(ToString::to_string).unwrap_or_default();
         let request = ListTopicsRequest { route: name.clone(), ..ListTopicsRequest::default() };
         let topics = fleet.client.read(async |mut admin| admin.list_topics(request.clone()).await).await?.topics;
-        let partial = partial_copies(fleet, &route.way_back_of).await?;
-        let complete = topics.iter().filter(|topic| starts_first(&route, topic) && !partial.contains(&topic.topic));
+        let complete = topics.iter().filter(|topic| starts_first(&route, topic));
         let complete = complete.map(|topic| topic.topic.clone()).collect();
         let request = ListAssignmentsRequest { route: name.clone(), topic: topic.clone(), ..Default::default() };
         let partitions =
@@ -103,6 +104,7 @@ impl Plan {
             group: route.group,
             partitions,
             complete,
+            partial_copies: partial_copies(fleet, &route.source).await?,
             left_out,
             other_sources,
             provenance,
@@ -116,16 +118,18 @@ fn starts_first(route: &Route, topic: &Topic) -> bool {
     start::shown(topic.start.as_ref().or(route.start.as_ref())) == "earliest"
 }
 
-/// The target topics of a switched route that never got the first records. Its reverse route finds those at its target.
-async fn partial_copies(fleet: &Fleet, switched: &str) -> Result<BTreeSet<String>, Failure> {
-    if switched.is_empty() {
-        return Ok(BTreeSet::new());
+/// The topics of a cluster that a route has not copied from their first record on.
+async fn partial_copies(fleet: &Fleet, cluster: &str) -> Result<BTreeSet<String>, Failure> {
+    let reply = fleet.client.read(async |mut admin| admin.list_routes(ListRoutesRequest::default()).await).await?;
+    let mut partial = BTreeSet::new();
+    for route in reply.routes.iter().filter(|route| route.target == cluster) {
+        let topics = match client::topics(fleet, &route.name).await {
+            Err(failure) if failure.exit == Exit::NotFound => continue,
+            topics => topics?,
+        };
+        partial.extend(topics.into_iter().filter(|topic| !starts_first(route, topic)).map(|topic| topic.target_topic));
     }
-    let routes =
-        fleet.client.read(async |mut admin| admin.list_routes(ListRoutesRequest::default()).await).await?.routes;
-    let Some(route) = routes.iter().find(|route| route.name == switched) else { return Ok(BTreeSet::new()) };
-    let late = client::topics(fleet, switched).await?.into_iter().filter(|topic| !starts_first(route, topic));
-    Ok(late.map(|topic| topic.target_topic).collect())
+    Ok(partial)
 }
 
 /// A leader of an earlier release names none.

@@ -229,7 +229,11 @@ impl<'a> Verifier<'a> {
         let target = readable_offsets(&*self.target, &partition.target)?;
         let mut source = readable_offsets(&*self.source, &partition.source)?;
         let is_partial = !self.plan.complete.contains(partition.source.topic.as_str());
-        let may_lack = MayLack { source: is_partial || source.start > 0, target: is_partial || target.start > 0 };
+        let is_partial_copy = self.plan.partial_copies.contains(partition.source.topic.as_str());
+        let may_lack = MayLack {
+            source: is_partial || is_partial_copy || source.start > 0,
+            target: is_partial || target.start > 0,
+        };
         if let Some(time) = self.since_ms {
             source.start = list_offset(&*self.source, &partition.source, OffsetQuery::Time(time))?;
         }
@@ -342,7 +346,7 @@ impl<'a> Verifier<'a> {
         let source = Log { offsets: extent.source.clone(), fetch: &|at| self.fetch(Side::Source, partition, at) };
         let target = Log { offsets: extent.target.clone(), fetch: &|at| self.fetch(Side::Target, partition, at) };
         // A route that began later has not written the target's earlier records.
-        let source_start = extent.source.start.max(i64::from(is_partial));
+        let source_start = extent.source.start.max(i64::from(is_partial || self.plan.partial_copies.contains(topic)));
         let comparison = KeyComparison {
             partition,
             source: &source,

@@ -28,7 +28,7 @@ use super::route_check::{failed, passed, unknown};
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::PATIENCE;
 use crate::api::base::{Api, Leadership};
-use crate::compare::deleted::{Counter, Deleted, locate};
+use crate::compare::deleted::{Counter, Deleted, Location, locate};
 use crate::compare::{CopiedPartition, Log, RouteCopies};
 use crate::leader::now_ms;
 use crate::leader::topics::configs::is_compacted;
@@ -116,7 +116,11 @@ async fn find(
         return Ok(findings);
     }
     let is_suspicious = !candidates.iter().all(Candidate::points_to_retention);
-    let of_target = findings.clone();
+    let mut of_target = findings.clone();
+    // A failover does not expect the source to respond.
+    if !api.probes.has_lost_cluster() {
+        of_target.uncounted_with_retention.extend(candidates.iter().map(|it| it.partition.source.topic.clone()));
+    }
     let access = api.probes.access();
     let configs = clusters.clone();
     let request = move |source: &dyn ClusterAdmin, _: &dyn ClusterAdmin| {
@@ -139,7 +143,8 @@ async fn find(
         }
         described.sort_by_key(Described::points_to_retention);
         for partition in &described {
-            findings.add(partition, clusters.count(partition));
+            let counted = clusters.count(partition);
+            findings.add(partition, counted, Instant::now() >= clusters.deadline);
         }
         Ok(findings)
     };
@@ -204,6 +209,11 @@ impl Described<'_> {
         let has_only_copies = !partition.is_shared && partition.provenance.is_none();
         let kept = if has_only_copies { offsets.end - offsets.start } else { 0 };
         *starts_expired || retention.bytes < i64::MAX || kept >= partition.copied_until - self.retained_from
+    }
+
+    fn has_located_deletion(&self) -> bool {
+        let location = locate(&self.candidate.partition, self.source_start, self.candidate.offsets.start);
+        matches!(location, Some(Location::Gapless(_) | Location::Within(_)))
     }
 
     fn has_shorter_retention(&self) -> bool {
@@ -355,7 +365,7 @@ fn offsets<'a>(
 }
 
 impl Findings {
-    fn add(&mut self, described: &Described<'_>, counted: Result<Option<(Deleted, Cause)>, Error>) {
+    fn add(&mut self, described: &Described<'_>, counted: Result<Option<(Deleted, Cause)>, Error>, is_late: bool) {
         let Candidate { partition, starts_expired, retention, .. } = described.candidate;
         let topic = partition.source.topic.clone();
         match counted {
@@ -371,6 +381,10 @@ impl Findings {
                 if rests_on_size || described.has_shorter_retention() {
                     self.uncounted_with_retention.insert(topic);
                 }
+            }
+            // Another attempt would get no further, and nothing shows that a copy is missing.
+            Err(_) if is_late && retention.ms < i64::MAX && !described.has_located_deletion() => {
+                self.uncounted_with_retention.insert(topic);
             }
             Err(error) if error.kind == ErrorKind::Unsupported => {
                 self.uncounted.insert(topic);
@@ -423,7 +437,7 @@ impl Findings {
             (!topics.is_empty()).then_some(RouteCheck { outcome: CheckOutcome::Unknown.into(), ..check })
         };
         checks.extend(uncounted("and nothing points to its retention", self.uncounted).map(stopping));
-        checks.extend(uncounted("probably by its retention", self.uncounted_with_retention));
+        checks.extend(uncounted("perhaps by its retention", self.uncounted_with_retention));
         checks
     }
 }

@@ -65,6 +65,8 @@ struct Known {
     deferred: BTreeMap<String, String>,
     /// What a shared target needs for this source, and did not get.
     lacking: BTreeMap<String, String>,
+    /// Whether it was shared before the first copy, and is not widened for this source yet.
+    is_joining: bool,
 }
 
 /// What decides about the changes of a target topic.
@@ -323,6 +325,7 @@ impl Known {
         news: &mut News,
     ) -> BTreeMap<String, String> {
         let Pair { topic, name, source, target } = *pair;
+        self.is_joining |= rules.mode == Mode::Join;
         let needed = widening(target, source, |key| self.may_widen(key, pair, rules, has_baselines));
         let mut wanted = self.changed(source, target);
         if matches!(rules.mode, Mode::Watch | Mode::New) {
@@ -367,6 +370,7 @@ impl Known {
             self.deferred.extend(deferred_before);
             return BTreeMap::new();
         }
+        self.is_joining = false;
         if needed.contains_key(RETENTION_BYTES) {
             let text = format!(
                 "target topic {name} has no limit on its size any more, because one source would push out the records \
@@ -385,12 +389,11 @@ impl Known {
         if before.is_some() && before != pair.source.value(key) {
             return true;
         }
-        let is_new = rules.mode == Mode::Join;
         let Some(there) = pair.target.0.get(key).filter(|config| config.is_override) else {
-            return is_new || key != RETENTION_BYTES;
+            return self.is_joining || key != RETENTION_BYTES;
         };
         let mut sources = rules.peers.iter().filter_map(|peer| peer.source.as_ref()).chain([pair.source]);
-        if has_baselines { sources.any(|source| source.value(key) == there.value.as_deref()) } else { is_new }
+        if has_baselines { sources.any(|source| source.value(key) == there.value.as_deref()) } else { self.is_joining }
     }
 
     /// Sets values on the target topic, and returns whether it has them.

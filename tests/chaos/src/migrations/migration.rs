@@ -191,12 +191,7 @@ impl<'a> Migration<'a> {
             sites.contains(site)
                 && !matches!(harm, Harm::Skipped(_) | Harm::Repeated(_) | Harm::KeyMoved | Harm::OtherClock)
         });
-        // Another route has brought north the records that east has left out.
-        let has_earlier_records = self.choices.has(Choice::SwitchAndReplaceRoute)
-            && self.choices.has(Choice::StartLatest)
-            && route.target == Site::North;
-        let mut unexpected = comparison.differences.iter().filter(|row| !has_earlier_records || row["kind"] != "extra");
-        if let Some(difference) = unexpected.next().filter(|_| !is_harmed) {
+        if let Some(difference) = comparison.differences.first().filter(|_| !is_harmed) {
             let name = self.choices.route_name(route);
             self.verdict.fail(format!("verify of {name} reports what no application finds: {difference}"));
         }

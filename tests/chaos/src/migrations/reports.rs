@@ -29,6 +29,8 @@ pub struct Meaning {
     pub is_fact: bool,
 }
 
+const COPIED_TWICE: &[Harm] = &[Duplicated, Repeated(Group), Repeated(External)];
+
 const MEANINGS: &[Meaning] = &[
     // A lost site.
     says(&["source: unknown"], is_failover).may(&[Uncopied]),
@@ -51,11 +53,9 @@ const MEANINGS: &[Meaning] = &[
     says(&["uncounted:"], |choices, _| choices.has(EngineRecords)),
     says(&["delivery: at-least-once"], repeats_records).may(&[Duplicated, Repeated(External)]),
     // Topics.
-    says(&["event:", "so records can arrive twice"], compacts_during_fault).may(&[
-        Duplicated,
-        Repeated(Group),
-        Repeated(External),
-    ]),
+    says(&["event:", "the source has other records than the target"], compacts_during_fault).may(COPIED_TWICE),
+    says(&["event:", "the source lacks records that the target has"], compacts_during_fault).may(COPIED_TWICE),
+    says(&["event:", "the target does not show which records it has"], compacts_during_fault).may(COPIED_TWICE),
     // The group of north moves too, and the switch names only the unread records of its own route.
     says(&["the target has deleted", "that the source still has"], |choices, _| {
         choices.has(CutTarget) && choices.has(Aggregate)
@@ -63,7 +63,7 @@ const MEANINGS: &[Meaning] = &[
     .states(&[Lost, Skipped(Group)]),
     says(&["the target has deleted", "that the source still has"], |choices, _| choices.has(CutTarget)).states(&[Lost]),
     says(&["verify:", "deleted"], |choices, _| choices.has(CutTarget)).may(&[Lost]),
-    says(&["that the source has deleted"], has_stranded_tombstones).states(&[StaleKey, Uncopied]),
+    says(&["that the source has deleted"], has_stranded_tombstones).may(&[StaleKey]),
     says(&["that the source has deleted"], misses_tombstones).states(&[StaleKey]),
     says(&["event:", "differ from the source"], joins_stale_keys).may(&[Duplicated, Reordered, StaleKey]),
     says(&["problem:", "offsets", "not identical"], joins_stale_keys),
