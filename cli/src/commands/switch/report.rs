@@ -4,6 +4,7 @@ use common::command;
 use common::failover::qualifier;
 use common::lag::Lag;
 use common::plural::{counted_with, listed};
+use controller::state::Risk;
 use controller::switch::Check;
 use proto::v1::{AdvanceSwitchReply, SourcePosition};
 use serde::Serialize;
@@ -125,7 +126,7 @@ impl Report {
         let as_of = self.source_seen_at().map(|time| format!(", as of {time}")).unwrap_or_default();
         let target = &route.target;
         let bound = qualifier(route.estimates_loss());
-        let loss = match lag_of(reply) {
+        let mut loss = match lag_of(reply) {
             Lag::UNKNOWN => format!("it is not known how many records are missing at cluster {target}"),
             lag if lag.records() == 0 => format!("no record is known to be missing at cluster {target}{as_of}"),
             lag => format!(
@@ -133,6 +134,9 @@ impl Report {
                 counted_with(grouped(lag.records()), "record", ["is", "are"])
             ),
         };
+        if reply.checks.iter().any(|check| check.risk == Risk::LostRecords.name()) {
+            loss.push_str(", not counting copies that it has deleted or lost");
+        }
         let recover = command!("replisome route recover {}", route.name);
         Some(match self.ending {
             Ending::Switched => format!("{loss}; when cluster {} is back, list what it has: {recover}", route.source),

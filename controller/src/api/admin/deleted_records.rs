@@ -24,7 +24,7 @@ use kafka::client::reader::Reader;
 use kafka::error::{Error, ErrorKind};
 use proto::v1::{CheckOutcome, RouteCheck};
 
-use super::route_check::{failed, passed, unknown};
+use super::route_check::{failed, passed};
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::PATIENCE;
 use crate::api::base::{Api, Leadership};
@@ -75,6 +75,8 @@ struct Findings {
     uncounted: BTreeSet<TopicName>,
     /// Those that could not be counted, and whose retention may keep less than the source has.
     uncounted_with_retention: BTreeSet<TopicName>,
+    /// The topics whose target has deleted copies and does not begin with expired records.
+    suspicious: BTreeSet<TopicName>,
     error: Option<Error>,
 }
 
@@ -115,10 +117,11 @@ async fn find(
     if candidates.is_empty() {
         return Ok(findings);
     }
-    let is_suspicious = !candidates.iter().all(Candidate::points_to_retention);
+    let suspicious = candidates.iter().filter(|candidate| !candidate.points_to_retention());
+    findings.suspicious = suspicious.map(|candidate| candidate.partition.source.topic.clone()).collect();
     let mut of_target = findings.clone();
     // A failover does not expect the source to respond.
-    if !api.probes.has_lost_cluster() {
+    if !api.probes.has_lost_cluster() && of_target.suspicious.is_empty() {
         of_target.uncounted_with_retention.extend(candidates.iter().map(|it| it.partition.source.topic.clone()));
     }
     let access = api.probes.access();
@@ -149,7 +152,8 @@ async fn find(
         Ok(findings)
     };
     match api.probes.ask_both(clusters, PATIENCE, request).await {
-        Err(_) if !is_suspicious => Ok(of_target),
+        Err(_) if of_target.suspicious.is_empty() => Ok(of_target),
+        Err(error) => Ok(Findings { error: Some(error), ..of_target }),
         findings => findings,
     }
 }
@@ -426,18 +430,21 @@ impl Findings {
                 Cause::SameRetention => passed(SUBJECT, format_args!("{deleted}, beyond the retention of both")),
             });
         }
-        let doubt = "the target may have deleted records that the source still has";
+        let doubt = |cause: &str, topics: &BTreeSet<TopicName>| {
+            let summary = format!("the target may have deleted records that the source still has ({cause})");
+            let remedy = format!("to count them: {}", command!("replisome verify --route {}", route));
+            RouteCheck { outcome: CheckOutcome::Unknown.into(), ..failed(SUBJECT, summary, topics, remedy) }
+        };
         if let Some(error) = self.error {
-            let check = unknown(SUBJECT, format_args!("{doubt}: {error}"));
+            let check = doubt(&error.to_string(), &self.suspicious);
             checks.push(if error.is_retryable() { stopping(check) } else { check });
         }
-        let uncounted = |cause: &str, topics: BTreeSet<TopicName>| {
-            let remedy = format!("to count them: {}", command!("replisome verify --route {}", route));
-            let check = failed(SUBJECT, format!("{doubt}, {cause}"), &topics, remedy);
-            (!topics.is_empty()).then_some(RouteCheck { outcome: CheckOutcome::Unknown.into(), ..check })
-        };
-        checks.extend(uncounted("and nothing points to its retention", self.uncounted).map(stopping));
-        checks.extend(uncounted("perhaps by its retention", self.uncounted_with_retention));
+        if !self.uncounted.is_empty() {
+            checks.push(stopping(doubt("nothing points to its retention", &self.uncounted)));
+        }
+        if !self.uncounted_with_retention.is_empty() {
+            checks.push(doubt("perhaps by its retention", &self.uncounted_with_retention));
+        }
         checks
     }
 }

@@ -17,7 +17,6 @@ use tokio::time::Instant;
 
 use super::outcome::Inspection;
 use super::selection::{Described, describe};
-use super::shared_target::was_shared;
 use super::view::RouteView;
 use crate::leader::clusters::Cluster;
 use crate::state::{EventKind, NewEvent, Topic};
@@ -61,20 +60,19 @@ pub(super) fn actions<'a>(view: &'a RouteView, (source, target): Sides<'a>) -> B
     };
     let is_wiped = copied.clone().count() > 1 && !copied.clone().any(is_left);
     let missing = copied.filter(|(name, _)| matches!(source.get(*name), Some(Ok(None))));
-    let action = |name: &TopicName, topic: &Topic| {
+    let action = |topic: &Topic| {
         Some(match target.get(&topic.target)?.as_ref().ok()? {
             None => Action::Forget,
             Some(_) if view.settings.options.on_delete == OnDelete::Keep => Action::Forget,
             Some(_) if is_wiped => Action::Wait("no topic of the route is left, so the source may have lost its data"),
             Some(_) if view.other_writers.contains_key(&topic.target) => Action::Wait("another route writes to it"),
-            Some(_) if was_shared(view, name) => Action::Wait("it also has the records of a removed route"),
             Some(found) if found.id == TopicId::NONE || found.id != topic.facts?.target_topic_id => {
                 Action::Wait("its id does not show that it is the copy")
             }
             Some(found) => Action::Delete(found),
         })
     };
-    missing.filter(|(_, topic)| !topic.paused).filter_map(|(name, topic)| Some((name, action(name, topic)?))).collect()
+    missing.filter(|(_, topic)| !topic.paused).filter_map(|(name, topic)| Some((name, action(topic)?))).collect()
 }
 
 impl Deletions {
