@@ -57,9 +57,15 @@ impl Origins {
         self.returns(route, topic) || self.is_of_third_cluster(route, topic)
     }
 
+    /// Whether it is a reverse route whose source is fed by a third cluster.
+    pub fn may_find_foreign_topics(&self, route: &RouteSettings) -> bool {
+        self.0.iter().any(|writer| writer.is_reverse == Some(true) && writer.settings == *route)
+            && self.0.iter().any(|writer| feeds_from_third_cluster(&writer.settings, route))
+    }
+
     /// Whether a reverse route finds a topic that other clusters feed, and that its own target never had.
     fn is_of_third_cluster(&self, route: &RouteSettings, topic: &TopicName) -> bool {
-        if !self.0.iter().any(|writer| writer.is_reverse == Some(true) && writer.settings == *route) {
+        if !self.may_find_foreign_topics(route) {
             return false;
         }
         let writes_topic =

@@ -96,6 +96,42 @@ fn no_source_of_an_aggregate_gets_the_records_of_another_without_consent() {
 }
 
 #[test]
+fn a_reverse_route_creates_no_topic_of_another_region() {
+    create("a", "apart-a");
+    create("b", "apart-b");
+    let sites = Sites::start(1);
+    sites.copy("ac", "apart-.*");
+    sites.copy("bc", "apart-.*");
+    sites.ok("route switch bc");
+    create("a", "apart-later");
+    create("c", "apart-c");
+    sites.ok("route wait ac");
+    sites.ok("route wait bc-back");
+    let mut topics = Admin::new(bootstrap("b")).topics();
+    topics.retain(|topic, _| topic.starts_with("apart-"));
+    assert_eq!(Vec::from_iter(topics.keys()), ["apart-b", "apart-c"]);
+}
+
+#[test]
+fn the_copies_of_a_route_that_is_removed_at_once_are_neither_deleted_nor_reported() {
+    let topic = "left-behind";
+    create("a", topic);
+    create("b", topic);
+    let sites = Sites::start(1);
+    sites.copy("ac", topic);
+    sites.copy("bc", topic);
+    sites.ok("route remove bc");
+    wait::until_true("it is removed", PATIENCE, || sites.0.json(&["route", "list"])[1].is_null());
+    sites.ok("verify --route ac");
+    Admin::new(bootstrap("a")).replace_topic_configs(topic, &[("retention.ms", "3600000")]);
+    wait::until_true("the target keeps its retention", PATIENCE, || {
+        sites.0.json(&["event", "list"]).to_string().contains("because it also has the records of route bc")
+    });
+    let status = sites.0.json(&["status"]);
+    assert!(!status.to_string().contains("another producer"), "{status:#}");
+}
+
+#[test]
 fn a_chain_is_switched_from_its_start() {
     let topic = "relayed";
     create("a", topic);

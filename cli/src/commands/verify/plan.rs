@@ -8,7 +8,7 @@ use controller::topology::Relation;
 use kafka::batch::Provenance;
 use proto::v1::{
     Assignment, GetTopologyReply, GetTopologyRequest, ListAssignmentsRequest, ListClustersRequest, ListRoutesRequest,
-    ListTopicsRequest, Neighbour, Route, Topic,
+    ListTopicsRequest, Route, Topic,
 };
 use tonic::{Code, Response};
 
@@ -32,6 +32,8 @@ pub struct Plan {
     pub left_out: BTreeMap<String, String>,
     /// By source topic: what other routes copy into its target topic.
     pub other_sources: BTreeMap<String, Vec<OtherSource>>,
+    /// Source topics whose target topics also have the copies of a removed route.
+    pub formerly_shared: BTreeSet<String>,
     pub provenance: Option<Provenance>,
     pub keeps_offsets: bool,
     pub is_reverse: bool,
@@ -86,7 +88,9 @@ impl Plan {
         });
         let keeps_offsets = route.options.is_some_and(|options| options.identical_offsets());
         let mut other_sources = BTreeMap::<String, Vec<OtherSource>>::new();
-        for writer in other_writers(fleet, &name).await? {
+        let GetTopologyReply { mut neighbours, formerly_shared_topics, .. } = topology(fleet, &name).await?;
+        neighbours.retain(|neighbour| Relation::parse(&neighbour.relation) == Some(Relation::WritesTarget));
+        for writer in neighbours {
             // The header tells the records of other clusters apart.
             if provenance.is_some() && writer.source != route.source {
                 continue;
@@ -107,6 +111,7 @@ impl Plan {
             partial_copies: partial_copies(fleet, &route.source).await?,
             left_out,
             other_sources,
+            formerly_shared: formerly_shared_topics.into_iter().collect(),
             provenance,
             keeps_offsets,
             is_reverse: !route.way_back_of.is_empty(),
@@ -132,13 +137,11 @@ async fn partial_copies(fleet: &Fleet, cluster: &str) -> Result<BTreeSet<String>
     Ok(partial)
 }
 
-/// A leader of an earlier release names none.
-async fn other_writers(fleet: &Fleet, route: &str) -> Result<Vec<Neighbour>, Failure> {
+/// A leader of an earlier release names no neighbours.
+async fn topology(fleet: &Fleet, route: &str) -> Result<GetTopologyReply, Failure> {
     let call = async |mut admin: Admin| match admin.get_topology(GetTopologyRequest { route: route.to_owned() }).await {
         Err(status) if status.code() == Code::Unimplemented => Ok(Response::new(GetTopologyReply::default())),
         response => response,
     };
-    let mut neighbours = fleet.client.read(call).await?.neighbours;
-    neighbours.retain(|neighbour| Relation::parse(&neighbour.relation) == Some(Relation::WritesTarget));
-    Ok(neighbours)
+    fleet.client.read(call).await
 }

@@ -149,7 +149,7 @@ impl<'a> Verifier<'a> {
             trail: committed.and_then(|committed| committed.trail),
             originals: None,
             provenance: self.plan.provenance.as_ref().map(|provenance| provenance.marker(&source.topic, &target.topic)),
-            is_shared: self.plan.other_sources.contains_key(&id.topic),
+            is_shared: self.plan.other_sources.contains_key(&id.topic) || self.plan.formerly_shared.contains(&id.topic),
             source,
             target,
         };
@@ -323,7 +323,7 @@ impl<'a> Verifier<'a> {
     fn compare_keys(&self, partition: &CopiedPartition, extent: &Extent) -> Result<ComparedKeys, Error> {
         let topic = partition.source.topic.as_str();
         let mut others = Vec::new();
-        let mut lacks_other_source = false;
+        let mut lacks_other_source = self.plan.formerly_shared.contains(topic);
         for other in self.plan.other_sources.get(topic).into_iter().flatten() {
             let Some(Some(cluster)) = self.other_clusters.get(&other.cluster.name) else {
                 lacks_other_source = true;

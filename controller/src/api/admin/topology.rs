@@ -17,6 +17,8 @@ pub async fn get(api: &Api, request: v1::GetTopologyRequest) -> Result<v1::GetTo
         if let Some(route) = &route {
             routes::find(&state, route)?;
             reply.neighbours = neighbours(&state, route);
+            let shared = state.topics_of(route).filter(|(_, row)| !row.former_writers.is_empty());
+            reply.formerly_shared_topics = shared.map(|(topic, _)| topic.to_string()).collect();
         }
         Ok(reply)
     })
@@ -34,7 +36,7 @@ fn graph(state: &State) -> v1::GetTopologyReply {
         source: route.settings.source.to_string(),
         target: route.settings.target.to_string(),
     });
-    v1::GetTopologyReply { clusters: clusters.collect(), routes: routes.collect(), neighbours: Vec::new() }
+    v1::GetTopologyReply { clusters: clusters.collect(), routes: routes.collect(), ..Default::default() }
 }
 
 fn neighbours(state: &State, route: &RouteName) -> Vec<v1::Neighbour> {

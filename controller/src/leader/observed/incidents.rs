@@ -129,5 +129,8 @@ impl Sums {
 fn is_sole_writer(state: &State, route: &RouteName, topic: &TopicName) -> bool {
     let topology = Topology::of(state);
     let Some(flow) = topology.flow(route, topic) else { return false };
-    !flow.has_provenance && topology.writers(&flow.target).iter().all(|writer| writer.route == *route)
+    let row = state.topics().get(&(route.clone(), topic.clone()));
+    !flow.has_provenance
+        && row.is_some_and(|row| row.former_writers.is_empty())
+        && topology.writers(&flow.target).iter().all(|writer| writer.route == *route)
 }

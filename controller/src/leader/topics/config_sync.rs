@@ -24,7 +24,7 @@ use super::configs::{
 };
 use super::create::each;
 use super::marker_survey::Retention;
-use super::shared_target::{Peer, is_safe, record_peers, widening};
+use super::shared_target::{Peer, is_safe, widening};
 use crate::leader::clusters::Cluster;
 use crate::state::{ConfigBaseline, SyncChange, Synced};
 
@@ -176,7 +176,6 @@ impl ConfigSync {
                 };
                 // For a switch without the source.
                 known.baseline.copied.extend(not_copied(of_source));
-                record_peers(&mut known.baseline, &rules.peers);
             }
             let configs = &configs.with(&applied);
             let before = known.clone();

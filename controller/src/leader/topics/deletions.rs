@@ -66,6 +66,7 @@ pub(super) fn actions<'a>(view: &'a RouteView, (source, target): Sides<'a>) -> B
             Some(_) if view.settings.options.on_delete == OnDelete::Keep => Action::Forget,
             Some(_) if is_wiped => Action::Wait("no topic of the route is left, so the source may have lost its data"),
             Some(_) if view.other_writers.contains_key(&topic.target) => Action::Wait("another route writes to it"),
+            Some(_) if !topic.former_writers.is_empty() => Action::Wait("it also has the records of a removed route"),
             Some(found) if found.id == TopicId::NONE || found.id != topic.facts?.target_topic_id => {
                 Action::Wait("its id does not show that it is the copy")
             }

@@ -17,14 +17,14 @@ use tracing::debug;
 use super::acls::Acls;
 use super::advice::Advisor;
 use super::config_sync::{ConfigSync, Mode, Rules};
-use super::create::{TopicCreator, grow};
+use super::create::{Missing, TopicCreator, grow};
 use super::deletions::Deletions;
 use super::marker_watch::{MarkerWatch, held_for};
 use super::observe::{Observed, Observer};
 use super::opposite::{Opposite, Verdict};
 use super::outcome::{Findings, Inspection, is_known};
 use super::plan::{Plan, Planner};
-use super::shared_target::{peers, was_shared};
+use super::shared_target::peers;
 use super::view::RouteView;
 use super::{announcement, notes, way_back};
 use crate::leader::base::command_log::CommandLog;
@@ -35,8 +35,8 @@ use crate::topology::Flow;
 
 /// The number of missing topics with suggestions. Each is compared with all topics of the source.
 const MISSING_NAMED_MAX: usize = 10;
-/// How long a route waits before it uses a target topic that another route may just have created, with a shorter
-/// retention. By then, the table has the topic of that route.
+/// How long a route waits before it uses a topic that another route may just have created: a target topic with a shorter
+/// retention, or a source topic of another region. By then, the table has the topic of that route.
 const ADOPTION_DELAY: Duration = Duration::from_secs(2);
 
 /// Inspects one route repeatedly, and remembers what it must not ask or report again.
@@ -49,6 +49,8 @@ pub(super) struct Inspector {
     markers: MarkerWatch,
     /// The topics that are about to use an existing target topic which may be shared, and since when.
     adopting: BTreeMap<TopicName, Instant>,
+    /// The new source topics of a reverse route that may be those of another region, and since when.
+    unattributed: BTreeMap<TopicName, Instant>,
     log: Arc<dyn CommandLog>,
     pub opposite: Opposite,
     memory: Arc<Mutex<Memory>>,
@@ -80,6 +82,7 @@ impl Inspector {
             advisor: Advisor::new(may_have_rival),
             markers: MarkerWatch::new(may_have_rival),
             adopting: BTreeMap::new(),
+            unattributed: BTreeMap::new(),
             log,
             opposite,
             memory,
@@ -111,7 +114,7 @@ impl Inspector {
 
         let (first, created) = (self.observer.first.as_ref(), &self.creator.created);
         let planner = Planner { view, observed: &observed, first, created, may_have_rival: self.may_have_rival };
-        let Plan { mut findings, create, grow: too_small, adopted } = planner.plan();
+        let Plan { mut findings, mut create, grow: too_small, adopted } = planner.plan();
         let has_run = view.surveyed || first.is_some_and(|first| !first.is_fresh);
         inspection.warnings.extend(self.advisor.warnings(view, &observed, has_run, &adopted));
         let missing = observed.source.iter().filter(|(_, described)| matches!(described, Ok(None)));
@@ -124,6 +127,7 @@ impl Inspector {
             self.follow(view, clusters, &observed, &mut findings, &mut inspection);
         }
         grow(&view.route, target.admin(), too_small, &mut findings, &mut inspection);
+        inspection.awaits_topics |= self.delay_unattributed(view, &mut create);
         self.creator.create(&view.route, clusters, create, &mut findings, &mut inspection);
 
         way_back::check(view, clusters, &observed, &mut findings, &mut inspection)?;
@@ -146,6 +150,22 @@ impl Inspector {
         let may_be_shared = view.may_share_targets && view.settings.way_back_of.is_none();
         let since = |topic: &TopicName| self.adopting.get(topic).copied().unwrap_or_else(Instant::now);
         self.adopting = adopted.iter().filter(|_| may_be_shared).map(|topic| (topic.clone(), since(topic))).collect();
+    }
+
+    /// Removes the topics that must not be created yet. Returns whether there are any.
+    fn delay_unattributed(&mut self, view: &RouteView, create: &mut Vec<Missing>) -> bool {
+        let may_be_foreign = view.origins.may_find_foreign_topics(&view.settings);
+        let new = create
+            .iter()
+            .map(|missing| &missing.topic)
+            .filter(|topic| may_be_foreign && !view.topics.contains_key(*topic));
+        let since = |topic: &TopicName| self.unattributed.get(topic).copied().unwrap_or_else(Instant::now);
+        self.unattributed = new.map(|topic| (topic.clone(), since(topic))).collect();
+        let count = create.len();
+        create.retain(|missing| {
+            self.unattributed.get(&missing.topic).is_none_or(|since| since.elapsed() >= ADOPTION_DELAY)
+        });
+        create.len() < count
     }
 
     /// Lets the target topics follow their source topics: settings, ACLs and deletion.
@@ -186,7 +206,8 @@ impl Inspector {
         let rules = |topic: &TopicName| {
             let name = &observed.selected.topics[topic];
             let mut others = Vec::new();
-            if view.facts(topic).is_none() || view.other_writers.contains_key(name) || was_shared(view, topic) {
+            let was_shared = view.topics.get(topic).is_some_and(|known| !known.former_writers.is_empty());
+            if view.facts(topic).is_none() || view.other_writers.contains_key(name) || was_shared {
                 let state = self.log.read();
                 if let Some(route) = state.routes().get(&view.route) {
                     let own = Flow::new(&view.route, route, topic, name, view.topics.get(topic));

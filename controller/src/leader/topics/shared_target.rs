@@ -5,16 +5,12 @@
 
 use std::collections::BTreeMap;
 
-use common::ids::{RouteName, TopicName};
+use common::ids::RouteName;
 use kafka::client::admin::TopicConfigs;
 
 use super::configs::{CLEANUP_POLICY, RETENTION_BYTES, RETENTION_MS, TIMESTAMP_AFTER, is_compacted, limit};
-use super::view::RouteView;
-use crate::state::{ConfigBaseline, State};
+use crate::state::State;
 use crate::topology::{Flow, FlowState, Topology};
-
-/// The key under which a baseline lists the peers. Their records stay in the topic when their routes are removed.
-const PEERS_KEY: &str = "replisome.shared.with";
 
 /// Another route that writes the topic, or has written it.
 #[derive(Clone, Debug)]
@@ -29,16 +25,14 @@ pub struct Peer {
 /// The routes that have brought records to the target of a flow which its own source does not have.
 pub fn peers(state: &State, own: &Flow) -> Vec<Peer> {
     let mut peers = present_peers(state, own);
-    peers.extend(removed_peers(state, own));
+    let row = state.topics().get(&(own.route.clone(), own.source.topic.clone()));
+    for route in row.into_iter().flat_map(|row| &row.former_writers) {
+        // A route that was added again speaks for itself.
+        if peers.iter().all(|peer| peer.route != *route) {
+            peers.push(Peer { route: route.clone(), source: None, is_current: false });
+        }
+    }
     peers
-}
-
-/// Nothing is known of their sources.
-fn removed_peers(state: &State, own: &Flow) -> Vec<Peer> {
-    let baseline = state.routes().get(&own.route).and_then(|route| route.synced.baseline(&own.source.topic));
-    let mut routes = baseline.filter(|_| own.has_started).map(recorded_peers).unwrap_or_default();
-    routes.retain(|name| state.routes().get(name).is_none_or(|route| !route.sources.contains_key(&own.target.topic)));
-    routes.into_iter().map(|route| Peer { route, source: None, is_current: false }).collect()
 }
 
 fn present_peers(state: &State, own: &Flow) -> Vec<Peer> {
@@ -66,24 +60,6 @@ fn present_peers(state: &State, own: &Flow) -> Vec<Peer> {
         !is_predecessor && !is_in_mesh && !flow.is_parallel_to(own)
     });
     writers.into_iter().filter_map(peer).collect()
-}
-
-/// Whether the target of a source topic has had a peer at any time.
-pub(super) fn was_shared(view: &RouteView, topic: &TopicName) -> bool {
-    let baseline = view.synced.as_ref().and_then(|synced| synced.baseline(topic));
-    baseline.is_some_and(|baseline| baseline.copied.contains_key(PEERS_KEY))
-}
-
-fn recorded_peers(baseline: &ConfigBaseline) -> Vec<RouteName> {
-    let names = baseline.copied.get(PEERS_KEY).into_iter().flat_map(|names| names.split(','));
-    names.filter_map(|name| name.parse().ok()).collect()
-}
-
-pub fn record_peers(baseline: &mut ConfigBaseline, peers: &[Peer]) {
-    if !peers.is_empty() {
-        let names = Vec::from_iter(peers.iter().map(|peer| peer.route.as_str()));
-        baseline.copied.insert(PEERS_KEY.to_owned(), names.join(","));
-    }
 }
 
 /// What a shared target must change to keep and accept all that it does now, and all that `source` does.

@@ -5,7 +5,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use common::ids::{Partition, RouteName, RoutePartition, TopicName};
+use common::ids::{Partition, RouteName, RoutePartition, TopicId, TopicName};
 use common::offsets::StartPosition;
 
 use crate::state::rows::{Life, Route, Slot, State, Topic};
@@ -296,10 +296,40 @@ impl State {
         let key = (route.clone(), name.clone());
         let is_leaving = self.topics.get(&key).is_some_and(|topic| topic.leaving);
         if is_leaving && self.slots_of(route, name).next().is_none() {
+            self.note_former_writer(route, name);
             self.topics.remove(route, name);
             self.routes.remove_writer(route, name);
             self.routes.synced_mut(route).forget_baseline(name);
             self.drop_if_empty(route);
+        }
+    }
+
+    /// The copies of a removed topic stay at the target, where other routes must neither delete nor report them.
+    fn note_former_writer(&mut self, route: &RouteName, name: &TopicName) {
+        let removed = &self.routes[route];
+        let topic = &self.topics[&(route.clone(), name.clone())];
+        let Some(facts) = topic.facts.filter(|_| self.keeps_topology_state() && removed.recovers.is_none()) else {
+            return;
+        };
+        let is_same = |one: TopicId, other: TopicId| one == other && one != TopicId::NONE;
+        let mut sharing = Vec::new();
+        for (other_name, other) in self.routes.iter().filter(|(other_name, _)| *other_name != route) {
+            let Some(source) = other.sources.get(&topic.target) else { continue };
+            let key = (other_name.clone(), source.clone());
+            let Some(other_facts) = self.topics.get(&key).and_then(|topic| topic.facts) else { continue };
+            let (ours, theirs) = (&removed.settings, &other.settings);
+            let shares_target =
+                ours.target == theirs.target || is_same(facts.target_topic_id, other_facts.target_topic_id);
+            let shares_source = ours.source == theirs.source && source == name;
+            // After a switch and in a mesh, the other route's source has these records too.
+            let is_switched = (removed.switched || topic.switched) && theirs.way_back_of.is_some();
+            let is_mesh = ours.has_provenance() && theirs.has_provenance();
+            if shares_target && !shares_source && !is_switched && !is_mesh {
+                sharing.push(key);
+            }
+        }
+        for (other, source) in sharing {
+            self.topics.add_former_writer(&other, &source, route.clone());
         }
     }
 }

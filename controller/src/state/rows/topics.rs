@@ -20,6 +20,9 @@ use super::{Later, Rows};
 use crate::state::types::command::TopicFacts;
 use crate::state::types::tombstones::TombstoneCheck;
 
+/// One has the whole effect. Further names only appear in messages.
+const FORMER_WRITERS_MAX: usize = 8;
+
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Topic {
     pub target: TopicName,
@@ -44,6 +47,8 @@ pub struct Topic {
     pub accepting: Option<Accepting>,
     /// The partitions that have missed tombstones, or may have.
     pub tombstones: Vec<TombstoneCheck>,
+    /// The routes that have copied other records into the target topic, and no longer have it.
+    pub former_writers: BTreeSet<RouteName>,
     pub later: Later,
 }
 
@@ -81,6 +86,7 @@ impl Topic {
             leaving: false,
             accepting: None,
             tombstones: Vec::new(),
+            former_writers: BTreeSet::new(),
             later: Later::default(),
         }
     }
@@ -169,6 +175,13 @@ impl Rows<(RouteName, TopicName), Topic> {
         self.topic(route, name).tombstones = checks;
     }
 
+    pub fn add_former_writer(&mut self, route: &RouteName, name: &TopicName, writer: RouteName) {
+        let writers = &mut self.topic(route, name).former_writers;
+        if writers.len() < FORMER_WRITERS_MAX {
+            writers.insert(writer);
+        }
+    }
+
     /// Records why a topic gets no new grants. Returns whether the reason is new.
     pub fn wait(&mut self, route: &RouteName, name: &TopicName, reason: Reason) -> bool {
         let waiting = &mut self.topic(route, name).waiting;
@@ -189,6 +202,9 @@ impl Rows<(RouteName, TopicName), Topic> {
         let topic = self.topic(route, name);
         if topic.facts.is_none_or(|known| known.ids() != facts.ids()) {
             topic.tombstones.clear();
+        }
+        if topic.facts.is_some_and(|known| known.target_topic_id != facts.target_topic_id) {
+            topic.former_writers.clear();
         }
         Replaced {
             waited: topic.waiting.take().is_some(),

@@ -28,7 +28,7 @@ messages! {
     SwitchPause as SwitchPause { route, topics, start_offsets };
     Topic as Topic {
         target, by_name, start, paused, paused_partitions, facts, waiting, beyond, leaving, accepting, switched,
-        tombstones,
+        tombstones, former_writers,
     } + later;
     Accepting as Accepting { asked, partitions };
     Slot as Slot {
