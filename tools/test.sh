@@ -28,9 +28,9 @@ section() {
 run() { tools/cargo.sh test --no-fail-fast --config "target.'cfg(unix)'.runner = 'tools/test-runner.sh'" "$@"; }
 
 # Leaves more of the cores to the brokers. Limits on time apply to an optimised binary.
-use_optimised_binary() {
+use_optimised_binary() { # CONFIGURATION
   REPLISOME_BIN=$target/optimized/replisome
-  section "optimised build" tools/optimized.sh
+  section "optimised build" tools/optimized.sh "$1"
 }
 
 provide_previous_release() {
@@ -52,13 +52,14 @@ quick() {
 catch_up=distant_controllers_catch_up
 
 faults() {
+  use_optimised_binary tools/optimized-copy-path.toml
   section "build the tests" tools/cargo.sh test --no-run "${programs[@]}" --test faults
-  section "build the programs" tools/cargo.sh build --bin replisome --bin replisome-chaos
+  section "build chaos" tools/cargo.sh build --bin replisome-chaos
   section "unit tests of the test programs" run "${programs[@]}"
   section "faults on real Kafka" run --test faults -- --skip broker_outages:: --skip three_brokers:: --skip "$catch_up"
   section "broker outages" run --test faults -- broker_outages:: --test-threads $(((RUST_TEST_THREADS + 1) / 2))
   section "three brokers" run --test faults -- three_brokers:: --test-threads "$threads_with_many_brokers"
-  section "generated migrations" "$target/debug/replisome-chaos" migrations --seed 14 --rounds 4
+  section "generated migrations" "$target/debug/replisome-chaos" migrations --rounds 20
   # These assert limits on time.
   section "chaos" "$target/debug/replisome-chaos" short
   section "a lost site" "$target/debug/replisome-chaos" lost-site
@@ -67,7 +68,7 @@ faults() {
 long() {
   local all=("${without_kafka[@]}" --test quick --test faults --test long)
   section "build" tools/cargo.sh test --no-run "${all[@]}"
-  use_optimised_binary
+  use_optimised_binary tools/optimized.toml
   REPLISOME_PREVIOUS='' section "chaos with the engine records" tools/chaos.sh short --engine records
   section "random faults on clusters of three brokers" tools/chaos.sh random --minutes 5
   section "a lost majority, and a site that is cut off" tools/chaos.sh lost-majority cut-off-site
