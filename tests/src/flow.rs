@@ -12,8 +12,10 @@ use crate::{compare, contents, wait};
 
 /// Length of the baseline: the undisturbed flow before a fault, for comparison.
 const BASELINE: Duration = Duration::from_secs(5);
-/// Longest silence in a usable baseline.
+/// Longest silence in a usable baseline, apart from pauses of the load itself.
 const QUIET: Duration = Duration::from_millis(300);
+/// A longer pause of the load in the baseline would hide too much of a silence after the fault.
+const LOAD_PAUSE_MAX: Duration = Duration::from_millis(500);
 /// Longest time to wait for a quiet baseline; brokers are slow just after their start.
 const QUIET_DEADLINE: Duration = Duration::from_secs(300);
 /// Longest allowed silence of partitions that a fault does not affect.
@@ -109,8 +111,8 @@ impl Flow {
         }
         wait::until("the flow has no silence for five seconds", QUIET_DEADLINE, || {
             let now = Instant::now();
-            let silence = self.arrivals.longest_silence(now - BASELINE, now, |place| self.topics.contains(&place.0));
-            (silence <= QUIET).then(|| now - BASELINE)
+            let Silences { baseline, load, .. } = self.silences(now - BASELINE, now, now, &BTreeSet::new());
+            (baseline.saturating_sub(load) <= QUIET && load <= LOAD_PAUSE_MAX).then(|| now - BASELINE)
         })
     }
 
