@@ -15,7 +15,7 @@ use rdkafka::admin::{
 use rdkafka::client::DefaultClientContext;
 use rdkafka::config::{ClientConfig, RDKafkaLogLevel};
 use rdkafka::consumer::{BaseConsumer, CommitMode, Consumer};
-use rdkafka::error::RDKafkaErrorCode;
+use rdkafka::error::{KafkaError, RDKafkaErrorCode};
 use rdkafka::{Offset, TopicPartitionList};
 
 use crate::wait;
@@ -99,8 +99,19 @@ impl Admin {
     pub fn delete_records(&self, topic: &str, partition: i32, before: i64) {
         let mut offsets = TopicPartitionList::new();
         offsets.add_partition_offset(topic, partition, Offset::Offset(before)).expect("a valid offset");
-        let result = block_on(self.client.delete_records(&offsets, &self.options)).expect("delete records");
-        result.elements().iter().for_each(|element| element.error().expect("delete records of the partition"));
+        // A leader holds the request until all replicas have the new start. A timeout does not say that they lack it.
+        let options = AdminOptions::new().operation_timeout(Some(CALL_DEADLINE / 10));
+        let options = options.request_timeout(Some(CALL_DEADLINE / 3));
+        let timeouts = [RDKafkaErrorCode::RequestTimedOut, RDKafkaErrorCode::OperationTimedOut];
+        wait::until_true(&format!("all replicas of {topic}-{partition} start at {before}"), 2 * CALL_DEADLINE, || {
+            let response = block_on(self.client.delete_records(&offsets, &options));
+            match response.and_then(|deleted| deleted.elements().iter().try_for_each(|element| element.error())) {
+                Ok(()) => true,
+                Err(error) if error.rdkafka_error_code().is_some_and(|code| timeouts.contains(&code)) => false,
+                Err(KafkaError::AdminOp(code)) if timeouts.contains(&code) => false,
+                Err(error) => panic!("delete records of {topic}-{partition}: {error}"),
+            }
+        });
     }
 
     /// The configs set on the topic itself.
