@@ -6,3 +6,8 @@ use std::time::Duration;
 pub fn report_interval(partitions: usize) -> Duration {
     Duration::from_millis(2 * partitions.clamp(100, 1_000) as u64)
 }
+
+/// The same for metrics and progress lines, which no partition waits for.
+pub fn display_interval(partitions: usize) -> Duration {
+    report_interval(partitions).max(Duration::from_millis(partitions.min(5_000) as u64))
+}

@@ -81,12 +81,11 @@ pub fn obstacle(target: &ClientProperties) -> Option<String> {
 pub fn remembered_for(producer_expiry: Option<Duration>) -> Duration {
     /// For a target that does not say. Kafka's default is a day, but operators lower it to save memory.
     const ASSUMED: Duration = Duration::from_secs(600);
-    /// Only one broker is asked, and the setting can be lowered at any time.
-    const LONGEST: Duration = Duration::from_secs(3_600);
     /// A record grows older on its way, and clocks differ.
     const MARGIN_MIN: Duration = Duration::from_secs(30);
+    const MARGIN_MAX: Duration = Duration::from_mins(30);
     let expiry = producer_expiry.unwrap_or(ASSUMED);
-    expiry.saturating_sub(MARGIN_MIN.max(expiry / 2)).min(LONGEST)
+    expiry.saturating_sub((expiry / 2).clamp(MARGIN_MIN, MARGIN_MAX))
 }
 
 /// Notes on those of the properties that do not change how whole batches are read and written.
@@ -106,7 +105,7 @@ mod tests {
     fn the_producer_expiry_is_used_with_a_margin() {
         let seconds = [Some(86_400), Some(600), Some(40), Some(1), None];
         let remembered = seconds.map(|seconds| remembered_for(seconds.map(Duration::from_secs)).as_secs());
-        assert_eq!(remembered, [3_600, 300, 10, 0, 300]);
+        assert_eq!(remembered, [84_600, 300, 10, 0, 300]);
     }
 
     #[test]

@@ -7,6 +7,7 @@
 //!     librdkafka/    over librdkafka: single records
 //!   fake/          clients for a cluster in memory, for tests
 //!   batch/         the format of record batches
+//!   budget.rs      the size of a Fetch request for whole batches
 //!   check/         tries what a cluster can do, on a scratch topic
 //!   properties/    client properties: which are allowed, and how Java's names translate
 //!   auth/          certificates, key stores and OAuth tokens
@@ -19,6 +20,7 @@
 #[cfg(feature = "librdkafka")]
 mod auth;
 pub mod batch;
+pub mod budget;
 pub mod check;
 pub mod checkpoints;
 pub mod client;

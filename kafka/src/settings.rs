@@ -11,14 +11,13 @@ use crate::client::source::SourceBounds;
 use crate::error::{Error, ErrorKind};
 use crate::properties::{Role, client_config, client_tls};
 
-/// What is read at most by one Fetch request: half of what may be read ahead, within these bounds. A larger record comes alone.
+/// The least and the greatest default of `fetch.max.bytes`. A larger record comes alone.
 const FETCH_BYTES: (usize, usize) = (1 << 20, 48 << 20);
 
 /// The one file that librdkafka itself reads when it makes a client.
 pub const REVOKED: &str = "ssl.crl.location";
 
-/// What a Fetch request reads of one partition. Six partitions fill the request of a lane with the default memory, whether
-/// they have one lane or more. More of it would make quiet partitions wait longer for busy ones.
+/// What a Fetch request of librdkafka reads of one partition. More would make quiet partitions wait longer for busy ones.
 const PARTITION_FETCH_BYTES: usize = 4 << 20;
 
 /// Settings by librdkafka's names, and the certificates with TLS.
@@ -91,7 +90,14 @@ impl Settings {
         self.default("reconnect.backoff.max.ms", first.unwrap_or(0).max(1_000));
     }
 
-    /// Sizes Fetch requests for this memory.
+    /// The upper limits of `budget.rs`: open responses may fill this memory, and one partition a half of it.
+    pub fn fetching_batches(&mut self, bounds: SourceBounds) -> &mut Self {
+        let fetch_bytes = bounds.queued_bytes.clamp(FETCH_BYTES.0, FETCH_BYTES.1);
+        self.default("fetch.max.bytes", fetch_bytes);
+        self.default("max.partition.fetch.bytes", fetch_bytes / 2)
+    }
+
+    /// Sizes the Fetch requests of librdkafka for this memory.
     pub fn fetching(&mut self, bounds: SourceBounds) -> &mut Self {
         let fetch_bytes = (bounds.queued_bytes / 2).clamp(FETCH_BYTES.0, FETCH_BYTES.1);
         // A client has one Fetch request under way for each broker. On a link with a long delay its size decides how much

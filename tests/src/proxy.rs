@@ -16,7 +16,7 @@ pub use kafka_protocol::messages::ApiKey;
 use kafka_protocol::messages::produce_response::TopicProduceResponse;
 use kafka_protocol::messages::write_txn_markers_response::WritableTxnMarkerResult;
 use kafka_protocol::messages::{
-    ApiVersionsResponse, FetchResponse, ProduceRequest, ProduceResponse, RequestHeader, ResponseHeader,
+    ApiVersionsResponse, FetchRequest, FetchResponse, ProduceRequest, ProduceResponse, RequestHeader, ResponseHeader,
     WriteTxnMarkersRequest, WriteTxnMarkersResponse,
 };
 use kafka_protocol::protocol::{Decodable, Encodable};
@@ -53,11 +53,14 @@ struct Rules {
     changing: Mutex<Changing>,
 }
 
+type OnFetch = Box<dyn FnMut(&mut FetchRequest) + Send>;
+
 #[derive(Default)]
 struct Changing {
     versions: BTreeMap<i16, i16>,
     refuse: Option<Box<dyn FnMut(Numbers) -> Option<i16> + Send>>,
     refuse_markers: Option<Box<dyn FnMut(Marker) -> Option<i16> + Send>>,
+    on_fetch: Option<OnFetch>,
     erased_in_fetch: Option<Erased>,
     erases_in_produce: bool,
     hides_repeats: bool,
@@ -109,6 +112,11 @@ impl Proxy {
     /// The same for the markers of WriteTxnMarkers. The broker gets the other markers of the request.
     pub fn refuse_markers(&self, refuse: impl FnMut(Marker) -> Option<i16> + Send + 'static) {
         self.rules.lock().refuse_markers = Some(Box::new(refuse));
+    }
+
+    /// Shows each Fetch request to a function, which may change it.
+    pub fn on_fetch(&self, change: impl FnMut(&mut FetchRequest) + Send + 'static) {
+        self.rules.lock().on_fetch = Some(Box::new(change));
     }
 
     /// Returns batches without these fields. The broker still checks them.
@@ -213,6 +221,10 @@ impl Rules {
                     }
                 })
             }
+            ApiKey::Fetch => match &mut changing.on_fetch {
+                Some(change) => changed_request(request, key, version, change),
+                None => request.into(),
+            },
             _ => request.into(),
         };
         drop(changing);

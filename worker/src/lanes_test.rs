@@ -328,21 +328,21 @@ fn idle(partitions: u32) -> BatchWorld {
 }
 
 #[test]
-fn many_idle_partitions_are_checked_half_as_often() {
+fn many_idle_partitions_are_checked_less_often() {
     let checks = |partitions: u32| {
         let mut world = idle(partitions);
         let requests = |world: &mut BatchWorld| world.process().requests;
-        world.run_for(Duration::from_millis(500));
+        world.run_for(Duration::from_millis(2_500));
         let before = requests(&mut world);
         world.run_for(Duration::from_secs(6));
         (requests(&mut world) - before) / partitions as usize
     };
-    assert_eq!([500, 501].map(checks), [6, 3]);
+    assert_eq!([199, 600].map(checks), [6, 1]);
 }
 
 #[test]
 fn a_record_makes_one_of_many_idle_partitions_part_of_each_check() {
-    let mut world = idle(501);
+    let mut world = idle(1_000);
     for number in 10..14 {
         fill(&world, 7, number..number + 1);
         let written = world.now;
@@ -350,8 +350,9 @@ fn a_record_makes_one_of_many_idle_partitions_part_of_each_check() {
         assert!(world.now - written < Duration::from_millis(1_100), "stored after {:?}", world.now - written);
     }
     world.target.delete_topic("t");
-    world.target.create_topic("t", 501);
-    world.run_for(Duration::from_millis(2_100));
+    world.target.create_topic("t", 1_000);
+    // A sample finds it, and then all are checked.
+    world.run_for(Duration::from_millis(4_100));
     assert!(matches!(world.held(0), Some(Reason::TopicRecreated { .. })), "{:?}", world.held(0));
 }
 

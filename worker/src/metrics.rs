@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use common::assignment::{Incident, Phase, Progress};
 use common::ids::{Epoch, PoolName, RouteName, RoutePartition, WorkerId};
-use common::pace::report_interval;
+use common::pace::display_interval;
 use common::scrape::{Collector, Label, Scrape};
 use tokio::time::Instant;
 
@@ -66,7 +66,7 @@ pub(crate) async fn publish(id: &WorkerId, pool: &PoolName, engine: &impl Engine
     let _info = Collector::new(move |scrape| scrape.add(INFO, &[("worker", &id), ("pool", &pool)], 1));
     let (collector, mut figures) = (Collector::default(), Arc::new(Figures::default()));
     loop {
-        tokio::time::sleep(PUBLISH_EVERY.max(report_interval(figures.partitions.len()))).await;
+        tokio::time::sleep(PUBLISH_EVERY.max(display_interval(figures.partitions.len()))).await;
         figures = Arc::new(figures.next(engine.statuses(), Instant::now()));
         let published = figures.clone();
         collector.set(move |scrape| published.write(scrape));

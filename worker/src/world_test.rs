@@ -280,7 +280,9 @@ impl<K: Tested> WorldOf<K> {
                 Some(End::new(last_stable.ok()?, high_watermark.ok()?, None, now, 1_000_000))
             }
         };
-        self.process.as_mut().expect("a process runs").lane.partitions().see_ends(ends_of("source"), ends_of("target"));
+        let clock = self.clock();
+        let lane = &mut self.process.as_mut().expect("a process runs").lane;
+        lane.see_ends(|partition, _| ends_of("source")(partition), ends_of("target"), clock);
         self.ends_due = self.now + Duration::from_secs(1);
     }
 

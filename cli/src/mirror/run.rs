@@ -6,7 +6,7 @@ use std::time::Duration;
 use common::command;
 use common::config::{Engine, RouteSettings};
 use common::ids::TopicName;
-use common::pace::report_interval;
+use common::pace::display_interval;
 use common::plural::counted;
 use common::telemetry;
 use kafka::client::Clients;
@@ -153,7 +153,7 @@ impl Mirror<'_> {
             tokio::select! {
                 _ = ticks.tick() => {
                     let view = self.look();
-                    ticks.reset_after(report_interval(view.partitions.len()));
+                    ticks.reset_after(display_interval(view.partitions.len()));
                     self.progress.show(&self.totals.status(&view), watch.left(&view), Instant::now());
                     match watch.judge(&view, Instant::now()) {
                         NextStep::GoOn => {}

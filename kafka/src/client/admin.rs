@@ -57,7 +57,7 @@ pub trait ClusterAdmin: Send + Sync {
     /// The settings that a new topic has unless they are set, by the names of topic settings, as far as they are known.
     fn topic_defaults(&self) -> Result<BTreeMap<String, String>, Error>;
 
-    /// How long after the timestamp of its last record a broker forgets a producer. `None` if it does not say.
+    /// How long after the timestamp of its last record the first broker forgets a producer. `None` if one does not say.
     fn producer_expiry(&self) -> Result<Option<Duration>, Error> {
         Ok(None)
     }

@@ -26,8 +26,8 @@ pub trait BatchClient: Send {
     /// client asks again, for as long as it takes; see `delay`.
     fn fetch(&mut self, request_id: RequestId, side: Side, partition: &TopicPartition, from: FetchPosition);
 
-    /// The same for the source, with about so many bytes in the answer, or one batch.
-    fn fetch_at_most(&mut self, request_id: RequestId, source: &TopicPartition, from: FetchPosition, _bytes: usize) {
+    /// The same for the source, with a response that suits a rate limit in bytes per second. The caller keeps the rate.
+    fn fetch_at_rate(&mut self, request_id: RequestId, source: &TopicPartition, from: FetchPosition, _rate: u64) {
         self.fetch(request_id, Side::Source, source, from);
     }
 
@@ -44,7 +44,7 @@ pub trait BatchClient: Send {
     /// The next event. Waits up to `wait` for it, and only then sends new requests.
     fn poll(&mut self, wait: Duration) -> Option<Event>;
 
-    /// Asks the source for about so many bytes at a time, if that is less than usual. With 0, no further request is sent to the
+    /// Tells how much memory is free for responses of the source, while it is short. With 0, no further request is sent to the
     /// source; its reads stay open.
     fn limit_source(&mut self, bytes: Option<usize>);
 
@@ -53,6 +53,12 @@ pub trait BatchClient: Send {
 
     /// Since when an open request for batches gets none, and why. `None` if it only waits for new records or for its turn.
     fn delay(&self, _ticket: RequestId) -> Option<(Instant, &str)> {
+        None
+    }
+
+    /// A recent time at which the source partition of an open request ended at the requested offset, and had no open
+    /// transaction. `None` if that is not known.
+    fn at_end_as_of(&self, _request_id: RequestId, _now: Instant) -> Option<Instant> {
         None
     }
 

@@ -15,14 +15,17 @@ use kafka_protocol::messages::{FetchRequest, OffsetForLeaderEpochRequest, Produc
 use super::adjustments::{self, Adjustments};
 use super::connection::{Connection, OPEN_MAX, Opener};
 use super::fetch_answer::FetchAnswer;
-use super::flow::{self, Flow, Wanted};
+use super::flow::{self, Flow, Priority, Received, Wanted};
 use super::link::unreachable;
 use super::messages;
-use super::messages::Versions;
+use super::messages::{FETCH_WITH_TOPIC_IDS, FetchOptions, Versions};
+use super::quiet::QuietFetches;
 use super::quota::Quota;
-use super::reads::{self, Answered, Outcome, Read};
-use super::settings::{Address, FetchSettings};
+use super::reads::{self, Answered, Ended, Outcome, Read};
+use super::session::{Changes, SessionKey};
+use super::settings::Address;
 use crate::batch::Stamped;
+use crate::budget::{Budget, Demand};
 use crate::client::batches::{Adjustment, Event, MARKERS_MAX, RequestId};
 use crate::code::Code;
 use crate::error::Error;
@@ -74,9 +77,17 @@ pub(super) struct Broker {
     pub adjustments: VecDeque<Write<Adjustment>>,
     /// Whether a Fetch request is open.
     pub is_fetching: bool,
+    /// What the last one has asked for, if records may be waiting.
+    fetch_bytes: usize,
     /// The number of the last one.
     fetches: u64,
     pub flow: Flow,
+    /// Set if this is the connection for quiet partitions.
+    pub quiet: Option<QuietFetches>,
+    /// How many reads should move to that connection, as of the last response.
+    pub quiet_reads: usize,
+    /// The reads that this connection cannot serve, until the cluster routes them again.
+    pub returned_reads: Vec<(RequestId, Read)>,
     quota: Quota,
     /// Until when its answers may lie unread.
     pub rests_until: Option<Instant>,
@@ -106,6 +117,10 @@ pub(super) enum Question {
 #[derive(Debug)]
 pub(super) enum Sent {
     Fetch(Fetch),
+    QuietFetch {
+        at: Instant,
+        version: i16,
+    },
     Produce(RequestIds),
     Deletions(RequestIds),
     /// The next request has the ids.
@@ -122,15 +137,15 @@ pub(super) struct Fetch {
     /// How long the broker may wait for new records.
     idle: Duration,
     has_backlog: bool,
+    priority: Priority,
 }
 
 /// What the requests to all brokers of a cluster have in common.
 #[derive(Clone, Copy)]
 pub(super) struct Round<'a> {
     pub opener: &'a Opener,
-    pub fetch: FetchSettings,
-    /// The number of brokers with reads.
-    pub reading: usize,
+    pub budget: Budget,
+    pub priority: Priority,
     /// Set if leaders may name a nearer replica.
     pub rack: Option<&'a str>,
     pub now: Instant,
@@ -147,8 +162,12 @@ impl Broker {
             writes,
             adjustments: VecDeque::new(),
             is_fetching: false,
+            fetch_bytes: 0,
             fetches: 0,
             flow: Flow::Sparse,
+            quiet: None,
+            quiet_reads: 0,
+            returned_reads: Vec::new(),
             quota,
             rests_until: None,
             sent,
@@ -200,11 +219,17 @@ impl Broker {
         if self.is_fetching || self.reads.is_empty() {
             return None;
         }
-        self.send_reads(round).unwrap_or_else(|error| {
+        let sent = if self.quiet.is_some() { self.send_quiet_reads(round) } else { self.send_reads(round) };
+        sent.unwrap_or_else(|error| {
             let failed = |request_id| Event::Fetched { request_id, outcome: Err(error.clone()) };
             events.extend(std::mem::take(&mut self.reads).into_keys().map(failed));
             None
         })
+    }
+
+    /// How much the open Fetch request is expected to return.
+    pub(super) fn requested_bytes(&self) -> usize {
+        if self.is_fetching { self.fetch_bytes } else { 0 }
     }
 
     /// Whether a batch of the partition waits for this broker or for its answer.
@@ -282,33 +307,38 @@ impl Broker {
     }
 
     fn send_queries(&mut self, opener: &Opener, events: &mut VecDeque<Event>) {
-        if !self.queries.is_empty() && !self.is_asked_for_epochs() {
-            let needless = self.queries.extract_if(.., |_, query| matches!(query.question, Question::Epoch(_)));
-            self.reads.extend(needless.map(|(request_id, query)| (request_id, query.read)));
-        }
-        let Self { queries, connection, sent, .. } = self;
-        queries.retain(|&request_id, Query { read, question, is_asked }| {
-            // One request is left for the batches.
-            if *is_asked || sent.len() >= OPEN_MAX - 1 {
-                return true;
-            }
-            let offset = |end| messages::offsets([&read.partition], end, opener.side == Side::Source);
-            let asked = match *question {
-                Question::Start => connection.ask(&offset(false), SOON, opener),
-                Question::End { .. } => connection.ask(&offset(true), SOON, opener),
-                Question::Epoch(epoch) => connection.ask(&messages::epoch_end(read, epoch), SOON, opener),
+        let is_asked_for_epochs = self.is_asked_for_epochs();
+        // One request is left for the batches.
+        while self.sent.len() < OPEN_MAX - 1
+            && let Some((&request_id, query)) = self.queries.iter_mut().find(|(_, query)| !query.is_asked)
+        {
+            let offset = |end| messages::offsets([&query.read.partition], end, opener.side == Side::Source);
+            let asked = match query.question {
+                Question::Start => self.connection.ask(&offset(false), SOON, opener),
+                Question::End { .. } => self.connection.ask(&offset(true), SOON, opener),
+                Question::Epoch(epoch) if is_asked_for_epochs => {
+                    self.connection.ask(&messages::epoch_end(&query.read, epoch), SOON, opener)
+                }
+                Question::Epoch(_) => {
+                    self.reads.extend(self.queries.remove(&request_id).map(|query| (request_id, query.read)));
+                    continue;
+                }
             };
-            *is_asked = asked.is_ok();
             match asked {
-                Ok(correlation) => drop(sent.insert(correlation, Sent::Query(request_id))),
-                Err(error) => events.push_back(Event::Fetched { request_id, outcome: Err(error) }),
+                Ok(correlation) => {
+                    query.is_asked = true;
+                    self.sent.insert(correlation, Sent::Query(request_id));
+                }
+                Err(error) => {
+                    self.queries.remove(&request_id);
+                    events.push_back(Event::Fetched { request_id, outcome: Err(error) });
+                }
             }
-            *is_asked
-        });
+        }
     }
 
     /// Sends a Fetch request, unless all reads must wait. Then it returns for how long.
-    fn send_reads(&mut self, Round { opener, fetch, reading, rack, now }: Round) -> Result<Option<Instant>, Error> {
+    fn send_reads(&mut self, Round { opener, budget, priority, rack, now }: Round) -> Result<Option<Instant>, Error> {
         let version = self.connection.version::<FetchRequest>()?;
         let (chosen, due) = reads::choose(&mut self.reads, self.fetches + 1, self.quota.backlog_at(), now);
         if chosen.is_empty() {
@@ -318,6 +348,7 @@ impl Broker {
         let stops_at_end = reads().any(|read| read.from.or_end);
         let wanted = Wanted {
             partitions: chosen.len(),
+            priority,
             has_lag: reads().any(|read| read.lag() > 0),
             // A broker answers in order, so further questions would wait, too.
             wait_max: if stops_at_end || !self.queries.is_empty() {
@@ -326,24 +357,39 @@ impl Broker {
                 due.map(|due| due - now)
             },
             effort: reads().filter(|read| read.may_have_lag()).map(|read| read.seen.effort).max().unwrap_or_default(),
-            bytes_max: self.quota.bytes_max(self.round_trip, now),
+        };
+        let demand = Demand {
+            round_trip: self.round_trip,
+            broker_time: wanted.effort,
+            lagging_partitions: reads().filter(|read| read.may_have_lag() && read.rate_limit.is_none()).count(),
+            quota: self.quota.bytes_per_second(now),
             batch_bytes: reads().map(|read| read.batch_bytes).max().unwrap_or_default(),
         };
-        let settings = self.flow.request(fetch, wanted, self.round_trip, reading);
-        // Only the leader knows where a partition ends.
-        let rack = rack.filter(|_| !stops_at_end);
-        let request = messages::fetch(reads(), opener.side == Side::Source, rack, &settings, version);
-        let correlation = self.connection.ask(&request, settings.wait.max(flow::patience(wanted.effort)), opener)?;
+        let wait = self.flow.wait(opener.settings.fetch_wait, wanted);
+        let options = FetchOptions {
+            is_committed: opener.side == Side::Source,
+            // Only the leader knows where a partition ends.
+            rack: rack.filter(|_| !stops_at_end),
+            wait,
+            size: budget.size(demand),
+            session: SessionKey::NONE,
+            forgotten: &[],
+        };
+        let request = messages::fetch(reads(), options, version);
+        let correlation = self.connection.ask(&request, wait.time_max.max(flow::patience(wanted.effort)), opener)?;
         let mut fetch = Fetch {
             reads: chosen.iter().map(|(request_id, read)| (read.partition.clone(), *request_id)).collect(),
             at: now,
-            idle: if wanted.has_lag { Duration::ZERO } else { settings.wait },
+            idle: if wanted.has_lag { Duration::ZERO } else { wait.time_max },
             has_backlog: reads().any(Read::has_backlog),
+            priority,
         };
         fetch.reads.sort();
+        let lagging = reads().filter(|read| read.may_have_lag()).count();
+        self.fetch_bytes = options.size.bytes_max.min(lagging.saturating_mul(options.size.partition_bytes_max));
         self.sent.insert(correlation, Sent::Fetch(fetch));
         (self.is_fetching, self.fetches) = (true, self.fetches + 1);
-        self.rests_until = self.flow.rest().map(|rest| now + rest);
+        self.rests_until = self.flow.rest(priority).map(|rest| now + rest);
         Ok(None)
     }
 
@@ -354,9 +400,10 @@ impl Broker {
         bytes: Bytes,
         side: Side,
         (began, now): (Instant, Instant),
-    ) -> Result<Vec<(RequestId, Read, Outcome)>, String> {
+    ) -> Result<Vec<Ended>, String> {
         let (version, size) = (self.connection.version::<FetchRequest>().map_err(|error| error.text)?, bytes.len());
-        let FetchAnswer { throttle_time_ms, error_code, parts } = FetchAnswer::read(bytes, version, fetch.reads.len())?;
+        let FetchAnswer { throttle_time_ms, error_code, parts, .. } =
+            FetchAnswer::read(bytes, version, fetch.reads.len())?;
         self.is_fetching = false;
         // A broker takes up a request only after the pause that it has announced.
         let taken_up = self.connection.throttled_until.map_or(fetch.at, |until| until.max(fetch.at));
@@ -369,8 +416,12 @@ impl Broker {
             _ if fetch.has_backlog => self.quota.received(size, fetch.at, now),
             _ => {}
         }
-        let batches = parts.iter().map(|part| part.batches.len()).sum();
-        self.flow = self.flow.after(batches, (now - fetch.at).saturating_sub(self.round_trip));
+        let received = Received {
+            bytes: parts.iter().map(|part| part.batches.len()).sum(),
+            batches: parts.iter().flat_map(|part| reads::batches(&part.batches)).take(flow::DENSE_BATCHES).count(),
+            waited: (now - fetch.at).saturating_sub(self.round_trip),
+        };
+        self.flow = self.flow.after(received, fetch.priority);
         let effort = began.saturating_duration_since(taken_up).saturating_sub(self.round_trip + fetch.idle);
         let mut answered = Answered { side, request: self.fetches, effort, has_records: false, now };
         let mut unanswered: Vec<_> = fetch.reads.iter().map(|(_, request_id)| Some(*request_id)).collect();
@@ -404,7 +455,74 @@ impl Broker {
                 read.note_delay(why.get_or_insert_with(|| text.into()).clone(), now);
             }
         }
+        self.quiet_reads = self.reads.values().filter(|read| read.is_quiet()).count();
         Ok(ended)
+    }
+}
+
+/// The connection for quiet partitions.
+impl Broker {
+    /// Whether a read that is added now will be part of the next request.
+    pub(super) fn is_between_fetches(&self) -> bool {
+        self.connection.versions.is_some() && !self.is_fetching
+    }
+
+    /// Connects if necessary. Returns whether a request can be sent now.
+    pub(super) fn prepare_quiet_fetch(&mut self, numbers: &mut u64, opener: &Opener, now: Instant) -> bool {
+        if self.is_fetching || self.quiet.get_or_insert_default().paused_until(now).is_some() {
+            return false;
+        }
+        self.connection.open(std::slice::from_ref(&self.address), numbers, opener, now) == Ok(true)
+    }
+
+    /// Like `send_reads`.
+    fn send_quiet_reads(&mut self, Round { opener, budget, rack, now, .. }: Round) -> Result<Option<Instant>, Error> {
+        let version = self.connection.version::<FetchRequest>()?;
+        let quiet = self.quiet.as_mut().expect("it is the connection for quiet partitions");
+        if let Some(due) = quiet.paused_until(now) {
+            return Ok(Some(due));
+        }
+        let accepts_topic_ids = self.connection.versions.as_ref().is_some_and(Versions::fetches_by_topic_id);
+        let Changes { key, has_topic_ids, listed, forgotten, conflicts } =
+            quiet.request(&self.reads, accepts_topic_ids, now);
+        let version = if has_topic_ids { FETCH_WITH_TOPIC_IDS } else { version };
+        let wait = opener.settings.fetch_wait.at_least(quiet.wait());
+        let size = budget.size(Demand { quota: self.quota.bytes_per_second(now), ..Demand::default() });
+        let is_committed = opener.side == Side::Source;
+        let options = FetchOptions { is_committed, rack, wait, size, session: key, forgotten: &forgotten };
+        let request = messages::fetch(listed, options, version);
+        let frame = |correlation| messages::request(&request, version, correlation, &opener.settings.client_id);
+        let correlation = self.connection.send(wait.time_max, frame).inspect_err(|_| quiet.on_failure(now))?;
+        self.sent.insert(correlation, Sent::QuietFetch { at: now, version });
+        self.is_fetching = true;
+        self.returned_reads.extend(conflicts.iter().filter_map(|id| self.reads.remove_entry(id)));
+        Ok(None)
+    }
+
+    /// Like `fetched`.
+    pub(super) fn quiet_fetched(
+        &mut self,
+        requested_at: Instant,
+        version: i16,
+        bytes: Bytes,
+        side: Side,
+        now: Instant,
+    ) -> Result<Vec<Ended>, String> {
+        let quiet = self.quiet.as_mut().expect("it is the connection for quiet partitions");
+        let response = FetchAnswer::read(bytes, version, quiet.partitions())?;
+        self.is_fetching = false;
+        if let Some(pause) = self.connection.throttle(response.throttle_time_ms, now) {
+            self.quota.refused(pause, now);
+        }
+        let answered = Answered { side, request: 0, effort: Duration::ZERO, has_records: false, now };
+        quiet.on_response(response, &mut self.reads, requested_at, answered)
+    }
+
+    /// See `BatchClient::at_end_as_of`.
+    pub(super) fn at_end_as_of(&self, request_id: RequestId, now: Instant) -> Option<Instant> {
+        let confirmed_at = self.quiet.as_ref()?.confirmed_at(request_id, now)?;
+        // A follower can be behind.
+        (!self.reads.get(&request_id)?.is_at_replica).then_some(confirmed_at)
     }
 }
 

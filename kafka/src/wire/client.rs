@@ -73,8 +73,7 @@ impl WireBatchClient {
         let mut now = Instant::now();
         let end = now + wait;
         loop {
-            let source =
-                if self.source.fetch_bytes_max == Some(0) { None } else { self.source.send(now, &mut self.events) };
+            let source = if self.source.free_bytes == Some(0) { None } else { self.source.send(now, &mut self.events) };
             let due = [source, self.target.send(now, &mut self.events)];
             if let Some(event) = self.events.pop_front() {
                 return Some(event);
@@ -137,8 +136,10 @@ impl BatchClient for WireBatchClient {
         self.cluster(side).fetch(request_id, partition, from);
     }
 
-    fn fetch_at_most(&mut self, request_id: RequestId, source: &TopicPartition, from: FetchPosition, bytes: usize) {
-        self.source.read(request_id, Read::new(source.clone(), from).at_most(bytes));
+    fn fetch_at_rate(&mut self, request_id: RequestId, source: &TopicPartition, from: FetchPosition, rate: u64) {
+        let mut read = Read::new(source.clone(), from);
+        read.rate_limit = Some(rate);
+        self.source.read(request_id, read);
     }
 
     fn cancel(&mut self, request_id: RequestId) {
@@ -155,7 +156,7 @@ impl BatchClient for WireBatchClient {
     }
 
     fn limit_source(&mut self, bytes: Option<usize>) {
-        self.source.fetch_bytes_max = bytes;
+        self.source.free_bytes = bytes;
     }
 
     fn poll(&mut self, wait: Duration) -> Option<Event> {
@@ -181,6 +182,10 @@ impl BatchClient for WireBatchClient {
 
     fn delay(&self, request_id: RequestId) -> Option<(Instant, &str)> {
         self.source.delay(request_id).or_else(|| self.target.delay(request_id))
+    }
+
+    fn at_end_as_of(&self, request_id: RequestId, now: Instant) -> Option<Instant> {
+        self.source.at_end_as_of(request_id, now)
     }
 
     fn is_target_far(&self) -> bool {

@@ -14,12 +14,14 @@
 //! With a rack, a leader can name a nearer replica (KIP-392). Only its batches count: after any other answer, or when it falls
 //! behind, the leader is asked.
 
+mod quiet_reads;
+
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
-use common::ids::{TopicName, TopicPartition};
+use common::ids::{TopicId, TopicName, TopicPartition};
 use common::reason::Side;
 use kafka_protocol::messages::produce_response::PartitionProduceResponse;
 use kafka_protocol::messages::{
@@ -27,14 +29,15 @@ use kafka_protocol::messages::{
     ProduceRequest, WriteTxnMarkersRequest,
 };
 
-use super::broker::{Broker, Content, Fetch, Query, Question, RequestIds, Round, SOON, Sent, Write, fail};
+use super::broker::{Broker, Content, Query, Question, RequestIds, Round, SOON, Sent, Write, fail};
 use super::connection::{ConnectionEvent, Opener};
-use super::flow::Flow;
-use super::further::{Channel, Further};
+use super::flow::{Flow, Priority};
+use super::further::{Channel, Further, QUIET};
 use super::metadata::Metadata;
-use super::reads::{Outcome, Read, Seen, passes, refused};
+use super::reads::{Ended, Outcome, Read, Seen, passes, refused};
 use super::settings::Address;
-use super::{adjustments, flow, messages};
+use super::{adjustments, messages};
+use crate::budget::Budget;
 use crate::client::batches::{Event, FetchPosition, Fetched, RequestId, Written};
 use crate::code::Code;
 use crate::error::{Error, ErrorKind};
@@ -62,8 +65,8 @@ pub(super) struct Cluster {
     metadata: Metadata,
     /// The number of the last connection.
     connections: u64,
-    /// What all brokers together are asked for while memory is short.
-    pub fetch_bytes_max: Option<usize>,
+    /// The memory for responses while the lane is short of it.
+    pub free_bytes: Option<usize>,
     rack_paused_until: Option<Instant>,
     /// Whether the log says that a broker cannot show a truncated log.
     has_warned: bool,
@@ -75,6 +78,7 @@ pub(super) struct Cluster {
 struct Leader {
     broker: i32,
     epoch: i32,
+    topic_id: TopicId,
     /// Whether it shows everything that was written to earlier leaders. At first a leader does not know how much of it all
     /// replicas have.
     is_level: bool,
@@ -96,7 +100,8 @@ impl Leader {
 impl Cluster {
     pub(super) fn new(opener: Opener) -> Self {
         // The answers to writes are small.
-        let answer_bytes_max = if opener.side == Side::Source { opener.settings.fetch.bytes_max } else { i32::MAX };
+        let answer_bytes_max =
+            if opener.side == Side::Source { opener.settings.fetch_size.bytes_max } else { usize::MAX };
         let (metadata, further) = (Metadata::new(&opener.settings.bootstrap), Further::new(answer_bytes_max));
         Self {
             opener,
@@ -108,7 +113,7 @@ impl Cluster {
             unrouted_writes: VecDeque::new(),
             metadata,
             connections: 0,
-            fetch_bytes_max: None,
+            free_bytes: None,
             rack_paused_until: None,
             has_warned: false,
             trouble: None,
@@ -198,6 +203,7 @@ impl Cluster {
             return;
         };
         (read.epoch, read.is_at_replica) = (leader.epoch, false);
+        read.topic_id = leader.topic_id;
         if read.seen == Seen::default() {
             read.seen = leader.seen;
         }
@@ -209,7 +215,13 @@ impl Cluster {
         } else {
             let id = leader.replica.filter(|_| !read.from.or_end).unwrap_or(leader.broker);
             read.is_at_replica = id != leader.broker;
-            let channel = if read.has_backlog() { self.further.for_backlog(id, &read.partition) } else { (id, 0) };
+            let channel = if read.has_backlog() {
+                self.further.for_backlog(id, &read.partition)
+            } else if read.is_quiet() && self.brokers.get(&(id, QUIET)).is_some_and(Broker::is_between_fetches) {
+                (id, QUIET)
+            } else {
+                (id, 0)
+            };
             self.channel(channel).reads.insert(request_id, read);
         }
     }
@@ -217,13 +229,30 @@ impl Cluster {
     /// Sends all requests that can be sent. Returns when to call it again, if that is known.
     pub(super) fn send(&mut self, now: Instant, events: &mut VecDeque<Event>) -> Option<Instant> {
         let mut due = self.ask_for_leaders(now);
+        self.move_quiet_reads(now);
         let Self { brokers, opener, connections, .. } = self;
-        let reading = brokers.values().filter(|broker| !broker.reads.is_empty()).count();
+        let reading = brokers.values().filter(|broker| !broker.reads.is_empty() && broker.quiet.is_none()).count();
         let rack = opener.settings.rack.as_deref().filter(|_| self.rack_paused_until.is_none_or(|until| until <= now));
-        let fetch = flow::within(opener.settings.fetch, self.fetch_bytes_max);
+        let requested_bytes = brokers.values().map(Broker::requested_bytes).sum();
+        let mut budget = Budget {
+            configured: opener.settings.fetch_size,
+            free_bytes: self.free_bytes,
+            connections: reading,
+            requested_bytes,
+        };
+        let priority = Priority::of_lane(brokers.values().map(|broker| broker.reads.len()).sum());
+        let mut returned = Vec::new();
         for broker in brokers.values_mut() {
-            let later = broker.send(connections, Round { opener, fetch, reading, rack, now }, events);
+            budget.requested_bytes -= broker.requested_bytes();
+            let later = broker.send(connections, Round { opener, budget, priority, rack, now }, events);
+            budget.requested_bytes += broker.requested_bytes();
             due = due.into_iter().chain(later).min();
+            returned.append(&mut broker.returned_reads);
+        }
+        for (request_id, mut read) in returned {
+            read.seen.end = None;
+            self.route_read(request_id, read);
+            due = Some(now);
         }
         due
     }
@@ -290,19 +319,37 @@ impl Cluster {
                 broker.connection.answered(now);
                 self.trouble = None;
                 let outcome = match broker.sent.remove(&correlation) {
-                    Some(Sent::Fetch(fetch)) => self.fetched(channel, &fetch, answer, (began, now), events),
+                    Some(Sent::Fetch(fetch)) => broker
+                        .fetched(&fetch, answer, self.opener.side, (began, now))
+                        .map(|ended| self.fetched(channel, ended, now, events)),
+                    Some(Sent::QuietFetch { at, version }) => broker
+                        .quiet_fetched(at, version, answer, self.opener.side, now)
+                        .map(|ended| self.fetched(channel, ended, now, events)),
                     Some(Sent::Produce(request_ids)) => self.written(channel, request_ids, answer, now, events),
                     Some(Sent::Query(request_id)) => self.queried(channel, request_id, answer, now, events),
                     Some(sent) => self.adjusted(channel, (correlation, sent), answer, events),
                     None => Ok(()),
                 };
-                if let Err(why) = outcome {
-                    self.closed(channel, Error::new(ErrorKind::Protocol, why), now, events);
+                match outcome {
+                    Ok(()) => {}
+                    Err(why) if channel.1 == QUIET => {
+                        tracing::debug!(broker = channel.0, why, "reading without a fetch session for a while");
+                        self.give_up_quiet_connection(channel.0, now);
+                    }
+                    Err(why) => self.closed(channel, Error::new(ErrorKind::Protocol, why), now, events),
                 }
             }
             ConnectionEvent::Closed(error) => {
                 let was_refused = broker.connection.versions.is_none();
-                let open = self.channels(channel.0).find(|(_, other)| other.connection.versions.is_some());
+                if was_refused && matches!(channel, (_, 0 | QUIET)) {
+                    self.give_up_quiet_connection(channel.0, now);
+                }
+                if was_refused && channel.1 == QUIET {
+                    return;
+                }
+                let open = self
+                    .channels(channel.0)
+                    .find(|(_, other)| other.connection.versions.is_some() && other.quiet.is_none());
                 if was_refused && let Some((open, _)) = open {
                     self.further.replace(channel, open);
                 }
@@ -316,6 +363,10 @@ impl Cluster {
         let Some(broker) = self.brokers.get_mut(&channel) else { return };
         broker.connection.closed(&self.opener, now);
         broker.is_fetching = false;
+        broker.quiet_reads = 0;
+        if let Some(quiet) = &mut broker.quiet {
+            quiet.on_failure(now);
+        }
         tracing::debug!(side = %self.opener.side, broker = id, %error, "a connection has ended");
         for sent in std::mem::take(&mut broker.sent).into_values() {
             match sent {
@@ -327,7 +378,7 @@ impl Cluster {
                     let may_have_records = broker.reads.values_mut().filter(|read| read.may_have_lag());
                     may_have_records.for_each(|read| read.seen.effort = now - fetch.at);
                 }
-                Sent::Query(_) | Sent::Markers => {}
+                Sent::QuietFetch { .. } | Sent::Query(_) | Sent::Markers => {}
             }
         }
         // A batch must not overtake those before it.
@@ -405,8 +456,12 @@ impl Cluster {
             let of_topic = Code(topic.error_code.into());
             for partition in &topic.partitions {
                 let Some(place) = messages::place(name, partition.partition_index) else { continue };
-                let leader =
-                    Leader { broker: partition.leader_id.0, epoch: partition.leader_epoch, ..Leader::default() };
+                let leader = Leader {
+                    broker: partition.leader_id.0,
+                    epoch: partition.leader_epoch,
+                    topic_id: TopicId(topic.topic_id),
+                    ..Leader::default()
+                };
                 if let Some(known) = self.leaders.get_mut(&place) {
                     known.replica.take_if(|replica| partition.isr_nodes.iter().all(|node| node.0 != *replica));
                     // This broker may know less than the one that was asked before. Without epochs, the last answer counts.
@@ -480,16 +535,9 @@ impl Cluster {
         }
     }
 
-    fn fetched(
-        &mut self,
-        channel @ (id, _): Channel,
-        fetch: &Fetch,
-        answer: Bytes,
-        (began, now): (Instant, Instant),
-        events: &mut VecDeque<Event>,
-    ) -> Result<(), String> {
-        let Some(broker) = self.brokers.get_mut(&channel) else { return Ok(()) };
-        let ended = broker.fetched(fetch, answer, self.opener.side, (began, now))?;
+    /// Reports the reads that a response has ended, or routes them again.
+    fn fetched(&mut self, channel @ (id, _): Channel, ended: Vec<Ended>, now: Instant, events: &mut VecDeque<Event>) {
+        let broker = &self.brokers[&channel];
         let is_copied = ended.iter().any(|(_, read, _)| !read.from.or_end);
         if is_copied && !broker.shows_truncation() && !std::mem::replace(&mut self.has_warned, true) {
             tracing::warn!(
@@ -497,7 +545,9 @@ impl Cluster {
                 "the source has no leader epochs: if it loses records and accepts others in their place, those are skipped"
             );
         }
-        self.trouble = broker.reads.values().find_map(|read| Some(read.delay.as_ref()?.1.clone()));
+        if broker.quiet.is_none() {
+            self.trouble = broker.reads.values().find_map(|read| Some(read.delay.as_ref()?.1.clone()));
+        }
         for (request_id, mut read, outcome) in ended {
             let is_known = |replica| replica != id && self.brokers.contains_key(&(replica, 0));
             let mut leader = self.leaders.get_mut(&read.partition);
@@ -515,9 +565,11 @@ impl Cluster {
                     leader.iter_mut().for_each(|leader| leader.replica = Some(replica));
                     self.route_read(request_id, read);
                 }
+                // It is no longer quiet.
+                Outcome::Waits => self.route_read(request_id, read),
                 Outcome::Moved(error) if !is_replica => self.refuse(request_id, read, error, now),
                 Outcome::Outside if !is_replica => {
-                    self.channel(channel).query(request_id, read, Question::Start);
+                    self.channel((id, 0)).query(request_id, read, Question::Start);
                 }
                 Outcome::Is(outcome) if !is_replica => events.push_back(Event::Fetched { request_id, outcome }),
                 _ => {
@@ -528,7 +580,6 @@ impl Cluster {
                 }
             }
         }
-        Ok(())
     }
 
     /// Looks for another leader, because this one has refused a read.

@@ -27,7 +27,7 @@ pub(super) const SILENCE_MAX: Duration = Duration::from_secs(5);
 /// How often that is checked.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
 /// The greatest answer. Kafka's batches are much smaller, and an answer contains little more than was asked for.
-pub(super) const ANSWER_BYTES_MAX: usize = 512 << 20;
+const ANSWER_BYTES_MAX: usize = 512 << 20;
 /// The memory for answers. One that needs more gets it when its length is known.
 const BUFFER_BYTES: usize = 64 << 10;
 /// The memory of a larger answer is not kept for the next one.

@@ -1,10 +1,11 @@
-//! Reads the answer to a Fetch request (`clients/src/main/resources/common/message/FetchResponse.json`, versions 5 to 12).
+//! Reads the answer to a Fetch request (`clients/src/main/resources/common/message/FetchResponse.json`, versions 5 to 13).
 //!
 //! `kafka-protocol` reserves memory for an array before it reads it. In these answers, which are large, the length of an array
 //! cannot be told from that of the records, so `lengths.rs` could not limit it. Here memory grows only with what was read.
 
 use bytes::{Buf, Bytes, TryGetError};
 
+use super::messages::FETCH_WITH_TOPIC_IDS;
 use crate::batch::Aborted;
 
 /// The first version with compact lengths and tagged fields.
@@ -16,12 +17,14 @@ const DIVERGING_EPOCH: usize = 0;
 pub(super) struct FetchAnswer {
     pub throttle_time_ms: i32,
     pub error_code: i16,
+    pub session_id: i32,
     pub parts: Vec<Part>,
 }
 
 /// What an answer says about one partition.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub(super) struct Part {
+    /// Its name or its id, as in the request.
     pub topic: Bytes,
     pub partition: i32,
     pub error_code: i16,
@@ -62,10 +65,14 @@ impl Fields {
         let mut answer = FetchAnswer { throttle_time_ms: self.bytes.try_get_i32()?, ..FetchAnswer::default() };
         if self.version >= 7 {
             answer.error_code = self.bytes.try_get_i16()?;
-            let _session = self.bytes.try_get_i32()?;
+            answer.session_id = self.bytes.try_get_i32()?;
         }
         for _ in 0..self.length()? {
-            let length = if self.version >= FLEXIBLE { self.length()? } else { self.bytes.try_get_u16()?.into() };
+            let length = match self.version {
+                FETCH_WITH_TOPIC_IDS.. => size_of::<u128>(),
+                FLEXIBLE => self.length()?,
+                _ => self.bytes.try_get_u16()?.into(),
+            };
             let topic = self.take(length)?;
             for _ in 0..self.length()? {
                 if answer.parts.len() == partitions {
@@ -184,10 +191,10 @@ mod tests {
 
     #[test]
     fn each_version_is_read_as_another_encoder_writes_it() {
-        for version in FetchRequest::USED {
+        for version in FetchRequest::USED.chain([FETCH_WITH_TOPIC_IDS]) {
             let answer = FetchAnswer::read(encoded(version), version, 2).unwrap();
             let expected = Part {
-                topic: "t".into(),
+                topic: if version == FETCH_WITH_TOPIC_IDS { vec![0; 16].into() } else { "t".into() },
                 partition: i32::MAX,
                 error_code: 9,
                 start: 1,

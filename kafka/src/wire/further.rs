@@ -20,6 +20,8 @@ const OF_BROKER_MAX: usize = 8;
 const OF_CLUSTER_MAX: usize = 24;
 /// The number of the connection for slow writes.
 const SLOW: usize = OF_BROKER_MAX + 1;
+/// The number of the connection for quiet partitions.
+pub(super) const QUIET: usize = SLOW + 1;
 /// Each connection needs memory for its answer and its buffers.
 const CONNECTION_BYTES: usize = 1 << 20;
 
@@ -43,8 +45,8 @@ pub(super) struct Further {
 
 impl Further {
     /// For a client whose open answers may have so many bytes.
-    pub(super) fn new(answer_bytes_max: i32) -> Self {
-        let of_cluster = (answer_bytes_max.unsigned_abs() as usize / CONNECTION_BYTES).min(OF_CLUSTER_MAX);
+    pub(super) fn new(answer_bytes_max: usize) -> Self {
+        let of_cluster = (answer_bytes_max / CONNECTION_BYTES).min(OF_CLUSTER_MAX);
         Self { is_far: None, of_cluster, of_broker: 0, numbers: BTreeMap::new(), slow_substitutes: BTreeMap::new() }
     }
 

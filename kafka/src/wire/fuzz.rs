@@ -84,7 +84,9 @@ fn decode<R: Versioned>(bytes: &[u8]) {
 }
 
 fn fetch(bytes: &[u8]) {
-    FetchRequest::USED.for_each(|version| drop(FetchAnswer::read(Bytes::copy_from_slice(bytes), version, 100)));
+    FetchRequest::USED
+        .chain([messages::FETCH_WITH_TOPIC_IDS])
+        .for_each(|version| drop(FetchAnswer::read(Bytes::copy_from_slice(bytes), version, 100)));
 }
 
 /// Answers a request of a cluster that reads and writes one partition.

@@ -5,8 +5,8 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use common::ids::{Partition, TopicName, TopicPartition};
-use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic};
+use common::ids::{Partition, TopicId, TopicName, TopicPartition};
+use kafka_protocol::messages::fetch_request::{FetchPartition, FetchTopic, ForgottenTopic};
 use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListOffsetsTopic};
 use kafka_protocol::messages::metadata_request::MetadataRequestTopic;
 use kafka_protocol::messages::offset_for_leader_epoch_request::{OffsetForLeaderPartition, OffsetForLeaderTopic};
@@ -17,10 +17,12 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::{Encodable, HeaderVersion, Request, StrBytes};
 
+use super::flow::FetchWait;
 use super::lengths;
 use super::reads::Read;
-use super::settings::FetchSettings;
+use super::session::SessionKey;
 use crate::batch::{Stamped, varint};
+use crate::budget::FetchSize;
 use crate::error::{Error, ErrorKind};
 
 /// A kind of request.
@@ -67,8 +69,12 @@ impl Versioned for SaslAuthenticateRequest {
     const USED: RangeInclusive<i16> = 0..=1;
 }
 
+/// The first version of Fetch with sessions.
+const FETCH_WITH_SESSION: i16 = 7;
 /// The first version of Fetch in which a broker checks the epoch of the record before the offset.
 const FETCH_WITH_EPOCH: i16 = 12;
+/// The first version of Fetch with topic ids instead of names. Only sessions use it.
+pub(super) const FETCH_WITH_TOPIC_IDS: i16 = 13;
 /// The first version of Produce with compact lengths and tagged fields.
 const PRODUCE_FLEXIBLE: i16 = 9;
 
@@ -91,6 +97,10 @@ impl Versions {
                 format_args!("the request {name} is needed in a version from {needed}, and the broker has {offered}");
             Error::new(ErrorKind::Unsupported, text)
         })
+    }
+
+    pub(super) fn fetches_by_topic_id(&self) -> bool {
+        self.0.get(&FetchRequest::KEY).is_some_and(|offered| offered.contains(&FETCH_WITH_TOPIC_IDS))
     }
 
     pub(super) fn checks_epochs_with_fetch(&self) -> bool {
@@ -195,35 +205,59 @@ pub(super) fn wire_name(topic: &TopicName) -> kafka_protocol::messages::TopicNam
     StrBytes::from_string(topic.as_str().to_owned()).into()
 }
 
-/// A Fetch request. With a rack, leaders may name a replica to read from.
+/// The fields of a Fetch request besides its partitions.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct FetchOptions<'a> {
+    pub is_committed: bool,
+    /// With a rack, leaders may name a replica to read from.
+    pub rack: Option<&'a str>,
+    pub wait: FetchWait,
+    pub size: FetchSize,
+    pub session: SessionKey,
+    /// The partitions that leave the session.
+    pub forgotten: &'a [(TopicId, TopicPartition)],
+}
+
 pub(super) fn fetch<'a>(
     reads: impl IntoIterator<Item = &'a Read>,
-    is_committed: bool,
-    rack: Option<&str>,
-    settings: &FetchSettings,
+    options: FetchOptions,
     version: i16,
 ) -> FetchRequest {
-    let partition = |(number, read): (i32, &Read)| {
+    let FetchOptions { is_committed, rack, wait, size, session, forgotten } = options;
+    let session = if version >= FETCH_WITH_SESSION { session } else { SessionKey::NONE };
+    let forgotten = forgotten.chunk_by(|a, b| a.0 == b.0 && a.1.topic == b.1.topic).map(|same| {
+        ForgottenTopic::default()
+            .with_topic_id(same[0].0.0)
+            .with_topic(wire_name(&same[0].1.topic))
+            .with_partitions(same.iter().map(|(_, partition)| partition.partition.0 as i32).collect())
+    });
+    let partition = |read: &Read| {
         let before = read.from.leader_epoch.filter(|_| version >= FETCH_WITH_EPOCH);
         FetchPartition::default()
-            .with_partition(number)
+            .with_partition(read.partition.partition.0 as i32)
             .with_fetch_offset(read.from.offset)
             .with_last_fetched_epoch(before.map_or(-1, |epoch| epoch.0))
             .with_current_leader_epoch(read.epoch)
-            .with_partition_max_bytes(settings.partition_bytes_max.min(read.bytes_max()))
+            .with_partition_max_bytes(size.of_partition(read.rate_limit, read.batch_bytes) as i32)
     };
-    let topics = by_topic(reads.into_iter().map(|read| (&read.partition, read))).map(|(topic, partitions)| {
-        FetchTopic::default()
-            .with_topic(wire_name(topic))
-            .with_partitions(partitions.into_iter().map(partition).collect())
-    });
+    // The version decides whether the id or the name is sent.
+    let reads = Vec::from_iter(reads);
+    let topics =
+        reads.chunk_by(|a, b| a.topic_id == b.topic_id && a.partition.topic == b.partition.topic).map(|same| {
+            FetchTopic::default()
+                .with_topic_id(same[0].topic_id.0)
+                .with_topic(wire_name(&same[0].partition.topic))
+                .with_partitions(same.iter().copied().map(partition).collect())
+        });
     FetchRequest::default()
         .with_replica_id(BrokerId(-1))
-        .with_max_wait_ms(settings.wait.as_millis() as i32)
-        .with_min_bytes(settings.bytes_min)
-        .with_max_bytes(settings.bytes_max)
+        .with_max_wait_ms(wait.time_max.as_millis() as i32)
+        .with_min_bytes(wait.bytes_min as i32)
+        .with_max_bytes(size.bytes_max as i32)
         .with_isolation_level(if is_committed { READ_COMMITTED } else { READ_UNCOMMITTED })
-        .with_session_epoch(-1)
+        .with_session_id(session.id)
+        .with_session_epoch(session.epoch)
+        .with_forgotten_topics_data(forgotten.collect())
         .with_rack_id(rack.map(|rack| StrBytes::from_string(rack.to_owned())).unwrap_or_default())
         .with_topics(topics.collect())
 }

@@ -25,8 +25,10 @@ mod link;
 mod login;
 mod messages;
 mod metadata;
+mod quiet;
 mod quota;
 mod reads;
+mod session;
 mod settings;
 
 pub use client::WireBatchClient;

@@ -7,13 +7,11 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
+use crate::budget::RATE_INTERVAL;
+
 /// The defaults of `quota.window.size.seconds`, and of that times `quota.window.num`.
 const SAMPLE: Duration = Duration::from_secs(1);
 const WINDOW: Duration = Duration::from_secs(11);
-/// A request reads for so long. The pause after a refused one is no longer.
-const STEP: Duration = Duration::from_millis(250);
-/// Smaller requests would save no noticeable time.
-const STEP_BYTES_MIN: f64 = 64_000.0;
 
 #[derive(Debug, Default)]
 pub(super) struct Quota {
@@ -50,7 +48,8 @@ impl Quota {
         let bytes: usize = self.samples.iter().map(|(_, bytes)| bytes).sum();
         let before = self.pace.map_or(0.0, |pace| pace.bytes_per_second);
         let bytes_per_second = before.max(bytes as f64 / (WINDOW - SAMPLE).as_secs_f64());
-        self.pace = Some(Pace { bytes_per_second, backlog_at: now + pause + STEP, until: now + pause + WINDOW });
+        self.pace =
+            Some(Pace { bytes_per_second, backlog_at: now + pause + RATE_INTERVAL, until: now + pause + WINDOW });
     }
 
     fn forget(&mut self, now: Instant) {
@@ -63,16 +62,17 @@ impl Quota {
         self.pace.map(|pace| pace.backlog_at)
     }
 
-    /// How much a request may read, if there is a limit.
-    pub(super) fn bytes_max(&self, round_trip: Duration, now: Instant) -> Option<i32> {
-        let pace = self.pace.filter(|pace| now < pace.until && pace.bytes_per_second > 0.0)?;
-        Some((pace.bytes_per_second * STEP.max(2 * round_trip).as_secs_f64()).max(STEP_BYTES_MIN) as i32)
+    /// The rate at which backlogs are read, if there is a limit. It is 0 until a response has passed.
+    pub(super) fn bytes_per_second(&self, now: Instant) -> Option<u64> {
+        let pace = self.pace.filter(|pace| now < pace.until)?;
+        Some(pace.bytes_per_second as u64)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::budget::fetch_bytes_at_rate;
 
     const QUOTA: usize = 2_000_000;
 
@@ -97,7 +97,7 @@ mod tests {
         let mut answers = Vec::new();
         while now < began + 10 * WINDOW {
             let sent = now.max(quota.backlog_at().unwrap_or(now));
-            let bytes = quota.bytes_max(round_trip, sent).map_or(512 << 10, |bytes| bytes as usize);
+            let bytes = quota.bytes_per_second(sent).map_or(512 << 10, fetch_bytes_at_rate);
             now = sent + round_trip;
             match admit(&mut samples, bytes, now) {
                 Some(pause) => quota.refused(pause, now),

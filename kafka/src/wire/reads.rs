@@ -12,8 +12,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use bytes::Bytes;
-use common::ids::TopicPartition;
+use common::ids::{TopicId, TopicPartition};
 use common::reason::Side;
 use kafka_protocol::ResponseError;
 
@@ -29,6 +28,11 @@ const PAUSE_MIN: Duration = Duration::from_millis(100);
 const MISSES_REPORTED: u32 = 2;
 /// With a lag of so many offsets, a partition has a backlog.
 const BACKLOG: i64 = 100;
+/// A partition is quiet after this time without records, or after so many responses for busier partitions.
+const QUIET_AFTER: Duration = Duration::from_secs(1);
+const QUIET_AFTER_RESPONSES: u32 = 50;
+/// It is busy again if it gets records twice within this time.
+const BUSY_WITHIN: Duration = Duration::from_millis(250);
 /// A batch starts with its offset and the length of its rest. Its format follows within the next five bytes.
 const LENGTH_AT: usize = 8;
 const COUNTED_FROM: usize = 12;
@@ -41,6 +45,8 @@ pub(super) struct Read {
     /// Brokers that lead the partition no longer, or not yet, refuse this epoch. Followers would answer otherwise, and may lack
     /// records.
     pub epoch: i32,
+    /// From the metadata that named its leader.
+    pub topic_id: TopicId,
     /// Whether it goes to a nearer replica, and not to the leader.
     pub is_at_replica: bool,
     /// Since when the cluster says that the topic does not exist.
@@ -48,8 +54,8 @@ pub(super) struct Read {
     pub seen: Seen,
     /// The size of its next batch, if an answer had only a part of it.
     pub batch_bytes: usize,
-    /// How much the caller wants, if less than usual.
-    wanted_bytes: Option<usize>,
+    /// The rate limit of its route, in bytes per second.
+    pub rate_limit: Option<u64>,
     /// Since when it gets nothing, and why.
     pub delay: Option<(Instant, Arc<str>)>,
     /// The request since which it waits for the first place.
@@ -67,7 +73,14 @@ pub(super) struct Seen {
     pub at: Option<Instant>,
     /// How long the broker has worked on the answer.
     pub effort: Duration,
+    /// Since when the partition has had no new records, and in how many responses.
+    idle_since: Option<Instant>,
+    idle_responses: u32,
+    is_quiet: bool,
 }
+
+/// A read that leaves its connection.
+pub(super) type Ended = (RequestId, Read, Outcome);
 
 /// The circumstances of an answer about a partition.
 #[derive(Clone, Copy, Debug)]
@@ -139,7 +152,7 @@ fn sort_by_need(reads: &mut [(RequestId, &mut Read)]) {
 }
 
 /// Ends the reads that want the same batches as a read that has got some. Routes that follow one partition then need one request.
-pub(super) fn share(waiting: &mut BTreeMap<RequestId, Read>, ended: &mut Vec<(RequestId, Read, Outcome)>) {
+pub(super) fn share(waiting: &mut BTreeMap<RequestId, Read>, ended: &mut Vec<Ended>) {
     let results = ended.iter().filter_map(|(_, read, outcome)| match outcome {
         Outcome::Is(Ok(fetched)) if !read.from.or_end => Some((&read.partition, (read, fetched))),
         _ => None,
@@ -154,17 +167,33 @@ pub(super) fn share(waiting: &mut BTreeMap<RequestId, Read>, ended: &mut Vec<(Re
     ended.extend(Vec::from_iter(copies));
 }
 
+impl Seen {
+    fn note_activity(&mut self, has_records: bool, now: Instant) {
+        let idle_for = now.saturating_duration_since(*self.idle_since.get_or_insert(now));
+        if has_records {
+            self.is_quiet &= idle_for >= BUSY_WITHIN;
+            self.idle_since = Some(now);
+            self.idle_responses = 0;
+        } else {
+            self.idle_responses = self.idle_responses.saturating_add(1);
+            let is_costly = idle_for >= BUSY_WITHIN && self.idle_responses >= QUIET_AFTER_RESPONSES;
+            self.is_quiet |= idle_for >= QUIET_AFTER || is_costly;
+        }
+    }
+}
+
 impl Read {
     pub(super) fn new(partition: TopicPartition, from: FetchPosition) -> Self {
         Self {
             partition,
             from,
             epoch: -1,
+            topic_id: TopicId::NONE,
             is_at_replica: false,
             missing_since: None,
             seen: Seen::default(),
             batch_bytes: 0,
-            wanted_bytes: None,
+            rate_limit: None,
             delay: None,
             passed_over: None,
             misses: 0,
@@ -172,13 +201,9 @@ impl Read {
         }
     }
 
-    pub(super) fn at_most(self, bytes: usize) -> Self {
-        Self { wanted_bytes: Some(bytes), ..self }
-    }
-
-    /// Its own limit for an answer. Its next batch always fits.
-    pub(super) fn bytes_max(&self) -> i32 {
-        self.wanted_bytes.and_then(|bytes| bytes.max(self.batch_bytes).try_into().ok()).unwrap_or(i32::MAX)
+    /// Whether it only waits for new records, and has done so for a while.
+    pub(super) fn is_quiet(&self) -> bool {
+        self.seen.is_quiet && self.seen.end == Some(self.from.offset) && !self.from.or_end && self.delay.is_none()
     }
 
     /// How many offsets are known to follow.
@@ -224,7 +249,10 @@ impl Read {
         // A broker without transactions may name no last stable offset.
         let is_committed = answered.side == Side::Source && part.last_stable >= 0;
         let end = if is_committed { part.last_stable } else { part.high_watermark };
-        self.seen = Seen { end: Some(end), at: Some(answered.now), effort: answered.effort };
+        self.seen.end = Some(end);
+        self.seen.at = Some(answered.now);
+        self.seen.effort = answered.effort;
+        self.seen.note_activity(self.lag() != 0, answered.now);
         let (batch_bytes, Part { start, aborted, batches, .. }) = (first_batch_bytes(&part.batches), part);
         if batches.len() >= batch_bytes {
             return Outcome::Is(Ok(Fetched { batches, aborted, start, end }));
@@ -265,8 +293,13 @@ impl Read {
     }
 }
 
+/// The whole batches in these bytes.
+pub(super) fn batches(mut bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
+    std::iter::from_fn(move || bytes.split_off(..first_batch_bytes(bytes)))
+}
+
 /// The size of the first batch, as far as these bytes show it.
-fn first_batch_bytes(batches: &Bytes) -> usize {
+fn first_batch_bytes(batches: &[u8]) -> usize {
     match batches.get(LENGTH_AT..).and_then(<[u8]>::first_chunk).map(|length| i32::from_be_bytes(*length)) {
         // The reader of the batch reports a length that cannot be.
         Some(length) => (COUNTED_FROM + usize::try_from(length).unwrap_or(0)).max(FORMAT_END),

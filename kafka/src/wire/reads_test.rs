@@ -1,3 +1,4 @@
+use bytes::Bytes;
 use common::ids::{Partition, TopicName};
 
 use super::*;

@@ -7,8 +7,10 @@ use std::time::Duration;
 use common::backoff::Backoff;
 
 use super::connection::SILENCE_MAX;
+use super::flow::FetchWait;
 use super::login::Login;
 use crate::auth::tls::Connector;
+use crate::budget::FetchSize;
 use crate::error::Error;
 
 /// How long a broker may take to accept a connection, TLS and login included.
@@ -37,16 +39,8 @@ pub(super) struct Settings {
     /// `v4` or `v6`, if only these addresses are used.
     pub family: Option<String>,
     pub rack: Option<String>,
-    pub fetch: FetchSettings,
-}
-
-/// What a Fetch request asks for.
-#[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct FetchSettings {
-    pub wait: Duration,
-    pub bytes_min: i32,
-    pub bytes_max: i32,
-    pub partition_bytes_max: i32,
+    pub fetch_wait: FetchWait,
+    pub fetch_size: FetchSize,
 }
 
 /// The address of a broker.
@@ -70,7 +64,7 @@ impl Settings {
         let text = |name: &str| values.get(name).map(String::as_str).filter(|value| !value.is_empty());
         let number = |name: &str| text(name).and_then(|value| value.parse::<u64>().ok());
         let ms = |name: &str, default| Duration::from_millis(number(name).unwrap_or(default));
-        let size = |name: &str, default: i32| number(name).map_or(default, |size| size.try_into().unwrap_or(i32::MAX));
+        let size = |name: &str, default| number(name).map_or(default, |size| size.min(i32::MAX as u64) as usize);
         let buffer = |name: &str| number(name).and_then(|bytes| u32::try_from(bytes).ok()).filter(|bytes| *bytes > 0);
         let is_on = |name: &str| !text(name).is_some_and(|value| ["false", "f", "0"].contains(&&*value.to_lowercase()));
         let protocol = text("security.protocol").unwrap_or_default();
@@ -93,10 +87,12 @@ impl Settings {
             receive_buffer: buffer("socket.receive.buffer.bytes"),
             family: text("broker.address.family").filter(|family| *family != "any").map(str::to_owned),
             rack: text("client.rack").map(str::to_owned),
-            fetch: FetchSettings {
+            fetch_wait: FetchWait {
                 // Without any wait, an idle partition would be read in a busy loop.
-                wait: ms("fetch.wait.max.ms", 100).max(Duration::from_millis(1)),
+                time_max: ms("fetch.wait.max.ms", 100).max(Duration::from_millis(1)),
                 bytes_min: size("fetch.min.bytes", 1),
+            },
+            fetch_size: FetchSize {
                 bytes_max: size("fetch.max.bytes", 8 << 20),
                 partition_bytes_max: size("max.partition.fetch.bytes", 1 << 20),
             },
@@ -159,8 +155,8 @@ mod tests {
         ];
         let values = values.map(|(name, value)| (name.to_owned(), value.to_owned()));
         let settings = Settings::read(&values.into()).unwrap();
-        assert_eq!(settings.fetch.bytes_max, 70_000_000);
-        assert_eq!(settings.fetch.wait, Duration::from_millis(1));
+        assert_eq!(settings.fetch_size.bytes_max, 70_000_000);
+        assert_eq!(settings.fetch_wait.time_max, Duration::from_millis(1));
         assert_eq!(settings.reconnect.first, Duration::from_millis(7));
         assert_eq!(settings.send_buffer, None, "0 is the system's default");
     }

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use common::ids::TopicName;
 use common::reason::Side;
 use kafka::client::batches::{BatchClient, Event as Answer};
 use kafka::client::record::Slot;
@@ -22,6 +23,7 @@ use crate::lane::claim::{Claim, ClaimEvent};
 use crate::lane::partitions::Partitions;
 use crate::lane::report::Delays;
 use crate::lane::{Lane, WAIT_IDLE};
+use crate::offsets::ends::End;
 use crate::offsets::request::Assignment;
 use crate::rates::Rates;
 
@@ -34,6 +36,8 @@ pub struct BatchLane<C> {
     memory: Memory,
     turns: Turns,
     requests: Requests,
+    /// See `Context`. It is emptied at each start, so it never outlives a topic.
+    topics_with_sequences: BTreeSet<TopicName>,
     /// What the last poll has returned. It is handled in the next turn, because the process may have been suspended in the poll.
     answers: Vec<Answer>,
     timers: BTreeSet<(Instant, Slot)>,
@@ -43,7 +47,16 @@ impl<C: BatchClient> BatchLane<C> {
     pub fn new(client: C, memory_bytes: usize, rates: Arc<Rates>, now: Now) -> Self {
         let (partitions, memory) = (Partitions::new(now), Memory::new(memory_bytes, now));
         let (requests, answers, timers) = Default::default();
-        Self { client, partitions, memory, turns: Turns::new(rates), requests, answers, timers }
+        Self {
+            client,
+            partitions,
+            memory,
+            turns: Turns::new(rates),
+            requests,
+            topics_with_sequences: BTreeSet::new(),
+            answers,
+            timers,
+        }
     }
 
     #[cfg(test)]
@@ -63,7 +76,16 @@ impl<C: BatchClient> BatchLane<C> {
         self.memory.observe(before, now);
         let (room, is_target_far) = (self.memory.room(now), self.client.is_target_far());
         let gate = turn.unwrap_or_else(|| self.turns.gate(partition.route()));
-        let mut cx = Context { slot, now, room, is_target_far, gate, requests: &mut self.requests, read_bytes: None };
+        let mut cx = Context {
+            slot,
+            now,
+            room,
+            is_target_far,
+            gate,
+            requests: &mut self.requests,
+            topics_with_sequences: &mut self.topics_with_sequences,
+            read_bytes: None,
+        };
         partition.handle(event, &mut cx);
         if gate == Gate::Closed {
             cx.read_bytes.inspect(|bytes| self.turns.read(partition.route(), slot, *bytes, now.instant));
@@ -76,8 +98,8 @@ impl<C: BatchClient> BatchLane<C> {
             match request {
                 Request::Fetch(id, side, from) => self.client.fetch(id, side, partition.at(side), from),
                 Request::Write(id, batch) => self.client.write(id, partition.at(Side::Target), batch),
-                Request::FetchAtMost(id, from, bytes) => {
-                    self.client.fetch_at_most(id, partition.at(Side::Source), from, bytes)
+                Request::FetchAtRate(id, from, rate) => {
+                    self.client.fetch_at_rate(id, partition.at(Side::Source), from, rate)
                 }
                 Request::Adjust(id, adjustment) => self.client.adjust(id, partition.at(Side::Target), adjustment),
                 Request::Cancel(id) => self.client.cancel(id),
@@ -108,6 +130,7 @@ impl<C: BatchClient + 'static> Lane for BatchLane<C> {
     fn start(&mut self, assignment: Arc<Assignment>, now: Now) {
         let slot = self.partitions.insert(Partition::new(Claim::new(assignment, self.partitions.started, now), now));
         self.turns.forget(slot);
+        self.topics_with_sequences.clear();
     }
 
     fn handle(&mut self, slot: Slot, event: ClaimEvent, now: Now) {
@@ -134,7 +157,7 @@ impl<C: BatchClient + 'static> Lane for BatchLane<C> {
         if self.memory.needs_room(now) {
             self.make_room(now);
         }
-        self.client.limit_source(self.memory.fetch_bytes_max());
+        self.client.limit_source(self.memory.free_if_short());
 
         let next_timer = self.timers.first().map_or(WAIT_IDLE, |(at, _)| *at - now.instant);
         let longest = self.partitions.wait_max(now).min(next_timer).min(self.turns.wait_max());
@@ -142,6 +165,12 @@ impl<C: BatchClient + 'static> Lane for BatchLane<C> {
         answers.extend(std::iter::from_fn(|| self.client.poll(std::mem::take(&mut wait))));
         self.answers = answers;
         Turn::Next(if self.answers.is_empty() { longest } else { WAIT_BUSY })
+    }
+
+    fn fetched_end(&self, slot: Slot, now: Now) -> Option<End> {
+        let (request_id, offset) = self.partitions[slot].awaited_records()?;
+        let as_of = self.client.at_end_as_of(request_id, now.instant.into_std())?;
+        Some(End::new(offset, offset, None, Instant::from_std(as_of), now.wall_ms))
     }
 
     fn delays(&self, slot: Slot, now: Now) -> Delays {

@@ -80,8 +80,8 @@ impl Memory {
         *self.account(after) += after.bytes;
     }
 
-    /// How large the next answers of the source may be, if that is limited.
-    pub(super) fn fetch_bytes_max(&self) -> Option<usize> {
+    /// The memory for responses of the source, if it is less than usual.
+    pub(super) fn free_if_short(&self) -> Option<usize> {
         let free_bytes = self.free_bytes();
         (free_bytes == 0 || self.paused_bytes > 0).then_some(free_bytes)
     }
@@ -121,13 +121,13 @@ mod tests {
 
     #[test]
     fn stalled_batches_make_answers_smaller_but_never_stop_reading() {
-        let fetch_bytes_max = |(active, paused)| {
+        let free_if_short = |(active, paused)| {
             let mut memory = Memory::new(96, Now::at(Instant::now(), 0));
             memory.update(Usage::default(), Usage { bytes: active, ..Usage::default() });
             memory.update(Usage::default(), Usage { bytes: paused, is_paused: true, ..Usage::default() });
-            memory.fetch_bytes_max()
+            memory.free_if_short()
         };
         let expected = [None, Some(0), Some(30), Some(1), Some(0)];
-        assert_eq!([(35, 0), (36, 0), (0, 8), (0, 99), (1, 99)].map(fetch_bytes_max), expected);
+        assert_eq!([(35, 0), (36, 0), (0, 8), (0, 99), (1, 99)].map(free_if_short), expected);
     }
 }

@@ -18,13 +18,14 @@
 mod start;
 mod target_checks;
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
 use common::assignment::Progress;
 use common::backoff::Backoff;
 use common::bug::{self, Bug};
-use common::ids::{RouteName, TopicPartition};
+use common::ids::{RouteName, TopicName, TopicPartition};
 use common::offsets::{NextOffset, Position, StartPosition};
 use common::reason::{Reason, Side};
 use common::trail::Trail;
@@ -133,7 +134,7 @@ pub(super) enum Event {
 #[derive(Debug)]
 pub(super) enum Request {
     Fetch(RequestId, Side, FetchPosition),
-    FetchAtMost(RequestId, FetchPosition, usize),
+    FetchAtRate(RequestId, FetchPosition, u64),
     Write(RequestId, Stamped),
     Adjust(RequestId, Adjustment),
     Cancel(RequestId),
@@ -147,6 +148,8 @@ pub(super) struct Context<'a> {
     pub is_target_far: bool,
     pub gate: Gate,
     pub requests: &'a mut Requests,
+    /// The target topics of which a partition has passed its `SequenceCheck`. The others need none.
+    pub topics_with_sequences: &'a mut BTreeSet<TopicName>,
     /// Set to the size of the batches in an answer of the source.
     pub read_bytes: Option<usize>,
 }
@@ -214,6 +217,9 @@ impl Partition {
 
     pub(super) fn handle(&mut self, event: Event, cx: &mut Context<'_>) {
         let differed = self.differs_from().is_some();
+        if let Event::Client(_) = event {
+            self.claim.note_activity();
+        }
         match event {
             Event::Client(Answer::Fetched { request_id, outcome }) if self.fetch == Some(request_id) => {
                 (self.fetch, self.fetched_at) = (None, cx.now.instant);
@@ -229,6 +235,9 @@ impl Partition {
             Event::Client(Answer::Fetched { request_id, outcome }) if self.sequence_check.has_requested(request_id) => {
                 if let Some(result) = self.sequence_check.on_fetched(request_id, outcome) {
                     self.set_sequences(result, cx.now);
+                    if result == Sequences::Returned {
+                        cx.topics_with_sequences.insert(self.target.topic.clone());
+                    }
                 }
             }
             Event::Client(Answer::Fetched { request_id, outcome }) => self.read_back(request_id, outcome, cx),
@@ -349,7 +358,7 @@ impl Partition {
         let id = cx.next_id();
         cx.send(match (side, cx.gate) {
             (Side::Target, _) | (_, Gate::Open) => Request::Fetch(id, side, from),
-            (_, Gate::Turn { bytes }) => Request::FetchAtMost(id, from, bytes),
+            (_, Gate::Turn { bytes_per_second }) => Request::FetchAtRate(id, from, bytes_per_second),
             (_, Gate::Closed) => return,
         });
         self.fetch = Some(id);
@@ -772,6 +781,9 @@ impl Partition {
     }
 
     fn advance_sequence_check(&mut self, cx: &mut Context<'_>) {
+        if self.sequence_check.result == Sequences::Unknown && cx.topics_with_sequences.contains(&self.target.topic) {
+            self.set_sequences(Sequences::Returned, cx.now);
+        }
         self.sequence_check.advance(cx.now.instant);
         if self.claim.is_overdue(cx.now) || self.claim.is_stopping() && !self.sequence_check.is_awaited() {
             for fetch in self.sequence_check.cancel() {
@@ -805,7 +817,8 @@ impl Partition {
 
     /// When it needs an `Event::Timer`.
     pub(super) fn timer(&self, now: Now) -> Option<Instant> {
-        self.retry_at.into_iter().chain(self.claim.deadline(now)).chain(self.sequence_check.deadline()).min()
+        let fillers = self.gaps.as_ref().and_then(|gaps| gaps.returned_fillers.timer(now));
+        [self.retry_at, self.claim.deadline(now), self.sequence_check.deadline(), fillers].into_iter().flatten().min()
     }
 
     pub(super) fn usage(&self, now: Now) -> Usage {
@@ -821,6 +834,13 @@ impl Partition {
     /// The open request of the stage, if it goes to this cluster.
     pub(super) fn open_fetch(&self, side: Side) -> Option<RequestId> {
         self.fetch.filter(|_| self.reads_target() == (side == Side::Target))
+    }
+
+    /// The open request for the next records, and their offset.
+    pub(super) fn awaited_records(&self) -> Option<(RequestId, NextOffset)> {
+        let Stage::Copying(reader) = &self.stage else { return None };
+        let fetch = self.fetch.filter(|_| self.source_start.position().is_none())?;
+        Some((fetch, reader.position.next_offset))
     }
 
     fn reads_target(&self) -> bool {

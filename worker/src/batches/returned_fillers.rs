@@ -62,6 +62,11 @@ impl ReturnedFillers {
         })
     }
 
+    /// When the next check is due, if that is still to come.
+    pub(super) fn timer(&self, now: Now) -> Option<Instant> {
+        (self.checks_left > 0 && self.due > now.instant).then_some(self.due)
+    }
+
     pub(super) fn awaits(&self, id: RequestId) -> bool {
         self.request == Some(id)
     }

@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use common::ids::RouteName;
+use kafka::budget::fetch_bytes_at_rate;
 use kafka::client::record::Slot;
 use tokio::time::Instant;
 
@@ -29,7 +30,7 @@ pub(super) enum Gate {
     /// Its route has no limit.
     Open,
     Turn {
-        bytes: usize,
+        bytes_per_second: u64,
     },
     Closed,
 }
@@ -94,11 +95,12 @@ impl Turns {
         self.queues.iter_mut().find_map(|((has_backlog, route), queue)| {
             let reader = self.readers.get_mut(queue.front()?)?;
             let admitted = self.rates.with(route, |bucket| {
-                let bytes = bucket.admit(!has_backlog, now)?;
+                let bytes_per_second = bucket.admit(!has_backlog, now)?;
+                let bytes = fetch_bytes_at_rate(bytes_per_second);
                 // At the end of the source, the answer may never come.
                 reader.reserved = if reader.has_lag { reader.last_bytes.unwrap_or(FIRST_BYTES).min(bytes) } else { 0 };
                 bucket.reserve(reader.reserved);
-                Some(Gate::Turn { bytes })
+                Some(Gate::Turn { bytes_per_second })
             });
             let gate = admitted.unwrap_or(Some(Gate::Open))?;
             let slot = queue.pop_front()?;

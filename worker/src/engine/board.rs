@@ -1,6 +1,7 @@
 //! The status of all partitions of an engine. Lanes update it a few times a second, never per record.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -26,6 +27,7 @@ pub struct Board {
     entries: Mutex<BTreeMap<RoutePartition, Status>>,
     released: Mutex<Releases>,
     changed: Notify,
+    has_new_progress: AtomicBool,
     /// The name of the first thread that panicked.
     broken: watch::Sender<Option<String>>,
 }
@@ -107,6 +109,7 @@ impl Board {
         let beyond = releases.unclean.len().saturating_sub(UNCLEAN_MAX);
         releases.unclean.drain(..beyond);
         drop((releases, entries));
+        self.has_new_progress.store(true, Ordering::Release);
         if changed {
             self.changed.notify_one();
         }
@@ -114,6 +117,11 @@ impl Board {
 
     pub fn statuses(&self) -> Vec<Status> {
         self.entries().values().cloned().collect()
+    }
+
+    /// Whether a lane has reported since the last call.
+    pub fn take_progress_change(&self) -> bool {
+        self.has_new_progress.swap(false, Ordering::Acquire)
     }
 
     /// The partitions released since the last call.

@@ -94,6 +94,10 @@ impl<C: Clients> Engine for LaneEngine<C> {
         self.board.statuses()
     }
 
+    fn take_progress_change(&self) -> bool {
+        self.board.take_progress_change()
+    }
+
     fn unclean(&self) -> Vec<UncleanRelease> {
         self.board.unclean()
     }

@@ -172,7 +172,7 @@ impl LaneSet {
         // The queue needs no limit: it gets one start and one stop for each partition.
         let (commands, receiver) = unbounded();
         let (commits, ends, board) = (self.commits.sibling(), self.ends.clone(), self.board.clone());
-        let links = LaneLinks { commands: receiver, commits, ends, board };
+        let links = LaneLinks { commands: receiver, commits, ends, board, lease: env.lease.clone() };
         let (name, bytes, now) = (format!("lane-{}", self.lanes.len()), self.layout.lane_bytes(), Now::read());
         match self.layout.engine {
             Engine::Batches => {

@@ -12,6 +12,7 @@ use super::board::Board;
 use crate::clock::Now;
 use crate::host::{Turn, Work};
 use crate::lane::Lane;
+use crate::lease::Lease;
 use crate::offsets::ends::Ends;
 use crate::offsets::queue::CommitQueue;
 use crate::offsets::request::Assignment;
@@ -28,6 +29,7 @@ pub(super) struct LaneLinks {
     /// Of the source and of the target.
     pub ends: [Arc<Ends>; 2],
     pub board: Arc<Board>,
+    pub lease: Arc<Lease>,
 }
 
 /// It ends when it has no partition, and no further command can come.
@@ -48,8 +50,12 @@ impl<L: Lane> LaneThread<L> {
         let (mut slots, released) = (partitions.take_changed(), partitions.take_released());
         if now.instant - self.reported >= report_interval(partitions.len()) {
             let [source, target] = &self.links.ends;
-            partitions.see_ends(|partition| source.of(partition), |partition| target.of(partition));
             (slots, self.reported) = (partitions.slots(), now.instant);
+            self.lane.see_ends(
+                |partition, fetched| source.of(partition, fetched),
+                |partition| target.of(partition, None),
+                now,
+            );
         }
         if !slots.is_empty() || !released.is_empty() {
             self.links.board.update(self.lane.statuses(slots, now), released);
@@ -60,6 +66,9 @@ impl<L: Lane> LaneThread<L> {
 impl<L: Lane> Work for LaneThread<L> {
     fn turn(&mut self, patience: Duration) -> Turn {
         let now = Now::read();
+        if self.links.lease.is_detached(now.moment) {
+            self.lane.partitions().idle_checks.suspect(now.instant);
+        }
         let requests = self.lane.check(self.links.commits.responses(), now);
         self.links.commits.send(requests);
         loop {

@@ -47,6 +47,11 @@ pub trait Engine: Send + Sync + 'static {
     /// All partitions that this process may still write.
     fn statuses(&self) -> Vec<Status>;
 
+    /// Whether the progress in `statuses` may have changed since the last call.
+    fn take_progress_change(&self) -> bool {
+        true
+    }
+
     /// The latest unclean releases. When `statuses` omits a partition, its unclean release is already listed here.
     fn unclean(&self) -> Vec<UncleanRelease>;
 

@@ -36,7 +36,7 @@ use crate::lane::report::{CopyState, Delays, PartitionStatus, Released, Report};
 use crate::offsets::limits::{Limits, RecordShape};
 use crate::offsets::request::{Assignment, History, Kind, Outcome, Request, Response, SourceRange};
 
-/// How often a partition is checked, even if its offset is stored less often. This limits how long re-created topics, other
+/// How often an active partition is checked, even if its offset is stored less often. This limits how long re-created topics, other
 /// owners and fixed causes stay undetected.
 pub const CHECK_EVERY: Duration = Duration::from_secs(1);
 /// The delay before an urgent request is repeated.
@@ -59,6 +59,8 @@ pub struct Claim {
     /// The deadline of the release. Then, what is in flight is given up.
     stop_by: Option<Instant>,
     has_open_request: bool,
+    /// Whether the next check may find something to store, although the floor has not moved.
+    has_news: bool,
     /// When the next regular check, the next commit and the next urgent request are due.
     check_due: Instant,
     commit_due: Instant,
@@ -127,6 +129,7 @@ impl Claim {
             history: History::default(),
             stop_by: None,
             has_open_request: false,
+            has_news: false,
             check_due: lane_started,
             commit_due: lane_started,
             retry_at: now.instant,
@@ -196,6 +199,11 @@ impl Claim {
     /// Called when the trail has news for the next owner, although the floor may be committed already.
     pub fn trail_changed(&mut self, now: Now) {
         self.trail_changed_at = Some(now.instant);
+    }
+
+    /// Called when the trail may have changed. The partition then counts as idle only after another check.
+    pub fn note_activity(&mut self) {
+        self.has_news = true;
     }
 
     pub fn commit_with_next_check(&mut self) {
@@ -283,7 +291,8 @@ impl Claim {
     /// The next request, if it is due. Without `with_idle`, a partition with nothing to store skips this check.
     pub(super) fn request(&mut self, slot: Slot, copy: CopyState, with_idle: bool, now: Now) -> Option<Request> {
         self.request_due(copy).filter(|due| *due <= now.instant)?;
-        let checks_idle = with_idle && self.check_due <= now.instant;
+        let has_news = self.has_news || self.report.tally.awaits_review(copy.floor.next_offset);
+        let checks_idle = (with_idle || has_news) && self.check_due <= now.instant;
         let commits = self.commit_due <= now.instant || self.is_drained(copy);
         self.check_due = next_due(self.check_due, CHECK_EVERY, now.instant);
         self.commit_due = next_due(self.commit_due, self.assignment.route.commit_interval, now.instant);
@@ -298,6 +307,8 @@ impl Claim {
             state => (Kind::Check { floor, commits }, matches!(state, State::Checking(_))),
         };
         self.has_open_request = true;
+        // The trail is stored only after that time.
+        self.has_news = self.history.plain_until.is_some_and(|until| now.instant < until);
         Some(Request {
             slot,
             assignment: self.assignment.clone(),

@@ -8,6 +8,7 @@
 
 pub mod claim;
 mod hold;
+mod idle_checks;
 pub mod partitions;
 pub mod report;
 pub mod tally;
@@ -16,7 +17,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use common::assignment::Progress;
-use common::ids::RoutePartition;
+use common::ids::{RoutePartition, TopicPartition};
 use common::trail::Trail;
 use kafka::client::record::Slot;
 use tokio::time::Instant;
@@ -26,7 +27,8 @@ use crate::host::Turn;
 use crate::lane::claim::{Claim, ClaimEvent};
 use crate::lane::partitions::Partitions;
 use crate::lane::report::{CopyState, Delays, PartitionStatus};
-use crate::offsets::request::{Assignment, Request, Response};
+use crate::offsets::ends::End;
+use crate::offsets::request::{Assignment, Outcome, Request, Response};
 
 /// How long a lane waits for its clients while it expects nothing. Commands to the lane wait equally long.
 pub const WAIT_IDLE: Duration = Duration::from_millis(50);
@@ -65,6 +67,26 @@ pub trait Lane: Send + 'static {
     /// What the engine knows about a lack of progress.
     fn delays(&self, slot: Slot, now: Now) -> Delays;
 
+    /// The end of the source partition, if the responses to its Fetch requests show it.
+    fn fetched_end(&self, _slot: Slot, _now: Now) -> Option<End> {
+        None
+    }
+
+    /// Updates the end offsets of all partitions, as far as the functions know them. The first one gets `fetched_end`.
+    fn see_ends(
+        &mut self,
+        source: impl Fn(&TopicPartition, Option<End>) -> Option<End>,
+        target: impl Fn(&TopicPartition) -> Option<End>,
+        now: Now,
+    ) {
+        for slot in self.partitions().slots() {
+            let fetched = self.fetched_end(slot, now);
+            let claim = self.partitions()[slot].claim();
+            let grant = &claim.assignment.grant;
+            claim.report.see_ends(source(&grant.partition.source(), fetched), target(&grant.target()));
+        }
+    }
+
     /// Releases a partition: completes what is in flight, and stores the floor. At the deadline, the rest is left to the next owner.
     fn stop(&mut self, partition: &RoutePartition, by: Instant, now: Now) {
         if let Some(slot) = self.partitions().find(partition) {
@@ -80,6 +102,10 @@ pub trait Lane: Send + 'static {
         }
         for response in responses {
             if let Some(slot) = self.partitions().receiver_of(&response) {
+                let has_failed = matches!(response.outcome, Outcome::Blocked(_) | Outcome::Unknown(_));
+                if has_failed && self.partitions()[slot].claim().may_copy() {
+                    self.partitions().idle_checks.suspect(now.instant);
+                }
                 self.handle(slot, ClaimEvent::Checked(Box::new(response)), now);
             }
         }

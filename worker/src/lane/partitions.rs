@@ -5,7 +5,7 @@ use std::ops::{Index, IndexMut};
 use std::sync::Arc;
 use std::time::Duration;
 
-use common::ids::{RoutePartition, TopicPartition};
+use common::ids::RoutePartition;
 use common::reason::Reason;
 use kafka::client::record::Slot;
 use tokio::time::Instant;
@@ -13,17 +13,14 @@ use tracing::Level;
 
 use crate::clock::{Moment, Now};
 use crate::lane::claim::CHECK_EVERY;
+use crate::lane::idle_checks::IdleChecks;
 use crate::lane::report::{Delays, Notice, PartitionStatus, Released};
 use crate::lane::{Partition, WAIT_FOR_COMMITTER, WAIT_IDLE};
 use crate::log::log;
-use crate::offsets::ends::End;
 use crate::offsets::request::{Request, Response};
 
 /// A slot is a `u16`.
 pub const PARTITIONS_MAX: usize = u16::MAX as usize;
-/// A lane with more partitions checks the idle ones only every other second. With its next record, a partition is part of each
-/// check again.
-const MANY_PARTITIONS: usize = 500;
 /// The least time between two scans for due requests. A scan visits all partitions.
 const SCAN_GAP: Duration = Duration::from_millis(5);
 
@@ -34,6 +31,7 @@ pub struct Partitions<P> {
     free: BTreeSet<Slot>,
     /// Regular checks are at whole intervals from this time, so that the committer gets those of all partitions together.
     pub started: Instant,
+    pub idle_checks: IdleChecks,
     last_turn: Moment,
     /// When the next request is due, and the earliest time for the next scan.
     request_due: Option<Instant>,
@@ -52,6 +50,7 @@ impl<P: Partition> Partitions<P> {
             slots: BTreeMap::new(),
             free: BTreeSet::new(),
             started: now.instant,
+            idle_checks: IdleChecks::new(now.instant),
             last_turn: now.moment,
             request_due: None,
             scan_after: now.instant,
@@ -117,9 +116,11 @@ impl<P: Partition> Partitions<P> {
             return Vec::new();
         }
         (self.request_due, self.scan_after) = (None, now.instant + SCAN_GAP);
-        let with_idle = self.len() <= MANY_PARTITIONS || (now.instant - self.started).as_secs().is_multiple_of(2);
+        let with_idle = self.idle_checks.take_turn(self.len(), now.instant);
         let mut requests = Vec::new();
-        for slot in self.slots() {
+        let sample = self.idle_checks.sample(self.len(), now.instant);
+        for (index, slot) in self.slots().into_iter().enumerate() {
+            let with_idle = with_idle || sample == Some(index);
             let partition = &mut self[slot];
             let state = partition.copy_state();
             if let Some(request) = partition.claim().request(slot, state, with_idle, now) {
@@ -129,6 +130,9 @@ impl<P: Partition> Partitions<P> {
             }
             let due = partition.claim().request_due(state);
             self.request_due = self.request_due.into_iter().chain(due).min();
+        }
+        if !requests.is_empty() {
+            self.idle_checks.note_request(now.instant);
         }
         self.open_requests += requests.len();
         requests
@@ -142,18 +146,6 @@ impl<P: Partition> Partitions<P> {
         let longest = if self.open_requests > 0 { WAIT_FOR_COMMITTER } else { WAIT_IDLE };
         let until = |due: Instant| due.max(self.scan_after).saturating_duration_since(now.instant);
         self.request_due.map_or(longest, until).min(longest)
-    }
-
-    /// Updates the end offsets of all partitions at both clusters, as far as the functions know them.
-    pub fn see_ends(
-        &mut self,
-        source: impl Fn(&TopicPartition) -> Option<End>,
-        target: impl Fn(&TopicPartition) -> Option<End>,
-    ) {
-        for claim in self.entries.iter_mut().flatten().map(P::claim) {
-            let grant = &claim.assignment.grant;
-            claim.report.see_ends(source(&grant.partition.source()), target(&grant.target()));
-        }
     }
 
     pub fn status(&mut self, slot: Slot, delays: &Delays, now: Now) -> PartitionStatus {

@@ -188,6 +188,13 @@ impl Tally {
         self.sample.get_or_insert(Sample { at: now.instant, others, acknowledged_end, target_end: self.target_end });
     }
 
+    /// Whether further checks and reviews may find records of others.
+    pub fn awaits_review(&self, floor: NextOffset) -> bool {
+        let written = if self.keeps_offsets { floor.0 } else { self.written };
+        let at_end = self.target_end.map(|end| end - written);
+        self.rival.is_some() || self.acknowledged.map(|(_, others)| others).max(at_end) > self.settled
+    }
+
     /// The offsets that the engine must read before they are reported.
     pub fn unexplained(&self) -> Option<Unexplained> {
         self.unexplained.clone()

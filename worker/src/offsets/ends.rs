@@ -26,15 +26,18 @@ const POLL_EVERY: Duration = Duration::from_secs(1);
 /// For more partitions they are requested less often, down to every `POLL_EVERY_MAX`.
 const PARTITIONS_PER_SECOND: u32 = 200;
 const POLL_EVERY_MAX: Duration = Duration::from_secs(5);
-/// The target is asked so many times less often.
-const TARGET_SLOWER: u32 = 2;
+/// The same for the target. Acknowledgements show other writers earlier, unless the partition is idle.
+const TARGET_POLL_EVERY: Duration = Duration::from_secs(2);
+const TARGET_POLL_EVERY_MAX: Duration = Duration::from_secs(30);
+/// An end from a Fetch response is replaced within this time, unless its lane has stopped reading.
+const FETCHED_FOR: Duration = Duration::from_secs(8);
 /// A partition is dropped after this many requests without a question of a lane.
 const IDLE_POLLS_MAX: u32 = 30;
 
 /// The end offsets of a partition.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct End {
-    /// One past the last offset that consumers of committed records can read.
+    /// One past the last offset that consumers of committed records can read. Not requested of the target.
     pub last_stable: NextOffset,
     /// One past the last offset.
     pub high_watermark: NextOffset,
@@ -76,6 +79,8 @@ struct Entry {
     end: Option<End>,
     /// The number of requests since a lane last asked.
     idle_polls: u32,
+    /// Whether a lane keeps `end` current.
+    is_fetched: bool,
 }
 
 /// Requests the end offsets periodically.
@@ -97,27 +102,27 @@ impl Ends {
     }
 
     /// The end offsets of a partition; `None` until the cluster has answered. Includes the partition in further
-    /// requests.
-    pub fn of(&self, partition: &TopicPartition) -> Option<End> {
+    /// requests, unless the lane knows them from its own Fetch requests.
+    pub fn of(&self, partition: &TopicPartition, fetched: Option<End>) -> Option<End> {
         let mut entries = self.entries();
-        match entries.get_mut(partition) {
-            Some(entry) => {
-                entry.idle_polls = 0;
-                entry.end
-            }
-            None => {
-                entries.insert(partition.clone(), Entry::default());
-                None
-            }
+        let entry = entries.entry(partition.clone()).or_default();
+        entry.idle_polls = 0;
+        entry.is_fetched = fetched.is_some();
+        if let Some(fetched) = fetched
+            && entry.end.is_none_or(|known| known.asked < fetched.asked)
+        {
+            entry.end = Some(fetched);
         }
+        entry.end
     }
 
     /// The partitions for the next request.
-    fn wanted(&self) -> Vec<TopicPartition> {
+    fn wanted(&self, now: Instant) -> Vec<TopicPartition> {
         let mut entries = self.entries();
         entries.retain(|_, entry| entry.idle_polls < IDLE_POLLS_MAX);
         entries.values_mut().for_each(|entry| entry.idle_polls += 1);
-        entries.keys().cloned().collect()
+        let is_current = |entry: &Entry| entry.is_fetched && entry.end.is_some_and(|end| now < end.asked + FETCHED_FOR);
+        entries.iter().filter(|(_, entry)| !is_current(entry)).map(|(partition, _)| partition.clone()).collect()
     }
 
     /// Stores the answer about a partition: both offsets, or none.
@@ -154,34 +159,42 @@ impl Work for EndsPoll {
         if now >= self.due
             && let Some(ends) = self.ends.upgrade()
         {
-            let partitions = u32::try_from(poll(&*self.cluster, &ends, now)).unwrap_or(u32::MAX);
+            let partitions = u32::try_from(poll(&*self.cluster, self.side, &ends, now)).unwrap_or(u32::MAX);
             let pause = POLL_EVERY.saturating_mul(partitions / PARTITIONS_PER_SECOND);
-            let slower = if self.side == Side::Target { TARGET_SLOWER } else { 1 };
-            self.due = Instant::now() + pause.clamp(POLL_EVERY, POLL_EVERY_MAX) * slower;
+            self.due = Instant::now()
+                + match self.side {
+                    Side::Source => pause.clamp(POLL_EVERY, POLL_EVERY_MAX),
+                    Side::Target => pause.clamp(TARGET_POLL_EVERY, TARGET_POLL_EVERY_MAX),
+                };
         }
         Turn::Next(self.due.saturating_duration_since(now))
     }
 }
 
 /// Requests the end offsets of all partitions once. Returns the number of partitions.
-fn poll(cluster: &dyn ClusterAdmin, ends: &Ends, asked: Instant) -> usize {
-    let partitions = ends.wanted();
+fn poll(cluster: &dyn ClusterAdmin, side: Side, ends: &Ends, asked: Instant) -> usize {
+    let partitions = ends.wanted(asked);
     if partitions.is_empty() {
         return 0;
     }
-    let both = |partition: &TopicPartition| {
-        [OffsetQuery::LastStable, OffsetQuery::HighWatermark].map(|query| (partition.clone(), query))
+    let kinds: &[OffsetQuery] = match side {
+        Side::Source => &[OffsetQuery::LastStable, OffsetQuery::HighWatermark],
+        Side::Target => &[OffsetQuery::HighWatermark],
     };
-    let queries: Vec<_> = partitions.iter().flat_map(both).collect();
+    let queries = partitions.iter().flat_map(|partition| kinds.iter().map(|kind| (partition.clone(), *kind)));
+    let queries = Vec::from_iter(queries);
     let answers = cluster.offsets(&queries).unwrap_or_else(|error| {
         tracing::debug!(%error, "cannot read the end offsets of partitions");
         Vec::new()
     });
     let now_ms = Now::read().wall_ms;
-    let mut answers = answers.into_iter();
+    let mut answers = answers.chunks(kinds.len());
     for partition in &partitions {
-        let (last_stable, high_watermark) = (answers.next(), answers.next());
-        let found = last_stable.and_then(Result::ok).zip(high_watermark.and_then(Result::ok));
+        let found = match answers.next() {
+            Some([Ok(last_stable), Ok(high_watermark)]) => Some((*last_stable, *high_watermark)),
+            Some([Ok(high_watermark)]) => Some((*high_watermark, *high_watermark)),
+            _ => None,
+        };
         ends.answered(partition, found, asked, now_ms);
     }
     partitions.len()
@@ -205,15 +218,18 @@ mod tests {
         let admin = clients.admin(&ClusterConfig { name, properties: ClientProperties::default() }).expect("known");
         let (ends, mut work) = Ends::new(admin, Side::Source);
         let partition = TopicPartition::new(TopicName::new("t").expect("legal"), Partition(0));
-        assert_eq!(ends.of(&partition), None);
+        assert_eq!(ends.of(&partition, None), None);
         source.append_text("t", 0, "k", "v", 0);
         work.turn(Duration::ZERO);
-        let found = ends.of(&partition).expect("the source answers");
+        let found = ends.of(&partition, None).expect("the source answers");
         assert_eq!((found.high_watermark, found.silent), (NextOffset(1), false));
         source.set_unreachable(true);
         work.due = Instant::now();
         work.turn(Duration::ZERO);
-        assert_eq!(ends.of(&partition), Some(End { silent: true, ..found }));
+        assert_eq!(ends.of(&partition, None), Some(End { silent: true, ..found }));
+        let fetched = End { asked: Instant::now(), ..found };
+        assert_eq!((ends.of(&partition, Some(fetched)), ends.wanted(fetched.asked).len()), (Some(fetched), 0));
+        assert_eq!((ends.of(&partition, None), ends.wanted(fetched.asked).len()), (Some(fetched), 1));
         drop(ends);
         assert_eq!(work.turn(Duration::ZERO), Turn::End);
     }

@@ -11,15 +11,20 @@ use crate::offsets::checks::{Job, open};
 /// The setting can change while the brokers run.
 const READ_EVERY: Duration = Duration::from_secs(60);
 const RETRY_AFTER: Duration = Duration::from_secs(15);
+/// A value that was not read for so long may have been lowered, and counts as at most `UNCONFIRMED_MAX`.
+const CONFIRMED_FOR: Duration = Duration::from_mins(5);
+const UNCONFIRMED_MAX: Duration = Duration::from_mins(90);
 
 #[derive(Debug, Default)]
 pub struct ProducerExpiry {
     value: Option<Duration>,
+    /// When all brokers have last told their value.
+    confirmed_at: Option<Instant>,
     read_due: Option<Instant>,
 }
 
 impl ProducerExpiry {
-    /// Adds it to the jobs that copy whole batches. If it cannot be read, the last known value applies.
+    /// Adds it to the jobs that copy whole batches. If it cannot be read, the last known value applies for a while.
     pub(super) fn add_to(&mut self, target: &dyn ClusterAdmin, jobs: &mut [Job], now: Instant) {
         for job in open(jobs).filter(|job| job.request.assignment.route.engine == Engine::Batches) {
             if self.read_due.is_none_or(|due| due <= now) {
@@ -27,13 +32,19 @@ impl ProducerExpiry {
             }
             let known = &mut job.request.history.producer_expiry;
             *known = self.value.or(*known);
+            if self.confirmed_at.is_none_or(|at| now >= at + CONFIRMED_FOR) {
+                *known = known.map(|expiry| expiry.min(UNCONFIRMED_MAX));
+            }
         }
     }
 
     fn read(&mut self, target: &dyn ClusterAdmin, now: Instant) {
         self.read_due = Some(now + READ_EVERY);
         match target.producer_expiry() {
-            Ok(value) => self.value = value,
+            Ok(value) => {
+                self.value = value;
+                self.confirmed_at = value.map(|_| now);
+            }
             Err(error) if error.is_retryable() => self.read_due = Some(now + RETRY_AFTER),
             Err(error) => tracing::debug!(%error, "the producer expiry of the target is unknown"),
         }

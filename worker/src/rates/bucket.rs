@@ -10,11 +10,8 @@ use tokio::time::Instant;
 
 /// An unused share is saved for this long.
 const SAVED: Duration = Duration::from_millis(100);
-/// The debt of live partitions, and the size of one answer, as a time at the share's rate.
+/// The debt of live partitions, as a time at the share's rate.
 const DEBT_MAX: Duration = Duration::from_millis(500);
-const ANSWER: Duration = Duration::from_millis(250);
-/// A broker cuts the last batch of an answer off, and sends it again. With smaller answers, that would waste too much.
-const ANSWER_BYTES_MIN: usize = 64 << 10;
 
 #[derive(Debug)]
 pub struct Bucket {
@@ -33,11 +30,11 @@ impl Bucket {
         Self { share: 0, balance: 0.0, at: now, demand: Demand::default(), since: now }
     }
 
-    /// How much a partition may request now. `None` if it must wait.
-    pub fn admit(&mut self, is_live: bool, now: Instant) -> Option<usize> {
+    /// The share in bytes per second, if a partition may read now. `None` if it must wait.
+    pub fn admit(&mut self, is_live: bool, now: Instant) -> Option<u64> {
         self.refill(now);
         if !self.is_used_up() && (is_live || self.balance > 0.0) {
-            return Some((self.bytes_in(ANSWER) as usize).max(ANSWER_BYTES_MIN));
+            return Some(self.share);
         }
         self.demand.has_waited = true;
         self.demand.has_live_waited |= is_live;

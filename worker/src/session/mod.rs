@@ -281,7 +281,11 @@ impl<E: Engine> Session<'_, E> {
                         supervisor.reconcile(Instant::now());
                     }
                 }
-                _ = progress.tick() => reported.progress(supervisor, link).await?,
+                _ = progress.tick() => {
+                    if engine.take_progress_change() || !reported.has_progress() {
+                        reported.progress(supervisor, link).await?;
+                    }
+                }
                 _ = inventory.tick() => reported.inventory(supervisor, link, true).await?,
                 () = shutdown.cancelled(), if drain_by.is_none() => {
                     drain_by = Some(Instant::now() + DRAIN_MAX);

@@ -54,6 +54,11 @@ impl Reported {
         Ok(())
     }
 
+    /// Whether any progress was sent.
+    pub(super) fn has_progress(&self) -> bool {
+        !self.progress.is_empty()
+    }
+
     /// Sends progress that has changed.
     pub(super) async fn progress<E: Engine>(
         &mut self,

@@ -17,6 +17,7 @@ mod list_offsets;
 mod markers;
 mod offsets;
 mod pool;
+mod producer_expiry;
 mod share_groups;
 mod topic_defaults;
 mod topics;
@@ -99,12 +100,7 @@ impl ClusterAdmin for WireAdmin {
     }
 
     fn producer_expiry(&self) -> Result<Option<Duration>, Error> {
-        /// Commits wait for this request, and it can go to a broker that they do not need.
-        const TIMEOUT: Duration = Duration::from_secs(2);
-        let configs = topics::broker_configs(&self.0, TIMEOUT)?;
-        // Before Kafka 3.4 (KIP-854), the second setting applied to all producers.
-        let value = configs.value("producer.id.expiration.ms").or(configs.value("transactional.id.expiration.ms"));
-        Ok(value.and_then(|value| value.parse().ok()).map(Duration::from_millis))
+        producer_expiry::shortest(&self.0)
     }
 
     fn create_topic(&self, topic: &NewTopic) -> Result<(), Error> {

@@ -36,7 +36,7 @@ const METADATA_WITH_RIGHTS: i16 = 8;
 const READ: i32 = 3;
 const WRITE: i32 = 4;
 const TOPIC: i8 = 2;
-const BROKER: i8 = 4;
+pub(super) const BROKER: i8 = 4;
 const DYNAMIC_TOPIC_CONFIG: i8 = 1;
 const SET: i8 = 0;
 

@@ -1,0 +1,44 @@
+//! Reads how long brokers remember a producer. Each broker has its own value, and only the broker itself knows it.
+
+use std::time::Duration;
+
+use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
+use kafka_protocol::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
+
+use super::answers::{after, check_with, left_out, text};
+use super::pool::Pool;
+use super::topics::{self, BROKER};
+use crate::error::Error;
+
+/// Before Kafka 3.4 (KIP-854), the second setting applied to all producers.
+const KEYS: [&str; 2] = ["producer.id.expiration.ms", "transactional.id.expiration.ms"];
+/// Commits wait for these requests, which also go to brokers that they do not need.
+const TIMEOUT: Duration = Duration::from_secs(2);
+
+/// The shortest expiry of all brokers. `None` if one does not say.
+pub(super) fn shortest(pool: &Pool) -> Result<Option<Duration>, Error> {
+    topics::cluster(pool)?;
+    let brokers = pool.brokers();
+    let calls = brokers.values().map(|broker| (Some(broker), move |_version| vec![request(broker.id)]));
+    let mut values = Vec::new();
+    for responses in pool.ask_each(calls, after(TIMEOUT)) {
+        values.push(expiry(&responses?.0[0])?);
+    }
+    Ok(values.into_iter().min().flatten())
+}
+
+fn request(broker: i32) -> DescribeConfigsRequest {
+    let resource = DescribeConfigsResource::default()
+        .with_resource_type(BROKER)
+        .with_resource_name(text(&broker.to_string()))
+        .with_configuration_keys(Some(KEYS.map(text).into()));
+    DescribeConfigsRequest::default().with_resources(vec![resource])
+}
+
+fn expiry(response: &DescribeConfigsResponse) -> Result<Option<Duration>, Error> {
+    let result = response.results.first().ok_or_else(left_out)?;
+    check_with(result.error_code, &result.error_message)
+        .map_err(|error| error.context("describing the settings of a broker").needing("DescribeConfigs"))?;
+    let value = |key| result.configs.iter().find(|config| config.name.as_str() == key)?.value.as_deref();
+    Ok(KEYS.into_iter().find_map(value).and_then(|value| value.parse().ok()).map(Duration::from_millis))
+}

@@ -1,0 +1,163 @@
+//! The Fetch requests for the quiet partitions of a broker. Pure.
+//!
+//! A broker reads every partition of a request, also in a session. So partitions without records leave the frequent
+//! requests of the busy ones, for a connection with few requests and a fetch session.
+//!
+//! ```text
+//!          at the end of the partition for a while
+//!   busy ───────────────────────────────────────────> quiet ──┐ a single record
+//!     ^                                                 │ ^───┘
+//!     └─────────────────────────────────────────────────┘
+//!          lag, an error, or records in quick succession
+//! ```
+//!
+//! Invariant: a read joins only while no request is open. So none waits for a long request that does not contain it.
+
+use std::collections::BTreeMap;
+use std::time::{Duration, Instant};
+
+use kafka_protocol::ResponseError::{FetchSessionIdNotFound, InvalidFetchSessionEpoch};
+
+use super::fetch_answer::FetchAnswer;
+use super::reads::{self, Answered, Ended, Outcome, Read};
+use super::session::{Changes, Session};
+use crate::client::batches::RequestId;
+use crate::code::Code;
+
+/// Fewer partitions are not worth a connection.
+pub(super) const READS_MIN: usize = 4;
+/// The least time between two requests, so that they take a small part of a broker's core. A record can wait as long.
+const INTERVAL_PER_READ: Duration = Duration::from_micros(100);
+const INTERVAL_MAX: Duration = Duration::from_millis(50);
+/// After a response, the caller gets this time to continue the reads that have ended.
+const TURNAROUND: Duration = Duration::from_millis(2);
+/// How long the broker waits for a record. It adds to the time until a frozen broker is noticed.
+const WAIT_PER_READ: Duration = Duration::from_millis(2);
+const WAIT_MIN: Duration = Duration::from_millis(500);
+const WAIT_MAX: Duration = Duration::from_secs(2);
+/// If a response is so late, the one before says nothing about the present.
+const RESPONSE_DELAY_MAX: Duration = Duration::from_secs(1);
+/// How long all partitions share one connection after the broker has refused a second one.
+const REFUSAL_PAUSE: Duration = Duration::from_secs(10);
+
+#[derive(Debug, Default)]
+pub(super) struct QuietFetches {
+    session: Session,
+    /// No request is sent before this time.
+    next_at: Option<Instant>,
+    confirmed: Option<Confirmation>,
+}
+
+/// The last response that speaks for all partitions of the session.
+#[derive(Clone, Copy, Debug)]
+struct Confirmation {
+    requested_at: Instant,
+    valid_until: Instant,
+}
+
+impl QuietFetches {
+    /// Until when the next request must wait, if it must.
+    pub(super) fn paused_until(&self, now: Instant) -> Option<Instant> {
+        self.next_at.filter(|at| *at > now)
+    }
+
+    /// The content of the request that is sent now.
+    pub(super) fn request<'a>(
+        &mut self,
+        reads: &'a BTreeMap<RequestId, Read>,
+        accepts_topic_ids: bool,
+        now: Instant,
+    ) -> Changes<'a> {
+        self.next_at = Some(now + INTERVAL_PER_READ.saturating_mul(reads.len() as u32).min(INTERVAL_MAX));
+        self.session.update(reads, accepts_topic_ids, now)
+    }
+
+    /// The number of partitions that the open request stands for.
+    pub(super) fn partitions(&self) -> usize {
+        self.session.len()
+    }
+
+    /// How long the broker may wait for a record.
+    pub(super) fn wait(&self) -> Duration {
+        WAIT_PER_READ.saturating_mul(self.partitions() as u32).clamp(WAIT_MIN, WAIT_MAX)
+    }
+
+    /// Takes in a response, and removes the reads that have a result or are no longer quiet.
+    ///
+    /// # Errors
+    /// If the connection must be closed. No read is removed then.
+    pub(super) fn on_response(
+        &mut self,
+        response: FetchAnswer,
+        reads: &mut BTreeMap<RequestId, Read>,
+        requested_at: Instant,
+        mut answered: Answered,
+    ) -> Result<Vec<Ended>, String> {
+        self.next_at = self.next_at.max(Some(answered.now + TURNAROUND));
+        self.confirmed = None;
+        let is_evicted =
+            [FetchSessionIdNotFound.code(), InvalidFetchSessionEpoch.code()].contains(&response.error_code);
+        if is_evicted && !self.session.is_full() {
+            self.session.reset();
+            return Ok(Vec::new());
+        }
+        if response.error_code != 0 {
+            return Err(format!("the broker refuses to read: {}", Code(response.error_code.into())));
+        }
+        let is_throttled = response.throttle_time_ms > 0 && response.parts.is_empty();
+        if self.session.is_full() && !is_throttled && response.parts.len() < self.session.len() {
+            return Err("the broker's response leaves partitions out".to_owned());
+        }
+        let readers = response.parts.iter().map(|part| self.session.reader_of(&(part.topic.clone(), part.partition)));
+        let readers: Vec<RequestId> =
+            readers.collect::<Option<_>>().ok_or("the broker's response has a partition that was not requested")?;
+
+        let mut ended = Vec::new();
+        for (id, part) in readers.into_iter().zip(response.parts) {
+            let has_records = !part.batches.is_empty();
+            self.session.note_high_watermark(id, part.high_watermark);
+            // The read may have been cancelled.
+            if let Some(read) = reads.get_mut(&id) {
+                let outcome = read.outcome(part, answered);
+                if !matches!(outcome, Outcome::Waits) || !read.is_quiet() {
+                    ended.extend(reads.remove(&id).map(|read| (id, read, outcome)));
+                }
+            }
+            answered.has_records |= has_records;
+        }
+        if reads.len() + ended.len() > self.session.len() {
+            reads::share(reads, &mut ended);
+        }
+        let valid_until = answered.now + self.wait() + RESPONSE_DELAY_MAX;
+        self.confirmed = (!is_throttled).then_some(Confirmation { requested_at, valid_until });
+        self.session.on_response(response.session_id);
+        Ok(ended)
+    }
+
+    /// A recent time at which this read was at the high watermark.
+    pub(super) fn confirmed_at(&self, id: RequestId, now: Instant) -> Option<Instant> {
+        let Confirmation { requested_at, valid_until } = self.confirmed?;
+        (now < valid_until && self.session.at_end_since(id)? <= requested_at).then_some(requested_at)
+    }
+
+    /// Called when it is unknown whether the broker has got the last request.
+    pub(super) fn on_failure(&mut self, now: Instant) {
+        if self.session.is_full() {
+            // Creating the session may be what overloads the broker.
+            return self.on_refusal(now);
+        }
+        self.session.reset();
+        self.confirmed = None;
+    }
+
+    /// Called when the broker has refused a connection, for example because of `max.connections.per.ip`.
+    pub(super) fn on_refusal(&mut self, now: Instant) {
+        self.session.reset();
+        self.confirmed = None;
+        self.next_at = Some(now + REFUSAL_PAUSE);
+    }
+}
+
+#[cfg(test)]
+#[path = "quiet_test.rs"]
+mod tests;

@@ -1,0 +1,195 @@
+//! A fetch session (KIP-227): the broker remembers the partitions, and requests and responses list only changes. Pure.
+//!
+//! ```text
+//!                  the response has an id
+//!   full request ──────────────────────────> incremental requests, with rising epochs
+//!      ^     │ it has none                           │ an error, a closed connection, any doubt
+//!      └─────┴───────────────────────────────────────┘
+//! ```
+//!
+//! Invariant: a partition of a response goes only to the read whose position was last sent for that partition. Batches
+//! from a later offset would look like a gap after compaction, and their reader would skip records.
+
+use std::collections::{BTreeMap, HashMap};
+use std::time::Instant;
+
+use bytes::Bytes;
+use common::ids::{TopicId, TopicPartition};
+
+use super::reads::Read;
+use crate::client::batches::{FetchPosition, RequestId};
+
+/// The greatest session without topic ids. A broker hashes `31 * partition + name.hashCode()` into a table with linear
+/// probing. With thousands of partitions of similar names, that blocks the Fetch requests of all its clients.
+const NAMED_PARTITIONS_MAX: usize = 500;
+
+#[derive(Debug, Default)]
+pub(super) struct Session {
+    /// For the next request.
+    key: SessionKey,
+    has_topic_ids: bool,
+    /// What the broker remembers, or will after the open request.
+    members: BTreeMap<RequestId, Member>,
+    readers: HashMap<WirePartition, RequestId>,
+    /// The broker sends one only when it changes, even if the partition has another read by then.
+    high_watermarks: HashMap<WirePartition, i64>,
+}
+
+/// A partition as responses name it: by the id or the name of its topic, and its number.
+pub(super) type WirePartition = (Bytes, i32);
+
+/// The epoch 0 closes the session with this id, if there is one, and asks for a new one. -1 only closes it.
+#[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+pub(super) struct SessionKey {
+    pub id: i32,
+    pub epoch: i32,
+}
+
+#[derive(Debug)]
+struct Member {
+    partition: TopicPartition,
+    topic_id: TopicId,
+    on_wire: WirePartition,
+    from: FetchPosition,
+    leader_epoch: i32,
+    since: Instant,
+}
+
+/// The content of the next request.
+#[derive(Debug)]
+pub(super) struct Changes<'a> {
+    pub key: SessionKey,
+    pub has_topic_ids: bool,
+    /// Both are grouped by topic.
+    pub listed: Vec<&'a Read>,
+    pub forgotten: Vec<(TopicId, TopicPartition)>,
+    /// The reads that the session cannot serve, because it has their partition at another offset.
+    pub conflicts: Vec<RequestId>,
+}
+
+impl SessionKey {
+    /// For a request outside of any session.
+    pub(super) const NONE: Self = Self { id: 0, epoch: -1 };
+}
+
+impl Session {
+    /// Makes the session consist of these reads. The result must be sent, or the session must be reset.
+    pub(super) fn update<'a>(
+        &mut self,
+        reads: &'a BTreeMap<RequestId, Read>,
+        accepts_topic_ids: bool,
+        now: Instant,
+    ) -> Changes<'a> {
+        let has_topic_ids = accepts_topic_ids && reads.values().all(|read| read.topic_id != TopicId::NONE);
+        let is_too_large = !has_topic_ids && reads.len() > NAMED_PARTITIONS_MAX;
+        if is_too_large || has_topic_ids != self.has_topic_ids {
+            self.reset();
+            self.has_topic_ids = has_topic_ids;
+        }
+        let (new, left) = self.remove_outdated(reads);
+        let mut listed = Vec::new();
+        let mut conflicts = Vec::new();
+        for (&id, read) in new {
+            let member = Member::new(read, has_topic_ids, now);
+            match self.readers.get(&member.on_wire) {
+                // It gets a copy of the other read's batches, or takes its place afterwards.
+                Some(other) if self.members[other].from.offset == read.from.offset => {}
+                Some(_) => conflicts.push(id),
+                None => {
+                    self.readers.insert(member.on_wire.clone(), id);
+                    self.members.insert(id, member);
+                    listed.push(read);
+                }
+            }
+        }
+        // A broker forgets partitions after it has added the listed ones.
+        let mut forgotten = Vec::new();
+        for member in left.into_iter().filter(|member| !self.readers.contains_key(&member.on_wire)) {
+            self.high_watermarks.remove(&member.on_wire);
+            forgotten.push((member.topic_id, member.partition));
+        }
+        forgotten.sort_unstable();
+        listed.sort_unstable_by_key(|read| &read.partition);
+        let key = if is_too_large { SessionKey { id: self.key.id, ..SessionKey::NONE } } else { self.key };
+        Changes { key, has_topic_ids, listed, forgotten, conflicts }
+    }
+
+    /// Returns the reads that are no members, and the members whose reads have ended or changed.
+    fn remove_outdated<'a>(
+        &mut self,
+        reads: &'a BTreeMap<RequestId, Read>,
+    ) -> (Vec<(&'a RequestId, &'a Read)>, Vec<Member>) {
+        // Both maps have the same order. Walking them together takes no lookup for the thousands that are unchanged.
+        let mut unvisited = reads.iter().peekable();
+        let mut new = Vec::new();
+        let outdated = self.members.extract_if(.., |id, member| {
+            new.extend(std::iter::from_fn(|| unvisited.next_if(|(other, _)| *other < id)));
+            unvisited.next_if(|(other, read)| *other == id && member.matches(read)).is_none()
+        });
+        let outdated = Vec::from_iter(outdated.map(|(_, member)| member));
+        new.extend(unvisited);
+        for member in &outdated {
+            self.readers.remove(&member.on_wire);
+        }
+        (new, outdated)
+    }
+
+    /// Takes in the session id of a response without an error. It is 0 if the broker has no free slot.
+    pub(super) fn on_response(&mut self, id: i32) {
+        let continues = id != 0 && (self.is_full() || id == self.key.id);
+        match self.key.epoch.checked_add(1) {
+            Some(epoch) if continues => self.key = SessionKey { id, epoch },
+            _ => *self = Self::default(),
+        }
+    }
+
+    /// Makes the next request a full one.
+    pub(super) fn reset(&mut self) {
+        *self = Self { key: SessionKey { epoch: 0, ..self.key }, ..Self::default() };
+    }
+
+    /// Whether the request lists all partitions, so that its response must do so too.
+    pub(super) fn is_full(&self) -> bool {
+        self.key.epoch == 0
+    }
+
+    pub(super) fn len(&self) -> usize {
+        self.members.len()
+    }
+
+    pub(super) fn reader_of(&self, partition: &WirePartition) -> Option<RequestId> {
+        self.readers.get(partition).copied()
+    }
+
+    pub(super) fn note_high_watermark(&mut self, reader: RequestId, offset: i64) {
+        self.high_watermarks.insert(self.members[&reader].on_wire.clone(), offset);
+    }
+
+    /// When the first request with this read was sent, if the read is at the high watermark.
+    pub(super) fn at_end_since(&self, id: RequestId) -> Option<Instant> {
+        let member = self.members.get(&id)?;
+        (self.high_watermarks.get(&member.on_wire) == Some(&member.from.offset)).then_some(member.since)
+    }
+}
+
+impl Member {
+    fn new(read: &Read, has_topic_ids: bool, since: Instant) -> Self {
+        let topic = if has_topic_ids { read.topic_id.0.as_bytes() } else { read.partition.topic.as_str().as_bytes() };
+        Self {
+            partition: read.partition.clone(),
+            topic_id: read.topic_id,
+            on_wire: (Bytes::copy_from_slice(topic), read.partition.partition.0 as i32),
+            from: read.from,
+            leader_epoch: read.epoch,
+            since,
+        }
+    }
+
+    fn matches(&self, read: &Read) -> bool {
+        read.from == self.from && read.epoch == self.leader_epoch && read.topic_id == self.topic_id
+    }
+}
+
+#[cfg(test)]
+#[path = "session_test.rs"]
+mod tests;
