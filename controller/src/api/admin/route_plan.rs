@@ -1,6 +1,6 @@
 //! Shows what a new or changed route would do. The command is checked as usual, but applied to a copy of the table.
 
-use common::ids::RouteName;
+use common::ids::{RouteName, TopicName};
 use proto::v1::{self, CheckOutcome, RouteCheck};
 
 use super::marker_check::Markers;
@@ -10,7 +10,9 @@ use crate::api::base::errors::ApiError;
 use crate::api::base::probes::PATIENCE;
 use crate::api::base::{Api, parse};
 use crate::leader::now_ms;
+use crate::leader::topics::old_records;
 use crate::leader::topics::preview::{Change, Preview};
+use crate::leader::topics::view::RouteView;
 use crate::state::{Command, Envelope, State};
 
 pub async fn plan(api: &Api, asked: v1::PlanRouteRequest) -> Result<v1::PlanRouteReply, ApiError> {
@@ -29,6 +31,7 @@ pub async fn plan(api: &Api, asked: v1::PlanRouteRequest) -> Result<v1::PlanRout
     let preview = api.look(move |leading| preview(&leading.handle.state(), &route, command)).await??;
     let clusters = (preview.view.source.clone(), preview.view.target.clone());
     let settings = preview.view.settings.clone();
+    let view = preview.view.clone();
     let markers = Markers::of(api, preview.view.clone());
     let responses = tokio::try_join!(
         api.probes.ask_both(clusters.clone(), PATIENCE, move |source, target| preview.changes(source, target)),
@@ -39,12 +42,27 @@ pub async fn plan(api: &Api, asked: v1::PlanRouteRequest) -> Result<v1::PlanRout
     if let Some(markers) = markers {
         markers.add_to_plan(&mut changes);
     }
+    changes.extend(speed_advice(api, view, topics.keys().cloned().collect()).await);
     let row = |Change { topics, action, detail }| {
         let (topic, target_topic) = topics.map(|(topic, target)| (topic.into(), target.into())).unwrap_or_default();
         v1::TopicChange { topic, target_topic, action: action.to_owned(), detail }
     };
     let of_access = compare(&settings, &topics, &access).into_iter().flat_map(rows);
     Ok(v1::PlanRouteReply { changes: changes.into_iter().map(row).chain(of_access).collect() })
+}
+
+/// The row about old records. A cluster that refuses the requests for it gets none; other rows name that.
+async fn speed_advice(api: &Api, view: RouteView, topics: Vec<TopicName>) -> Option<Change> {
+    let clusters = (view.source.clone(), view.target.clone());
+    let advice = api.probes.ask_both(clusters, PATIENCE, move |source, target| {
+        old_records::advice(&view, (source, target), &topics, now_ms())
+    });
+    let (action, detail) = match advice.await {
+        Ok(advice) => ("slow", advice?),
+        Err(error) if error.is_retryable() => ("unknown", format!("old records may slow down the copy: {error}")),
+        Err(_) => return None,
+    };
+    Some(Change { topics: None, action, detail })
 }
 
 /// A check of permissions or users as rows without a topic: the result, then each finding.

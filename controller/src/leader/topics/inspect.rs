@@ -109,6 +109,7 @@ impl Inspector {
         let [source, target] = clusters;
         let mut inspection = Inspection::default();
         let listing = source.topics()?;
+        inspection.source_partitions = listing.values().sum();
         self.memory.lock().unwrap_or_else(PoisonError::into_inner).acls.begin(view, source);
         let observed = self.observer.observe(view, clusters, &mut inspection)?;
 

@@ -35,6 +35,7 @@ mod marker_watch;
 pub mod notes;
 mod observe;
 mod offsets;
+pub(crate) mod old_records;
 mod opposite;
 mod outcome;
 pub(crate) mod permissions;
@@ -159,15 +160,17 @@ impl RouteTask {
                     let competes = view.competes_for_targets && !inspection.reports.is_empty();
                     let _admission = if competes { Some(results.admission.lock().await) } else { None };
                     let inspection = self.compare(inspection).await;
+                    let is_watching = lock(&self.inspector).opposite.is_watching();
+                    let regular = if is_watching { interval } else { inspection.interval(interval) };
                     let next = if inspection.only_waits() {
                         Instant::now() + (begun.elapsed() * PAUSE_PER_INSPECTION).min(interval)
                     } else if inspection.again {
                         Instant::now()
-                    } else if begun.elapsed() > interval / 2 {
+                    } else if begun.elapsed() > regular / 2 {
                         // The next tick would leave the brokers too little rest.
-                        Instant::now() + interval
+                        Instant::now() + regular
                     } else {
-                        self.pools.next_tick(interval, Duration::ZERO)
+                        self.pools.next_tick(regular, Duration::ZERO)
                     };
                     if let Err(end) = report::report(&self.context, &route, incarnation, inspection).await {
                         return Some(end);
@@ -182,7 +185,7 @@ impl RouteTask {
                     Instant::now() + pause
                 }
             };
-            self.pause(&view, next).await;
+            self.pause(&view, next, failures > 0).await;
             last_view = Some(view);
         }
         results.errors.clear(&route);
@@ -240,23 +243,30 @@ impl RouteTask {
         inspection
     }
 
-    /// Waits until `next`, until the table needs an inspection, or until the offsets of an opposite copier move.
-    async fn pause(&mut self, view: &RouteView, next: Instant) {
+    /// Waits until `next`, until the table needs an inspection, or until an opposite copier appears or moves.
+    async fn pause(&mut self, view: &Arc<RouteView>, next: Instant, has_failed: bool) {
         let mut revisions = self.context.log.revisions();
         let inspected = &view.pending & &RouteView::pending_topics(&self.context.log.read(), &view.route);
         sleep(PAUSE_MIN).await;
         loop {
-            let watch_at = Instant::now() + WATCH_EVERY;
-            let is_watching = watch_at < next && lock(&self.inspector).opposite.is_watching();
+            let is_watching = lock(&self.inspector).opposite.is_watching();
+            let watch_at = match is_watching {
+                true => Instant::now() + WATCH_EVERY,
+                false if has_failed => next,
+                false => Instant::now() + self.context.config.topics_interval,
+            };
             let is_needed = async { while !self.is_needed(&inspected) && revisions.changed().await.is_ok() {} };
-            if timeout_at(if is_watching { watch_at } else { next }, is_needed).await.is_ok() || !is_watching {
+            if timeout_at(watch_at.min(next), is_needed).await.is_ok() || watch_at >= next {
                 return;
             }
-            let inspector = self.inspector.clone();
+            let (inspector, own) = (self.inspector.clone(), view.clone());
             let has_moved = self.pools.run(
                 [&view.source, &view.target],
                 |_| (),
-                move |[_, target]| Ok(lock(&inspector).opposite.watch(target.admin())),
+                move |[_, target]| match is_watching {
+                    true => Ok(lock(&inspector).opposite.watch(target.admin())),
+                    false => lock(&inspector).opposite.has_unread_group(target, &own.groups_at_target),
+                },
             );
             if has_moved.await == Ok(true) {
                 return;

@@ -176,6 +176,11 @@ impl Opposite {
         Ok(())
     }
 
+    /// Whether the target has a group that no search has read. A copier that starts expects its answer soon.
+    pub fn has_unread_group(&self, target: &Cluster, own: &BTreeSet<String>) -> Result<bool, Error> {
+        Ok(target.empty_groups()?.iter().any(|group| !own.contains(group) && !self.read.contains_key(group)))
+    }
+
     /// Whether to read the offsets of copiers often.
     pub fn is_watching(&self) -> bool {
         self.copiers.values().any(|copier| !copier.conflicts)

@@ -13,6 +13,9 @@ use crate::state::{NewEvent, SyncChange, Topic};
 
 /// How long one inspection creates and grows topics. Its other results are reported afterwards.
 const CHANGES_MAX: Duration = Duration::from_secs(2);
+/// The metadata of so many partitions has about 40 kB. The limit bounds how late a new topic is found.
+const PARTITIONS_PER_INTERVAL: u32 = 1_000;
+const INTERVALS_MAX: u32 = 5;
 
 /// What an inspection has found out, by source topic. The next inspection decides about the other topics.
 pub(super) type Findings = BTreeMap<TopicName, Finding>;
@@ -42,11 +45,21 @@ pub(crate) struct Inspection {
     pub stop: BTreeSet<TopicName>,
     /// Topics to forget, because the source has deleted them, or they are copies.
     pub forget: Vec<TopicName>,
+    /// The partitions of all topics of the source. Each inspection reads their metadata.
+    pub source_partitions: u32,
     /// When the first topic was created or grown.
     changing_since: Option<Instant>,
 }
 
 impl Inspection {
+    /// The time between regular inspections. While all is settled, it grows with their cost.
+    pub(super) fn interval(&self, shortest: Duration) -> Duration {
+        if !self.is_complete || !self.reports.is_empty() {
+            return shortest;
+        }
+        shortest * (self.source_partitions / PARTITIONS_PER_INTERVAL).clamp(1, INTERVALS_MAX)
+    }
+
     /// Whether it has changed nothing, and waits for topics that earlier inspections have created.
     pub(super) fn only_waits(&self) -> bool {
         self.awaits_topics && self.changing_since.is_none()

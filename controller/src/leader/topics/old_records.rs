@@ -1,0 +1,103 @@
+//! Whether a longer producer expiry at the target would speed up a copy, for `route plan`. Blocks.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use common::command;
+use common::config::Engine;
+use common::ids::{Partition, TopicName, TopicPartition};
+use common::offsets::{NextOffset, StartPosition};
+use common::plural::counted;
+use kafka::client::admin::{ClusterAdmin, OffsetQuery};
+use kafka::engines::remembered_for;
+use kafka::error::Error;
+use kafka::properties::bootstrap;
+
+use super::offsets::offsets;
+use super::view::RouteView;
+
+/// The values that are suggested. Kafka's setting has 32 bits, so it allows no 25 days.
+const EXPIRY_DAYS: [u64; 4] = [1, 8, 15, 24];
+/// A search by time can be slow, so a wide route is judged by a sample.
+const PARTITIONS_MAX: usize = 500;
+/// Fewer offsets take no noticeable time.
+const OFFSETS_MIN: u64 = 10;
+
+/// What to change at the target, if the route would write records of these topics one batch at a time.
+pub(crate) fn advice(
+    view: &RouteView,
+    (source, target): (&dyn ClusterAdmin, &dyn ClusterAdmin),
+    topics: &[TopicName],
+    now_ms: i64,
+) -> Result<Option<String>, Error> {
+    if view.settings.engine != Engine::Batches || topics.is_empty() {
+        return Ok(None);
+    }
+    let expiry = match target.producer_expiry() {
+        Err(error) if error.is_retryable() => return Err(error),
+        expiry => expiry.ok().flatten(),
+    };
+    let positions = positions(view, source, topics)?;
+    let old_offsets = |expiry: Option<Duration>| -> Result<u64, Error> {
+        let query = OffsetQuery::Time(now_ms.saturating_sub(remembered_for(expiry).as_millis() as i64).max(0));
+        let first_recent = offsets(source, positions.keys().cloned(), query)?;
+        first_recent.into_iter().map(|(partition, offset)| Ok(positions[&partition].lag_to(offset?))).sum()
+    };
+    let old = old_offsets(expiry)?;
+    if old < OFFSETS_MIN {
+        return Ok(None);
+    }
+    let mut candidates = Vec::new();
+    for longer in EXPIRY_DAYS.map(|days| Duration::from_hours(24 * days)) {
+        candidates.push((old_offsets(Some(longer))?, longer));
+    }
+    let best = candidates.into_iter().min().filter(|(still_old, _)| still_old + OFFSETS_MIN <= old);
+    Ok(best.map(|(still_old, longer)| describe(view, old - still_old, expiry, longer)))
+}
+
+/// Where the route would continue in a sample of the partitions.
+fn positions(
+    view: &RouteView,
+    source: &dyn ClusterAdmin,
+    topics: &[TopicName],
+) -> Result<BTreeMap<TopicPartition, NextOffset>, Error> {
+    let counts = source.topics()?;
+    let all = Vec::from_iter(topics.iter().flat_map(|topic| {
+        let count = counts.get(topic).copied().unwrap_or(0);
+        (0..count).map(|number| TopicPartition::new(topic.clone(), Partition(number)))
+    }));
+    let step = all.len().div_ceil(PARTITIONS_MAX).max(1);
+    let start = match view.settings.start {
+        StartPosition::Latest if !view.surveyed => OffsetQuery::LastStable,
+        StartPosition::Time(time) if !view.surveyed => OffsetQuery::Time(time),
+        _ => OffsetQuery::Earliest,
+    };
+    let committed = BTreeMap::from_iter(source.group_offsets(&view.settings.group)?);
+    let position = |(partition, start): (TopicPartition, Result<NextOffset, Error>)| {
+        let offset = committed.get(&partition).map_or(start, |committed| Ok(committed.next_offset))?;
+        Ok((partition, offset))
+    };
+    offsets(source, all.into_iter().step_by(step), start)?.into_iter().map(position).collect()
+}
+
+fn describe(view: &RouteView, offsets: u64, expiry: Option<Duration>, longer: Duration) -> String {
+    let slow = format!(
+        "at least {} would be written one batch at a time, which is slow over a long link",
+        counted(offsets, "record")
+    );
+    let Some(expiry) = expiry else {
+        return format!(
+            "{slow}, because producer.id.expiration.ms of the target is unknown; grant DescribeConfigs on that cluster"
+        );
+    };
+    let raise = command!(
+        "kafka-configs --bootstrap-server {} --alter --entity-type brokers --entity-default --add-config {}",
+        bootstrap(&view.target.properties),
+        format!("producer.id.expiration.ms={}", longer.as_millis())
+    );
+    format!(
+        "{slow}, because the target has producer.id.expiration.ms={}; from Kafka 3.4 on, this avoids it, and makes the \
+         brokers remember all producers for as long: {raise}",
+        expiry.as_millis()
+    )
+}

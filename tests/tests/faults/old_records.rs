@@ -1,0 +1,34 @@
+//! `route plan` says when a longer producer expiry would speed up the first copy.
+
+use std::time::Duration;
+
+use replisome_tests::admin::Admin;
+use replisome_tests::fleet::Fleet;
+use replisome_tests::kafka_cluster::shared;
+use replisome_tests::load::{millis_ago, numbered};
+use replisome_tests::produce::{NewRecord, Producer};
+
+#[test]
+fn the_plan_suggests_an_expiry_only_where_one_helps() {
+    let (source, target) = (shared().0.bootstrap(), shared().1.bootstrap());
+    let fleet = Fleet::start(1, 0);
+    fleet.ok(&["cluster", "add", "west", "--bootstrap", source]);
+    fleet.ok(&["cluster", "add", "east", "--bootstrap", target]);
+    let command = format!(
+        "kafka-configs --bootstrap-server {target} --alter --entity-type brokers --entity-default --add-config \
+         producer.id.expiration.ms=691200000"
+    );
+    for (hours, start, is_suggested) in
+        [(23, "earliest", false), (7 * 24, "earliest", true), (7 * 24, "latest", false), (99 * 24, "earliest", false)]
+    {
+        let topic = &format!("expiry-{hours}-{start}");
+        Admin::new(source).create_topic(topic, 1, &[]);
+        let timestamp = Some(millis_ago(Duration::from_hours(hours)));
+        Producer::new(source).send_all(topic, &vec![NewRecord { timestamp, ..numbered(0, 10) }; 50]);
+        let flags = ["--source", "west", "--target", "east", "--include", topic, "--start", start];
+        let rows = fleet.json(&[&["route", "plan", "r"], &flags[..]].concat());
+        let row = rows.as_array().expect("rows").iter().find(|row| row["action"] == "slow");
+        let is_complete = |detail: &str| detail.starts_with("at least 50 records") && detail.contains(&command);
+        assert_eq!(row.and_then(|row| row["detail"].as_str()).map(is_complete), is_suggested.then_some(true), "{rows}");
+    }
+}
