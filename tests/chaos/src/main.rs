@@ -43,6 +43,9 @@ struct Args {
     /// The engine of the route
     #[arg(long, default_value = "auto", value_parser = ["auto", "records", "batches"])]
     engine: String,
+    /// How many fetch sessions each broker of `faults` and `random` keeps
+    #[arg(long, default_value_t = 1_000)]
+    session_slots: u32,
     /// How long `random` injects faults
     #[arg(long, default_value_t = 10, value_parser = clap::value_parser!(u32).range(1..))]
     minutes: u32,
@@ -186,7 +189,14 @@ impl Chosen {
 
 impl Args {
     fn run(&self, plan: Plan) -> Run {
-        Run { plan, seed: self.seed.unwrap_or(1), engine: self.engine.clone(), bug: None, previous: None }
+        Run {
+            plan,
+            seed: self.seed.unwrap_or(1),
+            engine: self.engine.clone(),
+            session_slots: self.session_slots,
+            bug: None,
+            previous: None,
+        }
     }
 }
 

@@ -42,7 +42,8 @@ pub fn all(world: &World<'_>, repeats: Repeats) -> Result<Totals, String> {
     world.stop_application();
     let (stays, other_topics) = (lock(&world.stays), lock(&world.other_topics));
     let from = stays.last().expect("the application has stopped").side;
-    let topics: Vec<&str> = world.topics.copied().into_iter().chain(other_topics.keys().map(String::as_str)).collect();
+    let further = other_topics.keys().chain([&world.topics.quiet]).map(String::as_str);
+    let topics: Vec<&str> = world.topics.copied().into_iter().chain(further).collect();
     world.wait_until_copied(from, &topics);
     let logs = [Side::Source, Side::Target].map(|side| read(world.site.bootstrap(side), &topics));
     let histories: Vec<Logs> =

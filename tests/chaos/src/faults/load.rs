@@ -17,6 +17,8 @@ pub const CODECS: [&str; 5] = ["none", "gzip", "snappy", "lz4", "zstd"];
 pub const PAUSE: Duration = Duration::from_millis(300);
 const KEYS: u64 = 40;
 pub const PARTITIONS: i32 = 3;
+/// Five for each pair of a lane and a broker.
+const QUIET_PARTITIONS: i32 = 90;
 const WEEK: Duration = Duration::from_hours(7 * 24);
 pub const COMPACTED: &[(&str, &str)] =
     &[("cleanup.policy", "compact"), ("segment.ms", "4000"), ("min.cleanable.dirty.ratio", "0.01")];
@@ -30,6 +32,8 @@ pub struct Topics {
     /// Has timestamps that are a week old.
     pub old: String,
     pub compacted: String,
+    /// Has enough partitions for fetch sessions, and few records.
+    pub quiet: String,
     /// Gets the same records as `compacted`, and keeps all of them. The route does not copy it.
     pub history: String,
 }
@@ -44,21 +48,23 @@ impl Topics {
     pub fn new(prefix: &str) -> Self {
         let [plain, ledger, old, compacted] =
             ["plain", "ledger", "old", "compacted"].map(|name| format!("{prefix}.{name}"));
-        Self { plain, ledger, old, compacted, history: format!("{prefix}-history") }
+        Self { plain, ledger, old, compacted, quiet: format!("{prefix}.quiet"), history: format!("{prefix}-history") }
     }
 
+    /// The busy ones of those that the route copies.
     pub fn copied(&self) -> [&str; 4] {
         [&self.plain, &self.ledger, &self.old, &self.compacted]
     }
 
     pub fn create(&self, admin: &Admin) {
+        admin.create_topic(&self.quiet, QUIET_PARTITIONS, &[]);
         for topic in self.copied() {
             admin.create_topic(topic, PARTITIONS, if topic == self.compacted { COMPACTED } else { &[] });
         }
     }
 }
 
-/// Starts eight producers.
+/// Starts nine producers.
 pub fn start(bootstrap: &str, topics: &Topics, random: &mut Random) -> Threads<()> {
     Admin::new(bootstrap).create_topic(&topics.history, PARTITIONS, &[]);
     let mut threads = Threads::default();
@@ -74,7 +80,19 @@ pub fn start(bootstrap: &str, topics: &Topics, random: &mut Random) -> Threads<(
     CODECS.into_iter().for_each(|codec| spawn(write_batches, codec));
     ["none", "zstd"].into_iter().for_each(|codec| spawn(write_transactions, codec));
     spawn(write_keys, "lz4");
+    spawn(write_rarely, "none");
     threads
+}
+
+fn write_rarely(bootstrap: &str, topics: &Topics, codec: &str, random: &mut Random, goes_on: &dyn Fn() -> bool) {
+    let producer = Producer::with(bootstrap, &[("compression.codec", codec)]);
+    while goes_on() {
+        for _ in 0..3 {
+            let partition = random.below(QUIET_PARTITIONS.unsigned_abs().into()) as i32;
+            producer.send(&topics.quiet, &batch(random, partition, Duration::ZERO)[0]);
+        }
+    }
+    producer.flush();
 }
 
 fn write_batches(bootstrap: &str, topics: &Topics, codec: &str, random: &mut Random, goes_on: &dyn Fn() -> bool) {

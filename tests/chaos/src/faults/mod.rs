@@ -63,6 +63,7 @@ pub struct Run {
     pub plan: Plan,
     pub seed: u64,
     pub engine: String,
+    pub session_slots: u32,
     /// With a planted bug, the run passes only if the check finds a violation.
     pub bug: Option<&'static Bug>,
     /// The binary that the fleet starts with, if that is not the one under test.
@@ -110,11 +111,13 @@ impl Run {
         let random = &mut Random::new(self.seed);
         match &self.plan {
             Plan::One(scenario) => {
-                let world = World::start(site.get_or_insert_with(Site::start), self, number, timeline);
+                let world =
+                    World::start(site.get_or_insert_with(|| Site::start(self.session_slots)), self, number, timeline);
                 self.inject_and_check(world, |world| kinds::inject(scenario, world, random, true))
             }
             Plan::Random(scenarios, time) => {
-                let world = World::start(site.get_or_insert_with(Site::start), self, number, timeline);
+                let world =
+                    World::start(site.get_or_insert_with(|| Site::start(self.session_slots)), self, number, timeline);
                 self.inject_and_check(world, |world| random::mix(scenarios, *time, world, random))
             }
             Plan::Disaster(disaster) => {

@@ -58,7 +58,10 @@ pub struct Site {
 }
 
 impl Site {
-    pub fn start() -> Self {
+    /// Each broker keeps so many fetch sessions.
+    pub fn start(session_slots: u32) -> Self {
+        let session_slots = session_slots.to_string();
+        let sessions = [("max.incremental.fetch.session.cache.slots", &*session_slots)];
         eprintln!("starting two clusters of three brokers");
         let (from, to) = (vec![hosts()[5].address], vec![network::SOURCE, network::TARGET]);
         let distance = Network::get().apply(Rule {
@@ -73,7 +76,7 @@ impl Site {
         let store = StoreFolder::new("chaos");
         let start = |side: Side, properties: &[(&str, &str)]| {
             let options = Options {
-                properties: &[BOTH, properties].concat(),
+                properties: &[BOTH, &sessions, properties].concat(),
                 users: &[USER],
                 advertised: Some(("SASL_PLAINTEXT", side.address())),
                 classes: Some(store.classes()),
