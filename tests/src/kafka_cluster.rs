@@ -238,6 +238,15 @@ impl KafkaCluster {
         &self.sasl_bootstrap
     }
 
+    pub fn pid(&self) -> u32 {
+        self.broker().as_ref().expect("the broker runs").pid()
+    }
+
+    /// The user and system time of the broker so far.
+    pub fn cpu(&self) -> Duration {
+        self.broker().as_ref().expect("the broker runs").cpu()
+    }
+
     /// Sends a signal to the broker. SIGSTOP stalls it, and SIGCONT resumes it.
     pub fn signal(&self, signal: Signal) {
         self.broker().as_mut().expect("the broker runs").signal(signal);
@@ -264,7 +273,8 @@ impl KafkaCluster {
 
     fn spawn(&self) {
         match self.jars {
-            _ if self.is_benchmarked || time_limit::is_enforced() => self.spawn_with(&["-Xms512m".to_owned()]),
+            _ if self.is_benchmarked => self.spawn_with(&["-Xms1g", "-Xmx1g"].map(str::to_owned)),
+            _ if time_limit::is_enforced() => self.spawn_with(&["-Xms512m".to_owned()]),
             Jars::Kafka => self.spawn_with(&quick_start_flags()),
             _ => self.spawn_with(&SHORT_LIVED.map(str::to_owned)),
         }

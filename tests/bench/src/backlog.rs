@@ -12,6 +12,7 @@ use crate::brokers::{self, Brokers};
 use crate::cases::{Case, Filled, TOPIC};
 use crate::copiers::{Copier, Job, Running, Tuning};
 use crate::relay;
+use crate::usage::Usage;
 
 const DEADLINE: Duration = Duration::from_secs(600);
 /// The pause between two questions for the ends of the target, for six partitions. It grows with their number.
@@ -26,6 +27,8 @@ pub struct Cost {
     pub start: Duration,
     pub wall: Duration,
     pub rss_peak_bytes: u64,
+    /// From the start of the process. The relay has no brokers.
+    pub usage: Option<Usage>,
 }
 
 pub fn measure(
@@ -45,17 +48,20 @@ pub fn measure(
         None => Tuning { tasks: 1, batch_bytes: 320 << 10, linger_ms: 5, codec },
     };
     let job = Job { topic: TOPIC, clients: brokers.clients(case.link), tuning, overrides };
+    if let Some(expiry) = case.producer_expiry {
+        brokers.set_producer_expiry(expiry);
+    }
     let _delay = brokers::delay(case.link);
     // Brokers are slow until Java has compiled their code for a case. So the first copy does not count.
     if case.link.round_trip().is_none() {
-        copy(Copier::Batches, &job, filled, brokers.target.bootstrap());
+        copy(Copier::Batches, &job, filled, brokers);
     }
     let (mut costs, mut order) = (BTreeMap::<Copier, Vec<Cost>>::new(), copiers.to_vec());
     for _ in 0..runs {
         for &copier in &order {
             let cost = match copier {
                 Copier::Relay => relay::measure(filled, brokers, case.link),
-                _ => copy(copier, &job, filled, brokers.target.bootstrap()),
+                _ => copy(copier, &job, filled, brokers),
             };
             eprintln!("{} {}: {cost:.2?}", case.name, copier.name());
             costs.entry(copier).or_default().push(cost);
@@ -67,12 +73,14 @@ pub fn measure(
 }
 
 /// Copies the topic, and checks that both sides are equal.
-fn copy(copier: Copier, job: &Job<'_>, filled: &Filled, target: &str) -> Cost {
+fn copy(copier: Copier, job: &Job<'_>, filled: &Filled, brokers: &Brokers) -> Cost {
+    let target = brokers.target.bootstrap();
     let (admin, partitions) = (Admin::new(target), filled.workload.partitions);
     admin.create_topic(TOPIC, partitions, &[]);
     let client: BaseConsumer = admin::client_config(target).create().expect("create a consumer");
     wait::until("each partition has a leader", DEADLINE, || arrived(&client, partitions));
 
+    let usage_before = brokers.usage();
     let started = Instant::now();
     let mut running = copier.start(job);
     let mut wait_for = |records: u64| loop {
@@ -89,7 +97,13 @@ fn copy(copier: Copier, job: &Job<'_>, filled: &Filled, target: &str) -> Cost {
     let for_all_records =
         |time: Duration| time.mul_f64(filled.workload.records as f64 / (filled.workload.records - early) as f64);
     let cpu = if let Running::MirrorMaker(_) = running { for_all_records(cpu - cpu_of_start) } else { cpu };
-    let cost = Cost { cpu, start, wall: for_all_records(end - start), rss_peak_bytes: running.rss_peak_bytes() };
+    let cost = Cost {
+        cpu,
+        start,
+        wall: for_all_records(end - start),
+        rss_peak_bytes: running.rss_peak_bytes(),
+        usage: Some(brokers.usage() - usage_before),
+    };
     drop(running);
     copier.assert_copied(&filled.hashes, target, TOPIC);
     admin.delete_topic(TOPIC);

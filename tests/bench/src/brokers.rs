@@ -2,14 +2,16 @@
 
 use std::path::PathBuf;
 use std::thread;
+use std::time::Duration;
 
 use replisome_tests::certificates::{Certificate, VALID};
 use replisome_tests::kafka_cluster::{KafkaCluster, Options};
 use replisome_tests::network::{Applied, Effect, FAR, Network, OWN, Rule};
-use replisome_tests::ports;
 use replisome_tests::scratch::Scratch;
+use replisome_tests::{kafka_tools, ports};
 
 use crate::cases::Link;
+use crate::usage::{Meter, Usage};
 
 /// The buffers of sockets follow the connection, as `docs/sizing.md` advises. Deleted topics free their memory at once.
 const PROPERTIES: &[(&str, &str)] = &[
@@ -17,14 +19,19 @@ const PROPERTIES: &[(&str, &str)] = &[
     ("socket.receive.buffer.bytes", "-1"),
     ("log.segment.delete.delay.ms", "0"),
     ("broker.session.timeout.ms", "60000"),
+    // Kafka's defaults, because both visit all partitions.
+    ("log.retention.check.interval.ms", "300000"),
+    ("log.cleaner.backoff.ms", "15000"),
     ("ssl.keystore.type", "PEM"),
 ];
 
 pub struct Brokers {
+    /// They must end before the brokers.
+    meters: [Meter; 2],
     pub source: KafkaCluster,
     pub target: KafkaCluster,
-    /// Of the source and of the target: the port with TLS, and the far one.
-    ports: [[u16; 2]; 2],
+    /// Of the source and of the target: the plain port for copiers, the one with TLS, and the far one.
+    ports: [[u16; 3]; 2],
     /// The key and the certificate of both brokers, and the certificate of their authority.
     pub identity: PathBuf,
     pub authority: PathBuf,
@@ -43,11 +50,11 @@ impl Brokers {
         let identity = files.write("broker.pem", &root.issue("broker", &["127.0.0.1"], VALID).identity());
         let keys = identity.display().to_string();
         let properties = [PROPERTIES, &[("ssl.keystore.location", &keys)]].concat();
-        let ports = [(); 2].map(|()| [ports::free(), ports::free()]);
-        let start = |name, [tls, far]: [u16; 2]| {
+        let ports = [(); 2].map(|()| [(); 3].map(|()| ports::free()));
+        let start = |name, [near, tls, far]: [u16; 3]| {
             let options = Options {
                 properties: &properties,
-                listeners: &[("TLS", "SSL", tls), ("FAR", "PLAINTEXT", far)],
+                listeners: &[("NEAR", "PLAINTEXT", near), ("TLS", "SSL", tls), ("FAR", "PLAINTEXT", far)],
                 advertised: has_far_links.then_some(("FAR", FAR)),
                 is_benchmarked: true,
                 ..Options::default()
@@ -59,11 +66,33 @@ impl Brokers {
             let target = start("bench-target", ports[1]);
             (source.join().expect("start the source"), target)
         });
-        Self { source, target, ports, identity, authority: files.write("authority.pem", &root.pem()), _files: files }
+        Meter::compile(files.path());
+        let meters = [&source, &target].map(|broker| Meter::attach(broker, &["NEAR", "TLS", "FAR"], files.path()));
+        Self {
+            source,
+            target,
+            ports,
+            meters,
+            identity,
+            authority: files.write("authority.pem", &root.pem()),
+            _files: files,
+        }
+    }
+
+    /// The usage since the start.
+    pub fn usage(&self) -> Usage {
+        Usage { source: self.meters[0].read(&self.source), target: self.meters[1].read(&self.target) }
+    }
+
+    /// Sets `producer.id.expiration.ms` of the target.
+    pub fn set_producer_expiry(&self, expiry: Duration) {
+        let setting = format!("producer.id.expiration.ms={}", expiry.as_millis());
+        let brokers = ["--entity-type", "brokers", "--entity-default"];
+        kafka_tools::configs(self.target.bootstrap(), &[&brokers[..], &["--alter", "--add-config", &setting]].concat());
     }
 
     pub fn clients(&self, link: Link) -> Clients {
-        let side = |cluster: &KafkaCluster, [tls, far]: [u16; 2], is_far: bool| match link {
+        let side = |[near, tls, far]: [u16; 3], is_far: bool| match link {
             Link::Tls => vec![
                 ("bootstrap.servers", format!("127.0.0.1:{tls}")),
                 ("security.protocol", "SSL".to_owned()),
@@ -71,18 +100,18 @@ impl Brokers {
                 ("ssl.truststore.location", self.authority.display().to_string()),
             ],
             _ if is_far => vec![("bootstrap.servers", format!("{FAR}:{far}"))],
-            _ => vec![("bootstrap.servers", cluster.bootstrap().to_owned())],
+            _ => vec![("bootstrap.servers", format!("127.0.0.1:{near}"))],
         };
         Clients {
-            source: side(&self.source, self.ports[0], matches!(link, Link::FarSource(_))),
-            target: side(&self.target, self.ports[1], matches!(link, Link::FarTarget(_))),
+            source: side(self.ports[0], matches!(link, Link::FarSource(_))),
+            target: side(self.ports[1], matches!(link, Link::FarTarget(_))),
         }
     }
 }
 
 /// Delays the packets of a far link, until the result is dropped.
 pub fn delay(link: Link) -> Option<Applied> {
-    let effect = Effect::Delay { time: link.round_trip()? / 2, jitter: std::time::Duration::ZERO };
+    let effect = Effect::Delay { time: link.round_trip()? / 2, jitter: Duration::ZERO };
     // The packets of both directions go to `FAR`.
     Some(Network::get().apply(Rule { from: vec![OWN], to: vec![FAR], both_ways: false, effect }))
 }

@@ -19,6 +19,8 @@ pub struct Case {
     pub workload: Workload,
     pub link: Link,
     pub copiers: &'static [Copier],
+    /// Set at the target before this case. It stays so.
+    pub producer_expiry: Option<Duration>,
 }
 
 /// How a copier reaches the brokers.
@@ -40,7 +42,7 @@ pub struct Workload {
     batch_bytes: usize,
     pub codec: &'static str,
     pub partitions: i32,
-    /// The age of the timestamps. Replisome has only one batch of older records in flight for each partition.
+    /// The age of the timestamps. Beyond the target's producer expiry, a partition has only one batch in flight.
     age_hours: u32,
 }
 
@@ -56,11 +58,12 @@ const LARGE: Workload = Workload {
 /// The same amount in batches of Java's default size.
 const SMALL: Workload = Workload { records: 4_000_000, record_bytes: 500, batch_bytes: 16 << 10, ..LARGE };
 const HALF: Workload = Workload { records: 1_000_000, ..LARGE };
+const WEEK_OLD: Workload = Workload { records: 400_000, age_hours: 7 * 24, ..LARGE };
 
 const MAIN: &[Copier] = &[Batches, MirrorMaker2, Relay];
 
 const fn case(name: &'static str, workload: Workload, link: Link, copiers: &'static [Copier]) -> Case {
-    Case { name, workload, link, copiers }
+    Case { name, workload, link, copiers, producer_expiry: None }
 }
 
 /// Neighbours with the same workload share one topic.
@@ -82,6 +85,11 @@ pub const CASES: &[Case] = &[
         Link::FarTarget(150),
         &[Batches, MirrorMaker2],
     ),
+    case("write-150ms-week", WEEK_OLD, Link::FarTarget(150), &[Batches, MirrorMaker2]),
+    Case {
+        producer_expiry: Some(Duration::from_hours(8 * 24)),
+        ..case("write-150ms-week-raised", WEEK_OLD, Link::FarTarget(150), &[Batches])
+    },
 ];
 
 /// The topic with a workload.

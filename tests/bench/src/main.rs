@@ -18,6 +18,8 @@ mod plots;
 mod relay;
 mod report;
 mod steady;
+mod traffic;
+mod usage;
 
 use std::fs;
 use std::path::PathBuf;
@@ -30,6 +32,7 @@ use brokers::Brokers;
 use cases::{CASES, Case};
 use copiers::Copier;
 use report::Report;
+use steady::{STREAMS, Streams};
 
 /// Compares the cost of copying between Replisome, both MirrorMakers and a bare TCP relay.
 #[derive(Parser)]
@@ -37,7 +40,7 @@ struct Args {
     /// How often each copier copies each topic
     #[arg(long, default_value_t = 3, value_parser = clap::value_parser!(u8).range(1..))]
     runs: u8,
-    /// Only cases whose name contains one of these texts, such as `tls`, `150ms`, `steady`, `idle` or `failover`
+    /// Only cases whose name contains one of these texts, such as `tls`, `150ms`, `wide` or `failover`; `wide$` matches the end
     #[arg(long, default_value = "", value_delimiter = ',')]
     only: Vec<String>,
     /// Thousandths of the usual number of records
@@ -46,6 +49,9 @@ struct Args {
     /// What copies the topics, instead of the usual copiers of each case
     #[arg(long, value_delimiter = ',')]
     copiers: Vec<Copier>,
+    /// Further copiers for each case, such as `previous`
+    #[arg(long, value_delimiter = ',')]
+    also: Vec<Copier>,
     /// Replaces a setting of MirrorMaker 2, such as tasks.max=2; repeatable
     #[arg(long, value_name = "KEY=VALUE", value_parser = setting)]
     mm2: Vec<(String, String)>,
@@ -66,11 +72,11 @@ fn setting(text: &str) -> Result<(String, String), &'static str> {
 
 impl Args {
     fn chooses(&self, case: &str) -> bool {
-        self.only.iter().any(|text| case.contains(text))
+        self.only.iter().any(|text| format!("{case}$").contains(text))
     }
 
-    fn copiers<'a>(&'a self, usual: &'a [Copier]) -> &'a [Copier] {
-        if self.copiers.is_empty() { usual } else { &self.copiers }
+    fn copiers(&self, usual: &[Copier]) -> Vec<Copier> {
+        [if self.copiers.is_empty() { usual } else { &self.copiers }, &self.also].concat()
     }
 }
 
@@ -80,9 +86,10 @@ fn main() {
         return relay::run(job);
     }
     let cases: Vec<&Case> = CASES.iter().filter(|case| args.chooses(case.name)).collect();
-    if cases.is_empty() && !["steady", "idle", "failover"].into_iter().any(|case| args.chooses(case)) {
-        let names: Vec<&str> = CASES.iter().map(|case| case.name).collect();
-        let text = format!("no case matches --only; the cases are {}, steady, idle and failover\n", names.join(", "));
+    let streams = STREAMS.iter().map(|stream| stream.name);
+    let names = Vec::from_iter(CASES.iter().map(|case| case.name).chain(streams).chain(["failover"]));
+    if !names.iter().any(|name| args.chooses(name)) {
+        let text = format!("no case matches --only; the cases are {}\n", names.join(", "));
         clap::Error::raw(clap::error::ErrorKind::InvalidValue, text).exit();
     }
     let has_far_links = cases.iter().any(|case| case.link.round_trip().is_some());
@@ -112,21 +119,20 @@ fn measure(args: &Args, cases: &[&Case], brokers: &Brokers) -> Report {
     for same_topic in cases.chunk_by(|a, b| a.workload == b.workload) {
         let filled = same_topic[0].workload.scaled(args.size).fill(&brokers.source);
         for case in same_topic {
-            let costs = backlog::measure(case, &filled, brokers, args.copiers(case.copiers), runs, &args.mm2);
+            let costs = backlog::measure(case, &filled, brokers, &args.copiers(case.copiers), runs, &args.mm2);
             report.add_backlog(case.name, &filled, &costs);
         }
         filled.delete(&brokers.source);
     }
-    let mirrors =
-        |usual| args.copiers(usual).iter().copied().filter(|copier| *copier != Copier::Relay).collect::<Vec<_>>();
-    if args.chooses("steady") {
-        report.steady = steady::under_load(&mirrors(steady::COPIERS), brokers, runs, &args.mm2);
-    }
-    if args.chooses("idle") {
-        report.idle = steady::idle(&mirrors(&[Copier::Batches, Copier::MirrorMaker2]), brokers, runs, &args.mm2);
-    }
     if args.chooses("failover") {
-        report.failover = failover::measure(args.copiers(failover::COPIERS), brokers, runs);
+        report.failover = failover::measure(&args.copiers(failover::COPIERS), brokers, runs);
+    }
+    let mut streams = Streams::new(brokers, args.runs.into(), args.size, &args.mm2);
+    for stream in STREAMS.iter().filter(|stream| args.chooses(stream.name)) {
+        let copiers = args.copiers(stream.copiers).into_iter().filter(|copier| *copier != Copier::Relay);
+        for copier in stream.has_baseline().then_some(None).into_iter().chain(copiers.map(Some)) {
+            report.steady.push(streams.measure(stream, copier));
+        }
     }
     report
 }

@@ -26,7 +26,8 @@ const DISTANCE: &[(&str, &str)] = &[
     ("read-150ms", "source 150 ms away"),
     ("write-50ms", "target 50 ms away"),
     ("write-150ms", "target 150 ms away"),
-    ("write-150ms-old", "the same, old records"),
+    ("write-150ms-old", "the same, two hours old"),
+    ("write-150ms-week", "the same, a week old"),
 ];
 
 /// The plots for which the report has results, by the names of their files.

@@ -80,7 +80,13 @@ pub fn measure(filled: &Filled, brokers: &Brokers, link: Link) -> Cost {
         relay.wait(DEADLINE).expect("the relay ends")
     });
     assert_eq!(exit.code, Some(0), "the relay has failed");
-    Cost { cpu: exit.cpu, start: Duration::ZERO, wall: started.elapsed(), rss_peak_bytes: exit.rss_peak_bytes }
+    Cost {
+        cpu: exit.cpu,
+        start: Duration::ZERO,
+        wall: started.elapsed(),
+        rss_peak_bytes: exit.rss_peak_bytes,
+        usage: None,
+    }
 }
 
 /// The relay's process.

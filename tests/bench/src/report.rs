@@ -9,6 +9,7 @@ use serde::Serialize;
 use crate::backlog::Cost;
 use crate::cases::Filled;
 use crate::copiers::Copier;
+use crate::usage::Usage;
 
 const GB: f64 = 1e9;
 const MILLION: f64 = 1e6;
@@ -19,7 +20,6 @@ pub struct Report {
     pub machine: String,
     pub copies: Vec<Row>,
     pub steady: Vec<Steady>,
-    pub idle: Vec<Idle>,
     pub failover: Vec<Failover>,
 }
 
@@ -44,20 +44,34 @@ pub struct Row {
     rss_peak_mib: Range,
     start_seconds: Range,
     wall_seconds: Range,
+    per_gb: Option<UsageRanges>,
 }
 
 #[derive(Debug, Serialize)]
 pub struct Steady {
+    pub case: &'static str,
     pub copier: Option<Copier>,
-    pub median_ms: Range,
-    pub p99_ms: Range,
+    #[serde(flatten)]
+    pub busy: Option<Latency>,
+    pub quiet: Option<Latency>,
     pub cores: Range,
+    pub per_second: UsageRanges,
+    pub rss_peak_mib: u64,
 }
 
-#[derive(Debug, Serialize)]
-pub struct Idle {
-    pub copier: Copier,
-    pub cores: Range,
+#[derive(Clone, Copy, Debug, Serialize)]
+pub struct Latency {
+    pub median_ms: Range,
+    pub p99_ms: Range,
+}
+
+/// The usage for each second or each GB.
+#[derive(Clone, Copy, Debug, Serialize)]
+pub struct UsageRanges {
+    source_link_megabytes: Range,
+    target_link_megabytes: Range,
+    source_broker_cpu_seconds: Range,
+    target_broker_cpu_seconds: Range,
 }
 
 /// One run.
@@ -89,6 +103,55 @@ impl fmt::Display for Range {
     }
 }
 
+impl Steady {
+    const HEADER: [&str; 7] = ["case", "copier", "median ms", "p99 ms", "p99 ms of quiet", "cores", "peak MiB"];
+
+    pub fn cells(&self) -> [String; 7] {
+        let cell = |range: Option<Range>| range.map_or_else(String::new, |range| range.to_string());
+        [
+            self.case.to_owned(),
+            self.copier_name().to_owned(),
+            cell(self.busy.map(|busy| busy.median_ms)),
+            cell(self.busy.map(|busy| busy.p99_ms)),
+            cell(self.quiet.map(|quiet| quiet.p99_ms)),
+            cell(self.copier.map(|_| self.cores)),
+            self.copier.map_or_else(String::new, |_| self.rss_peak_mib.to_string()),
+        ]
+    }
+
+    fn copier_name(&self) -> &'static str {
+        self.copier.map_or("none", Copier::name)
+    }
+}
+
+impl UsageRanges {
+    /// Divides the usage of each run by its seconds or its GB.
+    pub fn of(runs: &[(Usage, f64)]) -> Self {
+        let range = |value: fn(&Usage) -> f64| Range::of(runs.iter().map(|(usage, units)| value(usage) / units));
+        Self {
+            source_link_megabytes: range(|usage| usage.source.link_bytes as f64 / MILLION),
+            target_link_megabytes: range(|usage| usage.target.link_bytes as f64 / MILLION),
+            source_broker_cpu_seconds: range(|usage| usage.source.cpu.as_secs_f64()),
+            target_broker_cpu_seconds: range(|usage| usage.target.cpu.as_secs_f64()),
+        }
+    }
+
+    fn header(unit: &str) -> [&str; 6] {
+        [unit, "copier", "source link MB", "target link MB", "source broker CPU s", "target broker CPU s"]
+    }
+
+    pub fn cells(self, case: &str, copier: &str) -> [String; 6] {
+        [
+            case.to_owned(),
+            copier.to_owned(),
+            self.source_link_megabytes.to_string(),
+            self.target_link_megabytes.to_string(),
+            self.source_broker_cpu_seconds.to_string(),
+            self.target_broker_cpu_seconds.to_string(),
+        ]
+    }
+}
+
 impl Failover {
     /// The number of partitions with a silence.
     pub fn silent(&self) -> usize {
@@ -117,7 +180,7 @@ impl Report {
 
     pub fn is_empty(&self) -> bool {
         let has_steady = self.steady.iter().any(|steady| steady.copier.is_some());
-        self.copies.is_empty() && !has_steady && self.idle.is_empty() && self.failover.is_empty()
+        self.copies.is_empty() && !has_steady && self.failover.is_empty()
     }
 
     pub fn add_backlog(&mut self, workload: &'static str, filled: &Filled, costs: &BTreeMap<Copier, Vec<Cost>>) {
@@ -125,6 +188,7 @@ impl Report {
         let (bytes, records) = (filled.bytes as f64, filled.workload.records as f64);
         self.copies.extend(costs.iter().map(|(&copier, own)| {
             let range = |value: &dyn Fn(&Cost) -> f64| Range::of(own.iter().map(value));
+            let usages: Option<Vec<_>> = own.iter().map(|cost| Some((cost.usage?, bytes / GB))).collect();
             Row {
                 workload,
                 copier,
@@ -135,6 +199,7 @@ impl Report {
                 rss_peak_mib: range(&|cost| cost.rss_peak_bytes as f64 / MIB),
                 start_seconds: range(&|cost| cost.start.as_secs_f64()),
                 wall_seconds: range(&|cost| cost.wall.as_secs_f64()),
+                per_gb: usages.as_deref().map(UsageRanges::of),
             }
         }));
     }
@@ -155,13 +220,11 @@ impl fmt::Display for Report {
             ]
         });
         table(f, ["case", "copier", "CPU s per GB", "MirrorMaker 2 needs", "MB/s", "start s", "peak MiB"], copies)?;
-        let steady = self.steady.iter().map(|Steady { copier, median_ms, p99_ms, cores }| {
-            let cores = copier.map_or_else(String::new, |_| cores.to_string());
-            [copier.map_or("none", Copier::name).to_owned(), median_ms.to_string(), p99_ms.to_string(), cores]
-        });
-        table(f, ["1,000 records per second", "median ms", "p99 ms", "cores"], steady)?;
-        let idle = self.idle.iter().map(|Idle { copier, cores }| [copier.name().to_owned(), cores.to_string()]);
-        table(f, ["1,000 idle partitions", "cores"], idle)?;
+        let usages = self.copies.iter().filter_map(|row| Some(row.per_gb?.cells(row.workload, row.copier.name())));
+        table(f, UsageRanges::header("per GB"), usages)?;
+        table(f, Steady::HEADER, self.steady.iter().map(Steady::cells))?;
+        let usages = self.steady.iter().map(|steady| steady.per_second.cells(steady.case, steady.copier_name()));
+        table(f, UsageRanges::header("per second"), usages)?;
         let failover = BTreeSet::from_iter(self.failover.iter().map(|run| run.copier)).into_iter().map(|copier| {
             let range = |value: fn(&Failover) -> f64| {
                 Range::of(self.failover.iter().filter(|run| run.copier == copier).map(value))

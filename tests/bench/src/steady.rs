@@ -1,135 +1,233 @@
-//! Measures the latency of a steady stream, and what a copier costs while little or nothing is written.
+//! Measures the latency and the cost of a steady stream, alone and beside quiet partitions.
 //!
 //! A JVM needs long to reach its speed. So each copier is started once, and its runs are consecutive periods after a warm-up.
 
+use std::collections::BTreeMap;
 use std::thread;
 use std::time::{Duration, Instant};
 
-use rdkafka::consumer::{BaseConsumer, Consumer};
-use rdkafka::message::Message;
-use rdkafka::{Offset, TopicPartitionList};
-use replisome_tests::admin::{self, Admin};
-use replisome_tests::produce::{NewRecord, Producer};
+use replisome_tests::admin::Admin;
 use replisome_tests::{contents, load, wait};
 
 use crate::brokers::Brokers;
 use crate::cases::Link;
-use crate::copiers::{Copier, Job, Running, Tuning};
-use crate::report::{Idle, Range, Steady};
+use crate::copiers::Copier::{self, Batches, MirrorMaker2, Records};
+use crate::copiers::{Job, Running, Tuning};
+use crate::report::{Latency, Range, Steady, UsageRanges};
+use crate::traffic::{Arrival, Traffic};
+use crate::usage::Usage;
 
-pub const COPIERS: &[Copier] = &[Copier::Batches, Copier::Records, Copier::MirrorMaker2];
+const DEADLINE: Duration = Duration::from_secs(300);
+const BUSY_PARTITIONS: i32 = 8;
+const BUSY_INTERVAL: Duration = Duration::from_millis(1);
+const PARTITIONS_PER_QUIET_TOPIC: i32 = 100;
+/// How often each partition of a long tail gets a record.
+const TAIL_INTERVAL: Duration = Duration::from_secs(10);
+/// Without a tail, one quiet partition gets a record so often, to measure its latency.
+const PROBE_INTERVAL: Duration = Duration::from_millis(1_370);
+/// The defaults of MirrorMaker 2, which make it ask less often.
+const PATIENT: [(&str, &str); 2] =
+    [("src.consumer.fetch.max.wait.ms", "500"), ("refresh.topics.interval.seconds", "600")];
 
-const DEADLINE: Duration = Duration::from_secs(120);
-/// The time between two records.
-const INTERVAL: Duration = Duration::from_millis(1);
-const PARTITIONS: i32 = 8;
-const IDLE_PARTITIONS: i32 = 1_000;
-/// The length of a run, and the number of its records.
-const PERIOD: Duration = Duration::from_secs(10);
-const RECORDS: usize = 10_000;
+pub struct Stream {
+    pub name: &'static str,
+    quiet_topics: usize,
+    load: Load,
+    /// The length of a run. It includes each of Replisome's regular checks.
+    seconds: u64,
+    pub copiers: &'static [Copier],
+}
 
-/// The first result has no copier: its consumer reads the source.
-pub fn under_load(copiers: &[Copier], brokers: &Brokers, runs: usize, overrides: &[(String, String)]) -> Vec<Steady> {
-    let measure = |(number, copier): (usize, Option<Copier>)| {
-        let topic = &format!("steady-{number}");
-        let running = start(copier, topic, PARTITIONS, brokers, overrides);
-        // The first copier warms up the target's broker.
-        let warm_up = if number <= 1 || matches!(running, Some(Running::MirrorMaker(_))) { 4 } else { 1 };
-        let (source, target) = (brokers.source.bootstrap(), brokers.target.bootstrap());
-        let (begin, records) = (Instant::now() + PERIOD / 10, (warm_up + runs) * RECORDS);
-        let (cpu, mut delays) = thread::scope(|scope| {
-            let delays = scope.spawn(|| read(if copier.is_some() { target } else { source }, topic, begin, records));
-            let cpu = write(source, topic, begin, records, || running.as_ref().map_or(Duration::ZERO, Running::cpu));
-            (cpu, delays.join().expect("all records arrive"))
-        });
-        copier.iter().for_each(|copier| copier.assert_copied(&contents::hashes(source, topic), target, topic));
-        delays.chunks_mut(RECORDS).for_each(<[Duration]>::sort_unstable);
-        let percentile = |percent: usize| {
-            Range::of(delays.chunks(RECORDS).skip(warm_up).map(|run| run[RECORDS * percent / 100].as_secs_f64() * 1e3))
-        };
-        let steady =
-            Steady { copier, median_ms: percentile(50), p99_ms: percentile(99), cores: cores(&cpu[warm_up..]) };
-        eprintln!("{steady:.3?}");
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Load {
+    None,
+    Busy,
+    BusyAndTail,
+}
+
+/// In the order of their width, because quiet topics are kept for the next case.
+pub const STREAMS: &[Stream] = &[
+    Stream {
+        name: "steady",
+        quiet_topics: 0,
+        load: Load::Busy,
+        seconds: 10,
+        copiers: &[Batches, Records, MirrorMaker2],
+    },
+    Stream { name: "idle", quiet_topics: 10, load: Load::None, seconds: 10, copiers: &[Batches, MirrorMaker2] },
+    Stream { name: "wide", quiet_topics: 20, load: Load::Busy, seconds: 20, copiers: &[Batches, MirrorMaker2] },
+    Stream {
+        name: "wide-tail",
+        quiet_topics: 20,
+        load: Load::BusyAndTail,
+        seconds: 20,
+        copiers: &[Batches, MirrorMaker2],
+    },
+    Stream { name: "wide-10000", quiet_topics: 100, load: Load::Busy, seconds: 60, copiers: &[Batches] },
+];
+
+/// Runs the cases one after the other.
+pub struct Streams<'a> {
+    brokers: &'a Brokers,
+    runs: u32,
+    /// Thousandths of the usual times.
+    size: u32,
+    overrides: Vec<(String, String)>,
+    /// Creating them takes long, so each copier appends its copies to those of the one before.
+    shared_topics: Vec<String>,
+    measured: usize,
+}
+
+/// The counters at the beginning or the end of a run.
+struct Reading {
+    at: Instant,
+    cpu: Duration,
+    usage: Usage,
+}
+
+type Ends = BTreeMap<(String, i32), i64>;
+
+impl<'a> Streams<'a> {
+    pub fn new(brokers: &'a Brokers, runs: u32, size: u32, overrides: &[(String, String)]) -> Self {
+        let overrides = [&PATIENT.map(|(key, value)| (key.to_owned(), value.to_owned())), overrides].concat();
+        Self { brokers, runs, size, overrides, shared_topics: Vec::new(), measured: 0 }
+    }
+
+    /// Without a copier, the consumer reads the source.
+    pub fn measure(&mut self, stream: &Stream, copier: Option<Copier>) -> Steady {
+        let (source, target) = (self.brokers.source.bootstrap(), self.brokers.target.bootstrap());
+        let topics = self.create_topics(stream);
+        let before = ends(target, &topics);
+        let mut running = copier.map(|copier| self.start(copier, &topics));
+        if let Some(running) = &mut running {
+            self.wait_until_copied(running, &topics, &before);
+        }
+        let mut steady = self.run(stream, &topics, copier.zip(running.as_ref()));
+        let own_topics = &topics[..topics.len().min(2)];
+        if let Some((copier, mut running)) = copier.zip(running) {
+            self.wait_until_copied(&mut running, &topics, &before);
+            steady.rss_peak_mib = running.rss_peak_bytes() >> 20;
+            own_topics.iter().for_each(|topic| copier.assert_copied(&contents::hashes(source, topic), target, topic));
+        }
+        for admin in [source, target].map(Admin::new) {
+            own_topics.iter().for_each(|topic| admin.delete_topic(topic));
+        }
+        self.measured += 1;
+        eprintln!("{} | {}", steady.cells().join(" | "), steady.per_second.cells("", "")[2..].join(" | "));
         steady
-    };
-    [None].into_iter().chain(copiers.iter().copied().map(Some)).enumerate().map(measure).collect()
-}
+    }
 
-pub fn idle(copiers: &[Copier], brokers: &Brokers, runs: usize, overrides: &[(String, String)]) -> Vec<Idle> {
-    // The defaults of MirrorMaker 2, which make it ask less often.
-    let patient = [("src.consumer.fetch.max.wait.ms", "500"), ("refresh.topics.interval.seconds", "600")];
-    let overrides = &[&patient.map(|(key, value)| (key.to_owned(), value.to_owned())), overrides].concat();
-    let measure = |&copier: &Copier| {
-        let running = start(Some(copier), "idle", IDLE_PARTITIONS, brokers, overrides).expect("it has a copier");
-        let after_period = |_| {
-            wait::pass(PERIOD);
-            running.cpu()
+    /// Returns the busy topic, and then the quiet ones. The first two are new.
+    fn create_topics(&mut self, stream: &Stream) -> Vec<String> {
+        let (source, target) = (self.brokers.source.bootstrap(), self.brokers.target.bootstrap());
+        let create = |topic: String, partitions| {
+            [target, source].iter().for_each(|cluster| Admin::new(cluster).create_topic(&topic, partitions, &[]));
+            load::fill(source, &topic, partitions, 1, 0);
+            topic
         };
-        let cores = cores(&Vec::from_iter((0..=runs).map(after_period)));
-        let clusters = [brokers.source.bootstrap(), brokers.target.bootstrap()];
-        copier.assert_copied(&contents::hashes(clusters[0], "idle"), clusters[1], "idle");
-        drop(running);
-        clusters.iter().for_each(|cluster| Admin::new(cluster).delete_topic("idle"));
-        Idle { copier, cores }
+        let mut topics = vec![create(format!("busy-{}", self.measured), BUSY_PARTITIONS)];
+        if let Some(shared) = stream.quiet_topics.checked_sub(1) {
+            topics.push(create(format!("probed-{}", self.measured), PARTITIONS_PER_QUIET_TOPIC));
+            for number in self.shared_topics.len()..shared {
+                self.shared_topics.push(create(format!("quiet-{number}"), PARTITIONS_PER_QUIET_TOPIC));
+            }
+            topics.extend_from_slice(&self.shared_topics[..shared]);
+        }
+        topics
+    }
+
+    fn start(&self, copier: Copier, topics: &[String]) -> Running {
+        let tuning = Tuning { tasks: 1, batch_bytes: 16 << 10, linger_ms: 0, codec: "none" };
+        let clients = self.brokers.clients(Link::Plain);
+        copier.start(&Job { topic: &topics.join("|"), clients, tuning, overrides: &self.overrides })
+    }
+
+    /// Waits until each target partition has grown by exactly the records of its source.
+    fn wait_until_copied(&self, running: &mut Running, topics: &[String], before: &Ends) {
+        let mut expected = ends(self.brokers.source.bootstrap(), topics);
+        expected.iter_mut().for_each(|(partition, end)| *end += before[partition]);
+        wait::until_true("all records are copied once", DEADLINE, || {
+            running.assert_runs();
+            ends(self.brokers.target.bootstrap(), topics) == expected
+        });
+    }
+
+    fn run(&self, stream: &Stream, topics: &[String], copier: Option<(Copier, &Running)>) -> Steady {
+        let (copier, running) = copier.unzip();
+        let source = self.brokers.source.bootstrap();
+        let consumed = if copier.is_some() { self.brokers.target.bootstrap() } else { source };
+        // The first two measurements also warm up the brokers.
+        let is_cold = self.measured < 2 || matches!(running, Some(Running::MirrorMaker(_)));
+        let warm_up = Duration::from_secs(if is_cold && stream.load != Load::None { 90 } else { 10 });
+        let period = Duration::from_secs(stream.seconds) * self.size / 1_000;
+        let begin = Instant::now() + Duration::from_secs(1);
+        let traffic = stream.traffic(topics, begin, warm_up + period * self.runs);
+        let read_after = |runs| {
+            wait::pass((begin + warm_up + period * runs).saturating_duration_since(Instant::now()));
+            Reading {
+                at: Instant::now(),
+                cpu: running.map_or(Duration::ZERO, Running::cpu),
+                usage: self.brokers.usage(),
+            }
+        };
+        let (readings, arrivals) = thread::scope(|scope| {
+            let readers = traffic.map(|traffic| {
+                let traffic = traffic?;
+                scope.spawn(move || traffic.write(source));
+                Some(scope.spawn(move || traffic.read(consumed)))
+            });
+            let readings = Vec::from_iter((0..=self.runs).map(read_after));
+            (readings, readers.map(|reader| Some(reader?.join().expect("all records arrive"))))
+        });
+        let [busy, quiet] = arrivals.map(|arrivals| latency(&arrivals?, &readings));
+        let runs = || readings.windows(2).map(|pair| (&pair[0], &pair[1], (pair[1].at - pair[0].at).as_secs_f64()));
+        let usages = Vec::from_iter(runs().map(|(first, last, seconds)| (last.usage - first.usage, seconds)));
+        Steady {
+            case: stream.name,
+            copier,
+            busy,
+            quiet,
+            cores: Range::of(runs().map(|(first, last, seconds)| (last.cpu - first.cpu).as_secs_f64() / seconds)),
+            per_second: UsageRanges::of(&usages),
+            rss_peak_mib: 0,
+        }
+    }
+}
+
+impl Stream {
+    /// Whether it is also measured without a copier.
+    pub fn has_baseline(&self) -> bool {
+        self.quiet_topics == 0
+    }
+
+    /// The records for the busy topic, and those for the quiet ones.
+    fn traffic<'a>(&self, topics: &'a [String], begin: Instant, duration: Duration) -> [Option<Traffic<'a>>; 2] {
+        let (busy, quiet) = topics.split_at(1);
+        let busy = Traffic { topics: busy, partitions: BUSY_PARTITIONS, begin, interval: BUSY_INTERVAL, duration };
+        let of_quiet = |topics, interval| Traffic { topics, interval, partitions: PARTITIONS_PER_QUIET_TOPIC, ..busy };
+        let quiet_partitions = quiet.len() as u32 * PARTITIONS_PER_QUIET_TOPIC.unsigned_abs();
+        match self.load {
+            Load::None => [None, None],
+            Load::Busy => [Some(busy), quiet.get(..1).map(|probed| of_quiet(probed, PROBE_INTERVAL))],
+            Load::BusyAndTail => [Some(busy), Some(of_quiet(quiet, TAIL_INTERVAL / quiet_partitions))],
+        }
+    }
+}
+
+fn ends(bootstrap: &str, topics: &[String]) -> Ends {
+    Admin::new(bootstrap).ends(&Vec::from_iter(topics.iter().map(String::as_str)))
+}
+
+/// `None` if a run was too short for a record.
+fn latency(arrivals: &[Arrival], readings: &[Reading]) -> Option<Latency> {
+    let sorted = |pair: &[Reading]| {
+        let of_run = arrivals.iter().filter(|arrival| (pair[0].at..pair[1].at).contains(&arrival.due));
+        let mut latencies = Vec::from_iter(of_run.map(|arrival| arrival.latency));
+        latencies.sort_unstable();
+        (!latencies.is_empty()).then_some(latencies)
     };
-    copiers.iter().map(measure).collect()
-}
-
-/// Creates a topic on both sides, and returns when the copier has copied one record of each partition.
-fn start(
-    copier: Option<Copier>,
-    topic: &str,
-    partitions: i32,
-    brokers: &Brokers,
-    overrides: &[(String, String)],
-) -> Option<Running> {
-    let (source, target) = (brokers.source.bootstrap(), brokers.target.bootstrap());
-    [source, target].iter().for_each(|cluster| Admin::new(cluster).create_topic(topic, partitions, &[]));
-    load::fill(source, topic, partitions, 1, 0);
-    let tuning = Tuning { tasks: 1, batch_bytes: 16 << 10, linger_ms: 0, codec: "none" };
-    let mut running = copier?.start(&Job { topic, clients: brokers.clients(Link::Plain), tuning, overrides });
-    wait::until_true("the first records are copied", DEADLINE, || {
-        running.assert_runs();
-        contents::read(target, topic).len() == partitions as usize
-    });
-    Some(running)
-}
-
-/// The cores in the periods between these readings of the CPU time.
-fn cores(cpu: &[Duration]) -> Range {
-    Range::of(cpu.windows(2).map(|pair| (pair[1] - pair[0]).div_duration_f64(PERIOD)))
-}
-
-/// Sends each record at its time, or as soon as possible after it. Returns the CPU time before and after each period.
-fn write(bootstrap: &str, topic: &str, begin: Instant, records: usize, cpu: impl Fn() -> Duration) -> Vec<Duration> {
-    let (producer, mut readings) = (Producer::with(bootstrap, &[("linger.ms", "0")]), Vec::new());
-    for number in 0..records {
-        wait::pass((begin + INTERVAL * number as u32).saturating_duration_since(Instant::now()));
-        readings.extend((number % RECORDS == 0).then(&cpu));
-        producer.send(topic, &NewRecord::new(number as i32 % PARTITIONS, number.to_be_bytes(), [b'x'; 100]));
-    }
-    readings.push(cpu());
-    producer.flush();
-    readings
-}
-
-/// For each record, the time from when it should have been sent to its arrival.
-fn read(bootstrap: &str, topic: &str, begin: Instant, records: usize) -> Vec<Duration> {
-    let mut config = admin::client_config(bootstrap);
-    let consumer: BaseConsumer = config.set("group.id", "never-joined").create().expect("create a consumer");
-    let mut partitions = TopicPartitionList::new();
-    partitions.add_partition_range(topic, 0, PARTITIONS - 1);
-    partitions.set_all_offsets(Offset::Beginning).expect("a valid offset");
-    consumer.assign(&partitions).expect("assign");
-    let (mut delays, mut arrived) = (vec![Duration::ZERO; records], 0);
-    while arrived < records {
-        assert!(begin.elapsed() < INTERVAL * records as u32 + DEADLINE, "{arrived} of {records} records arrived");
-        let Some(Ok(message)) = consumer.poll(Duration::from_millis(100)) else { continue };
-        // The records of `start` have other keys.
-        let key = message.key().filter(|key| !key.starts_with(b"key")).and_then(|key| key.try_into().ok());
-        let Some(number) = key.map(usize::from_be_bytes) else { continue };
-        delays[number] = (begin + INTERVAL * number as u32).elapsed();
-        arrived += 1;
-    }
-    delays
+    let runs: Vec<_> = readings.windows(2).map(sorted).collect::<Option<_>>()?;
+    let percentile =
+        |percent: usize| Range::of(runs.iter().map(|run| run[run.len() * percent / 100].as_secs_f64() * 1e3));
+    Some(Latency { median_ms: percentile(50), p99_ms: percentile(99) })
 }
