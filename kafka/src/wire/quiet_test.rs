@@ -117,3 +117,11 @@ fn an_open_transaction_is_remembered_for_the_next_read_of_its_partition() {
     scene.exchange(SECOND, response([])).unwrap();
     assert_eq!([0, 9].map(|id| scene.quiet.confirmed_at(RequestId(id), scene.now).is_some()), [true, false]);
 }
+
+#[test]
+fn a_partition_returns_after_a_new_leader_but_not_after_an_inconsistent_topic_id() {
+    for (error_code, is_quiet) in [(6, true), (103, false)] {
+        let ended = Scene::new().exchange(SECOND, response([Part { error_code, ..empty(2, END) }])).unwrap();
+        assert!(matches!(&ended[..], [(_, read, Outcome::Moved(_))] if read.is_quiet() == is_quiet), "{ended:?}");
+    }
+}

@@ -47,6 +47,8 @@ pub(super) struct Read {
     pub epoch: i32,
     /// From the metadata that named its leader.
     pub topic_id: TopicId,
+    /// Whether the log has another id, as can happen with ZooKeeper. It can then be read only by its name.
+    has_wrong_topic_id: bool,
     /// Whether it goes to a nearer replica, and not to the leader.
     pub is_at_replica: bool,
     /// Since when the cluster says that the topic does not exist.
@@ -189,6 +191,7 @@ impl Read {
             from,
             epoch: -1,
             topic_id: TopicId::NONE,
+            has_wrong_topic_id: false,
             is_at_replica: false,
             missing_since: None,
             seen: Seen::default(),
@@ -203,7 +206,11 @@ impl Read {
 
     /// Whether it only waits for new records, and has done so for a while.
     pub(super) fn is_quiet(&self) -> bool {
-        self.seen.is_quiet && self.seen.end == Some(self.from.offset) && !self.from.or_end && self.delay.is_none()
+        self.seen.is_quiet
+            && self.seen.end == Some(self.from.offset)
+            && !self.from.or_end
+            && self.delay.is_none()
+            && !self.has_wrong_topic_id
     }
 
     /// How many offsets are known to follow.
@@ -233,6 +240,7 @@ impl Read {
     pub(super) fn outcome(&mut self, part: Part, answered: Answered) -> Outcome {
         let code = Code(part.error_code.into());
         if code != Code::NONE {
+            self.has_wrong_topic_id |= part.error_code == ResponseError::InconsistentTopicId.code();
             let error = refused(code, &self.partition);
             return match error.kind {
                 ErrorKind::OffsetOutOfRange => Outcome::Outside,

@@ -33,7 +33,7 @@ pub struct Stream {
     pub name: &'static str,
     quiet_topics: usize,
     load: Load,
-    /// The length of a run. It includes each of Replisome's regular checks.
+    /// The length of a run. Each of Replisome's regular checks is part of most runs.
     seconds: u64,
     pub copiers: &'static [Copier],
 }
@@ -54,7 +54,7 @@ pub const STREAMS: &[Stream] = &[
         seconds: 10,
         copiers: &[Batches, Records, MirrorMaker2],
     },
-    Stream { name: "idle", quiet_topics: 10, load: Load::None, seconds: 10, copiers: &[Batches, MirrorMaker2] },
+    Stream { name: "idle", quiet_topics: 10, load: Load::None, seconds: 30, copiers: &[Batches, MirrorMaker2] },
     Stream { name: "wide", quiet_topics: 20, load: Load::Busy, seconds: 20, copiers: &[Batches, MirrorMaker2] },
     Stream {
         name: "wide-tail",
@@ -158,7 +158,7 @@ impl<'a> Streams<'a> {
         let consumed = if copier.is_some() { self.brokers.target.bootstrap() } else { source };
         // The first two measurements also warm up the brokers.
         let is_cold = self.measured < 2 || matches!(running, Some(Running::MirrorMaker(_)));
-        let warm_up = Duration::from_secs(if is_cold && stream.load != Load::None { 90 } else { 10 });
+        let warm_up = Duration::from_secs(if is_cold { 90 } else { 10 });
         let period = Duration::from_secs(stream.seconds) * self.size / 1_000;
         let begin = Instant::now() + Duration::from_secs(1);
         let traffic = stream.traffic(topics, begin, warm_up + period * self.runs);

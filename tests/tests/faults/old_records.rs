@@ -3,10 +3,11 @@
 use std::time::Duration;
 
 use replisome_tests::admin::Admin;
-use replisome_tests::fleet::Fleet;
+use replisome_tests::fleet::{Fleet, PATIENCE};
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::load::{millis_ago, numbered};
 use replisome_tests::produce::{NewRecord, Producer};
+use replisome_tests::wait;
 
 #[test]
 fn the_plan_suggests_an_expiry_only_where_one_helps() {
@@ -26,7 +27,10 @@ fn the_plan_suggests_an_expiry_only_where_one_helps() {
         let timestamp = Some(millis_ago(Duration::from_hours(hours)));
         Producer::new(source).send_all(topic, &vec![NewRecord { timestamp, ..numbered(0, 10) }; 50]);
         let flags = ["--source", "west", "--target", "east", "--include", topic, "--start", start];
-        let rows = fleet.json(&[&["route", "plan", "r"], &flags[..]].concat());
+        let rows = wait::until("both clusters respond in time for the plan", PATIENCE, || {
+            let rows = fleet.json_or_none(&[&["route", "plan", "r"], &flags[..]].concat())?;
+            (!rows.to_string().contains("old records may slow down")).then_some(rows)
+        });
         let row = rows.as_array().expect("rows").iter().find(|row| row["action"] == "slow");
         let is_complete = |detail: &str| detail.starts_with("at least 50 records") && detail.contains(&command);
         assert_eq!(row.and_then(|row| row["detail"].as_str()).map(is_complete), is_suggested.then_some(true), "{rows}");

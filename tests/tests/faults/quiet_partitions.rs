@@ -66,9 +66,10 @@ fn quiet_partitions_are_not_listed_and_get_all_records_whatever_happens_to_their
     producer.send_all(QUIET, &[numbered(7, 10)]);
     wait_until_quiet();
     producer.commit();
+    wait::until_true("the transaction has its marker", PATIENCE, || contents::hashes(source, QUIET)[&7].len() == 3);
     wait_until_equal(QUIET);
 
-    let evicted = |id: i32, epoch| (if epoch > 0 { -id } else { id }, epoch);
+    let evicted = |id: i32, epoch| (if epoch > 0 { id ^ 1 } else { id }, epoch);
     let without_free_slot = |id, _| (id, -1);
     for fault in [evicted, without_free_slot] {
         wait_until_quiet();

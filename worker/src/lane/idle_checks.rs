@@ -51,10 +51,10 @@ impl IdleChecks {
         round == self.checked_round
     }
 
-    /// The index of the partition to check in any case, if the last round had no request.
-    pub(super) fn sample(&self, partitions: usize, now: Instant) -> Option<usize> {
+    /// The number of the sample to check, if the last round had no request.
+    pub(super) fn sample(&self, now: Instant) -> Option<usize> {
         let round = self.round(now);
-        (round / 2).checked_rem(partitions).filter(|_| round >= self.requested_round + 2)
+        (round >= self.requested_round + 2).then_some(round / 2)
     }
 
     pub(super) fn note_request(&mut self, now: Instant) {

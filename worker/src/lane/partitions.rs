@@ -118,9 +118,9 @@ impl<P: Partition> Partitions<P> {
         (self.request_due, self.scan_after) = (None, now.instant + SCAN_GAP);
         let with_idle = self.idle_checks.take_turn(self.len(), now.instant);
         let mut requests = Vec::new();
-        let sample = self.idle_checks.sample(self.len(), now.instant);
-        for (index, slot) in self.slots().into_iter().enumerate() {
-            let with_idle = with_idle || sample == Some(index);
+        let sample = self.idle_checks.sample(now.instant).and_then(|number| self.nth_copied(number));
+        for slot in self.slots() {
+            let with_idle = with_idle || sample == Some(slot);
             let partition = &mut self[slot];
             let state = partition.copy_state();
             if let Some(request) = partition.claim().request(slot, state, with_idle, now) {
@@ -136,6 +136,13 @@ impl<P: Partition> Partitions<P> {
         }
         self.open_requests += requests.len();
         requests
+    }
+
+    /// Counts through the partitions that are copied, again and again.
+    fn nth_copied(&mut self, number: usize) -> Option<Slot> {
+        let mut slots = self.slots();
+        slots.retain(|slot| self[*slot].claim().may_copy());
+        Some(slots[number.checked_rem(slots.len())?])
     }
 
     /// How long the lane may wait for its clients.

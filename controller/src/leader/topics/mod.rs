@@ -149,6 +149,7 @@ impl RouteTask {
         while let Some(view) = self.view(last_view).await {
             let begun = Instant::now();
             let begun_ms = now_ms();
+            let mut is_extended = false;
             let next = match self.inspect(&view).await {
                 Ok(None) => Instant::now(),
                 Ok(Some(mut inspection)) => {
@@ -162,6 +163,7 @@ impl RouteTask {
                     let inspection = self.compare(inspection).await;
                     let is_watching = lock(&self.inspector).opposite.is_watching();
                     let regular = if is_watching { interval } else { inspection.interval(interval) };
+                    is_extended = regular > interval;
                     let next = if inspection.only_waits() {
                         Instant::now() + (begun.elapsed() * PAUSE_PER_INSPECTION).min(interval)
                     } else if inspection.again {
@@ -185,7 +187,7 @@ impl RouteTask {
                     Instant::now() + pause
                 }
             };
-            self.pause(&view, next, failures > 0).await;
+            self.pause(&view, next, is_extended).await;
             last_view = Some(view);
         }
         results.errors.clear(&route);
@@ -243,8 +245,9 @@ impl RouteTask {
         inspection
     }
 
-    /// Waits until `next`, until the table needs an inspection, or until an opposite copier appears or moves.
-    async fn pause(&mut self, view: &Arc<RouteView>, next: Instant, has_failed: bool) {
+    /// Waits until `next`, until the table needs an inspection, or until an opposite copier moves. An extended pause
+    /// also ends when the target must be searched for one.
+    async fn pause(&mut self, view: &Arc<RouteView>, next: Instant, is_extended: bool) {
         let mut revisions = self.context.log.revisions();
         let inspected = &view.pending & &RouteView::pending_topics(&self.context.log.read(), &view.route);
         sleep(PAUSE_MIN).await;
@@ -252,20 +255,22 @@ impl RouteTask {
             let is_watching = lock(&self.inspector).opposite.is_watching();
             let watch_at = match is_watching {
                 true => Instant::now() + WATCH_EVERY,
-                false if has_failed => next,
-                false => Instant::now() + self.context.config.topics_interval,
+                false if is_extended => self.pools.next_tick(self.context.config.topics_interval, PAUSE_MIN),
+                false => next,
             };
             let is_needed = async { while !self.is_needed(&inspected) && revisions.changed().await.is_ok() {} };
             if timeout_at(watch_at.min(next), is_needed).await.is_ok() || watch_at >= next {
                 return;
             }
             let (inspector, own) = (self.inspector.clone(), view.clone());
-            let has_moved = self.pools.run(
+            // These quick requests must not hide that the inspections of the route are slow.
+            let mut pools = self.pools.clone();
+            let has_moved = pools.run(
                 [&view.source, &view.target],
                 |_| (),
                 move |[_, target]| match is_watching {
                     true => Ok(lock(&inspector).opposite.watch(target.admin())),
-                    false => lock(&inspector).opposite.has_unread_group(target, &own.groups_at_target),
+                    false => lock(&inspector).opposite.needs_search(target, &own.groups_at_target, Instant::now()),
                 },
             );
             if has_moved.await == Ok(true) {

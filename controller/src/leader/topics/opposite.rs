@@ -176,9 +176,13 @@ impl Opposite {
         Ok(())
     }
 
-    /// Whether the target has a group that no search has read. A copier that starts expects its answer soon.
-    pub fn has_unread_group(&self, target: &Cluster, own: &BTreeSet<String>) -> Result<bool, Error> {
-        Ok(target.empty_groups()?.iter().any(|group| !own.contains(group) && !self.read.contains_key(group)))
+    /// Whether a search is due, or the target has a new group. A copier that starts expects its answer soon.
+    pub fn needs_search(&self, target: &Cluster, own: &BTreeSet<String>, now: Instant) -> Result<bool, Error> {
+        let is_due = self.search.is_none_or(|(due, _)| now >= due);
+        Ok(target
+            .empty_groups()?
+            .iter()
+            .any(|group| !own.contains(group) && (is_due || !self.read.contains_key(group))))
     }
 
     /// Whether to read the offsets of copiers often.
