@@ -153,7 +153,7 @@ impl Model {
         let mut seen = BTreeSet::new();
         let mut previous = BTreeMap::new();
         let mut table = BTreeMap::new();
-        for record in log {
+        for (index, record) in log.iter().enumerate() {
             let write = self.journal.get(&record.id).filter(|write| self.is_for(write, site));
             let Some(Write { origin, record: original, .. }) = write else {
                 found.push((Harm::Foreign, record.id));
@@ -161,8 +161,13 @@ impl Model {
             };
             if !seen.insert(record.id) {
                 found.push((Harm::Duplicated, record.id));
-            } else if previous.insert((origin, record.partition), record.id) > Some(record.id) {
-                found.push((Harm::Reordered, record.id));
+            } else if let Some(before) = previous.insert((origin, record.partition), record.id)
+                && before > record.id
+            {
+                // Compaction can remove the first copies of only some repeated records. The others then follow again.
+                let is_repeated =
+                    self.topics[origin].is_compacted && log[index..].iter().any(|later| later.id == before);
+                found.push((if is_repeated { Harm::Duplicated } else { Harm::Reordered }, record.id));
             }
             if record.key != original.key || record.value != original.value || record.partition != original.partition {
                 found.push((Harm::Changed, record.id));

@@ -46,6 +46,13 @@ fn a_reader_needs_each_record_once_and_in_order() {
 }
 
 #[test]
+fn repeated_records_are_not_out_of_order_after_a_partial_compaction() {
+    let check = |ids| harms_of_log(copied(Topic { is_compacted: true, ..Topic::default() }), ids);
+    assert_eq!(check(&[3, 2, 3]), [(Harm::Duplicated, 2), (Harm::Duplicated, 3)]);
+    assert_eq!(check(&[3, 2]), [(Harm::Reordered, 2)]);
+}
+
+#[test]
 fn a_copy_must_be_equal_and_at_a_site_that_expects_it() {
     let mut model = copied(Topic::default());
     let mut copies = log(&[0, 1, 2, 3]);
