@@ -76,7 +76,7 @@ bench-control: ## benchmark the controllers; ARGS=--json for scripts
 	@cargo build --release --locked -p replisome -p replisome-scale
 	@cd "$$(tools/target-directory.sh)/release" && ./replisome-scale --console ./replisome $(ARGS)
 
-bench: ## compare with both MirrorMakers and a TCP relay; an hour
+bench: ## compare with both MirrorMakers and a TCP relay; 90 min
 	@tools/setup.sh chaos
 	@cargo build --release --locked -p replisome
 	@tools/cargo.sh build --config tools/optimized.toml --bin replisome-bench
