@@ -239,3 +239,28 @@ async fn the_leader_completes_an_interrupted_change_of_voters() {
     assert_eq!(clusters(&nodes[&1].table()), 1);
     stop(nodes).await;
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_controller_can_be_added_again_after_an_election_dropped_its_admission() {
+    let fleet = Fleet::with_joiners(3, 1);
+    let mut nodes = fleet.start_all().await;
+    write(&nodes, 0).await;
+    same_tables(&nodes, 1).await;
+    let newcomer = fleet.start(4).await;
+    let old_leader = nodes.remove(&leader(&nodes).await).unwrap();
+    let admit = next(&fleet, &old_leader.node, Goal::Add(4)).await.unwrap().unwrap();
+    let followers: Vec<u64> = nodes.keys().copied().collect();
+    stop(nodes).await;
+
+    let outcome = old_leader.node.take_step(admit).await;
+    assert!(matches!(outcome, Err(ProposeError::Unknown(_))), "no quorum commits it: {outcome:?}");
+    old_leader.kill().await;
+
+    let mut nodes = Nodes::from([(4, newcomer)]);
+    for id in followers {
+        nodes.insert(id, fleet.start(id).await);
+    }
+    reach(&fleet, &nodes, Goal::Add(4)).await;
+    same_tables(&nodes, 1).await;
+    stop(nodes).await;
+}

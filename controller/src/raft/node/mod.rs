@@ -125,6 +125,7 @@ impl RaftNode {
         let raft = Raft::new(node, config, network.clone(), LogStore::new(disk, file), machine)
             .await
             .map_err(|error| failed(error.to_string()))?;
+        network.watch_metrics(raft.metrics());
         // When openraft answers, its metrics contain the stored members. Before that, the store of any sender would be
         // accepted.
         raft.with_raft_state(|_| ()).await.map_err(|error| failed(error.to_string()))?;

@@ -62,6 +62,10 @@ impl Followers {
 }
 
 impl Follower {
+    pub fn has_acked(&self) -> bool {
+        self.ack.is_some()
+    }
+
     /// Responses can arrive in any order.
     pub fn record_ack(&mut self, term: u64, sent_at: Instant) {
         self.ack = self.ack.max(Some(Ack { term, sent_at }));

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::error::Error;
-use std::sync::{Arc, Mutex};
+use std::sync::{Arc, Mutex, OnceLock};
 use std::time::Duration;
 
 use openraft::error::{Infallible, InstallSnapshotError, NetworkError, RPCError, RaftError, RemoteError, Unreachable};
@@ -27,7 +27,7 @@ use tracing::{info, warn};
 use super::append;
 use super::followers::{Follower, Followers};
 use crate::raft::storage::store_id::StoreId;
-use crate::raft::types::{FORMAT, Member, Types};
+use crate::raft::types::{FORMAT, Member, Metrics, Types};
 
 /// The timeout of a request without entries, including a new connection.
 pub(crate) const REQUEST_TIMEOUT: Duration = CONNECT_TIMEOUT.saturating_add(Duration::from_secs(1));
@@ -52,6 +52,8 @@ pub(crate) struct Network {
     clients: Arc<Mutex<Clients>>,
     failing: Arc<Mutex<BTreeMap<u64, Failing>>>,
     followers: watch::Sender<Followers>,
+    /// Set once openraft runs.
+    metrics: Arc<OnceLock<watch::Receiver<Metrics>>>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -69,7 +71,19 @@ struct Failing {
 
 impl Network {
     pub fn new(own: Arc<StoreId>, wire: Arc<dyn Wire>) -> Self {
-        Self { own, wire, clients: Arc::default(), failing: Arc::default(), followers: watch::Sender::default() }
+        Self {
+            own,
+            wire,
+            clients: Arc::default(),
+            failing: Arc::default(),
+            followers: watch::Sender::default(),
+            metrics: Arc::default(),
+        }
+    }
+
+    /// Supplies the membership. No append request is sent before this call.
+    pub fn watch_metrics(&self, metrics: watch::Receiver<Metrics>) {
+        self.metrics.set(metrics).expect("a network belongs to one node");
     }
 
     pub fn target(&self, id: u64, member: &Member) -> Target {
@@ -157,7 +171,26 @@ impl Target {
         self.network.followers.borrow().get(&self.member)
     }
 
+    /// Whether the entry that added this peer is committed. Until then an election can drop that entry, so the peer
+    /// must stay empty: a controller with a log or a vote cannot be added again.
+    fn is_admitted(&self) -> bool {
+        if self.follower().has_acked() {
+            return true;
+        }
+        let Some(metrics) = self.network.metrics.get() else { return false };
+        let metrics = metrics.borrow();
+        let membership = metrics.membership_config.membership();
+        let is_member = membership.get_node(&self.id) == Some(&self.member);
+        let is_voter = membership.voter_ids().any(|voter| voter == self.id);
+        let is_committed = *metrics.membership_config.log_id() <= metrics.last_applied;
+        is_member && (is_voter || is_committed)
+    }
+
     pub async fn append(self, request: AppendEntriesRequest<Types>) -> RpcResult<AppendEntriesResponse<u64>> {
+        if !self.is_admitted() {
+            let status = Status::unavailable("its admission to the fleet is not committed yet");
+            return Err(RPCError::Unreachable(Unreachable::new(&status)));
+        }
         let sent_at = Instant::now();
         let rpc = if request.entries.is_empty() { Rpc::Heartbeat } else { Rpc::Append };
         if matches!(rpc, Rpc::Heartbeat) {
