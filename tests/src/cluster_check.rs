@@ -4,7 +4,7 @@ use serde_json::Value;
 
 use crate::admin::Admin;
 use crate::compare::{assert_equal_hashes, assert_nothing_lost};
-use crate::fleet::{PATIENCE, run_cli};
+use crate::fleet::{TIMEOUT, run_cli};
 use crate::kafka_cluster::shared;
 use crate::mirror::Mirror;
 use crate::produce::{NewRecord, Producer};
@@ -27,7 +27,7 @@ pub fn check(bootstrap: &str) -> Value {
 pub fn wait_until_removed(bootstrap: &str, report: &Value) {
     let topic = report["scratch_topic"].as_str().expect("a name");
     let admin = Admin::new(bootstrap);
-    wait::until_true("the scratch topic is gone", PATIENCE, || !admin.topics().contains_key(topic));
+    wait::until_true("the scratch topic is gone", TIMEOUT, || !admin.topics().contains_key(topic));
 }
 
 /// Asserts that these features do not hold, and that all others do.
@@ -53,7 +53,7 @@ pub fn assert_delivery_holds(report: &Value, target: &str, topic: &str) {
     let mirror = Mirror::new(source, target, topic, topic);
     for run in 1..=2 {
         append(run);
-        let (ended, _) = mirror.run_until_end(PATIENCE);
+        let (ended, _) = mirror.run_until_end(TIMEOUT);
         assert_eq!(ended.stderr().contains("delivery is at-least-once"), !is_exact, "{}", ended.tail());
     }
     assert_equal_hashes(&contents::hashes(source, topic), &contents::hashes(target, topic));
@@ -62,12 +62,12 @@ pub fn assert_delivery_holds(report: &Value, target: &str, topic: &str) {
     let admin = Admin::new(target);
     for run in 3..=4 {
         append(run);
-        wait::until_true("the records arrive", PATIENCE, || admin.offsets(topic, 0, true).1 >= run * RECORDS);
+        wait::until_true("the records arrive", TIMEOUT, || admin.offsets(topic, 0, true).1 >= run * RECORDS);
     }
     running.kill();
     assert!(Admin::new(source).committed(topic, topic)[&0].offset < 4 * RECORDS, "all records are committed");
     append(5);
-    mirror.run_until_end(PATIENCE);
+    mirror.run_until_end(TIMEOUT);
     let repeated = assert_nothing_lost(&contents::hashes(source, topic), &contents::hashes(target, topic));
     assert!(!is_exact || repeated.values().all(|records| *records == 0), "repeated records: {repeated:?}");
 }

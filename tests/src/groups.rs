@@ -6,7 +6,7 @@ use std::thread;
 
 use crate::admin::Admin;
 use crate::contents::{self, Record};
-use crate::fleet::{Fleet, PATIENCE};
+use crate::fleet::{Fleet, TIMEOUT};
 use crate::produce::{NewRecord, Producer};
 use crate::random::Random;
 use crate::wait;
@@ -42,7 +42,7 @@ pub fn next_record(records: &[Record], offset: i64) -> Option<Record> {
 /// Waits until the route reports that all groups are in this state.
 pub fn wait_for_state(fleet: &Fleet, groups: &[String], state: &str) {
     let mut last = serde_json::Value::Null;
-    let found = wait::until_or_none(PATIENCE, || {
+    let found = wait::until_or_none(TIMEOUT, || {
         last = serde_json::from_str(&fleet.cli(&["group", "list", "-o", "json"]).stdout).ok()?;
         let states: BTreeMap<&str, &str> =
             last.as_array()?.iter().filter_map(|row| Some((row["group"].as_str()?, row["state"].as_str()?))).collect();
@@ -75,7 +75,7 @@ pub fn wait_for_offsets(fleet: &Fleet, clusters: [&str; 2], topics: &[&str], gro
         };
         let from = at_source.committed(group, topic)[&partition].offset;
         let mut found = None;
-        let is_there = wait::until_or_none(PATIENCE, || {
+        let is_there = wait::until_or_none(TIMEOUT, || {
             found = at_target.committed(group, topic).get(&partition).map(|stored| stored.offset);
             (next(clusters[1], found?) == next(clusters[0], from)).then_some(())
         });

@@ -10,7 +10,7 @@ use rdkafka::{Message, Offset, TopicPartitionList};
 use serde_json::Value;
 
 use crate::admin::{self, Admin, CALL_DEADLINE};
-use crate::fleet::{Fleet, PATIENCE};
+use crate::fleet::{Fleet, TIMEOUT};
 use crate::kafka_cluster::KafkaCluster;
 use crate::produce::{NewRecord, Producer};
 use crate::{contents, kafka_tools, wait};
@@ -31,7 +31,7 @@ pub fn clean_markers(fleet: &Fleet, clusters: [&KafkaCluster; 2], topic: &str) {
     let source = clusters[0].bootstrap();
     let producer = Producer::new(source);
     let mut counts = [None; 2];
-    let cleaned = wait::until_or_none(PATIENCE, || {
+    let cleaned = wait::until_or_none(TIMEOUT, || {
         let key = format!("tick-{}", Admin::new(source).offsets(topic, 0, true).1);
         producer.send_all(topic, &[NewRecord::new(0, key, "")]);
         fleet.wait_until_caught_up(source, &[topic]);
@@ -65,7 +65,7 @@ fn control_batches(cluster: &KafkaCluster, topic: &str) -> Option<usize> {
 #[track_caller]
 pub fn wait_for_offsets(fleet: &Fleet, route: &str, topic: &str, state: &str) -> Value {
     let mut last = Value::Null;
-    let found = wait::until_or_none(PATIENCE, || {
+    let found = wait::until_or_none(TIMEOUT, || {
         last = fleet.json_or_none(&["topic", "describe", "--route", route, topic])?;
         let rows = last["assignments"].as_array()?;
         rows.first().filter(|_| rows.iter().all(|row| row["offsets"] == state)).cloned()

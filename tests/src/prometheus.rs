@@ -7,7 +7,7 @@ use std::process::Command;
 use serde_json::{Value, json};
 
 use crate::child::{self, Child};
-use crate::fleet::PATIENCE;
+use crate::fleet::TIMEOUT;
 use crate::probe::Probe;
 use crate::scratch::Scratch;
 use crate::wait;
@@ -52,9 +52,7 @@ impl Prometheus {
         command.arg("--storage.tsdb.path").arg(files.path().join("data"));
         command.args(["--web.listen-address", probe.address()]).stderr(files.log("prometheus.log"));
         let process = child::spawn(command).expect(MISSING);
-        wait::until_true("Prometheus is ready", PATIENCE, || {
-            probe.get("/-/ready").is_some_and(|(code, _)| code == 200)
-        });
+        wait::until_true("Prometheus is ready", TIMEOUT, || probe.get("/-/ready").is_some_and(|(code, _)| code == 200));
         Self { probe, _process: process, _files: files }
     }
 

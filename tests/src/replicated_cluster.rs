@@ -7,7 +7,7 @@ use std::thread;
 use serde_json::json;
 
 use crate::admin::{Admin, Replicas};
-use crate::fleet::PATIENCE;
+use crate::fleet::TIMEOUT;
 use crate::kafka_cluster::{KafkaCluster, Options};
 use crate::scratch::Scratch;
 use crate::{kafka_tools, wait};
@@ -78,7 +78,7 @@ impl ReplicatedCluster {
         // Each broker learns of a change on its own.
         for id in ids {
             let admin = Admin::new(self.broker(*id).bootstrap());
-            wait::until_true(&format!("the brokers {ids:?} are in sync"), PATIENCE, || {
+            wait::until_true(&format!("the brokers {ids:?} are in sync"), TIMEOUT, || {
                 admin.replicas().iter().all(|partition| partition.in_sync == ids && ids.contains(&partition.leader))
             });
         }

@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::Instant;
 
-use crate::fleet::{Fleet, Node, PATIENCE, Place, Table};
+use crate::fleet::{Fleet, Node, Place, TIMEOUT, Table};
 use crate::flow::{Flow, SILENCE_MAX};
 use crate::kafka_cluster::shared;
 use crate::load::usual_pace;
@@ -41,7 +41,7 @@ impl Rolling {
     #[track_caller]
     fn wait_until_spread(&self) -> Table {
         let rows = self.share * self.fleet.workers.len();
-        let table = self.fleet.wait_for_table("the partitions are evenly spread", PATIENCE, |table| {
+        let table = self.fleet.wait_for_table("the partitions are evenly spread", TIMEOUT, |table| {
             let table = table.of_route(ROUTE);
             table.is_copying(rows) && table.counts().values().all(|count| *count == self.share)
         });
@@ -60,7 +60,7 @@ impl Rolling {
         self.disturb(name, |fleet| {
             let nodes = fleet.controllers.iter_mut().chain(&mut fleet.workers);
             let node = nodes.into_iter().find(|node| node.name() == name).expect("a node with this name");
-            node.stop(PATIENCE);
+            node.stop(TIMEOUT);
             change(node);
             node.start();
             fleet.leader();

@@ -6,7 +6,7 @@ use std::time::Duration;
 use crate::admin::Admin;
 use crate::compare::{assert_equal_hashes, assert_nothing_lost};
 use crate::engine::Engine;
-use crate::fleet::{Fleet, PATIENCE};
+use crate::fleet::{Fleet, TIMEOUT};
 use crate::groups::{each, wait_for_offsets};
 use crate::kafka_cluster::shared;
 use crate::load::{Load, Pace, STEADY, fill};
@@ -99,7 +99,7 @@ impl Scene {
     pub fn wait_for_progress(&self) {
         let rows = self.routes.len() * PARTITIONS as usize;
         let before = self.fleet.wait_until_copying(rows);
-        self.fleet.wait_for_table("each partition stores a later offset", PATIENCE, |table| {
+        self.fleet.wait_for_table("each partition stores a later offset", TIMEOUT, |table| {
             table.is_copying(rows)
                 && table.rows.iter().all(|(place, row)| row.stored_offset > before.rows[place].next_offset)
         });
@@ -108,7 +108,7 @@ impl Scene {
     /// Waits until the offsets of all copied records are stored.
     #[track_caller]
     pub fn wait_until_stored(&self) {
-        self.fleet.wait_for_table("all offsets are stored", PATIENCE, |table| {
+        self.fleet.wait_for_table("all offsets are stored", TIMEOUT, |table| {
             table.rows.values().all(|row| row.stored_offset == row.next_offset)
         });
     }

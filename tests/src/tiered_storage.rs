@@ -4,7 +4,7 @@ use std::fs;
 use std::path::Path;
 
 use crate::admin::Admin;
-use crate::fleet::PATIENCE;
+use crate::fleet::TIMEOUT;
 use crate::jars::Jars;
 use crate::kafka_cluster::{KafkaCluster, Options};
 use crate::scratch::Scratch;
@@ -106,7 +106,7 @@ impl TieredCluster {
     /// Waits until all but the newest records of a topic are only in the store.
     pub fn wait_until_moved(&self, topic: &str) {
         let is_moved = || self.kafka.stored_bytes(topic, 0) <= SEGMENT_BYTES;
-        wait::until_true(&format!("topic {topic} is in tiered storage"), PATIENCE, is_moved);
+        wait::until_true(&format!("topic {topic} is in tiered storage"), TIMEOUT, is_moved);
     }
 
     pub fn set(&self, store: Store) {

@@ -23,7 +23,7 @@ impl Service {
             None => SocketAddr::from_pathname(socket_name),
         };
         let socket = UnixDatagram::bind_addr(&address.expect("an address")).expect("bound");
-        socket.set_read_timeout(Some(PATIENCE)).expect("set");
+        socket.set_read_timeout(Some(TIMEOUT)).expect("set");
         let log = tempfile::tempdir().expect("a directory");
         command.stderr(File::create(log.path().join("stderr")).expect("created")).env_remove("RUST_LOG");
         Self { process: Process(command.env("NOTIFY_SOCKET", socket_name).spawn().expect("runs")), socket, log }

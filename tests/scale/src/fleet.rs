@@ -19,7 +19,7 @@ use crate::session::Session;
 use crate::shape::Shape;
 
 /// Longest time to wait for any condition.
-const PATIENCE: Duration = Duration::from_secs(180);
+const TIMEOUT: Duration = Duration::from_secs(180);
 /// Interval between two checks of a condition; this limits the precision of the times.
 const LOOK_EVERY: Duration = Duration::from_millis(2);
 /// Interval between two memory samples. Short, because a pass over the table allocates memory only briefly.
@@ -257,7 +257,7 @@ impl Fleet {
             if controllers.iter().any(|found| is_back(&found)) {
                 return Ok(begin.elapsed() - kafka);
             }
-            ensure!(begin.elapsed() < PATIENCE, "controller {wanted} has not caught up");
+            ensure!(begin.elapsed() < TIMEOUT, "controller {wanted} has not caught up");
             sleep(LOOK_EVERY).await;
         }
     }
@@ -323,9 +323,9 @@ impl Fleet {
     async fn until(&self, what: &str, is_so: impl Fn(&[Session]) -> bool) -> Result<Instant> {
         let begin = Instant::now();
         while !is_so(&self.sessions) {
-            if begin.elapsed() > PATIENCE {
+            if begin.elapsed() > TIMEOUT {
                 let granted: usize = self.sessions.iter().map(Session::granted).sum();
-                bail!("condition not met within {PATIENCE:?}: {what}; {granted} partitions are granted");
+                bail!("condition not met within {TIMEOUT:?}: {what}; {granted} partitions are granted");
             }
             sleep(LOOK_EVERY).await;
         }

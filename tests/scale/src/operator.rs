@@ -12,7 +12,7 @@ use tonic::{Code, Request, Status};
 use crate::shape;
 
 /// Longest time to wait for an answer of the fleet.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 /// Timeout of one call.
 const CALL_MAX: Duration = Duration::from_secs(10);
 
@@ -93,7 +93,7 @@ impl Operator {
                     Err(status) => bail!("{address}: {}", status.message()),
                 }
             }
-            if begin.elapsed() > PATIENCE {
+            if begin.elapsed() > TIMEOUT {
                 return Err(last.context("no controllers")?).context("no controller answers as the leader");
             }
             sleep(Duration::from_millis(50)).await;

@@ -34,7 +34,7 @@ use crate::kafka_cluster::KafkaCluster;
 use relay::Relay;
 
 /// Longest time for any action of a healthy fleet on a busy machine.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Controllers and workers; all are killed when dropped.
 #[derive(Debug)]

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use serde_json::Value;
 
-use super::{Fleet, PATIENCE, Place, Table};
+use super::{Fleet, Place, TIMEOUT, Table};
 use crate::admin::Admin;
 use crate::wait;
 
@@ -13,8 +13,8 @@ impl Fleet {
     /// Waits until a controller leads, and returns its index in [`Fleet::controllers`].
     #[track_caller]
     pub fn leader(&self) -> usize {
-        let found = wait::until_or_none(PATIENCE, || self.leader_now());
-        found.unwrap_or_else(|| panic!("no leader after {PATIENCE:?}\n{}", self.tail()))
+        let found = wait::until_or_none(TIMEOUT, || self.leader_now());
+        found.unwrap_or_else(|| panic!("no leader after {TIMEOUT:?}\n{}", self.tail()))
     }
 
     /// The index of the current leader.
@@ -46,7 +46,7 @@ impl Fleet {
     /// Waits until the table has this many rows and all of them are being copied.
     #[track_caller]
     pub fn wait_until_copying(&self, rows: usize) -> Table {
-        self.wait_for_table(&format!("{rows} partitions are copied"), PATIENCE, |table| table.is_copying(rows))
+        self.wait_for_table(&format!("{rows} partitions are copied"), TIMEOUT, |table| table.is_copying(rows))
     }
 
     /// Waits until the workers with partitions have exactly these numbers of rows.
@@ -54,7 +54,7 @@ impl Fleet {
     pub fn wait_for_counts(&self, counts: &[(&str, usize)]) -> Table {
         let wanted: BTreeMap<String, usize> = counts.iter().map(|(id, count)| ((*id).to_owned(), *count)).collect();
         let rows = wanted.values().sum();
-        self.wait_for_table(&format!("rows are spread as {wanted:?}"), PATIENCE, |table| {
+        self.wait_for_table(&format!("rows are spread as {wanted:?}"), TIMEOUT, |table| {
             table.counts() == wanted && table.is_copying(rows)
         })
     }
@@ -63,33 +63,33 @@ impl Fleet {
     #[track_caller]
     pub fn wait_for_worker(&self, id: &str, state: &str) {
         let mut last = Value::Null;
-        let found = wait::until_or_none(PATIENCE, || {
+        let found = wait::until_or_none(TIMEOUT, || {
             last = self.json_or_none(&["worker", "list"])?;
             let is_wanted = |worker: &Value| worker["id"] == id && worker["state"] == state;
             last.as_array()?.iter().any(is_wanted).then_some(())
         });
-        assert!(found.is_some(), "worker {id} is not {state} after {PATIENCE:?}: {last}\n{}", self.tail());
+        assert!(found.is_some(), "worker {id} is not {state} after {TIMEOUT:?}: {last}\n{}", self.tail());
     }
 
     /// Waits until all controllers have applied the same log index, and returns it.
     #[track_caller]
     pub fn wait_until_alike(&self) -> u64 {
         let mut last = Value::Null;
-        let found = wait::until_or_none(PATIENCE, || {
+        let found = wait::until_or_none(TIMEOUT, || {
             last = self.json_or_none(&["controller", "list"])?;
             let nodes = last.as_array()?;
             let first = nodes.first()?["applied"].as_u64()?;
             let all = nodes.len() == self.controllers.len() && nodes.iter().all(|node| node["applied"] == first);
             (all && nodes.iter().all(|node| node["role"] != "unreachable")).then_some(first)
         });
-        found.unwrap_or_else(|| panic!("controllers differ after {PATIENCE:?}: {last}\n{}", self.tail()))
+        found.unwrap_or_else(|| panic!("controllers differ after {TIMEOUT:?}: {last}\n{}", self.tail()))
     }
 
     /// Waits until a topic is in this state, and has this reason if one is given.
     #[track_caller]
     pub fn wait_for_topic(&self, route: &str, topic: &str, state: &str, reason: Option<&str>) -> Value {
         let mut last = Value::Null;
-        let found = wait::until_or_none(PATIENCE, || {
+        let found = wait::until_or_none(TIMEOUT, || {
             last = self.json_or_none(&["topic", "list"])?;
             let own = |found: &&Value| found["route"] == route && found["topic"] == topic;
             let row = last.as_array()?.iter().find(own)?;
@@ -103,7 +103,7 @@ impl Fleet {
     #[track_caller]
     pub fn wait_until_caught_up(&self, source: &str, topics: &[&str]) {
         let ends: BTreeMap<Place, i64> = Admin::new(source).ends(topics);
-        self.wait_for_table("all records of the source are copied", PATIENCE, |table| {
+        self.wait_for_table("all records of the source are copied", TIMEOUT, |table| {
             ends.iter().all(|(place, end)| {
                 table.rows.get(place).and_then(|row| row.next_offset).is_some_and(|next| next >= *end)
             })

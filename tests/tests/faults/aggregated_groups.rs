@@ -1,7 +1,7 @@
 //! In a partition that two routes write, a group skips no unread record of either source.
 
 use replisome_tests::admin::Admin;
-use replisome_tests::fleet::{Fleet, PATIENCE};
+use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::groups::records;
 use replisome_tests::kafka_cluster::{shared, shared_with_users};
 use replisome_tests::produce::Producer;
@@ -17,7 +17,7 @@ const BILL: &str = "tolls-bill";
 #[track_caller]
 fn wait_for(fleet: &Fleet, group: &str, state: &str, offset: i64) -> Value {
     let mut last = Value::Null;
-    let found = wait::until_or_none(PATIENCE, || {
+    let found = wait::until_or_none(TIMEOUT, || {
         last = fleet.json_or_none(&["group", "describe", "--route", "from-north", group])?;
         (last["state"] == state && last["offsets"][0]["stored_offset"] == offset).then_some(())
     });
@@ -97,7 +97,7 @@ fn a_group_continues_at_the_first_unread_record_of_any_source() {
     // The unread copies of a switched route still count.
     fleet.ok(&["route", "switch", "from-west", "--now"]);
     at_north.commit(BILL, TOPIC, 0, 95, "");
-    wait::until_true("the new offset is synced", PATIENCE, || {
+    wait::until_true("the new offset is synced", TIMEOUT, || {
         wait_for(&fleet, BILL, "synced", 50)["offsets"][0]["source_offset"] == 95
     });
     let removed = fleet.cli(&["route", "remove", "from-west"]);

@@ -3,7 +3,7 @@
 use replisome_tests::admin::Admin;
 use replisome_tests::child::Signal;
 use replisome_tests::cluster_check::{assert_lacks, check, wait_until_removed};
-use replisome_tests::fleet::{Fleet, PATIENCE, run_cli};
+use replisome_tests::fleet::{Fleet, TIMEOUT, run_cli};
 use replisome_tests::kafka_cluster::{shared, shared_with_users};
 use replisome_tests::kafka_tools::acls;
 use replisome_tests::process::Replisome;
@@ -36,9 +36,9 @@ fn an_interrupted_check_deletes_its_topic_and_promises_nothing() {
         Replisome::start(["cluster", "check", "--bootstrap", proxy.bootstrap(), "--topic-prefix=stopped-", "-ojson"]);
     let admin = Admin::new(target);
     let exists = || admin.topics().keys().any(|topic| topic.starts_with("stopped-replisome-check-"));
-    wait::until_true("the scratch topic exists", PATIENCE, exists);
+    wait::until_true("the scratch topic exists", TIMEOUT, exists);
     running.signal(Signal::Interrupt);
-    running.wait_for_code(5, PATIENCE);
+    running.wait_for_code(5, TIMEOUT);
     let report: serde_json::Value = serde_json::from_str(&running.stdout()).expect("JSON");
     assert!(report["delivery"].is_null(), "{report:#}");
     wait_until_removed(target, &report);

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use replisome_tests::admin::Admin;
 use replisome_tests::browser::Browser;
-use replisome_tests::fleet::{Certificates, Fleet, PATIENCE};
+use replisome_tests::fleet::{Certificates, Fleet, TIMEOUT};
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::process::Replisome;
 use replisome_tests::{http, load, wait};
@@ -23,7 +23,7 @@ impl Console {
     fn start(fleet: &Fleet, flags: &[&str]) -> Self {
         let mut process =
             Replisome::start([&["console", "--controllers", &fleet.addresses().join(",")], flags].concat());
-        process.wait_for_output("open this URL", PATIENCE);
+        process.wait_for_output("open this URL", TIMEOUT);
         Self { url: process.stdout().trim().to_owned(), process }
     }
 
@@ -90,7 +90,7 @@ fn the_map_shows_the_partitions_of_a_killed_worker_move_and_a_group_name_stays_t
     browser.evaluate("window.isSamePage = true");
     fleet.worker("w1").kill();
     let moved = vec![("w2".to_owned(), colours["w2"].clone()); PARTITIONS];
-    wait::until_true("all cells have the colour of w2", PATIENCE, || cells(&browser) == moved);
+    wait::until_true("all cells have the colour of w2", TIMEOUT, || cells(&browser) == moved);
     assert_eq!(browser.evaluate("window.isSamePage"), true);
     assert_eq!(browser.errors(), Vec::<Value>::new());
 
@@ -98,7 +98,7 @@ fn the_map_shows_the_partitions_of_a_killed_worker_move_and_a_group_name_stays_t
     browser.wait_for("h1", &["No controller answers"]);
     fleet.start_controllers();
     browser.wait_for("h1", &["console-map"]);
-    assert_eq!(console.process.stop(PATIENCE).code, Some(0));
+    assert_eq!(console.process.stop(TIMEOUT).code, Some(0));
     browser.wait_for("#offline:not([hidden])", &["The console does not answer. This page is out of date."]);
 }
 

@@ -7,7 +7,7 @@ use std::thread::JoinHandle;
 use std::time::Duration;
 
 use replisome_tests::fleet::wire::Operator;
-use replisome_tests::fleet::{Fleet, Output, PATIENCE, Table, run_cli};
+use replisome_tests::fleet::{Fleet, Output, TIMEOUT, Table, run_cli};
 use replisome_tests::flow::Flow;
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::load::usual_pace;
@@ -52,7 +52,7 @@ impl Scene {
     fn wait_for_word(&self, id: usize, word: &str) {
         let node = &self.fleet.controllers[id - 1];
         let said = || node.probe().get("/readyz").filter(|(_, text)| text.contains(word));
-        wait::until(&format!("controller {id} says {word:?}"), PATIENCE, said);
+        wait::until(&format!("controller {id} says {word:?}"), TIMEOUT, said);
     }
 
     /// Starts a command that adds or removes a controller, so that the test can inject a fault while it runs.
@@ -67,7 +67,7 @@ impl Scene {
     #[track_caller]
     fn fulfil(&self, command: &[&str]) {
         let mut last = None;
-        let done = wait::until_or_none(PATIENCE, || {
+        let done = wait::until_or_none(TIMEOUT, || {
             let output = self.fleet.cli(&[&["controller"], command].concat());
             let is_done = output.code == 0 || (command[0] == "remove" && output.code == 3);
             last = Some(output);
@@ -166,7 +166,7 @@ fn a_fleet_grows_from_one_to_five_and_shrinks_to_three_under_kills_and_nothing_m
         assert_eq!(scene.voters(), left);
         for id in [first, second] {
             scene.wait_for_word(id, "was removed from the fleet");
-            let exit = scene.fleet.controllers[id - 1].stop(PATIENCE);
+            let exit = scene.fleet.controllers[id - 1].stop(TIMEOUT);
             assert_eq!(exit.code, Some(0), "{exit:?}");
         }
         scene.fleet.ok(&["topic", "add", "--route", route, "the-last"]);
@@ -185,7 +185,7 @@ fn a_fleet_grows_from_one_to_five_and_shrinks_to_three_under_kills_and_nothing_m
 fn a_fleet_accepts_changes_during_a_rolling_restart_and_nothing_moves() {
     let mut scene = Scene::new("controllers-rolling", 3);
     for round in 0..3 {
-        let exit = scene.fleet.controllers[round].stop(PATIENCE);
+        let exit = scene.fleet.controllers[round].stop(TIMEOUT);
         assert_eq!(exit.code, Some(0), "{exit:?}");
         let added = scene.fleet.ok(&["topic", "add", "--route", scene.route, &format!("round-{round}")]);
         scene.fleet.controllers[round].start();
@@ -210,7 +210,7 @@ fn a_restored_fleet_continues_from_its_backup_and_fences_its_old_controllers() {
     scene.fleet.ok(&["controller", "backup", &file]);
     // A newer incarnation of the route is copied now. The backup does not contain it.
     scene.fleet.ok(&["route", "remove", route, "--keep-offsets"]);
-    wait::until_true("the route is gone", PATIENCE, || scene.fleet.json(&["route", "list"]) == serde_json::json!([]));
+    wait::until_true("the route is gone", TIMEOUT, || scene.fleet.json(&["route", "list"]) == serde_json::json!([]));
     let include = ["--source", "west", "--target", "east", "--include", route, "--continue"];
     scene.fleet.ok(&[&["route", "add", route], &include[..]].concat());
     scene.fleet.wait_until_copying(ROWS);
@@ -283,7 +283,7 @@ fn workers_ignore_a_new_fleet_at_the_same_addresses_until_their_own_is_restored(
     }
     scene.fleet.leader();
     let told = format!("worker w1 and 1 more belong to fleet {lost}");
-    wait::until_true("the new fleet reports the workers of the old one", PATIENCE, || {
+    wait::until_true("the new fleet reports the workers of the old one", TIMEOUT, || {
         let status = scene.fleet.json_or_none(&["status"]).unwrap_or_default();
         status["fleet"].as_str().is_some_and(|here| here != lost) && status["problems"].to_string().contains(&told)
     });
@@ -320,7 +320,7 @@ fn missing_certificates_are_a_problem_of_their_cluster_only() {
             let mut problems = problems.filter(|problem| problem.contains(subject));
             problems.any(|problem| problem.contains("/no/such.pem") && problem.contains("No such file")).then_some(())
         };
-        wait::until(&format!("status names the file of {subject}"), PATIENCE, is_named);
+        wait::until(&format!("status names the file of {subject}"), TIMEOUT, is_named);
     };
     wait_for_problem(&fleet, "cluster east");
     fleet.ok(&["route", "add", "lost", "--source", "west", "--target", "east", "--include", ".*"]);

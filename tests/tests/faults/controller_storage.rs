@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::{Duration, Instant};
 
 use replisome_tests::fleet::wire::Operator;
-use replisome_tests::fleet::{Fleet, Node, PATIENCE, run_cli};
+use replisome_tests::fleet::{Fleet, Node, TIMEOUT, run_cli};
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::process::is_full;
 use replisome_tests::random::Random;
@@ -45,7 +45,7 @@ fn acknowledged_changes_survive_the_death_of_all_controllers_and_the_first_read_
             // A writer that has added a second topic has the acknowledgement of its first.
             let mut reader = Operator::new(addresses.clone());
             let prefix = format!("t-{round}-");
-            wait::until_or_none(PATIENCE, || {
+            wait::until_or_none(TIMEOUT, || {
                 let added = reader.topics(ROUTE).ok()?.iter().filter(|topic| topic.starts_with(&prefix)).count();
                 (added > writers.len()).then_some(())
             });
@@ -55,13 +55,13 @@ fn acknowledged_changes_survive_the_death_of_all_controllers_and_the_first_read_
             writers.into_iter().flat_map(|writer| writer.join().expect("the writer ends")).collect::<Vec<_>>()
         });
         let count = written.len();
-        assert!(count > 0, "nothing was acknowledged within {PATIENCE:?}\n{}", fleet.tail());
+        assert!(count > 0, "nothing was acknowledged within {TIMEOUT:?}\n{}", fleet.tail());
         acknowledged.extend(written);
         let started = Instant::now();
         fleet.start_controllers();
         let mut operator = Operator::new(addresses);
         let found: BTreeSet<String> =
-            wait::until("a controller answers", PATIENCE, || operator.topics(ROUTE).ok()).into_iter().collect();
+            wait::until("a controller answers", TIMEOUT, || operator.topics(ROUTE).ok()).into_iter().collect();
         let answered = started.elapsed();
         let lost: Vec<&String> = acknowledged.difference(&found).collect();
         eprintln!(
@@ -160,7 +160,7 @@ fn topics_or_refusal(fleet: &mut Fleet) -> Result<BTreeSet<String>, String> {
     let mut operator = Operator::new(fleet.addresses());
     let node = &mut fleet.controllers[0];
     node.start();
-    let started = wait::until("the controller answers or ends", PATIENCE, || match node.process().try_wait() {
+    let started = wait::until("the controller answers or ends", TIMEOUT, || match node.process().try_wait() {
         Some(exit) => Some(Err((exit, node.process().stderr()))),
         None => operator.topics(ROUTE).ok().map(Ok),
     });

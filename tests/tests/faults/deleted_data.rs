@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 
 use replisome_tests::admin::Admin;
-use replisome_tests::fleet::{Fleet, PATIENCE};
+use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::mirror::Mirror;
 use replisome_tests::produce::{NewRecord, Producer};
@@ -37,7 +37,7 @@ fn add_route(fleet: &Fleet, topic: &str, flags: &[&str]) {
 /// Closes segments until each topic has one record for each key, and no tombstone.
 fn clean(bootstrap: &str, topics: &[&str]) {
     let producer = Producer::new(bootstrap);
-    wait::until_true("the cleaner has removed the tombstones", PATIENCE, || {
+    wait::until_true("the cleaner has removed the tombstones", TIMEOUT, || {
         for topic in topics {
             producer.send_all(topic, &[NewRecord::new(0, "roll", "")]);
         }
@@ -53,7 +53,7 @@ fn clean(bootstrap: &str, topics: &[&str]) {
 /// Waits until exactly these routes have a problem with this text.
 #[track_caller]
 fn wait_for_problems(fleet: &Fleet, text: &str, routes: &[&str]) {
-    let found = wait::until_or_none(PATIENCE, || {
+    let found = wait::until_or_none(TIMEOUT, || {
         let status: serde_json::Value = serde_json::from_str(&fleet.cli(&["status", "-o", "json"]).stdout).ok()?;
         let problems = status["problems"].as_array()?.iter().filter_map(|problem| problem["what"].as_str());
         let subjects = problems.filter(|what| what.contains(text)).filter_map(|what| what.split([' ', ':']).nth(1));
@@ -110,7 +110,7 @@ fn records_that_only_the_target_has_deleted_are_counted_and_stop_a_switch() {
     }
     let refused = fleet.cli(&["route", "switch", "trimmed-plain"]);
     refused.expect(4, &[deleted]);
-    wait::until_true("retention has deleted the copies", PATIENCE, || target.offsets(expired, 0, false).0 == 100);
+    wait::until_true("retention has deleted the copies", TIMEOUT, || target.offsets(expired, 0, false).0 == 100);
     let tried = fleet.ok(&["route", "switch", expired, "--dry-run"]);
     assert!(tried.stdout.contains("100 records that the source still has, because its retention"), "{tried}");
     eprintln!("{refused}\n{tried}");
@@ -131,7 +131,7 @@ fn missed_tombstones_are_a_problem_until_they_are_repaired() {
         add_route(&fleet, topic, flags);
     }
     fleet.wait_until_caught_up(west.bootstrap(), &topics);
-    fleet.workers[0].stop(PATIENCE);
+    fleet.workers[0].stop(TIMEOUT);
     producer.send_all(updated, &[values(0..30, "second"), values(0..30, "third")].concat());
     producer.send_all(rewritten, &tombstones(0..30));
     producer.send_all(recopied, &tombstones(0..30));
@@ -181,7 +181,7 @@ fn missed_tombstones_are_a_problem_until_they_are_repaired() {
     fleet.ok(&["topic", "resume", "--route", recopied, recopied, "--from-start"]);
     wait_for_problems(&fleet, "tombstones", &[]);
     for topic in [rewritten, recopied] {
-        wait::until_true("both tables are equal", PATIENCE, || {
+        wait::until_true("both tables are equal", TIMEOUT, || {
             fleet.json_or_none(&["verify", "--route", topic]).is_some_and(|report| report["equal_keys"] == 71)
         });
     }
@@ -197,18 +197,18 @@ fn a_mirror_and_a_reverse_route_notice_missed_tombstones() {
         producer.send_all(topic, &values(0..100, "first"));
     }
     let mirror = Mirror::new(west.bootstrap(), east.bootstrap(), mirrored, mirrored);
-    mirror.run_until_end(PATIENCE);
+    mirror.run_until_end(TIMEOUT);
     producer.send_all(mirrored, &tombstones(0..30));
     clean(west.bootstrap(), &[mirrored]);
     let mut second = mirror.flags(["--until-end"]).start();
-    second.wait_for_code(1, PATIENCE);
+    second.wait_for_code(1, TIMEOUT);
     assert!(second.stderr().contains(STALE), "{}", second.tail());
     eprintln!("{}", second.tail());
 
     let mut fleet = Fleet::start(1, 1);
     add_route(&fleet, returned, &[]);
     fleet.wait_until_caught_up(west.bootstrap(), &[returned]);
-    fleet.workers[0].stop(PATIENCE);
+    fleet.workers[0].stop(TIMEOUT);
     // The new source never has these keys, and has not deleted them.
     producer.send_all(returned, &values(100..105, "stranded"));
     fleet.ok(&["route", "switch", returned, "--now"]);
@@ -246,14 +246,14 @@ fn verify_of_one_route_into_a_shared_topic_finds_only_its_own_differences() {
 
     for (topic, kind) in [("pooled-log-b", "missing"), ("pooled-table-b", "changed")] {
         fleet.ok(&["route", "pause", topic]);
-        wait::until_true("no worker has the partition", PATIENCE, || {
+        wait::until_true("no worker has the partition", TIMEOUT, || {
             fleet.json(&["assignment", "list", "--route", topic])[0]["state"] == "paused"
         });
         // An operator lets the route skip a record.
         producer.send_all(topic, &values(150..151, "never copied"));
         let route = fleet.json(&["route", "describe", topic]);
         source.commit(route["group"].as_str().expect("a name"), topic, 0, 101, "");
-        let output = wait::until("the skipped record counts as copied", PATIENCE, || {
+        let output = wait::until("the skipped record counts as copied", TIMEOUT, || {
             Some(fleet.cli(&["verify", "--route", topic, "-o", "json"])).filter(|output| output.json()["lag"] == 0)
         });
         output.expect(1, &["differ in 1 place"]);

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use replisome_tests::admin::Admin;
 use replisome_tests::compare::assert_equal;
-use replisome_tests::fleet::{Fleet, PATIENCE};
+use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::groups::wait_for_state;
 use replisome_tests::kafka_cluster::{KafkaCluster, Options};
 use replisome_tests::load::fill;
@@ -63,13 +63,13 @@ impl Operator {
         for controller in &mut self.fleet.controllers[..2] {
             controller.kill();
         }
-        wait::until_true("no controller leads", PATIENCE, || self.fleet.leader_now().is_none());
+        wait::until_true("no controller leads", TIMEOUT, || self.fleet.leader_now().is_none());
     }
 
     fn restores_the_controllers(&mut self) {
         self.manual.run("controller backup");
         let survivor = &mut self.fleet.controllers[2];
-        survivor.stop(PATIENCE);
+        survivor.stop(TIMEOUT);
         survivor.wipe();
         fs::copy(survivor.config(), self.manual.directory().join("controller.toml")).expect("copy its configuration");
         self.manual.run("controller restore");
@@ -78,7 +78,7 @@ impl Operator {
         let replacement = &mut self.fleet.controllers[0];
         replacement.wipe();
         replacement.start();
-        replacement.process().wait_for_output("opened the data directory", PATIENCE);
+        replacement.process().wait_for_output("opened the data directory", TIMEOUT);
         self.manual.run("controller add");
     }
 
@@ -104,7 +104,7 @@ impl Operator {
 
         // A forgotten producer leaves something to dismiss.
         let west = Admin::new(self.west.bootstrap());
-        wait::until_true("west has the records of east", PATIENCE, || west.offsets("orders", 0, false).1 == 1_350);
+        wait::until_true("west has the records of east", TIMEOUT, || west.offsets("orders", 0, false).1 == 1_350);
         fill(self.west.bootstrap(), "orders", 1, 5, 0);
         self.manual.run("route recover west-east --dismiss");
     }
@@ -121,7 +121,7 @@ impl Operator {
 
     #[track_caller]
     fn wait_for_problem(&self, text: &str) {
-        wait::until_true(&format!("`status` has a problem with {text:?}"), PATIENCE, || {
+        wait::until_true(&format!("`status` has a problem with {text:?}"), TIMEOUT, || {
             self.fleet.json(&["status"])["problems"].to_string().contains(text)
         });
     }

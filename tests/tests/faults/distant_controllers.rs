@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::time::{Duration, Instant};
 
 use replisome_tests::fleet::wire::Operator;
-use replisome_tests::fleet::{Certificates, Fleet, Link, Node, Output, PATIENCE};
+use replisome_tests::fleet::{Certificates, Fleet, Link, Node, Output, TIMEOUT};
 use replisome_tests::wait;
 use serde_json::Value;
 
@@ -58,7 +58,7 @@ fn distant_controllers_catch_up_by_log_and_by_snapshot_timed() {
     let change = fleet.ok(&["rebalance", "unfreeze", "--timeout", "40s"]);
     time_limit::check("the next change after an election with a full log", change.took, Duration::from_secs(12));
     add_clusters(&fleet, 32..40);
-    wait::until_true("the leader has a snapshot", PATIENCE, || has_snapshot(&fleet.controllers[fleet.leader()]));
+    wait::until_true("the leader has a snapshot", TIMEOUT, || has_snapshot(&fleet.controllers[fleet.leader()]));
     time_limit::check("catch up 10 MB of snapshot and log", catch_up(&mut fleet, absent), Duration::from_secs(35));
 
     // The snapshot takes longer than the command's timeout.
@@ -77,7 +77,7 @@ fn catch_up(fleet: &mut Fleet, follower: usize) -> Duration {
     fleet.controllers[follower].start();
     let status = || fleet.cli(&["status", "-o", "json"]).stdout;
     let problem = format!("controller {} at {} {BEHIND}", follower + 1, fleet.relay_addresses()[follower]);
-    wait::until_true("status names the follower", PATIENCE, || status().contains(&problem));
+    wait::until_true("status names the follower", TIMEOUT, || status().contains(&problem));
     let term = controller(fleet, follower)["term"].as_u64().expect("a term");
     fleet.ok(&["rebalance", "freeze"]);
     fleet.wait_until_alike();
@@ -94,7 +94,7 @@ fn add_clusters(fleet: &Fleet, numbers: Range<usize>) {
     let properties = [("bootstrap.servers", "${env:NOT_SET_IN_THIS_TEST}"), ("client.id", &padding)];
     for number in numbers {
         let mut last = Ok(0);
-        wait::until_or_none(PATIENCE, || {
+        wait::until_or_none(TIMEOUT, || {
             last = operator.add_cluster(&format!("c{number}"), &properties);
             last.is_ok().then_some(())
         });
@@ -106,7 +106,7 @@ fn start_empty(fleet: &mut Fleet, index: usize) {
     let node = &mut fleet.controllers[index];
     node.wipe();
     node.start();
-    wait::until_true("it listens", PATIENCE, || std::net::TcpStream::connect(node.address()).is_ok());
+    wait::until_true("it listens", TIMEOUT, || std::net::TcpStream::connect(node.address()).is_ok());
 }
 
 fn make_distant(fleet: &Fleet) {

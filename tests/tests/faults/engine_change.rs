@@ -1,7 +1,7 @@
 //! A route changes its engine while it copies.
 
 use replisome_tests::admin::Admin;
-use replisome_tests::fleet::{Fleet, PATIENCE};
+use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::rolling::Rolling;
 use replisome_tests::wait;
@@ -15,7 +15,7 @@ fn a_route_changes_its_engine_in_both_directions_and_repeats_nothing() {
     for engine in ["records", "batches", "records", "batches"] {
         rolling.fleet.ok(&["route", "update", "rolling", "--engine", engine]);
         let end = source.offsets("engines", 0, false).1;
-        wait::until_true("the other engine has copied records", PATIENCE, || {
+        wait::until_true("the other engine has copied records", TIMEOUT, || {
             let stored = source.committed(group, "engines");
             // Only whole batches have a producer id.
             stored.values().all(|it| it.metadata.contains(" p=") == (engine == "batches"))

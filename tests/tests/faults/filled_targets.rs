@@ -3,7 +3,7 @@
 use replisome_tests::admin::Admin;
 use replisome_tests::compare::assert_equal;
 use replisome_tests::contents;
-use replisome_tests::fleet::{Fleet, PATIENCE};
+use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::groups::{records, write_ledger};
 use replisome_tests::identical::{EAGER, assert_identical, clean_markers, wait_for_offsets};
 use replisome_tests::kafka_cluster::{shared, shared_with_users};
@@ -75,7 +75,7 @@ fn copying_continues_after_the_first_half_of_a_request_with_markers_is_refused()
     write_ledger(west.bootstrap(), topic, 1);
     let proxy = Proxy::to(east.bootstrap());
     proxy.refuse_markers(|marker| (marker.count > 150 && marker.index < 100).then_some(NOT_LEADER_OR_FOLLOWER));
-    Mirror::new(west.bootstrap(), proxy.bootstrap(), topic, topic).flags(IDENTICAL).run_until_end(PATIENCE);
+    Mirror::new(west.bootstrap(), proxy.bootstrap(), topic, topic).flags(IDENTICAL).run_until_end(TIMEOUT);
     assert_eq!(assert_identical(west.bootstrap(), east.bootstrap(), topic), 7);
 }
 
@@ -93,7 +93,7 @@ fn a_target_without_markers_gets_all_records_and_no_advice_on_permissions() {
         (topic, mirror.flags(IDENTICAL).flags(["--until-end"]).start())
     });
     for (topic, mut mirror) in mirrors {
-        mirror.wait_for_code(1, PATIENCE);
+        mirror.wait_for_code(1, TIMEOUT);
         let output = mirror.stderr();
         assert!(output.contains("does not accept transaction markers") && !output.contains("grant Alter"), "{output}");
         assert_equal(&contents::read(west.bootstrap(), topic), &contents::read(east.bootstrap(), topic));

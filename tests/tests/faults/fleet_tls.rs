@@ -5,7 +5,7 @@ use std::io::{ErrorKind, Read, Write};
 use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
-use replisome_tests::fleet::{Certificates, Fleet, PATIENCE, run_cli};
+use replisome_tests::fleet::{Certificates, Fleet, TIMEOUT, run_cli};
 use replisome_tests::process;
 use replisome_tests::rolling::Rolling;
 use replisome_tests::scratch::Scratch;
@@ -43,7 +43,7 @@ fn a_fleet_moves_to_tls_and_renews_its_certificates_while_it_copies_timed() {
     rolling.disturb("the renewal", |fleet| {
         certificates.renew(&MEMBERS);
         let nodes = fleet.controllers.iter_mut().chain(&mut fleet.workers);
-        nodes.for_each(|node| node.process().wait_for_output("the certificates were replaced", PATIENCE));
+        nodes.for_each(|node| node.process().wait_for_output("the certificates were replaced", TIMEOUT));
     });
     rolling.judge();
 }
@@ -96,7 +96,7 @@ fn silent_and_oversized_clients_take_little_memory_and_others_are_served() {
     );
     assert!(more <= MEMORY_BYTES_MAX, "{more} bytes");
     for mut stream in [at_http, stalled, silent, oversized].into_iter().flatten() {
-        stream.set_read_timeout(Some(PATIENCE)).expect("a time limit");
+        stream.set_read_timeout(Some(TIMEOUT)).expect("a time limit");
         let ended = stream.read_to_end(&mut Vec::new());
         let is_late = ended.is_err_and(|error| matches!(error.kind(), ErrorKind::WouldBlock | ErrorKind::TimedOut));
         assert!(!is_late, "the controller does not close the connection");

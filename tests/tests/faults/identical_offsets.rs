@@ -8,7 +8,7 @@ use rdkafka::{Offset, TopicPartitionList};
 use replisome_tests::admin::{Admin, CALL_DEADLINE, client_config};
 use replisome_tests::child::Signal;
 use replisome_tests::compare::assert_equal;
-use replisome_tests::fleet::{Fleet, PATIENCE};
+use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::groups::{self, FROZEN, records, write_ledger};
 use replisome_tests::identical::{assert_identical, wait_for_offsets};
 use replisome_tests::kafka_cluster::{shared, shared_with_users};
@@ -38,10 +38,10 @@ fn a_foreign_record_is_reported_with_its_offset_and_groups_are_translated() {
 
     assert_eq!(wait_for_offsets(&fleet, "r", topic, "differ")["offsets_differ_from"], 100);
     assert!(fleet.cli(&["status"]).stdout.contains("from offset 100 on"));
-    wait::until_true("an event has the offset", PATIENCE, || {
+    wait::until_true("an event has the offset", TIMEOUT, || {
         fleet.ok(&["event", "list"]).stdout.contains("from offset 100 on")
     });
-    wait::until_true("the metric has the offset", PATIENCE, || {
+    wait::until_true("the metric has the offset", TIMEOUT, || {
         fleet.workers[0].probe().metric("replisome_partition_offsets_differ_from", topic, 0, "") == Some(100.0)
     });
     let found = fleet.cli(&["verify", "--route", "r", "-o", "json"]).json();
@@ -69,13 +69,13 @@ fn a_mirror_that_ends_with_other_offsets_fails_and_names_the_first_one() {
     let producer = Producer::new(west.bootstrap());
     producer.send_all(topic, &records("first", 10));
     let mirror = Mirror::new(west.bootstrap(), east.bootstrap(), topic, topic).flags(["--offsets", "identical"]);
-    mirror.run_until_end(PATIENCE);
+    mirror.run_until_end(TIMEOUT);
     Producer::new(east.bootstrap()).send_all(topic, &records("foreign", 1));
     producer.send_all(topic, &records("second", 3));
     // The second run has nothing to copy.
     for _ in 0..2 {
         let mut running = mirror.clone().flags(["--until-end"]).start();
-        running.wait_for_code(1, PATIENCE);
+        running.wait_for_code(1, TIMEOUT);
         assert!(running.stderr().contains(&format!("{topic}/0: from offset 10 on")), "{}", running.tail());
         assert_eq!(contents::read(east.bootstrap(), topic).len(), 14);
     }
@@ -109,7 +109,7 @@ fn a_compacted_topic_keeps_its_offsets_and_can_be_verified() {
     compacted_topic(west.bootstrap(), topic, 2, 50, 3);
     Admin::new(west.bootstrap()).replace_topic_configs(topic, &FROZEN);
     let mut seen = Vec::new();
-    wait::until_true("compaction has ended", PATIENCE, || {
+    wait::until_true("compaction has ended", TIMEOUT, || {
         std::mem::replace(&mut seen, contents::read(west.bootstrap(), topic)) == seen
     });
     let fleet = start(topic, 1, &[]);
@@ -150,7 +150,7 @@ fn the_plan_says_that_copies_without_the_option_have_other_offsets() {
     fleet.add_route("r", west, east, &["--include", topic]);
     fleet.wait_until_caught_up(west.bootstrap(), &[topic]);
     // The plan reads the stored offset, which follows the copies.
-    wait::until_true("the plan names the copies", PATIENCE, || {
+    wait::until_true("the plan names the copies", TIMEOUT, || {
         fleet.json(&["route", "plan", "r", "--offsets", "identical"]).to_string().contains("with other offsets")
     });
 }
@@ -203,7 +203,7 @@ fn a_missing_permission_is_named_and_loses_no_record() {
         "identical",
     ]);
     for (topic, remedy) in [(cut, "grant Delete"), (ledger, "grant Alter")] {
-        fleet.wait_for_table(remedy, PATIENCE, |table| {
+        fleet.wait_for_table(remedy, TIMEOUT, |table| {
             table.rows.get(&(topic.to_owned(), 0)).is_some_and(|row| row.reason.to_string().contains(remedy))
         });
     }

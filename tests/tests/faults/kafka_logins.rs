@@ -6,7 +6,7 @@ use std::time::Duration;
 use replisome_tests::admin::Admin;
 use replisome_tests::certificates::{Certificate, VALID};
 use replisome_tests::compare::assert_equal;
-use replisome_tests::fleet::{Fleet, PATIENCE};
+use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::identity_provider::IdentityProvider;
 use replisome_tests::kafka_cluster::{KafkaCluster, Options, shared};
 use replisome_tests::load::fill;
@@ -145,7 +145,7 @@ fn a_fleet_with_a_wrong_secret_says_so_asks_rarely_and_continues_when_it_is_corr
     fleet.ok(&add);
     fleet.ok(&["cluster", "add", "target", "--bootstrap", scene.target.bootstrap()]);
     fleet.ok(&["route", "add", "r", "--source", "source", "--target", "target", "--include", topic]);
-    wait::until_true("the status names the refusal", PATIENCE, || {
+    wait::until_true("the status names the refusal", TIMEOUT, || {
         fleet.ok(&["status"]).stdout.contains("invalid_client")
     });
     let asked = provider.requests();
@@ -203,7 +203,7 @@ fn a_target_gets_records_of_both_engines_after_its_password_is_corrected_and_aft
     set_password("canary-second");
     scene.files.write("writer.txt", "canary-second");
     let worker = fleet.worker("w1");
-    wait::until_true("both routes restart", PATIENCE, || worker.output().matches("were replaced").count() >= 2);
+    wait::until_true("both routes restart", TIMEOUT, || worker.output().matches("were replaced").count() >= 2);
     copy(&fleet);
     fleet.assert_absent(&[SECRET, "canary-second", "wrong-password"]);
 }

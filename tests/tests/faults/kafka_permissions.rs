@@ -5,7 +5,7 @@ use std::time::Duration;
 use replisome_tests::admin::Admin;
 use replisome_tests::compare::assert_equal;
 use replisome_tests::contents;
-use replisome_tests::fleet::{Certificates, Fleet, Node, PATIENCE};
+use replisome_tests::fleet::{Certificates, Fleet, Node, TIMEOUT};
 use replisome_tests::kafka_cluster::{KafkaCluster, Options};
 use replisome_tests::kafka_tools::acls;
 use replisome_tests::load::fill;
@@ -74,7 +74,7 @@ fn the_documented_permissions_suffice_and_the_password_is_nowhere() {
     }
     fleet.ok(&["route", "remove", "records"]);
     fleet.ok(&["route", "remove", "batches"]);
-    wait::until_true("their groups are gone", PATIENCE, || admin.groups().is_empty());
+    wait::until_true("their groups are gone", TIMEOUT, || admin.groups().is_empty());
 
     let module = "org.apache.kafka.common.security.plain.PlainLoginModule";
     let jaas = format!("{module} required username=\"{USER}\" password=\"{PASSWORD}\";");

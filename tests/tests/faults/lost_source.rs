@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use replisome_tests::admin::Admin;
-use replisome_tests::fleet::{Fleet, PATIENCE};
+use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::groups::{next_record, write_ledger};
 use replisome_tests::kafka_cluster::{KafkaCluster, Options, shared};
 use replisome_tests::load::fill;
@@ -41,14 +41,14 @@ fn a_new_leader_translates_offsets_and_reports_the_true_loss_timed() {
     let ledgers = ROUTES.map(|route| contents::read(west.bootstrap(), &format!("{route}-ledger")));
     // One route lags because of its pause, and the other one because of its worker.
     fleet.ok(&["route", "pause", "gone-any"]);
-    fleet.wait_for_table("the route has no worker", PATIENCE, |table| table.counts().values().sum::<usize>() == 2);
+    fleet.wait_for_table("the route has no worker", TIMEOUT, |table| table.counts().values().sum::<usize>() == 2);
     fleet.workers[0].kill();
     for route in ROUTES {
         fill(west.bootstrap(), &format!("{route}-cut"), 1, 250, 0);
     }
     if !time_limit::is_enforced() {
         let has_lag = |route: &&str| fleet.json(&["route", "describe", route])["lag"] == 250;
-        wait::until_true("a leader on a busy machine has read the source", PATIENCE, || ROUTES.iter().all(has_lag));
+        wait::until_true("a leader on a busy machine has read the source", TIMEOUT, || ROUTES.iter().all(has_lag));
     }
     wait::pass(LAST_WRITE_AGE);
     let leader = fleet.leader();

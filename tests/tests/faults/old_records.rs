@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use replisome_tests::admin::Admin;
-use replisome_tests::fleet::{Fleet, PATIENCE};
+use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::load::{millis_ago, numbered};
 use replisome_tests::produce::{NewRecord, Producer};
@@ -27,7 +27,7 @@ fn the_plan_suggests_an_expiry_only_where_one_helps() {
         let timestamp = Some(millis_ago(Duration::from_hours(hours)));
         Producer::new(source).send_all(topic, &vec![NewRecord { timestamp, ..numbered(0, 10) }; 50]);
         let flags = ["--source", "west", "--target", "east", "--include", topic, "--start", start];
-        let rows = wait::until("both clusters respond in time for the plan", PATIENCE, || {
+        let rows = wait::until("both clusters respond in time for the plan", TIMEOUT, || {
             let rows = fleet.json_or_none(&[&["route", "plan", "r"], &flags[..]].concat())?;
             (!rows.to_string().contains("old records may slow down")).then_some(rows)
         });

@@ -4,7 +4,7 @@ use std::net::TcpListener;
 
 use replisome_tests::admin::Admin;
 use replisome_tests::compare::assert_equal;
-use replisome_tests::fleet::{Fleet, PATIENCE};
+use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::kafka_cluster::{KafkaCluster, Options, shared};
 use replisome_tests::kafka_tools::{acls, configs};
 use replisome_tests::load::fill;
@@ -35,7 +35,7 @@ fn a_mirror_copies_whole_batches_unless_a_request_that_it_needs_is_missing() {
         ("versions-target", [&[], old], "the request Produce is needed in a version from 7 to 9"),
     ] {
         let [source, target] = limited(topic, versions);
-        let (mirror, _) = Mirror::new(source.bootstrap(), target.bootstrap(), topic, topic).run_until_end(PATIENCE);
+        let (mirror, _) = Mirror::new(source.bootstrap(), target.bootstrap(), topic, topic).run_until_end(TIMEOUT);
         assert!(mirror.stderr().contains(said), "{}", mirror.tail());
         assert_eq!(mirror.stderr().contains("the source has no leader epochs"), topic == "versions-few");
         assert_copied(topic);
@@ -58,7 +58,7 @@ fn a_fleet_copies_moves_groups_and_verifies_with_older_versions_behind_a_silent_
     assert!(reason.contains("both clusters support it; it is not known whether cluster east grants Read"), "{reason}");
     assert_copied(topic);
     let moved = || Admin::new(shared().1.bootstrap()).committed(topic, topic).get(&0).map(|found| found.offset);
-    wait::until_true("the group is at the target", PATIENCE, || moved() == Some(40));
+    wait::until_true("the group is at the target", TIMEOUT, || moved() == Some(40));
     fleet.ok(&["verify", "--route", "r"]);
 
     let way_out = "set compression.type on the target topics";
@@ -93,7 +93,7 @@ fn logins_are_renewed(strict: &KafkaCluster) {
     let running = mirror.start_with(&[("RUST_LOG", "replisome_kafka::wire=debug")]);
     for count in 1..=3 {
         fill(source, topic, 1, 1, 0);
-        wait::until_true("the record arrives", PATIENCE, || admin.offsets(topic, 0, true).1 == count);
+        wait::until_true("the record arrives", TIMEOUT, || admin.offsets(topic, 0, true).1 == count);
         // The login expires.
         wait::pass(std::time::Duration::from_millis(2_100));
     }
@@ -128,10 +128,10 @@ fn a_quota_is_named(strict: &KafkaCluster) {
     fleet.ok(&["cluster", "add", "west", "--bootstrap", strict.bootstrap(), "--property", "client.id=strict-quota"]);
     fleet.ok(&["cluster", "add", "east", "--bootstrap", target]);
     fleet.ok(&["route", "add", "r", "--source", "west", "--target", "east", "--include", topic]);
-    wait::until_true("the status names the quota", PATIENCE, || {
+    wait::until_true("the status names the quota", TIMEOUT, || {
         fleet.json(&["status"])["problems"].to_string().contains("consumer_byte_rate")
     });
-    wait::until_true("a metric names the quota", PATIENCE, || {
+    wait::until_true("a metric names the quota", TIMEOUT, || {
         fleet.workers[0].probe().metric("replisome_partition_throttled", topic, 0, "side=\"source\"") == Some(1.0)
     });
 }

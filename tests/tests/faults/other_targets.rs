@@ -14,7 +14,7 @@ use kafka::clients::KafkaClients;
 use replisome_tests::admin::Admin;
 use replisome_tests::cluster_check::{assert_delivery_holds, assert_lacks, check};
 use replisome_tests::compare::assert_equal_hashes;
-use replisome_tests::fleet::{Fleet, PATIENCE};
+use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::identical::assert_identical;
 use replisome_tests::kafka_cluster::{KafkaCluster, Options, shared};
 use replisome_tests::load::fill;
@@ -57,18 +57,18 @@ fn without_sequences_a_route_moves_groups_and_says_at_least_once_also_paused_aft
     let says_so = |fleet: &Fleet| {
         fleet.json_or_none(&["route", "list"]).is_some_and(|routes| routes[0]["delivery"] == "at-least-once")
     };
-    wait::until_true("the route says at-least-once", PATIENCE, || says_so(&fleet));
+    wait::until_true("the route says at-least-once", TIMEOUT, || says_so(&fleet));
     let admin = Admin::new(target);
     let moved =
-        wait::until("the group is at the target", PATIENCE, || Some(admin.committed(topic, topic).get(&0)?.offset));
+        wait::until("the group is at the target", TIMEOUT, || Some(admin.committed(topic, topic).get(&0)?.offset));
     assert!(moved <= 40, "the group skips records at {moved}");
-    wait::until_true("its offset is exact", PATIENCE, || admin.committed(topic, topic)[&0].offset == 40);
+    wait::until_true("its offset is exact", TIMEOUT, || admin.committed(topic, topic)[&0].offset == 40);
 
     fleet.ok(&["route", "pause", "r"]);
-    wait::until_true("it is released", PATIENCE, || fleet.json(&["assignment", "list"])[0]["state"] == "paused");
+    wait::until_true("it is released", TIMEOUT, || fleet.json(&["assignment", "list"])[0]["state"] == "paused");
     fleet.kill_controllers();
     fleet.start_controllers();
-    wait::until_true("the next leader says at-least-once", PATIENCE, || says_so(&fleet));
+    wait::until_true("the next leader says at-least-once", TIMEOUT, || says_so(&fleet));
     let why = "cluster east does not return the producer ids and sequences";
     for shown in [fleet.json(&["route", "describe", "r"]), fleet.json(&["status"])] {
         assert!(shown.to_string().contains(why), "{shown:#}");
@@ -108,7 +108,7 @@ fn records_and_fillers_get_a_codec_that_the_target_accepts() {
     Admin::new(source).create_topic(topic, 1, &[]);
     fill(source, topic, 1, 100, 10);
     Admin::new(source).delete_records(topic, 0, 60);
-    Mirror::new(source, proxy.bootstrap(), topic, topic).flags(["--offsets", "identical"]).run_until_end(PATIENCE);
+    Mirror::new(source, proxy.bootstrap(), topic, topic).flags(["--offsets", "identical"]).run_until_end(TIMEOUT);
     assert_eq!(assert_identical(source, target, topic), 40);
 }
 
@@ -135,9 +135,9 @@ fn no_batch_overtakes_a_refused_one_at_a_target_that_forgets_producers_early() {
     // The broker forgets the producer between the first batch and the next ones.
     proxy.delay(Duration::from_millis(50));
     let mirror = Mirror::new(source, proxy.bootstrap(), topic, topic);
-    mirror.run_until_end(PATIENCE);
+    mirror.run_until_end(TIMEOUT);
     fill(source, topic, 1, 10, 10);
-    mirror.run_until_end(PATIENCE);
+    mirror.run_until_end(TIMEOUT);
     assert!(has_refused.load(Ordering::Relaxed));
     assert_equal_hashes(&contents::hashes(source, topic), &contents::hashes(target.bootstrap(), topic));
 }
@@ -154,6 +154,6 @@ fn a_far_target_behind_a_near_proxy_counts_as_far() {
         KafkaClients.batch_client(&cluster, &cluster, SourceBounds { queued_bytes: 1 << 20 }).expect("a client");
     let partition = TopicPartition::new(TopicName::new(topic).expect("a name"), Partition(0));
     client.fetch(RequestId(1), Side::Target, &partition, FetchPosition { offset: 0, leader_epoch: None, or_end: true });
-    assert!(client.poll(PATIENCE).is_some());
+    assert!(client.poll(TIMEOUT).is_some());
     assert!(client.is_target_far());
 }

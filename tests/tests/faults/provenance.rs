@@ -5,7 +5,7 @@ use std::thread;
 
 use replisome_tests::admin::Admin;
 use replisome_tests::contents::{self, Record};
-use replisome_tests::fleet::{Fleet, PATIENCE};
+use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::kafka_cluster::{KafkaCluster, shared, shared_with_users};
 use replisome_tests::load::fill;
 use replisome_tests::process::is_full;
@@ -44,7 +44,7 @@ fn by_origin(name: &str, cluster: &KafkaCluster, topic: &str) -> BTreeMap<String
 
 /// Waits until each route has stored this offset for each partition.
 fn wait_until_read(fleet: &Fleet, end: usize) {
-    wait::until_true("each route has read all records", PATIENCE, || {
+    wait::until_true("each route has read all records", TIMEOUT, || {
         let rows = fleet.json(&["assignment", "list"]);
         rows.as_array().expect("a list").iter().all(|row| row["stored_offset"].as_u64() >= Some(end as u64))
     });
@@ -62,7 +62,7 @@ fn copy_everywhere(topic: &str, clusters: &Clusters<'_>, routes: &[&str]) -> Fle
     let per_round = records / KILLS;
     let wait_for = |count: usize| {
         let has_them = |admin: &Admin| admin.ends(&[topic]).values().sum::<i64>() >= count as i64;
-        wait::until_true(&format!("each cluster has {count} records"), PATIENCE, || admins.iter().all(has_them));
+        wait::until_true(&format!("each cluster has {count} records"), TIMEOUT, || admins.iter().all(has_them));
     };
     for round in 0..KILLS {
         thread::scope(|scope| {

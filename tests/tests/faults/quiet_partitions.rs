@@ -3,7 +3,7 @@
 use std::sync::mpsc::{Receiver, channel};
 
 use replisome_tests::admin::Admin;
-use replisome_tests::fleet::PATIENCE;
+use replisome_tests::fleet::TIMEOUT;
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::load::{Load, fill, numbered, usual_pace};
 use replisome_tests::mirror::Mirror;
@@ -32,7 +32,7 @@ fn watch(proxy: &Proxy, change: fn(i32, i32) -> (i32, i32)) -> Receiver<Fetch> {
 
 #[track_caller]
 fn wait_for(what: &str, fetches: &Receiver<Fetch>, is_wanted: fn(Fetch) -> bool) {
-    wait::until_true(what, PATIENCE, || fetches.try_iter().any(is_wanted));
+    wait::until_true(what, TIMEOUT, || fetches.try_iter().any(is_wanted));
 }
 
 #[test]
@@ -48,7 +48,7 @@ fn quiet_partitions_are_not_listed_and_get_all_records_whatever_happens_to_their
     let load = Load::start(source, &[(BUSY, 0)], usual_pace());
     let wait_until_equal = |topic| {
         let expected = contents::hashes(source, topic);
-        wait::until_true("the target has each record once", PATIENCE, || contents::hashes(target, topic) == expected);
+        wait::until_true("the target has each record once", TIMEOUT, || contents::hashes(target, topic) == expected);
     };
     let wait_until_quiet = || {
         let fetches = watch(&proxy, |id, epoch| (id, epoch));
@@ -66,7 +66,7 @@ fn quiet_partitions_are_not_listed_and_get_all_records_whatever_happens_to_their
     producer.send_all(QUIET, &[numbered(7, 10)]);
     wait_until_quiet();
     producer.commit();
-    wait::until_true("the transaction has its marker", PATIENCE, || contents::hashes(source, QUIET)[&7].len() == 3);
+    wait::until_true("the transaction has its marker", TIMEOUT, || contents::hashes(source, QUIET)[&7].len() == 3);
     wait_until_equal(QUIET);
 
     let evicted = |id: i32, epoch| (if epoch > 0 { id ^ 1 } else { id }, epoch);

@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use replisome_tests::admin::Admin;
-use replisome_tests::fleet::{Fleet, PATIENCE};
+use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::load::fill;
 use replisome_tests::mirror::Mirror;
@@ -27,7 +27,7 @@ fn a_limit_holds_over_three_workers_and_after_one_dies_timed() {
     fleet.add_route("r", west, east, &["--include", "limited.*", "--rate-limit", &format!("{MIB}MiB")]);
     fleet.wait_until_copying(7);
     let copied = || (0..PARTITIONS).map(|partition| east.stored_bytes(TOPIC, partition)).sum::<u64>();
-    wait::until_true("records arrive", PATIENCE, || copied() > 0);
+    wait::until_true("records arrive", TIMEOUT, || copied() > 0);
 
     let mut samples = Vec::new();
     for kills in [false, true] {
@@ -52,7 +52,7 @@ fn a_limit_holds_over_three_workers_and_after_one_dies_timed() {
 
     fill(west.bootstrap(), "limited-live", 1, 100, 1_000);
     fleet.wait_until_caught_up(west.bootstrap(), &["limited-live"]);
-    wait::until_true("the status names the limit", PATIENCE, || {
+    wait::until_true("the status names the limit", TIMEOUT, || {
         fleet.cli(&["status"]).stdout.contains("because of its rate limit")
     });
     let before = fleet.table();
@@ -63,7 +63,7 @@ fn a_limit_holds_over_three_workers_and_after_one_dies_timed() {
         let mib = (copied() - before) as f64 / started.elapsed().as_secs_f64() / f64::from(1 << 20);
         (1.0..3.0).contains(&mib)
     };
-    wait::until_true("the lower limit holds", PATIENCE, || is_slower() && is_slower());
+    wait::until_true("the lower limit holds", TIMEOUT, || is_slower() && is_slower());
     fleet.ok(&["route", "update", "r", "--rate-limit", "none"]);
     fleet.wait_until_caught_up(west.bootstrap(), &[TOPIC]);
     before.assert_unmoved(&fleet.table());
@@ -77,13 +77,13 @@ fn a_mirror_keeps_its_limit_when_many_idle_partitions_get_records_at_once() {
     fill(west.bootstrap(), topic, PARTITIONS, 1, 0);
     let _mirror = Mirror::new(west.bootstrap(), east.bootstrap(), topic, topic).flags(["--rate-limit", "1MiB"]).start();
     let there = Admin::new(east.bootstrap());
-    wait::until_true("all partitions are idle", PATIENCE, || {
+    wait::until_true("all partitions are idle", TIMEOUT, || {
         there.partitions(topic) == PARTITIONS && there.ends(&[topic]).values().all(|end| *end == 1)
     });
 
     let started = Instant::now();
     fill(west.bootstrap(), topic, PARTITIONS, 20, 10_000);
-    wait::until_true("a quarter is copied", PATIENCE, || {
+    wait::until_true("a quarter is copied", TIMEOUT, || {
         let bytes: u64 = (0..PARTITIONS).map(|partition| east.stored_bytes(topic, partition)).sum();
         // Each lane can be one answer ahead, and live partitions half a second.
         let (mib, seconds) = (bytes as f64 / f64::from(1 << 20), started.elapsed().as_secs_f64());

@@ -1,7 +1,7 @@
 //! Settings of target topics that would lose records, and what the plan and the switch say about target topics.
 
 use replisome_tests::admin::Admin;
-use replisome_tests::fleet::{Fleet, PATIENCE};
+use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::groups::{FROZEN, records};
 use replisome_tests::identical::assert_identical;
 use replisome_tests::kafka_cluster::{shared, shared_with_users};
@@ -35,7 +35,7 @@ fn write_gap(bootstrap: &str, topic: &str) {
 
 /// A broker that has just started can be too slow for the time limit of a plan, which then says so.
 fn complete_plan(fleet: &Fleet, route: &str) -> Value {
-    wait::until("the plan has no unknown row", PATIENCE, || {
+    wait::until("the plan has no unknown row", TIMEOUT, || {
         let plan = fleet.json_or_none(&words(&format!("route plan {route}")))?;
         let unknown = rows(&plan, "action", "unknown");
         println!("{unknown}");
@@ -58,7 +58,7 @@ fn assert_names(text: &str, named: &[&str], unnamed: &[&str]) {
 #[track_caller]
 fn wait_for_output(fleet: &Fleet, command: &str, text: &str) {
     let mut last = String::new();
-    let _ = wait::until_or_none(PATIENCE, || {
+    let _ = wait::until_or_none(TIMEOUT, || {
         last = fleet.cli(&words(command)).stdout;
         last.contains(text).then_some(())
     });
@@ -115,7 +115,7 @@ fn a_mirror_warns_of_markers_and_waits_for_room() {
     write_gap(west, topic);
     let mut mirror = Mirror::new(west, east, topic, topic).flags(["--offsets", "identical"]).start();
     for text in ["kafka-go", "search by time", "retention.bytes is 100000"] {
-        mirror.wait_for_output(text, PATIENCE);
+        mirror.wait_for_output(text, TIMEOUT);
     }
     assert_eq!(Admin::new(east).offsets(topic, 0, true), (0, 0));
 }
@@ -133,7 +133,7 @@ fn a_shared_target_takes_only_settings_that_are_safe_for_both_sources() {
     for (name, bootstrap, count) in [("west", west, 10), ("north", north, 20)] {
         Producer::new(bootstrap).send_all(topic, &records(name, 10));
         fleet.ok(&words(&format!("route add {name} --source {name} --target east --include {topic}")));
-        wait::until_true("the records arrive", PATIENCE, || {
+        wait::until_true("the records arrive", TIMEOUT, || {
             Admin::new(east).topics().contains_key(topic) && contents::read(east, topic).len() == count
         });
     }

@@ -1,6 +1,6 @@
 //! Members whose configurations and certificates are all alike and never change, as in a StatefulSet.
 
-use replisome_tests::fleet::{Certificates, Fleet, Node, PATIENCE, run_cli};
+use replisome_tests::fleet::{Certificates, Fleet, Node, TIMEOUT, run_cli};
 use replisome_tests::process::Replisome;
 use replisome_tests::wait;
 
@@ -9,7 +9,7 @@ const TLS: &str = "REPLISOME_TLS";
 #[track_caller]
 fn wait_for_readiness(node: &Node, status: u16, text: &str) {
     let answer = || node.probe().get("/readyz").filter(|(found, said)| *found == status && said.contains(text));
-    wait::until(&format!("{} answers {status} {text:?}", node.name()), PATIENCE, answer);
+    wait::until(&format!("{} answers {status} {text:?}", node.name()), TIMEOUT, answer);
 }
 
 #[test]

@@ -1,7 +1,7 @@
 //! A share group continues at the target, or the switch names it.
 
 use replisome_tests::admin::Admin;
-use replisome_tests::fleet::{Fleet, PATIENCE};
+use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::groups::{records, wait_for_state};
 use replisome_tests::jars::Jars;
 use replisome_tests::java::Program;
@@ -49,7 +49,7 @@ fn a_share_group_gets_its_remaining_records_at_the_target_or_stops_the_switch() 
     values.sort_by_key(|value| (value.len(), *value));
     assert_eq!(values, Vec::from_iter((0..=60).map(|number| format!("left {number}"))));
 
-    wait::until_true("the group is failing at the older broker", PATIENCE, || {
+    wait::until_true("the group is failing at the older broker", TIMEOUT, || {
         fleet.cli(&["group", "list", "--route", "old"]).stdout.contains("failing")
     });
     let refused = fleet.cli(&["route", "switch", "old"]);

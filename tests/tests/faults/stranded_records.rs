@@ -3,7 +3,7 @@
 use replisome_tests::admin::Admin;
 use replisome_tests::contents::{self, Record};
 use replisome_tests::engine::Engine;
-use replisome_tests::fleet::{Fleet, PATIENCE};
+use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::groups::{FROZEN, each, write_ledger};
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::load::fill;
@@ -49,7 +49,7 @@ impl Sites {
     }
 
     fn count(&self) -> usize {
-        wait::until("the records are counted", PATIENCE, || self.list()["stranded_records"].as_u64()) as usize
+        wait::until("the records are counted", TIMEOUT, || self.list()["stranded_records"].as_u64()) as usize
     }
 
     fn problems(&self) -> String {
@@ -120,7 +120,7 @@ fn after_a_lost_site_each_record_is_once_in_the_live_or_the_recovered_topic() {
     let written = total(west()) + 244;
     let before = at_east.ends(&[plain]);
     sites.east.hold_writes(false);
-    wait::until_true("late copies arrive", PATIENCE, || at_east.ends(&[plain]) != before);
+    wait::until_true("late copies arrive", TIMEOUT, || at_east.ends(&[plain]) != before);
     sites.fleet.kill_controllers();
     sites.west.set_down(false);
     sites.fleet.start_all();
@@ -177,11 +177,11 @@ fn records_of_a_forgotten_producer_stop_the_switch_back_and_stay_recoverable() {
     assert_eq!(sites.count(), 0);
 
     fill(west(), moved, 1, 5, 0);
-    wait::until_true("status tells", PATIENCE, || {
+    wait::until_true("status tells", TIMEOUT, || {
         sites.problems().contains("5 stranded records in topic forgotten-moved")
     });
     let metric = r#"replisome_route_stranded_records{route="r"} 5"#;
-    wait::until_true(metric, PATIENCE, || {
+    wait::until_true(metric, TIMEOUT, || {
         fleet.controllers[0].probe().get("/metrics").is_some_and(|(_, text)| text.contains(metric))
     });
     Admin::new(east()).create_topic("forgotten-moved.short", 1, &[("retention.ms", "3600000")]);
@@ -227,7 +227,7 @@ fn the_engine_records_gives_an_upper_bound_and_a_recreated_topic_is_a_loss() {
     sites.fleet.cli(&["route", "switch", "r", "--now"]).expect(0, &["may not be copied back", kept]);
     fill(east(), kept, 1, 10, 0);
     sites.west.set_down(false);
-    wait::until_true("status tells", PATIENCE, || {
+    wait::until_true("status tells", TIMEOUT, || {
         sites.problems().contains("at most 25 stranded records in topic bound-kept")
     });
     assert!(sites.problems().contains("bound-recreated (the topic was deleted"), "{}", sites.problems());
@@ -252,11 +252,11 @@ fn a_worker_that_was_cut_off_waits_for_the_controllers_for_a_bounded_time(engine
     sites.east.set_down(true);
     fill(west(), topic, 1, 10, 0);
     let wait_until_held = |reason| {
-        wait::until_true(reason, PATIENCE, || sites.fleet.workers[0].probe().held(topic, 0).as_deref() == Some(reason));
+        wait::until_true(reason, TIMEOUT, || sites.fleet.workers[0].probe().held(topic, 0).as_deref() == Some(reason));
     };
     wait_until_held("unreachable");
     sites.east.set_down(false);
     wait_until_held("waiting");
     assert_eq!(records(east(), &[topic]).len(), 10);
-    wait::until_true("copying continues without controllers", PATIENCE, || records(east(), &[topic]).len() == 20);
+    wait::until_true("copying continues without controllers", TIMEOUT, || records(east(), &[topic]).len() == 20);
 }

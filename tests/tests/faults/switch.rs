@@ -7,7 +7,7 @@ use std::time::Duration;
 use replisome_tests::admin::Admin;
 use replisome_tests::compare::assert_equal;
 use replisome_tests::contents::{self, Record};
-use replisome_tests::fleet::{Fleet, PATIENCE};
+use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::groups::{FROZEN, advance, each, next_record, write_ledger};
 use replisome_tests::kafka_cluster::{KafkaCluster, Options, shared};
 use replisome_tests::load::{Load, Pace, STEADY, fill};
@@ -104,7 +104,7 @@ impl Applications {
 /// Waits until the first problem contains a text. No other problem may repeat the error of the lost cluster.
 #[track_caller]
 fn assert_outage(fleet: &Fleet, text: &str) {
-    let problems = wait::until(text, PATIENCE, || {
+    let problems = wait::until(text, TIMEOUT, || {
         let problems = fleet.json_or_none(&["status"])?["problems"].take();
         let is_first = problems[0].to_string().contains(text) && problems[0]["severity"] == "critical";
         is_first.then(|| problems.to_string())
@@ -142,7 +142,7 @@ fn groups_continue_exactly_after_a_switch_a_killed_worker_and_a_lost_source() {
     let mut victim = fleet.workers.remove(0);
     thread::scope(|scope| {
         scope.spawn(|| fleet.ok(&["route", "switch", "apps-back"]));
-        wait::until_true("the route is paused", PATIENCE, || {
+        wait::until_true("the route is paused", TIMEOUT, || {
             fleet.json(&["route", "describe", "apps-back"])["state"] == "paused"
         });
         victim.kill();
@@ -151,9 +151,9 @@ fn groups_continue_exactly_after_a_switch_a_killed_worker_and_a_lost_source() {
 
     apps.work(west);
     let expected = apps.positions(west, "");
-    wait::until_true("the groups are level", PATIENCE, || apps.positions(east, "") == expected);
+    wait::until_true("the groups are level", TIMEOUT, || apps.positions(east, "") == expected);
     west.kill();
-    wait::until_true("a group is unknown, and not missing", PATIENCE, || {
+    wait::until_true("a group is unknown, and not missing", TIMEOUT, || {
         fleet.cli(&["group", "describe", "--route", "apps", "app-other"]).stderr.contains("are not known")
     });
     assert_outage(&fleet, "--from west --to east --now");

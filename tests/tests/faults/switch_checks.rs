@@ -3,7 +3,7 @@
 use std::slice::from_ref;
 
 use replisome_tests::admin::{Admin, Committed};
-use replisome_tests::fleet::{Fleet, PATIENCE};
+use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::groups::{records, wait_for_state};
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::produce::Producer;
@@ -60,7 +60,7 @@ fn groups_that_would_skip_records_stop_a_switch_until_that_is_accepted() {
     assert_eq!(checks.iter().filter(|check| check["result"] == "accepted").count(), 4, "{switched:#}");
     there.commit(exact, topic, 0, 70, "stream time 8");
     let back = Committed { offset: 170, metadata: "stream time 8".to_owned() };
-    wait::until_true("offset and metadata have come back", PATIENCE, || here.committed(exact, topic)[&0] == back);
+    wait::until_true("offset and metadata have come back", TIMEOUT, || here.committed(exact, topic)[&0] == back);
 }
 
 #[test]

@@ -3,7 +3,7 @@
 use replisome_tests::admin::Admin;
 use replisome_tests::compare::assert_equal;
 use replisome_tests::fleet::wire::Operator;
-use replisome_tests::fleet::{Fleet, PATIENCE};
+use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::groups::each;
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::load::fill;
@@ -33,7 +33,7 @@ impl Case {
         let name = self.name.as_str();
         if self.stage == Stage::Draining {
             let mut cli = Replisome::start(["route", "switch", name, "--controllers", &fleet.addresses().join(",")]);
-            wait::until_true("the switch has started", PATIENCE, || {
+            wait::until_true("the switch has started", TIMEOUT, || {
                 fleet.ok(&["event", "list", "--route", name]).stdout.contains("to cluster east started")
             });
             cli.kill();
@@ -43,9 +43,9 @@ impl Case {
         let mut client = Operator::new(fleet.addresses());
         client.start_switch(name).expect("a started switch");
         let mut advance = || client.advance_switch(name).expect("a step");
-        wait::until_true("the switch is paused", PATIENCE, || advance().state == "paused");
+        wait::until_true("the switch is paused", TIMEOUT, || advance().state == "paused");
         if self.stage == Stage::CutOver {
-            wait::until_true("the start offsets are stored", PATIENCE, || advance().obstacle.is_none());
+            wait::until_true("the start offsets are stored", TIMEOUT, || advance().obstacle.is_none());
         }
     }
 
@@ -93,11 +93,11 @@ fn an_interrupted_switch_is_finished_or_cancelled_under_the_next_leader() {
                 && problems.contains(&format!("`replisome route switch {name} --cancel`"))
         })
     };
-    wait::until_true("each switch is a problem", PATIENCE, || are_all_listed(&fleet));
+    wait::until_true("each switch is a problem", TIMEOUT, || are_all_listed(&fleet));
     fleet.kill_controllers();
     fleet.start_controllers();
     fleet.leader();
-    wait::until_true("the next leader knows them too", PATIENCE, || are_all_listed(&fleet));
+    wait::until_true("the next leader knows them too", TIMEOUT, || are_all_listed(&fleet));
     each(&cases, |case| case.end(&fleet));
     assert!(!problems(&fleet).contains("interrupted in"));
 }
@@ -113,7 +113,7 @@ fn the_routes_of_a_site_switch_only_together_and_a_detached_switch_outlasts_its_
     }
     fleet.wait_until_copying(2);
     fleet.ok(&["route", "pause", "together-b"]);
-    fleet.wait_for_table("it has no worker", PATIENCE, |table| table.counts().values().sum::<usize>() == 1);
+    fleet.wait_for_table("it has no worker", TIMEOUT, |table| table.counts().values().sum::<usize>() == 1);
     fill(west.bootstrap(), "together-b", 1, 10, 0);
     let site = ["route", "switch", "--from", "west", "--to", "east"];
     fleet
@@ -125,11 +125,11 @@ fn the_routes_of_a_site_switch_only_together_and_a_detached_switch_outlasts_its_
     fleet.kill_controllers();
     fleet.start_controllers();
     fleet.leader();
-    wait::until_true("the obstacle is a problem", PATIENCE, || {
+    wait::until_true("the obstacle is a problem", TIMEOUT, || {
         problems(&fleet).contains("together-b: its switch cannot continue")
     });
     fleet.ok(&["route", "resume", "together-b"]);
-    wait::until_true("the leader has switched both", PATIENCE, || {
+    wait::until_true("the leader has switched both", TIMEOUT, || {
         routes.iter().all(|name| fleet.json(&["route", "describe", name])["switched"] == true)
     });
     assert_eq!(contents::read(east.bootstrap(), "together-b").len(), 10);

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use replisome_tests::admin::Admin;
 use replisome_tests::compare::assert_equal;
 use replisome_tests::contents::{self, Record};
-use replisome_tests::fleet::{Fleet, PATIENCE};
+use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::groups::wait_for_state;
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::load::{Load, fill, usual_pace};
@@ -78,7 +78,7 @@ fn three_services_move_one_by_one_and_one_moves_back() {
     fleet.cli(&["route", "switch", "move", "--topic", "nothing"]).expect(3, &["does not copy topic nothing"]);
     here.delete_group("service-audit");
     let has_audit = || fleet.cli(&["group", "list"]).stdout.contains("service-audit");
-    wait::until_true("the group is gone", PATIENCE, || !has_audit());
+    wait::until_true("the group is gone", TIMEOUT, || !has_audit());
     Admin::new(at_east).delete_group("service-audit");
 
     services[0].switch(&fleet, "move", at_east);
@@ -135,7 +135,7 @@ fn a_repeated_switch_names_its_pause_if_records_have_arrived_since() {
     fleet.add_route("late", west, east, &["--include", topic]);
     fleet.wait_until_caught_up(west.bootstrap(), &[topic]);
     fleet.ok(&["topic", "pause", "--route", "late", topic]);
-    fleet.wait_for_table("no worker copies it", PATIENCE, |table| table.counts().is_empty());
+    fleet.wait_for_table("no worker copies it", TIMEOUT, |table| table.counts().is_empty());
     fill(west.bootstrap(), topic, 1, 3, 0);
 
     let switch = ["route", "switch", "late", "--topic", topic];

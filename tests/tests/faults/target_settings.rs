@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use replisome_tests::admin::Admin;
 use replisome_tests::compare::assert_equal;
 use replisome_tests::contents;
-use replisome_tests::fleet::PATIENCE;
+use replisome_tests::fleet::TIMEOUT;
 use replisome_tests::jars::Jars;
 use replisome_tests::kafka_cluster::{KafkaCluster, Options, shared};
 use replisome_tests::mirror::Mirror;
@@ -60,7 +60,7 @@ fn a_target_with_a_policy_and_other_defaults_keeps_all_records_of_the_source() {
     at_source.replace_topic_configs("settings-plain", &[("message.timestamp.before.max.ms", "60000")]);
 
     let mirror = Mirror::new(source.bootstrap(), target.bootstrap(), "settings", "settings-.*");
-    let (running, _) = mirror.run_until_end(PATIENCE);
+    let (running, _) = mirror.run_until_end(TIMEOUT);
     assert_equal(
         &contents::read(source.bootstrap(), "settings-plain"),
         &contents::read(target.bootstrap(), "settings-plain"),

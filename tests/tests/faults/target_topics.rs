@@ -5,7 +5,7 @@ use std::time::Instant;
 
 use replisome_tests::admin::Admin;
 use replisome_tests::compare::assert_equal;
-use replisome_tests::fleet::{Fleet, PATIENCE};
+use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::flow::Flow;
 use replisome_tests::kafka_cluster::{KafkaCluster, Options};
 use replisome_tests::kafka_tools::{acls, configs};
@@ -41,7 +41,7 @@ fn plan(fleet: &Fleet, args: &[&str]) -> Vec<String> {
 }
 
 fn wait_for_event(fleet: &Fleet, text: &str) {
-    wait::until_true(text, PATIENCE, || fleet.json(&["event", "list", "--kind", "topic"]).to_string().contains(text));
+    wait::until_true(text, TIMEOUT, || fleet.json(&["event", "list", "--kind", "topic"]).to_string().contains(text));
 }
 
 fn changes_do_not_disturb_other_topics(fleet: &Fleet, source: &KafkaCluster, target: &KafkaCluster) {
@@ -81,7 +81,7 @@ fn changes_do_not_disturb_other_topics(fleet: &Fleet, source: &KafkaCluster, tar
         ("main-reset", "retention.ms", "-1"),
         ("main-own", "retention.ms", "3000000000"),
     ] {
-        wait::until_true(&format!("{topic} has {key}={value}"), PATIENCE, || {
+        wait::until_true(&format!("{topic} has {key}={value}"), TIMEOUT, || {
             there.topic_configs(topic).get(key).is_some_and(|found| found == value)
         });
     }
@@ -91,11 +91,11 @@ fn changes_do_not_disturb_other_topics(fleet: &Fleet, source: &KafkaCluster, tar
     wait_for_event(fleet, "route keep copies it no longer");
     wait_for_event(fleet, "target topic wiped-2 is not deleted: no topic of the route is left");
     for (topic, partitions) in [("main-grown", 3), ("main-new", 2), ("delete-1", 0)] {
-        wait::until_true(&format!("{topic} has {partitions} partitions"), PATIENCE, || {
+        wait::until_true(&format!("{topic} has {partitions} partitions"), TIMEOUT, || {
             there.partitions(topic) == partitions
         });
     }
-    fleet.wait_for_table("the routes forget the topics", PATIENCE, |table| {
+    fleet.wait_for_table("the routes forget the topics", TIMEOUT, |table| {
         table.rows.keys().all(|(topic, _)| topic != "delete-1" && topic != "keep-1")
     });
     here.create_topic("delete-1", 1, &[]);
@@ -127,7 +127,7 @@ fn a_plan_shows_new_names_and_changes_nothing(fleet: &Fleet, source: &KafkaClust
     fleet.cli(&["route", "plan", "names"]).expect(3, &["there is no route names"]);
     assert_eq!(there.partitions("sales-eu"), 0);
     add("{2}-{1}").expect(0, &[]);
-    wait::until_true("the plan is carried out", PATIENCE, || plan(fleet, &["names"]).is_empty());
+    wait::until_true("the plan is carried out", TIMEOUT, || plan(fleet, &["names"]).is_empty());
     assert_eq!((there.partitions("sales-eu"), there.partitions("sales-us")), (2, 2));
 }
 
@@ -178,7 +178,7 @@ fn acls_are_copied_and_withdrawn_on_request(fleet: &mut Fleet, source: &KafkaClu
     let extra = "extra allow User:app Describe on topic prefix west.acl-".to_owned();
     assert!(findings(fleet, &["acl"]).contains(&extra), "{:#?}", findings(fleet, &["acl"]));
     fleet.ok(&["route", "switch", "acl", "--now"]);
-    wait::until_true("status reports the ACL", PATIENCE, || {
+    wait::until_true("status reports the ACL", TIMEOUT, || {
         fleet.json(&["status"]).to_string().contains("route acl-back: 1 ACL was not copied to cluster west")
     });
     let listed = acls(source.bootstrap(), &["--list"]);

@@ -5,7 +5,7 @@ mod unclean_elections;
 
 use replisome_tests::admin::Admin;
 use replisome_tests::child::Signal;
-use replisome_tests::fleet::PATIENCE;
+use replisome_tests::fleet::TIMEOUT;
 use replisome_tests::replicated_cluster::BROKERS;
 use replisome_tests::three_brokers::Scene;
 use replisome_tests::wait;
@@ -19,13 +19,13 @@ fn a_leader_killed_with_requests_in_flight_loses_and_repeats_nothing() {
         .routes_to_cluster()
         .map(|route| {
             let partition =
-                wait::until("the broker leads", PATIENCE, || admin.leaders(route.topic).iter().position(|id| *id == 1));
+                wait::until("the broker leads", TIMEOUT, || admin.leaders(route.topic).iter().position(|id| *id == 1));
             (route.topic, partition as i32)
         })
         .collect();
     // The leader cannot answer a write that its followers do not fetch.
     followers.iter().for_each(|follower| follower.signal(Signal::Stop));
-    wait::until_true("the leader has a batch that no follower has", PATIENCE, || {
+    wait::until_true("the leader has a batch that no follower has", TIMEOUT, || {
         led.iter().any(|(topic, partition)| {
             followers
                 .iter()

@@ -1,7 +1,7 @@
 //! Commands on routes that share topics: aggregates, chains and fan-outs.
 
 use replisome_tests::admin::Admin;
-use replisome_tests::fleet::{Fleet, Output, PATIENCE};
+use replisome_tests::fleet::{Fleet, Output, TIMEOUT};
 use replisome_tests::kafka_cluster::{shared, shared_with_users};
 use replisome_tests::load::fill;
 use replisome_tests::wait;
@@ -86,7 +86,7 @@ fn no_source_of_an_aggregate_gets_the_records_of_another_without_consent() {
     write("a", "regions-all", 5);
     sites.ok("route wait ac");
     write("c", "regions-own", 1);
-    wait::until_true("the reverse route copies", PATIENCE, || count("b", "regions-own") == 11);
+    wait::until_true("the reverse route copies", TIMEOUT, || count("b", "regions-own") == 11);
     sites.0.wait_for_topic("bc-back", "regions-all", "paused", None);
     assert_eq!(count("b", "regions-all"), 10);
 
@@ -121,10 +121,10 @@ fn the_copies_of_a_route_that_is_removed_at_once_are_neither_deleted_nor_reporte
     sites.copy("ac", topic);
     sites.copy("bc", topic);
     sites.ok("route remove bc");
-    wait::until_true("it is removed", PATIENCE, || sites.0.json(&["route", "list"])[1].is_null());
+    wait::until_true("it is removed", TIMEOUT, || sites.0.json(&["route", "list"])[1].is_null());
     sites.ok("verify --route ac");
     Admin::new(bootstrap("a")).replace_topic_configs(topic, &[("retention.ms", "3600000")]);
-    wait::until_true("the target keeps its retention", PATIENCE, || {
+    wait::until_true("the target keeps its retention", TIMEOUT, || {
         sites.0.json(&["event", "list"]).to_string().contains("because it also has the records of route bc")
     });
     let status = sites.0.json(&["status"]);

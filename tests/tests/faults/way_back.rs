@@ -2,7 +2,7 @@
 
 use replisome_tests::admin::Admin;
 use replisome_tests::compare::assert_equal;
-use replisome_tests::fleet::{Fleet, PATIENCE};
+use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::load::fill;
 use replisome_tests::{contents, wait};
@@ -14,7 +14,7 @@ fn a_target_that_has_lost_the_originals_gets_all_records() {
     let (west, east) = shared();
     let at_west = Admin::new(west.bootstrap());
     let assert_all_arrive = || {
-        wait::until_true("all records are back", PATIENCE, || {
+        wait::until_true("all records are back", TIMEOUT, || {
             at_west.partitions(TOPIC) == 1 && at_west.offsets(TOPIC, 0, false).1 >= 1_500
         });
         assert_equal(&contents::read(east.bootstrap(), TOPIC), &contents::read(west.bootstrap(), TOPIC));

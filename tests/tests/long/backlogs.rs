@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use replisome_tests::admin::Admin;
-use replisome_tests::fleet::PATIENCE;
+use replisome_tests::fleet::TIMEOUT;
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::kafka_tools::configs;
 use replisome_tests::load::{fill, numbered};
@@ -22,13 +22,13 @@ fn longest_delay(bootstrap: &str, topic: &str, partitions: i32, backlog: usize, 
     let mirror = Mirror::new(bootstrap, target, topic, topic).consumer("client.id", topic);
     let _running = mirror.consumer("fetch.max.bytes", "1000000").flags(["--num.streams", "1"]).start();
     let end = |partition| at_target.offsets(topic, partition, true).1;
-    wait::until_true("copying starts", PATIENCE, || end(0) > 0);
+    wait::until_true("copying starts", TIMEOUT, || end(0) > 0);
     wait::pass(from);
     let mut delays = Vec::new();
     while end(0) < backlog as i64 {
         producer.send_all(topic, [&numbered(1, 100)]);
         let sent = Instant::now();
-        wait::until_true("the record arrives", PATIENCE, || end(1) > delays.len() as i64);
+        wait::until_true("the record arrives", TIMEOUT, || end(1) > delays.len() as i64);
         delays.push(sent.elapsed());
     }
     delays.into_iter().max().expect("the backlog lasts")

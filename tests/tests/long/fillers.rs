@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use replisome_tests::admin::Admin;
-use replisome_tests::fleet::{Fleet, PATIENCE};
+use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::groups::records;
 use replisome_tests::identical::assert_identical;
 use replisome_tests::kafka_cluster::{KafkaCluster, Options, shared};
@@ -24,7 +24,7 @@ fn fillers_that_a_crashed_broker_brings_back_are_deleted_again() {
     fleet.wait_until_caught_up(west.bootstrap(), &[topic]);
     east.kill();
     east.start_again();
-    wait::until_true("an event reports the deletion", PATIENCE, || {
+    wait::until_true("an event reports the deletion", TIMEOUT, || {
         fleet.ok(&["event", "list"]).stdout.contains("deleted again")
     });
     assert_eq!(assert_identical(west.bootstrap(), east.bootstrap(), topic), 10);
@@ -50,11 +50,11 @@ fn a_live_topic_does_not_wait_for_the_fillers_of_another_timed() {
     let producer = Producer::new(west.bootstrap());
     let mut sent = 0;
     let mut longest = Duration::ZERO;
-    wait::until_true("all partitions are filled", 5 * PATIENCE, || {
+    wait::until_true("all partitions are filled", 5 * TIMEOUT, || {
         producer.send_all(live, &records("live", 1));
         sent += 1;
         let began = Instant::now();
-        wait::until_true("the record is copied", PATIENCE, || target.offsets(live, 0, true).1 == sent);
+        wait::until_true("the record is copied", TIMEOUT, || target.offsets(live, 0, true).1 == sent);
         longest = longest.max(began.elapsed());
         target.ends(&[wide]).values().all(|end| *end == START)
     });

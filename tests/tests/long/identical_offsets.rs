@@ -5,7 +5,7 @@ use std::thread;
 use std::time::{Duration, Instant};
 
 use replisome_tests::admin::Admin;
-use replisome_tests::fleet::{Fleet, PATIENCE};
+use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::groups::FROZEN;
 use replisome_tests::identical::{assert_identical, assert_identical_for_java, wait_for_offsets};
 use replisome_tests::kafka_cluster::{Options, shared};
@@ -68,7 +68,7 @@ fn offsets_stay_identical_with_ten_killed_workers_and_a_killed_broker_on_each_si
                     fleet.wait_until_copying(12),
                 );
                 let watched = (TOPICS[2].to_owned(), hit.1);
-                let table = fleet.wait_for_table("transactions are copied", PATIENCE, |table| {
+                let table = fleet.wait_for_table("transactions are copied", TIMEOUT, |table| {
                     table.is_copying(12)
                         && table.rows[&watched].next_offset > before.rows[&watched].next_offset.map(|next| next + 20)
                 });
@@ -90,7 +90,7 @@ fn offsets_stay_identical_with_ten_killed_workers_and_a_killed_broker_on_each_si
         outcome.expect("all faults were injected");
     });
     load.stop();
-    fleet.wait_for_table("the target is prepared", 10 * PATIENCE, |table| {
+    fleet.wait_for_table("the target is prepared", 10 * TIMEOUT, |table| {
         table.rows[&(TOPICS[1].to_owned(), 0)].next_offset > Some(CUT)
     });
     fleet.ok(&["route", "wait", "r"]);
@@ -121,13 +121,13 @@ fn fillers_and_markers_are_as_fast_as_the_plan_says_timed() {
         ]);
         let (mut running, end) = (mirror.start(), admin.offsets(topic, 0, true).1);
         let reached = |offset| {
-            wait::until(what, 5 * PATIENCE, || {
+            wait::until(what, 5 * TIMEOUT, || {
                 (there.partitions(topic) > 0 && there.offsets(topic, 0, true).1 >= offset).then(Instant::now)
             })
         };
         // The first markers wait for an earlier owner.
         let (first, last) = (reached(end / 10), reached(end));
-        running.wait_for_code(0, PATIENCE);
+        running.wait_for_code(0, TIMEOUT);
         eprintln!("{:.0} {what} per second", count as f64 * 0.9 / (last - first).as_secs_f64());
         assert_identical(west.bootstrap(), east.bootstrap(), topic);
         last - first

@@ -2,7 +2,7 @@
 
 use replisome_tests::admin::Admin;
 use replisome_tests::compare::assert_equal;
-use replisome_tests::fleet::{Fleet, PATIENCE, run_cli};
+use replisome_tests::fleet::{Fleet, TIMEOUT, run_cli};
 use replisome_tests::jars::{Jars, SHORT_LIVED};
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::load::{Load, fill, usual_pace};
@@ -42,7 +42,7 @@ fn connectors_are_replaced_from_their_json_and_from_a_resource_of_strimzi() {
     let _connect = child::spawn(java).expect("start java");
     let call = |method, path: &str, body: &str| {
         let headers = [("Content-Type", "application/json")];
-        let answer = wait::until_or_none(2 * PATIENCE, || {
+        let answer = wait::until_or_none(2 * TIMEOUT, || {
             http::request(&address, method, path, &headers, body).filter(|(status, _)| *status < 300)
         });
         answer.unwrap_or_else(|| panic!("{method} {path}: {}", scratch::tail(&files.path().join("connect.log"), 40))).1
@@ -77,7 +77,7 @@ fn connectors_are_replaced_from_their_json_and_from_a_resource_of_strimzi() {
             ("offset.lag.max", "1000000"),
         ],
     );
-    wait::until_true("records arrive", 2 * PATIENCE, || {
+    wait::until_true("records arrive", 2 * TIMEOUT, || {
         there.partitions(copy) == 2 && there.offsets(copy, 1, true).1 > 70
     });
     let of_groups = create(
@@ -91,7 +91,7 @@ fn connectors_are_replaced_from_their_json_and_from_a_resource_of_strimzi() {
         ],
     );
     let offset_there = || there.committed(group, copy).get(&0).map(|stored| stored.offset);
-    wait::until_true("the group arrives", 2 * PATIENCE, || offset_there().is_some());
+    wait::until_true("the group arrives", 2 * TIMEOUT, || offset_there().is_some());
     let resource = files.write(
         "resource.yaml",
         &format!(
@@ -110,7 +110,7 @@ fn connectors_are_replaced_from_their_json_and_from_a_resource_of_strimzi() {
     for class in [RECORDS, CHECKPOINTS] {
         call("PUT", &format!("{}/stop", path(class)), "");
     }
-    wait::until_true("the tasks have stopped", PATIENCE, || import(forms[0]).code != 4);
+    wait::until_true("the tasks have stopped", TIMEOUT, || import(forms[0]).code != 4);
     let imported = forms.map(|files| {
         let imported = import(files);
         imported.expect(0, &["2 partitions continue where MirrorMaker 2 has stopped"]);

@@ -5,7 +5,7 @@ use std::time::{SystemTime, UNIX_EPOCH};
 
 use replisome_tests::admin::Admin;
 use replisome_tests::child::{self, Signal};
-use replisome_tests::fleet::{Fleet, PATIENCE};
+use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::jars::{Jars, SHORT_LIVED};
 use replisome_tests::kafka_cluster::{KafkaCluster, shared};
 use replisome_tests::produce::{NewRecord, Producer};
@@ -42,12 +42,12 @@ impl Application<'_> {
         let mut running = child::spawn(java).expect("start java");
         let admin = Admin::new(bootstrap);
         let end = admin.offsets(&input, 0, true).1;
-        let is_done = wait::until_or_none(PATIENCE, || {
+        let is_done = wait::until_or_none(TIMEOUT, || {
             admin.committed(self.name, &input).get(&0).filter(|stored| stored.offset == end).map(drop)
         });
         assert!(is_done.is_some(), "{}", scratch::tail(&self.folder.path().join("streams.log"), 40));
         running.signal(Signal::Terminate);
-        running.wait(PATIENCE).expect("the application ends");
+        running.wait(TIMEOUT).expect("the application ends");
     }
 
     /// The windows with their counts, for each output.

@@ -18,7 +18,7 @@ mod tools;
 use replisome_tests::kafka_cluster::{KafkaCluster, Options};
 use serde_json::json;
 
-use cluster::{Cluster, PATIENCE};
+use cluster::{Cluster, TIMEOUT};
 use release::{Release, USER};
 
 #[test]
@@ -120,7 +120,7 @@ fn a_fleet_that_lost_most_volumes_is_restored_from_a_backup() {
             (("REPLISOME_DATA_DIR", "/var/lib/replisome/restored"), "/var/lib/replisome/fleet.backup");
         let first = release.cluster.node.pod("replisome-controller-0");
         let mut restore = first.exec(directory, (&backup, copy), &["controller", "restore", copy]);
-        assert_eq!(restore.wait(PATIENCE).and_then(|exit| exit.code), Some(0), "{}", first.tail());
+        assert_eq!(restore.wait(TIMEOUT).and_then(|exit| exit.code), Some(0), "{}", first.tail());
         release.helm("--reuse-values --no-hooks --set controller.storage.directory=restored");
         release.cluster.ok("kubectl delete pod --selector app.kubernetes.io/component=controller");
         release.add_controller(1);

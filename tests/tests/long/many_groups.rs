@@ -8,7 +8,7 @@ use kafka_protocol::messages::offset_commit_request::{OffsetCommitRequestPartiti
 use kafka_protocol::messages::{ApiKey, OffsetCommitRequest, RequestHeader};
 use kafka_protocol::protocol::{Encodable, StrBytes};
 use replisome_tests::admin::Admin;
-use replisome_tests::fleet::{Fleet, PATIENCE};
+use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::groups::{each, records, wait_for_state};
 use replisome_tests::kafka_cluster::{KafkaCluster, Options};
 use replisome_tests::produce::Producer;
@@ -54,7 +54,7 @@ fn commits_of_thousands_of_groups_arrive_within_seconds_timed() {
     let last = &groups[GROUPS - 1];
     // The first commit starts the coordinator.
     here.commit(last, TOPIC, 0, 0, "");
-    wait::until_true("all its partitions are loaded", PATIENCE, || here.groups().contains(last));
+    wait::until_true("all its partitions are loaded", TIMEOUT, || here.groups().contains(last));
     commit_all(west.bootstrap(), &groups, 10);
     let fleet = Fleet::start(1, 1);
     let _proxies = [("west", &west), ("east", &east)].map(|(name, cluster)| {
@@ -81,7 +81,7 @@ fn commits_of_thousands_of_groups_arrive_within_seconds_timed() {
     for (what, committing, offset) in [("one group commits", &groups[GROUPS - 1..], 20), ("all commit", &groups, 30)] {
         commit_all(west.bootstrap(), committing, offset);
         let committed = Instant::now();
-        wait::until_true("the offset has arrived", PATIENCE, || there.committed(last, TOPIC)[&0].offset == offset);
+        wait::until_true("the offset has arrived", TIMEOUT, || there.committed(last, TOPIC)[&0].offset == offset);
         time_limit::check(
             &format!("{what}: the last one's offset is at the target"),
             committed.elapsed(),

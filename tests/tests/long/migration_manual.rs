@@ -4,7 +4,7 @@ use std::fs;
 
 use replisome_tests::admin::Admin;
 use replisome_tests::compare::{assert_equal, assert_nothing_lost};
-use replisome_tests::fleet::{Fleet, PATIENCE, run_cli};
+use replisome_tests::fleet::{Fleet, TIMEOUT, run_cli};
 use replisome_tests::groups::wait_for_state;
 use replisome_tests::identical::assert_identical;
 use replisome_tests::kafka_cluster::{KafkaCluster, Options};
@@ -109,7 +109,7 @@ impl User<'_> {
         self.manual.run("route add");
         self.manual.run("route add");
         for admin in [self.west, self.east].map(Admin::new) {
-            wait::until_true("it has the records of both", PATIENCE, || admin.offsets("clicks", 0, false).1 == 200);
+            wait::until_true("it has the records of both", TIMEOUT, || admin.offsets("clicks", 0, false).1 == 200);
         }
     }
 
@@ -117,9 +117,9 @@ impl User<'_> {
     fn kills(&self, topic: &str, start: impl FnOnce() -> MirrorMaker, has_stored: impl Fn() -> bool) -> MirrorMaker {
         [self.west, self.east].iter().for_each(|cluster| Admin::new(cluster).create_topic(topic, 1, &[]));
         let (load, mut mirror_maker) = (Load::start(self.west, &[(topic, 0)], usual_pace()), start());
-        wait::until_true("MirrorMaker has stored an offset", PATIENCE, has_stored);
+        wait::until_true("MirrorMaker has stored an offset", TIMEOUT, has_stored);
         let copied = self.copied(topic);
-        wait::until_true("it has copied further records", PATIENCE, || self.copied(topic) > copied + 10);
+        wait::until_true("it has copied further records", TIMEOUT, || self.copied(topic) > copied + 10);
         mirror_maker.kill();
         fill(self.west, topic, 1, 1_000, 0);
         load.stop();
@@ -152,7 +152,7 @@ impl User<'_> {
         let flags = ["--offset.commit.interval.ms", "3000"];
         let start = || MirrorMaker::start_with(&consumer, &[("bootstrap.servers", self.east)], 1, topic, &flags);
         self.kills(topic, start, || !here.committed(group, topic).is_empty());
-        wait::until_true("its session has ended", PATIENCE, || {
+        wait::until_true("its session has ended", TIMEOUT, || {
             consumer_groups(self.west, &["--describe", "--state", "--group", group]).contains("Empty")
         });
         self.takes_over("route add", topic, group);
@@ -166,7 +166,7 @@ impl User<'_> {
         let killed = self.kills(topic, start, || self.copied("positions") > 0);
         let file = self.manual.directory().join("mm2.properties");
         fs::copy(killed.file("mm2.properties"), &file).expect("copy its configuration");
-        wait::until_true("its session has ended", PATIENCE, || {
+        wait::until_true("its session has ended", TIMEOUT, || {
             !run_cli(&["import", "mm2", file.to_str().expect("a path")], &[]).stderr.contains("still runs")
         });
         self.manual.run("import mm2");

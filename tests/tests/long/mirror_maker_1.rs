@@ -5,7 +5,7 @@ use std::time::Duration;
 use replisome_tests::admin::Admin;
 use replisome_tests::child::Exit;
 use replisome_tests::compare::assert_nothing_lost;
-use replisome_tests::fleet::{Fleet, PATIENCE};
+use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::load::fill;
 use replisome_tests::mirror::Mirror;
@@ -87,7 +87,7 @@ fn a_route_continues_what_mirror_maker_1_began() {
     let consumer = [("bootstrap.servers", source.bootstrap()), ("group.id", group), ("auto.offset.reset", "earliest")];
     let mut mirror_maker = MirrorMaker::start(&consumer, &[("bootstrap.servers", target.bootstrap())], 1, topic);
     let copied = || (0..2).map(|partition| at_target.offsets(topic, partition, true).1).sum::<i64>();
-    wait::until_true("MirrorMaker has copied all records", PATIENCE, || {
+    wait::until_true("MirrorMaker has copied all records", TIMEOUT, || {
         mirror_maker.assert_runs();
         copied() == 2_000
     });

@@ -1,7 +1,7 @@
 //! Replisome with the real MirrorMaker 2: its client reads our checkpoints, and a fleet continues its work.
 
 use replisome_tests::admin::Admin;
-use replisome_tests::fleet::{Fleet, PATIENCE, run_cli};
+use replisome_tests::fleet::{Fleet, TIMEOUT, run_cli};
 use replisome_tests::groups::wait_for_state;
 use replisome_tests::jars::Jars;
 use replisome_tests::kafka_cluster::shared;
@@ -68,7 +68,7 @@ fn a_fleet_continues_what_mirror_maker_2_began() {
     fill(source.bootstrap(), topic, 2, 1_000, 100);
     let copied = || (0..2).map(|partition| at_target.offsets(topic, partition, true).1).sum::<i64>();
     let mut mirror_maker = mirror_maker_2::start(source.bootstrap(), target.bootstrap(), topic, &[]);
-    wait::until_true("MirrorMaker 2 has copied all records", PATIENCE, || {
+    wait::until_true("MirrorMaker 2 has copied all records", TIMEOUT, || {
         mirror_maker.assert_runs();
         copied() == 2_000
     });

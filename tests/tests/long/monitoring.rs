@@ -3,7 +3,7 @@
 use std::fs;
 
 use replisome_tests::admin::Admin;
-use replisome_tests::fleet::{Certificates, Fleet, Node, PATIENCE};
+use replisome_tests::fleet::{Certificates, Fleet, Node, TIMEOUT};
 use replisome_tests::groups::wait_for_state;
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::load::{Load, fill, usual_pace};
@@ -54,7 +54,7 @@ fn each_panel_has_data_and_an_alert_fires_and_resolves() {
     let mut queries = panel_queries();
     println!("{} queries of panels", queries.len());
     let has_data = |query: &str| prometheus.query(query).iter().any(|(_, value)| !value.is_nan());
-    wait::until_or_none(PATIENCE, || {
+    wait::until_or_none(TIMEOUT, || {
         queries.retain(|query| !has_data(query));
         queries.is_empty().then_some(())
     });
@@ -88,7 +88,7 @@ fn each_panel_has_data_and_an_alert_fires_and_resolves() {
     fleet.ok(&["route", "pause", NAME]);
     wait_for(&prometheus, "replisome_route_lag_seconds > 3 and replisome_route_records_per_second == 0");
     load.stop();
-    wait::until_true("status and metrics show one lag", PATIENCE, || {
+    wait::until_true("status and metrics show one lag", TIMEOUT, || {
         let lag = fleet.json(&["route", "describe", NAME])["lag"].as_f64();
         prometheus.query("replisome_route_lag_records").first().is_some_and(|(_, value)| Some(*value) == lag)
     });
@@ -115,7 +115,7 @@ fn nodes(fleet: &Fleet) -> impl Iterator<Item = &Node> {
 /// Waits until a query returns a series. An alert must be pending for a minute before it fires.
 #[track_caller]
 fn wait_for(prometheus: &Prometheus, query: &str) {
-    wait::until_true(query, 2 * PATIENCE, || !prometheus.query(query).is_empty());
+    wait::until_true(query, 2 * TIMEOUT, || !prometheus.query(query).is_empty());
 }
 
 fn panel_queries() -> Vec<String> {

@@ -6,7 +6,7 @@ use replisome_tests::admin::Admin;
 use replisome_tests::compare::assert_equal;
 use replisome_tests::contents;
 use replisome_tests::engine::Engine;
-use replisome_tests::fleet::{Fleet, PATIENCE};
+use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::kafka_cluster::{KafkaCluster, Options, Release, shared};
 use replisome_tests::mirror::Mirror;
 use replisome_tests::produce::{NewRecord, Producer};
@@ -90,7 +90,7 @@ fn whole_batches_are_copied_from_and_to_kafka_2_4_by_a_mirror_and_by_a_fleet() {
             assert_equal(&contents::read(source.bootstrap(), topic), &contents::read(target.bootstrap(), topic));
         }
         let moved = || Admin::new(target.bootstrap()).committed(&group, &topics[0]).get(&0).map(|found| found.offset);
-        wait::until_true("the group is at the target", PATIENCE, || moved() == Some(100));
+        wait::until_true("the group is at the target", TIMEOUT, || moved() == Some(100));
         fleet.ok(&["verify", "--route", name]);
     }
 }
@@ -108,10 +108,10 @@ fn lost_and_replaced_records_are_noticed_with_a_fetch_request_that_checks_no_epo
     Admin::new(old.bootstrap()).create_topic(topic, 1, &[]);
     append(10);
     let mirror = Mirror::new(proxy.bootstrap(), shared().1.bootstrap(), topic, topic).flags(Engine::Batches.flag());
-    mirror.run_until_end(PATIENCE);
+    mirror.run_until_end(TIMEOUT);
     old.stop();
     old.lose_latest(topic, 0, old.stored_bytes(topic, 0) / 2);
     old.start_again();
     append(20);
-    mirror.start().wait_for_output("the source lost records that were copied", PATIENCE);
+    mirror.start().wait_for_output("the source lost records that were copied", TIMEOUT);
 }

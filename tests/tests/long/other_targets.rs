@@ -4,7 +4,7 @@ use std::net::TcpStream;
 use std::process::Command;
 
 use replisome_tests::cluster_check::{assert_delivery_holds, assert_lacks, check};
-use replisome_tests::fleet::PATIENCE;
+use replisome_tests::fleet::TIMEOUT;
 use replisome_tests::kafka_cluster::{KafkaCluster, Options, Release};
 use replisome_tests::{child, go, ports, wait};
 
@@ -35,7 +35,7 @@ fn kfake_gets_each_record_once_and_does_not_mark_a_repeated_batch() {
     kfake.args(["-port", &port.to_string()]);
     let _broker = child::spawn(kfake).expect("start kfake");
     let target = format!("127.0.0.1:{port}");
-    wait::until_true("kfake listens", PATIENCE, || TcpStream::connect(&target).is_ok());
+    wait::until_true("kfake listens", TIMEOUT, || TcpStream::connect(&target).is_ok());
     let report = check(&target);
     assert_lacks(&report, &["overlapping-workers"]);
     assert_delivery_holds(&report, &target, "checked-kfake");

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use replisome_tests::admin::Admin;
 use replisome_tests::compare::assert_equal;
 use replisome_tests::engine::Engine;
-use replisome_tests::fleet::{Fleet, PATIENCE};
+use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::groups::wait_for_offsets;
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::load::fill;
@@ -68,7 +68,7 @@ fn a_fleet_is_upgraded_and_downgraded_member_by_member_timed(engine: Engine) {
 fn restart(rolling: &mut Rolling, service: &mut Service, members: &[&str], binary: &Path) {
     let route = &service.active.route;
     rolling.fleet.ok(&["route", "pause", route]);
-    rolling.fleet.wait_for_table("it is released", PATIENCE, |table| {
+    rolling.fleet.wait_for_table("it is released", TIMEOUT, |table| {
         table.of_route(route).rows.values().all(|row| row.owner.worker.is_empty())
     });
     for member in members {
@@ -81,9 +81,8 @@ fn restart(rolling: &mut Rolling, service: &mut Service, members: &[&str], binar
 /// The notes of `status`, once it has no problem.
 #[track_caller]
 fn notes_of_healthy(fleet: &Fleet) -> Value {
-    let healthy = wait::until_or_none(PATIENCE, || {
-        Some(fleet.json(&["status"])).filter(|status| status["problems"] == json!([]))
-    });
+    let healthy =
+        wait::until_or_none(TIMEOUT, || Some(fleet.json(&["status"])).filter(|status| status["problems"] == json!([])));
     healthy.unwrap_or_else(|| panic!("problems remain: {}", fleet.ok(&["status"])))["notes"].take()
 }
 
@@ -130,7 +129,7 @@ impl Service {
         let controllers = fleet.addresses().join(",");
         let args = [&["route", "switch", &self.active.route], flags].concat();
         let mut command = Replisome::start_binary(cli, "cli", &args, &[("REPLISOME_CONTROLLERS", &controllers)]);
-        command.wait_for_code(0, 2 * PATIENCE);
+        command.wait_for_code(0, 2 * TIMEOUT);
         eprint!("{} {}: {}", cli.display(), args.join(" "), command.stdout());
         mem::swap(&mut self.active, &mut self.passive);
         self.work(fleet);

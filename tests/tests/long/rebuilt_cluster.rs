@@ -2,7 +2,7 @@
 
 use replisome_tests::admin::Admin;
 use replisome_tests::compare::assert_equal;
-use replisome_tests::fleet::{Fleet, PATIENCE};
+use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::kafka_cluster::{KafkaCluster, Options};
 use replisome_tests::load::fill;
 use replisome_tests::{contents, wait};
@@ -21,7 +21,7 @@ fn the_way_back_to_a_rebuilt_cluster_copies_all_records() {
 
     west.rebuild();
     let at_west = Admin::new(west.bootstrap());
-    wait::until_true("all records are back", PATIENCE, || {
+    wait::until_true("all records are back", TIMEOUT, || {
         at_west.partitions("orders") == 1 && at_west.offsets("orders", 0, false).1 >= 1_500
     });
     eprintln!("{}", fleet.ok(&["route", "switch", "r-back"]));

@@ -1,6 +1,6 @@
 //! Faults that restart or replace several of three brokers. Each test ends with every record once, and with exact group offsets.
 
-use replisome_tests::fleet::PATIENCE;
+use replisome_tests::fleet::TIMEOUT;
 use replisome_tests::replicated_cluster::BROKERS;
 use replisome_tests::three_brokers::Scene;
 
@@ -21,7 +21,7 @@ fn too_few_in_sync_replicas_hold_the_partitions_until_a_broker_returns() {
     let scene = Scene::start("too-few");
     [2, 3].into_iter().for_each(|id| scene.cluster.broker(id).stop());
     scene.cluster.wait_until_in_sync(&[1]);
-    scene.fleet.wait_for_table("the routes to the cluster report trouble with their target", PATIENCE, |table| {
+    scene.fleet.wait_for_table("the routes to the cluster report trouble with their target", TIMEOUT, |table| {
         let rows = table.rows.values().filter(|row| scene.routes_to_cluster().any(|route| route.topic == row.route));
         rows.into_iter().all(|row| row.reason["data"]["unreachable"]["side"] == "target")
     });
@@ -58,6 +58,6 @@ fn copying_follows_partitions_to_a_new_broker_when_the_old_one_is_removed() {
     scene.cluster.replace_broker(coordinator, 5);
     scene.wait_for_progress();
     // Its successor connects with the old addresses.
-    scene.fleet.worker("w1").stop(PATIENCE);
+    scene.fleet.worker("w1").stop(TIMEOUT);
     scene.judge();
 }

@@ -6,7 +6,7 @@ use std::thread;
 use replisome_tests::admin::Admin;
 use replisome_tests::compare::assert_equal;
 use replisome_tests::contents::{self, Record};
-use replisome_tests::fleet::{Fleet, PATIENCE};
+use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::groups::{advance, each, next_record, wait_for_state};
 use replisome_tests::load::numbered;
 use replisome_tests::mirror::Mirror;
@@ -77,7 +77,7 @@ fn groups_and_verify(topic: &str, store: Store) {
     fleet.ok(&["route", "update", "tiered", "--groups", &format!("{topic}-.*")]);
     if store == Store::AlwaysSlow {
         fleet.cli(&["verify", "--route", "tiered"]).expect(1, &["remote.fetch.max.wait.ms"]);
-        wait::until_true("status names the cause", PATIENCE, || {
+        wait::until_true("status names the cause", TIMEOUT, || {
             fleet.cli(&["status"]).stdout.contains("remote.fetch.max.wait.ms")
         });
         fleet.cli(&["route", "switch", "tiered", "--dry-run"]).expect(4, &["nothing was changed"]);
@@ -120,7 +120,7 @@ fn a_new_owner_finds_the_records_of_a_killed_one_in_a_slow_store() {
         let mirror = Mirror::new(source, target, topic, topic);
         let mut first = mirror.clone().flags(["--offset.commit.interval.ms", "600000"]).start();
         let count = contents::read(source, topic).len() as i64;
-        wait::until_true("all is copied", PATIENCE, || Admin::new(target).offsets(topic, 0, true).1 == count);
+        wait::until_true("all is copied", TIMEOUT, || Admin::new(target).offsets(topic, 0, true).1 == count);
         first.kill();
         assert_eq!(Admin::new(source).committed(topic, topic)[&0].offset, 0, "the next owner must search all of it");
         Producer::new(source).send_all(topic, [&numbered(0, 0)]);
@@ -129,14 +129,14 @@ fn a_new_owner_finds_the_records_of_a_killed_one_in_a_slow_store() {
         clusters.set(store);
         let second = mirror.start();
         if store == Store::AlwaysSlow {
-            wait::until_true("it names the cause", PATIENCE, || second.stderr().contains("remote.fetch.max.wait.ms"));
+            wait::until_true("it names the cause", TIMEOUT, || second.stderr().contains("remote.fetch.max.wait.ms"));
             clusters.set(Store::Fast);
         }
-        wait::until_true("the new record is copied", 2 * PATIENCE, || {
+        wait::until_true("the new record is copied", 2 * TIMEOUT, || {
             Admin::new(target).offsets(topic, 0, true).1 > count
         });
         clusters.set(Store::Fast);
-        wait::until_true("its offset is stored", PATIENCE, || {
+        wait::until_true("its offset is stored", TIMEOUT, || {
             Admin::new(source).committed(topic, topic)[&0].offset == Admin::new(source).offsets(topic, 0, true).1
         });
         let [here, there] = clusters.contents(topic);

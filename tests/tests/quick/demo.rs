@@ -6,7 +6,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use replisome_tests::child::Signal;
-use replisome_tests::fleet::{PATIENCE, run_cli};
+use replisome_tests::fleet::{TIMEOUT, run_cli};
 use replisome_tests::process::Replisome;
 use replisome_tests::wait;
 use serde_json::Value;
@@ -24,7 +24,7 @@ fn all_claims_of_the_demo_are_true_timed() {
     let report: Value = serde_json::from_str(&demo.stdout()).expect("JSON");
     use_the_kept_fleet(&mut demo, &report);
     demo.signal(Signal::Interrupt);
-    let exit = demo.wait(PATIENCE);
+    let exit = demo.wait(TIMEOUT);
     for process in report["processes"].as_array().expect("a list") {
         assert!(!Path::new(&format!("/proc/{}", process["pid"])).exists(), "{process} is left");
     }
@@ -57,11 +57,11 @@ fn use_the_kept_fleet(demo: &mut Replisome, report: &Value) {
 
     let kill = format!("kill -9 {}", workers[0]["pid"]);
     assert!(Command::new("sh").args(["-c", &kill]).status().expect("run sh").success());
-    demo.wait_for_output("w1 has ended", PATIENCE);
+    demo.wait_for_output("w1 has ended", TIMEOUT);
     let next_offset = || {
         let rows = run_cli(&["assignment", "list", "-o", "json", "--controllers", text("controllers")], &[]).json();
         rows[0]["next_offset"].as_i64()
     };
-    let before = wait::until("the first partition is copied", PATIENCE, next_offset);
-    wait::until_true("the producer still writes", PATIENCE, || next_offset() > Some(before));
+    let before = wait::until("the first partition is copied", TIMEOUT, next_offset);
+    wait::until_true("the producer still writes", TIMEOUT, || next_offset() > Some(before));
 }

@@ -2,7 +2,7 @@
 
 use std::fs;
 
-use replisome_tests::fleet::{Certificates, Fleet, Node, PATIENCE, run_cli};
+use replisome_tests::fleet::{Certificates, Fleet, Node, TIMEOUT, run_cli};
 use replisome_tests::scratch::Scratch;
 
 const TLS: &str = "REPLISOME_TLS";
@@ -64,6 +64,6 @@ fn a_fleet_with_certificates_serves_only_its_members_and_tells_others_why() {
     let mut thief = Node::worker("w2", &[address], "");
     thief.set_environment(TLS, &of("worker/w1"));
     thief.start();
-    thief.process().wait_for_code(2, PATIENCE);
+    thief.process().wait_for_code(2, TIMEOUT);
     assert!(thief.tail().contains("belongs to worker/w1, but this is worker/w2"), "{}", thief.tail());
 }

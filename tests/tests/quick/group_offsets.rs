@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use rdkafka::consumer::{BaseConsumer, Consumer};
 use replisome_tests::admin::{Admin, client_config};
-use replisome_tests::fleet::{Fleet, PATIENCE};
+use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::groups::{FROZEN, advance, records, wait_for_offsets, wait_for_state, write_ledger};
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::produce::{Producer, compacted_topic};
@@ -42,7 +42,7 @@ fn groups_continue_at_the_target_with_exactly_the_next_record() {
     admin.replace_topic_configs(topics[2], &lively);
     let before = contents::read(source.bootstrap(), topics[2]).len();
     let mut round = 0;
-    wait::until_true("the source is compacted again", PATIENCE, || {
+    wait::until_true("the source is compacted again", TIMEOUT, || {
         round += 1;
         producer.send_all(topics[2], &records(&format!("later {round}"), 50));
         contents::read(source.bootstrap(), topics[2]).len() < before + 50
@@ -70,7 +70,7 @@ fn groups_that_are_used_at_the_target_are_left_alone() {
     let live: BaseConsumer =
         client_config(target.bootstrap()).set("group.id", &groups[0]).create().expect("create a consumer");
     live.subscribe(&[topic]).expect("subscribe");
-    wait::until_true("it has joined its group", PATIENCE, || {
+    wait::until_true("it has joined its group", TIMEOUT, || {
         drop(live.poll(Duration::from_millis(100)));
         live.assignment().expect("an assignment").count() == 1
     });
@@ -87,7 +87,7 @@ fn groups_that_are_used_at_the_target_are_left_alone() {
     assert_eq!(at_target.committed(&groups[1], topic)[&0].offset, 50, "it goes back on request");
     assert_eq!(at_target.committed(&groups[0], topic).get(&0), None);
     fleet.ok(&["route", "update", "moves", "--no-groups"]);
-    wait::until_true("no groups are kept", PATIENCE, || fleet.json(&["group", "list"]) == serde_json::json!([]));
+    wait::until_true("no groups are kept", TIMEOUT, || fleet.json(&["group", "list"]) == serde_json::json!([]));
     let refused = fleet.cli(&["route", "update", "moves", "--groups", "x", "--engine", "records"]);
     refused.expect(4, &["--groups needs whole batches"]);
 }

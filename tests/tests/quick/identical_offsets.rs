@@ -2,7 +2,7 @@
 
 use replisome_tests::admin::Admin;
 use replisome_tests::contents;
-use replisome_tests::fleet::{Fleet, PATIENCE};
+use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::groups::write_ledger;
 use replisome_tests::identical::{assert_identical, wait_for_offsets};
 use replisome_tests::kafka_cluster::shared;
@@ -46,7 +46,7 @@ fn a_mirror_ends_only_when_an_empty_partition_has_reached_the_offset_of_its_sour
     admin.delete_records(topic, 1, 60);
     Mirror::new(west.bootstrap(), east.bootstrap(), topic, topic)
         .flags(["--offsets", "identical"])
-        .run_until_end(PATIENCE);
+        .run_until_end(TIMEOUT);
     let offsets = [0, 1].map(|partition| Admin::new(east.bootstrap()).offsets(topic, partition, false));
     assert_eq!(offsets, [(5_000_100, 5_000_100), (60, 100)]);
     assert_identical(west.bootstrap(), east.bootstrap(), topic);

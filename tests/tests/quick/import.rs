@@ -1,7 +1,7 @@
 //! `import mm2` with positions as MirrorMaker 2 stores them. The long tests use the real one.
 
 use replisome_tests::admin::Admin;
-use replisome_tests::fleet::{Fleet, PATIENCE, run_cli};
+use replisome_tests::fleet::{Fleet, TIMEOUT, run_cli};
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::load::fill;
 use replisome_tests::produce::{NewRecord, Producer};
@@ -34,7 +34,7 @@ fn with_an_empty_alias_topics_keep_their_names_and_continue_at_their_positions()
     imported.expect(0, &["old to new: 1 partition continues where MirrorMaker 2 has stopped"]);
     let fleet = Fleet::start(1, 1);
     fleet.ok(&["apply", "-f", files.write("fleet.toml", &imported.stdout).to_str().expect("a path")]);
-    wait::until_true("records arrive", PATIENCE, || there.offsets(topic, 0, false).1 > 0);
+    wait::until_true("records arrive", TIMEOUT, || there.offsets(topic, 0, false).1 > 0);
     fleet.wait_until_caught_up(source.bootstrap(), &[topic]);
     assert_eq!(there.offsets(topic, 0, false).1, 40);
 }
@@ -60,7 +60,7 @@ fn flows_in_both_directions_copy_no_copies() {
     for topic in ["import-both-1", "import-both-2"] {
         sides.iter().for_each(|(_, admin)| admin.create_topic(topic, 1, &[]));
         for ((_, admin), (other, _)) in sides.iter().zip(sides.iter().rev()) {
-            wait::until_true("the copy exists", PATIENCE, || names(admin).contains(&format!("{other}.{topic}")));
+            wait::until_true("the copy exists", TIMEOUT, || names(admin).contains(&format!("{other}.{topic}")));
         }
     }
     assert_eq!(names(&sides[0].1), ["Y.import-both-1", "Y.import-both-2", "import-both-1", "import-both-2"]);

@@ -11,7 +11,7 @@ use std::time::Duration;
 use replisome_tests::admin::Admin;
 use replisome_tests::certificates::{Certificate, EXPIRED, VALID, keytool};
 use replisome_tests::compare::assert_equal;
-use replisome_tests::fleet::{Fleet, PATIENCE};
+use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::kafka_cluster::{KafkaCluster, Options, shared};
 use replisome_tests::mirror::Mirror;
 use replisome_tests::produce::{NewRecord, Producer};
@@ -231,7 +231,7 @@ fn a_cluster_with_a_wrong_file_affects_no_other_cluster_and_can_be_removed() {
     fs::remove_file(&lost).expect("the file is there");
     fleet.kill_controllers();
     fleet.start_controllers();
-    wait::until("the status reports both missing files", PATIENCE, || {
+    wait::until("the status reports both missing files", TIMEOUT, || {
         let status = fleet.cli(&["status"]).stdout;
         ["/no/such.pem", &lost].iter().all(|file| status.contains(*file)).then_some(())
     });
@@ -239,7 +239,7 @@ fn a_cluster_with_a_wrong_file_affects_no_other_cluster_and_can_be_removed() {
     for cluster in ["wrong", "later-lost"] {
         fleet.ok(&["route", "remove", cluster, "--keep-offsets"]);
         // The workers must first release the partitions of the route.
-        wait::until_true("the cluster is removed", PATIENCE, || fleet.cli(&["cluster", "remove", cluster]).code == 0);
+        wait::until_true("the cluster is removed", TIMEOUT, || fleet.cli(&["cluster", "remove", cluster]).code == 0);
     }
     assert!(!fleet.cli(&["status"]).stdout.contains(".pem"));
 }

@@ -4,7 +4,7 @@ use std::slice::from_ref;
 
 use replisome_tests::admin::Admin;
 use replisome_tests::compare::assert_equal;
-use replisome_tests::fleet::{Fleet, PATIENCE};
+use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::groups::{advance, records, wait_for_offsets, wait_for_state};
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::load::{Load, usual_pace};
@@ -59,7 +59,7 @@ fn renamed_topics_switch_and_come_back_under_their_first_names() {
     assert_eq!(there.committed(&group, renamed)[&0].offset, 30);
 
     Producer::new(east.bootstrap()).send_all(renamed, &records("second", 100));
-    wait::until_true("only the way back keeps the group", PATIENCE, || {
+    wait::until_true("only the way back keeps the group", TIMEOUT, || {
         fleet.json(&["group", "list", "--route", "sales"]) == serde_json::json!([])
     });
     there.commit(&group, renamed, 0, 120, "");

@@ -1,7 +1,7 @@
 //! `replisome verify` finds what differs between the clusters of a route.
 
 use replisome_tests::admin::Admin;
-use replisome_tests::fleet::{Fleet, PATIENCE};
+use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::load::{Load, fill, usual_pace};
 use replisome_tests::process::{Replisome, is_full};
@@ -67,7 +67,7 @@ fn each_difference_is_named_with_its_offsets() {
     fleet.wait_until_copying(1);
     let mut verify =
         Replisome::start(["verify", "--route", "damaged", "-o", "json", "--controllers", &fleet.addresses()[0]]);
-    let cpu = verify.wait_for_code(1, PATIENCE).cpu;
+    let cpu = verify.wait_for_code(1, TIMEOUT).cpu;
     assert!(verify.stderr().contains("the clusters differ in 4 places"), "{}", verify.tail());
     let report: serde_json::Value = serde_json::from_str(&verify.stdout()).expect("JSON");
     let gigabytes = report["bytes"].as_f64().expect("a number") / 1e9;

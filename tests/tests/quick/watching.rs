@@ -4,7 +4,7 @@ use std::path::Path;
 
 use replisome_tests::admin::Admin;
 use replisome_tests::child::Signal;
-use replisome_tests::fleet::{Fleet, PATIENCE};
+use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::load::fill;
 use replisome_tests::process::{Replisome, binary};
@@ -30,7 +30,7 @@ fn a_wait_ends_only_when_the_target_has_the_records_from_before_it() {
 
     // The same for new records of a paused route.
     fleet.ok(&["route", "pause", "r"]);
-    fleet.wait_for_table("no worker has a partition", PATIENCE, |table| table.counts().is_empty());
+    fleet.wait_for_table("no worker has a partition", TIMEOUT, |table| table.counts().is_empty());
     fleet.ok(&["route", "wait", "r"]);
     fill(source.bootstrap(), topics[0], 2, 100, 10);
     fleet.cli(&["route", "wait", "r", "--timeout", "2s"]).expect(7, &["did not reach lag 0 within 2s"]);
@@ -40,7 +40,7 @@ fn a_wait_ends_only_when_the_target_has_the_records_from_before_it() {
 
     // A route without topics may only lack the permission to see them.
     fleet.ok(&["route", "add", "empty", "--source", "west", "--target", "east", "--include", "watching_nothing"]);
-    wait::until_true("the route reports lag 0", PATIENCE, || fleet.json(&["route", "describe", "empty"])["lag"] == 0);
+    wait::until_true("the route reports lag 0", TIMEOUT, || fleet.json(&["route", "describe", "empty"])["lag"] == 0);
     fleet.cli(&["route", "wait", "empty", "--timeout", "2s"]).expect(7, &["did not reach lag 0"]);
     fleet.cli(&["route", "wait", "other"]).expect(3, &["there is no route other"]);
 }
@@ -50,7 +50,7 @@ fn a_watch_prints_each_change_and_outlasts_the_controllers() {
     let mut fleet = Fleet::start(1, 0);
     let mut watch = Replisome::start(["status", "--watch", "-o", "json", "--controllers", &fleet.addresses()[0]]);
     let last_line_with = |led: bool| {
-        wait::until(&format!("a line with led = {led}"), PATIENCE, || {
+        wait::until(&format!("a line with led = {led}"), TIMEOUT, || {
             let line: Value = serde_json::from_str(watch.stdout().lines().last()?).ok()?;
             (line["led"] == led).then_some(line)
         })
@@ -62,7 +62,7 @@ fn a_watch_prints_each_change_and_outlasts_the_controllers() {
     fleet.start_controllers();
     last_line_with(true);
     watch.signal(Signal::Interrupt);
-    watch.wait_for_code(0, PATIENCE);
+    watch.wait_for_code(0, TIMEOUT);
     let stdout = watch.stdout();
     let without_time: Vec<_> = stdout.lines().map(|line| line.split_once(',').expect("several fields").1).collect();
     assert!(without_time.is_sorted_by(|one, next| one != next), "{stdout}");
@@ -77,7 +77,7 @@ fn a_watch_fits_the_terminal_and_restores_it() {
     let (binary, controllers) = (binary().display().to_string(), fleet.addresses().join(","));
     let environment = [("REPLISOME", &*binary), ("REPLISOME_CONTROLLERS", &*controllers), ("TERM", "xterm")];
     let mut terminal = Replisome::start_binary(Path::new("sh"), "terminal", ["-c", run], &environment);
-    terminal.wait_for_code(0, PATIENCE);
+    terminal.wait_for_code(0, TIMEOUT);
     let output = terminal.stdout();
     assert!(output.starts_with("\x1b[?1049h") && output.ends_with("\x1b[?1049l"), "{output:?}");
     let page = output.split("\x1b[H").nth(1).and_then(|rest| rest.split("\x1b[J").next()).expect("a page");

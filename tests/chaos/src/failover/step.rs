@@ -4,7 +4,7 @@
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
-use replisome_tests::fleet::{Change, PATIENCE, Place, Table};
+use replisome_tests::fleet::{Change, Place, TIMEOUT, Table};
 use replisome_tests::random::Random;
 use replisome_tests::wait;
 
@@ -89,7 +89,7 @@ fn settle(moves: Moves, scene: &mut Scene, victims: &Victims, before: &Table) ->
     }
     let own = victims.own(before);
     let fleet = &scene.fleet;
-    let wait = |what: &str, wanted: &dyn Fn(&Table) -> bool| fleet.wait_for_table(what, PATIENCE, wanted);
+    let wait = |what: &str, wanted: &dyn Fn(&Table) -> bool| fleet.wait_for_table(what, TIMEOUT, wanted);
     Some(match moves {
         Moves::None => fleet.wait_until_copying(ROWS),
         Moves::ToThem => scene.wait_until_spread(),

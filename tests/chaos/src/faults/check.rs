@@ -10,7 +10,7 @@ use serde::Serialize;
 use super::groups::Group;
 use super::rules::{self, Continues, Expected, Offsets};
 use super::site::Side;
-use super::world::{PATIENCE, Stay, World, lock};
+use super::world::{Stay, TIMEOUT, World, lock};
 
 /// With fewer records, a run shows nothing.
 const RECORDS_MIN: usize = 1_000;
@@ -144,7 +144,7 @@ fn groups(world: &World<'_>, stay: &Stay, logs: &[Logs; 2]) -> Result<usize, Str
             Some(stored) => inexact = find_inexact(group, &stored[index]),
             None => {
                 let client = group.client(world.site.bootstrap(stay.side.other()));
-                wait::until_or_none(PATIENCE, || {
+                wait::until_or_none(TIMEOUT, || {
                     inexact = find_inexact(group, &group.stored(&client)?);
                     (!matches!(inexact, Ok(Some(_)))).then_some(())
                 });

@@ -19,7 +19,7 @@ use super::site::{Side, Site, USER};
 
 pub const ROUTE: &str = "west-east";
 /// The longest wait for anything. Other faults can delay it.
-pub const PATIENCE: Duration = Duration::from_secs(180);
+pub const TIMEOUT: Duration = Duration::from_secs(180);
 
 pub struct World<'a> {
     pub site: &'a Site,
@@ -172,7 +172,7 @@ impl<'a> World<'a> {
 
 #[track_caller]
 pub fn until<T>(what: &str, look: impl FnMut() -> Option<T>) -> T {
-    wait::until(what, PATIENCE, look)
+    wait::until(what, TIMEOUT, look)
 }
 
 pub fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {

@@ -21,7 +21,7 @@ use crate::workload::FLAGS;
 use crate::world::lock;
 
 /// The time limit of one attempt.
-const PATIENCE: Duration = Duration::from_secs(6);
+const TIMEOUT: Duration = Duration::from_secs(6);
 
 pub struct Caller {
     site: Arc<Site>,
@@ -69,7 +69,7 @@ impl Caller {
                 let asked = asked.clone();
                 async move { admin.list_routes(asked).await }
             };
-            if let Answer::Given(reply) = self.asker.ask(PATIENCE, call).await {
+            if let Answer::Given(reply) = self.asker.ask(TIMEOUT, call).await {
                 return Some(Found(reply.routes.iter().any(|route| route.state == "paused")));
             }
         }
@@ -82,7 +82,7 @@ impl Caller {
         let context = RequestContext { request_id: ulid::Ulid::generate().to_string(), actor: NAME.to_owned() };
         while self.site.phase() == Phase::Trouble {
             let call = |admin| request.clone().ask(admin, context.clone());
-            if let Answer::Given(reply) = self.asker.ask(PATIENCE, call).await {
+            if let Answer::Given(reply) = self.asker.ask(TIMEOUT, call).await {
                 return Some(Found(if reply.existed { paused } else { !paused }));
             }
         }

@@ -17,7 +17,7 @@ pub const NAME: &str = "operator";
 /// The number of additional callers.
 const CALLERS: usize = 3;
 /// The timeout of a change while there are faults.
-const PATIENCE: Duration = Duration::from_secs(6);
+const TIMEOUT: Duration = Duration::from_secs(6);
 /// How many acknowledged changes are repeated at the end.
 const REPEATED: usize = 40;
 
@@ -61,7 +61,7 @@ impl Operator {
                 Phase::Moves => {
                     let moves = self.site.orders.moves(&self.site, &mut self.asker.dice);
                     for request in moves {
-                        self.change(request, PATIENCE).await;
+                        self.change(request, TIMEOUT).await;
                         sleep(self.asker.dice.millis(300, 900)).await;
                     }
                 }
@@ -77,7 +77,7 @@ impl Operator {
     async fn meddle(&mut self) {
         sleep(self.asker.dice.millis(200, 2_500)).await;
         if let Some(request) = self.site.orders.random(&self.site, &mut self.asker.dice) {
-            self.change(request, PATIENCE).await;
+            self.change(request, TIMEOUT).await;
         }
     }
 
@@ -86,7 +86,7 @@ impl Operator {
         let mut all_given = true;
         for request in requests {
             let answer = loop {
-                match self.change(request.clone(), PATIENCE).await {
+                match self.change(request.clone(), TIMEOUT).await {
                     Answer::Unknown => {}
                     answer => break answer,
                 }
@@ -102,7 +102,7 @@ impl Operator {
         let latest: Vec<_> = self.acknowledged.iter().skip(from).cloned().collect();
         for (request, id, revision) in latest {
             loop {
-                match self.ask(&request, &id, PATIENCE).await {
+                match self.ask(&request, &id, TIMEOUT).await {
                     Answer::Given(again) if again.revision == revision => break,
                     Answer::Unknown => {}
                     Answer::Given(again) => {

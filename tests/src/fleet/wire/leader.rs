@@ -14,7 +14,7 @@ use tokio_stream::Stream;
 use tokio_stream::wrappers::{ReceiverStream, TcpListenerStream};
 use tonic::{Request, Response, Status, Streaming};
 
-use super::super::PATIENCE;
+use super::super::TIMEOUT;
 use crate::wait;
 
 /// A fake leader for one worker; stops when dropped.
@@ -62,7 +62,7 @@ impl FakeLeader {
     /// Waits for a worker to connect, and returns its hello message.
     #[track_caller]
     pub fn wait_for_hello(&self) -> v1::Hello {
-        wait::until("a worker has registered", PATIENCE, || self.shared.lock().hello.clone())
+        wait::until("a worker has registered", TIMEOUT, || self.shared.lock().hello.clone())
     }
 
     /// Pushes a snapshot.
@@ -81,8 +81,8 @@ impl FakeLeader {
     #[track_caller]
     pub fn wait_for_inventory(&self, what: &str, wanted: impl Fn(&v1::Inventory) -> bool) -> v1::Inventory {
         let newest = || self.shared.lock().inventories.last().cloned();
-        let found = wait::until_or_none(PATIENCE, || newest().filter(&wanted));
-        found.unwrap_or_else(|| panic!("condition not met within {PATIENCE:?}: {what}: {:#?}", newest()))
+        let found = wait::until_or_none(TIMEOUT, || newest().filter(&wanted));
+        found.unwrap_or_else(|| panic!("condition not met within {TIMEOUT:?}: {what}: {:#?}", newest()))
     }
 }
 

@@ -10,7 +10,7 @@ use tokio::sync::mpsc;
 use tokio::task::JoinHandle;
 use tokio_stream::wrappers::ReceiverStream;
 
-use super::super::PATIENCE;
+use super::super::TIMEOUT;
 use crate::wait;
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(300);
@@ -57,7 +57,7 @@ impl FakeWorker {
     /// Connects to the leader among these controllers, and waits for its first snapshot.
     #[track_caller]
     pub fn attach_to_leader(&self, addresses: &[String], inventory: &v1::Inventory) -> Attached {
-        wait::until("a controller takes the worker", PATIENCE, || {
+        wait::until("a controller takes the worker", TIMEOUT, || {
             addresses.iter().find_map(|address| {
                 let attached = self.attach(address, inventory.clone()).ok()?;
                 let answered = wait::until_or_none(Duration::from_secs(2), || {
@@ -139,15 +139,15 @@ impl Attached {
     /// Waits for a snapshot that meets a condition.
     #[track_caller]
     pub fn wait_for_snapshot(&self, what: &str, wanted: impl Fn(&v1::Snapshot) -> bool) -> v1::Snapshot {
-        let found = wait::until_or_none(PATIENCE, || self.heard().snapshot.clone().filter(&wanted));
-        found.unwrap_or_else(|| panic!("condition not met within {PATIENCE:?}: {what}: {:#?}", *self.heard()))
+        let found = wait::until_or_none(TIMEOUT, || self.heard().snapshot.clone().filter(&wanted));
+        found.unwrap_or_else(|| panic!("condition not met within {TIMEOUT:?}: {what}: {:#?}", *self.heard()))
     }
 
     /// Waits until the leader refuses the session, and returns the refusal.
     #[track_caller]
     pub fn wait_for_refusal(&self) -> v1::Refused {
-        let found = wait::until_or_none(PATIENCE, || self.heard().refused.clone());
-        found.unwrap_or_else(|| panic!("no refusal after {PATIENCE:?}: {:#?}", *self.heard()))
+        let found = wait::until_or_none(TIMEOUT, || self.heard().refused.clone());
+        found.unwrap_or_else(|| panic!("no refusal after {TIMEOUT:?}: {:#?}", *self.heard()))
     }
 
     /// Waits until the connection has ended, and returns the reason.

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use replisome_tests::engine::Engine;
-use replisome_tests::fleet::{Fleet, PATIENCE, Place, Table};
+use replisome_tests::fleet::{Fleet, Place, TIMEOUT, Table};
 use replisome_tests::with_both_engines;
 
 use super::Scene;
@@ -29,7 +29,7 @@ fn move_by(
     let from = scene.flow.wait_for_baseline();
     let fault = Instant::now();
     act(scene);
-    let after = scene.fleet.wait_for_table(what, PATIENCE, |table| is_done(table) && table.is_copying(ROWS));
+    let after = scene.fleet.wait_for_table(what, TIMEOUT, |table| is_done(table) && table.is_copying(ROWS));
     let took = fault.elapsed();
     scene.wait_until_caught_up();
     let silences = scene.silences(from, fault, &expected);

@@ -6,7 +6,7 @@ use replisome_tests::admin::Admin;
 use replisome_tests::compare::assert_equal_hashes;
 use replisome_tests::contents;
 use replisome_tests::engine::Engine;
-use replisome_tests::fleet::{Fleet, PATIENCE, Place, Table};
+use replisome_tests::fleet::{Fleet, Place, TIMEOUT, Table};
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::load::{Load, fill, usual_pace};
 
@@ -50,14 +50,14 @@ fn only_workers_of_its_pool_copy_a_route_timed() {
     }
     // The next owner must find records at the target whose offsets are not stored yet.
     let load = Load::start(source.bootstrap(), &[(TOPIC, 0), (TOPIC, 1), (TOPIC, 2)], usual_pace());
-    scene.fleet.wait_for_table("records are ahead of their stored offset", PATIENCE, |table| {
+    scene.fleet.wait_for_table("records are ahead of their stored offset", TIMEOUT, |table| {
         near().iter().map(|place| &table.rows[place]).any(|row| row.next_offset > row.stored_offset.max(Some(500)))
     });
     let fault = std::time::Instant::now();
     scene.fleet.worker("w3").kill();
     load.stop();
     fill(source.bootstrap(), TOPIC, PARTITIONS, 500, 0);
-    scene.fleet.wait_for_table("the pool has no worker", PATIENCE, waits_for_its_pool);
+    scene.fleet.wait_for_table("the pool has no worker", TIMEOUT, waits_for_its_pool);
     let status = scene.fleet.ok(&["status"]);
     let problem = "no worker of pool near takes work, and 3 partitions wait for one";
     assert!(status.stdout.contains(problem), "{}", status.stdout);
@@ -66,7 +66,7 @@ fn only_workers_of_its_pool_copy_a_route_timed() {
 
     // A worker changes its pool with a restart. The remaining workers of its old pool take over its partitions.
     scene.fleet.worker("w2").set_environment("REPLISOME_POOL", "near");
-    scene.fleet.worker("w2").stop(PATIENCE);
+    scene.fleet.worker("w2").stop(TIMEOUT);
     scene.fleet.worker("w2").start();
     let table = scene.fleet.wait_until_copying(all);
     assert_eq!((table.of("w1").len(), table.of("w2")), (ROWS as usize, near()));

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use replisome_tests::admin::Admin;
 use replisome_tests::compare::{assert_equal_hashes, assert_nothing_lost};
-use replisome_tests::fleet::{Fleet, PATIENCE, Table};
+use replisome_tests::fleet::{Fleet, TIMEOUT, Table};
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::load::fill;
 use replisome_tests::{contents, wait};
@@ -32,7 +32,7 @@ fn stored(group: &str, topic: &str) -> Vec<i64> {
 fn wait_for_stored(group: &str, topic: &str, offset: i64) {
     let wanted = vec![offset; PARTITIONS as usize];
     let mut last = Vec::new();
-    let found = wait::until_or_none(PATIENCE, || {
+    let found = wait::until_or_none(TIMEOUT, || {
         last = stored(group, topic);
         (last == wanted).then_some(())
     });
@@ -42,7 +42,7 @@ fn wait_for_stored(group: &str, topic: &str, offset: i64) {
 /// Waits until all partitions are stalled for this reason.
 #[track_caller]
 fn wait_for_reason(fleet: &Fleet, kind: &str) -> Table {
-    fleet.wait_for_table(kind, PATIENCE, |table| {
+    fleet.wait_for_table(kind, TIMEOUT, |table| {
         table.rows.len() == PARTITIONS as usize && table.rows.values().all(|row| row.reason["kind"] == kind)
     })
 }
@@ -55,7 +55,7 @@ fn hashes(topic: &str) -> (contents::Hashes, contents::Hashes) {
 #[track_caller]
 fn remove_route(fleet: &Fleet, route: &str, flags: &[&str]) {
     fleet.ok(&[&["route", "remove", route], flags].concat());
-    wait::until_true("the route is gone", PATIENCE, || {
+    wait::until_true("the route is gone", TIMEOUT, || {
         let routes = fleet.json(&["route", "list"]);
         routes.as_array().is_some_and(|routes| routes.iter().all(|found| found["name"] != route))
     });
@@ -86,7 +86,7 @@ fn a_removed_route_loses_its_offsets_and_starts_again_under_the_same_name() {
     let admin = Admin::new(source.bootstrap());
 
     remove_route(&fleet, route, &[]);
-    wait::until_true("its group is gone", PATIENCE, || !admin.groups().contains(&group));
+    wait::until_true("its group is gone", TIMEOUT, || !admin.groups().contains(&group));
     fill(source.bootstrap(), topic, PARTITIONS, 100, 0);
 
     // By default a route starts at the first record: it copies all old records again, and then the new ones.
@@ -106,7 +106,7 @@ fn a_topic_is_not_copied_back_to_where_it_comes_from() {
     fleet.cli(&back(topic)).expect(4, &["route there", "--exclude routes-opposite"]);
     fleet.ok(&back("none"));
     fleet.ok(&["topic", "add", "--route", "back", topic]);
-    wait::until_true("the topic waits and names the other route", PATIENCE, || {
+    wait::until_true("the topic waits and names the other route", TIMEOUT, || {
         let listed = fleet.json(&["topic", "list", "--route", "back"]);
         listed[0]["reason"]["text"].as_str().is_some_and(|text| text.contains("route there"))
     });
@@ -220,7 +220,7 @@ fn two_fleets_with_the_same_names_on_the_same_clusters_do_not_interfere() {
         assert_eq!(stored(group, others), Vec::<i64>::new(), "{group} holds offsets of the other fleet's topic");
     }
     remove_route(&fleets[0], route, &[]);
-    wait::until_true("the first group is gone", PATIENCE, || !admin.groups().contains(&groups[0]));
+    wait::until_true("the first group is gone", TIMEOUT, || !admin.groups().contains(&groups[0]));
     fill(source.bootstrap(), topics[1], PARTITIONS, 100, 0);
     wait_for_stored(&groups[1], topics[1], 600);
     let left: BTreeSet<String> = admin.groups().into_iter().filter(|group| groups.contains(group)).collect();

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use replisome_tests::admin::Admin;
 use replisome_tests::arrivals::Arrivals;
 use replisome_tests::compare::assert_equal_hashes;
-use replisome_tests::fleet::PATIENCE;
+use replisome_tests::fleet::TIMEOUT;
 use replisome_tests::kafka_cluster::{KafkaCluster, shared};
 use replisome_tests::load::{Load, fill, usual_pace};
 use replisome_tests::{contents, wait};
@@ -25,7 +25,7 @@ const FOUND_MAX: Duration = Duration::from_secs(10);
 #[track_caller]
 fn wait_for_arrivals(arrivals: &Arrivals, topic: &str, partitions: &[i32], from: Instant) -> Duration {
     let all = || partitions.iter().all(|partition| arrivals.count(topic, *partition) > 0);
-    wait::until("the first records arrive", PATIENCE, || all().then(|| from.elapsed()))
+    wait::until("the first records arrive", TIMEOUT, || all().then(|| from.elapsed()))
 }
 
 #[track_caller]
@@ -62,13 +62,11 @@ fn topic_changes_take_effect_quickly_and_pause_no_others_timed() {
     let places: Vec<(&str, i32)> = (0..PARTITIONS).map(|partition| (added, partition)).collect();
     let load = Load::start(source.bootstrap(), &places, usual_pace());
     let flowing = || arrivals.first_and_last(added).is_some_and(|(_, last)| last.elapsed() < REMOVED_MAX);
-    wait::until_true("records arrive again", PATIENCE, flowing);
+    wait::until_true("records arrive again", TIMEOUT, flowing);
     let asked = Instant::now();
     scene.fleet.ok(&["topic", "remove", "--route", scene.route, added]);
     let answered = asked.elapsed();
-    wait::until_true("its rows are gone", PATIENCE, || {
-        scene.fleet.table().rows.keys().all(|(topic, _)| topic != added)
-    });
+    wait::until_true("its rows are gone", TIMEOUT, || scene.fleet.table().rows.keys().all(|(topic, _)| topic != added));
     wait::pass(2 * REMOVED_MAX);
     let last = arrivals.first_and_last(added).expect("something arrived").1;
     let stopped = last.saturating_duration_since(asked);

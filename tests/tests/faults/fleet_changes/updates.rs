@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Instant;
 
 use replisome_tests::admin::Admin;
-use replisome_tests::fleet::PATIENCE;
+use replisome_tests::fleet::TIMEOUT;
 use replisome_tests::flow::Silences;
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::wait;
@@ -70,7 +70,7 @@ fn a_route_moves_to_another_pool_and_drops_topics_that_no_pattern_matches() {
     let places: BTreeSet<_> = scene.steady().rows.keys().cloned().collect();
     assert_eq!(table.of("w2"), places);
     scene.fleet.ok(&["route", "update", "moved", "--no-exclude"]);
-    wait::until_true("the topic is copied again", PATIENCE, || {
+    wait::until_true("the topic is copied again", TIMEOUT, || {
         scene.fleet.table().rows.contains_key(&(other.to_owned(), 0))
     });
     assert_eq!(scene.judge(), 0, "planned moves must cause no duplicates");

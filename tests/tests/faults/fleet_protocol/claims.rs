@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use replisome_tests::admin::Admin;
 use replisome_tests::engine::Engine;
-use replisome_tests::fleet::{Fleet, PATIENCE};
+use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::load::fill;
 use replisome_tests::with_both_engines;
@@ -41,10 +41,10 @@ fn a_cut_off_worker_copies_until_the_leader_claims_its_paused_partitions(engine:
     fleet.wait_for_worker("w1", "lost");
     fill(source.bootstrap(), topic, PARTITIONS, RECORDS, 0);
     let twice = |counts: &BTreeMap<i32, usize>| counts.values().all(|count| *count == 2 * RECORDS);
-    wait::until_true("the cut-off worker continues to copy", PATIENCE, || twice(&arrived(topic)));
+    wait::until_true("the cut-off worker continues to copy", TIMEOUT, || twice(&arrived(topic)));
 
     fleet.ok(&["topic", "pause", "-r", ROUTE, topic, "--reason", "maintenance"]);
-    wait::until_true("both partitions are claimed", PATIENCE, || {
+    wait::until_true("both partitions are claimed", TIMEOUT, || {
         let events = fleet.json_or_none(&["event", "list"]).unwrap_or_default();
         let is_claim = |event: &&serde_json::Value| {
             event["kind"] == "fence"
@@ -58,7 +58,7 @@ fn a_cut_off_worker_copies_until_the_leader_claims_its_paused_partitions(engine:
         let held = metrics.lines().filter(|line| line.starts_with("replisome_partition_state") && line.ends_with(" 1"));
         held.filter(|line| line.contains("state=\"held\"")).count() == PARTITIONS as usize
     };
-    wait::until_true("the worker holds both partitions", PATIENCE, || {
+    wait::until_true("the worker holds both partitions", TIMEOUT, || {
         let (_, metrics) = fleet.worker("w1").probe().get("/metrics").unwrap_or_default();
         held(&metrics)
     });
@@ -74,7 +74,7 @@ fn a_cut_off_worker_copies_until_the_leader_claims_its_paused_partitions(engine:
     fleet.mend();
     fleet.wait_for_worker("w1", "live");
     fleet.ok(&["topic", "resume", "-r", ROUTE, topic]);
-    fleet.wait_for_table("the partitions continue under the epoch after the leader's", PATIENCE, |table| {
+    fleet.wait_for_table("the partitions continue under the epoch after the leader's", TIMEOUT, |table| {
         table.is_copying(PARTITIONS as usize) && table.rows.values().all(|row| row.owner.epoch == 3)
     });
     fleet.wait_until_caught_up(source.bootstrap(), &[topic]);

@@ -79,7 +79,7 @@ fn a_data_directory_of_another_node_is_refused() {
     let file = scratch.write("first.toml", &controller_file(&scratch, &listen)).display().to_string();
     let mut first = Replisome::start(["controller", "run", "--config", &file]);
     let text = scratch.path().join("data");
-    replisome_tests::wait::until_true("the data directory is there", replisome_tests::fleet::PATIENCE, || {
+    replisome_tests::wait::until_true("the data directory is there", replisome_tests::fleet::TIMEOUT, || {
         assert_eq!(first.try_wait(), None::<Exit>, "{}", first.tail());
         std::fs::read_dir(&text).is_ok_and(|mut entries| entries.next().is_some())
     });

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use replisome_tests::admin::Admin;
 use replisome_tests::child::Signal;
 use replisome_tests::fleet::wire::{self, FakeWorker};
-use replisome_tests::fleet::{Fleet, PATIENCE};
+use replisome_tests::fleet::{Fleet, TIMEOUT};
 use replisome_tests::flow::Flow;
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::load::{fill, usual_pace};
@@ -50,7 +50,7 @@ fn a_leader_that_was_deposed_during_a_pause_closes_its_streams_and_moves_nothing
 
     fleet.controllers[leader].signal(Signal::Continue);
     let continued = Instant::now();
-    let end = old.wait_for_end(PATIENCE);
+    let end = old.wait_for_end(TIMEOUT);
     time_limit::check("the deposed leader closes its streams", continued.elapsed(), CLOSE_DEADLINE);
     eprintln!("elected after {elected:?}, all workers connected after {attached:?}; the old stream ended: {end}");
     fleet.wait_until_alike();
@@ -61,7 +61,7 @@ fn a_leader_that_was_deposed_during_a_pause_closes_its_streams_and_moves_nothing
     fill(source.bootstrap(), "deposed-added", 2, 10, 0);
     fleet.ok(&["topic", "add", "--route", "deposed", "deposed-added"]);
     let arrived = || Admin::new(target.bootstrap()).partitions("deposed-added") == 2;
-    wait::until_true("the added topic is there", PATIENCE, arrived);
+    wait::until_true("the added topic is there", TIMEOUT, arrived);
     fleet.wait_until_caught_up(source.bootstrap(), &["deposed-added"]);
     before.assert_unmoved(&fleet.table());
     fleet.wait_until_caught_up(source.bootstrap(), &flow.topics());

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use replisome_tests::admin::Admin;
 use replisome_tests::child::Signal;
-use replisome_tests::fleet::{Fleet, Node, PATIENCE};
+use replisome_tests::fleet::{Fleet, Node, TIMEOUT};
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::load::fill;
 use replisome_tests::wait;
@@ -35,21 +35,21 @@ fn two_of_three_workers_that_die_together_keep_their_partitions_until_they_retur
     fleet.workers[1..].iter_mut().for_each(|worker| {
         worker.kill();
     });
-    let problem = wait::until("the status reports the loss as a problem", PATIENCE, || {
+    let problem = wait::until("the status reports the loss as a problem", TIMEOUT, || {
         let status = fleet.json_or_none(&["status"])?;
         let held = |problem: &&serde_json::Value| problem["what"].as_str().is_some_and(|what| what.contains("2 of 3"));
         status["problems"].as_array()?.iter().find(held).cloned()
     });
     eprintln!("{problem}");
     assert!(problem["remedy"].as_str().is_some_and(|remedy| remedy.contains("worker release-hold")), "{problem}");
-    wait::until_true("the metric reports that moves are held", PATIENCE, || {
+    wait::until_true("the metric reports that moves are held", TIMEOUT, || {
         let (_, metrics) = fleet.controllers[0].probe().get("/metrics").unwrap_or_default();
         metrics.contains("replisome_controller_moves_held 1")
     });
     before.assert_unmoved(&fleet.table());
 
     fleet.worker("w2").start();
-    let back = fleet.wait_for_table("the returned worker copies its own partitions", PATIENCE, |table| {
+    let back = fleet.wait_for_table("the returned worker copies its own partitions", TIMEOUT, |table| {
         let own = before.of("w2");
         table.of("w2") == own && own.iter().all(|place| table.rows[place].owner.epoch > before.rows[place].owner.epoch)
     });
@@ -58,7 +58,7 @@ fn two_of_three_workers_that_die_together_keep_their_partitions_until_they_retur
 
     fill(source.bootstrap(), TOPIC, PARTITIONS, RECORDS, 0);
     fleet.ok(&["worker", "release-hold"]);
-    let after = fleet.wait_for_table("other workers copy the missing worker's partitions", PATIENCE, |table| {
+    let after = fleet.wait_for_table("other workers copy the missing worker's partitions", TIMEOUT, |table| {
         table.of("w3").is_empty() && table.is_copying(PARTITIONS as usize)
     });
     let changes = back.changes(&after);

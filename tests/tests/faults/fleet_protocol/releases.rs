@@ -4,7 +4,7 @@
 use replisome_tests::admin::Admin;
 use replisome_tests::contents;
 use replisome_tests::fleet::wire::{self, Attached, FakeWorker};
-use replisome_tests::fleet::{Fleet, PATIENCE, Place, Table};
+use replisome_tests::fleet::{Fleet, Place, TIMEOUT, Table};
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::load::fill;
 
@@ -66,7 +66,7 @@ impl Scene {
     /// Asserts that the real worker copies the two partitions under the next epoch, and that the others did not move.
     #[track_caller]
     fn assert_moved_on(&self) {
-        let after = self.fleet.wait_for_table("the real worker copies its half", PATIENCE, |table| {
+        let after = self.fleet.wait_for_table("the real worker copies its half", TIMEOUT, |table| {
             let own = table.of("w1");
             own.len() == 2 && own.iter().all(|place| table.rows[place].next_offset == Some(RECORDS as i64))
         });

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use replisome_tests::admin::Admin;
 use replisome_tests::fleet::wire::{self, FakeLeader};
-use replisome_tests::fleet::{Node, PATIENCE};
+use replisome_tests::fleet::{Node, TIMEOUT};
 use replisome_tests::kafka_cluster::{KafkaCluster, shared};
 use replisome_tests::load::fill;
 use replisome_tests::{contents, kafka_tools, wait};
@@ -127,7 +127,7 @@ fn a_worker_ignores_snapshots_of_an_older_revision_controller_epoch_incarnation_
         let applied = inventory.applied.expect("a version");
         assert!(applied == newest || applied == version(2, 5, 11), "an old snapshot was applied: {applied:?}");
     }
-    wait::until_true("all three partitions are at the target", PATIENCE, || {
+    wait::until_true("all three partitions are at the target", TIMEOUT, || {
         let counts = contents::counts(&contents::hashes(target.bootstrap(), TOPIC));
         counts.values().all(|count| *count == 100)
     });

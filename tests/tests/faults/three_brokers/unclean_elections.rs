@@ -4,7 +4,7 @@ use replisome_tests::admin::Admin;
 use replisome_tests::compare::assert_equal_hashes;
 use replisome_tests::contents;
 use replisome_tests::engine::Engine;
-use replisome_tests::fleet::PATIENCE;
+use replisome_tests::fleet::TIMEOUT;
 use replisome_tests::replicated_cluster::BROKERS;
 use replisome_tests::three_brokers::{PARTITIONS, Route, Scene};
 use replisome_tests::wait;
@@ -22,7 +22,7 @@ fn lose_latest_records(scene: &mut Scene, topics: &[&str]) {
     [1, 2].into_iter().for_each(|id| scene.cluster.broker(id).stop());
     scene.cluster.broker(3).start_again();
     let admin = Admin::new(scene.cluster.broker(3).bootstrap());
-    wait::until_true("the broker without the records leads", PATIENCE, || {
+    wait::until_true("the broker without the records leads", TIMEOUT, || {
         topics.iter().all(|topic| admin.leaders(topic) == [3; PARTITIONS as usize])
     });
     [1, 2].into_iter().for_each(|id| scene.cluster.broker(id).start_again());
@@ -45,10 +45,10 @@ fn a_source_that_loses_copied_records_is_held_as_truncated_until_an_operator_set
 
     // New records get the offsets of the lost ones.
     scene.start_load();
-    let held = scene.fleet.wait_for_table("the partitions are held as truncated", PATIENCE, |table| {
+    let held = scene.fleet.wait_for_table("the partitions are held as truncated", TIMEOUT, |table| {
         kept.keys().all(|place| table.rows[place].reason["kind"] == "truncated")
     });
-    wait::until_true("the source has passed the stored offsets", PATIENCE, || {
+    wait::until_true("the source has passed the stored offsets", TIMEOUT, || {
         kept.keys()
             .all(|place| Some(end(scene.cluster.bootstrap(), &place.0, place.1)) > held.rows[place].stored_offset)
     });
@@ -106,7 +106,7 @@ fn a_target_that_loses_acknowledged_records_gets_whole_batches_again_and_lost_si
     for (index, route) in routes.iter().enumerate() {
         let mut expected = contents::hashes(&route.source, route.topic);
         let verified = scene.fleet.cli(&["verify", "--route", route.topic]);
-        wait::until_true("an event reports the loss of each partition", PATIENCE, || {
+        wait::until_true("an event reports the loss of each partition", TIMEOUT, || {
             let events = scene.fleet.ok(&["event", "list", "--route", route.topic]).stdout;
             events.matches("the target has lost").count() >= PARTITIONS as usize
         });

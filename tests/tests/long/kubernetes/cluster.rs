@@ -18,7 +18,7 @@ use super::pod::GATEWAY;
 use super::tools::tool;
 
 /// Longest time for any step on a busy machine.
-pub const PATIENCE: Duration = Duration::from_secs(300);
+pub const TIMEOUT: Duration = Duration::from_secs(300);
 
 pub struct Cluster {
     pub node: Node,
@@ -53,11 +53,11 @@ impl Cluster {
                  --service-account-signing-key-file accounts.key --authorization-mode RBAC"
             )),
         ];
-        wait::until_true("the API server has a certificate", PATIENCE, || {
+        wait::until_true("the API server has a certificate", TIMEOUT, || {
             scratch.path().join("certificates/apiserver.key").exists()
         });
         servers.push(serve("kubectl proxy"));
-        wait::until_true("the API server is ready", PATIENCE, || {
+        wait::until_true("the API server is ready", TIMEOUT, || {
             api::is_ready() && api::get("/api/v1/namespaces/default").is_some()
         });
         servers.push(serve(
@@ -70,11 +70,11 @@ impl Cluster {
     /// Runs the node until a condition is met.
     #[track_caller]
     pub fn until<T>(&mut self, what: &str, mut look: impl FnMut(&Node) -> Option<T>) -> T {
-        let found = wait::until_or_none(PATIENCE, || {
+        let found = wait::until_or_none(TIMEOUT, || {
             self.node.sync();
             look(&self.node)
         });
-        found.unwrap_or_else(|| panic!("condition not met within {PATIENCE:?}: {what}\n{}", self.node.tail()))
+        found.unwrap_or_else(|| panic!("condition not met within {TIMEOUT:?}: {what}\n{}", self.node.tail()))
     }
 
     /// Runs a command line of `helm` or `kubectl` that must succeed, and returns its output.

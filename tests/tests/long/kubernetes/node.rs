@@ -12,7 +12,7 @@ use rustix::process::Signal;
 use serde_json::{Value, json};
 
 use super::api::{self, text};
-use super::cluster::PATIENCE;
+use super::cluster::TIMEOUT;
 use super::pod::{self, Pod};
 
 /// The exit code after SIGKILL.
@@ -85,7 +85,7 @@ impl Node {
     pub fn crash(&mut self, name: &str) {
         let running = self.pods.get_mut(name).expect("a pod");
         running.pod.signal(Signal::KILL);
-        let code = wait::until("the container ends", PATIENCE, || running.pod.exit_code());
+        let code = wait::until("the container ends", TIMEOUT, || running.pod.exit_code());
         assert_eq!(code, KILLED);
         running.is_ready = false;
         running.pod.restart();

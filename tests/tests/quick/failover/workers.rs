@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use replisome_tests::engine::Engine;
-use replisome_tests::fleet::PATIENCE;
+use replisome_tests::fleet::TIMEOUT;
 use replisome_tests::process::is_full;
 use replisome_tests::random::Random;
 use replisome_tests::with_both_engines;
@@ -33,7 +33,7 @@ fn lose(scene: &mut Scene, round: usize, victim: &str) {
     let from = scene.flow.wait_for_baseline();
     let fault = Instant::now();
     scene.fleet.worker(victim).kill();
-    let after = scene.fleet.wait_for_table("other workers copy the killed worker's partitions", PATIENCE, |table| {
+    let after = scene.fleet.wait_for_table("other workers copy the killed worker's partitions", TIMEOUT, |table| {
         table.of(victim).is_empty() && table.is_copying(ROWS)
     });
     scene.wait_until_caught_up();
