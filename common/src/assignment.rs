@@ -15,10 +15,10 @@ use crate::ids::{
     TopicId, TopicName, TopicPartition, WorkerId,
 };
 use crate::lag::{Basis, Lag};
+use crate::offset_syncs::OffsetSyncs;
 use crate::offsets::{NextOffset, StartPosition};
 use crate::reason::{Reason, Side};
 use crate::route_options::{Provenance, RouteOptions};
-use crate::trail::Trail;
 use crate::weight::Weight;
 
 /// The right to copy one partition, under one epoch.
@@ -139,7 +139,7 @@ pub struct Progress {
     /// Records that the target had acknowledged, has lost, and does not get again.
     pub lost: Option<Incident>,
     /// Where the copies are at the target, if whole batches are copied.
-    pub trail: Option<Trail>,
+    pub offset_syncs: Option<OffsetSyncs>,
     /// With identical offsets: how many the target must still pass before the next record. Short gaps are left out.
     pub offsets_to_fill: u64,
     /// With identical offsets: what has recently happened to them.
@@ -188,7 +188,7 @@ impl Progress {
             repeated: 0,
             foreign: None,
             lost: None,
-            trail: None,
+            offset_syncs: None,
             offsets_to_fill: 0,
             offsets_event: None,
         }

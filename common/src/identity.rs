@@ -19,14 +19,14 @@ use std::fmt;
 use std::str::FromStr;
 
 use crate::ids::{Epoch, FleetId, Revision, SessionId, TopicId};
+use crate::offset_syncs::OffsetSyncs;
 use crate::offsets::{LeaderEpoch, NextOffset, Position};
 use crate::reason::{Reason, Side};
-use crate::trail::Trail;
 
 /// The first word of the text form: its version.
 const FORMAT: &str = "rpl1";
 /// The version with a trail.
-const FORMAT_WITH_TRAIL: &str = "rpl2";
+const FORMAT_WITH_OFFSET_SYNCS: &str = "rpl2";
 /// The greatest valid epoch or incarnation. No real one ever becomes so large.
 const COUNTED_MAX: u64 = 1 << 62;
 
@@ -52,16 +52,16 @@ pub struct Identity {
 
 /// An offset as stored in a consumer group.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct StoredOffset {
+pub struct CommittedOffset {
     pub position: Position,
     /// What the target has of the records before the position, if they were copied in whole batches.
-    pub trail: Option<Trail>,
-    pub stored_by: StoredBy,
+    pub offset_syncs: Option<OffsetSyncs>,
+    pub committed_by: CommittedBy,
 }
 
 /// The origin of a stored offset, from its metadata.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum StoredBy {
+pub enum CommittedBy {
     /// Replisome stored it.
     Us(Identity),
     /// The metadata is empty: another tool stored it, such as MirrorMaker or `kafka-consumer-groups`. Counts as epoch
@@ -71,17 +71,19 @@ pub enum StoredBy {
     Unreadable(String),
 }
 
-impl StoredOffset {
+impl CommittedOffset {
     /// Parses a committed offset. If the commit has no leader epoch, uses the one from Replisome's metadata.
     pub fn parse(next_offset: NextOffset, leader_epoch: Option<LeaderEpoch>, metadata: &str) -> Self {
-        let (stored_by, ours, trail) = match metadata {
-            "" => (StoredBy::OtherTool, None, None),
+        let (committed_by, ours, offset_syncs) = match metadata {
+            "" => (CommittedBy::OtherTool, None, None),
             text => match text.parse::<Tagged>() {
-                Ok(Tagged { identity, leader_epoch, trail }) => (StoredBy::Us(identity), leader_epoch, trail),
-                Err(_) => (StoredBy::Unreadable(text.to_owned()), None, None),
+                Ok(Tagged { identity, leader_epoch, offset_syncs }) => {
+                    (CommittedBy::Us(identity), leader_epoch, offset_syncs)
+                }
+                Err(_) => (CommittedBy::Unreadable(text.to_owned()), None, None),
             },
         };
-        Self { position: Position { next_offset, leader_epoch: leader_epoch.or(ours) }, trail, stored_by }
+        Self { position: Position { next_offset, leader_epoch: leader_epoch.or(ours) }, offset_syncs, committed_by }
     }
 
     /// The epoch under which the offset was stored; 0 for other tools.
@@ -91,21 +93,22 @@ impl StoredOffset {
 
     /// The owner that stored the offset, if it was Replisome.
     pub fn owner(&self) -> Option<Owner> {
-        match &self.stored_by {
-            StoredBy::Us(identity) => Some(identity.owner),
-            StoredBy::OtherTool | StoredBy::Unreadable(_) => None,
+        match &self.committed_by {
+            CommittedBy::Us(identity) => Some(identity.owner),
+            CommittedBy::OtherTool | CommittedBy::Unreadable(_) => None,
         }
     }
 
     /// The metadata for a commit of this offset.
     pub fn metadata(&self) -> String {
-        match &self.stored_by {
-            StoredBy::Us(identity) => {
-                let (identity, leader_epoch, trail) = (identity.clone(), self.position.leader_epoch, self.trail);
-                Tagged { identity, leader_epoch, trail }.to_string()
+        match &self.committed_by {
+            CommittedBy::Us(identity) => {
+                let (identity, leader_epoch, offset_syncs) =
+                    (identity.clone(), self.position.leader_epoch, self.offset_syncs);
+                Tagged { identity, leader_epoch, offset_syncs }.to_string()
             }
-            StoredBy::OtherTool => String::new(),
-            StoredBy::Unreadable(text) => text.clone(),
+            CommittedBy::OtherTool => String::new(),
+            CommittedBy::Unreadable(text) => text.clone(),
         }
     }
 }
@@ -115,11 +118,11 @@ impl Identity {
     /// `offsets_since` do not belong to the route.
     ///
     /// Ignores the epoch and the session of `other`, because a claim continues from any previous owner.
-    pub fn mismatch(&self, other: &StoredBy, offsets_since: Revision) -> Option<Reason> {
+    pub fn mismatch(&self, other: &CommittedBy, offsets_since: Revision) -> Option<Reason> {
         let other = match other {
-            StoredBy::Us(identity) => identity,
-            StoredBy::OtherTool => return None,
-            StoredBy::Unreadable(text) => {
+            CommittedBy::Us(identity) => identity,
+            CommittedBy::OtherTool => return None,
+            CommittedBy::Unreadable(text) => {
                 return Some(Reason::ForeignOffset { text: format!("its metadata is {text:?}") });
             }
         };
@@ -146,7 +149,7 @@ impl Identity {
 struct Tagged {
     identity: Identity,
     leader_epoch: Option<LeaderEpoch>,
-    trail: Option<Trail>,
+    offset_syncs: Option<OffsetSyncs>,
 }
 
 /// The text is not in this form.
@@ -155,7 +158,7 @@ struct NotOurs;
 impl fmt::Display for Tagged {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Identity { fleet, route_incarnation, source_topic_id, target_topic_id, owner } = &self.identity;
-        let format = if self.trail.is_some() { FORMAT_WITH_TRAIL } else { FORMAT };
+        let format = if self.offset_syncs.is_some() { FORMAT_WITH_OFFSET_SYNCS } else { FORMAT };
         write!(f, "{format} f={fleet} i={route_incarnation}")?;
         for (key, id) in [('s', source_topic_id), ('t', target_topic_id)] {
             match *id {
@@ -169,7 +172,7 @@ impl fmt::Display for Tagged {
             None => f.write_str(" l=-")?,
         }
         write!(f, " n={}", owner.session)?;
-        self.trail.map_or(Ok(()), |trail| write!(f, " p={}", trail.to_text()))
+        self.offset_syncs.map_or(Ok(()), |offset_syncs| write!(f, " p={}", offset_syncs.to_text()))
     }
 }
 
@@ -178,9 +181,9 @@ impl FromStr for Tagged {
 
     fn from_str(text: &str) -> Result<Self, NotOurs> {
         let mut words = text.split(' ');
-        let has_trail = match words.next() {
+        let has_offset_syncs = match words.next() {
             Some(FORMAT) => false,
-            Some(FORMAT_WITH_TRAIL) => true,
+            Some(FORMAT_WITH_OFFSET_SYNCS) => true,
             _ => return Err(NotOurs),
         };
         let mut field = |key: &str| words.next().and_then(|word| word.strip_prefix(key)).ok_or(NotOurs);
@@ -194,7 +197,7 @@ impl FromStr for Tagged {
             epoch => Some(LeaderEpoch(number(epoch)?)),
         };
         let session = field("n=")?.parse().map_err(|_| NotOurs)?;
-        let trail = if has_trail { Some(Trail::parse(field("p=")?).ok_or(NotOurs)?) } else { None };
+        let offset_syncs = if has_offset_syncs { Some(OffsetSyncs::parse(field("p=")?).ok_or(NotOurs)?) } else { None };
         if words.next().is_some() {
             return Err(NotOurs);
         }
@@ -202,7 +205,7 @@ impl FromStr for Tagged {
         Ok(Self {
             identity: Identity { fleet, route_incarnation, source_topic_id, target_topic_id, owner },
             leader_epoch,
-            trail,
+            offset_syncs,
         })
     }
 }
@@ -238,9 +241,9 @@ mod tests {
         }
     }
 
-    fn stored(leader_epoch: Option<LeaderEpoch>) -> StoredOffset {
+    fn stored(leader_epoch: Option<LeaderEpoch>) -> CommittedOffset {
         let position = Position { next_offset: NextOffset(5), leader_epoch };
-        StoredOffset { position, trail: None, stored_by: StoredBy::Us(identity()) }
+        CommittedOffset { position, offset_syncs: None, committed_by: CommittedBy::Us(identity()) }
     }
 
     #[test]
@@ -248,9 +251,9 @@ mod tests {
         for leader_epoch in [None, Some(LeaderEpoch(0)), Some(LeaderEpoch(31))] {
             let written = stored(leader_epoch);
             assert!(written.metadata().is_ascii());
-            assert_eq!(StoredOffset::parse(NextOffset(5), None, &written.metadata()), written);
-            let with_trail = StoredOffset { trail: Some(Trail::begin("t", 5, 9)), ..written };
-            assert_eq!(StoredOffset::parse(NextOffset(5), None, &with_trail.metadata()), with_trail);
+            assert_eq!(CommittedOffset::parse(NextOffset(5), None, &written.metadata()), written);
+            let with_offset_syncs = CommittedOffset { offset_syncs: Some(OffsetSyncs::begin("t", 5, 9)), ..written };
+            assert_eq!(CommittedOffset::parse(NextOffset(5), None, &with_offset_syncs.metadata()), with_offset_syncs);
         }
     }
 
@@ -259,28 +262,31 @@ mod tests {
         let text = stored(Some(LeaderEpoch(3))).metadata();
         for end in 0..text.len() - 26 {
             let damaged = &text[..end];
-            let parsed = StoredOffset::parse(NextOffset(5), None, damaged);
+            let parsed = CommittedOffset::parse(NextOffset(5), None, damaged);
             assert_eq!(parsed.epoch(), Epoch(0), "{damaged:?} was taken for ours");
         }
         for (field, value) in [(" e=9", " e=18446744073709551615"), (" i=4", " i=9223372036854775807")] {
             let beyond = text.replace(field, value);
-            assert_eq!(StoredOffset::parse(NextOffset(5), None, &beyond).stored_by, StoredBy::Unreadable(beyond));
+            assert_eq!(
+                CommittedOffset::parse(NextOffset(5), None, &beyond).committed_by,
+                CommittedBy::Unreadable(beyond)
+            );
         }
         let longer = format!("{text} x=1");
-        assert_eq!(StoredOffset::parse(NextOffset(5), None, &longer).stored_by, StoredBy::Unreadable(longer));
+        assert_eq!(CommittedOffset::parse(NextOffset(5), None, &longer).committed_by, CommittedBy::Unreadable(longer));
     }
 
     #[test]
     fn another_tools_offset_is_used_and_counts_as_epoch_zero() {
-        let theirs = StoredOffset::parse(NextOffset(5), None, "");
+        let theirs = CommittedOffset::parse(NextOffset(5), None, "");
         assert_eq!(theirs.epoch(), Epoch(0));
-        assert_eq!(identity().mismatch(&theirs.stored_by, Revision(4)), None);
+        assert_eq!(identity().mismatch(&theirs.committed_by, Revision(4)), None);
     }
 
     #[test]
     fn re_created_topics_other_fleets_and_other_incarnations_are_distinguished() {
         let mine = identity();
-        let mismatch = |other: &Identity| mine.mismatch(&StoredBy::Us(other.clone()), Revision(2));
+        let mismatch = |other: &Identity| mine.mismatch(&CommittedBy::Us(other.clone()), Revision(2));
         let mut other = identity();
         other.owner.epoch = Epoch(1);
         assert_eq!(mismatch(&other), None, "owners differ at each claim");

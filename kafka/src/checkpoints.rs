@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use bytes::{BufMut, Bytes};
 use common::ids::{ClusterName, Partition, TopicName, TopicPartition};
 
-use crate::batch::{Builder, Codec, HEADER_BYTES, RawRecord, Stamped, body};
+use crate::batch::{Builder, Codec, HEADER_BYTES, RawRecord, SequencedBatch, body};
 use crate::client::admin::{ClusterAdmin, NewTopic};
 use crate::client::batches::{BatchClient, Event, RequestId};
 use crate::client::record::Record;
@@ -85,12 +85,12 @@ impl CheckpointWriter {
             }
             let batch = builder.finish(0, -1).map_err(|why| Error::new(ErrorKind::Other, why))?;
             let header = *batch.bytes().first_chunk().expect("a batch has a header");
-            self.send(&partition, Stamped { header, records: batch.bytes().slice(HEADER_BYTES..) })?;
+            self.send(&partition, SequencedBatch { header, records: batch.bytes().slice(HEADER_BYTES..) })?;
         }
         Ok(())
     }
 
-    fn send(&mut self, partition: &TopicPartition, batch: Stamped) -> Result<(), Error> {
+    fn send(&mut self, partition: &TopicPartition, batch: SequencedBatch) -> Result<(), Error> {
         self.request_ids += 1;
         self.client.write(RequestId(self.request_ids), partition, batch);
         let deadline = Instant::now() + ANSWER_MAX;

@@ -4,7 +4,7 @@ use common::offsets::LeaderEpoch;
 
 /// The index of a partition within a lane. Identifies the partition of a record or a delivery.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
-pub struct Slot(pub u16);
+pub struct PartitionIndex(pub u16);
 
 /// A header. A null value differs from an empty one.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]

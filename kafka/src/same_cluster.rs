@@ -14,7 +14,7 @@ const TOPICS_COMPARED: usize = 1_000;
 
 /// The compared properties of a cluster.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Picture {
+pub struct ClusterIdentity {
     /// The cluster id, if there is one.
     pub cluster_id: Option<String>,
     /// The brokers' addresses, as clients use them.
@@ -34,7 +34,7 @@ pub fn topic_ids(admin: &dyn ClusterAdmin) -> Result<BTreeMap<TopicName, TopicId
     Ok(names.into_iter().zip(described).filter_map(|(name, found)| Some((name, id(found)?))).collect())
 }
 
-impl Picture {
+impl ClusterIdentity {
     /// Queries a cluster, and omits what it does not support. Blocks for some seconds if the cluster does not answer.
     ///
     /// # Errors
@@ -74,9 +74,9 @@ mod tests {
     use super::*;
     use crate::fake::{FakeAdmin, FakeCluster};
 
-    fn picture(cluster_id: Option<&str>, bootstrap: &str, topic_id: u128) -> Picture {
+    fn picture(cluster_id: Option<&str>, bootstrap: &str, topic_id: u128) -> ClusterIdentity {
         let topics = BTreeMap::from([(TopicName::new("t").unwrap(), TopicId(uuid::Uuid::from_u128(topic_id)))]);
-        Picture { cluster_id: cluster_id.map(str::to_owned), bootstrap: bootstrap.to_owned(), topics }
+        ClusterIdentity { cluster_id: cluster_id.map(str::to_owned), bootstrap: bootstrap.to_owned(), topics }
     }
 
     #[test]
@@ -103,12 +103,12 @@ mod tests {
         let cluster = FakeCluster::new("c");
         cluster.create_topic("t", 1);
         let admin = FakeAdmin::new(cluster.clone());
-        let seen = Picture::of(&admin, "h1:1").unwrap();
+        let seen = ClusterIdentity::of(&admin, "h1:1").unwrap();
         let expected = BTreeMap::from([(TopicName::new("t").unwrap(), cluster.topic_id("t").unwrap())]);
         assert_eq!((seen.cluster_id.as_deref(), &seen.topics), (Some("c"), &expected));
         cluster.set_admin_calls_missing(true);
-        assert_eq!(Picture::of(&admin, "h1:1").unwrap().topics, BTreeMap::new());
+        assert_eq!(ClusterIdentity::of(&admin, "h1:1").unwrap().topics, BTreeMap::new());
         cluster.set_unreachable(true);
-        assert_eq!(Picture::of(&admin, "h1:1").unwrap_err().kind, ErrorKind::Unreachable);
+        assert_eq!(ClusterIdentity::of(&admin, "h1:1").unwrap_err().kind, ErrorKind::Unreachable);
     }
 }

@@ -13,7 +13,7 @@ use rdkafka::producer::DefaultProducerContext;
 use rdkafka::types::{RDKafkaApiKey, RDKafkaRespErr};
 use replisome_kafka::client::Clients;
 use replisome_kafka::client::offsets::{GroupOffset, GroupStore};
-use replisome_kafka::client::record::{Header, Record, Slot};
+use replisome_kafka::client::record::{Header, PartitionIndex, Record};
 use replisome_kafka::client::sink::{Delivery, Sink, SinkBounds};
 use replisome_kafka::client::source::{Polled, Source, SourceBounds};
 use replisome_kafka::clients::KafkaClients;
@@ -77,8 +77,8 @@ fn read_to_end(source: &mut LibrdkafkaSource) -> (Vec<(i64, Option<i64>)>, NextO
     loop {
         assert!(started.elapsed() < DEADLINE, "still reading: {read:?}");
         match source.poll(Duration::from_millis(100)) {
-            Some(Polled::Record { slot: Slot(0), record }) => read.push((record.offset, record.timestamp_ms)),
-            Some(Polled::End { slot: Slot(0), position }) => return (read, position),
+            Some(Polled::Record { slot: PartitionIndex(0), record }) => read.push((record.offset, record.timestamp_ms)),
+            Some(Polled::End { slot: PartitionIndex(0), position }) => return (read, position),
             Some(Polled::Failed { slot: None, .. }) | None => {}
             other => panic!("{other:?}"),
         }
@@ -89,7 +89,7 @@ fn read_to_end(source: &mut LibrdkafkaSource) -> (Vec<(i64, Option<i64>)>, NextO
 fn what_is_written_through_errors_that_pass_is_read_once_and_in_order() {
     let brokers = brokers(1);
     let mut sink = sink(&brokers.bootstrap_servers());
-    sink.open(Slot(7), &place(2)).unwrap();
+    sink.open(PartitionIndex(7), &place(2)).unwrap();
     let passing = [
         RDKafkaRespErr::RD_KAFKA_RESP_ERR_NOT_LEADER_FOR_PARTITION,
         RDKafkaRespErr::RD_KAFKA_RESP_ERR_REQUEST_TIMED_OUT,
@@ -97,12 +97,12 @@ fn what_is_written_through_errors_that_pass_is_read_once_and_in_order() {
     ];
     brokers.request_errors(RDKafkaApiKey::Produce, &passing);
     for offset in 0..100 {
-        sink.produce(Slot(7), &record(offset)).unwrap();
+        sink.produce(PartitionIndex(7), &record(offset)).unwrap();
     }
-    let delivered = |offset| Delivery { slot: Slot(7), offset, target_offset: Some(offset), outcome: Ok(()) };
+    let delivered = |offset| Delivery { slot: PartitionIndex(7), offset, target_offset: Some(offset), outcome: Ok(()) };
     assert_eq!(drain(&mut sink), (0..100).map(delivered).collect::<Vec<_>>());
     let mut source = source(&brokers.bootstrap_servers());
-    source.assign(&[(Slot(0), place(2), Position::at(NextOffset(0)))]).unwrap();
+    source.assign(&[(PartitionIndex(0), place(2), Position::at(NextOffset(0)))]).unwrap();
     let (read, end) = read_to_end(&mut source);
     assert_eq!((read, end), ((0..100).map(|offset| (offset, Some(0))).collect(), NextOffset(100)));
 }
@@ -118,15 +118,15 @@ fn a_record_that_fails_for_good_ends_the_sink_with_its_own_kind() {
         (RDKafkaRespErr::RD_KAFKA_RESP_ERR_TOPIC_AUTHORIZATION_FAILED, ErrorKind::TopicDenied),
     ] {
         let mut sink = sink(&brokers.bootstrap_servers());
-        sink.open(Slot(0), &place(0)).unwrap();
+        sink.open(PartitionIndex(0), &place(0)).unwrap();
         brokers.request_errors(RDKafkaApiKey::Produce, &[code]);
-        sink.produce(Slot(0), &record(5)).unwrap();
+        sink.produce(PartitionIndex(0), &record(5)).unwrap();
         assert_eq!(
             drain(&mut sink),
-            [Delivery { slot: Slot(0), offset: 5, target_offset: None, outcome: Err(kind) }],
+            [Delivery { slot: PartitionIndex(0), offset: 5, target_offset: None, outcome: Err(kind) }],
             "{code:?}"
         );
-        assert_eq!(sink.produce(Slot(0), &record(6)).unwrap_err().kind, ErrorKind::ProducerFatal, "{code:?}");
+        assert_eq!(sink.produce(PartitionIndex(0), &record(6)).unwrap_err().kind, ErrorKind::ProducerFatal, "{code:?}");
     }
 }
 
@@ -135,12 +135,12 @@ fn brokers_that_come_back_are_read_on_and_offsets_survive_the_client() {
     let brokers = brokers(1);
     let bootstrap = brokers.bootstrap_servers();
     let mut sink = sink(&bootstrap);
-    sink.open(Slot(0), &place(0)).unwrap();
+    sink.open(PartitionIndex(0), &place(0)).unwrap();
     let mut source = source(&bootstrap);
-    source.assign(&[(Slot(0), place(0), Position::at(NextOffset(0)))]).unwrap();
+    source.assign(&[(PartitionIndex(0), place(0), Position::at(NextOffset(0)))]).unwrap();
     assert_eq!(read_to_end(&mut source), (Vec::new(), NextOffset(0)));
     brokers.broker_down(-1).expect("stop the brokers");
-    sink.produce(Slot(0), &record(0)).unwrap();
+    sink.produce(PartitionIndex(0), &record(0)).unwrap();
     let trouble = wait_for_failure(&mut source);
     assert_eq!(trouble.kind, ErrorKind::Unreachable);
     brokers.broker_up(-1).expect("start the brokers");
@@ -221,20 +221,20 @@ fn a_property_that_no_client_can_be_made_with_is_an_error_of_each_kind_of_client
 fn a_connection_that_gives_no_answer_is_replaced_within_seconds_timed() {
     let brokers = brokers(1);
     let mut sink = sink(&brokers.bootstrap_servers());
-    sink.open(Slot(0), &place(0)).unwrap();
-    sink.produce(Slot(0), &record(0)).unwrap();
+    sink.open(PartitionIndex(0), &place(0)).unwrap();
+    sink.produce(PartitionIndex(0), &record(0)).unwrap();
     assert_eq!(drain(&mut sink).len(), 1);
     brokers.broker_round_trip_time(1, Duration::from_secs(600)).expect("delay the broker");
-    sink.produce(Slot(0), &record(1)).unwrap();
+    sink.produce(PartitionIndex(0), &record(1)).unwrap();
     let begin = Instant::now();
     // librdkafka's own timeout is longer than the deadline.
-    while sink.trouble().is_none() {
+    while sink.last_error().is_none() {
         assert!(begin.elapsed() < DEADLINE, "the connection is still open");
         std::thread::sleep(Duration::from_millis(10));
         sink.serve(&mut Vec::new());
     }
     brokers.broker_round_trip_time(1, Duration::ZERO).expect("no more delay");
-    assert!(matches!(drain(&mut sink)[..], [Delivery { slot: Slot(0), offset: 1, outcome: Ok(()), .. }]));
+    assert!(matches!(drain(&mut sink)[..], [Delivery { slot: PartitionIndex(0), offset: 1, outcome: Ok(()), .. }]));
     time_limit::check("replacing a silent connection", begin.elapsed(), Duration::from_secs(15));
 }
 
@@ -255,8 +255,8 @@ const NOT_UTF8: [Header<'static>; 2] =
 
 fn write(bootstrap: &str, record: &Record<'_>) {
     let mut sink = sink(bootstrap);
-    sink.open(Slot(0), &place(0)).expect("open a partition");
-    sink.produce(Slot(0), record).expect("queue a record");
+    sink.open(PartitionIndex(0), &place(0)).expect("open a partition");
+    sink.produce(PartitionIndex(0), record).expect("queue a record");
     assert!(matches!(drain(&mut sink)[..], [Delivery { outcome: Ok(()), .. }]));
 }
 
@@ -265,7 +265,7 @@ fn a_header_name_may_be_any_bytes() {
     let brokers = brokers(1);
     write(&brokers.bootstrap_servers(), &Record { headers: &NOT_UTF8, ..record(0) });
     let mut source = source(&brokers.bootstrap_servers());
-    source.assign(&[(Slot(0), place(0), Position::at(NextOffset(0)))]).unwrap();
+    source.assign(&[(PartitionIndex(0), place(0), Position::at(NextOffset(0)))]).unwrap();
     let started = Instant::now();
     loop {
         assert!(started.elapsed() < DEADLINE, "no record");
@@ -337,7 +337,7 @@ fn a_rejected_certificate_is_explained() {
     let properties = [("bootstrap.servers", &*address), ("security.protocol", "SSL")];
     let cluster = ClusterConfig { properties: properties.into_iter().collect(), ..cluster("") };
     let mut source = KafkaClients.source(&cluster, SourceBounds { queued_bytes: 1 << 20 }).unwrap();
-    source.assign(&[(Slot(0), place(0), Position::at(NextOffset(0)))]).unwrap();
+    source.assign(&[(PartitionIndex(0), place(0), Position::at(NextOffset(0)))]).unwrap();
     assert!(acceptor.build().accept(broker.accept().unwrap().0).is_err());
     let error = wait_for_failure(&mut source);
     assert_eq!(error.kind, ErrorKind::Protocol);

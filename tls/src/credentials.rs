@@ -74,7 +74,7 @@ pub struct Own {
     pub server: Arc<ServerConfig>,
     verifier: Arc<dyn ClientCertVerifier>,
     /// Of this certificate, and then of the intermediate authorities.
-    lives: Vec<Life>,
+    lives: Vec<Validity>,
 }
 
 #[derive(PartialEq, Eq)]
@@ -211,7 +211,7 @@ impl Credentials {
 }
 
 /// `expires in …`, if that is soon.
-pub fn expiry((start, end): Life, now: SystemTime) -> Option<String> {
+pub fn expiry((start, end): Validity, now: SystemTime) -> Option<String> {
     let life = end.duration_since(start).unwrap_or_default();
     let Ok(left) = end.duration_since(now) else { return Some("has expired".to_owned()) };
     let hours = left.as_secs() / 3_600;
@@ -334,10 +334,10 @@ fn is_lasting(error: &rustls::Error) -> bool {
 }
 
 /// The first and the last second in which a certificate is valid.
-pub type Life = (SystemTime, SystemTime);
+pub type Validity = (SystemTime, SystemTime);
 
 /// The member that a certificate names, if any, and its life.
-pub(crate) fn identify(certificate: &CertificateDer<'_>) -> Result<(Option<Member>, Life), String> {
+pub(crate) fn identify(certificate: &CertificateDer<'_>) -> Result<(Option<Member>, Validity), String> {
     let (_, certificate) = x509_parser::parse_x509_certificate(certificate).map_err(|error| error.to_string())?;
     let names = certificate.subject_alternative_name().map_err(|error| error.to_string())?;
     let names = names.iter().flat_map(|names| &names.value.general_names).filter_map(|name| match name {

@@ -29,7 +29,7 @@ pub mod token;
 
 pub use client::Secure;
 pub use common::member::{Member, Name, Role};
-pub use credentials::{Credentials, Life, Unusable, expiry};
+pub use credentials::{Credentials, Unusable, Validity, expiry};
 pub use explain::Refused;
 pub use quota::Permit;
 pub use refusals::Refusals;

@@ -4,7 +4,7 @@ use std::time::UNIX_EPOCH;
 
 use common::scrape::Scrape;
 
-use crate::Life;
+use crate::Validity;
 
 common::families! {
     /// When the certificate became valid, in seconds since the Unix epoch
@@ -14,7 +14,7 @@ common::families! {
 }
 
 /// Adds the series of the certificate in `file` that expires first.
-pub(crate) fn write(scrape: &mut Scrape, file: &str, lives: &[Life]) {
+pub(crate) fn write(scrape: &mut Scrape, file: &str, lives: &[Validity]) {
     let Some(&(start, end)) = lives.iter().min_by_key(|(_, end)| end) else { return };
     for (family, time) in [(START, start), (EXPIRY, end)] {
         scrape.add(family, &[("file", &file)], time.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs_f64());

@@ -25,7 +25,7 @@ use tokio_stream::wrappers::ReceiverStream;
 use tonic::codegen::StdError;
 use tonic::transport::server::Connected;
 
-use crate::credentials::{Credentials, Life, identify};
+use crate::credentials::{Credentials, Validity, identify};
 use crate::explain::clear;
 use crate::handshakes::{Handshakes, Hello};
 use crate::quota::{Client, Permit, Quota};
@@ -70,7 +70,7 @@ pub enum Who {
     /// The port does not check who connects.
     Anyone,
     /// A member with a valid certificate.
-    Member { member: Member, life: Life },
+    Member { member: Member, life: Validity },
     /// The owner of the token with this hash.
     Token { member: Member, hash: Vec<u8> },
     /// TLS without a certificate.

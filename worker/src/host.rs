@@ -8,9 +8,9 @@ use crossbeam_channel::{Receiver, RecvTimeoutError, TryRecvError};
 
 /// A loop that runs one turn at a time. It never sleeps by itself; its host controls the time.
 pub trait Work: Send + 'static {
-    /// Does everything that is possible now. `patience` is the maximum time to wait for an event: the time that the
+    /// Does everything that is possible now. `timeout` is the maximum time to wait for an event: the time that the
     /// previous turn requested, or less.
-    fn turn(&mut self, patience: Duration) -> Turn;
+    fn turn(&mut self, timeout: Duration) -> Turn;
 }
 
 /// What the host must do after a turn.
@@ -25,11 +25,11 @@ pub enum Turn {
 }
 
 /// The next message within a turn's patience. `recv_timeout` alone spins for a while even with a timeout of zero.
-pub(crate) fn receive<T>(channel: &Receiver<T>, patience: Duration) -> Result<T, RecvTimeoutError> {
+pub(crate) fn receive<T>(channel: &Receiver<T>, timeout: Duration) -> Result<T, RecvTimeoutError> {
     match channel.try_recv() {
         Ok(message) => Ok(message),
-        Err(TryRecvError::Empty) if patience.is_zero() => Err(RecvTimeoutError::Timeout),
-        Err(_) => channel.recv_timeout(patience),
+        Err(TryRecvError::Empty) if timeout.is_zero() => Err(RecvTimeoutError::Timeout),
+        Err(_) => channel.recv_timeout(timeout),
     }
 }
 
@@ -49,10 +49,10 @@ pub struct ThisHost;
 impl Host for ThisHost {
     fn start(&self, name: String, mut work: Box<dyn Work>) -> Option<JoinHandle<()>> {
         let turns = move || {
-            let mut patience = Duration::ZERO;
+            let mut timeout = Duration::ZERO;
             loop {
-                match work.turn(std::mem::take(&mut patience)) {
-                    Turn::Next(longest) => patience = longest,
+                match work.turn(std::mem::take(&mut timeout)) {
+                    Turn::Next(longest) => timeout = longest,
                     Turn::Pause(time) => std::thread::sleep(time),
                     Turn::End => return,
                 }

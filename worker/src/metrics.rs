@@ -64,7 +64,7 @@ const INCIDENTS_KEPT_FOR: Duration = Duration::from_secs(300);
 pub(crate) async fn publish(id: &WorkerId, pool: &PoolName, engine: &impl Engine) -> Infallible {
     let (id, pool) = (id.clone(), pool.clone());
     let _info = Collector::new(move |scrape| scrape.add(INFO, &[("worker", &id), ("pool", &pool)], 1));
-    let (collector, mut figures) = (Collector::default(), Arc::new(Figures::default()));
+    let (collector, mut figures) = (Collector::default(), Arc::new(Metrics::default()));
     loop {
         tokio::time::sleep(PUBLISH_EVERY.max(display_interval(figures.partitions.len()))).await;
         figures = Arc::new(figures.next(engine.statuses(), Instant::now()));
@@ -75,7 +75,7 @@ pub(crate) async fn publish(id: &WorkerId, pool: &PoolName, engine: &impl Engine
 
 /// What the worker runs at one time.
 #[derive(Default)]
-struct Figures {
+struct Metrics {
     partitions: BTreeMap<RoutePartition, (Status, Counters)>,
     repeated: BTreeMap<RouteName, u64>,
     /// The partitions with incidents, and when they last ran here.
@@ -99,7 +99,7 @@ struct Counter {
     last: (Epoch, u64),
 }
 
-impl Figures {
+impl Metrics {
     fn next(&self, statuses: Vec<Status>, now: Instant) -> Self {
         let mut next = Self { incidents: self.incidents.clone(), ..Self::default() };
         next.incidents.retain(|_, (_, ran)| now < *ran + INCIDENTS_KEPT_FOR);
@@ -180,11 +180,11 @@ fn write_partition(scrape: &mut Scrape, Status { running, progress, .. }: &Statu
         scrape.add(THROTTLED, &[route, topic, partition, ("side", &side)], 1);
     }
     let (lag, behind_transaction) = (progress.lag(), progress.source_end.zip(progress.source_high_watermark));
-    let differing = progress.trail.and_then(|trail| trail.differing);
+    let diverged = progress.offset_syncs.and_then(|offset_syncs| offset_syncs.diverged);
     let values = [
-        (OFFSETS_IDENTICAL, differing.map(|differing| f64::from(differing.is_empty()))),
-        (OFFSETS_DIFFER_FROM, differing.filter(|it| !it.is_empty()).map(|differing| differing.from as f64)),
-        (OFFSETS_TO_FILL, differing.map(|_| progress.offsets_to_fill as f64)),
+        (OFFSETS_IDENTICAL, diverged.map(|diverged| f64::from(diverged.is_empty()))),
+        (OFFSETS_DIFFER_FROM, diverged.filter(|it| !it.is_empty()).map(|diverged| diverged.from as f64)),
+        (OFFSETS_TO_FILL, diverged.map(|_| progress.offsets_to_fill as f64)),
         (NEXT_OFFSET, progress.next_offset.map(|offset| offset.0 as f64)),
         (STORED_OFFSET, progress.stored_offset.map(|offset| offset.0 as f64)),
         (LAG_RECORDS, Some(lag.gauge())),
@@ -214,7 +214,7 @@ mod tests {
         Status { running: Running { partition, epoch, phase: Phase::Copying }, stopping: false, progress }
     }
 
-    fn text(figures: &Figures) -> String {
+    fn text(figures: &Metrics) -> String {
         let mut scrape = Scrape::default();
         figures.write(&mut scrape);
         scrape.to_string()
@@ -223,7 +223,7 @@ mod tests {
     #[test]
     fn counters_go_on_under_a_new_grant_and_a_partition_that_has_left_has_no_series() {
         let now = Instant::now();
-        let both = Figures::default().next(vec![status(0, 1, 10, 1), status(1, 1, 5, 2)], now);
+        let both = Metrics::default().next(vec![status(0, 1, 10, 1), status(1, 1, 5, 2)], now);
         assert!(text(&both).contains(r#"replisome_partition_lag_records{route="r",topic="t",partition="1"} NaN"#));
         let one = both.next(vec![status(0, 2, 20, 4)], now).next(vec![status(0, 2, 21, 4)], now);
         assert!(text(&one).contains("replisome_partition_records_total{route=\"r\",topic=\"t\",partition=\"0\"} 31\n"));
@@ -236,7 +236,7 @@ mod tests {
     fn a_loss_is_shown_for_a_while_after_its_partition_has_left() {
         let (mut status, now) = (status(0, 1, 10, 0), Instant::now());
         status.progress.as_mut().unwrap().lost = Some(Incident { records: 3, at_ms: 0 });
-        let left = Figures::default().next(vec![status], now).next(Vec::new(), now + INCIDENTS_KEPT_FOR / 2);
+        let left = Metrics::default().next(vec![status], now).next(Vec::new(), now + INCIDENTS_KEPT_FOR / 2);
         assert!(text(&left).contains("lost_records_total{route=\"r\",topic=\"t\",partition=\"0\"} 3\n"));
         assert_eq!(text(&left.next(Vec::new(), now + INCIDENTS_KEPT_FOR)), "");
     }

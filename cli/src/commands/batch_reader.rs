@@ -87,8 +87,8 @@ impl Span {
             }
             let before = self.next;
             let mut fetched = throttled.read(self.side, &self.partition, before)?;
-            if fetched.start > before {
-                (self.has_gap, self.next) = (true, fetched.start);
+            if fetched.log_start_offset > before {
+                (self.has_gap, self.next) = (true, fetched.log_start_offset);
                 continue;
             }
             let mut transactions = Transactions::new(fetched.aborted);

@@ -215,13 +215,13 @@ async fn remove(fleet: Fleet, name: &ClusterName) -> Result<(), Failure> {
 }
 
 /// Removes a cluster. A removed route uses it until its workers have given its partitions back and its offsets are deleted: this
-/// waits for that, at most for `patience`.
-pub async fn remove_when_unused(fleet: &Fleet, name: &str, patience: Duration) -> Result<ChangeReply, Failure> {
+/// waits for that, at most for `timeout`.
+pub async fn remove_when_unused(fleet: &Fleet, name: &str, timeout: Duration) -> Result<ChangeReply, Failure> {
     let call = async |mut admin: Admin, context| {
         admin.remove_cluster(RemoveClusterRequest { context: Some(context), name: name.to_owned() }).await
     };
     let stays = |route: &Route| route.state != "leaving" && (route.source == name || route.target == name);
-    let deadline = Instant::now() + patience;
+    let deadline = Instant::now() + timeout;
     loop {
         match fleet.client.change("replisome cluster list", call).await {
             Err(failure) if failure.exit == Exit::Conflict => {

@@ -19,9 +19,9 @@ use super::http::Readiness;
 
 const SOCKET_VARIABLE: &str = "NOTIFY_SOCKET";
 /// How long the queue of the socket may be full. During a boot, many services write to it.
-const START_PATIENCE: Duration = Duration::from_secs(60);
+const START_TIMEOUT: Duration = Duration::from_secs(60);
 /// The same for the notice of a stop, which delays the stop.
-const STOP_PATIENCE: Duration = Duration::from_millis(100);
+const STOP_TIMEOUT: Duration = Duration::from_millis(100);
 /// systemd ignores messages of more than 4,096 bytes, and a character has up to four.
 const STATUS_CHARS_MAX: usize = 1000;
 
@@ -39,7 +39,7 @@ pub fn started_on_change(readiness: &Readiness) {
 
 /// Reports that the process has begun to stop.
 pub async fn stopping() {
-    notify("STOPPING=1\n", STOP_PATIENCE).await;
+    notify("STOPPING=1\n", STOP_TIMEOUT).await;
 }
 
 async fn report(mut changes: watch::Receiver<Option<String>>) {
@@ -48,7 +48,7 @@ async fn report(mut changes: watch::Receiver<Option<String>>) {
         let missing = changes.borrow_and_update().clone();
         if reported.as_ref() != Some(&missing) {
             let ready = if reported.is_none() { "READY=1\n" } else { "" };
-            notify(&format!("{ready}STATUS={}\n", status(missing.as_deref())), START_PATIENCE).await;
+            notify(&format!("{ready}STATUS={}\n", status(missing.as_deref())), START_TIMEOUT).await;
             reported = Some(missing);
         }
     }
@@ -60,9 +60,9 @@ fn status(missing: Option<&str>) -> String {
     format!("not ready: {}", printable::line(reason)).chars().take(STATUS_CHARS_MAX).collect()
 }
 
-async fn notify(message: &str, patience: Duration) {
+async fn notify(message: &str, max_wait: Duration) {
     let Some(socket) = env::var_os(SOCKET_VARIABLE).filter(|socket| !socket.is_empty()) else { return };
-    let sent = timeout(patience, send(&socket, message)).await;
+    let sent = timeout(max_wait, send(&socket, message)).await;
     if let Err(error) = sent.unwrap_or_else(|elapsed| Err(elapsed.into())) {
         tracing::warn!(%error, "cannot notify systemd at {SOCKET_VARIABLE}={}", socket.display());
     }

@@ -26,7 +26,7 @@ const SUMMARY_INTERVAL: Duration = Duration::from_secs(5);
 /// How often a condition is checked.
 const PROBE_INTERVAL: Duration = Duration::from_millis(20);
 /// The timeout for each step. Long enough for a busy machine.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 pub struct Runner {
     // Dropped in this order: clients of the clusters before the clusters.
@@ -120,9 +120,9 @@ impl Runner {
                 sleep(PROBE_INTERVAL).await;
             }
         };
-        timeout(PATIENCE, waiting).await.map_err(|_| {
-            let (patience, busy, lines) = (PATIENCE.as_secs(), super::busy(), self.fleet.children.last_lines());
-            Failure::failed(format!("{what}: not within {patience} s{busy}; the last log lines of the processes:"))
+        timeout(TIMEOUT, waiting).await.map_err(|_| {
+            let (max_wait, busy, lines) = (TIMEOUT.as_secs(), super::busy(), self.fleet.children.last_lines());
+            Failure::failed(format!("{what}: not within {max_wait} s{busy}; the last log lines of the processes:"))
                 .with_lines(lines)
         })
     }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use common::identity::StoredOffset;
+use common::identity::CommittedOffset;
 use common::ids::{Partition, TopicName, TopicPartition};
 use common::offsets::{NextOffset, StartPosition};
 use controller::leader::topics::decide::is_first_start;
@@ -22,7 +22,7 @@ impl Backlog {
     /// partitions without an offset.
     pub fn new(
         ranges: &BTreeMap<TopicPartition, Range<NextOffset>>,
-        stored: &BTreeMap<TopicPartition, StoredOffset>,
+        stored: &BTreeMap<TopicPartition, CommittedOffset>,
         start: StartPosition,
     ) -> Self {
         let starts_late = start == StartPosition::Latest && is_first_start(stored.values());
@@ -60,7 +60,7 @@ impl Backlog {
 
 #[cfg(test)]
 mod tests {
-    use common::identity::{Identity, Owner, StoredBy};
+    use common::identity::{CommittedBy, Identity, Owner};
     use common::ids::{Epoch, FleetId, Revision, SessionId, TopicId};
     use common::offsets::Position;
 
@@ -70,12 +70,12 @@ mod tests {
         TopicPartition::new(TopicName::new("t").expect("legal"), Partition(partition))
     }
 
-    fn stored(next: i64, stored_by: StoredBy) -> StoredOffset {
-        StoredOffset { position: Position::at(NextOffset(next)), trail: None, stored_by }
+    fn stored(next: i64, committed_by: CommittedBy) -> CommittedOffset {
+        CommittedOffset { position: Position::at(NextOffset(next)), offset_syncs: None, committed_by }
     }
 
-    fn ours() -> StoredBy {
-        StoredBy::Us(Identity {
+    fn ours() -> CommittedBy {
+        CommittedBy::Us(Identity {
             fleet: FleetId::new("mirror").expect("legal"),
             route_incarnation: Revision(3),
             source_topic_id: TopicId::NONE,
@@ -85,7 +85,7 @@ mod tests {
     }
 
     /// Three partitions with the offsets 10 to 110.
-    fn backlog(stored: Option<StoredOffset>, start: StartPosition) -> (u64, u64, String) {
+    fn backlog(stored: Option<CommittedOffset>, start: StartPosition) -> (u64, u64, String) {
         let ranges = (0..3).map(|partition| (place(partition), NextOffset(10)..NextOffset(110))).collect();
         let stored = stored.into_iter().map(|stored| (place(0), stored)).collect();
         let backlog = Backlog::new(&ranges, &stored, start);
@@ -98,7 +98,7 @@ mod tests {
         let none = String::new();
         assert_eq!(backlog(None, Latest), (0, 300, "t:0,1,2".to_owned()));
         assert_eq!(backlog(None, Earliest), (300, 0, none.clone()));
-        let theirs = || Some(stored(100, StoredBy::OtherTool));
+        let theirs = || Some(stored(100, CommittedBy::OtherTool));
         assert_eq!(backlog(theirs(), Latest), (10, 200, "t:1,2".to_owned()));
         assert_eq!(backlog(theirs(), Earliest), (210, 0, none.clone()));
         assert_eq!(backlog(Some(stored(100, ours())), Latest), (210, 0, none));

@@ -17,7 +17,7 @@ use tokio::time::{Instant, sleep};
 use crate::output::failure::Failure;
 
 /// How long requests are retried. A single request can take some seconds.
-const CLUSTER_PATIENCE: Duration = Duration::from_secs(10);
+const CLUSTER_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The pause before a retry.
 pub const RETRY_INTERVAL: Duration = Duration::from_millis(250);
@@ -81,7 +81,7 @@ impl Cluster {
                 Ok(Err(error)) => error,
                 Err(error) => Error::new(ErrorKind::Config, format_args!("{doing}: the request failed: {error}")),
             };
-            if !error.is_retryable() || start.elapsed() >= CLUSTER_PATIENCE {
+            if !error.is_retryable() || start.elapsed() >= CLUSTER_TIMEOUT {
                 return Err(error);
             }
             if last.as_ref() != Some(&error) {

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use common::command;
 use common::config::Engine;
-use common::identity::{StoredBy, StoredOffset};
+use common::identity::{CommittedBy, CommittedOffset};
 use common::ids::{Partition, TopicName, TopicPartition};
 use common::offsets::{NextOffset, StartPosition};
 use common::plural::counted;
@@ -26,7 +26,7 @@ use super::backlog::Backlog;
 use super::cluster::{Cluster, RETRY_INTERVAL};
 use super::config::MirrorConfig;
 use super::same_cluster;
-use super::watch::{MEMBERS_PATIENCE, NO_END};
+use super::watch::{MEMBERS_TIMEOUT, NO_END};
 use crate::output;
 use crate::output::failure::Failure;
 
@@ -34,7 +34,7 @@ use crate::output::failure::Failure;
 const MEMBERS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// How long failed lookups of end offsets are retried.
-const ENDS_PATIENCE: Duration = Duration::from_secs(10);
+const ENDS_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The result of the checks.
 pub struct Preflight {
@@ -86,7 +86,7 @@ pub async fn check<C: Clients>(
     let may_skip =
         stored.is_empty() && config.settings.start == StartPosition::Latest && !config.settings.accept_foreign_offsets;
     let ranges =
-        ranges(&source, &topics, if args.until_end || may_skip { ENDS_PATIENCE } else { Duration::ZERO }).await?;
+        ranges(&source, &topics, if args.until_end || may_skip { ENDS_TIMEOUT } else { Duration::ZERO }).await?;
     if ranges.is_none() && args.until_end {
         let text = "the source cluster does not support end offsets of partitions, which --until-end needs";
         return Err(Failure::failed(text));
@@ -227,18 +227,18 @@ async fn wait_for_members(source: &Cluster, group: &str) -> Result<(), Failure> 
             .map(|member| format!("{} at {} ({})", member.client_id, member.host, member.member_id))
             .collect();
         let list = names.iter().cloned().collect::<Vec<_>>().join(", ");
-        if start.elapsed() >= MEMBERS_PATIENCE {
+        if start.elapsed() >= MEMBERS_TIMEOUT {
             return Err(Failure::conflict(format!(
                 "group {group} still has members after {} s: {list}; stop them (a MirrorMaker 1 that runs, for \
                  example), or give the mirror a group.id of its own in {}",
-                MEMBERS_PATIENCE.as_secs(),
+                MEMBERS_TIMEOUT.as_secs(),
                 source.file
             )));
         }
         if names != named {
             output::note(format!(
                 "group {group} has members: {list}; waiting for them to leave, up to {} s",
-                MEMBERS_PATIENCE.saturating_sub(start.elapsed()).as_secs_f64().ceil()
+                MEMBERS_TIMEOUT.saturating_sub(start.elapsed()).as_secs_f64().ceil()
             ));
             named = names;
         }
@@ -338,10 +338,10 @@ async fn was_mirrored(
 ) -> Result<bool, Failure> {
     let of_topic = stored.iter().filter(|(partition, _)| partition.topic == *topic).map(|(_, offset)| offset);
     let ids: BTreeSet<_> = of_topic
-        .map(|offset| parse(offset).stored_by)
-        .filter_map(|stored_by| match stored_by {
-            StoredBy::Us(identity) => Some(identity.target_topic_id),
-            StoredBy::OtherTool | StoredBy::Unreadable(_) => None,
+        .map(|offset| parse(offset).committed_by)
+        .filter_map(|committed_by| match committed_by {
+            CommittedBy::Us(identity) => Some(identity.target_topic_id),
+            CommittedBy::OtherTool | CommittedBy::Unreadable(_) => None,
         })
         .collect();
     if ids.is_empty() {
@@ -353,12 +353,12 @@ async fn was_mirrored(
     Ok(ids.into_iter().any(|mirrored| !mirrored.contradicts(id)))
 }
 
-/// The offset range of each partition; `None` for a partition if the lookup fails for longer than `patience`. Records of open
+/// The offset range of each partition; `None` for a partition if the lookup fails for longer than `timeout`. Records of open
 /// transactions count, because they may be committed. Returns `None` if the cluster does not support the lookup.
 async fn ranges(
     source: &Cluster,
     topics: &BTreeMap<TopicName, u32>,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<Option<BTreeMap<TopicPartition, Option<Range<NextOffset>>>>, Failure> {
     let start = Instant::now();
     let mut ranges = BTreeMap::new();
@@ -375,7 +375,7 @@ async fn ranges(
             let [first, end] = [(); 2].map(|()| answers.next().expect("one answer for each question"));
             match first.and_then(|first| Ok(first..end?)) {
                 Ok(range) => drop(ranges.insert(partition, Some(range))),
-                Err(error) if error.is_retryable() && start.elapsed() < patience => missing.push(partition),
+                Err(error) if error.is_retryable() && start.elapsed() < timeout => missing.push(partition),
                 Err(error) => {
                     tracing::warn!(topic = %partition.topic, partition = %partition.partition, %error, "can't read the end");
                     ranges.insert(partition, None);
@@ -389,8 +389,8 @@ async fn ranges(
     Ok(Some(ranges))
 }
 
-fn parse(offset: &GroupOffset) -> StoredOffset {
-    StoredOffset::parse(offset.next_offset, offset.leader_epoch, &offset.metadata)
+fn parse(offset: &GroupOffset) -> CommittedOffset {
+    CommittedOffset::parse(offset.next_offset, offset.leader_epoch, &offset.metadata)
 }
 
 /// All partitions of the topics.

@@ -85,8 +85,9 @@ impl Process {
             let (phase, progress) = reported.unwrap_or_default();
             let lag = view.lags.entry(partition.topic.clone()).or_insert(Lag::ZERO);
             *lag = *lag + self.handle.lag(partition, slot, progress.as_ref(), true);
-            let differing = self.handle.reached(partition, slot).and_then(|it| it.trail?.differing).unwrap_or_default();
-            view.partitions.insert(partition.source(), PartitionView { phase, progress, differing });
+            let diverged =
+                self.handle.reached(partition, slot).and_then(|it| it.offset_syncs?.diverged).unwrap_or_default();
+            view.partitions.insert(partition.source(), PartitionView { phase, progress, diverged });
         }
         for route in state.routes().keys() {
             let (new_topics, basis) = self.handle.new_topics(&state, route);

@@ -7,26 +7,26 @@ use std::time::Duration;
 use common::assignment::{Phase, Progress};
 use common::ids::{TopicName, TopicPartition};
 use common::lag::{Basis, Lag};
+use common::offset_syncs::DivergedRange;
 use common::offsets::NextOffset;
 use common::reason::Reason;
-use common::trail::Differing;
 use tokio::time::Instant;
 
 use crate::output::failure::Failure;
 
 /// How long `--until-end` waits for stalled partitions after all others are done.
-pub const HELD_PATIENCE: Duration = Duration::from_secs(30);
+pub const HELD_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// The same for an open transaction. Brokers abort it within ten seconds after its `transaction.timeout.ms`, which is one
 /// minute by default.
-pub const TRANSACTION_PATIENCE: Duration = Duration::from_secs(90);
+pub const TRANSACTION_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// The end of a partition whose end offset cannot be read. It is never reached, so the partition is reported when all
 /// others are done.
 pub const NO_END: NextOffset = NextOffset(i64::MAX);
 
 /// How long the mirror waits for members of the consumer group to leave.
-pub const MEMBERS_PATIENCE: Duration = Duration::from_secs(60);
+pub const MEMBERS_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// The state of the mirror at one moment, from its leader.
 #[derive(Clone, Default, Debug)]
@@ -57,7 +57,7 @@ pub struct PartitionView {
     /// Its progress, if known.
     pub progress: Option<Progress>,
     /// With identical offsets: those that are not. At least as new as the progress.
-    pub differing: Differing,
+    pub diverged: DivergedRange,
 }
 
 impl PartitionView {
@@ -211,12 +211,12 @@ impl Watch {
             return None;
         }
         let since = *self.members_since.get_or_insert(now);
-        (now - since >= MEMBERS_PATIENCE).then(|| {
+        (now - since >= MEMBERS_TIMEOUT).then(|| {
             Failure::conflict(format!(
                 "group {} has had members for {} s, so offsets cannot be stored; stop these consumers, or give the \
                  mirror a group.id of its own",
                 self.group,
-                MEMBERS_PATIENCE.as_secs()
+                MEMBERS_TIMEOUT.as_secs()
             ))
         })
     }
@@ -234,9 +234,9 @@ impl Watch {
             .map(|(partition, stored, _)| (partition.clone(), (stored, to_fill(partition))))
             .collect();
         if remaining.is_empty() {
-            let differing = view.partitions.iter().filter(|(_, state)| !state.differing.is_empty());
+            let diverged = view.partitions.iter().filter(|(_, state)| !state.diverged.is_empty());
             let lines =
-                differing.map(|(partition, state)| format!("{partition}: from offset {} on", state.differing.from));
+                diverged.map(|(partition, state)| format!("{partition}: from offset {} on", state.diverged.from));
             if let lines @ [_, ..] = &Vec::from_iter(lines)[..] {
                 return NextStep::Stop(
                     Failure::failed("all records are copied, but some offsets are not identical:")
@@ -262,8 +262,8 @@ impl Watch {
         self.stood.extend(remaining.keys().filter(stands).cloned());
         let since = self.remaining.1.unwrap_or(now);
         let is_in_transaction = remaining.keys().any(|partition| view.open_transaction(partition).is_some());
-        let patience = if is_in_transaction { TRANSACTION_PATIENCE } else { HELD_PATIENCE };
-        if self.stood.len() < remaining.len() || now - since < patience {
+        let timeout = if is_in_transaction { TRANSACTION_TIMEOUT } else { HELD_TIMEOUT };
+        if self.stood.len() < remaining.len() || now - since < timeout {
             return NextStep::GoOn;
         }
         let reason = |partition: &TopicPartition| {

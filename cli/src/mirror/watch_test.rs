@@ -94,7 +94,7 @@ fn a_topic_that_waits_counts_as_standing_still() {
     let mut view = View { looked: true, ..View::default() };
     view.waiting.insert(partition(0).topic, too_few(4));
     assert_eq!(watch.judge(&view, start), NextStep::GoOn);
-    assert!(matches!(watch.judge(&view, start + HELD_PATIENCE), NextStep::Stop(_)));
+    assert!(matches!(watch.judge(&view, start + HELD_TIMEOUT), NextStep::Stop(_)));
 }
 
 #[test]
@@ -114,7 +114,7 @@ fn partitions_the_target_has_no_room_for_are_named_and_their_neighbours_are_not(
     let mut view = view(vec![at(5, Phase::Copying)]);
     view.beyond.insert(partition(0).topic, too_few(2));
     assert_eq!(watch.judge(&view, start), NextStep::GoOn);
-    let NextStep::Stop(failure) = watch.judge(&view, start + HELD_PATIENCE) else { panic!("still going on") };
+    let NextStep::Stop(failure) = watch.judge(&view, start + HELD_TIMEOUT) else { panic!("still going on") };
     assert!(
         failure.text.contains("t/1: the target topic's partitions are 1") && !failure.text.contains("t/0"),
         "{failure}"
@@ -127,7 +127,7 @@ fn a_topic_that_vanished_does_not_keep_it_from_ending() {
     let mut watch = until(&[5]);
     let view = View { looked: true, ..View::default() };
     assert_eq!(watch.judge(&view, start), NextStep::GoOn);
-    assert!(matches!(watch.judge(&view, start + HELD_PATIENCE), NextStep::Stop(_)));
+    assert!(matches!(watch.judge(&view, start + HELD_TIMEOUT), NextStep::Stop(_)));
 }
 
 #[test]
@@ -136,7 +136,7 @@ fn a_mirror_that_never_sees_the_topics_ends_with_the_cause() {
     let mut watch = until(&[5]);
     let view = View { trouble: Some("broker 1 advertises west:9092".to_owned()), ..View::default() };
     assert_eq!(watch.judge(&view, start), NextStep::GoOn);
-    let NextStep::Stop(failure) = watch.judge(&view, start + HELD_PATIENCE) else { panic!("still going on") };
+    let NextStep::Stop(failure) = watch.judge(&view, start + HELD_TIMEOUT) else { panic!("still going on") };
     assert!(failure.text.contains("broker 1 advertises west:9092"), "{failure}");
 }
 
@@ -182,12 +182,12 @@ fn an_open_transaction_is_waited_for_and_then_named_with_its_tool() {
     let now = |seconds: u32| View { now_ms: 1_000 + 1_000 * i64::from(seconds), ..view(vec![state.clone()]) };
     assert_eq!(watch.judge(&now(0), start), NextStep::GoOn);
     assert_eq!(watch.judge(&now(89), start + Duration::from_secs(89)), NextStep::GoOn, "it may time out");
-    let verdict = watch.judge(&now(90), start + TRANSACTION_PATIENCE);
+    let verdict = watch.judge(&now(90), start + TRANSACTION_TIMEOUT);
     let NextStep::Stop(failure) = verdict else { panic!("{verdict:?}") };
     assert_eq!(failure.exit, Exit::Failed);
     for part in ["t/0: a transaction", "open for 90 s", "offset 5", "kafka-transactions", "find-hanging"] {
         assert!(failure.text.contains(part), "{part}: {failure}");
     }
     let copied = view(vec![at(9, Phase::Copying)]);
-    assert_eq!(watch.judge(&copied, start + TRANSACTION_PATIENCE), NextStep::Done, "it was committed or aborted");
+    assert_eq!(watch.judge(&copied, start + TRANSACTION_TIMEOUT), NextStep::Done, "it was committed or aborted");
 }

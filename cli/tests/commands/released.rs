@@ -39,7 +39,7 @@ const OBSERVED_OF_ROUTE: &[&str] = &[
     "incarnation",
 ];
 
-fn stored_by(release: &str) -> PathBuf {
+fn committed_by(release: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/commands/released").join(release)
 }
 
@@ -122,7 +122,7 @@ fn assert_lists_the_same(fleet: &Fleet, listing: &Value) {
 }
 
 fn listing(release: &str) -> Value {
-    let text = fs::read_to_string(stored_by(release).join("listing.json")).expect("read");
+    let text = fs::read_to_string(committed_by(release).join("listing.json")).expect("read");
     serde_json::from_str(&text).expect("JSON")
 }
 
@@ -130,7 +130,7 @@ fn listing(release: &str) -> Value {
 fn a_data_directory_of_an_earlier_release_opens_completely() {
     for release in RELEASES {
         let (directory, listing) = (tempfile::tempdir().expect("a directory"), listing(release));
-        copy(&stored_by(release).join("data"), &directory.path().join("data"));
+        copy(&committed_by(release).join("data"), &directory.path().join("data"));
         let fleet = started_on(directory, free_address());
         assert_lists_the_same(&fleet, &listing);
         let has_token = listing["events"].to_string().contains("token ci created");
@@ -144,7 +144,7 @@ fn a_data_directory_of_an_earlier_release_opens_completely() {
 #[test]
 fn a_backup_of_an_earlier_release_is_restored_completely() {
     for release in RELEASES {
-        let fleet = restored_from(&stored_by(release).join("fleet.backup"));
+        let fleet = restored_from(&committed_by(release).join("fleet.backup"));
         assert_lists_the_same(&fleet, &listing(release));
         assert_eq!(fleet.json(&["token", "list"]), Value::Array(Vec::new()), "a restored fleet has no tokens");
     }
@@ -154,7 +154,7 @@ fn a_backup_of_an_earlier_release_is_restored_completely() {
 fn a_fleet_that_moves_from_format_10_to_11_can_go_back_with_all_routes() {
     let directory = tempfile::tempdir().expect("a directory");
     let data = directory.path().join("data");
-    copy(&stored_by("8be27c3").join("data"), &data);
+    copy(&committed_by("8be27c3").join("data"), &data);
     let listing = listing("8be27c3");
     let fleet = started_on(directory, free_address());
     let routes = listing["routes"].as_array().expect("rows");

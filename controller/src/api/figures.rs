@@ -24,7 +24,7 @@ const GROUPS_MAX: usize = 1_000;
 
 /// What the leader knows at one time.
 #[derive(Default)]
-pub struct Figures {
+pub struct Metrics {
     pub page: v1::GetStatusReply,
     /// A kind is missing until all its requests are answered.
     problems: BTreeMap<Kind, Vec<Severity>>,
@@ -41,7 +41,7 @@ pub struct Figures {
     tokens: Vec<v1::Token>,
 }
 
-impl Figures {
+impl Metrics {
     /// Visits each partition of the table.
     pub fn of(api: &Api, leading: &Leadership) -> Self {
         let Answers { controllers, clusters: answered } = leading.answers.borrow().clone();
@@ -238,7 +238,7 @@ mod tests {
         ];
         let problems = [(Kind::Topics, vec![Severity::Info, Severity::Critical, Severity::Info])].into();
         let mut scrape = Scrape::default();
-        Figures { problems, controllers, ..Figures::default() }.write(&mut scrape);
+        Metrics { problems, controllers, ..Metrics::default() }.write(&mut scrape);
         let text = scrape.to_string();
         let expected = [
             r#"replisome_problems{kind="topics"} 3"#,
@@ -271,7 +271,7 @@ mod tests {
         let groups = [("read", read), ("unread", SyncResult::default())];
         let groups = groups.map(|(route, looked)| (RouteName::new(route).unwrap(), looked)).into();
         let mut scrape = Scrape::default();
-        Figures { groups, ..Figures::default() }.write(&mut scrape);
+        Metrics { groups, ..Metrics::default() }.write(&mut scrape);
         let text = scrape.to_string();
         assert_eq!(text.matches("replisome_group_state{").count(), GROUPS_MAX);
         for series in [

@@ -29,7 +29,7 @@ use crate::raft::{Backup, RaftSettings, restore};
 use crate::state::{Command, State, state_test};
 
 /// The timeout for all waits.
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// A running controller.
 pub struct Served {
@@ -141,7 +141,7 @@ impl Served {
     }
 
     async fn ready(&mut self) {
-        let ready = timeout(PATIENCE, self.readiness.wait_for(Option::is_none)).await.is_ok();
+        let ready = timeout(TIMEOUT, self.readiness.wait_for(Option::is_none)).await.is_ok();
         let missing = self.readiness.borrow().clone();
         assert!(ready, "not ready: {missing:?}");
     }
@@ -170,7 +170,7 @@ impl Served {
     /// Stops it and waits for its end.
     pub async fn stop(self) -> (String, TempDir, FakeCluster, FakeCluster) {
         self.shutdown.cancel();
-        timeout(PATIENCE, self.task).await.expect("it stops").unwrap().unwrap();
+        timeout(TIMEOUT, self.task).await.expect("it stops").unwrap().unwrap();
         (self.address, self.dir, self.source, self.target)
     }
 
@@ -284,7 +284,7 @@ impl Worker {
                 }
             }
         };
-        timeout(PATIENCE, next).await.expect("a snapshot comes")
+        timeout(TIMEOUT, next).await.expect("a snapshot comes")
     }
 
     /// Reports that all granted partitions run in this phase.
@@ -318,17 +318,17 @@ pub async fn end<T>(stream: &mut Streaming<T>) -> Result<(), Status> {
         while stream.message().await?.is_some() {}
         Ok(())
     };
-    timeout(PATIENCE, end).await.expect("the stream ends")
+    timeout(TIMEOUT, end).await.expect("the stream ends")
 }
 
 /// Repeats a request until it succeeds.
 pub async fn until<T, F: Future<Output = Option<T>>>(ask: impl Fn() -> F) -> T {
-    let deadline = Instant::now() + PATIENCE;
+    let deadline = Instant::now() + TIMEOUT;
     loop {
         if let Some(answer) = ask().await {
             return answer;
         }
-        assert!(Instant::now() < deadline, "not within {PATIENCE:?}");
+        assert!(Instant::now() < deadline, "not within {TIMEOUT:?}");
         sleep(Duration::from_millis(20)).await;
     }
 }

@@ -2,8 +2,8 @@ use std::cell::{Cell, RefCell};
 use std::ops::Range;
 
 use common::ids::{Partition, TopicName, TopicPartition};
+use common::offset_syncs::{DivergedRange, OffsetSync, OffsetSyncs};
 use common::offsets::{NextOffset, StartPosition};
-use common::trail::{Differing, Mark, Trail};
 use kafka::batch::{Builder, Codec, RawRecord, body};
 use kafka::client::batches::Fetched;
 use kafka::error::Error;
@@ -35,7 +35,11 @@ fn fetch(rows: &[Row], from: i64) -> Result<Fetched, Error> {
     let body = body(&Record { offset: 0, leader_epoch: None, timestamp_ms: None, key, value, headers: &[] });
     let mut builder = Builder::new(Codec::None);
     builder.push(&RawRecord { offset: 0, timestamp_ms: 1, body: &body });
-    Ok(Fetched { batches: builder.finish(*offset, 0).unwrap().bytes().clone(), end: end(rows), ..Fetched::default() })
+    Ok(Fetched {
+        batches: builder.finish(*offset, 0).unwrap().bytes().clone(),
+        last_stable_offset: end(rows),
+        ..Fetched::default()
+    })
 }
 
 fn partition(copied_until: i64) -> CopiedPartition {
@@ -45,7 +49,7 @@ fn partition(copied_until: i64) -> CopiedPartition {
         target: name,
         start: StartPosition::Earliest,
         copied_until,
-        trail: None,
+        offset_syncs: None,
         originals: None,
         provenance: None,
         is_shared: false,
@@ -104,26 +108,30 @@ fn a_cleaner_that_runs_during_the_comparison_causes_no_difference() {
 
 #[test]
 fn only_deleted_copies_whose_originals_exist_are_located() {
-    let with_trail = |source, target, records: u64, differing| {
-        let first = Mark { source, sequence: 0, target };
-        let newest = Mark { source: source + 100, sequence: records, target: target + 100 };
-        CopiedPartition { trail: Some(Trail::between(1, first, newest, differing)), ..partition(source + 100) }
+    let with_offset_syncs = |source, target, records: u64, diverged| {
+        let first = OffsetSync { source, sequence: 0, target };
+        let newest = OffsetSync { source: source + 100, sequence: records, target: target + 100 };
+        CopiedPartition {
+            offset_syncs: Some(OffsetSyncs::between(1, first, newest, diverged)),
+            ..partition(source + 100)
+        }
     };
-    let plain = with_trail(0, 0, 100, None);
+    let plain = with_offset_syncs(0, 0, 100, None);
     assert_eq!(locate(&plain, 10, 90), Some(Location::Gapless(10..90)));
     assert_eq!(locate(&plain, 90, 90), None);
-    let after_earlier_records = with_trail(0, 50, 100, None);
+    let after_earlier_records = with_offset_syncs(0, 50, 100, None);
     assert_eq!(locate(&after_earlier_records, 0, 50), None);
     assert_eq!(locate(&after_earlier_records, 0, 57), Some(Location::Gapless(0..7)));
-    let after_fillers = with_trail(500, 500, 80, Some(Differing::default()));
+    let after_fillers = with_offset_syncs(500, 500, 80, Some(DivergedRange::default()));
     assert_eq!(locate(&after_fillers, 0, 500), None);
     assert_eq!(locate(&after_fillers, 0, 520), Some(Location::Within(500..520)));
-    let latest = CopiedPartition { start: StartPosition::Offset(NextOffset(500)), ..with_trail(500, 0, 100, None) };
+    let latest =
+        CopiedPartition { start: StartPosition::Offset(NextOffset(500)), ..with_offset_syncs(500, 0, 100, None) };
     assert_eq!(locate(&latest, 0, 20), Some(Location::Gapless(500..520)));
-    let second_producer = with_trail(500, 500, 100, None);
+    let second_producer = with_offset_syncs(500, 500, 100, None);
     assert_eq!(locate(&second_producer, 0, 20), Some(Location::From(0)));
     assert_eq!(locate(&plain, 0, 150), Some(Location::Within(0..100)), "behind the records of another route");
-    let identical_before = with_trail(500, 500, 100, Some(Differing { from: 500, until: 10 }));
+    let identical_before = with_offset_syncs(500, 500, 100, Some(DivergedRange { from: 500, until: 10 }));
     assert_eq!(locate(&identical_before, 0, 10), None);
     assert_eq!(locate(&identical_before, 0, 20), Some(Location::Within(10..20)));
     let reverse = CopiedPartition { originals: Some(0..300), ..partition(100) };

@@ -11,9 +11,9 @@
 use std::collections::HashSet;
 use std::ops::{ControlFlow, Range};
 
+use common::offset_syncs::DivergedRange;
 use common::offsets::StartPosition;
 use common::reason::Side;
-use common::trail::Differing;
 use kafka::batch::{Damaged, RawRecord};
 use kafka::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka::error::{Error, ErrorKind};
@@ -50,33 +50,37 @@ pub enum Location {
 /// Decides by the log start offsets. `None` if the target has deleted no copy that the source has, as far as it is
 /// known where the copies begin.
 pub fn locate(partition: &CopiedPartition, source_start: i64, target_start: i64) -> Option<Location> {
-    let CopiedPartition { trail, copied_until, .. } = *partition;
-    let originals = partition.originals.as_ref().filter(|_| trail.is_none());
+    let CopiedPartition { offset_syncs, copied_until, .. } = *partition;
+    let originals = partition.originals.as_ref().filter(|_| offset_syncs.is_none());
     if target_start <= originals.map_or(0, |originals| originals.end) {
         return None;
     }
-    let copied_from = match (partition.start, trail) {
+    let copied_from = match (partition.start, offset_syncs) {
         // Before the trail, the target has deleted fillers.
-        (_, Some(trail)) if trail.differing.is_some() => trail.identical_from(),
+        (_, Some(offset_syncs)) if offset_syncs.diverged.is_some() => offset_syncs.identical_from(),
         (StartPosition::Offset(offset), _) => offset.0,
         (StartPosition::Earliest, _) | (StartPosition::Time(_), None) => 0,
-        (StartPosition::Latest | StartPosition::Time(_), _) => trail?.first().source,
+        (StartPosition::Latest | StartPosition::Time(_), _) => offset_syncs?.first().source,
     };
     let from = copied_from.max(source_start);
     let range = |until: i64| Some(from..until.min(copied_until)).filter(|range| !range.is_empty());
     range(copied_until)?;
-    if trail.is_some_and(|trail| from < trail.first().source && trail.differing.is_some_and(Differing::is_empty)) {
+    if offset_syncs.is_some_and(|offset_syncs| {
+        from < offset_syncs.first().source && offset_syncs.diverged.is_some_and(DivergedRange::is_empty)
+    }) {
         return range(target_start).map(Location::Within);
     }
     // A trail begins again with each producer id, so it may not cover the first copies.
-    let Some(trail) = trail.filter(|trail| trail.first().source <= from) else { return Some(Location::From(from)) };
-    if target_start <= trail.first().target {
+    let Some(offset_syncs) = offset_syncs.filter(|offset_syncs| offset_syncs.first().source <= from) else {
+        return Some(Location::From(from));
+    };
+    if target_start <= offset_syncs.first().target {
         None
-    } else if let Some(mark) = trail.mark_at(target_start) {
+    } else if let Some(mark) = offset_syncs.at_target_offset(target_start) {
         range(mark.source).map(Location::Gapless)
-    } else if trail.differing.is_some_and(|differing| differing.is_empty() || target_start <= differing.from) {
+    } else if offset_syncs.diverged.is_some_and(|diverged| diverged.is_empty() || target_start <= diverged.from) {
         range(target_start).map(Location::Within)
-    } else if target_start >= trail.newest().target && trail.newest().source >= copied_until {
+    } else if target_start >= offset_syncs.newest().target && offset_syncs.newest().source >= copied_until {
         range(copied_until).map(Location::Within)
     } else {
         Some(Location::From(from))

@@ -29,7 +29,7 @@ impl Log<'_> {
         let mut next = offsets.start.max(self.offsets.start);
         let end = offsets.end.min(self.offsets.end);
         while next < end {
-            let Fetched { mut batches, aborted, start, .. } = (self.fetch)(next)?;
+            let Fetched { mut batches, aborted, log_start_offset: start, .. } = (self.fetch)(next)?;
             if start > next {
                 return Err(Error::new(ErrorKind::OffsetOutOfRange, format_args!("offset {next} was just deleted")));
             }
@@ -64,9 +64,9 @@ impl Log<'_> {
                 return Err(Error::new(ErrorKind::Other, "the partition grows faster than it is read"));
             }
             let fetched = (self.fetch)(offset)?;
-            start.set(start.get().max(fetched.start));
-            end.set(fetched.end);
-            first_end.set(first_end.get().or(Some(fetched.end)));
+            start.set(start.get().max(fetched.log_start_offset));
+            end.set(fetched.last_stable_offset);
+            first_end.set(first_end.get().or(Some(fetched.last_stable_offset)));
             Ok(fetched)
         };
         let log = Log { offsets: 0..i64::MAX, fetch: &fetch };

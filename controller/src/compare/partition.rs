@@ -3,10 +3,10 @@
 use std::ops::Range;
 
 use common::ids::{RouteName, RoutePartition, TopicName, TopicPartition};
+use common::offset_syncs::OffsetSyncs;
 use common::offsets::{NextOffset, StartPosition};
 use common::reason::Side;
-use common::trail::Trail;
-use kafka::batch::{Batch, Damaged, Marker, Provenance};
+use kafka::batch::{Batch, Damaged, Provenance, ProvenanceHeader};
 use kafka::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka::error::{Error, ErrorKind};
 
@@ -22,10 +22,10 @@ pub struct CopiedPartition {
     /// The target had acknowledged the records before this source offset when the comparison began.
     pub copied_until: i64,
     /// `None` with the engine `records`.
-    pub trail: Option<Trail>,
+    pub offset_syncs: Option<OffsetSyncs>,
     /// For a reverse route: the offsets of its target that the switched route has copied.
     pub originals: Option<Range<i64>>,
-    pub provenance: Option<Marker>,
+    pub provenance: Option<ProvenanceHeader>,
     /// Whether other routes write to the target.
     pub is_shared: bool,
 }
@@ -44,7 +44,7 @@ impl CopiedPartition {
         if source_start == 0 {
             return 0;
         }
-        match self.trail.map(|trail| trail.first()) {
+        match self.offset_syncs.map(|offset_syncs| offset_syncs.first()) {
             Some(first) if source_start <= first.source => first.target,
             Some(first) if !self.is_shared && self.provenance.is_none() => first.target + (source_start - first.source),
             _ => i64::MAX,
@@ -72,11 +72,16 @@ impl<'a> RouteCopies<'a> {
     }
 
     /// `None` if the table does not have it.
-    pub fn partition(&self, id: &RoutePartition, next: NextOffset, trail: Option<Trail>) -> Option<CopiedPartition> {
+    pub fn partition(
+        &self,
+        id: &RoutePartition,
+        next: NextOffset,
+        offset_syncs: Option<OffsetSyncs>,
+    ) -> Option<CopiedPartition> {
         let topic = self.state.topics().get(&(id.route.clone(), id.topic.clone()))?;
         let target = TopicPartition::new(topic.target.clone(), id.partition);
         let switched = self.state.routes().get(&id.route)?.settings.way_back_of.as_ref();
-        let start = match (switched, trail) {
+        let start = match (switched, offset_syncs) {
             (Some(_), Some(_)) => StartPosition::Latest,
             _ => self.state.slots().get(id)?.start,
         };
@@ -84,7 +89,7 @@ impl<'a> RouteCopies<'a> {
             source: id.source(),
             start,
             copied_until: next.0,
-            trail,
+            offset_syncs,
             originals: switched.and_then(|route| self.copied_by(route, &target)),
             provenance: self.provenance.as_ref().map(|provenance| provenance.marker(&id.topic, &target.topic)),
             is_shared: self.other_writers.contains_key(&target.topic) || !topic.former_writers.is_empty(),
@@ -99,7 +104,9 @@ impl<'a> RouteCopies<'a> {
         let start = match slot.start {
             StartPosition::Earliest => 0,
             StartPosition::Offset(offset) => offset.0,
-            StartPosition::Latest | StartPosition::Time(_) => checkpoint.trail.map_or(0, |trail| trail.first.source),
+            StartPosition::Latest | StartPosition::Time(_) => {
+                checkpoint.offset_syncs.map_or(0, |offset_syncs| offset_syncs.first.source)
+            }
         };
         Some(start..checkpoint.copied_until().0)
     }

@@ -21,7 +21,7 @@ use super::base::table_work::TableWork;
 use super::base::tasks::End;
 use super::handle::LeaderHandle;
 use crate::state::stored::Item;
-use crate::state::{Command, NotedCheckpoint, NotedOffset, NotedSource, Slot, SourceSeen, State};
+use crate::state::{Command, NotedCheckpoint, NotedOffset, NotedSource, PartitionRow, SourceSeen, State};
 
 /// The budget: less than 2 % of a link with 10 Mbit/s.
 const BYTES_PER_SECOND: u32 = 20_000;
@@ -141,7 +141,7 @@ fn changed_checkpoint(
     handle: &LeaderHandle,
     state: &State,
     id: &RoutePartition,
-    slot: &Slot,
+    slot: &PartitionRow,
     committed: Option<NextOffset>,
 ) -> Option<NotedCheckpoint> {
     let reached = handle.reached(id, slot)?;

@@ -8,7 +8,7 @@ use common::assignment::{
     Abilities, Down, Heartbeat, Hello, Inventory, PROTOCOL, Phase, Progress, Running, Snapshot, Up,
 };
 use common::config::{ClientProperties, ClusterConfig, NameFilter, RouteSettings};
-use common::identity::{Identity, Owner, StoredBy, StoredOffset};
+use common::identity::{CommittedBy, CommittedOffset, Identity, Owner};
 use common::ids::{
     ClusterName, Epoch, FleetId, Partition, PoolName, Revision, RouteName, RoutePartition, SessionId, TopicId,
     TopicName, WorkerId,
@@ -25,7 +25,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::base::command_log::{CommandLog, LocalLog, ProposeError};
 use super::base::net::{Dialer, in_process};
 use super::{Leader, LeaderConfig, LeaderHandle};
-use crate::state::{Command, Envelope, EventKind, Life, Outcome, State, TopicState};
+use crate::state::{AssignmentState, Command, Envelope, EventKind, Outcome, State, TopicState};
 
 pub const GROUP: &str = "g";
 
@@ -176,7 +176,11 @@ pub fn stored(source: TopicId, target: TopicId, epoch: u64) -> GroupOffset {
         target_topic_id: target,
         owner,
     };
-    let offset = StoredOffset { position: Position::at(NextOffset(7)), trail: None, stored_by: StoredBy::Us(identity) };
+    let offset = CommittedOffset {
+        position: Position::at(NextOffset(7)),
+        offset_syncs: None,
+        committed_by: CommittedBy::Us(identity),
+    };
     GroupOffset { next_offset: NextOffset(7), leader_epoch: None, metadata: offset.metadata() }
 }
 
@@ -212,7 +216,8 @@ impl Fleet {
 
     pub async fn until_all_assigned(&self, partitions: usize) {
         let assigned = move |state: &State| {
-            state.slots().values().filter(|slot| matches!(slot.life, Life::Assigned { .. })).count() == partitions
+            state.slots().values().filter(|slot| matches!(slot.life, AssignmentState::Assigned { .. })).count()
+                == partitions
                 && state.slots().len() == partitions
         };
         self.until(assigned).await;

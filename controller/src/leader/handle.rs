@@ -26,7 +26,7 @@ use super::stranded;
 use super::tombstones;
 use super::topics;
 use super::topics::notes::Notes;
-use crate::state::{Command, Envelope, Outcome, RequestId, Slot, State, Topic};
+use crate::state::{Command, Envelope, Outcome, PartitionRow, RequestId, State, Topic};
 
 /// The origin of a request.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -117,13 +117,13 @@ impl LeaderHandle {
         self.context.registry.reported(owner, partition)
     }
 
-    /// See `Trail::hides_sequences`.
+    /// See `OffsetSyncs::hides_sequences`.
     pub fn routes_with_hidden_sequences(&self, state: &State) -> BTreeSet<RouteName> {
         self.observations.positions.routes_with_hidden_sequences(state)
     }
 
     /// How far a partition is copied and where its copies are, also if it has no owner or its source is lost.
-    pub fn reached(&self, partition: &RoutePartition, slot: &Slot) -> Option<Reached> {
+    pub fn reached(&self, partition: &RoutePartition, slot: &PartitionRow) -> Option<Reached> {
         self.observations.positions.of(partition, slot)
     }
 
@@ -146,7 +146,13 @@ impl LeaderHandle {
     }
 
     /// The lag of a partition. `progress` is the last report of its owner, and `is_heard` says whether that owner is connected.
-    pub fn lag(&self, partition: &RoutePartition, slot: &Slot, progress: Option<&Progress>, is_heard: bool) -> Lag {
+    pub fn lag(
+        &self,
+        partition: &RoutePartition,
+        slot: &PartitionRow,
+        progress: Option<&Progress>,
+        is_heard: bool,
+    ) -> Lag {
         match progress.filter(|progress| progress.next_offset.is_some()) {
             Some(progress) if is_heard && !progress.source_silent => progress.lag(),
             _ => {

@@ -18,7 +18,7 @@ use super::base::net::in_process;
 use super::clusters::ClusterAccess;
 use super::fleet_test::{Fleet, GROUP, clusters, id, lead, route, settings, stored, topic};
 use super::{Leader, LeaderConfig};
-use crate::state::{Cause, Command, EventKind, Life, TopicState};
+use crate::state::{AssignmentState, Cause, Command, EventKind, TopicState};
 
 fn worker(number: u32) -> WorkerId {
     WorkerId::new(format!("w{number}")).unwrap()
@@ -59,7 +59,7 @@ async fn a_pinned_partition_follows_its_worker_through_death_and_restart() {
     let home = usize::from(before[&id("a", 0)].0 == workers[0].session);
     let pinned = worker(home as u32);
     propose(&fleet, Command::PinPartition { partition: id("a", 0), to: pinned.clone() }).await;
-    fleet.until(|state| matches!(state.slots()[&id("a", 0)].life, Life::Releasing { .. })).await;
+    fleet.until(|state| matches!(state.slots()[&id("a", 0)].life, AssignmentState::Releasing { .. })).await;
     fleet.until_all_assigned(4).await;
     let after = fleet.owners();
     assert_eq!(after[&id("a", 0)].0, workers[home].session);
@@ -92,7 +92,9 @@ async fn a_drained_worker_releases_all_and_gets_its_share_after_undrain() {
     let owned = || workers.each_ref().map(|worker| fleet.owned_by(worker));
     assert_eq!(owned(), [3, 0, 3]);
     propose(&fleet, Command::UndrainWorker { worker: worker(1) }).await;
-    fleet.until(|state| state.slots().values().any(|slot| matches!(slot.life, Life::Releasing { .. }))).await;
+    fleet
+        .until(|state| state.slots().values().any(|slot| matches!(slot.life, AssignmentState::Releasing { .. })))
+        .await;
     fleet.until_all_assigned(6).await;
     assert_eq!(owned(), [2, 2, 2]);
 }

@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::api::answers;
 use crate::api::base::view::{Condition, NEVER_SEEN};
-use crate::api::figures::Figures;
+use crate::api::figures::Metrics;
 use crate::api::{Api, CurrentLeader, Leadership};
 use crate::leader::{LeaderHandle, now_ms};
 use crate::metrics::{APPLIED, EPOCH, HAS_QUORUM, IS_LEADER, MOVES_HELD, PARTITIONS, REVISION, SESSIONS, TERM};
@@ -84,7 +84,7 @@ async fn of_fleet(api: &Api, leading: &Leadership) -> Infallible {
         let begun = Instant::now();
         let api = api.clone();
         let of = leading.clone();
-        let figures = leading.handle.table_work().run(move || Figures::of(&api, &of)).await;
+        let figures = leading.handle.table_work().run(move || Metrics::of(&api, &of)).await;
         leading.history.record(&figures.page.routes, Instant::now(), now_ms());
         publish_partitions(|state| figures.page.partitions.get(state).copied().unwrap_or_default());
         collector.set(move |scrape| figures.write(scrape));

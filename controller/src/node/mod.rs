@@ -38,7 +38,7 @@ use crate::raft::{OpenError, RaftNode, RaftSettings};
 pub use server::Incoming;
 
 /// How long running requests may take after the stop signal.
-const STOP_PATIENCE: Duration = Duration::from_secs(3);
+const STOP_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// The configuration of a controller.
 #[derive(Clone, Debug)]
@@ -174,8 +174,8 @@ impl<I: Incoming> Node<I> {
 
 /// Waits for running requests, but not forever, because clients can keep connections open.
 async fn finish(mut serving: JoinHandle<Result<(), tonic::transport::Error>>) {
-    if !serving.is_finished() && timeout(STOP_PATIENCE, &mut serving).await.is_err() {
-        warn!(after = ?STOP_PATIENCE, "closing connections that did not end in time");
+    if !serving.is_finished() && timeout(STOP_TIMEOUT, &mut serving).await.is_err() {
+        warn!(after = ?STOP_TIMEOUT, "closing connections that did not end in time");
         serving.abort();
     }
 }

@@ -6,7 +6,7 @@ use common::bug::{self, Bug};
 use common::ids::{Epoch, PoolName, RoutePartition, SessionId};
 use common::weight::Weight;
 
-use crate::state::{Cause, DesiredState, Life, Session, Slot, State, Topic, Vacancy};
+use crate::state::{AssignmentState, Cause, DesiredState, PartitionRow, Session, State, Topic, UnassignedReason};
 
 /// The complete input of the plan of one pool.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -57,7 +57,7 @@ pub struct Candidate {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Place {
     /// No session owns it.
-    Vacant(Vacancy),
+    Vacant(UnassignedReason),
     /// A session copies it.
     On(SessionId),
     /// A session must release it.
@@ -91,7 +91,7 @@ impl PlanInput {
             false => Attendance::Present(session.weight),
         };
         let sessions = live.map(|(id, session)| (*id, attendance(*id, session))).collect();
-        let candidate = |(id, slot, topic): (&RoutePartition, &Slot, &Topic)| {
+        let candidate = |(id, slot, topic): (&RoutePartition, &PartitionRow, &Topic)| {
             let (partition, desired) = (id.clone(), state.desired_state_in(topic, id));
             let (epoch, place) = (slot.epoch, place(slot.life, lost));
             let destination = slot.destination.as_ref().map(|sent| (sent.session, sent.cause));
@@ -142,17 +142,20 @@ impl Candidate {
     /// Whether the partition was released by a worker and must be assigned again.
     pub(super) fn is_in_motion(&self) -> bool {
         self.desired == DesiredState::Run
-            && matches!(self.place, Place::Leaving(_) | Place::Vacant(Vacancy::Released | Vacancy::Unclean))
+            && matches!(
+                self.place,
+                Place::Leaving(_) | Place::Vacant(UnassignedReason::Released | UnassignedReason::Unclean)
+            )
     }
 }
 
-fn place(life: Life, lost: &BTreeSet<SessionId>) -> Place {
+fn place(life: AssignmentState, lost: &BTreeSet<SessionId>) -> Place {
     if life.owner().is_some_and(|(session, _)| lost.contains(&session)) {
-        return Place::Vacant(Vacancy::Lost);
+        return Place::Vacant(UnassignedReason::Lost);
     }
     match life {
-        Life::Unassigned(vacancy) => Place::Vacant(vacancy),
-        Life::Assigned { session, .. } => Place::On(session),
-        Life::Releasing { session, .. } => Place::Leaving(session),
+        AssignmentState::Unassigned(unassigned_reason) => Place::Vacant(unassigned_reason),
+        AssignmentState::Assigned { session, .. } => Place::On(session),
+        AssignmentState::Releasing { session, .. } => Place::Leaving(session),
     }
 }

@@ -190,9 +190,9 @@ fn place_sent<'a>(plan: &mut Plan, loads: &mut Loads<'a>, all: Vec<OfTopic<'a>>)
 fn place_free(plan: &mut Plan, placing: &mut Placing<'_>, free: Vec<OfTopic<'_>>, pool: &PoolName) {
     for (topic, candidate) in free {
         let session = placing.take_least(topic);
-        let Place::Vacant(vacancy) = candidate.place else { continue };
+        let Place::Vacant(unassigned_reason) = candidate.place else { continue };
         match session {
-            Some(to) => plan.push(candidate, Step::Assign { to }, Cause::from(vacancy)),
+            Some(to) => plan.push(candidate, Step::Assign { to }, Cause::from(unassigned_reason)),
             None => plan.wait(candidate, Reason::Waiting { text: format!("no worker of pool {pool} takes work") }),
         }
     }

@@ -8,7 +8,7 @@ use super::properties_test::{
     PRESENT, any_input, counts, fresh, is_even, partition, session, settle, settled_by_weight, settled_with_pins,
 };
 use super::*;
-use crate::state::Vacancy;
+use crate::state::UnassignedReason;
 
 proptest! {
     #![proptest_config(crate::seeded_test::cases(10_000))]
@@ -155,7 +155,7 @@ proptest! {
         let mut gone = input.clone();
         gone.sessions.remove(&back);
         for candidate in gone.partitions.iter_mut().filter(|candidate| candidate.place == Place::On(back)) {
-            candidate.place = Place::Vacant(Vacancy::Lost);
+            candidate.place = Place::Vacant(UnassignedReason::Lost);
         }
         let gone = settle(gone);
         let again = PlanInput { sessions: input.sessions.clone(), budget, wave, ..gone };
@@ -187,7 +187,7 @@ fn a_restarted_worker_gets_its_own_partitions_back_and_no_others_move() {
         let mut left = before.clone();
         left.sessions.remove(&leaving);
         for candidate in left.partitions.iter_mut().filter(|candidate| candidate.place == Place::On(leaving)) {
-            candidate.place = Place::Vacant(Vacancy::Released);
+            candidate.place = Place::Vacant(UnassignedReason::Released);
         }
         let mut back = PlanInput { budget: usize::MAX, wave: usize::MAX, ..settle(left) };
         back.sessions.insert(leaving, PRESENT);

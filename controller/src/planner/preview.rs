@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use common::ids::{RoutePartition, SessionId};
 
 use super::{Place, PlanInput, plan};
-use crate::state::{Cause, Step, Vacancy};
+use crate::state::{Cause, Step, UnassignedReason};
 
 /// A partition that would move from one session to another.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -26,7 +26,7 @@ pub fn preview(input: &PlanInput, budget: usize) -> Vec<Shift> {
     });
     let released: BTreeMap<RoutePartition, (SessionId, Cause)> = released.collect();
     for candidate in input.partitions.iter_mut().filter(|candidate| released.contains_key(&candidate.partition)) {
-        candidate.place = Place::Vacant(Vacancy::Released);
+        candidate.place = Place::Vacant(UnassignedReason::Released);
     }
     (input.budget, input.wave) = (0, 0);
     let shift = |step: crate::state::Move| {

@@ -7,7 +7,7 @@ use proptest::prelude::*;
 use proptest::sample::Index;
 
 use super::*;
-use crate::state::Vacancy;
+use crate::state::UnassignedReason;
 
 pub(super) const SESSIONS_MAX: usize = 6;
 
@@ -55,11 +55,11 @@ pub(super) fn any_input() -> impl Strategy<Value = PlanInput> {
         for (number, topic) in topics.into_iter().enumerate() {
             for (index, (place, owner, desired, epoch, destination, pin)) in topic.into_iter().enumerate() {
                 let place = match place {
-                    0 => Place::Vacant(Vacancy::New),
-                    1 => Place::Vacant(Vacancy::Unclean),
+                    0 => Place::Vacant(UnassignedReason::New),
+                    1 => Place::Vacant(UnassignedReason::Unclean),
                     2 if !sessions.is_empty() => Place::Leaving(session(owner.index(sessions.len()))),
                     3..=5 if !sessions.is_empty() => Place::On(session(owner.index(sessions.len()))),
-                    _ => Place::Vacant(Vacancy::Lost),
+                    _ => Place::Vacant(UnassignedReason::Lost),
                 };
                 let destination = destination.filter(|_| !matches!(place, Place::On(_)));
                 let asked = |to: Option<Index>| to.map(|to| session(to.index(SESSIONS_MAX + 1)));
@@ -75,7 +75,7 @@ pub(super) fn any_input() -> impl Strategy<Value = PlanInput> {
 
 /// A new partition without any operator command.
 pub(super) fn fresh(partition: RoutePartition) -> Candidate {
-    let (place, desired) = (Place::Vacant(Vacancy::New), DesiredState::Run);
+    let (place, desired) = (Place::Vacant(UnassignedReason::New), DesiredState::Run);
     Candidate { partition, epoch: Epoch(0), place, desired, destination: None, pin: None, previous_owner: None }
 }
 
@@ -140,7 +140,7 @@ pub(super) fn applied(input: &PlanInput, plan: &Plan) -> PlanInput {
 pub(super) fn released(mut input: PlanInput) -> PlanInput {
     for candidate in &mut input.partitions {
         if matches!(candidate.place, Place::Leaving(_)) {
-            candidate.place = Place::Vacant(Vacancy::Released);
+            candidate.place = Place::Vacant(UnassignedReason::Released);
         }
     }
     input
@@ -235,9 +235,9 @@ proptest! {
         let mut after = PlanInput { budget: 0, wave: 0, ..input.clone() };
         after.sessions.remove(&lost);
         for candidate in after.partitions.iter_mut().filter(|candidate| candidate.place == Place::On(lost)) {
-            candidate.place = Place::Vacant(Vacancy::Lost);
+            candidate.place = Place::Vacant(UnassignedReason::Lost);
         }
-        let its_own = after.partitions.iter().filter(|candidate| candidate.place == Place::Vacant(Vacancy::Lost));
+        let its_own = after.partitions.iter().filter(|candidate| candidate.place == Place::Vacant(UnassignedReason::Lost));
         let its_own: BTreeSet<_> = its_own.map(|candidate| candidate.partition.clone()).collect();
         let plan = plan(&after);
         prop_assert!(plan.moves.iter().all(|step| its_own.contains(&step.partition)), "{}", plan);
@@ -332,7 +332,7 @@ fn a_plan_is_printed_with_one_line_per_move() {
             candidate(1, on(0)),
             candidate(2, on(0)),
             candidate(3, on(0)),
-            candidate(4, Place::Vacant(Vacancy::Lost)),
+            candidate(4, Place::Vacant(UnassignedReason::Lost)),
         ],
         budget: 9,
         wave: 9,

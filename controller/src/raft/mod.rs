@@ -45,6 +45,6 @@ pub use membership::status::{ControllerView, RaftStatus};
 pub use membership::steps::{MemberStep, Refused};
 pub use node::RaftNode;
 pub use peers::service::PeerService;
-pub use storage::medium::{Medium, Pair, Pairs, Tree};
+pub use storage::backend::{Pair, Pairs, Storage, Tree};
 pub use storage::repair::{Aside, Repaired, repair};
 pub use types::settings::{OpenError, RaftSettings, RaftTuning};

@@ -47,10 +47,10 @@ pub use queries::desired_state::DesiredState;
 pub use queries::topic_state::TopicState;
 pub use queries::{invariants, provenance_paths};
 pub use rows::{
-    Accept, Accepting, Balance, Destination, Hold, LeaderClaim, Life, Presence, Retired, Route, Run, Session, Slot,
-    State, Switch, SwitchPause, Token, Topic, Vacancy, Worker,
+    Accept, Accepting, AssignmentState, Balance, Destination, LeaderClaim, PartitionRow, Presence, ReassignmentDelay,
+    Retired, Route, Run, Session, State, Switch, SwitchPause, Token, Topic, UnassignedReason, Worker,
 };
-pub use types::checkpoint::{Checkpoint, NotedCheckpoint, NotedSource, ShortTrail, SourceSeen};
+pub use types::checkpoint::{Checkpoint, NotedCheckpoint, NotedSource, ShortOffsetSyncs, SourceSeen};
 pub use types::command::{
     self, Cause, ClaimBegin, ClaimEnd, ClaimOutcome, Command, Envelope, Exchange, Given, Move, NotedOffset,
     PartitionFacts, Step, TopicFacts,

@@ -127,7 +127,7 @@ pub(super) fn any_command(state: &State, kind: u8, a: u8, b: u8, c: u32) -> Comm
         60 | 61 => Command::EnableFormat { format: stored::FAILOVER },
         62 => {
             let next_offset = NextOffset(c.into());
-            let checkpoint = Checkpoint { next_offset, source_end: None.into(), trail: None, records_beyond: 0 };
+            let checkpoint = Checkpoint { next_offset, source_end: None.into(), offset_syncs: None, records_beyond: 0 };
             Command::NoteCheckpoints(vec![NotedCheckpoint { partition, epoch, checkpoint, stored: Some(next_offset) }])
         }
         63..=65 => {

@@ -485,7 +485,7 @@ fn a_route_in_another_pool_leaves_its_workers_and_unmatched_topics_go() {
     let from = settings();
     let to = RouteSettings { pool: PoolName::new("near").unwrap(), ..from.clone() };
     done(&mut state, Command::UpdateRoute { route: route(0), from, to, unmatched: BTreeSet::new() });
-    assert!(matches!(state.slots[&id(0)].life, Life::Releasing { .. }));
+    assert!(matches!(state.slots[&id(0)].life, AssignmentState::Releasing { .. }));
     let (from, unmatched) = (state.routes[&route(0)].settings.clone(), [topic(0)].into());
     let to = RouteSettings { manage_topics: false, ..from.clone() };
     done(&mut state, Command::UpdateRoute { route: route(0), from, to, unmatched });

@@ -95,8 +95,8 @@ proptest! {
         let batch = with_attributes(&build(&records, codec, 700), if transactional { 1 << 4 } else { 0 });
         prop_assert!(batch.header.is_forwardable());
         prop_assert_eq!(batch.check(), Ok(()));
-        let number = Number { producer: 77, sequence };
-        let Stamped { header, records: section } = batch.stamped(number);
+        let number = ProducerSequence { producer: 77, sequence };
+        let SequencedBatch { header, records: section } = batch.with_sequence(number);
         let sent = Bytes::from([&header[..], &section].concat());
         let found = decoded(sent.clone());
         prop_assert_eq!(found.iter().map(|(.., record)| record.clone()).collect::<Vec<_>>(), records);
@@ -161,7 +161,7 @@ fn a_part_of_a_batch_is_none_but_its_header_can_be_read() {
 #[test]
 fn sequence_numbers_start_again_after_the_greatest() {
     for (sequence, expected) in [(0, 0), ((1 << 31) - 1, i32::MAX), (1 << 31, 0), ((1 << 33) + 5, 5)] {
-        assert_eq!(Number { producer: 1, sequence }.wire_sequence(), expected);
+        assert_eq!(ProducerSequence { producer: 1, sequence }.wire_sequence(), expected);
     }
 }
 

@@ -6,7 +6,7 @@
 use std::ops::Range;
 use std::sync::LazyLock;
 
-use super::{Batch, Builder, Codec, Header, Number, RawRecord, Stamped};
+use super::{Batch, Builder, Codec, Header, ProducerSequence, RawRecord, SequencedBatch};
 
 /// The most fillers in a batch. They have about 350 KB with zstd.
 pub const FILLERS_MAX: u32 = 500_000;
@@ -23,7 +23,7 @@ const NO_TIMESTAMP: i64 = -1;
 ///
 /// # Panics
 /// If there are none, or more than `FILLERS_MAX`.
-pub fn fillers(log_start: i64, offsets: Range<i64>, codec: Codec) -> Stamped {
+pub fn fillers(log_start: i64, offsets: Range<i64>, codec: Codec) -> SequencedBatch {
     static FULL: LazyLock<Batch> = LazyLock::new(|| build(FILLERS_MAX, Codec::Zstd));
     let count = u32::try_from(offsets.end - offsets.start).ok().filter(|count| (1..=FILLERS_MAX).contains(count));
     let batch = match count.unwrap_or_else(|| panic!("no batch of fillers has the offsets {offsets:?}")) {
@@ -31,7 +31,7 @@ pub fn fillers(log_start: i64, offsets: Range<i64>, codec: Codec) -> Stamped {
         count => build(count, codec),
     };
     let producer = PRODUCERS.start + log_start % PRODUCERS.start;
-    batch.stamped(Number { producer, sequence: offsets.start.abs_diff(log_start) })
+    batch.with_sequence(ProducerSequence { producer, sequence: offsets.start.abs_diff(log_start) })
 }
 
 fn build(count: u32, codec: Codec) -> Batch {
@@ -64,11 +64,11 @@ impl Header {
 
     /// Whether it is a marker of a route, of which the log cleaner has kept only the header.
     pub fn is_emptied_marker(&self) -> bool {
-        self.is_control() && self.records == 0 && common::trail::is_computed(self.producer)
+        self.is_control() && self.records == 0 && common::offset_syncs::is_computed(self.producer)
     }
 }
 
-impl Stamped {
+impl SequencedBatch {
     pub fn has_fillers(&self) -> bool {
         Header::read(&self.header).is_some_and(|header| PRODUCERS.contains(&header.producer))
     }

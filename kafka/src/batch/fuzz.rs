@@ -3,7 +3,7 @@
 use bytes::{Bytes, BytesMut};
 use common::ids::{ClusterName, TopicName};
 
-use super::{Batch, Builder, Codec, Number, Provenance, RawRecord, Transactions, body};
+use super::{Batch, Builder, Codec, ProducerSequence, Provenance, RawRecord, Transactions, body};
 use crate::record::Record;
 
 /// Reads the batches in these bytes, and builds them anew.
@@ -26,7 +26,7 @@ pub fn answer(mut bytes: Bytes) {
             Ok::<_, super::Damaged>(())
         });
         if batch.check().is_ok() && batch.header.is_forwardable() {
-            let stamped = batch.stamped(Number { producer: 1 << 62, sequence: u64::MAX });
+            let stamped = batch.with_sequence(ProducerSequence { producer: 1 << 62, sequence: u64::MAX });
             let stamped = [&stamped.header[..], &stamped.records].concat();
             let stamped = Batch::take(&mut stamped.into()).expect("complete").expect("valid");
             assert_eq!(stamped.check(), Ok(()), "a forwarded batch is valid");

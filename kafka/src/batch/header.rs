@@ -1,9 +1,9 @@
 //! The header of a batch (`org.apache.kafka.common.record.DefaultRecordBatch`).
 
+use common::offset_syncs::is_computed;
 use common::offsets::LeaderEpoch;
-use common::trail::is_computed;
 
-use super::{Codec, Number};
+use super::{Codec, ProducerSequence};
 
 /// The size of a header.
 pub const HEADER_BYTES: usize = 61;
@@ -114,7 +114,7 @@ impl Header {
     }
 
     /// The header that a producer sends with these records.
-    pub(super) fn for_target(&self, number: Number) -> Self {
+    pub(super) fn for_target(&self, number: ProducerSequence) -> Self {
         Self {
             base_offset: 0,
             leader_epoch: -1,

@@ -39,7 +39,7 @@ pub use footprint::{Footprint, MARKER_BYTES};
 #[cfg(any(test, feature = "fake"))]
 pub(crate) use header::{APPEND_TIME, CONTROL, TRANSACTIONAL};
 pub use header::{HEADER_BYTES, Header};
-pub use provenance::{Marker, Provenance};
+pub use provenance::{Provenance, ProvenanceHeader};
 pub use records::{RawRecord, Records, body};
 pub use transactions::{Aborted, Transactions};
 
@@ -68,13 +68,13 @@ pub struct Batch {
 /// The producer and the sequence number of a batch's first record. A broker accepts each sequence number of a producer once,
 /// and only in order.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Number {
+pub struct ProducerSequence {
     pub producer: i64,
     /// How many records of this producer precede the batch.
     pub sequence: u64,
 }
 
-impl Number {
+impl ProducerSequence {
     /// The sequence number as brokers count it: after 2,147,483,647 follows 0 (`DefaultRecordBatch.incrementSequence`).
     pub fn wire_sequence(self) -> i32 {
         (self.sequence & i32::MAX as u64) as i32
@@ -89,13 +89,13 @@ impl Number {
 
 /// A batch that can be sent.
 #[derive(Clone, PartialEq, Debug)]
-pub struct Stamped {
+pub struct SequencedBatch {
     pub header: [u8; HEADER_BYTES],
     /// The records as they are stored, perhaps compressed.
     pub records: Bytes,
 }
 
-impl Stamped {
+impl SequencedBatch {
     /// The batch that the target receives. Copies the records.
     pub fn to_batch(&self) -> Batch {
         let bytes = Bytes::from([&self.header[..], &self.records].concat());
@@ -189,18 +189,18 @@ impl Batch {
     }
 
     /// A batch of a `Builder` as it is sent without a producer id.
-    pub(crate) fn unstamped(&self) -> Stamped {
-        Stamped { header: self.header.written(), records: self.bytes.slice(HEADER_BYTES..) }
+    pub(crate) fn unstamped(&self) -> SequencedBatch {
+        SequencedBatch { header: self.header.written(), records: self.bytes.slice(HEADER_BYTES..) }
     }
 
     /// The batch as the target stores it, under this number. Its records must be as `Header::is_forwardable` requires.
-    pub fn stamped(&self, number: Number) -> Stamped {
+    pub fn with_sequence(&self, number: ProducerSequence) -> SequencedBatch {
         let records = self.bytes.slice(HEADER_BYTES..);
         let before = checksum::of(&self.bytes[header::CHECKED_FROM..HEADER_BYTES]);
         let mut header = self.header.for_target(number).written();
         let after = checksum::of(&header[header::CHECKED_FROM..]);
         let checksum = checksum::with_other_start(self.header.checksum, (before, after), records.len());
         header::write_checksum(&mut header, checksum);
-        Stamped { header, records }
+        SequencedBatch { header, records }
     }
 }

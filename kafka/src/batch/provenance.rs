@@ -30,7 +30,7 @@ pub struct Provenance {
 
 /// Marks the records of one topic.
 #[derive(Clone, Debug)]
-pub struct Marker {
+pub struct ProvenanceHeader {
     route: Provenance,
     source_topic: TopicName,
     target_topic: TopicName,
@@ -52,12 +52,12 @@ impl Provenance {
         Some(Self { source: route.source.name.clone(), target: route.target.name.clone(), left_out })
     }
 
-    pub fn marker(&self, source_topic: &TopicName, target_topic: &TopicName) -> Marker {
-        Marker { route: self.clone(), source_topic: source_topic.clone(), target_topic: target_topic.clone() }
+    pub fn marker(&self, source_topic: &TopicName, target_topic: &TopicName) -> ProvenanceHeader {
+        ProvenanceHeader { route: self.clone(), source_topic: source_topic.clone(), target_topic: target_topic.clone() }
     }
 }
 
-impl Marker {
+impl ProvenanceHeader {
     /// The copy of a source record, with its body in `buffer`. `None` if the record is left out.
     ///
     /// # Errors
@@ -155,7 +155,7 @@ mod tests {
     use crate::record::{Header, Record};
 
     /// From topic `t` of cluster `b` to topic `u` of cluster `c`. The records of `x` take another route.
-    fn marker() -> Marker {
+    fn marker() -> ProvenanceHeader {
         let cluster = |name: &str| ClusterName::new(name).unwrap();
         let route = Provenance { source: cluster("b"), target: cluster("c"), left_out: [cluster("x")].into() };
         route.marker(&TopicName::new("t").unwrap(), &TopicName::new("u").unwrap())

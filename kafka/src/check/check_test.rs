@@ -25,7 +25,7 @@ fn check(cluster: &FakeCluster, topic: &str, is_interrupted: bool) -> Result<Fin
 fn a_refusal_is_a_no_and_what_it_hides_is_unknown() {
     let cluster = FakeCluster::new("c");
     cluster.set_denied(TOPIC, true, false);
-    cluster.set_adjustments_denied(true);
+    cluster.set_log_operations_denied(true);
     let findings = check(&cluster, TOPIC, false).unwrap();
     let probes = [Probe::RepeatDropped, Probe::Read, Probe::Markers, Probe::IdsReturned];
     let outcomes = probes.map(|probe| findings.get(probe).outcome);

@@ -7,15 +7,15 @@ use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use common::config::ClientProperties;
 use common::ids::{Partition, TopicName, TopicPartition};
+use common::offset_syncs::computed;
 use common::offsets::NextOffset;
 use common::reason::Side;
-use common::trail::computed;
 
 use super::findings::{Finding, Findings, Outcome, Probe};
 use super::scratch::Scratch;
-use crate::batch::{Batch, Builder, Codec, Number, RawRecord, body};
+use crate::batch::{Batch, Builder, Codec, ProducerSequence, RawRecord, body};
 use crate::client::admin::{ClusterAdmin, NewTopic};
-use crate::client::batches::{Adjustment, BatchClient};
+use crate::client::batches::{BatchClient, LogOperation};
 use crate::engines;
 use crate::error::{Error, ErrorKind};
 use crate::record::{Header, Record};
@@ -164,7 +164,7 @@ impl Check<'_> {
             self.findings.set(Probe::Markers, markers);
         }
         let before = offset.saturating_add(1);
-        let deleted = match self.scratch.adjust(Adjustment::Delete { before }) {
+        let deleted = match self.scratch.send_log_operation(LogOperation::Delete { before }) {
             Ok(start) => Finding::yes_if(start == before, "the partition does not start at the requested offset"),
             Err(error) => Finding::of_error(&error.needing("Delete")),
         };
@@ -198,7 +198,10 @@ impl Check<'_> {
     /// Returns whether the cluster accepts a producer id that it did not allocate.
     fn producer_ids(&mut self, batch: &Batch) -> bool {
         let [first, second] = self.numbers(Probe::IdsAccepted);
-        let written = self.scratch.write(batch.stamped(first)).and_then(|_| self.scratch.write(batch.stamped(second)));
+        let written = self
+            .scratch
+            .write(batch.with_sequence(first))
+            .and_then(|_| self.scratch.write(batch.with_sequence(second)));
         let Some(written) = self.findings.note(Probe::IdsAccepted, written) else { return false };
         let returned = match self.scratch.read(written.offset) {
             Ok(Batch { header, .. }) if header.producer != second.producer => Finding::no("the producer id is lost"),
@@ -215,22 +218,22 @@ impl Check<'_> {
     /// Notes whether a repeated batch is marked, and returns whether it is dropped.
     fn repeated_batch(&mut self, batch: &Batch) -> Result<Finding, Error> {
         let [first, second] = self.numbers(Probe::RepeatDropped);
-        let original = self.scratch.write(batch.stamped(first))?;
-        let is_marked = match self.scratch.write(batch.stamped(first)) {
+        let original = self.scratch.write(batch.with_sequence(first))?;
+        let is_marked = match self.scratch.write(batch.with_sequence(first)) {
             // If the broker sets timestamps, all responses are marked, and routes read each batch back.
             Ok(repeated) => repeated.is_repeated,
             Err(error) if error.kind == ErrorKind::ProducerFatal => true,
             Err(error) => return Err(error),
         };
         self.findings.set(Probe::RepeatMarked, Finding::yes_if(is_marked, "its response is like that to a new batch"));
-        let next = self.scratch.write(batch.stamped(second))?;
+        let next = self.scratch.write(batch.with_sequence(second))?;
         Ok(Finding::yes_if(next.offset.abs_diff(original.offset) == 1, "it was stored twice"))
     }
 
     fn skipped_sequence(&mut self, batch: &Batch) -> Result<Finding, Error> {
         let [first, _, third] = self.numbers(Probe::SkipRefused);
-        self.scratch.write(batch.stamped(first))?;
-        match self.scratch.write(batch.stamped(third)) {
+        self.scratch.write(batch.with_sequence(first))?;
+        match self.scratch.write(batch.with_sequence(third)) {
             Ok(_) => Ok(Finding::no("a batch can overtake one that has failed")),
             Err(error) if error.kind == ErrorKind::ProducerFatal => Ok(Finding::yes()),
             Err(error) => Err(error),
@@ -240,10 +243,10 @@ impl Check<'_> {
     /// Fills a gap of two offsets between two records, as a route with identical offsets does.
     fn markers(&mut self, batch: &Batch) -> Result<Finding, Error> {
         let [first, second] = self.numbers(Probe::Markers);
-        let record = self.scratch.write(batch.stamped(first))?.offset;
+        let record = self.scratch.write(batch.with_sequence(first))?.offset;
         let gap = record.saturating_add(1)..record.saturating_add(3);
-        let markers = Adjustment::Markers { producer: first.producer, producer_epoch: 0, offsets: gap.clone() };
-        match self.scratch.adjust(markers).and_then(|_| self.scratch.write(batch.stamped(second))) {
+        let markers = LogOperation::Markers { producer: first.producer, producer_epoch: 0, offsets: gap.clone() };
+        match self.scratch.send_log_operation(markers).and_then(|_| self.scratch.write(batch.with_sequence(second))) {
             Err(error) => Ok(Finding::of_error(&error.needing("Alter (ClusterAction on older brokers)"))),
             Ok(next) if next.offset != gap.end => Ok(Finding::no("a marker does not take up one offset")),
             Ok(_) => {
@@ -254,9 +257,9 @@ impl Check<'_> {
     }
 
     /// The first numbers of a new producer id.
-    fn numbers<const N: usize>(&self, probe: Probe) -> [Number; N] {
+    fn numbers<const N: usize>(&self, probe: Probe) -> [ProducerSequence; N] {
         let producer = computed(&format!("{} {} {probe}", self.partition, self.now_ms));
-        std::array::from_fn(|sequence| Number { producer, sequence: sequence as u64 })
+        std::array::from_fn(|sequence| ProducerSequence { producer, sequence: sequence as u64 })
     }
 
     fn batch(&self, codec: Codec) -> Result<Batch, String> {

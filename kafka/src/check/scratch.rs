@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 use common::ids::TopicPartition;
 use common::reason::Side;
 
-use crate::batch::{Batch, Stamped};
-use crate::client::batches::{Adjustment, BatchClient, Event, FetchPosition, RequestId, Written};
+use crate::batch::{Batch, SequencedBatch};
+use crate::client::batches::{BatchClient, Event, FetchPosition, LogOperation, RequestId, Written};
 use crate::error::{Error, ErrorKind};
 
 /// No request begins after this time, except to remove the topic.
@@ -49,16 +49,16 @@ impl<'a> Scratch<'a> {
         }
     }
 
-    pub(super) fn write(&mut self, batch: Stamped) -> Result<Written, Error> {
+    pub(super) fn write(&mut self, batch: SequencedBatch) -> Result<Written, Error> {
         let id = self.next_id()?;
         self.client.write(id, self.partition, batch);
         self.written().map_err(|error| error.needing("Write"))
     }
 
     /// Returns the new start or end.
-    pub(super) fn adjust(&mut self, adjustment: Adjustment) -> Result<i64, Error> {
+    pub(super) fn send_log_operation(&mut self, operation: LogOperation) -> Result<i64, Error> {
         let id = self.next_id()?;
-        self.client.adjust(id, self.partition, adjustment);
+        self.client.send_log_operation(id, self.partition, operation);
         Ok(self.written()?.offset)
     }
 
@@ -69,7 +69,12 @@ impl<'a> Scratch<'a> {
 
     fn read_once(&mut self, offset: i64) -> Result<Batch, Error> {
         let id = self.next_id()?;
-        self.client.fetch(id, Side::Target, self.partition, FetchPosition { offset, leader_epoch: None, or_end: true });
+        self.client.fetch(
+            id,
+            Side::Target,
+            self.partition,
+            FetchPosition { offset, leader_epoch: None, returns_at_end: true },
+        );
         let Event::Fetched { outcome, .. } = self.response()? else { unreachable!("the request was a fetch") };
         let mut batches = outcome?.batches;
         while let Some(batch) = Batch::take(&mut batches) {
@@ -95,7 +100,7 @@ impl<'a> Scratch<'a> {
             }
         }
         self.client.cancel(self.request_id);
-        Err(Error::new(ErrorKind::Unreachable, self.client.trouble(Side::Target).unwrap_or("no response in time")))
+        Err(Error::new(ErrorKind::Unreachable, self.client.last_error(Side::Target).unwrap_or("no response in time")))
     }
 
     fn next_id(&mut self) -> Result<RequestId, Error> {

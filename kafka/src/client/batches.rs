@@ -8,7 +8,7 @@ use common::ids::TopicPartition;
 use common::offsets::LeaderEpoch;
 use common::reason::Side;
 
-use crate::batch::{Aborted, Stamped};
+use crate::batch::{Aborted, SequencedBatch};
 use crate::error::Error;
 
 /// Names a request. The caller chooses it, and uses it once.
@@ -35,11 +35,11 @@ pub trait BatchClient: Send {
     fn cancel(&mut self, request_id: RequestId);
 
     /// Sends a batch to the target. One `Written` event follows. Batches of one partition arrive in the order of these calls.
-    fn write(&mut self, request_id: RequestId, target: &TopicPartition, batch: Stamped);
+    fn write(&mut self, request_id: RequestId, target: &TopicPartition, batch: SequencedBatch);
 
     /// Moves the start or the end of a target partition. One `Written` event follows, whose offset is the new start or end. No batch of
     /// the partition may be in flight with markers.
-    fn adjust(&mut self, request_id: RequestId, target: &TopicPartition, adjustment: Adjustment);
+    fn send_log_operation(&mut self, request_id: RequestId, target: &TopicPartition, operation: LogOperation);
 
     /// The next event. Waits up to `wait` for it, and only then sends new requests.
     fn poll(&mut self, wait: Duration) -> Option<Event>;
@@ -49,7 +49,7 @@ pub trait BatchClient: Send {
     fn limit_source(&mut self, bytes: Option<usize>);
 
     /// Why a cluster does not answer, as far as known.
-    fn trouble(&self, side: Side) -> Option<&str>;
+    fn last_error(&self, side: Side) -> Option<&str>;
 
     /// Since when an open request for batches gets none, and why. `None` if it only waits for new records or for its turn.
     fn delay(&self, _ticket: RequestId) -> Option<(Instant, &str)> {
@@ -74,7 +74,7 @@ pub trait BatchClient: Send {
 }
 
 /// Why a partition is not read although it has more offsets.
-pub fn only_empty_answers(partition: &TopicPartition, offset: i64) -> String {
+pub fn only_empty_responses(partition: &TopicPartition, offset: i64) -> String {
     format!(
         "the broker returns no records of {partition} from offset {offset} on, although it has more offsets; with tiered \
          storage, raise remote.fetch.max.wait.ms or remote.log.manager.fetch.max.bytes.per.second of the brokers; if \
@@ -87,7 +87,7 @@ pub const MARKERS_MAX: i64 = 5_000;
 
 /// A change of a log without records.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub enum Adjustment {
+pub enum LogOperation {
     /// Deletes the records before this offset. A compacted topic refuses that with `InvalidRecord`.
     Delete { before: i64 },
     /// Appends one abort marker for each of these offsets, with its `marker_epoch`. A broker refuses them after markers with a greater
@@ -102,7 +102,7 @@ pub struct FetchPosition {
     /// The leader epoch of the record before, if known. It shows whether the log was truncated since.
     pub leader_epoch: Option<LeaderEpoch>,
     /// Whether to answer at the end of the partition, too. Otherwise, the answer waits for the next batch.
-    pub or_end: bool,
+    pub returns_at_end: bool,
 }
 
 /// An answer to a request.
@@ -128,9 +128,9 @@ pub struct Fetched {
     /// Aborted transactions that these batches belong to.
     pub aborted: Vec<Aborted>,
     /// The first available offset.
-    pub start: i64,
+    pub log_start_offset: i64,
     /// One past the last offset that can be read.
-    pub end: i64,
+    pub last_stable_offset: i64,
 }
 
 /// What became of a batch that the target has accepted.

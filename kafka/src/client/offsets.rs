@@ -1,6 +1,6 @@
 //! The offsets of consumer groups, read and committed without being a member.
 
-use common::identity::StoredOffset;
+use common::identity::CommittedOffset;
 use common::ids::{TopicName, TopicPartition};
 use common::offsets::{LeaderEpoch, NextOffset};
 
@@ -18,10 +18,10 @@ pub struct GroupOffset {
     pub metadata: String,
 }
 
-impl From<StoredOffset> for GroupOffset {
+impl From<CommittedOffset> for GroupOffset {
     /// Stores no leader epoch beside the offset: which one Kafka would expect there is not known. That of the last record is in
     /// the metadata.
-    fn from(stored: StoredOffset) -> Self {
+    fn from(stored: CommittedOffset) -> Self {
         Self { next_offset: stored.position.next_offset, leader_epoch: None, metadata: stored.metadata() }
     }
 }

@@ -9,7 +9,7 @@ use common::ids::TopicPartition;
 use common::reason::Side;
 
 use crate::batch::Batch;
-use crate::client::batches::{BatchClient, Event, FetchPosition, Fetched, RequestId, only_empty_answers};
+use crate::client::batches::{BatchClient, Event, FetchPosition, Fetched, RequestId, only_empty_responses};
 use crate::error::{Error, ErrorKind};
 
 /// How long to wait for an event at a time, and after an empty answer.
@@ -19,15 +19,15 @@ const POLL: Duration = Duration::from_millis(100);
 pub struct Reader {
     client: Box<dyn BatchClient>,
     /// The time limit for one read.
-    patience: Duration,
+    timeout: Duration,
     request_ids: u64,
     /// How much was read in bytes.
     pub bytes: u64,
 }
 
 impl Reader {
-    pub fn new(client: Box<dyn BatchClient>, patience: Duration) -> Self {
-        Self { client, patience, request_ids: 0, bytes: 0 }
+    pub fn new(client: Box<dyn BatchClient>, timeout: Duration) -> Self {
+        Self { client, timeout, request_ids: 0, bytes: 0 }
     }
 
     /// The batches from an offset on, which the caller knows to be before the end. The answer has a batch that ends after the offset,
@@ -36,22 +36,22 @@ impl Reader {
     /// # Errors
     /// `Unreachable` if no such answer comes in time, and `OffsetOutOfRange` if the partition has become shorter.
     pub fn read(&mut self, side: Side, partition: &TopicPartition, offset: i64) -> Result<Fetched, Error> {
-        let deadline = Instant::now() + self.patience;
+        let deadline = Instant::now() + self.timeout;
         let failed = |kind, why: &str| Error::new(kind, format_args!("reading {partition} at offset {offset}: {why}"));
         let mut error = failed(ErrorKind::Unreachable, "no answer");
         while let Some(fetched) = self.ask(side, partition, offset, deadline).transpose()? {
-            if fetched.start > offset || reaches_past(&fetched, offset) {
+            if fetched.log_start_offset > offset || reaches_past(&fetched, offset) {
                 return Ok(fetched);
             }
             // A new leader can state an earlier end for a moment.
-            error = match fetched.end {
+            error = match fetched.last_stable_offset {
                 end if end <= offset => failed(ErrorKind::OffsetOutOfRange, &format!("it now ends at offset {end}")),
-                _ => Error::new(ErrorKind::Unreachable, only_empty_answers(partition, offset)),
+                _ => Error::new(ErrorKind::Unreachable, only_empty_responses(partition, offset)),
             };
             self.client.poll(POLL);
         }
         let request_id = RequestId(self.request_ids);
-        let why = self.client.delay(request_id).map(|(_, why)| why).or_else(|| self.client.trouble(side));
+        let why = self.client.delay(request_id).map(|(_, why)| why).or_else(|| self.client.last_error(side));
         let error = why.map_or(error, |why| failed(ErrorKind::Unreachable, why));
         self.client.cancel(request_id);
         Err(error)
@@ -67,7 +67,12 @@ impl Reader {
     ) -> Option<Result<Fetched, Error>> {
         self.request_ids += 1;
         let request_id = RequestId(self.request_ids);
-        self.client.fetch(request_id, side, partition, FetchPosition { offset, leader_epoch: None, or_end: true });
+        self.client.fetch(
+            request_id,
+            side,
+            partition,
+            FetchPosition { offset, leader_epoch: None, returns_at_end: true },
+        );
         while Instant::now() < deadline {
             if let Some(Event::Fetched { request_id: answered, outcome }) = self.client.poll(POLL)
                 && answered == request_id

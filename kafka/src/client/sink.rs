@@ -4,7 +4,7 @@ use std::time::Instant;
 
 use common::ids::TopicPartition;
 
-use crate::client::record::{Record, Slot};
+use crate::client::record::{PartitionIndex, Record};
 use crate::error::{Error, ErrorKind};
 
 /// An idempotent producer that waits for all replicas. One thread uses it.
@@ -15,17 +15,17 @@ use crate::error::{Error, ErrorKind};
 pub trait Sink: Send {
     /// Prepares a slot for records to `target`. The slot is free again once `close` was called and nothing of it is
     /// outstanding.
-    fn open(&mut self, slot: Slot, target: &TopicPartition) -> Result<(), Error>;
+    fn open(&mut self, slot: PartitionIndex, target: &TopicPartition) -> Result<(), Error>;
 
     /// Forgets a slot's target. Its outstanding records are still delivered.
-    fn close(&mut self, slot: Slot);
+    fn close(&mut self, slot: PartitionIndex);
 
     /// Queues a copy of the record for the slot's partition: same key, value, headers and timestamp. Never waits.
     ///
     /// # Errors
     /// `QueueFull` when no more fits; a kind of its own record for a record that can't be sent; `ProducerFatal` when
     /// the sink is of no more use. Nothing was queued then.
-    fn produce(&mut self, slot: Slot, record: &Record<'_>) -> Result<(), Error>;
+    fn produce(&mut self, slot: PartitionIndex, record: &Record<'_>) -> Result<(), Error>;
 
     /// Appends to `deliveries` what became of records since the last call. Never waits.
     fn serve(&mut self, deliveries: &mut Vec<Delivery>);
@@ -34,7 +34,7 @@ pub trait Sink: Send {
     fn outstanding(&self) -> usize;
 
     /// Why the target takes no records, as far as the client knows; `None` once a record has arrived.
-    fn trouble(&self) -> Option<&str> {
+    fn last_error(&self) -> Option<&str> {
         None
     }
 
@@ -73,7 +73,7 @@ pub trait Sink: Send {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Delivery {
     /// The slot it was produced for.
-    pub slot: Slot,
+    pub slot: PartitionIndex,
     /// Its source offset.
     pub offset: i64,
     /// Its offset at the target, if the target has named it.

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use common::ids::TopicPartition;
 use common::offsets::{NextOffset, Position};
 
-use crate::client::record::{Record, Slot};
+use crate::client::record::{PartitionIndex, Record};
 use crate::error::Error;
 
 /// A consumer that belongs to no group. Used by one thread.
@@ -16,16 +16,16 @@ pub trait Source: Send {
     /// Starts to read partitions, each from its position. Their slots are open in the sink. If a slot is already
     /// assigned, it continues from the new position, and prefetched records are discarded. Returns within milliseconds
     /// for a known topic, and never waits for an unresponsive broker: `poll` reports errors of partitions.
-    fn assign(&mut self, assignments: &[(Slot, TopicPartition, Position)]) -> Result<(), Error>;
+    fn assign(&mut self, assignments: &[(PartitionIndex, TopicPartition, Position)]) -> Result<(), Error>;
 
     /// Stops reading partitions and discards prefetched records. Ignores unknown slots.
-    fn unassign(&mut self, slots: &[Slot]) -> Result<(), Error>;
+    fn unassign(&mut self, slots: &[PartitionIndex]) -> Result<(), Error>;
 
     /// Returns no more records of a partition until `resume`. Prefetched records are fetched again.
-    fn pause(&mut self, slot: Slot) -> Result<(), Error>;
+    fn pause(&mut self, slot: PartitionIndex) -> Result<(), Error>;
 
     /// Resumes a paused partition at its position.
-    fn resume(&mut self, slot: Slot) -> Result<(), Error>;
+    fn resume(&mut self, slot: PartitionIndex) -> Result<(), Error>;
 
     /// The next event. Waits up to `wait` for it.
     fn poll(&mut self, wait: Duration) -> Option<Polled<'_>>;
@@ -40,20 +40,20 @@ pub trait Source: Send {
 #[derive(Debug)]
 pub enum Polled<'a> {
     Record {
-        slot: Slot,
+        slot: PartitionIndex,
         /// Valid until the next poll.
         record: Record<'a>,
     },
     /// All readable records of a partition were returned. Repeated each time the reader reaches a new end.
     End {
-        slot: Slot,
+        slot: PartitionIndex,
         /// The position of the reader, after control records, aborted transactions and compacted records.
         position: NextOffset,
     },
     /// A partition cannot be read any more (see `ErrorKind`). Without a slot, the cluster has a problem.
     Failed {
         /// The affected partition. `None` if the whole client is affected; it continues to retry.
-        slot: Option<Slot>,
+        slot: Option<PartitionIndex>,
         error: Error,
     },
 }

@@ -6,8 +6,8 @@ use std::time::Duration;
 use common::ids::TopicPartition;
 use common::reason::Side;
 
-use crate::batch::Stamped;
-use crate::client::batches::{Adjustment, BatchClient, Event, FetchPosition, Fetched, RequestId};
+use crate::batch::SequencedBatch;
+use crate::client::batches::{BatchClient, Event, FetchPosition, Fetched, LogOperation, RequestId};
 use crate::error::{Error, ErrorKind};
 use crate::fake::batches::Write;
 use crate::fake::cluster::FakeCluster;
@@ -159,16 +159,20 @@ fn read(state: &mut State, side: Side, place: &TopicPartition, from: FetchPositi
     let Some(log) = state.log(place) else { return refused(ErrorKind::UnknownTopic) };
     let until = if side == Side::Source { log.last_stable() } else { log.end };
     if from.offset < log.start || from.offset > log.end {
-        return Some(Ok(Fetched { start: log.start, end: until, ..Fetched::default() }));
+        return Some(Ok(Fetched { log_start_offset: log.start, last_stable_offset: until, ..Fetched::default() }));
     }
     if matches!(log.find(from.offset, from.leader_epoch), Found::Truncated) {
         return refused(ErrorKind::Truncated);
     }
     let fetched = log.fetch(from.offset, until);
     if !fetched.batches.is_empty() && state.dice.hits(state.faults.empty_answer) {
-        return Some(Ok(Fetched { start: fetched.start, end: fetched.end, ..Fetched::default() }));
+        return Some(Ok(Fetched {
+            log_start_offset: fetched.log_start_offset,
+            last_stable_offset: fetched.last_stable_offset,
+            ..Fetched::default()
+        }));
     }
-    (!fetched.batches.is_empty() || from.or_end).then_some(Ok(fetched))
+    (!fetched.batches.is_empty() || from.returns_at_end).then_some(Ok(fetched))
 }
 
 impl BatchClient for FakeBatchClient {
@@ -180,12 +184,12 @@ impl BatchClient for FakeBatchClient {
         self.reads.remove(&request_id);
     }
 
-    fn write(&mut self, request_id: RequestId, target: &TopicPartition, batch: Stamped) {
+    fn write(&mut self, request_id: RequestId, target: &TopicPartition, batch: SequencedBatch) {
         self.writes.entry(target.clone()).or_default().push_back((request_id, Write::Batch(batch)));
     }
 
-    fn adjust(&mut self, request_id: RequestId, target: &TopicPartition, adjustment: Adjustment) {
-        self.writes.entry(target.clone()).or_default().push_back((request_id, Write::Adjustment(adjustment)));
+    fn send_log_operation(&mut self, request_id: RequestId, target: &TopicPartition, operation: LogOperation) {
+        self.writes.entry(target.clone()).or_default().push_back((request_id, Write::LogOperation(operation)));
     }
 
     fn poll(&mut self, _wait: Duration) -> Option<Event> {
@@ -197,7 +201,7 @@ impl BatchClient for FakeBatchClient {
         self.is_source_paused = bytes == Some(0);
     }
 
-    fn trouble(&self, side: Side) -> Option<&str> {
+    fn last_error(&self, side: Side) -> Option<&str> {
         let cluster = if side == Side::Source { &self.source } else { &self.target };
         cluster.state().is_unreachable.then_some("no broker can be reached (cluster in memory)")
     }

@@ -8,9 +8,10 @@ use common::ids::TopicPartition;
 use common::offsets::LeaderEpoch;
 
 use crate::batch::{
-    APPEND_TIME, Aborted, Batch, Builder, CONTROL, Codec, Header, RawRecord, Stamped, TRANSACTIONAL, body, marker_epoch,
+    APPEND_TIME, Aborted, Batch, Builder, CONTROL, Codec, Header, RawRecord, SequencedBatch, TRANSACTIONAL, body,
+    marker_epoch,
 };
-use crate::client::batches::{Adjustment, Fetched, Written};
+use crate::client::batches::{Fetched, LogOperation, Written};
 use crate::client::record::Record;
 use crate::error::ErrorKind;
 use crate::fake::log::{Log, StoredRecord};
@@ -35,8 +36,8 @@ pub struct Numbered {
 /// What a client sends to a log.
 #[derive(Debug)]
 pub(super) enum Write {
-    Batch(Stamped),
-    Adjustment(Adjustment),
+    Batch(SequencedBatch),
+    LogOperation(LogOperation),
 }
 
 /// The last batches of a producer, the oldest first: their first and last sequence number, and their offset.
@@ -97,25 +98,27 @@ impl State {
     pub(super) fn serve_write(&mut self, target: &TopicPartition, write: &Write) -> Result<Written, ErrorKind> {
         match write {
             Write::Batch(batch) => self.write_batch(target, batch),
-            Write::Adjustment(it) => self.adjust(target, it).map(|offset| Written { offset, is_repeated: false }),
+            Write::LogOperation(it) => {
+                self.send_log_operation(target, it).map(|offset| Written { offset, is_repeated: false })
+            }
         }
     }
 
-    fn adjust(&mut self, target: &TopicPartition, adjustment: &Adjustment) -> Result<i64, ErrorKind> {
+    fn send_log_operation(&mut self, target: &TopicPartition, operation: &LogOperation) -> Result<i64, ErrorKind> {
         let topic = self.topics.get(&target.topic).ok_or(ErrorKind::UnknownTopic)?;
         let deletes = self.config(topic, "cleanup.policy").is_some_and(|policy| policy.contains("delete"));
-        let is_denied = self.adjustments_denied;
+        let is_denied = self.log_operations_denied;
         let log = self.log_mut(target).ok_or(ErrorKind::UnknownTopic)?;
-        match *adjustment {
-            Adjustment::Delete { .. } if is_denied => Err(ErrorKind::TopicDenied),
-            Adjustment::Delete { .. } if !deletes => Err(ErrorKind::InvalidRecord),
-            Adjustment::Delete { before } if before > log.end => Err(ErrorKind::OffsetOutOfRange),
-            Adjustment::Delete { before } => {
+        match *operation {
+            LogOperation::Delete { .. } if is_denied => Err(ErrorKind::TopicDenied),
+            LogOperation::Delete { .. } if !deletes => Err(ErrorKind::InvalidRecord),
+            LogOperation::Delete { before } if before > log.end => Err(ErrorKind::OffsetOutOfRange),
+            LogOperation::Delete { before } => {
                 log.delete_before(before);
                 Ok(log.start)
             }
-            Adjustment::Markers { .. } if is_denied => Err(ErrorKind::ClusterDenied),
-            Adjustment::Markers { producer, producer_epoch, ref offsets } => {
+            LogOperation::Markers { .. } if is_denied => Err(ErrorKind::ClusterDenied),
+            LogOperation::Markers { producer, producer_epoch, ref offsets } => {
                 // The answer has only the last result.
                 let mut result = Ok(());
                 for offset in offsets.clone() {
@@ -129,7 +132,7 @@ impl State {
     }
 
     /// Appends a batch, or returns where it is already.
-    fn write_batch(&mut self, target: &TopicPartition, batch: &Stamped) -> Result<Written, ErrorKind> {
+    fn write_batch(&mut self, target: &TopicPartition, batch: &SequencedBatch) -> Result<Written, ErrorKind> {
         if self.write_denied.contains(&target.topic) {
             return Err(ErrorKind::TopicDenied);
         }
@@ -208,7 +211,12 @@ impl Log {
         }
         let aborted = self.aborted.iter().filter(|(range, _)| range.start < next && range.end > from);
         let aborted = aborted.map(|(range, producer)| Aborted { first_offset: range.start, producer: *producer });
-        Fetched { batches: bytes.freeze(), aborted: aborted.collect(), start: self.start, end: until }
+        Fetched {
+            batches: bytes.freeze(),
+            aborted: aborted.collect(),
+            log_start_offset: self.start,
+            last_stable_offset: until,
+        }
     }
 
     /// The batch at an offset or after it, and where it ends. None if compaction has removed everything there.

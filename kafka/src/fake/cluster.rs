@@ -199,8 +199,8 @@ impl FakeCluster {
     }
 
     /// Whether writing markers and deleting records is denied.
-    pub fn set_adjustments_denied(&self, denied: bool) {
-        self.state().adjustments_denied = denied;
+    pub fn set_log_operations_denied(&self, denied: bool) {
+        self.state().log_operations_denied = denied;
     }
 
     /// Appends markers as if the request of the first one had had more, and were still in progress.

@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use common::ids::TopicPartition;
 
-use crate::client::record::{Record, Slot};
+use crate::client::record::{PartitionIndex, Record};
 use crate::client::sink::{Delivery, Sink, SinkBounds};
 use crate::error::{Error, ErrorKind};
 use crate::fake::cluster::FakeCluster;
@@ -26,7 +26,7 @@ use crate::fake::state::{State, error};
 pub struct FakeSink {
     cluster: FakeCluster,
     queued_bytes_max: usize,
-    targets: BTreeMap<Slot, TopicPartition>,
+    targets: BTreeMap<PartitionIndex, TopicPartition>,
     lines: BTreeMap<TopicPartition, Line>,
     served: Served,
     has_ended: bool,
@@ -44,7 +44,7 @@ struct Line {
 /// A record before its delivery report. Contains the source offset.
 #[derive(Debug)]
 struct Pending {
-    slot: Slot,
+    slot: PartitionIndex,
     record: StoredRecord,
     bytes: usize,
     /// Set when it is written.
@@ -55,7 +55,7 @@ struct Pending {
 #[derive(Debug, Default)]
 struct Served {
     deliveries: VecDeque<Delivery>,
-    outstanding: BTreeMap<Slot, usize>,
+    outstanding: BTreeMap<PartitionIndex, usize>,
     outstanding_bytes: usize,
 }
 
@@ -166,7 +166,7 @@ impl Line {
 }
 
 impl Sink for FakeSink {
-    fn open(&mut self, slot: Slot, target: &TopicPartition) -> Result<(), Error> {
+    fn open(&mut self, slot: PartitionIndex, target: &TopicPartition) -> Result<(), Error> {
         let outstanding = self.served.outstanding.get(&slot).copied().unwrap_or(0);
         assert!(
             outstanding == 0 && !self.targets.contains_key(&slot),
@@ -176,11 +176,11 @@ impl Sink for FakeSink {
         Ok(())
     }
 
-    fn close(&mut self, slot: Slot) {
+    fn close(&mut self, slot: PartitionIndex) {
         self.targets.remove(&slot);
     }
 
-    fn produce(&mut self, slot: Slot, record: &Record<'_>) -> Result<(), Error> {
+    fn produce(&mut self, slot: PartitionIndex, record: &Record<'_>) -> Result<(), Error> {
         let target = self.targets.get(&slot);
         let target = target.unwrap_or_else(|| panic!("a record is produced for {slot:?}, which is not open"));
         if self.has_ended {

@@ -2,7 +2,7 @@ use std::collections::BTreeMap;
 
 use common::ids::{Partition, TopicName, TopicPartition};
 
-use crate::client::record::{Record, Slot};
+use crate::client::record::{PartitionIndex, Record};
 use crate::client::sink::{Delivery, Sink, SinkBounds};
 use crate::error::ErrorKind;
 use crate::fake::{FakeCluster, FakeSink, Faults};
@@ -20,7 +20,7 @@ fn sink(cluster: &FakeCluster, partitions: u32) -> FakeSink {
     let mut sink = FakeSink::new(cluster.clone(), BOUNDS);
     for partition in 0..partitions {
         let target = TopicPartition::new(TopicName::new("t").unwrap(), Partition(partition));
-        sink.open(Slot(partition as u16), &target).unwrap();
+        sink.open(PartitionIndex(partition as u16), &target).unwrap();
     }
     sink
 }
@@ -29,7 +29,7 @@ fn produce(sink: &mut FakeSink, slot: u16, offset: i64) -> Result<(), ErrorKind>
     let value = offset.to_be_bytes();
     let value = Some(&value[..]);
     let record = Record { offset, leader_epoch: None, timestamp_ms: Some(0), key: Some(b"k"), value, headers: &[] };
-    sink.produce(Slot(slot), &record).map_err(|error| error.kind)
+    sink.produce(PartitionIndex(slot), &record).map_err(|error| error.kind)
 }
 
 /// The slot, the source offset and the outcome.
@@ -140,13 +140,13 @@ fn the_targets_own_rules_refuse_records() {
     cluster.set_config("t", "cleanup.policy", "compact,delete");
     let mut sink = sink(&cluster, 1);
     let record = Record { offset: 1, leader_epoch: None, timestamp_ms: None, key: None, value: None, headers: &[] };
-    sink.produce(Slot(0), &record).unwrap();
+    sink.produce(PartitionIndex(0), &record).unwrap();
     assert_eq!(serve(&mut sink), [(0, 1, Err(ErrorKind::InvalidRecord))]);
     for (topic, kind) in [("t", ErrorKind::TopicDenied), ("gone", ErrorKind::UnknownTopic)] {
         cluster.set_denied("t", false, true);
         let mut sink = FakeSink::new(cluster.clone(), BOUNDS);
-        sink.open(Slot(0), &TopicPartition::new(TopicName::new(topic).unwrap(), Partition(0))).unwrap();
-        sink.produce(Slot(0), &record).unwrap();
+        sink.open(PartitionIndex(0), &TopicPartition::new(TopicName::new(topic).unwrap(), Partition(0))).unwrap();
+        sink.produce(PartitionIndex(0), &record).unwrap();
         assert_eq!(serve(&mut sink), [(0, 1, Err(kind))]);
     }
 }
@@ -156,11 +156,11 @@ fn purging_serves_everything_outstanding_as_purged() {
     let cluster = cluster(1);
     let mut sink = sink(&cluster, 1);
     produce(&mut sink, 0, 1).unwrap();
-    sink.close(Slot(0));
+    sink.close(PartitionIndex(0));
     sink.purge();
     assert_eq!(sink.outstanding(), 1);
     assert_eq!(serve(&mut sink), [(0, 1, Err(ErrorKind::Purged))]);
-    sink.open(Slot(0), &TopicPartition::new(TopicName::new("t").unwrap(), Partition(0))).unwrap();
+    sink.open(PartitionIndex(0), &TopicPartition::new(TopicName::new("t").unwrap(), Partition(0))).unwrap();
     assert_eq!(produce(&mut sink, 0, 2), Err(ErrorKind::ProducerFatal));
 }
 
@@ -170,8 +170,8 @@ fn opening_a_slot_with_records_outstanding_is_a_mistake() {
     let cluster = cluster(1);
     let mut sink = sink(&cluster, 1);
     produce(&mut sink, 0, 1).unwrap();
-    sink.close(Slot(0));
-    sink.open(Slot(0), &TopicPartition::new(TopicName::new("t").unwrap(), Partition(0))).unwrap();
+    sink.close(PartitionIndex(0));
+    sink.open(PartitionIndex(0), &TopicPartition::new(TopicName::new("t").unwrap(), Partition(0))).unwrap();
 }
 
 /// Writes 40 records to each of three partitions. Returns the delivery reports in order, and the logs.
@@ -182,7 +182,7 @@ fn rough_run(seed: u64) -> (Vec<Told>, Vec<Vec<i64>>) {
     let mut deliveries = Vec::new();
     for slot in 0..3 {
         let target = TopicPartition::new(TopicName::new("t").unwrap(), Partition(slot));
-        sink.open(Slot(slot as u16), &target).unwrap();
+        sink.open(PartitionIndex(slot as u16), &target).unwrap();
     }
     for offset in 0..40 {
         for slot in 0..3 {

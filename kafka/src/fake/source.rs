@@ -8,7 +8,7 @@ use std::time::Duration;
 use common::ids::TopicPartition;
 use common::offsets::{LeaderEpoch, NextOffset, Position};
 
-use crate::client::record::Slot;
+use crate::client::record::PartitionIndex;
 use crate::client::source::{Polled, Source};
 use crate::error::{Error, ErrorKind};
 use crate::fake::cluster::FakeCluster;
@@ -19,9 +19,9 @@ use crate::fake::state::{State, error};
 #[derive(Debug)]
 pub struct FakeSource {
     cluster: FakeCluster,
-    readings: BTreeMap<Slot, Reading>,
+    readings: BTreeMap<PartitionIndex, Reading>,
     /// The last served slot. The next slot has the next turn.
-    last: Slot,
+    last: PartitionIndex,
     current: Option<Arc<StoredRecord>>,
     has_told_unreachable: bool,
 }
@@ -47,12 +47,12 @@ enum Turn {
 
 impl FakeSource {
     pub(super) fn new(cluster: FakeCluster) -> Self {
-        let (readings, last) = (BTreeMap::new(), Slot(u16::MAX));
+        let (readings, last) = (BTreeMap::new(), PartitionIndex(u16::MAX));
         Self { cluster, readings, last, current: None, has_told_unreachable: false }
     }
 
     /// Stops a slot silently until it is assigned again, like the real client when two of its barriers cross.
-    pub fn lose_track(&mut self, slot: Slot) {
+    pub fn lose_track(&mut self, slot: PartitionIndex) {
         if let Some(reading) = self.readings.get_mut(&slot) {
             reading.is_deaf = true;
         }
@@ -60,7 +60,7 @@ impl FakeSource {
 }
 
 impl Source for FakeSource {
-    fn assign(&mut self, assignments: &[(Slot, TopicPartition, Position)]) -> Result<(), Error> {
+    fn assign(&mut self, assignments: &[(PartitionIndex, TopicPartition, Position)]) -> Result<(), Error> {
         for (slot, place, position) in assignments {
             let reading = Reading {
                 place: place.clone(),
@@ -76,19 +76,19 @@ impl Source for FakeSource {
         Ok(())
     }
 
-    fn unassign(&mut self, slots: &[Slot]) -> Result<(), Error> {
+    fn unassign(&mut self, slots: &[PartitionIndex]) -> Result<(), Error> {
         self.readings.retain(|slot, _| !slots.contains(slot));
         Ok(())
     }
 
-    fn pause(&mut self, slot: Slot) -> Result<(), Error> {
+    fn pause(&mut self, slot: PartitionIndex) -> Result<(), Error> {
         if let Some(reading) = self.readings.get_mut(&slot) {
             reading.is_paused = true;
         }
         Ok(())
     }
 
-    fn resume(&mut self, slot: Slot) -> Result<(), Error> {
+    fn resume(&mut self, slot: PartitionIndex) -> Result<(), Error> {
         if let Some(reading) = self.readings.get_mut(&slot) {
             reading.is_paused = false;
             // The real client restarts its fetcher and reports the end again (rd_kafka_toppar_fetch_decide).
@@ -106,7 +106,8 @@ impl Source for FakeSource {
         self.has_told_unreachable = false;
         let (slot, turn) = {
             let before = (Bound::Unbounded, Bound::Included(self.last));
-            let mut turns: Vec<(Slot, &mut Reading)> = self.readings.iter_mut().map(|(&at, it)| (at, it)).collect();
+            let mut turns: Vec<(PartitionIndex, &mut Reading)> =
+                self.readings.iter_mut().map(|(&at, it)| (at, it)).collect();
             let split = turns.partition_point(|(slot, _)| std::ops::RangeBounds::contains(&before, slot));
             turns.rotate_left(split);
             turns.into_iter().find_map(|(slot, reading)| Some((slot, reading.advance(&state)?)))?

@@ -3,12 +3,12 @@ use std::time::Duration;
 use common::ids::{Partition, TopicName, TopicPartition};
 use common::offsets::{LeaderEpoch, NextOffset, Position};
 
-use crate::client::record::{Header, Record, Slot};
+use crate::client::record::{Header, PartitionIndex, Record};
 use crate::client::source::{Polled, Source};
 use crate::error::ErrorKind;
 use crate::fake::{FakeCluster, FakeSource};
 
-const SLOT: Slot = Slot(0);
+const SLOT: PartitionIndex = PartitionIndex(0);
 
 #[derive(PartialEq, Debug)]
 enum Seen {
@@ -148,7 +148,9 @@ fn missing_and_denied_topics_fail_alone() {
     cluster.create_topic("denied", 1);
     cluster.set_denied("denied", true, false);
     let mut source = reader(&cluster, at(0));
-    source.assign(&[(Slot(1), place("denied"), at(0)), (Slot(2), place("missing"), at(0))]).unwrap();
+    source
+        .assign(&[(PartitionIndex(1), place("denied"), at(0)), (PartitionIndex(2), place("missing"), at(0))])
+        .unwrap();
     let seen = drain(&mut source);
     assert_eq!(seen, [Seen::Record(0), Failed(ErrorKind::TopicDenied), Failed(ErrorKind::UnknownTopic), End(1)]);
 }
@@ -167,7 +169,7 @@ fn a_paused_or_stalled_partition_resumes_at_its_position() {
     source.pause(SLOT).unwrap();
     source.resume(SLOT).unwrap();
     assert_eq!(drain(&mut source), [End(2)], "the end is told anew after a pause");
-    source.unassign(&[SLOT, Slot(9)]).unwrap();
+    source.unassign(&[SLOT, PartitionIndex(9)]).unwrap();
     fill(&cluster, 1);
     assert_eq!(drain(&mut source), []);
 }
@@ -176,7 +178,7 @@ fn a_paused_or_stalled_partition_resumes_at_its_position() {
 fn partitions_take_turns_and_an_unreachable_cluster_is_told_of_once() {
     let cluster = cluster(2);
     let mut source = reader(&cluster, at(0));
-    source.assign(&[(Slot(5), place("t"), at(0))]).unwrap();
+    source.assign(&[(PartitionIndex(5), place("t"), at(0))]).unwrap();
     assert_eq!(drain(&mut source)[..4], [Seen::Record(0), Seen::Record(0), Seen::Record(1), Seen::Record(1)]);
     fill(&cluster, 1);
     cluster.set_unreachable(true);

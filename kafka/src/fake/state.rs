@@ -55,7 +55,7 @@ pub(super) struct State {
     /// Batches that ended connections have left on their way.
     pub(super) late_batches: VecDeque<(TopicPartition, Write)>,
     /// Whether markers and deletions are denied.
-    pub(super) adjustments_denied: bool,
+    pub(super) log_operations_denied: bool,
     pub(super) faults: Faults,
     pub(super) dice: Dice,
 }
@@ -94,7 +94,7 @@ impl State {
             commit_faults: VecDeque::new(),
             late_commits: Vec::new(),
             late_batches: VecDeque::new(),
-            adjustments_denied: false,
+            log_operations_denied: false,
             faults: Faults::none(),
             dice: Dice::new(0),
         }

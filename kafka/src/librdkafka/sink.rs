@@ -12,7 +12,7 @@ use super::clients::{self, SILENCE_MAX};
 use super::errors;
 use super::ffi::{Client, ErrorEvent, Event, Failure, Report, Topic};
 use super::outage::Outage;
-use crate::client::record::{Record, Slot};
+use crate::client::record::{PartitionIndex, Record};
 use crate::client::sink::{Delivery, Sink, SinkBounds};
 use crate::code::Code;
 use crate::error::{Error, ErrorKind};
@@ -32,7 +32,7 @@ const ZSTD_LEVEL: i32 = 3;
 /// An idempotent, gapless producer.
 pub struct LibrdkafkaSink {
     client: Client,
-    targets: BTreeMap<Slot, Target>,
+    targets: BTreeMap<PartitionIndex, Target>,
     /// The property `compression.type`.
     compression: Option<String>,
     queued_bytes_max: usize,
@@ -115,7 +115,7 @@ impl LibrdkafkaSink {
 }
 
 impl Sink for LibrdkafkaSink {
-    fn open(&mut self, slot: Slot, target: &TopicPartition) -> Result<(), Error> {
+    fn open(&mut self, slot: PartitionIndex, target: &TopicPartition) -> Result<(), Error> {
         let partition = errors::partition_number(target)?;
         let Some(topic) = self.client.topic(target.topic.as_str()) else {
             let text = format!("opening {target} for writing: the client cannot create a handle for the topic");
@@ -125,11 +125,11 @@ impl Sink for LibrdkafkaSink {
         Ok(())
     }
 
-    fn close(&mut self, slot: Slot) {
+    fn close(&mut self, slot: PartitionIndex) {
         self.targets.remove(&slot);
     }
 
-    fn produce(&mut self, slot: Slot, record: &Record<'_>) -> Result<(), Error> {
+    fn produce(&mut self, slot: PartitionIndex, record: &Record<'_>) -> Result<(), Error> {
         if let Some(end) = &self.end {
             return Err(end.clone());
         }
@@ -189,7 +189,7 @@ impl Sink for LibrdkafkaSink {
         self.outstanding
     }
 
-    fn trouble(&self) -> Option<&str> {
+    fn last_error(&self) -> Option<&str> {
         self.trouble.as_deref()
     }
 
@@ -229,14 +229,14 @@ impl Drop for LibrdkafkaSink {
     }
 }
 
-fn pack(slot: Slot, offset: i64) -> usize {
+fn pack(slot: PartitionIndex, offset: i64) -> usize {
     let offset = usize::try_from(offset).expect("an offset is not negative");
     assert!(offset >> OFFSET_BITS == 0, "offset {offset} has more than {OFFSET_BITS} bits");
     usize::from(slot.0) << OFFSET_BITS | offset
 }
 
-fn unpack(opaque: usize) -> (Slot, i64) {
-    (Slot((opaque >> OFFSET_BITS) as u16), (opaque & ((1 << OFFSET_BITS) - 1)) as i64)
+fn unpack(opaque: usize) -> (PartitionIndex, i64) {
+    (PartitionIndex((opaque >> OFFSET_BITS) as u16), (opaque & ((1 << OFFSET_BITS) - 1)) as i64)
 }
 
 #[cfg(test)]
@@ -253,11 +253,11 @@ mod tests {
         let cluster = ClusterConfig { name: ClusterName::new("nowhere").unwrap(), properties };
         let bounds = SinkBounds { queued_bytes: 1000, batch_bytes: 1000 };
         let mut sink = LibrdkafkaSink::new(&cluster, bounds).unwrap();
-        sink.open(Slot(0), &TopicPartition::new(TopicName::new("t").unwrap(), Partition(0))).unwrap();
+        sink.open(PartitionIndex(0), &TopicPartition::new(TopicName::new("t").unwrap(), Partition(0))).unwrap();
         let mut produce = |offset, bytes| {
             let value = Some(&[0; 5000][..bytes]);
             let record = Record { offset, leader_epoch: None, timestamp_ms: Some(1), key: None, value, headers: &[] };
-            sink.produce(Slot(0), &record).map_err(|error| error.kind)
+            sink.produce(PartitionIndex(0), &record).map_err(|error| error.kind)
         };
         assert_eq!([produce(0, 100), produce(1, 5000)], [Ok(()); 2]);
         assert_eq!(produce(2, 1), Err(ErrorKind::QueueFull));
@@ -273,8 +273,8 @@ mod tests {
         let bounds = SinkBounds { queued_bytes: 1000, batch_bytes: 1000 };
         let mut sink = LibrdkafkaSink::new(&cluster, bounds).unwrap();
         let deadline = Instant::now() + Duration::from_secs(30);
-        while sink.trouble().is_none_or(|trouble| !trouble.contains("grant IdempotentWrite on the cluster")) {
-            assert!(Instant::now() < deadline, "{:?}", sink.trouble());
+        while sink.last_error().is_none_or(|trouble| !trouble.contains("grant IdempotentWrite on the cluster")) {
+            assert!(Instant::now() < deadline, "{:?}", sink.last_error());
             sink.serve(&mut Vec::new());
             std::thread::sleep(Duration::from_millis(10));
         }
@@ -283,7 +283,7 @@ mod tests {
     #[test]
     fn the_opaque_of_a_record_holds_slot_and_offset() {
         for (slot, offset) in [(0, 0), (1, 0), (u16::MAX, (1 << OFFSET_BITS) - 1), (7, 123_456_789_012)] {
-            assert_eq!(unpack(pack(Slot(slot), offset)), (Slot(slot), offset));
+            assert_eq!(unpack(pack(PartitionIndex(slot), offset)), (PartitionIndex(slot), offset));
         }
     }
 }

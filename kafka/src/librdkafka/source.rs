@@ -26,7 +26,7 @@ use super::errors;
 use super::ffi::{self, Client, ErrorEvent, Event, Failure, Message, Operation};
 use super::outage::Outage;
 use super::topics::Topics;
-use crate::client::record::Slot;
+use crate::client::record::PartitionIndex;
 use crate::client::source::{Polled, Source, SourceBounds};
 use crate::code::Code;
 use crate::error::{Error, ErrorKind};
@@ -40,13 +40,13 @@ pub struct LibrdkafkaSource {
     client: Client,
     /// The record that the last poll has returned.
     current: Option<Message>,
-    assigned: BTreeMap<Slot, Assigned>,
-    slot_of: BTreeMap<TopicPartition, Slot>,
+    assigned: BTreeMap<PartitionIndex, Assigned>,
+    slot_of: BTreeMap<TopicPartition, PartitionIndex>,
     /// The slot of the last record. Usually the next record has it, too.
-    last_slot: Slot,
+    last_slot: PartitionIndex,
     topics: Topics,
     /// Assignments that have failed, until a poll returns them.
-    refused: Vec<(Slot, Error)>,
+    refused: Vec<(PartitionIndex, Error)>,
     outage: Outage,
     /// How long a broker may take to answer a Fetch request.
     silence_max: Duration,
@@ -74,7 +74,7 @@ impl LibrdkafkaSource {
             current: None,
             assigned: BTreeMap::new(),
             slot_of: BTreeMap::new(),
-            last_slot: Slot(0),
+            last_slot: PartitionIndex(0),
             topics: Topics::new(),
             refused: Vec::new(),
             outage: Outage::new(cluster.name.clone()),
@@ -83,7 +83,7 @@ impl LibrdkafkaSource {
     }
 
     /// Adds slots to the client's assignment: all of them, or none after an error.
-    fn start(&self, slots: &[Slot]) -> Result<(), Failure> {
+    fn start(&self, slots: &[PartitionIndex]) -> Result<(), Failure> {
         let all = || slots.iter().map(|slot| &self.assigned[slot]);
         self.client.apply(Operation::Assign, &mut positions(all())?)?;
         // Only a seek makes the broker check a leader epoch.
@@ -92,7 +92,7 @@ impl LibrdkafkaSource {
     }
 
     /// Like `start`, also if the client still has the partition from an earlier assignment.
-    fn start_alone(&self, slot: Slot) -> Result<(), Failure> {
+    fn start_alone(&self, slot: PartitionIndex) -> Result<(), Failure> {
         self.start(&[slot]).or_else(|failure| {
             self.apply(Operation::Unassign, [&self.assigned[&slot]]).map_err(|_| failure)?;
             self.start(&[slot])
@@ -127,7 +127,7 @@ impl LibrdkafkaSource {
     }
 
     /// Frees slots, but does not change the client's assignment.
-    fn remove(&mut self, slots: &[Slot]) -> Vec<Assigned> {
+    fn remove(&mut self, slots: &[PartitionIndex]) -> Vec<Assigned> {
         self.refused.retain(|(slot, _)| !slots.contains(slot));
         self.topics.forget(slots);
         let removed: Vec<_> = slots.iter().filter_map(|slot| self.assigned.remove(slot)).collect();
@@ -137,7 +137,7 @@ impl LibrdkafkaSource {
         removed
     }
 
-    fn find(&mut self, topic: &str, number: i32) -> Option<(Slot, &mut Assigned)> {
+    fn find(&mut self, topic: &str, number: i32) -> Option<(PartitionIndex, &mut Assigned)> {
         let last = self.assigned.get(&self.last_slot);
         if !last.is_some_and(|last| last.number == number && last.partition.topic.as_str() == topic) {
             let partition = TopicPartition::new(TopicName::new(topic).ok()?, Partition(number.try_into().ok()?));
@@ -147,7 +147,7 @@ impl LibrdkafkaSource {
     }
 
     /// Advances the position of a record's partition. `None` if the partition is not assigned.
-    fn on_message(&mut self, message: &Message) -> Option<(Slot, Result<(), Failure>)> {
+    fn on_message(&mut self, message: &Message) -> Option<(PartitionIndex, Result<(), Failure>)> {
         let (slot, assigned) = self.find(message.topic(), message.partition)?;
         let (code, record) = (message.code, message.record());
         let offset = record.offset;
@@ -201,7 +201,7 @@ impl LibrdkafkaSource {
     }
 
     /// Assigns a partition again at its position. Returns the failure, if there is one.
-    fn restart<'a>(&mut self, slot: Slot) -> Option<Polled<'a>> {
+    fn restart<'a>(&mut self, slot: PartitionIndex) -> Option<Polled<'a>> {
         let assigned = &self.assigned[&slot];
         let pause = || self.apply(Operation::Pause, assigned.is_paused.then_some(assigned));
         let outcome =
@@ -226,7 +226,7 @@ impl LibrdkafkaSource {
     }
 
     /// Unassigns a partition that cannot be read further.
-    fn fail<'a>(&mut self, slot: Slot, Failure { code, text }: Failure) -> Polled<'a> {
+    fn fail<'a>(&mut self, slot: PartitionIndex, Failure { code, text }: Failure) -> Polled<'a> {
         if let Some(assigned) = self.assigned.get(&slot) {
             self.topics.invalidate(&assigned.partition.topic);
         }
@@ -240,7 +240,7 @@ impl LibrdkafkaSource {
 }
 
 impl Source for LibrdkafkaSource {
-    fn assign(&mut self, assignments: &[(Slot, TopicPartition, Position)]) -> Result<(), Error> {
+    fn assign(&mut self, assignments: &[(PartitionIndex, TopicPartition, Position)]) -> Result<(), Error> {
         self.topics.look_up(&self.client, assignments.iter().map(|(_, partition, _)| partition));
         if let Err(error) = self.unassign(&assignments.iter().map(|(slot, ..)| *slot).collect::<Vec<_>>()) {
             debug!(%error, "partitions keep their earlier assignment");
@@ -276,18 +276,18 @@ impl Source for LibrdkafkaSource {
         Ok(())
     }
 
-    fn unassign(&mut self, slots: &[Slot]) -> Result<(), Error> {
+    fn unassign(&mut self, slots: &[PartitionIndex]) -> Result<(), Error> {
         let removed = self.remove(slots);
         self.stop(&removed).map_err(|failure| errors::error("no longer reading partitions", &failure))
     }
 
-    fn pause(&mut self, slot: Slot) -> Result<(), Error> {
+    fn pause(&mut self, slot: PartitionIndex) -> Result<(), Error> {
         self.assigned.entry(slot).and_modify(|assigned| assigned.is_paused = true);
         self.apply(Operation::Pause, self.assigned.get(&slot))
             .map_err(|failure| errors::error("pausing a partition", &failure))
     }
 
-    fn resume(&mut self, slot: Slot) -> Result<(), Error> {
+    fn resume(&mut self, slot: PartitionIndex) -> Result<(), Error> {
         self.assigned.entry(slot).and_modify(|assigned| assigned.is_paused = false);
         let Some(assigned) = self.assigned.get(&slot) else { return Ok(()) };
         self.apply(Operation::Resume, [assigned]).map_err(|failure| errors::error("resuming a partition", &failure))?;
@@ -365,9 +365,9 @@ mod tests {
         LibrdkafkaSource::new(&cluster, SourceBounds { queued_bytes: 1 << 20 }).unwrap()
     }
 
-    fn at(slot: u16, partition: u32, offset: i64) -> (Slot, TopicPartition, Position) {
+    fn at(slot: u16, partition: u32, offset: i64) -> (PartitionIndex, TopicPartition, Position) {
         let place = TopicPartition::new(TopicName::new("t").unwrap(), Partition(partition));
-        (Slot(slot), place, Position::at(NextOffset(offset)))
+        (PartitionIndex(slot), place, Position::at(NextOffset(offset)))
     }
 
     /// Changes the client's assignment without the source's knowledge.
@@ -407,9 +407,9 @@ mod tests {
     fn a_partition_that_the_client_has_lost_or_kept_can_be_unassigned_and_assigned() {
         let mut source = source();
         source.assign(&[at(0, 0, 0), at(1, 1, 0)]).unwrap();
-        source.pause(Slot(1)).unwrap();
+        source.pause(PartitionIndex(1)).unwrap();
         tamper(&source, Operation::Unassign, 0);
-        source.unassign(&[Slot(0), Slot(1)]).unwrap();
+        source.unassign(&[PartitionIndex(0), PartitionIndex(1)]).unwrap();
         assert_eq!(states(&mut source), (vec![], vec![]));
         tamper(&source, Operation::Assign, 0);
         source.assign(&[at(0, 0, 0), at(1, 1, 0)]).unwrap();

@@ -8,7 +8,7 @@ use std::time::{Duration, Instant};
 use common::ids::{TopicName, TopicPartition};
 
 use super::ffi::{Client, Failure};
-use crate::client::record::Slot;
+use crate::client::record::PartitionIndex;
 use crate::code::Code;
 
 /// The maximum time for all requests of one call. One answer takes 2 ms. Without these requests, the first record of a
@@ -32,7 +32,7 @@ pub(super) struct Topics {
     /// The last error code of each unknown topic.
     refused: BTreeMap<TopicName, Code>,
     /// Missing partitions, and since when they are missing.
-    unresolved: Vec<(Slot, TopicPartition, Instant)>,
+    unresolved: Vec<(PartitionIndex, TopicPartition, Instant)>,
     retry_at: Instant,
 }
 
@@ -71,14 +71,14 @@ impl Topics {
     }
 
     /// Starts to check an assigned partition.
-    pub(super) fn watch(&mut self, slot: Slot, partition: &TopicPartition) {
+    pub(super) fn watch(&mut self, slot: PartitionIndex, partition: &TopicPartition) {
         if !self.has(partition) {
             self.unresolved.push((slot, partition.clone(), Instant::now()));
         }
     }
 
     /// Stops checking these slots.
-    pub(super) fn forget(&mut self, slots: &[Slot]) {
+    pub(super) fn forget(&mut self, slots: &[PartitionIndex]) {
         self.unresolved.retain(|(slot, ..)| !slots.contains(slot));
     }
 
@@ -88,7 +88,7 @@ impl Topics {
     }
 
     /// A partition that is missing or forbidden, if this is certain. May send a request to the cluster.
-    pub(super) fn next_failure(&mut self, client: &Client) -> Option<(Slot, Failure)> {
+    pub(super) fn next_failure(&mut self, client: &Client) -> Option<(PartitionIndex, Failure)> {
         if self.unresolved.is_empty() {
             return None;
         }
@@ -101,7 +101,7 @@ impl Topics {
         found
     }
 
-    fn certain_failure(&mut self) -> Option<(Slot, Failure)> {
+    fn certain_failure(&mut self) -> Option<(PartitionIndex, Failure)> {
         let (known, refused) = (&self.known, &self.refused);
         self.unresolved.retain(|(_, partition, _)| {
             known.get(&partition.topic).is_none_or(|count| partition.partition.0 as usize >= *count)

@@ -43,7 +43,7 @@ use kind::Kind;
 use table::Action;
 
 pub use java_file::PropertiesFile;
-pub use tls::{Identity, Place, Source, Tls, Trust};
+pub use tls::{Identity, Location, Source, Tls, Trust};
 
 /// What a client is for. A property for another role is allowed, because a cluster can be source and target at once, but
 /// only clients of its own role get it.

@@ -12,11 +12,11 @@ use common::ids::TopicPartition;
 use common::reason::Side;
 use kafka_protocol::messages::{FetchRequest, OffsetForLeaderEpochRequest, ProduceRequest};
 
-use super::adjustments::{self, Adjustments};
 use super::connection::{Connection, OPEN_MAX, Opener};
 use super::fetch_answer::FetchAnswer;
 use super::flow::{self, Flow, Priority, Received, Wanted};
 use super::link::unreachable;
+use super::log_operations::{self, LogOperations};
 use super::messages;
 use super::messages::{FETCH_WITH_TOPIC_IDS, FetchOptions, Versions};
 use super::quiet::QuietFetches;
@@ -24,9 +24,9 @@ use super::quota::Quota;
 use super::reads::{self, Answered, Ended, Outcome, Read};
 use super::session::{Changes, SessionKey};
 use super::settings::Address;
-use crate::batch::Stamped;
+use crate::batch::SequencedBatch;
 use crate::budget::{Budget, Demand};
-use crate::client::batches::{Adjustment, Event, MARKERS_MAX, RequestId};
+use crate::client::batches::{Event, LogOperation, MARKERS_MAX, RequestId};
 use crate::code::Code;
 use crate::error::Error;
 
@@ -46,8 +46,8 @@ pub(super) struct Write<T = Content> {
 
 #[derive(Debug)]
 pub(super) enum Content {
-    Batch(Stamped),
-    Adjustment(Adjustment),
+    Batch(SequencedBatch),
+    LogOperation(LogOperation),
 }
 
 impl Content {
@@ -57,8 +57,10 @@ impl Content {
         const QUICK_MARKERS_MAX: i64 = 100;
         match self {
             Self::Batch(batch) => batch.has_fillers(),
-            Self::Adjustment(Adjustment::Delete { .. }) => true,
-            Self::Adjustment(Adjustment::Markers { offsets, .. }) => offsets.end - offsets.start > QUICK_MARKERS_MAX,
+            Self::LogOperation(LogOperation::Delete { .. }) => true,
+            Self::LogOperation(LogOperation::Markers { offsets, .. }) => {
+                offsets.end - offsets.start > QUICK_MARKERS_MAX
+            }
         }
     }
 }
@@ -73,8 +75,8 @@ pub(super) struct Broker {
     pub reads: BTreeMap<RequestId, Read>,
     /// Reads that need to know something about their partition first.
     pub queries: BTreeMap<RequestId, Query>,
-    pub writes: VecDeque<Write<Stamped>>,
-    pub adjustments: VecDeque<Write<Adjustment>>,
+    pub writes: VecDeque<Write<SequencedBatch>>,
+    pub log_operations: VecDeque<Write<LogOperation>>,
     /// Whether a Fetch request is open.
     pub is_fetching: bool,
     /// What the last one has asked for, if records may be waiting.
@@ -160,7 +162,7 @@ impl Broker {
             reads,
             queries,
             writes,
-            adjustments: VecDeque::new(),
+            log_operations: VecDeque::new(),
             is_fetching: false,
             fetch_bytes: 0,
             fetches: 0,
@@ -197,7 +199,7 @@ impl Broker {
             self.connection.close_if_idle(opener, now);
         }
         let wants_reads = !self.is_fetching && !self.reads.is_empty();
-        let wants_writes = !self.writes.is_empty() || !self.adjustments.is_empty();
+        let wants_writes = !self.writes.is_empty() || !self.log_operations.is_empty();
         if !wants_reads && !wants_writes && self.queries.values().all(|query| query.is_asked) {
             return None;
         }
@@ -214,7 +216,7 @@ impl Broker {
             Ok(version) => self.send_writes(version, opener, events),
             Err(error) => self.fail_writes(&error, events),
         }
-        self.send_adjustments(opener, events);
+        self.send_log_operations(opener, events);
         self.send_queries(opener, events);
         if self.is_fetching || self.reads.is_empty() {
             return None;
@@ -240,7 +242,7 @@ impl Broker {
 
     pub(super) fn fail_writes(&mut self, error: &Error, events: &mut VecDeque<Event>) {
         let batches = self.writes.drain(..).map(|write| write.request_id);
-        fail(batches.chain(self.adjustments.drain(..).map(|write| write.request_id)), error, events);
+        fail(batches.chain(self.log_operations.drain(..).map(|write| write.request_id)), error, events);
     }
 
     fn send_writes(&mut self, version: i16, opener: &Opener, events: &mut VecDeque<Event>) {
@@ -271,24 +273,24 @@ impl Broker {
     }
 
     /// A broker waits for the replicas in each request, so one request has many partitions.
-    fn send_adjustments(&mut self, opener: &Opener, events: &mut VecDeque<Event>) {
-        while !self.adjustments.is_empty() && self.sent.len() < OPEN_MAX - 2 {
-            let is_deletion = |write: &Write<Adjustment>| matches!(write.content, Adjustment::Delete { .. });
-            let deletes = is_deletion(&self.adjustments[0]);
-            let (mut chosen, mut request_ids, mut markers) = (Adjustments::new(), RequestIds::new(), 0);
-            for write in std::mem::take(&mut self.adjustments) {
+    fn send_log_operations(&mut self, opener: &Opener, events: &mut VecDeque<Event>) {
+        while !self.log_operations.is_empty() && self.sent.len() < OPEN_MAX - 2 {
+            let is_deletion = |write: &Write<LogOperation>| matches!(write.content, LogOperation::Delete { .. });
+            let deletes = is_deletion(&self.log_operations[0]);
+            let (mut chosen, mut request_ids, mut markers) = (LogOperations::new(), RequestIds::new(), 0);
+            for write in std::mem::take(&mut self.log_operations) {
                 if is_deletion(&write) != deletes || markers >= MARKERS_MAX || chosen.contains_key(&write.partition) {
-                    self.adjustments.push_back(write);
+                    self.log_operations.push_back(write);
                     continue;
                 }
-                if let Adjustment::Markers { offsets, .. } = &write.content {
+                if let LogOperation::Markers { offsets, .. } = &write.content {
                     markers += offsets.end - offsets.start;
                 }
                 request_ids.insert(write.partition.clone(), write.request_id);
                 chosen.insert(write.partition, write.content);
             }
             let asked = match deletes {
-                true => self.connection.ask(&adjustments::deletions(&chosen), messages::REPLICATION, opener),
+                true => self.connection.ask(&log_operations::deletions(&chosen), messages::REPLICATION, opener),
                 false => self.send_markers(&chosen, opener),
             };
             match asked {
@@ -300,8 +302,8 @@ impl Broker {
     }
 
     /// Returns the correlation id of the request for the ends.
-    fn send_markers(&mut self, chosen: &Adjustments, opener: &Opener) -> Result<i32, Error> {
-        let correlation = self.connection.ask(&adjustments::markers(chosen), messages::REPLICATION, opener)?;
+    fn send_markers(&mut self, chosen: &LogOperations, opener: &Opener) -> Result<i32, Error> {
+        let correlation = self.connection.ask(&log_operations::markers(chosen), messages::REPLICATION, opener)?;
         self.sent.insert(correlation, Sent::Markers);
         self.connection.ask(&messages::offsets(chosen.keys(), true, false), SOON, opener)
     }
@@ -345,7 +347,7 @@ impl Broker {
             return Ok(due);
         }
         let reads = || chosen.iter().map(|(_, read)| &**read);
-        let stops_at_end = reads().any(|read| read.from.or_end);
+        let stops_at_end = reads().any(|read| read.from.returns_at_end);
         let wanted = Wanted {
             partitions: chosen.len(),
             priority,
@@ -376,7 +378,7 @@ impl Broker {
             forgotten: &[],
         };
         let request = messages::fetch(reads(), options, version);
-        let correlation = self.connection.ask(&request, wait.time_max.max(flow::patience(wanted.effort)), opener)?;
+        let correlation = self.connection.ask(&request, wait.time_max.max(flow::timeout(wanted.effort)), opener)?;
         let mut fetch = Fetch {
             reads: chosen.iter().map(|(request_id, read)| (read.partition.clone(), *request_id)).collect(),
             at: now,
@@ -450,7 +452,7 @@ impl Broker {
             let Some(read) = self.reads.get_mut(&request_id) else { continue };
             read.pause(Duration::ZERO, now);
             // A copy under a quota is slow and does not fail. `BatchClient::throttled_until` shows it.
-            if pause.is_none() || read.from.or_end {
+            if pause.is_none() || read.from.returns_at_end {
                 let text = if pause.is_some() { OVER_QUOTA } else { "the broker's answers leave the partition out" };
                 read.note_delay(why.get_or_insert_with(|| text.into()).clone(), now);
             }

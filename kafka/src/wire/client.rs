@@ -16,8 +16,8 @@ use super::connection::{News, Opener};
 use super::link::runtime;
 use super::reads::Read;
 use super::settings::Settings;
-use crate::batch::Stamped;
-use crate::client::batches::{Adjustment, BatchClient, Event, FetchPosition, RequestId};
+use crate::batch::SequencedBatch;
+use crate::client::batches::{BatchClient, Event, FetchPosition, LogOperation, RequestId};
 use crate::error::Error;
 use crate::settings::Settings as ClientSettings;
 
@@ -147,12 +147,12 @@ impl BatchClient for WireBatchClient {
         self.target.cancel(request_id);
     }
 
-    fn write(&mut self, request_id: RequestId, target: &TopicPartition, batch: Stamped) {
+    fn write(&mut self, request_id: RequestId, target: &TopicPartition, batch: SequencedBatch) {
         self.target.write(request_id, target, Content::Batch(batch));
     }
 
-    fn adjust(&mut self, request_id: RequestId, target: &TopicPartition, adjustment: Adjustment) {
-        self.target.write(request_id, target, Content::Adjustment(adjustment));
+    fn send_log_operation(&mut self, request_id: RequestId, target: &TopicPartition, operation: LogOperation) {
+        self.target.write(request_id, target, Content::LogOperation(operation));
     }
 
     fn limit_source(&mut self, bytes: Option<usize>) {
@@ -173,10 +173,10 @@ impl BatchClient for WireBatchClient {
         event
     }
 
-    fn trouble(&self, side: Side) -> Option<&str> {
+    fn last_error(&self, side: Side) -> Option<&str> {
         match side {
-            Side::Source => self.source.trouble(),
-            Side::Target => self.target.trouble(),
+            Side::Source => self.source.last_error(),
+            Side::Target => self.target.last_error(),
         }
     }
 

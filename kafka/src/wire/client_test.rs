@@ -8,7 +8,7 @@ use rdkafka::mocking::MockCluster;
 use rdkafka::producer::DefaultProducerContext;
 
 use super::*;
-use crate::batch::{Batch, Builder, Codec, Number, RawRecord, body};
+use crate::batch::{Batch, Builder, Codec, ProducerSequence, RawRecord, body};
 use crate::client::batches::Written;
 use crate::client::record::Record;
 
@@ -35,10 +35,10 @@ fn write(client: &mut WireBatchClient) -> Written {
     let record = Record { offset: 0, leader_epoch: None, timestamp_ms: Some(1), key: None, value: None, headers: &[] };
     let mut builder = Builder::new(Codec::None);
     builder.push(&RawRecord { offset: 0, timestamp_ms: 1, body: &body(&record) });
-    let batch = builder.finish(0, 0).unwrap().stamped(Number { producer: 1 << 62, sequence: 0 });
+    let batch = builder.finish(0, 0).unwrap().with_sequence(ProducerSequence { producer: 1 << 62, sequence: 0 });
     client.write(RequestId(0), &place(), batch);
     let Some(Event::Written { outcome, .. }) = client.poll(DEADLINE) else {
-        panic!("{:?}", client.trouble(Side::Target))
+        panic!("{:?}", client.last_error(Side::Target))
     };
     outcome.unwrap()
 }
@@ -49,7 +49,7 @@ fn read(client: &mut WireBatchClient, request_id: u64, offset: i64) -> i64 {
         RequestId(request_id),
         Side::Source,
         &place(),
-        FetchPosition { offset, leader_epoch: None, or_end: false },
+        FetchPosition { offset, leader_epoch: None, returns_at_end: false },
     );
     let Some(Event::Fetched { outcome, .. }) = client.poll(DEADLINE) else {
         panic!("{:?}", client.delay(RequestId(request_id)))
@@ -86,6 +86,11 @@ fn a_read_at_the_end_does_not_block_another_one_of_the_same_partition() {
     let values = properties(&brokers.bootstrap_servers(), ("client.id", "test"));
     let mut client = WireBatchClient::new(&values, &values).unwrap();
     write(&mut client);
-    client.fetch(RequestId(1), Side::Source, &place(), FetchPosition { offset: 1, leader_epoch: None, or_end: false });
+    client.fetch(
+        RequestId(1),
+        Side::Source,
+        &place(),
+        FetchPosition { offset: 1, leader_epoch: None, returns_at_end: false },
+    );
     assert_eq!(read(&mut client, 2, 0), 0);
 }

@@ -36,7 +36,7 @@ use super::further::{Channel, Further, QUIET};
 use super::metadata::Metadata;
 use super::reads::{Ended, Outcome, Read, Seen, passes, refused};
 use super::settings::Address;
-use super::{adjustments, messages};
+use super::{log_operations, messages};
 use crate::budget::Budget;
 use crate::client::batches::{Event, FetchPosition, Fetched, RequestId, Written};
 use crate::code::Code;
@@ -153,8 +153,8 @@ impl Cluster {
                     .unwrap_or_else(|| self.further.for_write(id, partition, content.records.len(), is_open_at));
                 self.channel(channel).writes.push_back(Write { request_id, partition: partition.clone(), content });
             }
-            Content::Adjustment(content) => {
-                self.channel(slow_channel.unwrap_or((id, 0))).adjustments.push_back(Write {
+            Content::LogOperation(content) => {
+                self.channel(slow_channel.unwrap_or((id, 0))).log_operations.push_back(Write {
                     request_id,
                     partition: partition.clone(),
                     content,
@@ -163,7 +163,7 @@ impl Cluster {
         }
     }
 
-    pub(super) fn trouble(&self) -> Option<&str> {
+    pub(super) fn last_error(&self) -> Option<&str> {
         self.trouble.as_deref()
     }
 
@@ -207,13 +207,13 @@ impl Cluster {
         if read.seen == Seen::default() {
             read.seen = leader.seen;
         }
-        if read.from.or_end && !leader.is_level {
+        if read.from.returns_at_end && !leader.is_level {
             // It does not say where the partition ends before it knows (KIP-207).
             broker.query(request_id, read, Question::End { start: None });
         } else if let Some(epoch) = leader.doubted_epoch(read.from).filter(|_| broker.is_asked_for_epochs()) {
             broker.query(request_id, read, Question::Epoch(epoch));
         } else {
-            let id = leader.replica.filter(|_| !read.from.or_end).unwrap_or(leader.broker);
+            let id = leader.replica.filter(|_| !read.from.returns_at_end).unwrap_or(leader.broker);
             read.is_at_replica = id != leader.broker;
             let channel = if read.has_backlog() {
                 self.further.for_backlog(id, &read.partition)
@@ -538,7 +538,7 @@ impl Cluster {
     /// Reports the reads that a response has ended, or routes them again.
     fn fetched(&mut self, channel @ (id, _): Channel, ended: Vec<Ended>, now: Instant, events: &mut VecDeque<Event>) {
         let broker = &self.brokers[&channel];
-        let is_copied = ended.iter().any(|(_, read, _)| !read.from.or_end);
+        let is_copied = ended.iter().any(|(_, read, _)| !read.from.returns_at_end);
         if is_copied && !broker.shows_truncation() && !std::mem::replace(&mut self.has_warned, true) {
             tracing::warn!(
                 broker = %broker.address,
@@ -628,13 +628,13 @@ impl Cluster {
         let Broker { connection, sent: open, .. } = self.channel(channel);
         let (results, mut request_ids) = match sent {
             Sent::Deletions(request_ids) => {
-                (connection.answer::<DeleteRecordsRequest>(answer).map(|it| adjustments::deleted(&it)), request_ids)
+                (connection.answer::<DeleteRecordsRequest>(answer).map(|it| log_operations::deleted(&it)), request_ids)
             }
             Sent::EndsAfterMarkers(request_ids) => {
-                (connection.answer::<ListOffsetsRequest>(answer).map(|it| adjustments::ends(&it)), request_ids)
+                (connection.answer::<ListOffsetsRequest>(answer).map(|it| log_operations::ends(&it)), request_ids)
             }
             _ => {
-                let refused = adjustments::refused_markers(&connection.answer::<WriteTxnMarkersRequest>(answer)?);
+                let refused = log_operations::refused_markers(&connection.answer::<WriteTxnMarkersRequest>(answer)?);
                 let Some(Sent::EndsAfterMarkers(all)) = open.get_mut(&correlation.wrapping_add(1)) else {
                     return Ok(());
                 };
@@ -645,7 +645,7 @@ impl Cluster {
         for (place, result) in results.iter().flatten() {
             let Some(request_id) = request_ids.remove(place) else { continue };
             let outcome = result.map(|offset| Written { offset, is_repeated: false });
-            let outcome = outcome.map_err(|code| adjustments::classify(code, not_written(code, place)));
+            let outcome = outcome.map_err(|code| log_operations::classify(code, not_written(code, place)));
             self.end_write(request_id, place.clone(), outcome, events);
         }
         fail(request_ids.into_values(), &unanswered(), events);
@@ -725,7 +725,11 @@ impl Cluster {
                 read.seen.end = Some(offset);
                 match start {
                     Some(start) if !(start..=offset).contains(&read.from.offset) => {
-                        end_with(Ok(Fetched { start, end: offset, ..Fetched::default() }));
+                        end_with(Ok(Fetched {
+                            log_start_offset: start,
+                            last_stable_offset: offset,
+                            ..Fetched::default()
+                        }));
                     }
                     _ => {
                         // The offset has appeared meanwhile, or the broker does not know the epoch before it.

@@ -39,7 +39,7 @@ fn a_read_leaves_a_leader_that_does_not_know_that_another_one_was_elected() {
     let values = BTreeMap::from([("bootstrap.servers".to_owned(), "127.0.0.1:1".to_owned())]);
     let mut client = WireBatchClient::new(&values, &values).unwrap();
     let partition = TopicPartition { topic: TopicName::new("t").unwrap(), partition: Partition(0) };
-    let from = FetchPosition { offset: 0, leader_epoch: None, or_end: false };
+    let from = FetchPosition { offset: 0, leader_epoch: None, returns_at_end: false };
     client.fetch(RequestId(1), Side::Source, &partition, from);
     let (now, mut events) = (Instant::now(), VecDeque::new());
     for (leader, epoch, reads_from) in [(1, 5, 1), (2, 6, 2), (1, 5, 2), (2, 7, 2), (1, 8, 1)] {
@@ -73,7 +73,7 @@ fn reading(fetch_version: i16, now: Instant) -> WireBatchClient {
     let values: BTreeMap<_, _> = values.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
     let (mut client, mut events) = (WireBatchClient::new(&values, &values).unwrap(), VecDeque::new());
     let partition = TopicPartition { topic: TopicName::new("t").unwrap(), partition: Partition(0) };
-    let from = FetchPosition { offset: 100, leader_epoch: Some(LeaderEpoch(3)), or_end: false };
+    let from = FetchPosition { offset: 100, leader_epoch: Some(LeaderEpoch(3)), returns_at_end: false };
     client.fetch(RequestId(1), Side::Source, &partition, from);
     client.source.learn(&metadata(1, 5), now, &mut events);
     client.source.send(now, &mut events);

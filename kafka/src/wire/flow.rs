@@ -113,7 +113,7 @@ impl Flow {
     pub(super) fn wait(self, configured: FetchWait, wanted: Wanted) -> FetchWait {
         if wanted.has_lag {
             // Without a minimum size, the broker waits only for its storage.
-            return FetchWait { time_max: patience(wanted.effort).max(READ_WAITS.0), bytes_min: 0 };
+            return FetchWait { time_max: timeout(wanted.effort).max(READ_WAITS.0), bytes_min: 0 };
         }
         let wait = match self {
             _ if configured.is_chosen_by_user() => configured,
@@ -142,7 +142,7 @@ impl FetchWait {
 }
 
 /// How long a broker may work on an answer, if the last one took so long.
-pub(super) fn patience(effort: Duration) -> Duration {
+pub(super) fn timeout(effort: Duration) -> Duration {
     effort.saturating_mul(4).min(READ_WAITS.1)
 }
 

@@ -29,7 +29,7 @@ use super::fetch_answer::FetchAnswer;
 use super::login::{Exchange, Login};
 use super::messages::{self, Versioned, Versions};
 use super::settings::Address;
-use crate::batch::{HEADER_BYTES, Stamped};
+use crate::batch::{HEADER_BYTES, SequencedBatch};
 use crate::client::batches::{FetchPosition, RequestId};
 
 /// The numbers of the connections, in the order in which a cluster opens them.
@@ -95,12 +95,12 @@ fn route(connection: u64, correlation: i32, bytes: &[u8]) {
     let mut client = WireBatchClient::new(&values, &values).expect("there are no certificates");
     let (cluster, now, mut events) = (&mut client.source, Instant::now(), VecDeque::new());
     let partition = TopicPartition::new(TopicName::new("t").expect("a valid name"), Partition(0));
-    cluster.fetch(RequestId(1), &partition, FetchPosition { offset: 0, leader_epoch: None, or_end: false });
-    cluster.fetch(RequestId(2), &partition, FetchPosition { offset: 0, leader_epoch: None, or_end: true });
+    cluster.fetch(RequestId(1), &partition, FetchPosition { offset: 0, leader_epoch: None, returns_at_end: false });
+    cluster.fetch(RequestId(2), &partition, FetchPosition { offset: 0, leader_epoch: None, returns_at_end: true });
     cluster.write(
         RequestId(3),
         &partition,
-        Content::Batch(Stamped { header: [0; HEADER_BYTES], records: Bytes::new() }),
+        Content::Batch(SequencedBatch { header: [0; HEADER_BYTES], records: Bytes::new() }),
     );
     cluster.send(now, &mut events);
     let opened = || ConnectionEvent::Opened {

@@ -21,7 +21,7 @@ use super::flow::FetchWait;
 use super::lengths;
 use super::reads::Read;
 use super::session::SessionKey;
-use crate::batch::{Stamped, varint};
+use crate::batch::{SequencedBatch, varint};
 use crate::budget::FetchSize;
 use crate::error::{Error, ErrorKind};
 
@@ -307,7 +307,7 @@ pub(super) fn metadata<'a>(topics: impl IntoIterator<Item = &'a TopicName>) -> M
 /// A Produce request, written by hand so that the records are not copied
 /// (`clients/src/main/resources/common/message/ProduceRequest.json`). A partition may occur once.
 pub(super) fn produce<'a>(
-    batches: impl IntoIterator<Item = (&'a TopicPartition, Stamped)>,
+    batches: impl IntoIterator<Item = (&'a TopicPartition, SequencedBatch)>,
     version: i16,
     correlation: i32,
     client_id: &str,
@@ -330,7 +330,7 @@ pub(super) fn produce<'a>(
         put_length(topic.as_str().len() as i64, 2, &mut bytes);
         bytes.put_slice(topic.as_str().as_bytes());
         put_length(partitions.len() as i64, 4, &mut bytes);
-        for (number, Stamped { header, records }) in partitions {
+        for (number, SequencedBatch { header, records }) in partitions {
             bytes.put_i32(number);
             put_length((header.len() + records.len()) as i64, 4, &mut bytes);
             bytes.put_slice(&header);
@@ -370,7 +370,7 @@ mod tests {
         let place = |topic: &str, number| TopicPartition::new(TopicName::new(topic).unwrap(), Partition(number));
         let partitions = [place("a", 0), place("a", 3), place(&"long".repeat(50), 1)];
         let batch =
-            |byte| Stamped { header: [byte; HEADER_BYTES], records: vec![byte; 200 * usize::from(byte)].into() };
+            |byte| SequencedBatch { header: [byte; HEADER_BYTES], records: vec![byte; 200 * usize::from(byte)].into() };
         let batches: Vec<_> = partitions.iter().zip([1, 2, 3].map(batch)).collect();
         let mut bytes = Bytes::from(produce(batches.clone(), version, 77, "me").unwrap().parts.concat());
         assert_eq!(bytes.get_i32() as usize, bytes.len());

@@ -8,7 +8,6 @@
 //! They never look into batches, and never repeat a write. They use the properties of a cluster in librdkafka's words, so that all
 //! clients connect in the same way.
 
-mod adjustments;
 pub(crate) mod admin;
 mod broker;
 mod causes;
@@ -22,6 +21,7 @@ mod further;
 pub mod fuzz;
 mod lengths;
 mod link;
+mod log_operations;
 mod login;
 mod messages;
 mod metadata;

@@ -34,7 +34,7 @@ fn response(parts: impl Into<Vec<Part>>) -> FetchAnswer {
 
 fn read(partition: u32, offset: i64) -> Read {
     let partition = TopicPartition::new(TopicName::new("t").unwrap(), Partition(partition));
-    Read::new(partition, FetchPosition { offset, leader_epoch: None, or_end: false })
+    Read::new(partition, FetchPosition { offset, leader_epoch: None, returns_at_end: false })
 }
 
 impl Scene {

@@ -18,7 +18,7 @@ use kafka_protocol::ResponseError;
 
 use super::fetch_answer::Part;
 use crate::batch::HEADER_BYTES;
-use crate::client::batches::{FetchPosition, Fetched, RequestId, only_empty_answers};
+use crate::client::batches::{FetchPosition, Fetched, RequestId, only_empty_responses};
 use crate::code::Code;
 use crate::error::{Error, ErrorKind};
 
@@ -148,7 +148,7 @@ fn sort_by_need(reads: &mut [(RequestId, &mut Read)]) {
     let end = reads.iter().map(|(_, read)| read.seen).max_by_key(|seen| seen.at).and_then(|seen| seen.end);
     reads.sort_by_key(|(_, read)| match end.map(|end| read.from.offset.cmp(&end)) {
         None | Some(Ordering::Less) => 0,
-        Some(Ordering::Equal) if !read.from.or_end => 2,
+        Some(Ordering::Equal) if !read.from.returns_at_end => 2,
         Some(_) => 1,
     });
 }
@@ -156,7 +156,7 @@ fn sort_by_need(reads: &mut [(RequestId, &mut Read)]) {
 /// Ends the reads that want the same batches as a read that has got some. Routes that follow one partition then need one request.
 pub(super) fn share(waiting: &mut BTreeMap<RequestId, Read>, ended: &mut Vec<Ended>) {
     let results = ended.iter().filter_map(|(_, read, outcome)| match outcome {
-        Outcome::Is(Ok(fetched)) if !read.from.or_end => Some((&read.partition, (read, fetched))),
+        Outcome::Is(Ok(fetched)) if !read.from.returns_at_end => Some((&read.partition, (read, fetched))),
         _ => None,
     });
     let results: BTreeMap<_, _> = results.collect();
@@ -208,7 +208,7 @@ impl Read {
     pub(super) fn is_quiet(&self) -> bool {
         self.seen.is_quiet
             && self.seen.end == Some(self.from.offset)
-            && !self.from.or_end
+            && !self.from.returns_at_end
             && self.delay.is_none()
             && !self.has_wrong_topic_id
     }
@@ -224,7 +224,7 @@ impl Read {
 
     /// Whether it may wait for others. Something waits for each read that stops at the end.
     pub(super) fn has_backlog(&self) -> bool {
-        self.lag() >= BACKLOG && !self.from.or_end
+        self.lag() >= BACKLOG && !self.from.returns_at_end
     }
 
     /// Notes why it gets nothing.
@@ -251,7 +251,7 @@ impl Read {
         if part.is_truncated {
             return Outcome::Is(Err(self.truncated()));
         }
-        if let Some(replica) = part.replica.filter(|_| part.batches.is_empty() && !self.from.or_end) {
+        if let Some(replica) = part.replica.filter(|_| part.batches.is_empty() && !self.from.returns_at_end) {
             return Outcome::Nearer(replica);
         }
         // A broker without transactions may name no last stable offset.
@@ -263,7 +263,7 @@ impl Read {
         self.seen.note_activity(self.lag() != 0, answered.now);
         let (batch_bytes, Part { start, aborted, batches, .. }) = (first_batch_bytes(&part.batches), part);
         if batches.len() >= batch_bytes {
-            return Outcome::Is(Ok(Fetched { batches, aborted, start, end }));
+            return Outcome::Is(Ok(Fetched { batches, aborted, log_start_offset: start, last_stable_offset: end }));
         }
         if self.lag() > 0 || end < 0 {
             self.batch_bytes = self.batch_bytes.max(batch_bytes);
@@ -273,8 +273,8 @@ impl Read {
             let why = format!("{}: not all in-sync replicas have the records from offset {end} on", self.partition);
             self.note_delay(why.into(), answered.now);
             self.pause(Duration::ZERO, answered.now);
-        } else if self.from.or_end {
-            return Outcome::Is(Ok(Fetched { start, end, ..Fetched::default() }));
+        } else if self.from.returns_at_end {
+            return Outcome::Is(Ok(Fetched { log_start_offset: start, last_stable_offset: end, ..Fetched::default() }));
         } else {
             (self.delay, self.passed_over, self.misses) = (None, None, 0);
         }
@@ -290,7 +290,7 @@ impl Read {
             self.pause(if self.misses > MISSES_REPORTED { effort } else { Duration::ZERO }, now);
         }
         match self.misses >= MISSES_REPORTED {
-            true => self.note_delay(only_empty_answers(&self.partition, self.from.offset).into(), now),
+            true => self.note_delay(only_empty_responses(&self.partition, self.from.offset).into(), now),
             false => self.delay = None,
         }
     }

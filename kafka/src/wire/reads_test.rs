@@ -3,9 +3,9 @@ use common::ids::{Partition, TopicName};
 
 use super::*;
 
-fn read(partition: u32, offset: i64, or_end: bool) -> Read {
+fn read(partition: u32, offset: i64, returns_at_end: bool) -> Read {
     let partition = TopicPartition::new(TopicName::new("t").unwrap(), Partition(partition));
-    Read::new(partition, FetchPosition { offset, leader_epoch: None, or_end })
+    Read::new(partition, FetchPosition { offset, leader_epoch: None, returns_at_end })
 }
 
 fn answered(request: u64, has_records: bool, now: Instant) -> Answered {

@@ -5,7 +5,7 @@ use super::*;
 
 fn read(partition: u32, offset: i64) -> Read {
     let partition = TopicPartition::new(TopicName::new("t").unwrap(), Partition(partition));
-    Read::new(partition, FetchPosition { offset, leader_epoch: None, or_end: false })
+    Read::new(partition, FetchPosition { offset, leader_epoch: None, returns_at_end: false })
 }
 
 /// The epoch, and the listed and the forgotten partitions of a request that gets a response with this session id.

@@ -37,8 +37,8 @@ fn messages_of_a_worker_survive_the_round_trip() {
     let held = Phase::held(Reason::Denied { side: Side::Target });
     let phases = [Phase::Claiming, Phase::Copying, held, Phase::Draining];
     let running = phases.map(|phase| Running { partition: partition(), epoch: Epoch(9), phase });
-    let mut trail = common::trail::Trail::begin("t-0", 5, 3);
-    trail.differing = Some(common::trail::Differing { from: 3, until: 6 });
+    let mut offset_syncs = common::offset_syncs::OffsetSyncs::begin("t-0", 5, 3);
+    offset_syncs.diverged = Some(common::offset_syncs::DivergedRange { from: 3, until: 6 });
     let progress = Progress {
         partition: partition(),
         epoch: Epoch(9),
@@ -57,7 +57,7 @@ fn messages_of_a_worker_survive_the_round_trip() {
         foreign: Some(common::assignment::Incident { records: 12, at_ms: 13 }),
         repeated: 0,
         lost: Some(common::assignment::Incident { records: 14, at_ms: 15 }),
-        trail: Some(trail),
+        offset_syncs: Some(offset_syncs),
         offsets_to_fill: 16,
         offsets_event: Some("what happened".into()),
     };

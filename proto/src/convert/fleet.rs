@@ -10,8 +10,8 @@ use common::assignment::{
     Running, UncleanRelease, Up,
 };
 use common::ids::{Epoch, InvalidName, RouteName};
+use common::offset_syncs::OffsetSyncs;
 use common::offsets::NextOffset;
-use common::trail::Trail;
 use common::weight::Weight;
 
 use super::malformed::Malformed;
@@ -238,7 +238,7 @@ impl From<Progress> for v1::Progress {
             copied_again: from.copied_again.unwrap_or_default(),
             foreign: from.foreign.map(incident),
             lost: from.lost.map(incident),
-            trail: from.trail.map(Trail::to_text).unwrap_or_default(),
+            trail: from.offset_syncs.map(OffsetSyncs::to_text).unwrap_or_default(),
             offsets_to_fill: from.offsets_to_fill,
             offsets_event: from.offsets_event.unwrap_or_default(),
         }
@@ -268,7 +268,7 @@ impl TryFrom<v1::Progress> for Progress {
             repeated: 0,
             foreign: from.foreign.map(incident),
             lost: from.lost.map(incident),
-            trail: Trail::parse(&from.trail),
+            offset_syncs: OffsetSyncs::parse(&from.trail),
             offsets_to_fill: from.offsets_to_fill,
             offsets_event: Some(from.offsets_event).filter(|text| !text.is_empty()),
         })

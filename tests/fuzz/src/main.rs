@@ -8,7 +8,7 @@
 use std::sync::LazyLock;
 
 use common::assignment::{Down, Up};
-use common::identity::StoredOffset;
+use common::identity::CommittedOffset;
 use common::offsets::NextOffset;
 use prost::Message;
 use proto::v1::{AddRouteRequest, LeaderMessage, WorkerMessage};
@@ -58,14 +58,14 @@ fn of_operator(bytes: &[u8]) {
 
 /// Any Kafka client can write the metadata of a stored offset.
 fn stored_offset(bytes: &[u8]) {
-    let parsed = StoredOffset::parse(NextOffset(5), None, &String::from_utf8_lossy(bytes));
+    let parsed = CommittedOffset::parse(NextOffset(5), None, &String::from_utf8_lossy(bytes));
     if parsed.owner().is_some() {
-        let again = StoredOffset::parse(NextOffset(5), None, &parsed.metadata());
+        let again = CommittedOffset::parse(NextOffset(5), None, &parsed.metadata());
         // Repeated marks are written once.
-        let meaning = |stored: StoredOffset| {
-            let mut marks = stored.trail.map(|trail| trail.marks().to_vec()).unwrap_or_default();
+        let meaning = |stored: CommittedOffset| {
+            let mut marks = stored.offset_syncs.map(|offset_syncs| offset_syncs.entries().to_vec()).unwrap_or_default();
             marks.dedup();
-            (stored.position, stored.stored_by, stored.trail.map(|trail| trail.producer), marks)
+            (stored.position, stored.committed_by, stored.offset_syncs.map(|offset_syncs| offset_syncs.producer), marks)
         };
         assert_eq!(meaning(again), meaning(parsed), "the metadata changes when it is written again");
     }

@@ -9,8 +9,8 @@ use common::assignment::{
 };
 use common::ids::{PoolName, RoutePartition, SessionId};
 use common::net::{Closed, LeaderLink};
+use common::offset_syncs::{OffsetSync, OffsetSyncs, computed};
 use common::offsets::NextOffset;
-use common::trail::{Mark, Trail, computed};
 use common::weight::Weight;
 use tokio::sync::watch;
 use tokio::time::{Instant, MissedTickBehavior, interval_at, sleep};
@@ -157,20 +157,20 @@ impl Simulated {
         let told = self.told.borrow();
         let grants = told.iter().flat_map(|told| told.grants.iter());
         let records = i64::try_from(self.begun.elapsed().as_millis()).unwrap_or(i64::MAX) * RECORDS_PER_SECOND / 1_000;
-        let trail = trail_after(COPYING_SINCE.elapsed());
-        let trail_of = |partition: &RoutePartition| {
-            let mut trail = trail;
-            trail.producer = computed(&partition.to_string());
-            trail
+        let offset_syncs = offset_syncs_after(COPYING_SINCE.elapsed());
+        let offset_syncs_of = |partition: &RoutePartition| {
+            let mut offset_syncs = offset_syncs;
+            offset_syncs.producer = computed(&partition.to_string());
+            offset_syncs
         };
-        let next = Some(NextOffset(trail.newest().source));
-        let end = Some(NextOffset(trail.newest().source + LAG_RECORDS));
+        let next = Some(NextOffset(offset_syncs.newest().source));
+        let end = Some(NextOffset(offset_syncs.newest().source + LAG_RECORDS));
         let of = |grant: &common::assignment::Grant| Progress {
             next_offset: next,
             stored_offset: next,
             source_end: end,
             source_high_watermark: end,
-            trail: Some(trail_of(&grant.partition)),
+            offset_syncs: Some(offset_syncs_of(&grant.partition)),
             records: records.unsigned_abs(),
             bytes: records.unsigned_abs() * 1_000,
             ..Progress::unknown(grant.partition.clone(), grant.epoch)
@@ -180,12 +180,16 @@ impl Simulated {
 }
 
 /// The trail of a partition without gaps. It starts with five minutes of history, so that all its marks differ.
-fn trail_after(elapsed: Duration) -> Trail {
-    let mut trail = Trail::at(0, Mark { source: FIRST_OFFSET, sequence: 0, target: 0 });
+fn offset_syncs_after(elapsed: Duration) -> OffsetSyncs {
+    let mut offset_syncs = OffsetSyncs::at(0, OffsetSync { source: FIRST_OFFSET, sequence: 0, target: 0 });
     for second in 1..=300 + elapsed.as_secs().cast_signed() {
         let records = second * RECORDS_PER_SECOND;
-        trail.keep();
-        trail.reach(Mark { source: FIRST_OFFSET + records, sequence: records.unsigned_abs(), target: records });
+        offset_syncs.keep();
+        offset_syncs.reach(OffsetSync {
+            source: FIRST_OFFSET + records,
+            sequence: records.unsigned_abs(),
+            target: records,
+        });
     }
-    trail
+    offset_syncs
 }

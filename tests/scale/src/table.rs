@@ -10,7 +10,9 @@ use common::offsets::{NextOffset, StartPosition};
 use common::weight::Weight;
 use controller::planner::{PlanInput, WAVE_MAX, plan};
 use controller::state::command::{Finding, TopicReport};
-use controller::state::{Cause, Command, Effect, Envelope, NotedOffset, PartitionFacts, Slot, State, TopicFacts};
+use controller::state::{
+    Cause, Command, Effect, Envelope, NotedOffset, PartitionFacts, PartitionRow, State, TopicFacts,
+};
 use std::time::Duration;
 
 use crate::measure::median;
@@ -92,7 +94,7 @@ fn build(shape: Shape) -> Result<State> {
     let moves = plan(&now(&state)).moves;
     ensure!(moves.len() == shape.partitions, "all partitions must be assigned");
     done(&mut state, Command::Moves(moves))?;
-    let stored = |(id, slot): (&RoutePartition, &Slot)| NotedOffset {
+    let stored = |(id, slot): (&RoutePartition, &PartitionRow)| NotedOffset {
         partition: id.clone(),
         epoch: slot.epoch,
         stored: NextOffset(1_000_000),

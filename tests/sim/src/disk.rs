@@ -1,4 +1,4 @@
-//! An in-memory disk for a controller, which implements `Medium`. A crash loses all writes since the last sync, except
+//! An in-memory disk for a controller, which implements `Storage`. A crash loses all writes since the last sync, except
 //! for a random number of the first ones. The disk survives the process, and each start opens it again.
 
 use std::collections::BTreeMap;
@@ -9,7 +9,7 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use common::blocking::{Blocking, Call, Made};
-use controller::raft::{Medium, Pairs, Tree};
+use controller::raft::{Pairs, Storage, Tree};
 
 use crate::dice::Dice;
 use crate::world::{World, lock};
@@ -48,7 +48,7 @@ impl Disk {
         Self { world: world.clone(), platters: Arc::new(Mutex::new(platters)) }
     }
 
-    pub fn open(&self) -> Arc<dyn Medium> {
+    pub fn open(&self) -> Arc<dyn Storage> {
         Arc::new(Opened(self.clone()))
     }
 
@@ -110,7 +110,7 @@ impl Blocking for Opened {
     }
 }
 
-impl Medium for Opened {
+impl Storage for Opened {
     fn get(&self, tree: Tree, key: &[u8]) -> io::Result<Option<Vec<u8>>> {
         Ok(lock(&self.0.platters).current.get(&(tree, key.to_vec())).cloned())
     }

@@ -4,7 +4,7 @@ use std::sync::Mutex;
 
 use common::ids::{Partition, RoutePartition, TopicPartition};
 use common::reason::Reason;
-use controller::state::{Slot, State};
+use controller::state::{PartitionRow, State};
 
 use crate::dice::Dice;
 use crate::hosts::requests::Request;
@@ -137,7 +137,7 @@ impl Orders {
     }
 
     /// A random partition for which `is_so` returns true.
-    fn any(&self, dice: &mut Dice, is_so: impl Fn(&Slot) -> bool) -> Option<RoutePartition> {
+    fn any(&self, dice: &mut Dice, is_so: impl Fn(&PartitionRow) -> bool) -> Option<RoutePartition> {
         let table = lock(&self.table);
         let are_so = table.as_ref()?.slots().iter().filter(|(_, slot)| is_so(slot));
         dice.pick(&are_so.map(|(id, _)| id.clone()).collect::<Vec<_>>())

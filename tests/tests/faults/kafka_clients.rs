@@ -15,7 +15,7 @@ use common::ids::{ClusterName, Partition, TopicName, TopicPartition};
 use common::offsets::{LeaderEpoch, NextOffset, Position};
 use kafka::client::Clients;
 use kafka::client::offsets::GroupStore;
-use kafka::client::record::{Header, Record, Slot};
+use kafka::client::record::{Header, PartitionIndex, Record};
 use kafka::client::sink::{Delivery, Sink, SinkBounds};
 use kafka::client::source::{Polled, Source, SourceBounds};
 use kafka::clients::KafkaClients;
@@ -55,8 +55,8 @@ fn place(topic: &str, partition: u32) -> TopicPartition {
     TopicPartition::new(TopicName::new(topic).expect("a topic"), Partition(partition))
 }
 
-fn at(slot: u16, topic: &str, partition: u32, offset: i64) -> (Slot, TopicPartition, Position) {
-    (Slot(slot), place(topic, partition), Position::at(NextOffset(offset)))
+fn at(slot: u16, topic: &str, partition: u32, offset: i64) -> (PartitionIndex, TopicPartition, Position) {
+    (PartitionIndex(slot), place(topic, partition), Position::at(NextOffset(offset)))
 }
 
 /// An owned copy of an event from a source.

@@ -153,7 +153,12 @@ fn a_far_target_behind_a_near_proxy_counts_as_far() {
     let mut client =
         KafkaClients.batch_client(&cluster, &cluster, SourceBounds { queued_bytes: 1 << 20 }).expect("a client");
     let partition = TopicPartition::new(TopicName::new(topic).expect("a name"), Partition(0));
-    client.fetch(RequestId(1), Side::Target, &partition, FetchPosition { offset: 0, leader_epoch: None, or_end: true });
+    client.fetch(
+        RequestId(1),
+        Side::Target,
+        &partition,
+        FetchPosition { offset: 0, leader_epoch: None, returns_at_end: true },
+    );
     assert!(client.poll(TIMEOUT).is_some());
     assert!(client.is_target_far());
 }

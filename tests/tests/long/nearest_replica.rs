@@ -39,7 +39,7 @@ fn the_replica_in_the_rack_is_read_and_the_leader_when_that_has_failed() {
             RequestId(request_id),
             Side::Source,
             &partition,
-            FetchPosition { offset: 0, leader_epoch: None, or_end: false },
+            FetchPosition { offset: 0, leader_epoch: None, returns_at_end: false },
         );
         matches!(client.poll(Duration::from_secs(seconds)), Some(Event::Fetched { outcome: Ok(_), .. }))
     };

@@ -1,10 +1,10 @@
 //! Tests what a lane that copies whole batches does after a cluster has changed: it may repeat records, and skips none.
 
 use common::config::RouteConfig;
-use common::identity::StoredOffset;
+use common::identity::CommittedOffset;
 use common::ids::{Partition, RouteName, TopicPartition};
-use common::trail::{Mark, Trail};
-use kafka::batch::{Builder, Codec, Header, Number, RawRecord, body};
+use common::offset_syncs::{OffsetSync, OffsetSyncs};
+use kafka::batch::{Builder, Codec, Header, ProducerSequence, RawRecord, body};
 use kafka::client::Clients;
 use kafka::client::batches::{BatchClient, Event, RequestId};
 use kafka::client::record::Record;
@@ -48,8 +48,8 @@ fn write_as_another_owner(world: &BatchWorld, records: usize) {
     for _ in 0..records {
         builder.push(&RawRecord { offset: 0, timestamp_ms: 900_000, body: &body(&record) });
     }
-    let number = Number { producer: last.producer, sequence: u64::from(last.sequence.unsigned_abs()) + 1 };
-    let batch = builder.finish(0, 0).expect("there is no codec").stamped(number);
+    let number = ProducerSequence { producer: last.producer, sequence: u64::from(last.sequence.unsigned_abs()) + 1 };
+    let batch = builder.finish(0, 0).expect("there is no codec").with_sequence(number);
     let bounds = SourceBounds { queued_bytes: 1 << 20 };
     let mut client = world.clients.batch_client(&cluster("source"), &cluster("target"), bounds).expect("known");
     client.write(RequestId(1), &TopicPartition::new(topic("t"), Partition(0)), batch);
@@ -114,14 +114,17 @@ fn an_idle_partition_stores_its_trail_after_an_owner_without_one() {
     let mut world = copied();
     let stored = |world: &BatchWorld| {
         let offset = world.source.group_offset(GROUP, "t", 0).expect("it is stored");
-        StoredOffset::parse(offset.next_offset, offset.leader_epoch, &offset.metadata)
+        CommittedOffset::parse(offset.next_offset, offset.leader_epoch, &offset.metadata)
     };
-    world.source.set_group_offset(GROUP, "t", 0, StoredOffset { trail: None, ..stored(&world) }.into());
+    world.source.set_group_offset(GROUP, "t", 0, CommittedOffset { offset_syncs: None, ..stored(&world) }.into());
     world.start(1);
     world.run_for(Duration::from_secs(2));
-    assert_eq!(stored(&world).trail, None, "an earlier release can read it");
+    assert_eq!(stored(&world).offset_syncs, None, "an earlier release can read it");
     world.run_for(Duration::from_secs(3));
-    assert_eq!(stored(&world).trail.map(|trail| trail.newest()), Some(Mark { source: 50, sequence: 0, target: 50 }));
+    assert_eq!(
+        stored(&world).offset_syncs.map(|offset_syncs| offset_syncs.newest()),
+        Some(OffsetSync { source: 50, sequence: 0, target: 50 })
+    );
 }
 
 #[test]
@@ -423,7 +426,7 @@ const HIDING: [fn(&mut Header); 3] =
     [|header| header.producer = -1, |header| header.base_sequence = -1, |header| header.base_sequence = 0];
 
 fn reports_hidden_sequences(world: &mut BatchWorld) -> bool {
-    world.statuses()[0].progress.trail.is_some_and(|trail| trail.hides_sequences)
+    world.statuses()[0].progress.offset_syncs.is_some_and(|offset_syncs| offset_syncs.hides_sequences)
 }
 
 #[test]
@@ -482,7 +485,7 @@ fn records_without_sequences_in_the_place_of_lost_ones_are_not_taken_for_copies(
     assert!(!reports_hidden_sequences(&mut world));
 }
 
-fn only_empty_answers() -> Faults {
+fn only_empty_responses() -> Faults {
     Faults { empty_answer: 1_000, ..Faults::none() }
 }
 
@@ -493,7 +496,7 @@ fn empty_answers_of_either_cluster_after_a_crash_delay_the_copy_and_repeat_nothi
         let cluster = if side == Side::Source { world.source.clone() } else { world.target.clone() };
         die_before_storing(&mut world);
         fill(&world, 0, 60..70);
-        cluster.set_faults(only_empty_answers());
+        cluster.set_faults(only_empty_responses());
         world.start(1);
         world.run_for(MINUTE);
         assert_eq!((world.stored(0), world.target.end("t", 0).0), (Some(50), 60), "{side}");
@@ -509,7 +512,7 @@ fn a_batch_is_read_back_until_the_target_returns_it() {
     let mut world = copied_to("LogAppendTime");
     die_before_storing(&mut world);
     continue_once(&mut world);
-    world.target.set_faults(only_empty_answers());
+    world.target.set_faults(only_empty_responses());
     fill(&world, 0, 70..71);
     world.run_for(MINUTE);
     assert_eq!((world.stored(0), world.target.end("t", 0).0), (Some(70), 71));
@@ -563,14 +566,14 @@ fn a_target_that_refuses_each_producer_id_is_reported_with_the_other_engine() {
 const LAST_START: i32 = i32::MAX - (1 << 26);
 
 /// A world whose first record gets this sequence number, and its stored offset.
-fn counted_to(sequence: i32) -> (BatchWorld, StoredOffset) {
+fn counted_to(sequence: i32) -> (BatchWorld, CommittedOffset) {
     let mut world = BatchWorld::new(1);
     world.start(1);
     world.run_until("it is claimed", |world| world.is_copied(0));
     let offset = world.source.group_offset(GROUP, "t", 0).expect("it is stored");
-    let mut stored = StoredOffset::parse(offset.next_offset, offset.leader_epoch, &offset.metadata);
-    let mark = Mark { source: 0, sequence: sequence.unsigned_abs().into(), target: 0 };
-    stored.trail = stored.trail.map(|trail| Trail::at(trail.producer, mark));
+    let mut stored = CommittedOffset::parse(offset.next_offset, offset.leader_epoch, &offset.metadata);
+    let mark = OffsetSync { source: 0, sequence: sequence.unsigned_abs().into(), target: 0 };
+    stored.offset_syncs = stored.offset_syncs.map(|offset_syncs| OffsetSyncs::at(offset_syncs.producer, mark));
     world.source.set_group_offset(GROUP, "t", 0, stored.clone().into());
     world.start(1);
     (world, stored)

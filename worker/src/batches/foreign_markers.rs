@@ -2,7 +2,7 @@
 //!
 //! A marker is no record. For example, after a switch the old source aborts a transaction that was left open.
 
-use common::trail::is_computed;
+use common::offset_syncs::is_computed;
 use kafka::batch::Batch;
 use kafka::client::batches::{Fetched, RequestId};
 
@@ -40,7 +40,7 @@ impl ForeignMarkers {
         self.fetches += 1;
         let Some(mut fetched) = fetched else { return Some(self.markers) };
         let Unexplained { offsets, count } = &mut self.rest;
-        *offsets = offsets.start.max(fetched.start)..offsets.end.min(fetched.end);
+        *offsets = offsets.start.max(fetched.log_start_offset)..offsets.end.min(fetched.last_stable_offset);
         while offsets.start < offsets.end
             && let Some(Ok(batch)) = Batch::take(&mut fetched.batches)
         {

@@ -13,9 +13,9 @@ use std::ops::Range;
 use std::time::Duration;
 
 use common::bug::{self, Bug};
-use common::trail::{Differing, Mark, Trail};
-use kafka::batch::{Codec, FILLERS_MAX, Stamped, fillers};
-use kafka::client::batches::{Adjustment, MARKERS_MAX, RequestId, Written};
+use common::offset_syncs::{DivergedRange, OffsetSync, OffsetSyncs};
+use kafka::batch::{Codec, FILLERS_MAX, SequencedBatch, fillers};
+use kafka::client::batches::{LogOperation, MARKERS_MAX, RequestId, Written};
 use kafka::error::{Error, ErrorKind};
 use tokio::time::Instant;
 
@@ -37,7 +37,7 @@ const GRANT: &str = "grant Alter on the target cluster (ClusterAction on older b
 
 #[derive(Debug)]
 pub(super) struct Gaps {
-    pub differing: Differing,
+    pub diverged: DivergedRange,
     /// The first offset that it speaks for. That stays when the producer id changes.
     identical_from: i64,
     pub returned_fillers: ReturnedFillers,
@@ -83,8 +83,8 @@ enum Step {
 /// What the partition must do before its next record.
 #[derive(Debug)]
 pub(super) enum Action {
-    Write(Stamped),
-    Adjust(Adjustment),
+    Write(SequencedBatch),
+    Adjust(LogOperation),
     /// Search again, at this time.
     Search(Instant),
     /// Change to the successor of the producer id, and ask again.
@@ -108,12 +108,12 @@ pub(super) enum Outcome {
 
 impl Gaps {
     /// `None` if the trail does not keep offsets identical.
-    pub(super) fn new(trail: &Trail, now: Now) -> Option<Self> {
-        let Mark { source, sequence, target } = trail.newest();
+    pub(super) fn new(offset_syncs: &OffsetSyncs, now: Now) -> Option<Self> {
+        let OffsetSync { source, sequence, target } = offset_syncs.newest();
         Some(Self {
-            differing: Some(trail.differing?).filter(|differing| !differing.is_empty()).unwrap_or_default(),
-            identical_from: trail.identical_from(),
-            returned_fillers: ReturnedFillers::new(trail.identical_from(), now),
+            diverged: Some(offset_syncs.diverged?).filter(|diverged| !diverged.is_empty()).unwrap_or_default(),
+            identical_from: offset_syncs.identical_from(),
+            returned_fillers: ReturnedFillers::new(offset_syncs.identical_from(), now),
             end: target,
             goal: source,
             start: if sequence == 0 { source } else { 0 },
@@ -139,11 +139,11 @@ impl Gaps {
     }
 
     /// The range for a trail with this first mark.
-    pub(super) fn differing_for(&self, first: Mark) -> Differing {
-        if self.differing.is_empty() && self.identical_from < first.source {
-            Differing { from: first.source, until: self.identical_from }
+    pub(super) fn differing_for(&self, first: OffsetSync) -> DivergedRange {
+        if self.diverged.is_empty() && self.identical_from < first.source {
+            DivergedRange { from: first.source, until: self.identical_from }
         } else {
-            self.differing
+            self.diverged
         }
     }
 
@@ -167,7 +167,7 @@ impl Gaps {
     }
 
     /// Called instead if the target denies reading. Returns whether copying may go on: not while only its start is missing.
-    pub(super) fn found_nothing(&mut self, mark: Mark) -> bool {
+    pub(super) fn found_nothing(&mut self, mark: OffsetSync) -> bool {
         (self.end, self.goal, self.fills, self.preparation) = (mark.target, mark.source, false, None);
         mark.sequence > 0 || mark.target >= mark.source
     }
@@ -183,7 +183,7 @@ impl Gaps {
 
     /// Called when the target has acknowledged a batch. `in_flight` more records were sent.
     pub(super) fn acknowledged(&mut self, batch: &Acknowledged, in_flight: u64, now: Now) {
-        let Mark { source, target, .. } = batch.mark;
+        let OffsetSync { source, target, .. } = batch.mark;
         self.marker_producer.on_written(batch.timestamp_ms, now);
         self.end = target + in_flight.cast_signed();
         if source != target && !bug::is(Bug::UncheckedOffsets) {
@@ -207,7 +207,7 @@ impl Gaps {
             // The first deletion removes nothing. The start stays, so an earlier owner's fillers have the same numbers as ours.
             let before = if deletes { end } else { start };
             self.open = Some((id, Step::Delete { before }));
-            return Some(Action::Adjust(Adjustment::Delete { before }));
+            return Some(Action::Adjust(LogOperation::Delete { before }));
         }
         if goal <= self.end {
             return None;
@@ -311,7 +311,7 @@ impl Gaps {
             (Step::Markers(offsets), ClusterDenied) => {
                 let why = format!("the gap at offset {} cannot be filled: {error}; {GRANT}", offsets.start);
                 let waited = now.instant - *self.denied_since.get_or_insert(now.instant);
-                if waited >= DENIED_MAX || self.differing.until > offsets.start {
+                if waited >= DENIED_MAX || self.diverged.until > offsets.start {
                     return self.give_up(format!("{why}, then pause and resume the topic"));
                 }
                 return Outcome::Denied(format!(
@@ -332,8 +332,8 @@ impl Gaps {
     }
 
     /// Called when the source has shown that the records up to its offset `source` end at `target`.
-    pub(super) fn compared(&mut self, from: Mark, source: i64, target: i64) {
-        if source != target && self.differing.until <= from.source {
+    pub(super) fn compared(&mut self, from: OffsetSync, source: i64, target: i64) {
+        if source != target && self.diverged.until <= from.source {
             self.differ(from.source.min(from.target)..target);
         }
         if source != target {
@@ -342,7 +342,7 @@ impl Gaps {
     }
 
     pub(super) fn differ(&mut self, offsets: Range<i64>) {
-        self.differing = self.differing.with(offsets);
+        self.diverged = self.diverged.with(offsets);
     }
 
     /// Gives up the open step. A later answer is ignored.
@@ -366,7 +366,7 @@ impl Gaps {
     /// How many offsets are missing before the next record, if that is the first one or takes more than one step.
     pub(super) fn to_fill(&self) -> u64 {
         let missing = u64::try_from(self.goal - self.end).unwrap_or(0);
-        match self.is_preparing() || self.end < self.start && self.differing.is_empty() {
+        match self.is_preparing() || self.end < self.start && self.diverged.is_empty() {
             true => missing.max(1),
             false if self.fills && missing > MARKERS_MAX.unsigned_abs() => missing,
             false => 0,

@@ -11,7 +11,7 @@ use std::time::Duration;
 use common::ids::TopicName;
 use common::reason::Side;
 use kafka::client::batches::{BatchClient, Event as Answer};
-use kafka::client::record::Slot;
+use kafka::client::record::PartitionIndex;
 use tokio::time::Instant;
 
 use super::memory::Memory;
@@ -40,7 +40,7 @@ pub struct BatchLane<C> {
     topics_with_sequences: BTreeSet<TopicName>,
     /// What the last poll has returned. It is handled in the next turn, because the process may have been suspended in the poll.
     answers: Vec<Answer>,
-    timers: BTreeSet<(Instant, Slot)>,
+    timers: BTreeSet<(Instant, PartitionIndex)>,
 }
 
 impl<C: BatchClient> BatchLane<C> {
@@ -64,12 +64,12 @@ impl<C: BatchClient> BatchLane<C> {
         self.partitions.iter().map(|(_, partition)| partition.usage(now).bytes).sum()
     }
 
-    fn apply(&mut self, slot: Slot, event: Event, now: Now) {
+    fn apply(&mut self, slot: PartitionIndex, event: Event, now: Now) {
         self.apply_in_turn(slot, event, None, now);
     }
 
     /// Gives an event to a partition, and sends its requests. `turn` is set if it has waited for its turn.
-    fn apply_in_turn(&mut self, slot: Slot, event: Event, turn: Option<Gate>, now: Now) {
+    fn apply_in_turn(&mut self, slot: PartitionIndex, event: Event, turn: Option<Gate>, now: Now) {
         // The partition may have been released since.
         let Some(partition) = self.partitions.get_mut(slot) else { return };
         let before = partition.usage(now);
@@ -101,7 +101,9 @@ impl<C: BatchClient> BatchLane<C> {
                 Request::FetchAtRate(id, from, rate) => {
                     self.client.fetch_at_rate(id, partition.at(Side::Source), from, rate)
                 }
-                Request::Adjust(id, adjustment) => self.client.adjust(id, partition.at(Side::Target), adjustment),
+                Request::Adjust(id, operation) => {
+                    self.client.send_log_operation(id, partition.at(Side::Target), operation)
+                }
                 Request::Cancel(id) => self.client.cancel(id),
             }
         }
@@ -112,7 +114,7 @@ impl<C: BatchClient> BatchLane<C> {
     /// Takes memory from stalled partitions, so that the others can be read.
     fn make_room(&mut self, now: Now) {
         let stalled = self.partitions.iter().filter(|(_, partition)| self.memory.is_stalled(partition.usage(now)));
-        let stalled: Vec<Slot> = stalled.map(|(slot, _)| slot).collect();
+        let stalled: Vec<PartitionIndex> = stalled.map(|(slot, _)| slot).collect();
         stalled.iter().for_each(|slot| self.apply(*slot, Event::Pause, now));
         if self.memory.is_exceeded() {
             stalled.iter().for_each(|slot| self.apply(*slot, Event::Evict, now));
@@ -133,11 +135,11 @@ impl<C: BatchClient + 'static> Lane for BatchLane<C> {
         self.topics_with_sequences.clear();
     }
 
-    fn handle(&mut self, slot: Slot, event: ClaimEvent, now: Now) {
+    fn handle(&mut self, slot: PartitionIndex, event: ClaimEvent, now: Now) {
         self.apply(slot, Event::Claim(event), now);
     }
 
-    fn copy(&mut self, now: Now, patience: Duration) -> Turn {
+    fn copy(&mut self, now: Now, timeout: Duration) -> Turn {
         let mut answers = std::mem::take(&mut self.answers);
         for answer in answers.drain(..) {
             self.apply(Requests::slot_of(answer.request_id()), Event::Client(answer), now);
@@ -161,22 +163,22 @@ impl<C: BatchClient + 'static> Lane for BatchLane<C> {
 
         let next_timer = self.timers.first().map_or(WAIT_IDLE, |(at, _)| *at - now.instant);
         let longest = self.partitions.wait_max(now).min(next_timer).min(self.turns.wait_max());
-        let mut wait = patience.min(longest);
+        let mut wait = timeout.min(longest);
         answers.extend(std::iter::from_fn(|| self.client.poll(std::mem::take(&mut wait))));
         self.answers = answers;
         Turn::Next(if self.answers.is_empty() { longest } else { WAIT_BUSY })
     }
 
-    fn fetched_end(&self, slot: Slot, now: Now) -> Option<End> {
+    fn fetched_end(&self, slot: PartitionIndex, now: Now) -> Option<End> {
         let (request_id, offset) = self.partitions[slot].awaited_records()?;
         let as_of = self.client.at_end_as_of(request_id, now.instant.into_std())?;
         Some(End::new(offset, offset, None, Instant::from_std(as_of), now.wall_ms))
     }
 
-    fn delays(&self, slot: Slot, now: Now) -> Delays {
+    fn delays(&self, slot: PartitionIndex, now: Now) -> Delays {
         let (partition, client) = (&self.partitions[slot], &self.client);
         let delay_at = |side| client.delay(partition.open_fetch(side)?);
-        let target_trouble = delay_at(Side::Target).map(|(_, why)| why).or(client.trouble(Side::Target));
+        let target_trouble = delay_at(Side::Target).map(|(_, why)| why).or(client.last_error(Side::Target));
         Delays {
             source: delay_at(Side::Source).map(|(since, why)| (Instant::from_std(since), why.to_owned())),
             target: partition.outage(target_trouble, now),

@@ -7,9 +7,9 @@
 use std::ops::Range;
 use std::time::Duration;
 
-use common::trail::computed;
-use kafka::batch::Number;
-use kafka::client::batches::Adjustment;
+use common::offset_syncs::computed;
+use kafka::batch::ProducerSequence;
+use kafka::client::batches::LogOperation;
 use kafka::error::ErrorKind;
 use tokio::time::Instant;
 
@@ -27,7 +27,7 @@ const FENCED_MAX: u32 = 2;
 pub(super) struct Owner<'a> {
     pub assignment: &'a Assignment,
     /// The producer id and sequence of the next record.
-    pub next: Number,
+    pub next: ProducerSequence,
     pub is_compacted: bool,
     /// `producer.id.expiration.ms` of the target.
     pub producer_expiry: Duration,
@@ -49,7 +49,7 @@ pub(super) struct MarkerProducer {
 
 impl MarkerProducer {
     /// The request for these offsets. `None` if the records must get the successor of their producer id first.
-    pub(super) fn request(&mut self, offsets: Range<i64>, owner: Owner<'_>, now: Now) -> Option<Adjustment> {
+    pub(super) fn request(&mut self, offsets: Range<i64>, owner: Owner<'_>, now: Now) -> Option<LogOperation> {
         // The target has a marker that was meant for a later offset, or the coordinator epoch has wrapped.
         let is_fenced = self.fenced_count >= FENCED_MAX && self.fenced_offset == offsets.start;
         if is_fenced {
@@ -63,7 +63,7 @@ impl MarkerProducer {
         if is_fenced || (owner.next.sequence > 0 && self.may_have_expired(owner.producer_expiry, now)) {
             return None;
         }
-        Some(Adjustment::Markers { producer: owner.next.producer, producer_epoch: 0, offsets })
+        Some(LogOperation::Markers { producer: owner.next.producer, producer_epoch: 0, offsets })
     }
 
     pub(super) fn on_searched(&mut self, last_timestamp_ms: Option<i64>) {
@@ -93,7 +93,7 @@ impl MarkerProducer {
     }
 
     /// The producer epoch grows with each grant and each failure, so the broker refuses the rest of an earlier request.
-    fn with_own_id(&self, offsets: Range<i64>, owner: Owner<'_>) -> Adjustment {
+    fn with_own_id(&self, offsets: Range<i64>, owner: Owner<'_>) -> LogOperation {
         const GRANT_BITS: u32 = 9;
         const FAILURE_BITS: u32 = i16::BITS - 1 - GRANT_BITS;
         let Assignment { route, grant } = owner.assignment;
@@ -105,6 +105,6 @@ impl MarkerProducer {
         }
         let grants = (grant.epoch.0 % (1 << GRANT_BITS)) as i16;
         let failures = i16::from(self.failures.min((1 << FAILURE_BITS) - 1));
-        Adjustment::Markers { producer: computed(&name), producer_epoch: grants << FAILURE_BITS | failures, offsets }
+        LogOperation::Markers { producer: computed(&name), producer_epoch: grants << FAILURE_BITS | failures, offsets }
     }
 }

@@ -1,6 +1,6 @@
 //! Tests identical offsets on clusters in memory.
 
-use common::identity::StoredOffset;
+use common::identity::CommittedOffset;
 use common::route_options::Offsets;
 use kafka::fake::Faults;
 
@@ -27,9 +27,11 @@ fn write_round(world: &BatchWorld, round: u32) {
 
 /// The first offset that is reported as different, when everything is copied.
 fn finish(world: &mut BatchWorld) -> Option<i64> {
-    world.run_until("everything is copied", |world| world.is_copied(0) && world.statuses()[0].progress.trail.is_some());
-    let differing = world.statuses().remove(0).progress.trail.unwrap().differing.unwrap();
-    (!differing.is_empty()).then_some(differing.from)
+    world.run_until("everything is copied", |world| {
+        world.is_copied(0) && world.statuses()[0].progress.offset_syncs.is_some()
+    });
+    let diverged = world.statuses().remove(0).progress.offset_syncs.unwrap().diverged.unwrap();
+    (!diverged.is_empty()).then_some(diverged.from)
 }
 
 /// The source offsets of the records that the target does not have at the same offset.
@@ -133,7 +135,7 @@ fn a_foreign_record_is_reported_and_the_next_gap_restores_the_offsets() {
 #[test]
 fn without_the_permission_for_markers_records_wait_and_then_get_other_offsets() {
     let mut world = world(0);
-    world.target.set_adjustments_denied(true);
+    world.target.set_log_operations_denied(true);
     write_round(&world, 0);
     world.start(1);
     world.run_until("it waits", |world| world.held(0).is_some_and(|reason| reason.to_string().contains("grant Alter")));
@@ -144,14 +146,14 @@ fn without_the_permission_for_markers_records_wait_and_then_get_other_offsets() 
 #[test]
 fn without_the_permission_to_delete_nothing_is_written() {
     let mut world = world(500);
-    world.target.set_adjustments_denied(true);
+    world.target.set_log_operations_denied(true);
     write_round(&world, 0);
     world.start(1);
     world.run_for(5 * MINUTE);
     world
         .run_until("it waits", |world| world.held(0).is_some_and(|reason| reason.to_string().contains("grant Delete")));
     assert_eq!(world.target.end("t", 0).0, 0);
-    world.target.set_adjustments_denied(false);
+    world.target.set_log_operations_denied(false);
     assert_identical(&mut world);
 }
 
@@ -261,8 +263,8 @@ fn event(world: &mut BatchWorld) -> String {
 
 fn is_identical_at(world: &BatchWorld, offset: i64) -> bool {
     let committed = world.source.group_offset(GROUP, "t", 0).unwrap();
-    let trail = StoredOffset::parse(committed.next_offset, None, &committed.metadata).trail.unwrap();
-    trail.is_identical_at(offset, committed.next_offset.0)
+    let offset_syncs = CommittedOffset::parse(committed.next_offset, None, &committed.metadata).offset_syncs.unwrap();
+    offset_syncs.is_identical_at(offset, committed.next_offset.0)
 }
 
 #[test]

@@ -26,12 +26,12 @@ use common::assignment::Progress;
 use common::backoff::Backoff;
 use common::bug::{self, Bug};
 use common::ids::{RouteName, TopicName, TopicPartition};
+use common::offset_syncs::OffsetSyncs;
 use common::offsets::{NextOffset, Position, StartPosition};
 use common::reason::{Reason, Side};
-use common::trail::Trail;
-use kafka::batch::{Codec, Marker, Provenance, Stamped};
-use kafka::client::batches::{Adjustment, Event as Answer, FetchPosition, Fetched, RequestId, Written};
-use kafka::client::record::Slot;
+use kafka::batch::{Codec, Provenance, ProvenanceHeader, SequencedBatch};
+use kafka::client::batches::{Event as Answer, FetchPosition, Fetched, LogOperation, RequestId, Written};
+use kafka::client::record::PartitionIndex;
 use kafka::error::{Error, ErrorKind};
 use tokio::time::Instant;
 use tracing::Level;
@@ -68,7 +68,7 @@ pub struct Partition {
     source: TopicPartition,
     target: TopicPartition,
     /// Set if records get a provenance header.
-    marker: Option<Marker>,
+    marker: Option<ProvenanceHeader>,
     stage: Stage,
     /// The target has acknowledged all records below it.
     floor: Position,
@@ -135,14 +135,14 @@ pub(super) enum Event {
 pub(super) enum Request {
     Fetch(RequestId, Side, FetchPosition),
     FetchAtRate(RequestId, FetchPosition, u64),
-    Write(RequestId, Stamped),
-    Adjust(RequestId, Adjustment),
+    Write(RequestId, SequencedBatch),
+    Adjust(RequestId, LogOperation),
     Cancel(RequestId),
 }
 
 /// The circumstances of an event, and where its requests go.
 pub(super) struct Context<'a> {
-    pub slot: Slot,
+    pub slot: PartitionIndex,
     pub now: Now,
     pub room: Room,
     pub is_target_far: bool,
@@ -162,8 +162,8 @@ pub(super) struct Requests {
 }
 
 impl Requests {
-    pub(super) fn slot_of(id: RequestId) -> Slot {
-        Slot(id.0 as u16)
+    pub(super) fn slot_of(id: RequestId) -> PartitionIndex {
+        PartitionIndex(id.0 as u16)
     }
 
     pub(super) fn drain(&mut self) -> impl Iterator<Item = Request> {
@@ -244,12 +244,12 @@ impl Partition {
             Event::Client(Answer::Written { request_id, outcome }) => self.written(request_id, outcome, cx),
             Event::Claim(event) => {
                 if let Some(start) = self.claim.handle(event, self.state(), cx.now) {
-                    let trail = start.trail.expect("a claim for whole batches finds or begins a trail");
-                    (self.floor, self.recovery) = (start.position, Recovery::new(trail));
-                    self.gaps = Gaps::new(&trail, cx.now);
+                    let offset_syncs = start.offset_syncs.expect("a claim for whole batches finds or begins a trail");
+                    (self.floor, self.recovery) = (start.position, Recovery::new(offset_syncs));
+                    self.gaps = Gaps::new(&offset_syncs, cx.now);
                     self.writer.size.keeps_gaps = self.gaps.is_some();
                     self.begin_comparison(false);
-                    if trail.hides_sequences {
+                    if offset_syncs.hides_sequences {
                         self.set_sequences(Sequences::Hidden, cx.now);
                     }
                 }
@@ -372,14 +372,14 @@ impl Partition {
 }
 
 fn at_target(offset: i64) -> FetchPosition {
-    FetchPosition { offset, leader_epoch: None, or_end: true }
+    FetchPosition { offset, leader_epoch: None, returns_at_end: true }
 }
 
 /// Searching.
 impl Partition {
     fn start_search(&mut self, cx: &mut Context<'_>) {
         let (search, next) = match &self.gaps {
-            Some(gaps) => self.recovery.search_with_offsets(gaps.differing, self.claim.limits().compacted),
+            Some(gaps) => self.recovery.search_with_offsets(gaps.diverged, self.claim.limits().compacted),
             None => self.recovery.search(),
         };
         let search = search.with_hidden_sequences(self.hides_sequences());
@@ -398,7 +398,7 @@ impl Partition {
             Ok(Step::Again) => self.target_was_empty(now),
             Ok(Step::Done(found)) => self.found(found, now),
             Err(error) if error.kind == ErrorKind::TopicDenied => {
-                let newest = self.recovery.trail().newest();
+                let newest = self.recovery.offset_syncs().newest();
                 if self.gaps.as_mut().is_some_and(|gaps| !gaps.found_nothing(newest)) {
                     let text = "identical offsets need Read on the target topic; grant it, or set --offsets translated";
                     return self.claim.hold(Reason::Waiting { text: text.to_owned() }, None, self.state(), now);
@@ -475,7 +475,7 @@ impl Partition {
             Ok(fetched) => fetched,
             Err(error) => return self.stage = Stage::Finishing(Obstacle::Source(error)),
         };
-        let (next, start, end) = (reader.position.next_offset.0, fetched.start, fetched.end);
+        let (next, start, end) = (reader.position.next_offset.0, fetched.log_start_offset, fetched.last_stable_offset);
         self.source_end = Some(end);
         if self.recovery.were_copied(next..start) {
             return self.source_deleted(next..start, now);
@@ -493,10 +493,10 @@ impl Partition {
         if fetched.batches.is_empty() {
             self.retry_at = Some(now.instant + BACKOFF.first);
         }
-        let fills_gaps = !reader.is_skipping() && self.gaps.as_ref().is_some_and(|gaps| gaps.differing.until <= next);
+        let fills_gaps = !reader.is_skipping() && self.gaps.as_ref().is_some_and(|gaps| gaps.diverged.until <= next);
         if let Some(limit) = self.claim.limits().retention_bytes.filter(|_| fills_gaps) {
             // The target of a reverse route has the earlier records from the start.
-            let has_copies = self.writer.number().sequence > 0 || self.recovery.trail().first().target > 0;
+            let has_copies = self.writer.number().sequence > 0 || self.recovery.offset_syncs().first().target > 0;
             self.retention.is_compacted = self.claim.limits().compacted;
             if let Err(reason) = self.retention.admit(&fetched, next, has_copies, limit) {
                 return self.claim.hold(reason, None, self.state(), now);
@@ -512,7 +512,10 @@ impl Partition {
     }
 
     fn source_lacks(&mut self, next: i64, fetched: &Fetched) {
-        let text = format!("{} has offsets {} to {}, not {next}", self.source, fetched.start, fetched.end);
+        let text = format!(
+            "{} has offsets {} to {}, not {next}",
+            self.source, fetched.log_start_offset, fetched.last_stable_offset
+        );
         self.stage = Stage::Finishing(Obstacle::Source(Error::new(ErrorKind::OffsetOutOfRange, text)));
     }
 
@@ -535,10 +538,10 @@ impl Partition {
     fn enqueue(&mut self, Read { skipped_to, pieces, error, .. }: Read, mut from: NextOffset, now: Now) {
         if let Some(position) = skipped_to {
             from = position.next_offset;
-            let before = self.recovery.trail().newest();
+            let before = self.recovery.offset_syncs().newest();
             self.recovery.skipped_to(from.0, self.writer.number());
             if let Some(gaps) = &mut self.gaps {
-                gaps.compared(before, from.0, self.recovery.trail().newest().target);
+                gaps.compared(before, from.0, self.recovery.offset_syncs().newest().target);
             }
             self.continue_at(position, now);
         }
@@ -699,7 +702,7 @@ impl Partition {
         };
         match goal.and_then(|goal| gaps.next(goal, id, owner, cx.now)) {
             Some(Action::Write(fillers)) => cx.send(Request::Write(id, fillers)),
-            Some(Action::Adjust(adjustment)) => cx.send(Request::Adjust(id, adjustment)),
+            Some(Action::Adjust(operation)) => cx.send(Request::Adjust(id, operation)),
             Some(Action::ChangeProducer) => {
                 let successor = self.writer.succeed();
                 self.recovery.succeeded_by(successor);
@@ -754,13 +757,13 @@ impl Partition {
     }
 
     fn differs_from(&self) -> Option<i64> {
-        self.gaps.as_ref().filter(|gaps| !gaps.differing.is_empty()).map(|gaps| gaps.differing.from)
+        self.gaps.as_ref().filter(|gaps| !gaps.diverged.is_empty()).map(|gaps| gaps.diverged.from)
     }
 
-    fn with_findings(&self, mut trail: Trail) -> Trail {
-        trail.differing = self.gaps.as_ref().map(|gaps| gaps.differing_for(trail.first()));
-        trail.hides_sequences = self.hides_sequences();
-        trail
+    fn with_findings(&self, mut offset_syncs: OffsetSyncs) -> OffsetSyncs {
+        offset_syncs.diverged = self.gaps.as_ref().map(|gaps| gaps.differing_for(offset_syncs.first()));
+        offset_syncs.hides_sequences = self.hides_sequences();
+        offset_syncs
     }
 }
 
@@ -775,7 +778,7 @@ impl Partition {
             let text = "delivery is at-least-once: the target does not return the producer ids and sequences of \
                         batches, so records can arrive twice after a failure";
             self.claim.report.log_shared(Level::WARN, text, None);
-            self.claim.trail_changed(now);
+            self.claim.offset_syncs_changed(now);
         }
         self.sequence_check.result = result;
     }
@@ -882,19 +885,19 @@ impl crate::lane::Partition for Partition {
         self.state()
     }
 
-    fn trail(&mut self) -> Option<Trail> {
-        let trail = self.claim.is_claimed().then(|| self.recovery.keep_trail())?;
-        Some(self.with_findings(trail))
+    fn offset_syncs(&mut self) -> Option<OffsetSyncs> {
+        let offset_syncs = self.claim.is_claimed().then(|| self.recovery.keep_offset_syncs())?;
+        Some(self.with_findings(offset_syncs))
     }
 
     fn describe(&self, progress: &mut Progress) {
-        progress.trail = self.claim.is_claimed().then(|| self.with_findings(self.recovery.trail()));
+        progress.offset_syncs = self.claim.is_claimed().then(|| self.with_findings(self.recovery.offset_syncs()));
         progress.offsets_to_fill = self.gaps.as_ref().map_or(0, Gaps::to_fill);
-        let (Some(prefix), Some(trail)) = (&self.prefix, &mut progress.trail) else { return };
+        let (Some(prefix), Some(offset_syncs)) = (&self.prefix, &mut progress.offset_syncs) else { return };
         let unconfirmed = prefix.unconfirmed();
         if prefix.is_ahead() {
             // This is not committed, because the source can still get the same records.
-            trail.differing = trail.differing.map(|differing| differing.with(unconfirmed));
+            offset_syncs.diverged = offset_syncs.diverged.map(|diverged| diverged.with(unconfirmed));
         } else {
             progress.offsets_to_fill = unconfirmed.end.abs_diff(unconfirmed.start);
         }

@@ -7,14 +7,14 @@
 use std::ops::Range;
 
 use bytes::Bytes;
-use common::trail::{Differing, Mark, Trail};
+use common::offset_syncs::{DivergedRange, OffsetSync, OffsetSyncs};
 use kafka::batch::{Batch, Header};
 
 #[derive(Clone, Debug)]
 pub(super) struct Placement {
     /// Whether compaction removes records on both sides, so that they cannot be compared.
     pub is_compacted: bool,
-    differing: Differing,
+    diverged: DivergedRange,
     /// Before the first record: where the target starts, and where the fillers there end.
     fillers: Option<Range<i64>>,
     /// Whether the batch at their end is still to be seen.
@@ -49,12 +49,12 @@ pub(super) struct Placed {
 }
 
 impl Placement {
-    pub(super) fn new(trail: &Trail, differing: Differing, is_compacted: bool) -> Self {
-        let (first, newest) = (trail.first(), trail.newest());
+    pub(super) fn new(offset_syncs: &OffsetSyncs, diverged: DivergedRange, is_compacted: bool) -> Self {
+        let (first, newest) = (offset_syncs.first(), offset_syncs.newest());
         let reads_fillers = newest.sequence == 0 && first.target < first.source;
         Self {
             is_compacted,
-            differing,
+            diverged,
             fillers: None,
             reads_fillers,
             reached: 0,
@@ -95,9 +95,9 @@ impl Placement {
     }
 
     /// Starts at a mark.
-    pub(super) fn begin(&mut self, Mark { source, target, .. }: Mark) {
+    pub(super) fn begin(&mut self, OffsetSync { source, target, .. }: OffsetSync) {
         (self.reached, self.markers, self.marked, self.foreign) = (target, 0, target, None);
-        self.is_displaced = target > source || self.differing.until > source;
+        self.is_displaced = target > source || self.diverged.until > source;
         self.is_unproven = false;
         self.has_others = false;
         self.last_own = None;
@@ -144,7 +144,7 @@ impl Placement {
     }
 
     /// The result for a search from `mark` on, in which our last record has ended at `own_end`. `first` is where counting started.
-    pub(super) fn placed(&self, first: Mark, mark: Mark, own_end: i64) -> Placed {
+    pub(super) fn placed(&self, first: OffsetSync, mark: OffsetSync, own_end: i64) -> Placed {
         let beyond = (self.is_displaced && own_end > mark.target).then_some(self.reached..own_end);
         // Another tool or route has copied them, and has not reached the offset of the source.
         let has_earlier = self.fillers.as_ref().is_some_and(|fillers| fillers.end < first.target);

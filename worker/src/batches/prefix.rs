@@ -94,7 +94,7 @@ impl Prefix {
 
     pub(super) fn position(&self) -> FetchPosition {
         let waits = self.is_ahead && self.side() == Side::Source;
-        FetchPosition { offset: self.rest.start, leader_epoch: None, or_end: !waits }
+        FetchPosition { offset: self.rest.start, leader_epoch: None, returns_at_end: !waits }
     }
 
     /// The offsets of the target that are not known to be equal.
@@ -113,7 +113,7 @@ impl Prefix {
 
     pub(super) fn on_fetched(&mut self, fetched: Fetched) -> Step {
         let before = (self.rest.start, self.window_end);
-        let source_end = (self.side() == Side::Source).then_some(fetched.end);
+        let source_end = (self.side() == Side::Source).then_some(fetched.last_stable_offset);
         let result = match self.side() {
             Side::Source => self.on_source(fetched),
             Side::Target => self.on_target(fetched),
@@ -130,10 +130,10 @@ impl Prefix {
     }
 
     fn on_target(&mut self, mut fetched: Fetched) -> Result<(), Mismatch> {
-        self.rest.end = self.rest.end.min(fetched.end);
-        if self.rest.start < fetched.start {
-            self.deleted_until = Some(fetched.start);
-            self.skip_to(fetched.start);
+        self.rest.end = self.rest.end.min(fetched.last_stable_offset);
+        if self.rest.start < fetched.log_start_offset {
+            self.deleted_until = Some(fetched.log_start_offset);
+            self.skip_to(fetched.log_start_offset);
             return Ok(());
         }
         let mut wanted = self.rest.clone();
@@ -165,8 +165,8 @@ impl Prefix {
     }
 
     fn on_source(&mut self, mut fetched: Fetched) -> Result<(), Mismatch> {
-        if self.rest.start < fetched.start {
-            self.skip_to(fetched.start);
+        if self.rest.start < fetched.log_start_offset {
+            self.skip_to(fetched.log_start_offset);
             return Ok(());
         }
         let mut transactions = Transactions::new(fetched.aborted);
@@ -179,7 +179,7 @@ impl Prefix {
             }
             self.pass_gap(batch.header.next_offset().min(self.window_end))?;
         }
-        self.is_ahead = self.equal_until == fetched.end;
+        self.is_ahead = self.equal_until == fetched.last_stable_offset;
         Ok(())
     }
 

@@ -13,7 +13,7 @@
 use std::collections::VecDeque;
 use std::ops::Range;
 
-use kafka::batch::{Batch, Stamped};
+use kafka::batch::{Batch, SequencedBatch};
 use kafka::client::batches::{Fetched, RequestId, Written};
 use kafka::error::ErrorKind;
 
@@ -42,7 +42,7 @@ struct Check {
 
 impl ReadBack {
     /// Remembers a batch that is sent.
-    pub(super) fn expect(&mut self, id: RequestId, stamped: &Stamped) {
+    pub(super) fn expect(&mut self, id: RequestId, stamped: &SequencedBatch) {
         let (batch, mut sent) = (stamped.to_batch(), Digest::default());
         let records = batch.header.records;
         sent.add_any_batch(&batch, 0..records.into());
@@ -80,7 +80,7 @@ impl ReadBack {
     /// the partition goes on: the request must be repeated.
     pub(super) fn see(&mut self, id: RequestId, fetched: Fetched) -> Option<Vec<(RequestId, WriteResult)>> {
         let Some((_, from)) = self.request.take_if(|(open, _)| *open == id) else { return Some(Vec::new()) };
-        let Fetched { batches: mut bytes, start, end, .. } = fetched;
+        let Fetched { batches: mut bytes, log_start_offset: start, last_stable_offset: end, .. } = fetched;
         let mut batches = std::iter::from_fn(|| Batch::take(&mut bytes)).peekable();
         if batches.peek().is_none() && (start..end).contains(&from) {
             return None;

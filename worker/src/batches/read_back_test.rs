@@ -1,4 +1,4 @@
-use kafka::batch::{Builder, Codec, Number, RawRecord};
+use kafka::batch::{Builder, Codec, ProducerSequence, RawRecord};
 
 use super::*;
 
@@ -30,14 +30,14 @@ fn undecodable(values: &[u8], offset: i64) -> Batch {
 /// Sends a batch. The target's answer names offset 10, and its answers to reads have these batches.
 fn outcome(sent: &Batch, reads: &[&[Batch]]) -> Option<WriteResult> {
     let mut read_back = ReadBack::default();
-    read_back.expect(WRITE, &sent.stamped(Number { producer: 1, sequence: 0 }));
+    read_back.expect(WRITE, &sent.with_sequence(ProducerSequence { producer: 1, sequence: 0 }));
     assert_eq!(read_back.answered(WRITE, Ok(WRITTEN)), None, "the answer alone confirms nothing");
     let mut answers = Vec::new();
     for batches in reads {
         assert!(read_back.next(READ).is_some());
         assert_eq!(read_back.next(RequestId(3)), None, "one request at a time");
         let bytes: Vec<u8> = batches.iter().flat_map(|batch| batch.bytes().to_vec()).collect();
-        let fetched = Fetched { batches: bytes.into(), end: 20, ..Fetched::default() };
+        let fetched = Fetched { batches: bytes.into(), last_stable_offset: 20, ..Fetched::default() };
         answers.extend(read_back.see(READ, fetched).unwrap_or_default());
     }
     answers.pop().map(|(_, answer)| answer)

@@ -7,7 +7,7 @@ use bytes::{Bytes, BytesMut};
 use common::batch_filter::BatchFilter;
 use common::bug::{self, Bug};
 use common::offsets::{NextOffset, Position};
-use kafka::batch::{Batch, Damaged, Marker, Transactions};
+use kafka::batch::{Batch, Damaged, ProvenanceHeader, Transactions};
 use kafka::client::batches::{FetchPosition, Fetched};
 
 use super::digest::{Comparison, Skip};
@@ -69,11 +69,17 @@ impl Reader {
     /// What to request next.
     pub(super) fn next(&self) -> FetchPosition {
         let Position { next_offset, leader_epoch } = self.position;
-        FetchPosition { offset: next_offset.0, leader_epoch, or_end: self.is_skipping() }
+        FetchPosition { offset: next_offset.0, leader_epoch, returns_at_end: self.is_skipping() }
     }
 
     /// Takes in an answer. `marker` adds a header to records, or leaves them out. With `detaches`, no piece refers to the answer.
-    pub(super) fn read(&mut self, fetched: Fetched, size: Size, marker: Option<&Marker>, detaches: bool) -> Read {
+    pub(super) fn read(
+        &mut self,
+        fetched: Fetched,
+        size: Size,
+        marker: Option<&ProvenanceHeader>,
+        detaches: bool,
+    ) -> Read {
         let Fetched { mut batches, aborted, .. } = fetched;
         if batches.len() < SMALL_BYTES && !detaches {
             batches = Bytes::copy_from_slice(&batches);
@@ -93,7 +99,7 @@ impl Reader {
         batch: Batch,
         transactions: &mut Transactions,
         size: Size,
-        marker: Option<&Marker>,
+        marker: Option<&ProvenanceHeader>,
         read: &mut Read,
     ) -> Result<(), ReadError> {
         let (header, next) = (batch.header, self.position.next_offset.0);
@@ -130,7 +136,7 @@ impl Reader {
         &mut self,
         batch: &Batch,
         size: Size,
-        marker: Option<&Marker>,
+        marker: Option<&ProvenanceHeader>,
         read: &mut Read,
     ) -> Result<(), ReadError> {
         let (mut splitter, mut buffer) =

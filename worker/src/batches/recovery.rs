@@ -7,9 +7,9 @@ use std::ops::Range;
 use std::time::Duration;
 
 use common::bug::{self, Bug};
+use common::offset_syncs::{DivergedRange, OffsetSync, OffsetSyncs};
 use common::offsets::{NextOffset, Position};
-use common::trail::{Differing, Mark, Trail};
-use kafka::batch::Number;
+use kafka::batch::ProducerSequence;
 use kafka::client::batches::Written;
 use tokio::time::Instant;
 use tracing::Level;
@@ -35,7 +35,7 @@ const SOURCE_LACKS_MAX: Duration = Duration::from_secs(10);
 /// The default stands until the partition is claimed.
 #[derive(Debug, Default)]
 pub(super) struct Recovery {
-    trail: Trail,
+    offset_syncs: OffsetSyncs,
     last_search: SearchResult,
     on_repeat: OnRepeat,
     /// Why records are copied again, until that is reported.
@@ -45,11 +45,11 @@ pub(super) struct Recovery {
     /// How often records were repeated since the last acknowledgement.
     repetitions: u32,
     /// How often the target has refused which number since the last acknowledgement. Successors continue the count.
-    refusals: Option<(u32, Number)>,
+    refusals: Option<(u32, ProducerSequence)>,
     /// Whether a batch may wait for its replicas, and the target would not refuse its repetition.
     awaits_replicas: bool,
     /// The number at which the producer id is used up.
-    exhausted: Option<Number>,
+    exhausted: Option<ProducerSequence>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
@@ -79,7 +79,7 @@ enum OnRepeat {
 /// How copying continues.
 pub(super) struct Resume {
     /// The number of the next record.
-    pub number: Number,
+    pub number: ProducerSequence,
     /// Whether that record gets the successor of the producer id instead.
     pub retires: bool,
     pub reader: Reader,
@@ -87,26 +87,26 @@ pub(super) struct Resume {
 
 /// After a stop.
 impl Recovery {
-    pub(super) fn new(trail: Trail) -> Self {
-        Self { trail, ..Self::default() }
+    pub(super) fn new(offset_syncs: OffsetSyncs) -> Self {
+        Self { offset_syncs, ..Self::default() }
     }
 
     /// A new search, and the first offset that it reads.
     pub(super) fn search(&self) -> (Search, i64) {
         let awaits_replicas = self.awaits_replicas || self.refused_number().is_some();
-        Search::new(self.trail, if awaits_replicas { Tail::Await } else { Tail::Ignore })
+        Search::new(self.offset_syncs, if awaits_replicas { Tail::Await } else { Tail::Ignore })
     }
 
     /// The same for a partition with identical offsets.
-    pub(super) fn search_with_offsets(&self, differing: Differing, is_compacted: bool) -> (Search, i64) {
-        Search::with_offsets(self.trail, Placement::new(&self.trail, differing, is_compacted))
+    pub(super) fn search_with_offsets(&self, diverged: DivergedRange, is_compacted: bool) -> (Search, i64) {
+        Search::with_offsets(self.offset_syncs, Placement::new(&self.offset_syncs, diverged, is_compacted))
     }
 
     pub(super) fn found(&mut self, found: Found, floor: Position, report: &mut Report, now: Now) -> Resume {
         let Found { mark, beyond, mut number, end, own_end, digest, is_complete, starts_again, .. } = found;
         let sets_timestamps = digest.has_append_time || self.on_repeat == OnRepeat::ReadBack;
         self.on_repeat = if sets_timestamps { OnRepeat::ReadBack } else { OnRepeat::Search };
-        let newest = self.trail.newest();
+        let newest = self.offset_syncs.newest();
         let lost = newest.sequence.saturating_sub(mark.sequence + beyond);
         self.last_search =
             SearchResult { source: mark.source, target_end: end, own_end, floor: floor.next_offset.0, lost };
@@ -122,14 +122,14 @@ impl Recovery {
         if starts_again {
             return self.repeat("the target does not show which records it has", report);
         }
-        self.trail.go_back_to(mark);
+        self.offset_syncs.go_back_to(mark);
         // With identical offsets, a search can tell a later mark.
         if (mark.sequence, mark.target) > (newest.sequence, newest.target) {
-            self.trail.reach(mark);
+            self.offset_syncs.reach(mark);
         }
         if bug::is(Bug::NewProducer) {
-            self.trail.producer = self.trail.begin_again(floor.next_offset.0, end).producer;
-            number.producer = self.trail.producer;
+            self.offset_syncs.producer = self.offset_syncs.begin_again(floor.next_offset.0, end).producer;
+            number.producer = self.offset_syncs.producer;
         }
         let enough = if is_complete { REFUSALS_MAX } else { REFUSALS_WHILE_BUSY_MAX };
         let is_exhausted = self.exhausted.take() == Some(number);
@@ -156,9 +156,10 @@ impl Recovery {
         let text =
             "the target denies Read on the topic, so records can arrive twice; grant it for exactly-once delivery";
         report.log(Level::WARN, text, None);
-        let Mark { source, target, .. } = self.trail.newest();
+        let OffsetSync { source, target, .. } = self.offset_syncs.newest();
         // An earlier owner may have started here too, with other records. So the producer id must be a new one.
-        self.trail = Trail::begin(&format!("{} {}", self.trail.producer, now.wall_ms), source, target);
+        self.offset_syncs =
+            OffsetSyncs::begin(&format!("{} {}", self.offset_syncs.producer, now.wall_ms), source, target);
         self.last_search =
             SearchResult { source, target_end: target, own_end: target, floor: floor.next_offset.0, lost: 0 };
         self.on_repeat = OnRepeat::Accept;
@@ -179,19 +180,25 @@ impl Recovery {
 
     fn start_again(&mut self, reason: Option<String>) -> Resume {
         let SearchResult { source, target_end, .. } = self.last_search;
-        (self.trail, self.reason, self.lacks_since) = (self.trail.begin_again(source, target_end), reason, None);
+        (self.offset_syncs, self.reason, self.lacks_since) =
+            (self.offset_syncs.begin_again(source, target_end), reason, None);
         let reader = Reader::new(Position::at(NextOffset(source)), None);
-        Resume { number: Number { producer: self.trail.producer, sequence: 0 }, retires: false, reader }
+        Resume {
+            number: ProducerSequence { producer: self.offset_syncs.producer, sequence: 0 },
+            retires: false,
+            reader,
+        }
     }
 
     /// Starts to count at a later source offset. Nothing was written yet, and the target ends at `target`.
     pub(super) fn start_at(&mut self, source: i64, target: i64) {
-        self.trail = self.trail.begin_again(source, target);
+        self.offset_syncs = self.offset_syncs.begin_again(source, target);
     }
 
     /// Forgets the count, because these offsets are compared with the source instead.
     pub(super) fn compare(&mut self, offsets: Range<i64>) {
-        self.trail = Trail::comparing(self.trail.begin_again(offsets.start, offsets.end).producer, offsets);
+        self.offset_syncs =
+            OffsetSyncs::comparing(self.offset_syncs.begin_again(offsets.start, offsets.end).producer, offsets);
     }
 
     pub(super) fn take_reason(&mut self) -> Option<String> {
@@ -228,16 +235,16 @@ impl Recovery {
     }
 
     /// Called when the source has shown all records that the search found. `next` is the number after them.
-    pub(super) fn skipped_to(&mut self, source: i64, next: Number) {
-        self.reach(Mark { source, sequence: next.sequence, target: self.last_search.own_end }, next.producer);
+    pub(super) fn skipped_to(&mut self, source: i64, next: ProducerSequence) {
+        self.reach(OffsetSync { source, sequence: next.sequence, target: self.last_search.own_end }, next.producer);
     }
 
     /// Moves the newest mark past records that were left out, when the target has all others. Otherwise the next owner would read
     /// them again, and copy them if the route's rules have changed.
-    pub(super) fn left_out_until(&mut self, source: i64, next: Number) {
-        let mark = self.trail.newest();
-        if next == (Number { producer: self.trail.producer, sequence: mark.sequence }) {
-            self.trail.reach(Mark { source: mark.source.max(source), ..mark });
+    pub(super) fn left_out_until(&mut self, source: i64, next: ProducerSequence) {
+        let mark = self.offset_syncs.newest();
+        if next == (ProducerSequence { producer: self.offset_syncs.producer, sequence: mark.sequence }) {
+            self.offset_syncs.reach(OffsetSync { source: mark.source.max(source), ..mark });
         }
     }
 }
@@ -251,23 +258,23 @@ impl Recovery {
     /// Whether a successful answer needs a search: the batch was a repeated one, or it lies before acknowledged records, which the
     /// target has then lost.
     pub(super) fn doubts(&self, written: Written) -> bool {
-        let newest = self.trail.newest();
+        let newest = self.offset_syncs.newest();
         written.is_repeated && self.on_repeat == OnRepeat::Search
             || newest.sequence > 0 && written.offset < newest.target
     }
 
-    pub(super) fn acknowledged(&mut self, mark: Mark, producer: i64) {
+    pub(super) fn acknowledged(&mut self, mark: OffsetSync, producer: i64) {
         self.reach(mark, producer);
         (self.repetitions, self.refusals, self.awaits_replicas) = (0, None, false);
     }
 
     /// Moves the newest mark past a gap, or a part of one. Otherwise each search would read its markers again.
     pub(super) fn filled_until(&mut self, target: i64) {
-        let mark = self.trail.newest();
-        self.acknowledged(Mark { source: mark.source.max(target), target, ..mark }, self.trail.producer);
+        let mark = self.offset_syncs.newest();
+        self.acknowledged(OffsetSync { source: mark.source.max(target), target, ..mark }, self.offset_syncs.producer);
     }
 
-    pub(super) fn refused(&mut self, number: Number) {
+    pub(super) fn refused(&mut self, number: ProducerSequence) {
         let earlier = self.refusals.filter(|(_, refused)| *refused == number || number.sequence == 0);
         self.refusals = Some((earlier.map_or(1, |(count, _)| count.saturating_add(1)), number));
     }
@@ -276,32 +283,32 @@ impl Recovery {
         self.awaits_replicas = true;
     }
 
-    pub(super) fn exhausted(&mut self, number: Number) {
+    pub(super) fn exhausted(&mut self, number: ProducerSequence) {
         self.exhausted = Some(number);
     }
 
     pub(super) fn succeeded_by(&mut self, producer: i64) {
-        match self.trail.newest() {
+        match self.offset_syncs.newest() {
             // The first mark tells what the target had before it was filled.
-            Mark { sequence: 0, .. } => self.trail.producer = producer,
-            newest => self.trail = Trail::at(producer, Mark { sequence: 0, ..newest }),
+            OffsetSync { sequence: 0, .. } => self.offset_syncs.producer = producer,
+            newest => self.offset_syncs = OffsetSyncs::at(producer, OffsetSync { sequence: 0, ..newest }),
         }
     }
 
-    pub(super) fn trail(&self) -> Trail {
-        self.trail
+    pub(super) fn offset_syncs(&self) -> OffsetSyncs {
+        self.offset_syncs
     }
 
     /// The trail to store. Call this about once a second.
-    pub(super) fn keep_trail(&mut self) -> Trail {
-        self.trail.keep();
-        self.trail
+    pub(super) fn keep_offset_syncs(&mut self) -> OffsetSyncs {
+        self.offset_syncs.keep();
+        self.offset_syncs
     }
 
     /// What an operator can do about an outage, as the end of a sentence.
     pub(super) fn remedy(&self) -> &'static str {
         match self.refused_number() {
-            Some(Number { sequence: 0, .. }) => {
+            Some(ProducerSequence { sequence: 0, .. }) => {
                 "; it refuses even new producer ids that its brokers did not allocate; copy with --engine records"
             }
             _ => "",
@@ -309,15 +316,15 @@ impl Recovery {
     }
 
     /// Moves the newest mark. `producer` has written the records before it, and can be a successor of the trail's.
-    fn reach(&mut self, mark: Mark, producer: i64) {
-        match self.trail.producer == producer {
-            true => self.trail.reach(mark),
-            false => self.trail = Trail::at(producer, mark),
+    fn reach(&mut self, mark: OffsetSync, producer: i64) {
+        match self.offset_syncs.producer == producer {
+            true => self.offset_syncs.reach(mark),
+            false => self.offset_syncs = OffsetSyncs::at(producer, mark),
         }
     }
 
     /// The number that the target refuses repeatedly, if there is one.
-    fn refused_number(&self) -> Option<Number> {
+    fn refused_number(&self) -> Option<ProducerSequence> {
         self.refusals.filter(|(count, _)| *count >= REFUSALS_MAX).map(|(_, number)| number)
     }
 }

@@ -29,11 +29,12 @@ impl RetentionGuard {
         has_copies: bool,
         retention_bytes: u64,
     ) -> Result<(), Reason> {
-        let is_outdated = fetched.start > self.start_offset || offset > self.next_offset;
+        let is_outdated = fetched.log_start_offset > self.start_offset || offset > self.next_offset;
         // Records alone have filled the target, so the earlier ones are gone anyway.
         let is_full = self.footprint.bytes() > retention_bytes && self.footprint.retention_bytes_min() == 0;
         if is_outdated || is_full {
-            let footprint = Footprint { has_record: has_copies && fetched.start < offset, ..Footprint::default() };
+            let footprint =
+                Footprint { has_record: has_copies && fetched.log_start_offset < offset, ..Footprint::default() };
             *self = Self { start_offset: offset, next_offset: offset, footprint, ..*self };
         }
         let mut footprint = self.footprint;
@@ -54,7 +55,7 @@ impl RetentionGuard {
         }
         self.footprint = footprint;
         self.next_offset = next_offset;
-        self.was_at_end |= next_offset >= fetched.end;
+        self.was_at_end |= next_offset >= fetched.last_stable_offset;
         Ok(())
     }
 }
@@ -69,7 +70,11 @@ mod tests {
     fn record_at(offset: i64, start: i64) -> Fetched {
         let mut builder = Builder::new(Codec::None);
         builder.push(&RawRecord { offset, timestamp_ms: 0, body: &[0, 1, 0] });
-        Fetched { batches: builder.finish(offset, 0).unwrap().bytes().clone(), start, ..Fetched::default() }
+        Fetched {
+            batches: builder.finish(offset, 0).unwrap().bytes().clone(),
+            log_start_offset: start,
+            ..Fetched::default()
+        }
     }
 
     #[test]

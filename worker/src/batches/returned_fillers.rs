@@ -80,9 +80,9 @@ impl ReturnedFillers {
     pub(super) fn on_fetched(&mut self, fetched: Option<Fetched>, now: Now) {
         self.request = None;
         let Some(mut fetched) = fetched else { return };
-        if fetched.start >= self.start {
+        if fetched.log_start_offset >= self.start {
             // A later start shows that the fill was long ago.
-            self.checks_left = if fetched.start == self.start { self.checks_left - 1 } else { 0 };
+            self.checks_left = if fetched.log_start_offset == self.start { self.checks_left - 1 } else { 0 };
             self.step = Step::ReadStart;
         } else if self.step == Step::ReadStart {
             self.step = Step::ReadLastBatch;

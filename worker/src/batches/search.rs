@@ -12,8 +12,8 @@ use std::ops::Range;
 
 use bytes::Bytes;
 use common::bug::{self, Bug};
-use common::trail::{Mark, Trail, is_computed, is_successor};
-use kafka::batch::{Batch, Header, Number};
+use common::offset_syncs::{OffsetSync, OffsetSyncs, is_computed, is_successor};
+use kafka::batch::{Batch, Header, ProducerSequence};
 use kafka::client::batches::Fetched;
 
 use super::digest::Digest;
@@ -25,8 +25,8 @@ const AWAITS_MAX: u32 = 10;
 /// What is known so far.
 #[derive(Clone, Debug)]
 pub(super) struct Search {
-    trail: Trail,
-    mark: Mark,
+    offset_syncs: OffsetSyncs,
+    mark: OffsetSync,
     mark_index: usize,
     /// The next offset to read.
     next: i64,
@@ -37,7 +37,7 @@ pub(super) struct Search {
     /// How many records were found beyond the mark.
     beyond: u64,
     /// The number of the record after them.
-    number: Number,
+    number: ProducerSequence,
     digest: Digest,
     own_end: i64,
     tail: Tail,
@@ -76,11 +76,11 @@ pub(super) enum Step {
 #[derive(Clone, PartialEq, Debug)]
 pub(super) struct Found {
     /// The newest mark that is still true.
-    pub mark: Mark,
+    pub mark: OffsetSync,
     /// How many records the target has beyond the mark. They are at the source from the mark on.
     pub beyond: u64,
     /// The number of the record after them.
-    pub number: Number,
+    pub number: ProducerSequence,
     /// The end of the target partition.
     pub end: i64,
     /// Where the last of these records ends. Those of other producers can follow.
@@ -98,16 +98,16 @@ pub(super) struct Found {
 }
 
 impl Search {
-    pub(super) fn new(trail: Trail, tail: Tail) -> (Self, i64) {
+    pub(super) fn new(offset_syncs: OffsetSyncs, tail: Tail) -> (Self, i64) {
         let mut search = Self {
-            trail,
-            mark: trail.newest(),
+            offset_syncs,
+            mark: offset_syncs.newest(),
             mark_index: 0,
             next: 0,
             is_confirmed: false,
             until: None,
             beyond: 0,
-            number: Number { producer: trail.producer, sequence: 0 },
+            number: ProducerSequence { producer: offset_syncs.producer, sequence: 0 },
             digest: Digest::default(),
             own_end: 0,
             tail,
@@ -116,32 +116,32 @@ impl Search {
             has_holes: false,
             has_seen_sequence: false,
         };
-        search.try_mark(trail.newest());
+        search.try_mark(offset_syncs.newest());
         let next = search.next;
         (search, next)
     }
 
     /// A search for a partition with identical offsets. A marker that waits for its replicas would be written twice, so it always reads
     /// behind the end.
-    pub(super) fn with_offsets(trail: Trail, placement: Placement) -> (Self, i64) {
-        let (search, next) = Self::new(trail, Tail::Await);
+    pub(super) fn with_offsets(offset_syncs: OffsetSyncs, placement: Placement) -> (Self, i64) {
+        let (search, next) = Self::new(offset_syncs, Tail::Await);
         let next = if placement.reads_fillers { placement.fillers_end() } else { next };
         let mut search = Self { placement: Some(placement), awaits_left: AWAITS_MAX, ..search };
-        search.try_mark(trail.newest());
+        search.try_mark(offset_syncs.newest());
         (search, next)
     }
 
-    /// See `Trail::hides_sequences`.
+    /// See `OffsetSyncs::hides_sequences`.
     pub(super) fn with_hidden_sequences(mut self, are_hidden: bool) -> Self {
-        self.trail.hides_sequences = are_hidden;
+        self.offset_syncs.hides_sequences = are_hidden;
         self
     }
 
     /// Starts at a mark. The batch before it must have our records or our marker, unless no record was written yet.
-    fn try_mark(&mut self, mark: Mark) {
-        let Mark { sequence, target, .. } = mark;
+    fn try_mark(&mut self, mark: OffsetSync) {
+        let OffsetSync { sequence, target, .. } = mark;
         self.mark = mark;
-        self.number = Number { producer: self.trail.producer, sequence };
+        self.number = ProducerSequence { producer: self.offset_syncs.producer, sequence };
         self.is_confirmed = sequence == 0 || target == 0;
         self.next = if self.is_confirmed { target } else { target - 1 };
         (self.beyond, self.digest, self.own_end, self.has_holes) = (0, Digest::default(), target, false);
@@ -150,7 +150,7 @@ impl Search {
 
     /// Goes on with the batches at the requested offset.
     pub(super) fn see(&mut self, fetched: Fetched) -> Step {
-        let Fetched { batches, start, end, .. } = fetched;
+        let Fetched { batches, log_start_offset: start, last_stable_offset: end, .. } = fetched;
         if bug::is(Bug::TrustsCheckpoint) {
             return self.done(self.mark.target, false);
         }
@@ -209,7 +209,7 @@ impl Search {
         if placement.reads_fillers {
             return if end == before { Step::Again } else { Step::Read(end) };
         }
-        self.try_mark(Mark { target: self.mark.target.max(end.min(self.mark.source)), ..self.mark });
+        self.try_mark(OffsetSync { target: self.mark.target.max(end.min(self.mark.source)), ..self.mark });
         Step::Read(self.next)
     }
 
@@ -223,13 +223,13 @@ impl Search {
                 continue;
             }
             self.next = header.next_offset();
-            let Mark { sequence, target, .. } = self.mark;
-            let Number { producer, sequence: written } = self.number;
+            let OffsetSync { sequence, target, .. } = self.mark;
+            let ProducerSequence { producer, sequence: written } = self.number;
             if header.base_offset >= target
                 && header.producer != producer
                 && is_successor(header.producer, producer, written)
             {
-                self.number = Number { producer: header.producer, sequence: 0 };
+                self.number = ProducerSequence { producer: header.producer, sequence: 0 };
                 if let Some(placement) = &mut self.placement {
                     placement.see_successor(&header);
                 }
@@ -279,7 +279,7 @@ impl Search {
         let is_of_other = header.is_transactional()
             || header.is_filler()
             || is_computed(header.producer) && header.producer != self.number.producer;
-        if !self.trail.hides_sequences || is_of_other || header.has_computed_sequence() {
+        if !self.offset_syncs.hides_sequences || is_of_other || header.has_computed_sequence() {
             return header;
         }
         let before_mark = self.mark.target.saturating_sub(header.base_offset).max(0);
@@ -288,14 +288,15 @@ impl Search {
     }
 
     fn try_older(&mut self, end: i64) -> Step {
-        let marks = self.trail.marks();
+        let marks = self.offset_syncs.entries();
         let (first, current) = (marks.len() - 1, self.mark);
         let Some(older) = (self.mark_index + 1..=first).find(|older| marks[*older] != current) else {
             return self.done(end, true);
         };
         self.mark_index = older;
         // The first mark can be far back. Usually the place of the end is known without reading everything since.
-        let known = if older == first { self.trail.mark_at(end).filter(|mark| *mark != current) } else { None };
+        let known =
+            if older == first { self.offset_syncs.at_target_offset(end).filter(|mark| *mark != current) } else { None };
         if known.is_some() {
             self.mark_index = older - 1;
         }
@@ -304,15 +305,16 @@ impl Search {
     }
 
     fn done(&self, end: i64, starts_again: bool) -> Step {
-        let Self { trail, mut mark, mut beyond, number, own_end, digest, .. } = *self;
-        let placed = self.placement.as_ref().map(|it| it.placed(trail.first(), mark, own_end)).unwrap_or_default();
+        let Self { offset_syncs, mut mark, mut beyond, number, own_end, digest, .. } = *self;
+        let placed =
+            self.placement.as_ref().map(|it| it.placed(offset_syncs.first(), mark, own_end)).unwrap_or_default();
         // Compacted records cannot be compared, but their offsets tell where the source continues.
         let is_told = self.placement.as_ref().is_some_and(|it| it.is_compacted && it.is_in_place())
             && !starts_again
-            && !trail.hides_sequences
-            && number.producer == trail.producer;
+            && !offset_syncs.hides_sequences
+            && number.producer == offset_syncs.producer;
         if is_told && beyond > 0 {
-            (mark, beyond) = (Mark { source: own_end, sequence: number.sequence, target: own_end }, 0);
+            (mark, beyond) = (OffsetSync { source: own_end, sequence: number.sequence, target: own_end }, 0);
         }
         Step::Done(Found {
             mark,
@@ -338,7 +340,7 @@ enum Verdict {
 }
 
 fn wire(sequence: u64) -> i32 {
-    Number { producer: 0, sequence }.wire_sequence()
+    ProducerSequence { producer: 0, sequence }.wire_sequence()
 }
 
 #[cfg(test)]

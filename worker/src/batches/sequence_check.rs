@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use kafka::batch::{Batch, Header, Stamped};
+use kafka::batch::{Batch, Header, SequencedBatch};
 use kafka::client::batches::{Fetched, RequestId};
 use kafka::error::Error;
 use tokio::time::Instant;
@@ -47,7 +47,7 @@ struct Sample {
 }
 
 impl SequenceCheck {
-    pub(super) fn on_sent(&mut self, request: RequestId, stamped: &Stamped) {
+    pub(super) fn on_sent(&mut self, request: RequestId, stamped: &SequencedBatch) {
         if self.result != Sequences::Unknown || self.fetches >= FETCHES_MAX {
             return;
         }

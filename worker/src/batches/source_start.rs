@@ -5,7 +5,7 @@
 
 use std::time::Duration;
 
-use common::trail::is_computed;
+use common::offset_syncs::is_computed;
 use kafka::batch::Batch;
 use kafka::client::batches::{FetchPosition, Fetched};
 use tokio::time::Instant;
@@ -38,15 +38,15 @@ pub(super) enum Verdict {
 impl SourceStart {
     /// Where to read instead of the next offset to copy.
     pub(super) fn position(&self) -> Option<FetchPosition> {
-        self.moved.map(|(offset, _)| FetchPosition { offset, leader_epoch: None, or_end: true })
+        self.moved.map(|(offset, _)| FetchPosition { offset, leader_epoch: None, returns_at_end: true })
     }
 
     /// `next` is the next offset to copy.
     pub(super) fn on_fetched(&mut self, next: i64, fetched: &Fetched, now: Now) -> Verdict {
         let (requested, since) = self.moved.take().unwrap_or((next, now.instant));
-        let has_moved = next < fetched.start;
-        if requested != next.max(fetched.start) {
-            self.moved = has_moved.then_some((fetched.start, now.instant));
+        let has_moved = next < fetched.log_start_offset;
+        if requested != next.max(fetched.log_start_offset) {
+            self.moved = has_moved.then_some((fetched.log_start_offset, now.instant));
             return Verdict::Retry;
         }
         let mut bytes = fetched.batches.clone();

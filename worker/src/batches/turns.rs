@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use common::ids::RouteName;
 use kafka::budget::fetch_bytes_at_rate;
-use kafka::client::record::Slot;
+use kafka::client::record::PartitionIndex;
 use tokio::time::Instant;
 
 use crate::rates::Rates;
@@ -39,10 +39,10 @@ pub(super) enum Gate {
 pub(super) struct Turns {
     rates: Arc<Rates>,
     /// The live partitions of a route come first, by the key `false`.
-    queues: BTreeMap<(bool, RouteName), VecDeque<Slot>>,
-    readers: BTreeMap<Slot, Reader>,
+    queues: BTreeMap<(bool, RouteName), VecDeque<PartitionIndex>>,
+    readers: BTreeMap<PartitionIndex, Reader>,
     /// The partitions whose open read has no reservation.
-    unreserved: BTreeMap<RouteName, BTreeSet<Slot>>,
+    unreserved: BTreeMap<RouteName, BTreeSet<PartitionIndex>>,
 }
 
 #[derive(Debug, Default)]
@@ -72,7 +72,7 @@ impl Turns {
     }
 
     /// Forgets the previous partition of a slot.
-    pub(super) fn forget(&mut self, slot: Slot) {
+    pub(super) fn forget(&mut self, slot: PartitionIndex) {
         self.unreserved.values_mut().for_each(|slots| _ = slots.remove(&slot));
         if self.readers.remove(&slot).is_some_and(|reader| reader.is_waiting) {
             self.queues.values_mut().for_each(|queue| queue.retain(|other| *other != slot));
@@ -80,7 +80,7 @@ impl Turns {
     }
 
     /// Lets a partition wait for its turn, unless it does already.
-    pub(super) fn enqueue(&mut self, route: &RouteName, slot: Slot, has_lag: bool, now: Instant) {
+    pub(super) fn enqueue(&mut self, route: &RouteName, slot: PartitionIndex, has_lag: bool, now: Instant) {
         let reader = self.readers.entry(slot).or_default();
         if !std::mem::replace(&mut reader.is_waiting, true) {
             // Answers from before the end of the source say nothing about the next backlog.
@@ -90,7 +90,7 @@ impl Turns {
     }
 
     /// The next partition that may read.
-    pub(super) fn next(&mut self, now: Instant) -> Option<(Slot, Gate)> {
+    pub(super) fn next(&mut self, now: Instant) -> Option<(PartitionIndex, Gate)> {
         self.queues.retain(|_, queue| !queue.is_empty());
         self.queues.iter_mut().find_map(|((has_backlog, route), queue)| {
             let reader = self.readers.get_mut(queue.front()?)?;
@@ -114,7 +114,7 @@ impl Turns {
 
     /// The partitions that must cancel their read, because their route has used up its share. A delayed read stays open, so that an
     /// outage of the source is reported.
-    pub(super) fn take_recalled(&mut self, is_delayed: impl Fn(Slot) -> bool) -> Vec<Slot> {
+    pub(super) fn take_recalled(&mut self, is_delayed: impl Fn(PartitionIndex) -> bool) -> Vec<PartitionIndex> {
         let mut recalled = Vec::new();
         self.unreserved.retain(|route, slots| {
             if self.rates.with(route, |bucket| bucket.is_used_up()) != Some(false) {
@@ -126,7 +126,7 @@ impl Turns {
     }
 
     /// Counts an answer of the source.
-    pub(super) fn read(&mut self, route: &RouteName, slot: Slot, bytes: usize, now: Instant) {
+    pub(super) fn read(&mut self, route: &RouteName, slot: PartitionIndex, bytes: usize, now: Instant) {
         self.unreserved.get_mut(route).map(|slots| slots.remove(&slot));
         let reader = self.readers.entry(slot).or_default();
         if !reader.has_lag {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use common::route_options::Rate;
-use kafka::client::record::Slot;
+use kafka::client::record::PartitionIndex;
 use tokio::time::Instant;
 
 use super::turns::Turns;
@@ -50,11 +50,11 @@ fn leaves_room_after(earlier: &[(bool, Option<usize>)]) -> bool {
     rates.set_shares(&[(route.name.clone(), SHARE)].into(), start);
     let (mut turns, now) = (Turns::new(rates), start + Duration::from_secs(1));
     for (has_lag, answer) in earlier.iter().chain([&(true, None)]) {
-        turns.enqueue(&route.name, Slot(0), *has_lag, now);
-        assert_eq!(turns.next(now).map(|(slot, _)| slot), Some(Slot(0)));
-        answer.inspect(|bytes| turns.read(&route.name, Slot(0), *bytes, now));
+        turns.enqueue(&route.name, PartitionIndex(0), *has_lag, now);
+        assert_eq!(turns.next(now).map(|(slot, _)| slot), Some(PartitionIndex(0)));
+        answer.inspect(|bytes| turns.read(&route.name, PartitionIndex(0), *bytes, now));
     }
-    turns.enqueue(&route.name, Slot(1), true, now);
+    turns.enqueue(&route.name, PartitionIndex(1), true, now);
     turns.next(now).is_some()
 }
 

@@ -14,9 +14,9 @@ use std::ops::Range;
 use std::time::Duration;
 
 use common::bug::{self, Bug};
+use common::offset_syncs::{OffsetSync, successor};
 use common::offsets::LeaderEpoch;
-use common::trail::{Mark, successor};
-use kafka::batch::{Batch, Builder, Codec, Header, Number, Stamped};
+use kafka::batch::{Batch, Builder, Codec, Header, ProducerSequence, SequencedBatch};
 use kafka::client::batches::RequestId;
 use kafka::engines::remembered_for;
 use kafka::error::ErrorKind;
@@ -49,7 +49,7 @@ pub(super) struct Writer {
     /// Of the target, if it is known.
     pub producer_expiry: Option<Duration>,
     /// The number of the next record.
-    number: Number,
+    number: ProducerSequence,
     /// Whether the next batch gets the successor of the producer id.
     retires: bool,
     unsent: VecDeque<Piece>,
@@ -125,7 +125,7 @@ impl Size {
 struct Sent {
     id: RequestId,
     at: Instant,
-    number: Number,
+    number: ProducerSequence,
     header: Header,
     bytes: usize,
     /// The source offset of its last record, and the size of its pieces before they were merged.
@@ -137,7 +137,7 @@ struct Sent {
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub(super) struct Acknowledged {
     /// The place after the batch.
-    pub mark: Mark,
+    pub mark: OffsetSync,
     pub leader_epoch: Option<LeaderEpoch>,
     pub timestamp_ms: i64,
     pub records: u32,
@@ -149,7 +149,7 @@ pub(super) struct Acknowledged {
 pub(super) struct Failure {
     pub kind: ErrorKind,
     /// The number of its first record, and the source offset of its last.
-    pub number: Number,
+    pub number: ProducerSequence,
     pub last_offset: i64,
     pub codec: Codec,
     records: u32,
@@ -190,7 +190,7 @@ impl Writer {
     ///
     /// # Panics
     /// If it has batches.
-    pub(super) fn start(&mut self, number: Number, retires: bool) {
+    pub(super) fn start(&mut self, number: ProducerSequence, retires: bool) {
         assert!(self.is_empty(), "numbers change while batches are outstanding");
         (self.number, self.retires, self.accepted_ms, self.window) = (number, retires, None, Window::default());
     }
@@ -222,14 +222,14 @@ impl Writer {
 
     /// Changes to the successor now, and returns it. No batch may be in flight.
     pub(super) fn succeed(&mut self) -> i64 {
-        self.number = Number { producer: successor(self.number.producer, self.number.sequence), sequence: 0 };
+        self.number = ProducerSequence { producer: successor(self.number.producer, self.number.sequence), sequence: 0 };
         self.retires = false;
         self.accepted_ms = None;
         self.number.producer
     }
 
     /// The next batch to send with this id, if one may be sent.
-    pub(super) fn next(&mut self, id: RequestId, is_target_far: bool, now: Now) -> Option<Stamped> {
+    pub(super) fn next(&mut self, id: RequestId, is_target_far: bool, now: Now) -> Option<SequencedBatch> {
         let first = self
             .unsent
             .front()
@@ -264,7 +264,7 @@ impl Writer {
             source_bytes,
             result: None,
         });
-        Some(batch.stamped(number))
+        Some(batch.with_sequence(number))
     }
 
     pub(super) fn awaits(&self, id: RequestId) -> bool {
@@ -287,7 +287,7 @@ impl Writer {
         self.accepted_ms = Some(header.max_timestamp);
         self.size.records = self.size.records.saturating_mul(2);
         let (sequence, target) = (number.sequence + u64::from(records), written.offset + i64::from(records));
-        let mark = Mark { source: last_offset + 1, sequence, target };
+        let mark = OffsetSync { source: last_offset + 1, sequence, target };
         Some(Acknowledged {
             mark,
             leader_epoch: header.known_leader_epoch(),
@@ -329,7 +329,7 @@ impl Writer {
         self.sent.clear();
     }
 
-    pub(super) fn number(&self) -> Number {
+    pub(super) fn number(&self) -> ProducerSequence {
         self.number
     }
 

@@ -18,7 +18,7 @@ fn piece(offset: i64, timestamp_ms: i64) -> Piece {
 /// Sends records of this age one by one. Returns how many are in flight before the first answer, and after it.
 fn in_flight(age_ms: i64) -> (usize, usize) {
     let mut writer = Writer { producer_expiry: Some(Duration::from_secs(120)), ..Writer::default() };
-    writer.start(Number { producer: 1, sequence: 0 }, false);
+    writer.start(ProducerSequence { producer: 1, sequence: 0 }, false);
     let mut offsets = 0..;
     let mut send = |writer: &mut Writer| {
         let sent = offsets.by_ref().take_while(|offset| {

@@ -52,8 +52,8 @@ pub struct Watched<W> {
 }
 
 impl<W: Work> Work for Watched<W> {
-    fn turn(&mut self, patience: Duration) -> Turn {
-        self.work.turn(patience)
+    fn turn(&mut self, timeout: Duration) -> Turn {
+        self.work.turn(timeout)
     }
 }
 

@@ -64,7 +64,7 @@ impl<L: Lane> LaneThread<L> {
 }
 
 impl<L: Lane> Work for LaneThread<L> {
-    fn turn(&mut self, patience: Duration) -> Turn {
+    fn turn(&mut self, timeout: Duration) -> Turn {
         let now = Now::read();
         if self.links.lease.is_detached(now.moment) {
             self.lane.partitions().idle_checks.suspect(now.instant);
@@ -80,6 +80,6 @@ impl<L: Lane> Work for LaneThread<L> {
             }
         }
         self.report(now);
-        self.lane.copy(now, patience)
+        self.lane.copy(now, timeout)
     }
 }

@@ -46,8 +46,8 @@ impl<C: Clients> SecretsWatch<C> {
 }
 
 impl<C: Clients> Work for SecretsWatch<C> {
-    fn turn(&mut self, patience: Duration) -> Turn {
-        if receive(&self.stop, patience) == Err(RecvTimeoutError::Disconnected) {
+    fn turn(&mut self, timeout: Duration) -> Turn {
+        if receive(&self.stop, timeout) == Err(RecvTimeoutError::Disconnected) {
             return Turn::End;
         }
         for (cluster, known) in &self.known {

@@ -21,10 +21,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use common::assignment::{Phase, Progress};
+use common::offset_syncs::OffsetSyncs;
 use common::offsets::{NextOffset, Position};
 use common::reason::{Reason, Side};
-use common::trail::Trail;
-use kafka::client::record::Slot;
+use kafka::client::record::PartitionIndex;
 use kafka::error::{Error, ErrorKind};
 use tokio::time::Instant;
 use tracing::Level;
@@ -70,7 +70,7 @@ pub struct Claim {
     /// The end of the last suspension. Responses to earlier requests are outdated.
     woke: Option<Instant>,
     /// Only a request from after this time completes a release.
-    trail_changed_at: Option<Instant>,
+    offset_syncs_changed_at: Option<Instant>,
     /// How often the partition was held since the last acknowledgement, and the last reason.
     holds: u32,
     last_reason: Option<Reason>,
@@ -113,7 +113,7 @@ pub enum ClaimEvent {
 #[derive(Clone, Copy, Debug)]
 pub struct Start {
     pub position: Position,
-    pub trail: Option<Trail>,
+    pub offset_syncs: Option<OffsetSyncs>,
 }
 
 /// What an engine asks and tells.
@@ -135,7 +135,7 @@ impl Claim {
             retry_at: now.instant,
             unanswered: None,
             woke: None,
-            trail_changed_at: None,
+            offset_syncs_changed_at: None,
             holds: 0,
             last_reason: None,
         }
@@ -197,8 +197,8 @@ impl Claim {
     }
 
     /// Called when the trail has news for the next owner, although the floor may be committed already.
-    pub fn trail_changed(&mut self, now: Now) {
-        self.trail_changed_at = Some(now.instant);
+    pub fn offset_syncs_changed(&mut self, now: Now) {
+        self.offset_syncs_changed_at = Some(now.instant);
     }
 
     /// Called when the trail may have changed. The partition then counts as idle only after another check.
@@ -289,7 +289,13 @@ impl Claim {
     }
 
     /// The next request, if it is due. Without `with_idle`, a partition with nothing to store skips this check.
-    pub(super) fn request(&mut self, slot: Slot, copy: CopyState, with_idle: bool, now: Now) -> Option<Request> {
+    pub(super) fn request(
+        &mut self,
+        slot: PartitionIndex,
+        copy: CopyState,
+        with_idle: bool,
+        now: Now,
+    ) -> Option<Request> {
         self.request_due(copy).filter(|due| *due <= now.instant)?;
         let has_news = self.has_news || self.report.tally.awaits_review(copy.floor.next_offset);
         let checks_idle = (with_idle || has_news) && self.check_due <= now.instant;
@@ -314,7 +320,7 @@ impl Claim {
             assignment: self.assignment.clone(),
             kind,
             sent: now.instant,
-            trail: None,
+            offset_syncs: None,
             wants_current,
             is_stalled: self.report.is_stalled(copy, now),
             history: self.history,
@@ -333,9 +339,9 @@ impl Claim {
             Outcome::Claimed(position) => {
                 crash_point::pass("after-claim");
                 self.stored = Some(position.next_offset);
-                self.report.claimed(position, request.trail, has_rival, now);
+                self.report.claimed(position, request.offset_syncs, has_rival, now);
                 self.enter(if is_outdated { State::Checking(Doubt::Suspended) } else { State::Owned });
-                return Some(Start { position, trail: request.trail });
+                return Some(Start { position, offset_syncs: request.offset_syncs });
             }
             Outcome::Stored(offset) => {
                 self.stored = Some(offset);
@@ -345,7 +351,7 @@ impl Claim {
                     hold.is_stored = is_stored;
                 }
                 match self.is_drained(copy) {
-                    true if is_stored && Some(request.sent) > self.trail_changed_at => self.release(copy),
+                    true if is_stored && Some(request.sent) > self.offset_syncs_changed_at => self.release(copy),
                     true => {}
                     false if is_outdated => {
                         self.unanswered =

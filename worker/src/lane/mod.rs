@@ -18,8 +18,8 @@ use std::time::Duration;
 
 use common::assignment::Progress;
 use common::ids::{RoutePartition, TopicPartition};
-use common::trail::Trail;
-use kafka::client::record::Slot;
+use common::offset_syncs::OffsetSyncs;
+use kafka::client::record::PartitionIndex;
 use tokio::time::Instant;
 
 use crate::clock::Now;
@@ -42,7 +42,7 @@ pub trait Partition {
     fn copy_state(&self) -> CopyState;
 
     /// What to store with the floor. Called about once a second.
-    fn trail(&mut self) -> Option<Trail> {
+    fn offset_syncs(&mut self) -> Option<OffsetSyncs> {
         None
     }
 
@@ -59,16 +59,16 @@ pub trait Lane: Send + 'static {
     /// Adds a partition. It is claimed first, and then copied.
     fn start(&mut self, assignment: Arc<Assignment>, now: Now);
 
-    fn handle(&mut self, slot: Slot, event: ClaimEvent, now: Now);
+    fn handle(&mut self, slot: PartitionIndex, event: ClaimEvent, now: Now);
 
-    /// Copies what it can. Waits for its clients for up to `patience`.
-    fn copy(&mut self, now: Now, patience: Duration) -> Turn;
+    /// Copies what it can. Waits for its clients for up to `timeout`.
+    fn copy(&mut self, now: Now, timeout: Duration) -> Turn;
 
     /// What the engine knows about a lack of progress.
-    fn delays(&self, slot: Slot, now: Now) -> Delays;
+    fn delays(&self, slot: PartitionIndex, now: Now) -> Delays;
 
     /// The end of the source partition, if the responses to its Fetch requests show it.
-    fn fetched_end(&self, _slot: Slot, _now: Now) -> Option<End> {
+    fn fetched_end(&self, _slot: PartitionIndex, _now: Now) -> Option<End> {
         None
     }
 
@@ -113,7 +113,7 @@ pub trait Lane: Send + 'static {
     }
 
     /// The status of these partitions.
-    fn statuses(&mut self, slots: Vec<Slot>, now: Now) -> Vec<PartitionStatus> {
+    fn statuses(&mut self, slots: Vec<PartitionIndex>, now: Now) -> Vec<PartitionStatus> {
         let status = |slot| {
             let delays = self.delays(slot, now);
             self.partitions().status(slot, &delays, now)

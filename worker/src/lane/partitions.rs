@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use common::ids::RoutePartition;
 use common::reason::Reason;
-use kafka::client::record::Slot;
+use kafka::client::record::PartitionIndex;
 use tokio::time::Instant;
 use tracing::Level;
 
@@ -27,8 +27,8 @@ const SCAN_GAP: Duration = Duration::from_millis(5);
 #[derive(Debug)]
 pub struct Partitions<P> {
     entries: Vec<Option<P>>,
-    slots: BTreeMap<RoutePartition, Slot>,
-    free: BTreeSet<Slot>,
+    slots: BTreeMap<RoutePartition, PartitionIndex>,
+    free: BTreeSet<PartitionIndex>,
     /// Regular checks are at whole intervals from this time, so that the committer gets those of all partitions together.
     pub started: Instant,
     pub idle_checks: IdleChecks,
@@ -37,7 +37,7 @@ pub struct Partitions<P> {
     request_due: Option<Instant>,
     scan_after: Instant,
     open_requests: usize,
-    changed: BTreeSet<Slot>,
+    changed: BTreeSet<PartitionIndex>,
     released: Vec<Released>,
     /// The shared notices that were logged in this turn.
     logged: Vec<Notice>,
@@ -63,10 +63,10 @@ impl<P: Partition> Partitions<P> {
 
     /// # Panics
     /// If the partition is already running, or the lane has `PARTITIONS_MAX`.
-    pub fn insert(&mut self, mut partition: P) -> Slot {
+    pub fn insert(&mut self, mut partition: P) -> PartitionIndex {
         let slot = self.free.pop_first().unwrap_or_else(|| {
             self.entries.push(None);
-            Slot(u16::try_from(self.entries.len() - 1).expect("a lane has at most PARTITIONS_MAX"))
+            PartitionIndex(u16::try_from(self.entries.len() - 1).expect("a lane has at most PARTITIONS_MAX"))
         });
         let id = partition.claim().assignment.grant.partition.clone();
         assert!(self.slots.insert(id.clone(), slot).is_none(), "{id} started twice");
@@ -76,7 +76,7 @@ impl<P: Partition> Partitions<P> {
     }
 
     /// Call this after a partition's claim or copy state has changed. Removes the partition if it is released.
-    pub fn review(&mut self, slot: Slot) -> Option<P> {
+    pub fn review(&mut self, slot: PartitionIndex) -> Option<P> {
         self.log(slot);
         let state = self[slot].copy_state();
         let claim = self[slot].claim();
@@ -94,7 +94,7 @@ impl<P: Partition> Partitions<P> {
     }
 
     /// Returns all partitions if the process was suspended since the last turn. Turns are much shorter than `CHECK_EVERY` otherwise.
-    pub fn begin_turn(&mut self, now: Now) -> Vec<Slot> {
+    pub fn begin_turn(&mut self, now: Now) -> Vec<PartitionIndex> {
         self.logged.clear();
         let stood = now.moment.since(std::mem::replace(&mut self.last_turn, now.moment));
         if stood <= CHECK_EVERY || self.is_empty() {
@@ -105,7 +105,7 @@ impl<P: Partition> Partitions<P> {
     }
 
     /// The slot of the partition that a response is for, unless it was released meanwhile.
-    pub fn receiver_of(&mut self, Response { request, .. }: &Response) -> Option<Slot> {
+    pub fn receiver_of(&mut self, Response { request, .. }: &Response) -> Option<PartitionIndex> {
         self.open_requests -= 1;
         Arc::ptr_eq(&self.get_mut(request.slot)?.claim().assignment, &request.assignment).then_some(request.slot)
     }
@@ -124,9 +124,9 @@ impl<P: Partition> Partitions<P> {
             let partition = &mut self[slot];
             let state = partition.copy_state();
             if let Some(request) = partition.claim().request(slot, state, with_idle, now) {
-                let trail = partition.trail();
-                partition.claim().report.review(state, trail, now);
-                requests.push(Request { trail, ..request });
+                let offset_syncs = partition.offset_syncs();
+                partition.claim().report.review(state, offset_syncs, now);
+                requests.push(Request { offset_syncs, ..request });
             }
             let due = partition.claim().request_due(state);
             self.request_due = self.request_due.into_iter().chain(due).min();
@@ -139,7 +139,7 @@ impl<P: Partition> Partitions<P> {
     }
 
     /// Counts through the partitions that are copied, again and again.
-    fn nth_copied(&mut self, number: usize) -> Option<Slot> {
+    fn nth_copied(&mut self, number: usize) -> Option<PartitionIndex> {
         let mut slots = self.slots();
         slots.retain(|slot| self[*slot].claim().may_copy());
         Some(slots[number.checked_rem(slots.len())?])
@@ -155,7 +155,7 @@ impl<P: Partition> Partitions<P> {
         self.request_due.map_or(longest, until).min(longest)
     }
 
-    pub fn status(&mut self, slot: Slot, delays: &Delays, now: Now) -> PartitionStatus {
+    pub fn status(&mut self, slot: PartitionIndex, delays: &Delays, now: Now) -> PartitionStatus {
         let state = self[slot].copy_state();
         let mut status = self[slot].claim().status(state, delays, now);
         self[slot].describe(&mut status.progress);
@@ -164,7 +164,7 @@ impl<P: Partition> Partitions<P> {
     }
 
     /// The partitions whose phase may have changed since the last call.
-    pub fn take_changed(&mut self) -> Vec<Slot> {
+    pub fn take_changed(&mut self) -> Vec<PartitionIndex> {
         std::mem::take(&mut self.changed).into_iter().collect()
     }
 
@@ -173,7 +173,7 @@ impl<P: Partition> Partitions<P> {
         std::mem::take(&mut self.released)
     }
 
-    fn log(&mut self, slot: Slot) {
+    fn log(&mut self, slot: PartitionIndex) {
         let Some(partition) = &mut self.entries[usize::from(slot.0)] else { return };
         let claim = partition.claim();
         for notice in claim.report.notices.drain(..) {
@@ -196,24 +196,24 @@ impl<P: Partition> Partitions<P> {
 }
 
 impl<P> Partitions<P> {
-    pub fn find(&self, partition: &RoutePartition) -> Option<Slot> {
+    pub fn find(&self, partition: &RoutePartition) -> Option<PartitionIndex> {
         self.slots.get(partition).copied()
     }
 
-    pub fn get(&self, slot: Slot) -> Option<&P> {
+    pub fn get(&self, slot: PartitionIndex) -> Option<&P> {
         self.entries.get(usize::from(slot.0))?.as_ref()
     }
 
-    pub fn get_mut(&mut self, slot: Slot) -> Option<&mut P> {
+    pub fn get_mut(&mut self, slot: PartitionIndex) -> Option<&mut P> {
         self.entries.get_mut(usize::from(slot.0))?.as_mut()
     }
 
-    pub fn slots(&self) -> Vec<Slot> {
+    pub fn slots(&self) -> Vec<PartitionIndex> {
         self.iter().map(|(slot, _)| slot).collect()
     }
 
-    pub fn iter(&self) -> impl Iterator<Item = (Slot, &P)> {
-        (0..=u16::MAX).zip(&self.entries).filter_map(|(index, entry)| Some((Slot(index), entry.as_ref()?)))
+    pub fn iter(&self) -> impl Iterator<Item = (PartitionIndex, &P)> {
+        (0..=u16::MAX).zip(&self.entries).filter_map(|(index, entry)| Some((PartitionIndex(index), entry.as_ref()?)))
     }
 
     pub fn len(&self) -> usize {
@@ -225,16 +225,16 @@ impl<P> Partitions<P> {
     }
 }
 
-impl<P> Index<Slot> for Partitions<P> {
+impl<P> Index<PartitionIndex> for Partitions<P> {
     type Output = P;
 
-    fn index(&self, slot: Slot) -> &P {
+    fn index(&self, slot: PartitionIndex) -> &P {
         self.entries[usize::from(slot.0)].as_ref().expect("the slot is occupied")
     }
 }
 
-impl<P> IndexMut<Slot> for Partitions<P> {
-    fn index_mut(&mut self, slot: Slot) -> &mut P {
+impl<P> IndexMut<PartitionIndex> for Partitions<P> {
+    fn index_mut(&mut self, slot: PartitionIndex) -> &mut P {
         self.get_mut(slot).expect("the slot is occupied")
     }
 }

@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use common::assignment::{Phase, Progress};
 use common::ids::{Epoch, RoutePartition};
+use common::offset_syncs::OffsetSyncs;
 use common::offsets::{NextOffset, Position};
 use common::reason::{Reason, Side};
-use common::trail::Trail;
 use tokio::time::Instant;
 use tracing::Level;
 
@@ -155,9 +155,9 @@ impl Report {
         self.offsets_event = Some((now.instant, cause.map_or(text.clone(), |(_, cause)| format!("{text}: {cause}"))));
     }
 
-    pub(super) fn claimed(&mut self, position: Position, trail: Option<Trail>, has_rival: bool, now: Now) {
+    pub(super) fn claimed(&mut self, position: Position, offset_syncs: Option<OffsetSyncs>, has_rival: bool, now: Now) {
         self.tally = Tally::new(now.instant);
-        trail.inspect(|trail| self.tally.follow(trail, now.instant));
+        offset_syncs.inspect(|offset_syncs| self.tally.follow(offset_syncs, now.instant));
         if has_rival {
             self.tally.expect_rival(position.next_offset.0, now.instant);
         }
@@ -169,8 +169,8 @@ impl Report {
     }
 
     /// Looks for records of other producers. Call this with each check.
-    pub(super) fn review(&mut self, copy: CopyState, trail: Option<Trail>, now: Now) {
-        trail.inspect(|trail| self.tally.follow(trail, now.instant));
+    pub(super) fn review(&mut self, copy: CopyState, offset_syncs: Option<OffsetSyncs>, now: Now) {
+        offset_syncs.inspect(|offset_syncs| self.tally.follow(offset_syncs, now.instant));
         if copy.is_counted {
             self.tally.review(copy.floor.next_offset, self.source_end, now);
         }

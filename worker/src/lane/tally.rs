@@ -19,8 +19,8 @@ use std::ops::Range;
 use std::time::Duration;
 
 use common::assignment::Incident;
+use common::offset_syncs::OffsetSyncs;
 use common::offsets::NextOffset;
-use common::trail::Trail;
 use tokio::time::Instant;
 
 use crate::clock::Now;
@@ -132,17 +132,17 @@ impl Tally {
     }
 
     /// Takes the count from a trail.
-    pub fn follow(&mut self, trail: &Trail, now: Instant) {
-        let newest = trail.newest();
-        self.keeps_offsets = trail.differing.is_some();
+    pub fn follow(&mut self, offset_syncs: &OffsetSyncs, now: Instant) {
+        let newest = offset_syncs.newest();
+        self.keeps_offsets = offset_syncs.diverged.is_some();
         self.written =
             if self.keeps_offsets { newest.source.min(newest.target) } else { newest.sequence.cast_signed() };
         self.acknowledged = Some((newest.target, newest.target - self.written));
-        let before = self.producer.replace(trail.producer);
+        let before = self.producer.replace(offset_syncs.producer);
         if before != self.producer {
             (self.settled, self.sample) = (Some(newest.target - self.written), None);
             self.settled_until = newest.target;
-            if let Some(first) = trail.marks().last().filter(|_| before.is_some()) {
+            if let Some(first) = offset_syncs.entries().last().filter(|_| before.is_some()) {
                 self.expect_rival(first.source, now);
             }
         }

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use common::config::Engine;
-use common::identity::{Identity, Owner, StoredOffset};
+use common::identity::{CommittedOffset, Identity, Owner};
 use common::ids::{SessionId, TopicName, TopicPartition};
 use common::offsets::{NextOffset, Position, StartPosition};
 use common::reason::{Reason, Side};
@@ -26,7 +26,7 @@ pub(super) struct Job {
     pub source: TopicPartition,
     /// Whether the stored offset was read, and the result.
     pub was_read: bool,
-    pub stored: Option<StoredOffset>,
+    pub stored: Option<CommittedOffset>,
     /// The start of a claim that must be looked up.
     pub start: Option<StartPosition>,
     /// The position to store.
@@ -194,7 +194,8 @@ pub(super) fn starts(source: &dyn ClusterAdmin, jobs: &mut [Job]) {
             Ok((range, start)) => {
                 job.position = job.position.or(start.map(Position::at));
                 // Before the first copy, the source may have deleted only fillers. The lane finds out.
-                let has_no_copy = job.target_end.and(job.request.trail).is_some_and(|it| it.newest().sequence == 0);
+                let has_no_copy =
+                    job.target_end.and(job.request.offset_syncs).is_some_and(|it| it.newest().sequence == 0);
                 let checked = job.position.filter(|position| !has_no_copy || position.next_offset >= range.start);
                 checked.and_then(|position| range.lacks(position.next_offset)).map(Outcome::Blocked)
             }

@@ -17,11 +17,11 @@ use std::time::Duration;
 
 use common::assignment::Grant;
 use common::bug::{self, Bug};
-use common::identity::{StoredBy, StoredOffset};
+use common::identity::{CommittedBy, CommittedOffset};
 use common::ids::SessionId;
+use common::offset_syncs::{DivergedRange, OffsetSync, OffsetSyncs};
 use common::offsets::{Position, StartPosition};
 use common::reason::{Reason, Side};
-use common::trail::{Differing, Mark, Trail};
 use kafka::client::admin::ClusterAdmin;
 use kafka::client::offsets::OffsetStore;
 use kafka::error::ErrorKind;
@@ -90,12 +90,12 @@ impl Committer {
     fn read<'a>(
         &mut self,
         jobs: Vec<&'a mut Job>,
-    ) -> impl Iterator<Item = (&'a mut Job, Option<StoredOffset>)> + use<'a> {
+    ) -> impl Iterator<Item = (&'a mut Job, Option<CommittedOffset>)> + use<'a> {
         let places: Vec<_> = jobs.iter().map(|job| (job.group(), &job.source)).collect();
         let offsets = if places.is_empty() { Vec::new() } else { self.offsets.read(&places) };
         jobs.into_iter().zip(offsets).filter_map(|(job, offset)| match offset {
             Ok(offset) => {
-                Some((job, offset.map(|it| StoredOffset::parse(it.next_offset, it.leader_epoch, &it.metadata))))
+                Some((job, offset.map(|it| CommittedOffset::parse(it.next_offset, it.leader_epoch, &it.metadata))))
             }
             Err(error) => {
                 job.outcome = Some(unreachable(Side::Source, &error));
@@ -107,7 +107,7 @@ impl Committer {
     /// Stores the positions of all open jobs, and gives them their outcome.
     fn commit(&mut self, jobs: &mut [Job], now: Instant) {
         for job in open(jobs).filter(|job| job.is_claim()) {
-            begin_trail(job);
+            begin_offset_syncs(job);
             if bug::is(Bug::NoClaim) {
                 job.outcome = job.position.map(Outcome::Claimed);
             }
@@ -176,8 +176,9 @@ impl Committer {
             history.cut_off = if is_detached { history.cut_off.after(&outcome, now) } else { CutOff::No };
             outcome = history.cut_off.restrict(outcome);
         }
-        let is_rival =
-            |stored: StoredOffset| stored.epoch().0 > 0 && (stored.trail.is_none() || stored.trail != request.trail);
+        let is_rival = |stored: CommittedOffset| {
+            stored.epoch().0 > 0 && (stored.offset_syncs.is_none() || stored.offset_syncs != request.offset_syncs)
+        };
         let target_error = target_error.filter(|_| request.is_stalled).map(str::to_owned);
         Response { has_rival: stored.is_some_and(is_rival), request, outcome, range, target_error }
     }
@@ -185,14 +186,14 @@ impl Committer {
 
 /// Applies the rules to the stored offset. Sets what to store, or the outcome.
 fn decide(job: &mut Job, is_detached: bool, now: Instant) -> Result<(), Reason> {
-    let Request { assignment, kind, trail, history, .. } = &mut job.request;
+    let Request { assignment, kind, offset_syncs, history, .. } = &mut job.request;
     let (Assignment { route, grant }, stored) = (&**assignment, job.stored.as_ref());
     let (position, commits) = match *kind {
         Kind::Check { floor, commits } => (floor, commits),
         Kind::Watch { floor } => {
             let position = rules::watched(&job.identity, stored, floor);
             if position.next_offset != floor.next_offset {
-                *trail = stored.and_then(|stored| stored.trail);
+                *offset_syncs = stored.and_then(|stored| stored.offset_syncs);
             }
             (position, false)
         }
@@ -208,12 +209,12 @@ fn decide(job: &mut Job, is_detached: bool, now: Instant) -> Result<(), Reason> 
                 Start::LookUp(start) => job.start = Some(start),
             }
             let continues =
-                |stored: &&StoredOffset| job.identity.mismatch(&stored.stored_by, terms.offsets_since).is_none();
-            *trail = stored.filter(continues).and_then(|stored| stored.trail);
+                |stored: &&CommittedOffset| job.identity.mismatch(&stored.committed_by, terms.offsets_since).is_none();
+            *offset_syncs = stored.filter(continues).and_then(|stored| stored.offset_syncs);
             // The previous owner may be an earlier release, which cannot read trails. It must see that it was replaced. Under
             // epoch 0, a mirror has only announced the partition.
-            let is_of_other = |by: &StoredBy| matches!(by, StoredBy::Us(by) if by.owner != job.identity.owner);
-            if stored.is_some_and(|it| it.trail.is_none() && it.epoch().0 > 0 && is_of_other(&it.stored_by)) {
+            let is_of_other = |by: &CommittedBy| matches!(by, CommittedBy::Us(by) if by.owner != job.identity.owner);
+            if stored.is_some_and(|it| it.offset_syncs.is_none() && it.epoch().0 > 0 && is_of_other(&it.committed_by)) {
                 history.plain_until = Some(now + PLAIN_FOR);
             }
             return Ok(());
@@ -221,9 +222,11 @@ fn decide(job: &mut Job, is_detached: bool, now: Instant) -> Result<(), Reason> 
     };
     let expires = history.committed_at.is_none_or(|at| now.saturating_duration_since(at) >= STORE_AGAIN_AFTER);
     // The floor of an idle partition does not move, and the offsets of groups cannot be translated without its current trail.
-    let is_outdated = stored.zip(history.trail_to_store(*trail, now)).is_some_and(|(stored, trail)| {
-        stored.position.next_offset == position.next_offset && !stored.trail.is_some_and(|it| it.ends_like(&trail))
-    });
+    let is_outdated =
+        stored.zip(history.offset_syncs_to_store(*offset_syncs, now)).is_some_and(|(stored, offset_syncs)| {
+            stored.position.next_offset == position.next_offset
+                && !stored.offset_syncs.is_some_and(|it| it.ends_like(&offset_syncs))
+        });
     match rules::keep(&job.identity, stored, position, (commits, expires || is_outdated), is_detached)? {
         Keep::Store => job.position = Some(position),
         Keep::Leave(offset) => job.outcome = Some(Outcome::Stored(offset)),
@@ -232,55 +235,56 @@ fn decide(job: &mut Job, is_detached: bool, now: Instant) -> Result<(), Reason> 
 }
 
 /// Gives a claim for whole batches a new trail, unless it continues one. Other claims have none.
-fn begin_trail(job: &mut Job) {
+fn begin_offset_syncs(job: &mut Job) {
     let Assignment { route, grant } = &*job.request.assignment;
     let begin = |end: i64| {
         let (source, target) = ((&job.source, grant.source_topic_id), (grant.target(), grant.target_topic_id));
         let name = format!("{} {} {} {} {} {}", route.fleet, route.group, source.0, source.1, target.0, target.1);
-        Trail::begin(&name, position(job).next_offset.0, end)
+        OffsetSyncs::begin(&name, position(job).next_offset.0, end)
     };
-    let trail = job.target_end.map(|end| job.request.trail.unwrap_or_else(|| begin(end.0)));
-    let mut trail = trail.map(|trail| trail.keeping_offsets(route.options.keeps_offsets()));
-    if let Some(differing) = trail.as_mut().and_then(|trail| trail.differing.as_mut())
+    let offset_syncs = job.target_end.map(|end| job.request.offset_syncs.unwrap_or_else(|| begin(end.0)));
+    let mut offset_syncs = offset_syncs.map(|offset_syncs| offset_syncs.keeping_offsets(route.options.keeps_offsets()));
+    if let Some(diverged) = offset_syncs.as_mut().and_then(|offset_syncs| offset_syncs.diverged.as_mut())
         && let Some(until) = unknown_offsets_until(job)
     {
-        *differing = differing.with(0..until);
+        *diverged = diverged.with(0..until);
     }
-    job.request.trail = trail.map(|trail| with_earlier_records(job, trail));
+    job.request.offset_syncs = offset_syncs.map(|offset_syncs| with_earlier_records(job, offset_syncs));
 }
 
 /// Adapts the first trail of a route with identical offsets to a target that ends beyond the route's start.
-fn with_earlier_records(job: &Job, mut trail: Trail) -> Trail {
+fn with_earlier_records(job: &Job, mut offset_syncs: OffsetSyncs) -> OffsetSyncs {
     let grant = &job.request.assignment.grant;
-    let Mark { source, target, .. } = trail.newest();
-    if job.request.trail.is_some() || trail.differing.is_none() || target <= source {
-        return trail;
+    let OffsetSync { source, target, .. } = offset_syncs.newest();
+    if job.request.offset_syncs.is_some() || offset_syncs.diverged.is_none() || target <= source {
+        return offset_syncs;
     }
     // Under epoch 0, a mirror has only announced the partition.
-    let is_announcement = |stored: &StoredOffset| stored.owner().is_some() && stored.epoch().0 == 0;
+    let is_announcement = |stored: &CommittedOffset| stored.owner().is_some() && stored.epoch().0 == 0;
     let is_first_claim = grant.noted_offset.is_none() && job.stored.as_ref().is_none_or(is_announcement);
     match grant.start {
         // Behind the start of a reverse route, the old source has records that were never copied.
         StartPosition::Offset(start) if start.0 == source => {
-            trail.differing = Some(Differing { from: source, until: target });
-            trail
+            offset_syncs.diverged = Some(DivergedRange { from: source, until: target });
+            offset_syncs
         }
         StartPosition::Earliest | StartPosition::Time(_) if is_first_claim => {
-            Trail::comparing(trail.producer, source..target)
+            OffsetSyncs::comparing(offset_syncs.producer, source..target)
         }
-        _ => trail,
+        _ => offset_syncs,
     }
 }
 
 /// Up to where nothing can tell whether copies have their source offsets.
 fn unknown_offsets_until(job: &Job) -> Option<i64> {
-    let Request { assignment, trail, history, .. } = &job.request;
+    let Request { assignment, offset_syncs, history, .. } = &job.request;
     if job.stored.is_none() && assignment.grant.noted_offset.is_some() {
         // Only the stored offset knew.
         return Some(position(job).next_offset.0);
     }
     // An owner without the option has written beyond its trail, and compacted records cannot be compared.
-    let (mark, end) = (trail.filter(|trail| trail.differing.is_none())?.newest(), job.target_end?.0);
+    let (mark, end) =
+        (offset_syncs.filter(|offset_syncs| offset_syncs.diverged.is_none())?.newest(), job.target_end?.0);
     (history.limits?.1.compacted && end > mark.target).then_some(end.max(mark.source + 1))
 }
 
@@ -288,9 +292,9 @@ fn position(job: &Job) -> Position {
     job.position.expect("a job without an outcome has something to store")
 }
 
-fn to_store(job: &Job, now: Instant) -> StoredOffset {
-    let trail = job.request.history.trail_to_store(job.request.trail, now);
-    StoredOffset { position: position(job), trail, stored_by: StoredBy::Us(job.identity.clone()) }
+fn to_store(job: &Job, now: Instant) -> CommittedOffset {
+    let offset_syncs = job.request.history.offset_syncs_to_store(job.request.offset_syncs, now);
+    CommittedOffset { position: position(job), offset_syncs, committed_by: CommittedBy::Us(job.identity.clone()) }
 }
 
 /// After an offset has expired, the records since the last noted offset are copied again.

@@ -7,7 +7,7 @@ use common::offsets::{NextOffset, StartPosition};
 use kafka::client::Clients;
 use kafka::client::admin::GroupMember;
 use kafka::client::offsets::GroupOffset;
-use kafka::client::record::Slot;
+use kafka::client::record::PartitionIndex;
 use kafka::error::Error;
 use kafka::fake::CommitFault;
 
@@ -54,8 +54,17 @@ impl Rig {
             ..grant(0, epoch)
         };
         let assignment = Arc::new(Assignment { route: Arc::new(route()), grant });
-        let (trail, wants_current, is_stalled, history) = Default::default();
-        Request { slot: Slot(0), assignment, kind, sent: Instant::now(), trail, wants_current, is_stalled, history }
+        let (offset_syncs, wants_current, is_stalled, history) = Default::default();
+        Request {
+            slot: PartitionIndex(0),
+            assignment,
+            kind,
+            sent: Instant::now(),
+            offset_syncs,
+            wants_current,
+            is_stalled,
+            history,
+        }
     }
 
     fn claim(&self, session: u128, epoch: u64, start: StartPosition) -> Outcome {

@@ -151,8 +151,8 @@ impl Ends {
 
 impl Work for EndsPoll {
     /// Sends a request if it is due.
-    fn turn(&mut self, patience: Duration) -> Turn {
-        if receive(&self.stop, patience) == Err(RecvTimeoutError::Disconnected) {
+    fn turn(&mut self, timeout: Duration) -> Turn {
+        if receive(&self.stop, timeout) == Err(RecvTimeoutError::Disconnected) {
             return Turn::End;
         }
         let now = Instant::now();

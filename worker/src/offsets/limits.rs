@@ -150,7 +150,7 @@ impl Limits {
 mod tests {
     use common::ids::TopicPartition;
     use kafka::client::admin::TopicConfig;
-    use kafka::client::record::Slot;
+    use kafka::client::record::PartitionIndex;
     use kafka::client::sink::Delivery;
     use kafka::error::Error;
 
@@ -212,11 +212,11 @@ mod tests {
     }
 
     impl Sink for Packer {
-        fn open(&mut self, _: Slot, _: &TopicPartition) -> Result<(), Error> {
+        fn open(&mut self, _: PartitionIndex, _: &TopicPartition) -> Result<(), Error> {
             Ok(())
         }
-        fn close(&mut self, _: Slot) {}
-        fn produce(&mut self, _: Slot, _: &Record<'_>) -> Result<(), Error> {
+        fn close(&mut self, _: PartitionIndex) {}
+        fn produce(&mut self, _: PartitionIndex, _: &Record<'_>) -> Result<(), Error> {
             Ok(())
         }
         fn serve(&mut self, _: &mut Vec<Delivery>) {}

@@ -69,8 +69,8 @@ impl CommitQueue {
 }
 
 impl Work for CommitLoop {
-    fn turn(&mut self, patience: Duration) -> Turn {
-        let first = match receive(&self.messages, patience) {
+    fn turn(&mut self, timeout: Duration) -> Turn {
+        let first = match receive(&self.messages, timeout) {
             Ok(first) => first,
             Err(RecvTimeoutError::Timeout) => return Turn::Next(WAIT_IDLE),
             Err(RecvTimeoutError::Disconnected) => return Turn::End,

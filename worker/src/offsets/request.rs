@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use common::assignment::Grant;
 use common::config::RouteConfig;
+use common::offset_syncs::OffsetSyncs;
 use common::offsets::{NextOffset, Position};
 use common::reason::Reason;
-use common::trail::Trail;
-use kafka::client::record::Slot;
+use kafka::client::record::PartitionIndex;
 use tokio::time::Instant;
 
 use crate::offsets::cut_off::CutOff;
@@ -24,12 +24,12 @@ pub struct Assignment {
 /// A request about one partition.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Request {
-    pub slot: Slot,
+    pub slot: PartitionIndex,
     pub assignment: Arc<Assignment>,
     pub kind: Kind,
     pub sent: Instant,
     /// What to store with the floor, if the partition is copied in whole batches. A claim sets it.
-    pub trail: Option<Trail>,
+    pub offset_syncs: Option<OffsetSyncs>,
     /// Whether to read the settings of both topics and the available source offsets now.
     pub wants_current: bool,
     /// Whether the target has not acknowledged records for some time. The committer then looks for the cause.
@@ -66,8 +66,8 @@ pub struct History {
 }
 
 impl History {
-    pub fn trail_to_store(&self, trail: Option<Trail>, now: Instant) -> Option<Trail> {
-        trail.filter(|_| self.plain_until.is_none_or(|until| now >= until))
+    pub fn offset_syncs_to_store(&self, offset_syncs: Option<OffsetSyncs>, now: Instant) -> Option<OffsetSyncs> {
+        offset_syncs.filter(|_| self.plain_until.is_none_or(|until| now >= until))
     }
 }
 

@@ -2,7 +2,7 @@
 //! offsets.
 
 use common::bug::{self, Bug};
-use common::identity::{Identity, StoredBy, StoredOffset};
+use common::identity::{CommittedBy, CommittedOffset, Identity};
 use common::ids::Revision;
 use common::offsets::{NextOffset, Position, StartPosition};
 use common::reason::{Reason, Side};
@@ -32,7 +32,7 @@ pub(super) struct Terms {
 /// copy before: it may have lost the partition, and without another owner's claim it could not detect that.
 pub(super) fn claim(
     mine: &Identity,
-    stored: Option<&StoredOffset>,
+    stored: Option<&CommittedOffset>,
     terms: Terms,
     detached: bool,
 ) -> Result<Start, Reason> {
@@ -47,7 +47,7 @@ pub(super) fn claim(
         });
     };
     superseded(mine, stored)?;
-    match mine.mismatch(&stored.stored_by, offsets_since) {
+    match mine.mismatch(&stored.committed_by, offsets_since) {
         None => Ok(Start::At(stored.position)),
         Some(reason) if !accept_foreign => Err(reason),
         // Offsets of a deleted topic do not apply to a new topic with the same name.
@@ -58,11 +58,11 @@ pub(super) fn claim(
 
 /// Whether the same owner stored the offset, perhaps before its route was updated. Then nobody has taken over since, and
 /// the claim only continues what `keep` allows.
-pub(super) fn restarts(mine: &Identity, stored: Option<&StoredOffset>) -> bool {
+pub(super) fn restarts(mine: &Identity, stored: Option<&CommittedOffset>) -> bool {
     let is_own = |theirs: &Identity| {
         (&theirs.fleet, theirs.owner) == (&mine.fleet, mine.owner) && theirs.route_incarnation <= mine.route_incarnation
     };
-    matches!(stored.map(|stored| &stored.stored_by), Some(StoredBy::Us(theirs)) if is_own(theirs))
+    matches!(stored.map(|stored| &stored.committed_by), Some(CommittedBy::Us(theirs)) if is_own(theirs))
 }
 
 /// Why a detached worker claims no further partition.
@@ -84,7 +84,7 @@ pub(super) enum Keep {
 /// stores the offset again.
 pub(super) fn keep(
     mine: &Identity,
-    stored: Option<&StoredOffset>,
+    stored: Option<&CommittedOffset>,
     floor: Position,
     (store, again): (bool, bool),
     detached: bool,
@@ -96,17 +96,17 @@ pub(super) fn keep(
     superseded(mine, stored)?;
     let next_offset = stored.position.next_offset;
     // A lower pair is a late commit of a previous owner. Overwrite it.
-    let is_mine = is_mine(mine, &stored.stored_by) || bug::is(Bug::LateStoreStays);
+    let is_mine = is_mine(mine, &stored.committed_by) || bug::is(Bug::LateStoreStays);
     let moved = next_offset != floor.next_offset;
     Ok(if again || !is_mine || (store && moved) { Keep::Store } else { Keep::Leave(next_offset) })
 }
 
 /// The position to keep for a partition that waits for an operator's decision. It is the stored offset, which the
 /// operator may have changed, unless a previous owner stored it late.
-pub(super) fn watched(mine: &Identity, stored: Option<&StoredOffset>, floor: Position) -> Position {
+pub(super) fn watched(mine: &Identity, stored: Option<&CommittedOffset>, floor: Position) -> Position {
     match stored {
-        Some(StoredOffset { position, stored_by, .. })
-            if is_mine(mine, stored_by) || !matches!(stored_by, StoredBy::Us(_)) =>
+        Some(CommittedOffset { position, committed_by, .. })
+            if is_mine(mine, committed_by) || !matches!(committed_by, CommittedBy::Us(_)) =>
         {
             *position
         }
@@ -116,22 +116,22 @@ pub(super) fn watched(mine: &Identity, stored: Option<&StoredOffset>, floor: Pos
 
 /// Refuses if a greater pair is stored, because then another owner has taken over. A later incarnation of the route is
 /// greater than any epoch of an earlier one.
-fn superseded(mine: &Identity, stored: &StoredOffset) -> Result<(), Reason> {
+fn superseded(mine: &Identity, stored: &CommittedOffset) -> Result<(), Reason> {
     let rank = |identity: &Identity| (identity.route_incarnation, identity.owner);
-    match &stored.stored_by {
-        StoredBy::Us(_) if bug::is(Bug::NoEpochCheck) => Ok(()),
-        StoredBy::Us(theirs) if theirs.fleet == mine.fleet && rank(theirs) > rank(mine) => {
+    match &stored.committed_by {
+        CommittedBy::Us(_) if bug::is(Bug::NoEpochCheck) => Ok(()),
+        CommittedBy::Us(theirs) if theirs.fleet == mine.fleet && rank(theirs) > rank(mine) => {
             Err(Reason::Superseded { epoch: theirs.owner.epoch, session: Some(theirs.owner.session) })
         }
-        StoredBy::Us(_) | StoredBy::OtherTool | StoredBy::Unreadable(_) => Ok(()),
+        CommittedBy::Us(_) | CommittedBy::OtherTool | CommittedBy::Unreadable(_) => Ok(()),
     }
 }
 
-fn is_mine(mine: &Identity, stored_by: &StoredBy) -> bool {
+fn is_mine(mine: &Identity, committed_by: &CommittedBy) -> bool {
     let is_same = |theirs: &Identity| {
         (&theirs.fleet, theirs.route_incarnation, theirs.owner) == (&mine.fleet, mine.route_incarnation, mine.owner)
     };
-    matches!(stored_by, StoredBy::Us(theirs) if is_same(theirs))
+    matches!(committed_by, CommittedBy::Us(theirs) if is_same(theirs))
 }
 
 #[cfg(test)]
@@ -155,8 +155,12 @@ mod tests {
         }
     }
 
-    fn stored(next: i64, by: Identity) -> StoredOffset {
-        StoredOffset { position: Position::at(NextOffset(next)), trail: None, stored_by: StoredBy::Us(by) }
+    fn stored(next: i64, by: Identity) -> CommittedOffset {
+        CommittedOffset {
+            position: Position::at(NextOffset(next)),
+            offset_syncs: None,
+            committed_by: CommittedBy::Us(by),
+        }
     }
 
     const EARLIEST: StartPosition = StartPosition::Earliest;
@@ -237,7 +241,7 @@ mod tests {
         let floor = Position::at(NextOffset(40));
         let mine = identity(2, 5);
         let judge =
-            |found: Option<StoredOffset>, store, again| keep(&mine, found.as_ref(), floor, (store, again), false);
+            |found: Option<CommittedOffset>, store, again| keep(&mine, found.as_ref(), floor, (store, again), false);
         let leave = |offset| Ok(Keep::Leave(NextOffset(offset)));
         assert_eq!(judge(Some(stored(40, mine.clone())), true, false), leave(40));
         assert_eq!(judge(Some(stored(40, mine.clone())), false, true), Ok(Keep::Store));
@@ -253,8 +257,8 @@ mod tests {
     fn an_operators_offset_is_kept_and_a_late_commit_is_not() {
         let (mine, floor) = (identity(2, 5), Position::at(NextOffset(40)));
         let position = Position::at(NextOffset(60));
-        let by_hand = StoredOffset { position, trail: None, stored_by: StoredBy::OtherTool };
-        let kept = |stored: Option<StoredOffset>| watched(&mine, stored.as_ref(), floor).next_offset.0;
+        let by_hand = CommittedOffset { position, offset_syncs: None, committed_by: CommittedBy::OtherTool };
+        let kept = |stored: Option<CommittedOffset>| watched(&mine, stored.as_ref(), floor).next_offset.0;
         assert_eq!(kept(Some(by_hand)), 60);
         assert_eq!(kept(Some(stored(60, mine.clone()))), 60, "it was taken over before");
         assert_eq!(kept(Some(stored(60, identity(1, 9)))), 40);

@@ -17,7 +17,7 @@ use common::config::RouteConfig;
 use common::offsets::NextOffset;
 use common::reason::{Reason, Side};
 use kafka::client::Clients;
-use kafka::client::record::{Record, Slot};
+use kafka::client::record::{PartitionIndex, Record};
 use kafka::client::sink::{Delivery, Sink};
 use kafka::client::source::{Polled, Source, SourceBounds};
 use kafka::error::{Error, ErrorKind};
@@ -52,8 +52,8 @@ pub struct RecordLane<C: Clients> {
     pub(super) producer: Producer<C>,
     partitions: Partitions<Partition>,
     /// The partitions that may be able to start or to complete their release.
-    dirty: BTreeSet<Slot>,
-    paused: BTreeSet<Slot>,
+    dirty: BTreeSet<PartitionIndex>,
+    paused: BTreeSet<PartitionIndex>,
     /// The memory of all in-flight records, and the part of paused partitions.
     in_flight_bytes: usize,
     paused_bytes: usize,
@@ -108,7 +108,7 @@ impl<C: Clients> RecordLane<C> {
         if self.producer.sink.outstanding() == 0 || !self.deliveries.is_empty() {
             self.delivered_at = now.instant;
         }
-        let mut refused: Vec<(Slot, Reason)> = Vec::new();
+        let mut refused: Vec<(PartitionIndex, Reason)> = Vec::new();
         for Delivery { slot, offset, target_offset, outcome } in self.deliveries.drain(..) {
             let partition = &mut self.partitions[slot];
             let before = partition.flight.bytes();
@@ -143,7 +143,7 @@ impl<C: Clients> RecordLane<C> {
 
     /// Holds the partition of a refused record. If the cause concerns the whole topic, holds all its partitions, because each of
     /// them would break another sink.
-    fn blame(&mut self, slot: Slot, reason: &Reason, now: Now) {
+    fn blame(&mut self, slot: PartitionIndex, reason: &Reason, now: Now) {
         let is_of_topic = matches!(reason, Reason::Denied { .. } | Reason::TopicMissing { .. });
         let topic = self.partitions[slot].claim.assignment.grant.target_topic.clone();
         for other in self.partitions.slots() {
@@ -182,7 +182,7 @@ impl<C: Clients> RecordLane<C> {
     }
 
     /// Reads partitions from their floors, in one call to the source.
-    fn assign(&mut self, slots: Vec<Slot>, now: Now) {
+    fn assign(&mut self, slots: Vec<PartitionIndex>, now: Now) {
         let mut assignments = Vec::new();
         for slot in slots {
             let partition = &mut self.partitions[slot];
@@ -205,7 +205,7 @@ impl<C: Clients> RecordLane<C> {
     }
 
     /// Stops reading a partition. It is read again from its floor, if its claim allows that.
-    fn unassign(&mut self, slot: Slot) {
+    fn unassign(&mut self, slot: PartitionIndex) {
         self.dirty.insert(slot);
         let partition = &mut self.partitions[slot];
         if std::mem::take(&mut partition.is_paused) {
@@ -220,7 +220,7 @@ impl<C: Clients> RecordLane<C> {
     }
 
     /// Acts on a change of a partition's claim.
-    fn review(&mut self, slot: Slot) {
+    fn review(&mut self, slot: PartitionIndex) {
         let partition = &self.partitions[slot];
         if partition.is_assigned && !partition.claim.may_copy() {
             self.unassign(slot);
@@ -254,7 +254,7 @@ impl<C: Clients> RecordLane<C> {
         }
     }
 
-    fn set_paused(&mut self, slot: Slot, is_paused: bool) {
+    fn set_paused(&mut self, slot: PartitionIndex, is_paused: bool) {
         let partition = &mut self.partitions[slot];
         if std::mem::replace(&mut partition.is_paused, is_paused) == is_paused {
             return;
@@ -290,9 +290,9 @@ impl<C: Clients> RecordLane<C> {
     }
 
     /// Reads and produces records. After a wait it copies only one, because the process may have been suspended meanwhile.
-    fn forward(&mut self, now: Now, patience: Duration) -> Turn {
-        let records = if patience.is_zero() { RECORDS_PER_TURN } else { 1 };
-        let mut wait = patience.min(self.wait_max(now));
+    fn forward(&mut self, now: Now, timeout: Duration) -> Turn {
+        let records = if timeout.is_zero() { RECORDS_PER_TURN } else { 1 };
+        let mut wait = timeout.min(self.wait_max(now));
         for _ in 0..records {
             // Partitions are paused after their first record, so these can fill the sink although `has_room` holds.
             if !self.has_room() || self.producer.sink.is_full() {
@@ -348,7 +348,7 @@ impl<C: Clients> RecordLane<C> {
         Turn::Next(Duration::ZERO)
     }
 
-    fn interrupt(&mut self, slot: Slot, interruption: Interruption, now: Now) {
+    fn interrupt(&mut self, slot: PartitionIndex, interruption: Interruption, now: Now) {
         let state = self.partitions[slot].copy_state();
         let claim = &mut self.partitions[slot].claim;
         match interruption {
@@ -398,7 +398,7 @@ impl<C: Clients> Lane for RecordLane<C> {
         self.partitions.insert(Partition::new(Claim::new(assignment, self.partitions.started, now)));
     }
 
-    fn handle(&mut self, slot: Slot, event: ClaimEvent, now: Now) {
+    fn handle(&mut self, slot: PartitionIndex, event: ClaimEvent, now: Now) {
         // Reading restarts only if the consumer's queue was empty since a successful check. Otherwise the records can be there.
         let was_drained = matches!(&event, ClaimEvent::Checked(response)
             if matches!(response.outcome, Outcome::Stored(_)) && self.drained_at >= response.request.sent);
@@ -421,17 +421,17 @@ impl<C: Clients> Lane for RecordLane<C> {
         self.review(slot);
     }
 
-    fn copy(&mut self, now: Now, patience: Duration) -> Turn {
+    fn copy(&mut self, now: Now, timeout: Duration) -> Turn {
         self.serve(now);
         self.advance(now);
         if !self.producer.is_working() {
             return self.replace_sink(now);
         }
         self.make_room(now);
-        self.forward(now, patience)
+        self.forward(now, timeout)
     }
 
-    fn delays(&self, slot: Slot, _: Now) -> Delays {
+    fn delays(&self, slot: PartitionIndex, _: Now) -> Delays {
         Delays {
             // In a busy lane, a partition can just wait for its turn.
             source: self.partitions[slot].source_delay().map(|why| (self.busy_at, why)),
@@ -447,7 +447,7 @@ impl<C: Clients> Lane for RecordLane<C> {
 #[inline]
 fn produce(
     partition: &mut Partition,
-    slot: Slot,
+    slot: PartitionIndex,
     record: &Record<'_>,
     sink: &mut impl Sink,
     now: Now,

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use common::backoff::Backoff;
 use common::offsets::{NextOffset, Position};
-use kafka::client::batches::only_empty_answers;
+use kafka::client::batches::only_empty_responses;
 use kafka::client::record::Record;
 use tracing::Level;
 
@@ -110,7 +110,7 @@ impl Partition {
     pub(super) fn source_delay(&self) -> Option<String> {
         let is_lasting = self.restarts > 1 && self.awaits_the_source() && !self.claim.report.source_end?.silent;
         let source = &self.claim.assignment.grant.partition;
-        is_lasting.then(|| only_empty_answers(&source.source(), self.flight.floor().next_offset.0))
+        is_lasting.then(|| only_empty_responses(&source.source(), self.flight.floor().next_offset.0))
     }
 
     /// Whether all records that were read are acknowledged, and the source has more.

@@ -83,7 +83,7 @@ impl<C: Clients> Producer<C> {
 
     /// Keeps the sink's error for the next sink, and logs each cause once.
     pub(super) fn note_error(&mut self) {
-        if let Some(error) = self.sink.trouble().filter(|error| self.error.as_deref() != Some(error)) {
+        if let Some(error) = self.sink.last_error().filter(|error| self.error.as_deref() != Some(error)) {
             tracing::warn!(error, "trouble with the target cluster");
             self.error = Some(error.to_owned());
         }

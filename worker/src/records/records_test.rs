@@ -1,6 +1,6 @@
 //! Tests what only a lane that copies records does.
 
-use kafka::client::record::Slot;
+use kafka::client::record::PartitionIndex;
 use kafka::client::sink::Sink;
 use kafka::error::{Error, ErrorKind};
 
@@ -15,7 +15,7 @@ fn a_damaged_batch_of_the_source_is_reported_with_its_offset_and_the_remedy() {
     world.run_until("it is claimed", |world| world.is_copied(0));
     let (error, now) =
         (Error::new(ErrorKind::Corrupt, "MessageSet at offset 7 failed CRC32C check"), Now::at(world.now, 0));
-    let partition = &mut world.process().lane.partitions()[Slot(0)];
+    let partition = &mut world.process().lane.partitions()[PartitionIndex(0)];
     partition.claim.source_failed(&error, partition.copy_state(), now);
     let Some(Reason::Waiting { text }) = world.held(0) else { panic!("the partition is not held") };
     assert!(text.contains("damaged batch: MessageSet at offset 7") && text.contains("kafka-dump-log"), "{text}");
@@ -104,7 +104,7 @@ fn a_silent_reader_is_assigned_again_but_a_full_partition_is_not() {
     fill(&world, 0, 0..10);
     world.start(2);
     world.run_until("it is copied", |world| world.is_copied(0));
-    world.process().lane.source.lose_track(Slot(0));
+    world.process().lane.source.lose_track(PartitionIndex(0));
     fill(&world, 0, 10..20);
     fill(&world, 1, 0..10);
     world.run_until("the neighbour is copied", |world| world.is_copied(1));

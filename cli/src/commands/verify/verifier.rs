@@ -6,16 +6,16 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use common::config::ClusterConfig;
-use common::identity::StoredOffset;
+use common::identity::CommittedOffset;
 use common::ids::{ClusterName, Partition, TopicName, TopicPartition};
+use common::offset_syncs::is_computed;
 use common::offsets::StartPosition;
 use common::reason::Side;
-use common::trail::is_computed;
 use controller::compare::deleted::{Counter, Deleted};
 use controller::compare::keys::{ComparedKeys, KeyComparison};
 use controller::compare::{CopiedPartition, Log, list_offset, readable_offsets};
 use controller::leader::topics::configs::is_compacted;
-use kafka::batch::{Batch, Marker};
+use kafka::batch::{Batch, ProvenanceHeader};
 use kafka::client::Clients;
 use kafka::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka::client::batches::Fetched;
@@ -43,7 +43,7 @@ pub struct Verifier<'a> {
     source: Arc<dyn ClusterAdmin>,
     target: Arc<dyn ClusterAdmin>,
     /// Empty if the route's group cannot be read.
-    committed: BTreeMap<TopicPartition, StoredOffset>,
+    committed: BTreeMap<TopicPartition, CommittedOffset>,
     throttled: RefCell<Throttled>,
     progress: RefCell<VerifyProgress>,
     /// The sources of other routes that were needed so far; `None` for one that cannot be read.
@@ -78,7 +78,7 @@ impl<'a> Verifier<'a> {
         let throttled = Throttled::new(&plan.source, &plan.target, rate).map_err(|error| on(&plan.source, error))?;
         let offsets = source.group_offsets(&plan.group).unwrap_or_default().into_iter();
         let committed = offsets
-            .map(|(partition, it)| (partition, StoredOffset::parse(it.next_offset, it.leader_epoch, &it.metadata)));
+            .map(|(partition, it)| (partition, CommittedOffset::parse(it.next_offset, it.leader_epoch, &it.metadata)));
         let start = since_ms.map_or(OffsetQuery::Earliest, OffsetQuery::Time);
         Ok(Self {
             plan,
@@ -146,7 +146,7 @@ impl<'a> Verifier<'a> {
         let partition = CopiedPartition {
             start: if copies_all { StartPosition::Earliest } else { StartPosition::Latest },
             copied_until: copied_until.unwrap_or(0),
-            trail: committed.and_then(|committed| committed.trail),
+            offset_syncs: committed.and_then(|committed| committed.offset_syncs),
             originals: None,
             provenance: self.plan.provenance.as_ref().map(|provenance| provenance.marker(&source.topic, &target.topic)),
             is_shared: self.plan.other_sources.contains_key(&id.topic) || self.plan.formerly_shared.contains(&id.topic),
@@ -339,7 +339,7 @@ impl<'a> Verifier<'a> {
         let other_sources: Vec<Log<'_>> =
             others.iter().map(|(offsets, fetch)| Log { offsets: offsets.clone(), fetch }).collect();
         let is_foreign = |producer: i64, _offset: i64| {
-            let is_own = partition.trail.is_some_and(|trail| trail.producer == producer);
+            let is_own = partition.offset_syncs.is_some_and(|offset_syncs| offset_syncs.producer == producer);
             partition.is_shared && !is_own && (lacks_other_source || is_computed(producer))
         };
         let is_partial = self.since_ms.is_some() || !self.plan.complete.contains(topic);
@@ -374,8 +374,9 @@ impl<'a> Verifier<'a> {
 /// the source are skipped.
 fn skip_to_first_copy(partition: &CopiedPartition, deleted: Deleted, extent: &mut Extent) -> u64 {
     let before = extent.source.start;
-    let late_trail = partition.trail.filter(|_| partition.start == StartPosition::Latest);
-    extent.source.start = before.max(deleted.until).max(late_trail.map_or(0, |trail| trail.first().source));
+    let late_offset_syncs = partition.offset_syncs.filter(|_| partition.start == StartPosition::Latest);
+    extent.source.start =
+        before.max(deleted.until).max(late_offset_syncs.map_or(0, |offset_syncs| offset_syncs.first().source));
     extent.source.start.abs_diff(before)
 }
 
@@ -394,7 +395,7 @@ struct Sides<'a> {
     source: Span,
     target: Span,
     /// Set if both sides also have records that the route does not copy.
-    marker: Option<Marker>,
+    marker: Option<ProvenanceHeader>,
     progress: &'a mut VerifyProgress,
 }
 

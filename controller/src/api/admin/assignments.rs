@@ -9,7 +9,7 @@ use crate::api::base::errors::ApiError;
 use crate::api::base::page::Page;
 use crate::api::base::view::{Observed, Row};
 use crate::api::base::{Api, parse};
-use crate::state::{Command, Slot, State};
+use crate::state::{Command, PartitionRow, State};
 
 /// Gives one partition to another worker.
 pub async fn change_owner(api: &Api, asked: v1::MoveAssignmentRequest) -> Result<v1::ChangeReply, ApiError> {
@@ -57,7 +57,7 @@ pub async fn list(api: &Api, asked: v1::ListAssignmentsRequest) -> Result<v1::Li
         if let Some(worker) = worker.as_ref().filter(|worker| !state.workers().contains_key(worker)) {
             return Err(ApiError::NotFound(format!("there is no worker {worker}")));
         }
-        let is_of_worker = |slot: &Slot| {
+        let is_of_worker = |slot: &PartitionRow| {
             let owner = || state.sessions().get(&slot.life.owner()?.0).map(|session| &session.worker);
             worker.is_none() || worker.as_ref() == owner()
         };

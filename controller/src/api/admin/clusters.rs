@@ -12,7 +12,7 @@ use kafka::properties;
 use proto::{Malformed, v1};
 
 use crate::api::base::errors::ApiError;
-use crate::api::base::probes::{BRIEFLY, PATIENCE};
+use crate::api::base::probes::{BRIEFLY, TIMEOUT};
 use crate::api::base::{Api, parse};
 use crate::state::{Command, State};
 
@@ -127,7 +127,7 @@ async fn probe(api: &Api, cluster: &ClusterConfig) -> (Option<String>, Option<Er
         let problem = admin.check_brokers()?;
         Ok((admin.cluster_id()?, problem))
     };
-    match api.probes.ask(cluster.clone(), PATIENCE, question).await {
+    match api.probes.ask(cluster.clone(), TIMEOUT, question).await {
         Ok((id, problem)) => (id, problem),
         Err(error) => (None, Some(error)),
     }

@@ -26,7 +26,7 @@ use proto::v1::{CheckOutcome, RouteCheck};
 
 use super::route_check::{failed, passed};
 use crate::api::base::errors::ApiError;
-use crate::api::base::probes::PATIENCE;
+use crate::api::base::probes::TIMEOUT;
 use crate::api::base::{Api, Leadership};
 use crate::compare::deleted::{Counter, Deleted, Location, locate};
 use crate::compare::{CopiedPartition, Log, RouteCopies};
@@ -37,7 +37,7 @@ use crate::state::Risk;
 const SUBJECT: &str = "records";
 /// The number of partitions in one request.
 const PARTITIONS_MAX: usize = 1_000;
-/// After this time, a step begins no further fetch or chunk. That leaves it time to finish within `PATIENCE`.
+/// After this time, a step begins no further fetch or chunk. That leaves it time to finish within `TIMEOUT`.
 const STEP_MAX: Duration = Duration::from_millis(2_500);
 /// How much is read of each side of a partition.
 const READ_BYTES_MAX: usize = 8 << 20;
@@ -101,7 +101,8 @@ fn copied_partitions(leading: &Leadership, route: &RouteName, moving: &BTreeSet<
     for (id, slot, topic) in state.slots_with_topics_of(route) {
         if !topic.leaving && !topic.switched && (moving.is_empty() || moving.contains(&id.topic)) {
             let reached = leading.handle.reached(id, slot);
-            partitions.extend(reached.and_then(|reached| copies.partition(id, reached.next_offset, reached.trail)));
+            partitions
+                .extend(reached.and_then(|reached| copies.partition(id, reached.next_offset, reached.offset_syncs)));
         }
     }
     partitions
@@ -113,7 +114,7 @@ async fn find(
     clusters: (ClusterConfig, ClusterConfig),
 ) -> Result<Findings, Error> {
     let request = move |target: &dyn ClusterAdmin| candidates(target, &partitions);
-    let (candidates, mut findings) = api.probes.ask(clusters.1.clone(), PATIENCE, request).await?;
+    let (candidates, mut findings) = api.probes.ask(clusters.1.clone(), TIMEOUT, request).await?;
     if candidates.is_empty() {
         return Ok(findings);
     }
@@ -127,8 +128,7 @@ async fn find(
     let access = api.probes.access();
     let configs = clusters.clone();
     let request = move |source: &dyn ClusterAdmin, _: &dyn ClusterAdmin| {
-        let reader =
-            |cluster: &ClusterConfig| access.target_reader(cluster).map(|client| Reader::new(client, PATIENCE));
+        let reader = |cluster: &ClusterConfig| access.target_reader(cluster).map(|client| Reader::new(client, TIMEOUT));
         let clusters = Clusters {
             source,
             source_reader: RefCell::new(reader(&configs.0)?),
@@ -151,7 +151,7 @@ async fn find(
         }
         Ok(findings)
     };
-    match api.probes.ask_both(clusters, PATIENCE, request).await {
+    match api.probes.ask_both(clusters, TIMEOUT, request).await {
         Err(_) if of_target.suspicious.is_empty() => Ok(of_target),
         Err(error) => Ok(Findings { error: Some(error), ..of_target }),
         findings => findings,

@@ -15,7 +15,7 @@ use proto::v1;
 
 use super::{clusters, route_settings, routes};
 use crate::api::base::errors::ApiError;
-use crate::api::base::probes::{BRIEFLY, PATIENCE};
+use crate::api::base::probes::{BRIEFLY, TIMEOUT};
 use crate::api::base::{Api, parse};
 use crate::leader::topics::NameMatcher;
 use crate::state::stored::MESSAGES;
@@ -80,7 +80,7 @@ pub async fn find(
     if wanted == Wanted::Only(Engine::Records) {
         return Ok((Engine::Records, Vec::new()));
     }
-    let Obstacles { known, unknown } = obstacles(api, source, target, PATIENCE).await?;
+    let Obstacles { known, unknown } = obstacles(api, source, target, TIMEOUT).await?;
     let mut notes = Vec::new();
     if let Some(exact) = exact {
         if hides_sequences(api, target).await? {
@@ -128,7 +128,7 @@ pub async fn explain(api: &Api, route: &mut v1::Route) -> Result<(), ApiError> {
         return Ok(());
     }
     let (Obstacles { known, unknown }, unreadable) =
-        tokio::join!(support(api, &source, &target, PATIENCE), unreadable(api, &target, written));
+        tokio::join!(support(api, &source, &target, TIMEOUT), unreadable(api, &target, written));
     let mut reasons = match (known.is_empty(), unknown.is_empty()) {
         (true, true) => vec!["both clusters support it".to_owned()],
         (true, false) => unknown,
@@ -194,9 +194,9 @@ async fn obstacles(
     api: &Api,
     source: &ClusterConfig,
     target: &ClusterConfig,
-    patience: Duration,
+    timeout: Duration,
 ) -> Result<Obstacles, ApiError> {
-    let mut obstacles = support(api, source, target, patience).await;
+    let mut obstacles = support(api, source, target, timeout).await;
     obstacles.known.extend(obstacle(&target.properties));
     obstacles.known.extend(older_workers(api, |worker| worker.copies_batches).await?);
     let behind = api.controllers_before(MESSAGES).await;
@@ -208,9 +208,9 @@ async fn obstacles(
 }
 
 /// Asks both clusters whether they have the requests for whole batches.
-async fn support(api: &Api, source: &ClusterConfig, target: &ClusterConfig, patience: Duration) -> Obstacles {
+async fn support(api: &Api, source: &ClusterConfig, target: &ClusterConfig, timeout: Duration) -> Obstacles {
     let look = |cluster: &ClusterConfig, side| {
-        api.probes.ask(cluster.clone(), patience, move |admin| admin.check_batches(side))
+        api.probes.ask(cluster.clone(), timeout, move |admin| admin.check_batches(side))
     };
     let (of_source, of_target) = tokio::join!(look(source, Side::Source), look(target, Side::Target));
     let mut obstacles = Obstacles::default();
@@ -257,5 +257,5 @@ async fn unreadable(api: &Api, cluster: &ClusterConfig, written: TargetTopics) -
         }
         Ok(None)
     };
-    api.probes.ask(cluster.clone(), PATIENCE, question).await
+    api.probes.ask(cluster.clone(), TIMEOUT, question).await
 }

@@ -12,27 +12,27 @@ use crate::api::base::view::Row;
 
 /// Adds the fields about identical offsets.
 pub fn describe(row: &Row<'_>, assignment: &mut v1::Assignment) {
-    let differing = row.reached.and_then(|reached| Some((reached, reached.trail?.differing?)));
-    assignment.offsets = match differing {
+    let diverged = row.reached.and_then(|reached| Some((reached, reached.offset_syncs?.diverged?)));
+    assignment.offsets = match diverged {
         _ if !row.keeps_offsets => return,
         None => OffsetsState::Unknown,
-        Some((reached, differing)) if !differing.is_empty() => {
-            assignment.offsets_differ_from = Some(differing.from);
-            assignment.offsets_differ_until = differing.end(reached.next_offset.0);
+        Some((reached, diverged)) if !diverged.is_empty() => {
+            assignment.offsets_differ_from = Some(diverged.from);
+            assignment.offsets_differ_until = diverged.end(reached.next_offset.0);
             OffsetsState::Differ
         }
         Some((reached, _)) if reached.offsets_to_fill > 0 => OffsetsState::Preparing,
         Some(_) => OffsetsState::Identical,
     }
     .to_string();
-    assignment.offsets_to_fill = differing.map_or(0, |(reached, _)| reached.offsets_to_fill);
+    assignment.offsets_to_fill = diverged.map_or(0, |(reached, _)| reached.offsets_to_fill);
 }
 
 /// For each route: how many partitions are concerned, and the first one with its number.
 #[derive(Default)]
 pub struct Findings {
     /// The number is the first offset that differs.
-    differing: BTreeMap<RouteName, (usize, RoutePartition, i64)>,
+    diverged: BTreeMap<RouteName, (usize, RoutePartition, i64)>,
     /// The number is the sum of the offsets to fill.
     filling: BTreeMap<RouteName, (usize, RoutePartition, u64)>,
 }
@@ -41,10 +41,10 @@ impl Findings {
     /// Partitions without an owner are left out: the applications of a switched topic have moved already.
     pub fn note(&mut self, row: &Row<'_>) {
         let Some(reached) = row.reached.filter(|_| row.slot.life.owner().is_some()) else { return };
-        if let Some(differing) =
-            reached.trail.and_then(|trail| trail.differing).filter(|differing| !differing.is_empty())
+        if let Some(diverged) =
+            reached.offset_syncs.and_then(|offset_syncs| offset_syncs.diverged).filter(|diverged| !diverged.is_empty())
         {
-            self.differing.entry(row.id.route.clone()).or_insert_with(|| (0, row.id.clone(), differing.from)).0 += 1;
+            self.diverged.entry(row.id.route.clone()).or_insert_with(|| (0, row.id.clone(), diverged.from)).0 += 1;
         }
         if reached.offsets_to_fill > 0 {
             let (count, _, sum) = self.filling.entry(row.id.route.clone()).or_insert_with(|| (0, row.id.clone(), 0));
@@ -54,7 +54,7 @@ impl Findings {
 
     pub fn problems(self) -> Vec<Problem> {
         let list = |id: &RoutePartition| command!("replisome topic describe --route {} {}", id.route, id.topic);
-        let differing = self.differing.into_iter().map(|(route, (count, example, from))| Problem::warning(
+        let diverged = self.diverged.into_iter().map(|(route, (count, example, from))| Problem::warning(
             format!(
                 "route {route}: the offsets of {} are not identical, such as those of {example} from offset {from} on",
                 counted(count, "partition")
@@ -77,6 +77,6 @@ impl Findings {
             )
             .on_route(route)
         });
-        differing.chain(filling).collect()
+        diverged.chain(filling).collect()
     }
 }

@@ -14,7 +14,7 @@ use tokio::time::{Instant, timeout_at};
 use super::route_check::{failed, passed, unknown};
 use crate::api::base::Api;
 use crate::api::base::errors::ApiError;
-use crate::api::base::probes::{BRIEFLY, PATIENCE};
+use crate::api::base::probes::{BRIEFLY, TIMEOUT};
 use crate::leader::topics::marker_report::{EFFECTS, MarkerReport, reports};
 use crate::leader::topics::preview::Change;
 use crate::leader::topics::view::RouteView;
@@ -40,7 +40,7 @@ impl Markers {
         if !view.settings.options.keeps_offsets() {
             return None;
         }
-        let support = api.probes.ask(view.target.clone(), PATIENCE, |admin| admin.check_markers());
+        let support = api.probes.ask(view.target.clone(), TIMEOUT, |admin| admin.check_markers());
         let (support, topics) = tokio::join!(support, survey(api, view, BTreeSet::new(), SURVEY_TIMEOUT));
         Some(Self { support, topics })
     }
@@ -113,7 +113,7 @@ pub async fn notes(api: &Api, route: &RouteName, received_at: Instant) -> Vec<St
 /// The check for a switch of these topics, or of all if there are none.
 pub async fn check(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -> Result<Option<RouteCheck>, ApiError> {
     let Some(view) = view(api, route).await? else { return Ok(None) };
-    let timeout = if api.probes.has_lost_cluster() { BRIEFLY } else { PATIENCE };
+    let timeout = if api.probes.has_lost_cluster() { BRIEFLY } else { TIMEOUT };
     let topics = survey(api, view, moving.clone(), timeout).await;
     let found = topics.as_deref().unwrap_or_default();
     let marked = with_markers(found);

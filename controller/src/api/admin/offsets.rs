@@ -15,7 +15,7 @@ use crate::leader::groups::other_copies;
 
 const OFFSETS_MAX: usize = 100_000;
 /// Shorter than the default timeout of commands.
-const PATIENCE: Duration = Duration::from_secs(8);
+const TIMEOUT: Duration = Duration::from_secs(8);
 
 pub async fn translate(api: &Api, asked: v1::TranslateOffsetsRequest) -> Result<v1::TranslateOffsetsReply, ApiError> {
     if asked.offsets.len() > OFFSETS_MAX {
@@ -35,10 +35,9 @@ pub async fn translate(api: &Api, asked: v1::TranslateOffsetsRequest) -> Result<
     let target_access = access.clone();
     // At the same time, because a lost source uses up the patience.
     let (found, estimated) = tokio::join!(
-        api.probes.ask_both(lookup.clusters.clone(), PATIENCE, move |source, target| to_search
+        api.probes.ask_both(lookup.clusters.clone(), TIMEOUT, move |source, target| to_search
             .search(&*access, source, target)),
-        api.probes
-            .ask(lookup.clusters.1.clone(), PATIENCE, move |target| to_estimate.estimate(&*target_access, target))
+        api.probes.ask(lookup.clusters.1.clone(), TIMEOUT, move |target| to_estimate.estimate(&*target_access, target))
     );
     let estimated =
         estimated.map_err(|error| ApiError::Conflict(format!("cluster {}: {error}", lookup.clusters.1.name)));

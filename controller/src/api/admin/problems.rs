@@ -21,7 +21,7 @@ use crate::leader::observed::incidents::{Kind, Subject};
 use crate::leader::topics::decide::choices;
 use crate::leader::topics::notes::Notes;
 use crate::raft::RaftStatus;
-use crate::state::{Balance, Hold, Retired, State};
+use crate::state::{Balance, ReassignmentDelay, Retired, State};
 
 /// A topic or partition that is not copied.
 pub struct Stall {
@@ -136,8 +136,8 @@ pub fn of_old_versions(controllers: &[v1::Controller], workers: &[v1::Worker]) -
 
 /// Pools that lost many workers at once. Their partitions do not move for a while.
 pub fn of_holds(state: &State, workers: &[v1::Worker]) -> Vec<Problem> {
-    let tell = |(pool, hold): (&PoolName, &Hold)| {
-        let Hold { lost, registered, lasts, .. } = hold;
+    let tell = |(pool, hold): (&PoolName, &ReassignmentDelay)| {
+        let ReassignmentDelay { lost, registered, lasts, .. } = hold;
         let missing = named(workers, "suspect").filter(|worker| worker.pool == pool.as_str());
         let waiting: u32 = missing.map(|worker| worker.partitions).sum();
         Problem::critical(
@@ -182,7 +182,7 @@ fn routes_of_pool<'a>(state: &'a State, pool: &'a PoolName) -> impl Iterator<Ite
 }
 
 /// Lost workers, and workers that do not answer.
-pub fn of_workers(workers: &[v1::Worker], holds: &BTreeMap<PoolName, Hold>) -> Vec<Problem> {
+pub fn of_workers(workers: &[v1::Worker], holds: &BTreeMap<PoolName, ReassignmentDelay>) -> Vec<Problem> {
     let mut problems = Vec::new();
     for v1::Worker { id, address, pool, .. } in named(workers, "lost") {
         let is_served = named(workers, "live").any(|worker| worker.pool == *pool);

@@ -15,7 +15,7 @@ use proto::v1::{self, CheckOutcome, RouteCheck};
 
 use super::{clusters, deleted_records, marker_check, routes, settings_check, stranded, tombstones};
 use crate::api::base::errors::ApiError;
-use crate::api::base::probes::PATIENCE;
+use crate::api::base::probes::TIMEOUT;
 use crate::api::base::{Api, parse};
 use crate::leader::topics::permissions::{Names, is_for_fleet};
 use crate::leader::topics::selection::{Described, describe};
@@ -113,7 +113,7 @@ async fn identity(
     let (name, topics) = (cluster.name.clone(), known.clone());
     // The id is only requested so that a cluster without topics has to answer, too.
     let question = move |admin: &dyn ClusterAdmin| admin.cluster_id().and_then(|_| describe(admin, topics.keys()));
-    let found = api.probes.ask(cluster, PATIENCE, question).await.and_then(|(found, _)| replaced(&known, found));
+    let found = api.probes.ask(cluster, TIMEOUT, question).await.and_then(|(found, _)| replaced(&known, found));
     let findings = match found {
         Ok(findings) => findings,
         Err(error) => return unknown(subject, format_args!("cluster {name} cannot be checked: {error}")),
@@ -167,7 +167,7 @@ impl Access {
             let has_acls = matches!(acls, Ok(Some(_)));
             Ok((acls, admin.scram_users(), if with_groups && has_acls { admin.groups() } else { Ok(Vec::new()) }))
         };
-        let answer = api.probes.ask(cluster.clone(), PATIENCE, question).await;
+        let answer = api.probes.ask(cluster.clone(), TIMEOUT, question).await;
         let (acls, users, groups) = answer.unwrap_or_else(|error| (Err(error.clone()), Err(error.clone()), Err(error)));
         Self { cluster, acls, users, groups }
     }

@@ -7,7 +7,7 @@ use super::marker_check::Markers;
 use super::route_check::{Access, compare};
 use super::routes;
 use crate::api::base::errors::ApiError;
-use crate::api::base::probes::PATIENCE;
+use crate::api::base::probes::TIMEOUT;
 use crate::api::base::{Api, parse};
 use crate::leader::now_ms;
 use crate::leader::topics::old_records;
@@ -34,7 +34,7 @@ pub async fn plan(api: &Api, asked: v1::PlanRouteRequest) -> Result<v1::PlanRout
     let view = preview.view.clone();
     let markers = Markers::of(api, preview.view.clone());
     let responses = tokio::try_join!(
-        api.probes.ask_both(clusters.clone(), PATIENCE, move |source, target| preview.changes(source, target)),
+        api.probes.ask_both(clusters.clone(), TIMEOUT, move |source, target| preview.changes(source, target)),
         async { Ok(tokio::join!(Access::of_both(api, &settings, clusters), markers)) }
     );
     let ((mut changes, topics), (access, markers)) =
@@ -54,7 +54,7 @@ pub async fn plan(api: &Api, asked: v1::PlanRouteRequest) -> Result<v1::PlanRout
 /// The row about old records. A cluster that refuses the requests for it gets none; other rows name that.
 async fn speed_advice(api: &Api, view: RouteView, topics: Vec<TopicName>) -> Option<Change> {
     let clusters = (view.source.clone(), view.target.clone());
-    let advice = api.probes.ask_both(clusters, PATIENCE, move |source, target| {
+    let advice = api.probes.ask_both(clusters, TIMEOUT, move |source, target| {
         old_records::advice(&view, (source, target), &topics, now_ms())
     });
     let (action, detail) = match advice.await {

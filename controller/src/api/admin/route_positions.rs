@@ -10,7 +10,7 @@ use crate::api::base::{Api, parse};
 use crate::leader::topics::positions::{Position, Question};
 
 /// Longer than for other questions, because a route can have many partitions. Shorter than the default timeout of commands.
-const PATIENCE: Duration = Duration::from_secs(8);
+const TIMEOUT: Duration = Duration::from_secs(8);
 
 pub async fn read(api: &Api, asked: v1::ReadPositionsRequest) -> Result<v1::ReadPositionsReply, ApiError> {
     let route: RouteName = parse::name(&asked.route)?;
@@ -18,7 +18,7 @@ pub async fn read(api: &Api, asked: v1::ReadPositionsRequest) -> Result<v1::Read
     let question =
         question.ok_or_else(|| ApiError::NotFound(format!("route {} does not exist or is switched", asked.route)))?;
     let access = api.probes.access();
-    let answer = api.probes.ask(question.source(), PATIENCE, move |source| question.ask(&*access, source)).await;
+    let answer = api.probes.ask(question.source(), TIMEOUT, move |source| question.ask(&*access, source)).await;
     Ok(match answer {
         Ok(positions) => {
             v1::ReadPositionsReply { positions: positions.into_iter().map(row).collect(), trouble: String::new() }

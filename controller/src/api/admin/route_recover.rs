@@ -11,7 +11,7 @@ use proto::v1;
 
 use super::{clusters, engines, routes, stranded};
 use crate::api::base::errors::ApiError;
-use crate::api::base::probes::PATIENCE;
+use crate::api::base::probes::TIMEOUT;
 use crate::api::base::{Api, parse};
 use crate::leader::stranded::Cleanup;
 use crate::state::{Command, State, StrandedAction};
@@ -37,7 +37,7 @@ pub async fn recover(api: &Api, request: v1::RecoverStrandedRequest) -> Result<v
     }
     let cluster = clusters::find(&handle.state(), &active)?;
     let targets: Vec<TopicName> = sources.keys().cloned().collect();
-    let lossy = api.probes.ask(cluster, PATIENCE, move |admin| first_lossy(admin, &targets)).await;
+    let lossy = api.probes.ask(cluster, TIMEOUT, move |admin| first_lossy(admin, &targets)).await;
     if let Some(topic) =
         lossy.map_err(|error| ApiError::Conflict(format!("--to: checking the topics of cluster {active}: {error}")))?
     {

@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep};
 use super::{clusters, routes};
 use crate::api::base::Api;
 use crate::api::base::errors::ApiError;
-use crate::api::base::probes::PATIENCE;
+use crate::api::base::probes::TIMEOUT;
 use crate::leader::topics::selection::describe;
 use crate::leader::topics::view::originals;
 
@@ -22,7 +22,7 @@ const LOOK_EVERY: Duration = Duration::from_millis(50);
 
 /// Waits until the offsets of an earlier route with this name are deleted. New ones would be deleted with them.
 pub async fn wait_for_deletion(api: &Api, route: &RouteName) -> Result<(), ApiError> {
-    let (leading, deadline) = (api.leading().await?, Instant::now() + PATIENCE);
+    let (leading, deadline) = (api.leading().await?, Instant::now() + TIMEOUT);
     while leading.handle.state().retired().contains_key(route) {
         if Instant::now() > deadline {
             let text = format!("the offsets of an earlier route {route} are not deleted yet: see `replisome status`");
@@ -48,7 +48,7 @@ pub async fn take_over(api: &Api, group: String, own: String, source: ClusterCon
         }
         Ok(Some(offsets.len()))
     };
-    match api.probes.ask(source, PATIENCE, question).await {
+    match api.probes.ask(source, TIMEOUT, question).await {
         Ok(Some(0)) => Err(failed(format!("it has no offsets on cluster {cluster}"))),
         Ok(Some(count)) => Ok(format!(
             "{} at the offsets of group {group}",
@@ -90,7 +90,7 @@ pub async fn at_ends(
     let question = move |admin: &dyn ClusterAdmin| store(admin, &own, &written, OffsetQuery::HighWatermark);
     let failed =
         |error| ApiError::Conflict(format!("storing its first offsets on cluster {}: {error}", settings.source));
-    api.probes.ask(source, PATIENCE, question).await.map_err(failed)
+    api.probes.ask(source, TIMEOUT, question).await.map_err(failed)
 }
 
 /// Lets a topic start at its first records, if it waits because its target topic was lost. No worker stores offsets of such a topic.
@@ -117,7 +117,7 @@ pub async fn from_start(api: &Api, route: &RouteName, topic: &TopicName) -> Resu
         }
         store(source, &settings.group, &topics, OffsetQuery::Earliest).map(|()| true)
     };
-    match api.probes.ask_both((source, target), PATIENCE, question).await {
+    match api.probes.ask_both((source, target), TIMEOUT, question).await {
         Ok(true) => Ok(()),
         Ok(false) => Err(ApiError::Conflict(format!(
             "--from-start: topic {topic} does not wait for a lost target topic, and its records would arrive twice"

@@ -4,14 +4,14 @@ use common::config::ClusterConfig;
 use common::ids::ClusterName;
 use kafka::error::Error;
 use kafka::properties::bootstrap;
-use kafka::same_cluster::Picture;
+use kafka::same_cluster::ClusterIdentity;
 
-use crate::api::base::probes::{PATIENCE, Probes};
+use crate::api::base::probes::{Probes, TIMEOUT};
 
 /// What the clusters say of themselves, compared.
 pub enum Comparison {
     /// They are two: the source, the target.
-    Two(Picture, Picture),
+    Two(ClusterIdentity, ClusterIdentity),
     /// They are one.
     One,
     /// These did not answer.
@@ -23,7 +23,7 @@ pub async fn compare(probes: &Probes, source: ClusterConfig, target: ClusterConf
     let names = (source.name.clone(), target.name.clone());
     let look = |cluster: ClusterConfig| {
         let bootstrap = bootstrap(&cluster.properties);
-        probes.ask(cluster, PATIENCE, move |admin| Picture::of(admin, &bootstrap))
+        probes.ask(cluster, TIMEOUT, move |admin| ClusterIdentity::of(admin, &bootstrap))
     };
     match tokio::join!(look(source), look(target)) {
         (Ok(source), Ok(target)) if source.is_same(&target) => Comparison::One,

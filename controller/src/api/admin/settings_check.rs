@@ -16,7 +16,7 @@ use super::route_check::{failed, unknown};
 use super::{clusters, routes};
 use crate::api::base::Api;
 use crate::api::base::errors::ApiError;
-use crate::api::base::probes::PATIENCE;
+use crate::api::base::probes::TIMEOUT;
 use crate::leader::topics::configs::{listed, not_copied, relaxed};
 use crate::leader::topics::notes::Notes;
 use crate::leader::topics::preview::{WIDER_TARGET, partition_counts};
@@ -56,7 +56,7 @@ pub async fn check(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -
     let (at_source, at_target, counts) = tokio::join!(
         configs(api, source, topics.iter().map(|one| one.topic.clone()).collect()),
         configs(api, target.clone(), topics.iter().map(|one| one.target.clone()).collect()),
-        api.probes.ask(target, PATIENCE, |admin| admin.topics())
+        api.probes.ask(target, TIMEOUT, |admin| admin.topics())
     );
     Ok(partitions(&topics, counts).into_iter().chain(settings(&topics, at_source, at_target)).collect())
 }
@@ -87,7 +87,7 @@ fn topics(state: &State, name: &RouteName, route: &Route, moving: &BTreeSet<Topi
 async fn configs(api: &Api, cluster: ClusterConfig, topics: Vec<TopicName>) -> Configs {
     let count = topics.len();
     let request = move |admin: &dyn ClusterAdmin| admin.topic_configs(&topics);
-    api.probes.ask(cluster, PATIENCE, request).await.unwrap_or_else(|error| vec![Err(error); count])
+    api.probes.ask(cluster, TIMEOUT, request).await.unwrap_or_else(|error| vec![Err(error); count])
 }
 
 fn partitions(topics: &[Moving], counts: Result<BTreeMap<TopicName, u32>, Error>) -> Option<RouteCheck> {

@@ -12,7 +12,7 @@ use tokio::time::{Instant, timeout};
 use super::outages::without_address_advice;
 use super::routes;
 use crate::api::base::errors::ApiError;
-use crate::api::base::probes::{BRIEFLY, PATIENCE};
+use crate::api::base::probes::{BRIEFLY, TIMEOUT};
 use crate::api::base::{Api, parse};
 use crate::leader::stranded::{Findings, Obstacle, Report, Reports};
 use crate::state::{HandedTopic, Handover, Route, State};
@@ -27,7 +27,7 @@ async fn counted_since(api: &Api, route: RouteName, since: Instant) -> Result<Li
     let handle = api.leading().await?.handle;
     let is_scanned = routes::find(&handle.state(), &route)?.handovers_changed().is_some();
     if is_scanned {
-        let limit = if api.probes.has_lost_cluster() { BRIEFLY } else { PATIENCE };
+        let limit = if api.probes.has_lost_cluster() { BRIEFLY } else { TIMEOUT };
         let _ = timeout(limit, handle.stranded().wait_for_scan(&route, since)).await;
     }
     // An earlier failure still explains why there is no newer count.

@@ -11,7 +11,7 @@ use tokio::time::timeout;
 use super::route_check::{failed, unknown};
 use crate::api::base::Api;
 use crate::api::base::errors::ApiError;
-use crate::api::base::probes::{BRIEFLY, PATIENCE};
+use crate::api::base::probes::{BRIEFLY, TIMEOUT};
 use crate::leader::LeaderHandle;
 use crate::leader::tombstones::{RouteFindings, describe_stale_keys, describe_waiting};
 use crate::state::{Risk, State};
@@ -69,7 +69,7 @@ fn of_unstarted_reverse_route(state: &State, leader: &LeaderHandle, name: &Route
 /// `None` if there is nothing to say. `moving` is empty for the whole route.
 pub async fn check(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -> Result<Option<RouteCheck>, ApiError> {
     let leading = api.leading().await?;
-    let limit = if api.probes.has_lost_cluster() { BRIEFLY } else { PATIENCE };
+    let limit = if api.probes.has_lost_cluster() { BRIEFLY } else { TIMEOUT };
     let is_current = timeout(limit, leading.handle.tombstones().refresh(route)).await.is_ok();
     let mut findings = leading.handle.tombstones().of(route);
     findings.retain(|topic, _| moving.is_empty() || moving.contains(topic));

@@ -6,9 +6,9 @@ use std::time::SystemTime;
 
 use common::command;
 use proto::v1::Problem;
-use tls::{Life, Member, Peer, Who};
+use tls::{Member, Peer, Validity, Who};
 
-type All = BTreeMap<u64, (Member, Life)>;
+type All = BTreeMap<u64, (Member, Validity)>;
 
 /// The certificates of all open connections, by a number for each connection.
 #[derive(Clone, Default)]
@@ -32,7 +32,7 @@ impl Certificates {
 
     /// The workers whose certificates expire soon.
     pub fn problems(&self, now: SystemTime) -> Vec<Problem> {
-        let problem = |(member, life): &(Member, Life)| {
+        let problem = |(member, life): &(Member, Validity)| {
             let what = format!("the certificate of {member} {}", tls::expiry(*life, now)?);
             let issue = command!("replisome tls issue DIR {}", member);
             let remedy = format!("replace tls.crt and tls.key there, for example with: {issue}");

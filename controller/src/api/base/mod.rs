@@ -33,7 +33,7 @@ use probes::Probes;
 pub use current_leader::{CurrentLeader, Leadership};
 
 /// How long a request waits for a leadership that is starting on this node.
-const LEADER_PATIENCE: Duration = Duration::from_secs(1);
+const LEADER_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(super) const NO_TOKEN: &str = "the token is not valid: it was revoked, has expired, or is incomplete";
 
@@ -125,8 +125,8 @@ impl Api {
     /// The current leadership on this node. Waits briefly for one that is starting.
     pub(super) async fn leading(&self) -> Result<Leadership, ApiError> {
         let mut current_leader = self.current_leader.changes();
-        let patience = if self.raft_status().leads.is_some() { LEADER_PATIENCE } else { Duration::ZERO };
-        let started = timeout(patience, current_leader.wait_for(Option::is_some)).await;
+        let max_wait = if self.raft_status().leads.is_some() { LEADER_TIMEOUT } else { Duration::ZERO };
+        let started = timeout(max_wait, current_leader.wait_for(Option::is_some)).await;
         let leading = started.ok().and_then(|started| started.ok().and_then(|leading| leading.clone()));
         leading.ok_or_else(|| ApiError::NotLeading(self.why_not_leading()))
     }

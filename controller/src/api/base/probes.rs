@@ -15,7 +15,7 @@ use tokio::time::timeout;
 use crate::leader::clusters::ClusterAccess;
 
 /// How long an operator waits for a cluster. If a cluster does not answer, the search for the cause ends after 3 s.
-pub const PATIENCE: Duration = Duration::from_secs(4);
+pub const TIMEOUT: Duration = Duration::from_secs(4);
 
 /// The timeout for optional information.
 pub const BRIEFLY: Duration = Duration::from_secs(1);
@@ -65,24 +65,24 @@ impl Probes {
     pub async fn ask_both<T: Send + 'static>(
         &self,
         (source, target): (ClusterConfig, ClusterConfig),
-        patience: Duration,
+        max_wait: Duration,
         question: impl FnOnce(&dyn ClusterAdmin, &dyn ClusterAdmin) -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Error> {
         let clusters = self.clusters.clone();
         let probes = Self { threads: self.reading_threads.clone(), ..self.clone() };
-        probes.ask(source, patience, move |source| question(source, &*clusters.admin(&target)?)).await
+        probes.ask(source, max_wait, move |source| question(source, &*clusters.admin(&target)?)).await
     }
 
     /// Sends a request to one cluster.
     pub async fn ask<T: Send + 'static>(
         &self,
         cluster: ClusterConfig,
-        patience: Duration,
+        max_wait: Duration,
         question: impl FnOnce(&dyn ClusterAdmin) -> Result<T, Error> + Send + 'static,
     ) -> Result<T, Error> {
         let clusters = self.clusters.clone();
         let threads = self.threads_of(&cluster.name);
-        let patience = if self.lost.as_ref() == Some(&cluster.name) { patience.min(BRIEFLY) } else { patience };
+        let max_wait = if self.lost.as_ref() == Some(&cluster.name) { max_wait.min(BRIEFLY) } else { max_wait };
         let answer = async move {
             let permit = threads.acquire_owned().await.expect("it is never closed");
             let access = clusters.clone();
@@ -96,8 +96,8 @@ impl Probes {
             drop(clusters.run(Box::new(move || drop((admin, permit)))));
             answer
         };
-        let no_answer = || Error::new(ErrorKind::Unreachable, format_args!("no answer within {patience:?}"));
-        timeout(patience, answer).await.unwrap_or_else(|_| Err(no_answer()))
+        let no_answer = || Error::new(ErrorKind::Unreachable, format_args!("no answer within {max_wait:?}"));
+        timeout(max_wait, answer).await.unwrap_or_else(|_| Err(no_answer()))
     }
 }
 
@@ -157,7 +157,7 @@ mod tests {
         let clients = FakeClients::new([(cluster.name.clone(), FakeCluster::new("c"))]);
         let admin = Clients::admin(&clients, &cluster).unwrap();
         let probes = Probes::new(Arc::new(Clusters { admin: admin.clone(), calls: Mutex::default() }));
-        let answer = probes.ask(cluster, PATIENCE, |admin| admin.cluster_id()).await;
+        let answer = probes.ask(cluster, TIMEOUT, |admin| admin.cluster_id()).await;
         assert_eq!(answer, Ok(Some("c".to_owned())));
         assert_eq!(Arc::strong_count(&admin), 3, "the test, the clusters and a client that has not ended");
     }

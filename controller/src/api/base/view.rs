@@ -13,7 +13,7 @@ use crate::leader::groups::SyncResult;
 use crate::leader::observed::positions::Reached;
 use crate::leader::observed::throughput::Copied;
 use crate::leader::{LeaderHandle, Liveness, now_ms};
-use crate::state::{Cause, DesiredState, Life, Slot, State, Topic};
+use crate::state::{AssignmentState, Cause, DesiredState, PartitionRow, State, Topic};
 
 /// The state of a partition.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -70,7 +70,7 @@ pub struct Observed {
 /// One row of the assignment table, with what its owner reports.
 pub struct Row<'a> {
     pub id: &'a RoutePartition,
-    pub slot: &'a Slot,
+    pub slot: &'a PartitionRow,
     pub topic: &'a Topic,
     pub condition: Condition,
     /// Why it is not being copied, or may not be.
@@ -182,7 +182,7 @@ impl Observed {
         unless_switched(state, route, topics.into_values().sum::<Lag>() + Lag::new(0, basis))
     }
 
-    /// See `Trail::hides_sequences`.
+    /// See `OffsetSyncs::hides_sequences`.
     pub fn routes_with_hidden_sequences(&self, state: &State) -> BTreeSet<RouteName> {
         self.handle.routes_with_hidden_sequences(state)
     }
@@ -245,11 +245,17 @@ impl Observed {
     }
 
     /// The row of one partition.
-    pub fn row<'a>(&'a self, state: &State, topic: &'a Topic, id: &'a RoutePartition, slot: &'a Slot) -> Row<'a> {
+    pub fn row<'a>(
+        &'a self,
+        state: &State,
+        topic: &'a Topic,
+        id: &'a RoutePartition,
+        slot: &'a PartitionRow,
+    ) -> Row<'a> {
         let (phase, progress) = slot.life.owner().map(|owner| self.handle.reported(owner, id)).unwrap_or_default();
         let (condition, reason) = condition(slot.life, state.desired_state_in(topic, id), phase.as_ref());
         let reason = reason.or_else(|| match slot.life {
-            Life::Assigned { session, .. } => {
+            AssignmentState::Assigned { session, .. } => {
                 self.unheard(state, session).or_else(|| progress.as_ref()?.long_transaction(now_ms()))
             }
             _ => passing(slot, || self.unserved(state, id)),
@@ -307,27 +313,33 @@ fn unless_switched(state: &State, route: &RouteName, lag: Lag) -> Lag {
 }
 
 /// The state of a partition, and the reason if it is stalled.
-fn condition(life: Life, desired: DesiredState, phase: Option<&Phase>) -> (Condition, Option<Reason>) {
+fn condition(life: AssignmentState, desired: DesiredState, phase: Option<&Phase>) -> (Condition, Option<Reason>) {
     match (life, desired) {
-        (Life::Releasing { .. }, _) => (Condition::Releasing, None),
-        (Life::Assigned { .. }, _) => match phase {
+        (AssignmentState::Releasing { .. }, _) => (Condition::Releasing, None),
+        (AssignmentState::Assigned { .. }, _) => match phase {
             Some(Phase::Held(reason)) => (Condition::standing_still(reason), Some((**reason).clone())),
             _ => (Condition::Assigned, None),
         },
-        (Life::Unassigned(_), DesiredState::Stop(Cause::Paused, reason)) => (Condition::Paused, Some(*reason)),
-        (Life::Unassigned(_), DesiredState::Stop(_, reason)) => (Condition::Unassigned, Some(*reason)),
-        (Life::Unassigned(_), DesiredState::Stay(reason)) => (Condition::standing_still(&reason), Some(*reason)),
-        (Life::Unassigned(_), DesiredState::Run) => (Condition::Unassigned, None),
+        (AssignmentState::Unassigned(_), DesiredState::Stop(Cause::Paused, reason)) => {
+            (Condition::Paused, Some(*reason))
+        }
+        (AssignmentState::Unassigned(_), DesiredState::Stop(_, reason)) => (Condition::Unassigned, Some(*reason)),
+        (AssignmentState::Unassigned(_), DesiredState::Stay(reason)) => {
+            (Condition::standing_still(&reason), Some(*reason))
+        }
+        (AssignmentState::Unassigned(_), DesiredState::Run) => (Condition::Unassigned, None),
     }
 }
 
 /// Why a partition that should run is not copied: it is moving, or has no worker.
-fn passing(slot: &Slot, unserved: impl Fn() -> Option<String>) -> Option<Reason> {
+fn passing(slot: &PartitionRow, unserved: impl Fn() -> Option<String>) -> Option<Reason> {
     let text = match (slot.life, &slot.destination) {
-        (Life::Assigned { .. }, _) => return None,
-        (Life::Releasing { .. }, Some(sent)) => format!("it goes to another worker; {}", sent.why),
-        (Life::Unassigned(_), _) => unserved().unwrap_or_else(|| "it goes to a worker now".to_owned()),
-        (Life::Releasing { .. }, None) => "its worker finishes what is in flight and gives it back".to_owned(),
+        (AssignmentState::Assigned { .. }, _) => return None,
+        (AssignmentState::Releasing { .. }, Some(sent)) => format!("it goes to another worker; {}", sent.why),
+        (AssignmentState::Unassigned(_), _) => unserved().unwrap_or_else(|| "it goes to a worker now".to_owned()),
+        (AssignmentState::Releasing { .. }, None) => {
+            "its worker finishes what is in flight and gives it back".to_owned()
+        }
     };
     Some(Reason::Waiting { text })
 }
@@ -335,15 +347,15 @@ fn passing(slot: &Slot, unserved: impl Fn() -> Option<String>) -> Option<Reason>
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::state::Vacancy;
+    use crate::state::UnassignedReason;
     use common::ids::{Epoch, Revision};
 
     #[test]
     fn what_stands_still_waits_if_it_heals_and_has_failed_if_not() {
         let (session, epoch) = (SessionId::from_number(1), Epoch(1));
-        let assigned = Life::Assigned { session, epoch };
-        let releasing = Life::Releasing { session, epoch, since: Revision(1) };
-        let vacant = Life::Unassigned(Vacancy::New);
+        let assigned = AssignmentState::Assigned { session, epoch };
+        let releasing = AssignmentState::Releasing { session, epoch, since: Revision(1) };
+        let vacant = AssignmentState::Unassigned(UnassignedReason::New);
         let heals = || Reason::GroupHasMembers;
         let fails = || Reason::ForeignOffset { text: String::new() };
         let paused = || DesiredState::stop(Cause::Paused, Reason::Paused);

@@ -14,7 +14,7 @@ use tokio::time::{Instant, sleep, sleep_until};
 use crate::leader::base::context::Context;
 use crate::leader::base::entries::entries;
 use crate::leader::base::tasks::End;
-use crate::state::{Command, Life, NotedOffset};
+use crate::state::{AssignmentState, Command, NotedOffset};
 
 /// The delay of the first round after the start of the leadership. By then workers have connected and reported.
 const FIRST_AFTER: Duration = Duration::from_secs(10);
@@ -57,7 +57,7 @@ fn changed(context: &Context, mut sessions: Vec<SessionId>) -> (Vec<NotedOffset>
         let state = context.log.read();
         for of in progress {
             let Some((stored, slot)) = of.stored_offset.zip(state.slots().get(&of.partition)) else { continue };
-            let is_its_own = slot.life == (Life::Assigned { session, epoch: of.epoch });
+            let is_its_own = slot.life == (AssignmentState::Assigned { session, epoch: of.epoch });
             let is_news = is_its_own && slot.noted_offset.get() != Some(stored);
             let noted = NotedOffset { partition: of.partition, epoch: of.epoch, stored };
             if is_news && state.check_noted(&noted).is_ok() {

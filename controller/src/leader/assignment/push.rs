@@ -13,7 +13,7 @@ use crate::leader::base::changes::Changes;
 use crate::leader::base::context::Context;
 use crate::leader::base::tasks::End;
 use crate::leader::observed::registry::{Registry, Sent};
-use crate::state::{Life, Slot, State, Topic};
+use crate::state::{AssignmentState, PartitionRow, State, Topic};
 
 /// Pushes whenever the table changes or a session connects.
 pub(crate) async fn run(context: Context) -> Option<End> {
@@ -61,12 +61,12 @@ fn changed(state: &State, routes: &Routes, sent: BTreeMap<SessionId, Option<Sent
     for (partition, slot, topic) in state.slots_with_topics() {
         let Some(slice) = slot.life.owner().and_then(|(session, _)| slices.get_mut(&session)) else { continue };
         match slot.life {
-            Life::Assigned { epoch, .. } => {
+            AssignmentState::Assigned { epoch, .. } => {
                 slice.add(routes, grant(state, partition, topic, slot, epoch), &partition.route)
             }
             // Only a snapshot of this revision or later can confirm the release.
-            Life::Releasing { since, .. } => slice.releases = slice.releases.max(Some(since)),
-            Life::Unassigned(_) => {}
+            AssignmentState::Releasing { since, .. } => slice.releases = slice.releases.max(Some(since)),
+            AssignmentState::Unassigned(_) => {}
         }
     }
     slices.into_iter().filter_map(|(session, slice)| Some((session, slice.news()?))).collect()
@@ -115,7 +115,7 @@ fn fill(state: &State, sessions: BTreeMap<SessionId, u64>) -> BTreeMap<SessionId
         return slices;
     }
     for (partition, slot, topic) in state.slots_with_topics() {
-        let Life::Assigned { session, epoch } = slot.life else { continue };
+        let AssignmentState::Assigned { session, epoch } = slot.life else { continue };
         let Some((grants, _)) = slices.get_mut(&session) else { continue };
         grants.extend(grant(state, partition, topic, slot, epoch));
     }
@@ -123,7 +123,7 @@ fn fill(state: &State, sessions: BTreeMap<SessionId, u64>) -> BTreeMap<SessionId
 }
 
 /// The grant for an assigned slot; `None` while its topic has no facts.
-fn grant(state: &State, partition: &RoutePartition, topic: &Topic, slot: &Slot, epoch: Epoch) -> Option<Grant> {
+fn grant(state: &State, partition: &RoutePartition, topic: &Topic, slot: &PartitionRow, epoch: Epoch) -> Option<Grant> {
     let facts = topic.facts?;
     let grant = Grant {
         partition: partition.clone(),

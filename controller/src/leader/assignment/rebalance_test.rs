@@ -6,7 +6,7 @@ use tokio::time::{Instant, sleep};
 
 use crate::leader::fleet_test::{Fleet, clusters, id, lead, settings};
 use crate::planner::WAVE_MAX;
-use crate::state::{Balance, Command, EventKind, Life, State};
+use crate::state::{AssignmentState, Balance, Command, EventKind, State};
 
 fn worker(number: u32) -> WorkerId {
     WorkerId::new(format!("w{number}")).unwrap()
@@ -17,14 +17,14 @@ async fn propose(fleet: &Fleet, command: Command) {
 }
 
 fn is_moving(state: &State) -> bool {
-    state.slots().values().any(|slot| matches!(slot.life, Life::Releasing { .. }))
+    state.slots().values().any(|slot| matches!(slot.life, AssignmentState::Releasing { .. }))
 }
 
 /// Waits until the first move, then until all moves are complete.
 async fn until_moved(fleet: &Fleet, partitions: usize) {
     fleet.until(is_moving).await;
     let at_rest = move |state: &State| {
-        let assigned = state.slots().values().filter(|slot| matches!(slot.life, Life::Assigned { .. }));
+        let assigned = state.slots().values().filter(|slot| matches!(slot.life, AssignmentState::Assigned { .. }));
         assigned.count() == partitions && state.budget(&PoolName::default()) == 0
     };
     fleet.until(at_rest).await;

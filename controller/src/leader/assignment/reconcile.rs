@@ -20,7 +20,7 @@ use crate::leader::observed::releases::Releasing;
 use crate::metrics::{MOVES_TOTAL, PLAN_SECONDS, UNCLEAN_RELEASES_TOTAL};
 use crate::planner::{Plan, PlanInput, plan};
 use crate::state::command::Release;
-use crate::state::{Cause, Command, Effect, Life, Move, Outcome, Session, Slot, State, Step};
+use crate::state::{AssignmentState, Cause, Command, Effect, Move, Outcome, PartitionRow, Session, State, Step};
 
 /// The delay before the next round if the outcome of a proposal is unknown.
 const AFTER_FAILURE: Duration = Duration::from_millis(200);
@@ -31,12 +31,12 @@ pub(crate) async fn run(context: Context, observations: Arc<Observations>) -> Op
     loop {
         work.rested().await;
         changes.mark_seen();
-        let patience = match reconcile(&context, &observations, &mut work).await {
+        let max_wait = match reconcile(&context, &observations, &mut work).await {
             Ok(true) => Duration::MAX,
             Ok(false) => AFTER_FAILURE,
             Err(end) => return Some(end),
         };
-        if let Ok(Err(end)) = timeout(patience, changes.next()).await {
+        if let Ok(Err(end)) = timeout(max_wait, changes.next()).await {
             return Some(end);
         }
         sleep(context.config.reconcile_debounce).await;
@@ -171,7 +171,7 @@ fn superseded(state: &State, context: &Context) -> Vec<Command> {
         let Superseded { session, partition, granted, stored } = superseded;
         let life = state.slots().get(&partition)?.life;
         let is_granted =
-            matches!(life, Life::Assigned { session: owner, epoch } if (owner, epoch) == (session, granted));
+            matches!(life, AssignmentState::Assigned { session: owner, epoch } if (owner, epoch) == (session, granted));
         is_granted.then_some(Command::RaiseEpoch { partition, granted, stored })
     };
     context.registry.superseded().into_iter().filter_map(raise).collect()
@@ -211,8 +211,8 @@ fn applied<T>(items: impl Iterator<Item = T>, outcome: Option<&Outcome>) -> impl
 
 /// All partitions that sessions must release.
 fn releasing(state: &State) -> Vec<Releasing<'_>> {
-    let releasing = |(partition, slot): (_, &Slot)| match slot.life {
-        Life::Releasing { session, epoch, since } => Some(Releasing { partition, session, epoch, since }),
+    let releasing = |(partition, slot): (_, &PartitionRow)| match slot.life {
+        AssignmentState::Releasing { session, epoch, since } => Some(Releasing { partition, session, epoch, since }),
         _ => None,
     };
     state.slots().iter().filter_map(releasing).collect()

@@ -68,7 +68,9 @@ async fn moves_whose_outcome_is_unknown_are_planned_again_without_another_change
     assert!(begin.elapsed() < Duration::from_secs(5), "{:?}", begin.elapsed());
     log.moves.store(1, Ordering::SeqCst);
     let second = fleet.worker(1).await;
-    fleet.until(|state| state.slots().values().any(|slot| matches!(slot.life, Life::Releasing { .. }))).await;
+    fleet
+        .until(|state| state.slots().values().any(|slot| matches!(slot.life, AssignmentState::Releasing { .. })))
+        .await;
     fleet.until_all_assigned(4).await;
     assert_eq!(fleet.owned_by(&second), 2, "the share of one that joined is not lost with a proposal");
 }
@@ -87,7 +89,9 @@ async fn a_new_leader_gives_the_share_that_the_one_before_owed() {
     log.propose(envelope(None, "test", join)).await.unwrap();
     let after = lead_over(log, clusters, settings()).await;
     let (_first, second) = (after.worker(0).await, after.worker(1).await);
-    after.until(|state| state.slots().values().any(|slot| matches!(slot.life, Life::Releasing { .. }))).await;
+    after
+        .until(|state| state.slots().values().any(|slot| matches!(slot.life, AssignmentState::Releasing { .. })))
+        .await;
     after.until_all_assigned(4).await;
     assert_eq!(after.owned_by(&second), 2);
 }
@@ -121,7 +125,9 @@ async fn a_grant_that_finds_a_greater_epoch_stored_is_granted_above_it() {
         }
     };
     link.send(Up::Inventory(Inventory { applied, ..Inventory::default() })).await.unwrap();
-    fleet.until(|state| state.slots()[&id("a", 0)].life == Life::Assigned { session, epoch: Epoch(10) }).await;
+    fleet
+        .until(|state| state.slots()[&id("a", 0)].life == AssignmentState::Assigned { session, epoch: Epoch(10) })
+        .await;
 }
 
 #[tokio::test(start_paused = true)]
@@ -135,5 +141,5 @@ async fn a_grant_that_was_claimed_and_superseded_does_not_fight() {
 async fn a_mirror_that_finds_a_greater_epoch_at_a_claim_leaves_the_partition_to_the_other_one() {
     let fleet = lead_mirror(clusters(&[("a", 1)]), settings()).await;
     let (fleet, _link, session) = superseded(fleet, None).await;
-    assert_eq!(fleet.handle.state().slots()[&id("a", 0)].life, Life::Assigned { session, epoch: Epoch(1) });
+    assert_eq!(fleet.handle.state().slots()[&id("a", 0)].life, AssignmentState::Assigned { session, epoch: Epoch(1) });
 }

@@ -6,7 +6,7 @@ use common::net::LeaderLink;
 use tokio::time::sleep;
 
 use crate::leader::fleet_test::{Fleet, clusters, hello, id, lead, route, settings, topic};
-use crate::state::{Command, EventKind, Life, Vacancy};
+use crate::state::{AssignmentState, Command, EventKind, UnassignedReason};
 
 const SESSION: SessionId = SessionId::from_number(5);
 
@@ -69,7 +69,7 @@ async fn a_partition_that_is_not_given_back_in_time_is_named_and_given_to_nobody
     assert_eq!(scene.fleet.handle.overdue_releases().len(), 0);
     scene.live_on(RELEASE_TIMEOUT).await;
     assert!(scene.fleet.handle.overdue_releases()[&id("a", 0)] >= RELEASE_TIMEOUT);
-    assert!(matches!(scene.fleet.handle.state().slots()[&id("a", 0)].life, Life::Releasing { .. }));
+    assert!(matches!(scene.fleet.handle.state().slots()[&id("a", 0)].life, AssignmentState::Releasing { .. }));
     scene.report(inventory(&scene.released, false)).await;
     scene.live_on(Duration::from_secs(1)).await;
     assert_eq!(scene.fleet.handle.overdue_releases().len(), 0);
@@ -82,16 +82,20 @@ async fn an_unclean_release_is_an_event_and_is_treated_like_a_loss() {
         let scene = Scene::new().await;
         let unclean = vec![UncleanRelease { partition: id("a", 0), epoch }];
         scene.report(Inventory { unclean, ..inventory(&scene.released, false) }).await;
-        scene.fleet.until(|state| matches!(state.slots()[&id("a", 0)].life, Life::Unassigned(_))).await;
+        scene.fleet.until(|state| matches!(state.slots()[&id("a", 0)].life, AssignmentState::Unassigned(_))).await;
         let (life, texts) =
             (scene.fleet.handle.state().slots()[&id("a", 0)].life, scene.fleet.event_texts(EventKind::Fence));
         if epoch == Epoch(1) {
-            assert_eq!(life, Life::Unassigned(Vacancy::Unclean));
+            assert_eq!(life, AssignmentState::Unassigned(UnassignedReason::Unclean));
             assert!(texts[0].starts_with("unclean release: r:a/0 was released by w"), "{texts:?}");
             scene.live_on(Duration::from_secs(10)).await;
             assert!(!scene.fleet.handle.state().slots()[&id("a", 0)].owes_claim(), "it is not to run: it is claimed");
         } else {
-            assert_eq!((life, texts.len()), (Life::Unassigned(Vacancy::Released), 0), "another grant's was not clean");
+            assert_eq!(
+                (life, texts.len()),
+                (AssignmentState::Unassigned(UnassignedReason::Released), 0),
+                "another grant's was not clean"
+            );
         }
     }
 }

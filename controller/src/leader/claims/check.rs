@@ -3,7 +3,7 @@
 
 use std::sync::Arc;
 
-use common::identity::{Identity, Owner, StoredBy, StoredOffset};
+use common::identity::{CommittedBy, CommittedOffset, Identity, Owner};
 use common::ids::{Epoch, FleetId, Revision, RoutePartition, SessionId, TopicPartition};
 use common::offsets::Position;
 use kafka::client::offsets::{GroupOffset, GroupStore};
@@ -128,10 +128,10 @@ enum Decision {
 /// Decides what a claim must do about a stored offset. Pure.
 fn decide(stored: Option<GroupOffset>, claimant: &Claimant, claim: &Claim) -> Decision {
     let Some(stored) = stored else { return Decision::Nothing };
-    let StoredOffset { position, trail, stored_by } =
-        StoredOffset::parse(stored.next_offset, stored.leader_epoch, &stored.metadata);
-    match stored_by {
-        StoredBy::Us(found) if claimant.is_of_route(&found) => {
+    let CommittedOffset { position, offset_syncs, committed_by } =
+        CommittedOffset::parse(stored.next_offset, stored.leader_epoch, &stored.metadata);
+    match committed_by {
+        CommittedBy::Us(found) if claimant.is_of_route(&found) => {
             let Claimant { incarnation, session, .. } = *claimant;
             if (found.route_incarnation, found.owner.epoch) >= (incarnation, claim.epoch) {
                 return Decision::Stands(position);
@@ -140,8 +140,11 @@ fn decide(stored: Option<GroupOffset>, claimant: &Claimant, claim: &Claim) -> De
             let owner = Owner { epoch: claim.epoch, session };
             let claimed = Identity { owner, route_incarnation: incarnation, ..found };
             // The trail may be older than the position. A worker that continues it looks at the target first.
-            Decision::Store(StoredOffset { position, trail, stored_by: StoredBy::Us(claimed) }.into(), position)
+            Decision::Store(
+                CommittedOffset { position, offset_syncs, committed_by: CommittedBy::Us(claimed) }.into(),
+                position,
+            )
         }
-        StoredBy::Us(_) | StoredBy::OtherTool | StoredBy::Unreadable(_) => Decision::Nothing,
+        CommittedBy::Us(_) | CommittedBy::OtherTool | CommittedBy::Unreadable(_) => Decision::Nothing,
     }
 }

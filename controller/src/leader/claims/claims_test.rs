@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use common::identity::StoredOffset;
+use common::identity::CommittedOffset;
 use common::ids::FleetId;
 use common::offsets::NextOffset;
 use kafka::client::offsets::GroupOffset;
@@ -10,7 +10,7 @@ use super::*;
 use crate::leader::LeaderConfig;
 use crate::leader::base::command_log::LocalLog;
 use crate::leader::fleet_test::{Fleet, GROUP, Worker, clusters, id, lead, lead_over, route, settings, stored, topic};
-use crate::state::{EventKind, LeaderClaim, Life};
+use crate::state::{AssignmentState, EventKind, LeaderClaim};
 
 /// One partition and one worker, which has claimed the partition at offset 7.
 struct Scene {
@@ -41,7 +41,7 @@ impl Scene {
     /// The stored epoch and offset.
     fn stored(&self) -> Option<(u64, i64)> {
         let found = self.fleet.source.group_offset(GROUP, "a", 0)?;
-        let found = StoredOffset::parse(found.next_offset, found.leader_epoch, &found.metadata);
+        let found = CommittedOffset::parse(found.next_offset, found.leader_epoch, &found.metadata);
         Some((found.epoch().0, found.position.next_offset.0))
     }
 
@@ -188,7 +188,7 @@ async fn the_next_leader_completes_a_started_claim() {
 async fn a_clean_release_is_not_claimed() {
     let scene = Scene::new().await;
     scene.pause().await;
-    scene.fleet.until(|state| matches!(state.slots()[&id("a", 0)].life, Life::Unassigned(_))).await;
+    scene.fleet.until(|state| matches!(state.slots()[&id("a", 0)].life, AssignmentState::Unassigned(_))).await;
     scene.worker.stop();
     sleep(Duration::from_secs(60)).await;
     assert_eq!(scene.stored(), Some((1, 7)));

@@ -99,7 +99,7 @@ impl RouteClaims {
             };
             self.remember(&view);
             // How long to wait for a change of the table before the next check.
-            let patience = match (view.is_empty(), view.is_at_rest()) {
+            let max_wait = match (view.is_empty(), view.is_at_rest()) {
                 (true, _) => Duration::MAX,
                 (false, true) => RECHECK_INTERVAL,
                 (false, false) => Duration::ZERO,
@@ -109,7 +109,7 @@ impl RouteClaims {
                 Ok(false) => sleep(CHECK_INTERVAL).await,
                 Err(end) => return Some(end),
             }
-            if let Ok(Err(_)) = timeout(patience, revisions.changed()).await {
+            if let Ok(Err(_)) = timeout(max_wait, revisions.changed()).await {
                 return Some(End::NotLeader);
             }
         }

@@ -9,10 +9,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use common::config::ClusterConfig;
-use common::identity::StoredOffset;
+use common::identity::CommittedOffset;
 use common::ids::{TopicId, TopicName, TopicPartition};
+use common::offset_syncs::{OffsetSync, OffsetSyncs};
 use common::plural::counted_with;
-use common::trail::{Mark, Trail};
 use kafka::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka::error::{Error, ErrorKind};
 
@@ -29,7 +29,7 @@ const READ_MAX: Duration = Duration::from_secs(2);
 const SEARCHING_MAX: Duration = Duration::from_secs(5);
 
 /// How far partitions are copied, and where.
-type Copied = BTreeMap<TopicPartition, (i64, Trail)>;
+type Copied = BTreeMap<TopicPartition, (i64, OffsetSyncs)>;
 
 /// Offsets of one route, and what the leader knows about them.
 pub(crate) struct Lookup {
@@ -82,14 +82,15 @@ impl Lookup {
         let source_starts = offsets(source, &questions, |it| &it.source, OffsetQuery::Earliest)?;
         let ends: BTreeMap<_, _> =
             questions.iter().map(|it| &it.source).zip(source_ends.iter().copied().zip(target_ends)).collect();
-        let (mut copied, mut without_trail) = (Copied::new(), BTreeSet::new());
+        let (mut copied, mut without_offset_syncs) = (Copied::new(), BTreeSet::new());
         for (place, offset) in &stored {
             let Some(&(source, target)) = ends.get(place) else { continue };
-            let trail = StoredOffset::parse(offset.next_offset, offset.leader_epoch, &offset.metadata).trail;
-            without_trail.extend(trail.is_none().then_some(place));
+            let offset_syncs =
+                CommittedOffset::parse(offset.next_offset, offset.leader_epoch, &offset.metadata).offset_syncs;
+            without_offset_syncs.extend(offset_syncs.is_none().then_some(place));
             // Without a trail, records are compared.
-            let trail = trail.unwrap_or(Trail::at(0, Mark { source, sequence: 0, target }));
-            copied.insert(place.clone(), (offset.next_offset.0, trail));
+            let offset_syncs = offset_syncs.unwrap_or(OffsetSyncs::at(0, OffsetSync { source, sequence: 0, target }));
+            copied.insert(place.clone(), (offset.next_offset.0, offset_syncs));
         }
         let mut translator = Translator::default();
         translator.learn(&copied);
@@ -97,7 +98,8 @@ impl Lookup {
         let before =
             |question: &Question| [1, 2].map(|back| Question { next: question.next - back, ..question.clone() });
         let asked = questions.iter().zip(source_starts).flat_map(|(question, start)| {
-            let before = without_trail.contains(&question.source).then(|| before(question)).into_iter().flatten();
+            let before =
+                without_offset_syncs.contains(&question.source).then(|| before(question)).into_iter().flatten();
             // A search in what is left of the source would pass the copies of deleted records.
             before.chain([question.clone()]).filter(move |question| question.next >= start)
         });
@@ -110,7 +112,7 @@ impl Lookup {
             let deleted = || Inexact::Earlier("the source has deleted this offset".to_owned());
             let mut found =
                 answer(&translator, question, if asked.contains(question) { Inexact::Searching } else { deleted() });
-            if found.offset == target_end && without_trail.contains(&question.source) {
+            if found.offset == target_end && without_offset_syncs.contains(&question.source) {
                 // Other producers can have written behind the last copy.
                 let copies =
                     before(question).map(|it| Some(translator.get(&it).ok()??.offset).filter(|at| *at < target_end));
@@ -137,11 +139,11 @@ impl Lookup {
         let last_copies = last_copy::find(&mut *client, &mut searches, SEARCHING_MAX);
         let confirmed = |question: &Question| {
             let checkpoint = last_copies.get(&question.target)?.as_ref().ok()?.checkpoint;
-            let mark = checkpoint.trail?.newest;
-            let mut trail = self.reached[&question.source].trail?;
-            trail.go_back_to(mark);
-            trail.reach(mark);
-            Some((question.source.clone(), (checkpoint.next_offset.0, trail)))
+            let mark = checkpoint.offset_syncs?.newest;
+            let mut offset_syncs = self.reached[&question.source].offset_syncs?;
+            offset_syncs.go_back_to(mark);
+            offset_syncs.reach(mark);
+            Some((question.source.clone(), (checkpoint.next_offset.0, offset_syncs)))
         };
         let mut translator = Translator::default();
         translator.learn(&questions.iter().filter_map(confirmed).collect());

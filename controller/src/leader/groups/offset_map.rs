@@ -4,7 +4,7 @@
 //! there. Between two marks, each offset had a record if their distances are equal at the source, at the target and in the count.
 //! Then all positions between them are known.
 
-use common::trail::{Mark, Trail};
+use common::offset_syncs::{OffsetSync, OffsetSyncs};
 
 /// How many marks are kept for a partition.
 const MARKS_MAX: usize = 256;
@@ -14,13 +14,13 @@ const MARKS_MAX: usize = 256;
 pub struct OffsetMap {
     /// The producer id under which the records were copied.
     pub producer: i64,
-    /// See `Trail::hides_sequences`.
+    /// See `OffsetSyncs::hides_sequences`.
     pub hides_sequences: bool,
     /// The source offset up to which everything is copied.
     copied: i64,
-    marks: Vec<Mark>,
+    marks: Vec<OffsetSync>,
     /// The last trail, if it keeps offsets identical.
-    identical: Option<Trail>,
+    identical: Option<OffsetSyncs>,
 }
 
 /// The target offset of a source offset.
@@ -28,41 +28,42 @@ pub struct OffsetMap {
 pub enum Mapping {
     At(i64),
     /// It is between these marks. Records must be counted.
-    Between(Mark, Mark),
+    Between(OffsetSync, OffsetSync),
     /// It is before the first known mark.
-    Before(Mark),
+    Before(OffsetSync),
     /// Nothing was copied in whole batches yet.
     Unknown,
 }
 
 impl OffsetMap {
     /// Learns from the stored offset of a route. Returns whether the places that were known before are still true.
-    pub fn learn(&mut self, next_offset: i64, trail: &Trail) -> bool {
-        let is_same_count = self.producer == trail.producer;
+    pub fn learn(&mut self, next_offset: i64, offset_syncs: &OffsetSyncs) -> bool {
+        let is_same_count = self.producer == offset_syncs.producer;
         if !is_same_count {
-            *self = Self { producer: trail.producer, ..Self::default() };
+            *self = Self { producer: offset_syncs.producer, ..Self::default() };
         }
-        (self.copied, self.identical) = (next_offset, trail.differing.map(|_| *trail));
-        self.hides_sequences = trail.hides_sequences;
+        (self.copied, self.identical) = (next_offset, offset_syncs.diverged.map(|_| *offset_syncs));
+        self.hides_sequences = offset_syncs.hides_sequences;
         // If the target has lost records, they were copied again to other places.
-        let newest = trail.newest();
-        let is_true = |known: &Mark| {
-            known.sequence <= newest.sequence && trail.marks().iter().all(|mark| can_both_be_true(*known, *mark))
+        let newest = offset_syncs.newest();
+        let is_true = |known: &OffsetSync| {
+            known.sequence <= newest.sequence
+                && offset_syncs.entries().iter().all(|mark| can_both_be_true(*known, *mark))
         };
         let are_true = self.marks.iter().all(is_true);
         self.marks.retain(|known| known.sequence < newest.sequence && is_true(known));
-        trail.marks().iter().for_each(|mark| self.add(*mark));
+        offset_syncs.entries().iter().for_each(|mark| self.add(*mark));
         is_same_count && are_true
     }
 
     /// Adds a mark. Keeps none between two others that already tell everything between them.
-    pub fn add(&mut self, mark: Mark) {
+    pub fn add(&mut self, mark: OffsetSync) {
         let at = self.marks.partition_point(|known| (known.source, known.sequence) < (mark.source, mark.sequence));
         if self.marks.get(at) == Some(&mark) {
             return;
         }
         self.marks.insert(at, mark);
-        let mut kept: Vec<Mark> = Vec::with_capacity(self.marks.len());
+        let mut kept: Vec<OffsetSync> = Vec::with_capacity(self.marks.len());
         for mark in self.marks.drain(..) {
             if let [.., before, between] = kept[..]
                 && before.is_gapless_to(between)
@@ -82,7 +83,7 @@ impl OffsetMap {
 
     /// Where the first record from this source offset on is.
     pub fn of(&self, source: i64) -> Mapping {
-        if self.identical.is_some_and(|trail| trail.is_identical_at(source, self.copied)) {
+        if self.identical.is_some_and(|offset_syncs| offset_syncs.is_identical_at(source, self.copied)) {
             return Mapping::At(source);
         }
         let after = self.marks.partition_point(|mark| mark.source <= source);
@@ -108,12 +109,12 @@ impl OffsetMap {
     }
 
     /// The first mark after the copy with this sequence.
-    pub fn mark_after(&self, sequence: u64) -> Option<Mark> {
+    pub fn mark_after(&self, sequence: u64) -> Option<OffsetSync> {
         self.marks.iter().find(|mark| mark.sequence > sequence).copied()
     }
 
     /// The first and the newest mark.
-    pub fn ends(&self) -> Option<(Mark, Mark)> {
+    pub fn ends(&self) -> Option<(OffsetSync, OffsetSync)> {
         Some((*self.marks.first()?, *self.marks.last()?))
     }
 
@@ -137,7 +138,7 @@ impl OffsetMap {
 }
 
 /// Whether there are at least as many offsets between two marks as records.
-fn can_both_be_true(one: Mark, other: Mark) -> bool {
+fn can_both_be_true(one: OffsetSync, other: OffsetSync) -> bool {
     let (from, to) = if one.sequence <= other.sequence { (one, other) } else { (other, one) };
     let records = (to.sequence - from.sequence).cast_signed();
     records == 0 || to.source - from.source >= records && to.target - from.target >= records
@@ -147,11 +148,11 @@ fn can_both_be_true(one: Mark, other: Mark) -> bool {
 mod tests {
     use super::*;
 
-    fn mark(source: i64, sequence: u64, target: i64) -> Mark {
-        Mark { source, sequence, target }
+    fn mark(source: i64, sequence: u64, target: i64) -> OffsetSync {
+        OffsetSync { source, sequence, target }
     }
 
-    fn places(marks: &[Mark]) -> OffsetMap {
+    fn places(marks: &[OffsetSync]) -> OffsetMap {
         let mut places = OffsetMap::default();
         marks.iter().for_each(|mark| places.add(*mark));
         places
@@ -181,34 +182,34 @@ mod tests {
 
     #[test]
     fn a_trail_that_starts_again_or_goes_back_replaces_what_was_known() {
-        let mut trail = Trail::begin("a", 0, 0);
+        let mut offset_syncs = OffsetSyncs::begin("a", 0, 0);
         let mut places = OffsetMap::default();
         for second in 1..=100 {
-            trail.reach(mark(second * 11, second.cast_unsigned() * 10, second * 10));
-            trail.keep();
-            places.learn(second * 11 + 1, &trail);
+            offset_syncs.reach(mark(second * 11, second.cast_unsigned() * 10, second * 10));
+            offset_syncs.keep();
+            places.learn(second * 11 + 1, &offset_syncs);
         }
         assert!(places.marks.len() > 90, "{places:?}");
         assert!(places.has_copied(1_101) && !places.has_copied(1_102));
-        assert!(places.learn(1_101, &trail));
-        trail.go_back_to(trail.marks()[2]);
-        assert!(!places.learn(0, &trail));
-        assert_eq!(places.marks.last(), Some(&trail.newest()));
-        let other = Trail::begin("b", 7, 9);
+        assert!(places.learn(1_101, &offset_syncs));
+        offset_syncs.go_back_to(offset_syncs.entries()[2]);
+        assert!(!places.learn(0, &offset_syncs));
+        assert_eq!(places.marks.last(), Some(&offset_syncs.newest()));
+        let other = OffsetSyncs::begin("b", 7, 9);
         assert!(!places.learn(0, &other));
         assert_eq!(places.marks, [mark(7, 0, 9)]);
     }
 
     #[test]
     fn places_from_before_a_loss_are_forgotten_when_the_copy_has_passed_them() {
-        let mut trail = Trail::begin("a", 0, 0);
+        let mut offset_syncs = OffsetSyncs::begin("a", 0, 0);
         let mut places = OffsetMap::default();
         // Fifty records of another producer precede this mark.
-        trail.reach(mark(1_000, 1_000, 1_050));
-        places.learn(1_000, &trail);
+        offset_syncs.reach(mark(1_000, 1_000, 1_050));
+        places.learn(1_000, &offset_syncs);
         // The target has lost all of them, and has other records there now.
-        trail.reach(mark(1_200, 1_200, 1_200));
-        assert!(!places.learn(1_200, &trail));
+        offset_syncs.reach(mark(1_200, 1_200, 1_200));
+        assert!(!places.learn(1_200, &offset_syncs));
         assert_eq!(places.of(1_000), Mapping::At(1_000));
     }
 

@@ -6,9 +6,9 @@ use std::time::{Duration, Instant};
 
 use common::batch_filter::BatchFilter;
 use common::ids::TopicPartition;
+use common::offset_syncs::OffsetSync;
 use common::reason::Side;
-use common::trail::Mark;
-use kafka::batch::{Batch, Damaged, Number, RawRecord, Transactions};
+use kafka::batch::{Batch, Damaged, ProducerSequence, RawRecord, Transactions};
 use kafka::client::batches::{BatchClient, Fetched};
 use kafka::client::reader::Reader;
 use kafka::error::{Error, ErrorKind};
@@ -52,8 +52,8 @@ pub(super) struct Counted {
 }
 
 impl Scanner {
-    pub fn new(client: Box<dyn BatchClient>, patience: Duration) -> Self {
-        Self { reader: Reader::new(client, patience), last: [None, None], filters: Filters::new() }
+    pub fn new(client: Box<dyn BatchClient>, timeout: Duration) -> Self {
+        Self { reader: Reader::new(client, timeout), last: [None, None], filters: Filters::new() }
     }
 
     /// Drops the last answers. The logs can change before the next sync.
@@ -76,8 +76,8 @@ impl Scanner {
                 Err(_) if deadline.is_some() && !counted.has_gaps && counted.until > from => break,
                 fetched => fetched?,
             };
-            if fetched.start > counted.until {
-                (counted.has_gaps, counted.until) = (true, fetched.start);
+            if fetched.log_start_offset > counted.until {
+                (counted.has_gaps, counted.until) = (true, fetched.log_start_offset);
                 continue;
             }
             count_in(fetched, self.filters.get(partition), to, &mut counted).map_err(damaged)?;
@@ -93,16 +93,16 @@ impl Scanner {
     pub fn find_number(
         &mut self,
         partition: &TopicPartition,
-        number: Number,
-        (from, to): (Mark, Mark),
+        number: ProducerSequence,
+        (from, to): (OffsetSync, OffsetSync),
     ) -> Result<i64, Error> {
-        let place_by = |mark: Mark| mark.target + number.sequence.cast_signed() - mark.sequence.cast_signed();
+        let place_by = |mark: OffsetSync| mark.target + number.sequence.cast_signed() - mark.sequence.cast_signed();
         // The first one is the place unless others write to the topic, too.
         let (first, last) = (place_by(from), place_by(to));
         let mut next = first;
         while next < to.target {
             let mut fetched = self.read(Side::Target, partition, next)?;
-            next = next.max(fetched.start);
+            next = next.max(fetched.log_start_offset);
             while let Some(batch) = Batch::take(&mut fetched.batches) {
                 let batch = batch.map_err(damaged)?;
                 if let Some(offset) = place_by_batch(&batch, number).filter(|offset| *offset >= first) {
@@ -119,8 +119,8 @@ impl Scanner {
     pub fn find_number_among_others(
         &mut self,
         partition: &TopicPartition,
-        number: Number,
-        (from, to): (Mark, Mark),
+        number: ProducerSequence,
+        (from, to): (OffsetSync, OffsetSync),
     ) -> Result<i64, Error> {
         let last = to.target - to.sequence.abs_diff(number.sequence).cast_signed();
         let mut fetched = self.read(Side::Target, partition, last)?;
@@ -187,7 +187,7 @@ impl Scanner {
             if let Some(batch) = Batch::take(&mut fetched.batches) {
                 return Ok(batch.map_err(damaged)?.header.has_append_time());
             }
-            offsets.start = fetched.start;
+            offsets.start = fetched.log_start_offset;
         }
         Ok(false)
     }
@@ -204,7 +204,8 @@ impl Scanner {
             if self.reader.bytes >= BYTES_MAX {
                 return Ok(false);
             }
-            let Fetched { mut batches, aborted, start, .. } = self.read(side, partition, offsets.start)?;
+            let Fetched { mut batches, aborted, log_start_offset: start, .. } =
+                self.read(side, partition, offsets.start)?;
             offsets.start = offsets.start.max(start);
             let mut transactions = Transactions::new(aborted);
             while !offsets.is_empty()
@@ -276,7 +277,7 @@ fn count_in(fetched: Fetched, filter: Option<&BatchFilter>, to: i64, counted: &m
 }
 
 /// The offset of a numbered record by a batch that contains it or follows it.
-fn place_by_batch(batch: &Batch, number: Number) -> Option<i64> {
+fn place_by_batch(batch: &Batch, number: ProducerSequence) -> Option<i64> {
     let header = &batch.header;
     if header.producer != number.producer || header.is_control() {
         return None;

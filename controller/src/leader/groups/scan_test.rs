@@ -1,7 +1,7 @@
 use std::collections::VecDeque;
 
 use common::ids::{Partition, TopicName};
-use kafka::batch::{Aborted, Builder, Codec, RawRecord, Stamped};
+use kafka::batch::{Aborted, Builder, Codec, RawRecord, SequencedBatch};
 use kafka::client::batches::{Event, FetchPosition, RequestId};
 use tokio_util::bytes::BytesMut;
 
@@ -9,7 +9,7 @@ use super::*;
 
 const OURS: i64 = 1 << 62;
 const OTHER: i64 = 5;
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Both partitions. An answer has two batches.
 #[derive(Default)]
@@ -36,17 +36,22 @@ impl BatchClient for Logs {
             let found = log.iter().filter(|batch| batch.header.next_offset() > from.offset);
             found.take(2).for_each(|batch| batches.extend_from_slice(batch.bytes()));
         }
-        let fetched = Fetched { batches: batches.freeze(), aborted: self.aborted.clone(), start, end };
+        let fetched = Fetched {
+            batches: batches.freeze(),
+            aborted: self.aborted.clone(),
+            log_start_offset: start,
+            last_stable_offset: end,
+        };
         self.answers.push_back(Event::Fetched { request_id, outcome: Ok(fetched) });
     }
 
     fn cancel(&mut self, _: RequestId) {}
 
-    fn write(&mut self, _: RequestId, _: &TopicPartition, _: Stamped) {
+    fn write(&mut self, _: RequestId, _: &TopicPartition, _: SequencedBatch) {
         panic!("nothing is written");
     }
 
-    fn adjust(&mut self, _: RequestId, _: &TopicPartition, _: kafka::client::batches::Adjustment) {
+    fn send_log_operation(&mut self, _: RequestId, _: &TopicPartition, _: kafka::client::batches::LogOperation) {
         panic!("nothing is written");
     }
 
@@ -56,7 +61,7 @@ impl BatchClient for Logs {
 
     fn limit_source(&mut self, _: Option<usize>) {}
 
-    fn trouble(&self, _: Side) -> Option<&str> {
+    fn last_error(&self, _: Side) -> Option<&str> {
         None
     }
 }
@@ -76,7 +81,7 @@ fn numbered(offset: i64, values: &str, producer: i64, sequence: i32) -> Batch {
 
 /// Each of its first answers is empty, which must change no result.
 fn scanner(source: Vec<Batch>, target: Vec<Batch>) -> Scanner {
-    Scanner::new(Box::new(Logs { source, target, empty_answers: 3, ..Logs::default() }), PATIENCE)
+    Scanner::new(Box::new(Logs { source, target, empty_answers: 3, ..Logs::default() }), TIMEOUT)
 }
 
 fn place() -> TopicPartition {
@@ -100,7 +105,7 @@ fn only_records_that_consumers_see_are_counted() {
     let count = |aborted: &[Aborted], from, to| {
         let logs = Logs { source: source.clone(), aborted: aborted.to_vec(), empty_answers: 3, ..Logs::default() };
         let Counted { records, until, has_gaps } =
-            Scanner::new(Box::new(logs), PATIENCE).count(&place(), from..to, None).unwrap();
+            Scanner::new(Box::new(logs), TIMEOUT).count(&place(), from..to, None).unwrap();
         assert_eq!(until, to);
         (records, has_gaps)
     };
@@ -121,15 +126,15 @@ fn a_number_is_found_between_records_of_others_and_after_compaction() {
         numbered(15, "de", OURS, 3),
         numbered(20, "h", OURS, 7),
     ];
-    let ends = (Mark { source: 0, sequence: 0, target: 10 }, Mark { source: 8, sequence: 8, target: 21 });
+    let ends = (OffsetSync { source: 0, sequence: 0, target: 10 }, OffsetSync { source: 8, sequence: 8, target: 21 });
     let find = |sequence| {
-        let number = Number { producer: OURS, sequence };
+        let number = ProducerSequence { producer: OURS, sequence };
         scanner(Vec::new(), target.clone()).find_number(&place(), number, ends).unwrap()
     };
     let found: Vec<i64> = (0..9).map(find).collect();
     assert_eq!(found, [10, 11, 12, 15, 16, 18, 19, 20, 21], "the records 5 and 6 are gone");
     for (sequence, expected) in (0..8).zip(found) {
-        let number = Number { producer: OURS, sequence };
+        let number = ProducerSequence { producer: OURS, sequence };
         let found = scanner(Vec::new(), target.clone()).find_number_among_others(&place(), number, ends);
         assert_eq!(found, Ok(expected));
     }
@@ -154,11 +159,11 @@ fn the_next_record_that_both_sides_have_is_found() {
 #[test]
 fn what_cannot_be_read_is_an_error_and_not_the_end() {
     let log = vec![numbered(0, "abcde", OURS, 0)];
-    let ends = (Mark { source: 0, sequence: 0, target: 0 }, Mark { source: 9, sequence: 9, target: 9 });
+    let ends = (OffsetSync { source: 0, sequence: 0, target: 0 }, OffsetSync { source: 9, sequence: 9, target: 9 });
     for (empty_answers, why) in [(usize::MAX, "remote.fetch.max.wait.ms"), (0, "it now ends at offset 5")] {
         let logs = Logs { source: log.clone(), target: log.clone(), empty_answers, ..Logs::default() };
         let mut scanner = Scanner::new(Box::new(logs), Duration::from_millis(200));
-        let number = Number { producer: OURS, sequence: if empty_answers > 0 { 2 } else { 7 } };
+        let number = ProducerSequence { producer: OURS, sequence: if empty_answers > 0 { 2 } else { 7 } };
         let errors = [
             scanner.count(&place(), 0..9, None).unwrap_err(),
             scanner.find_number(&place(), number, ends).unwrap_err(),

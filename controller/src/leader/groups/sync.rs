@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use common::identity::StoredOffset;
+use common::identity::CommittedOffset;
 use common::ids::{TopicName, TopicPartition};
 use common::reason::Side;
 use kafka::checkpoints::{Checkpoint, CheckpointWriter};
@@ -149,7 +149,7 @@ impl Syncer {
     fn learn(&mut self, own: &GroupOffsets) {
         let trails = own
             .iter()
-            .filter_map(|(place, offset)| Some((place.clone(), (offset.next_offset.0, parsed(offset).trail?))));
+            .filter_map(|(place, offset)| Some((place.clone(), (offset.next_offset.0, parsed(offset).offset_syncs?))));
         self.translator.learn(&trails.collect());
     }
 
@@ -417,6 +417,6 @@ fn status_of(
     })
 }
 
-fn parsed(offset: &GroupOffset) -> StoredOffset {
-    StoredOffset::parse(offset.next_offset, offset.leader_epoch, &offset.metadata)
+fn parsed(offset: &GroupOffset) -> CommittedOffset {
+    CommittedOffset::parse(offset.next_offset, offset.leader_epoch, &offset.metadata)
 }

@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use common::ids::TopicPartition;
-use common::trail::{Mark, Trail};
-use kafka::batch::Number;
+use common::offset_syncs::{OffsetSync, OffsetSyncs};
+use kafka::batch::ProducerSequence;
 use kafka::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka::error::Error;
 
@@ -88,11 +88,11 @@ impl Searched {
 
 impl Translator {
     /// Learns from the stored offsets of the route.
-    pub fn learn(&mut self, stored: &BTreeMap<TopicPartition, (i64, Trail)>) {
+    pub fn learn(&mut self, stored: &BTreeMap<TopicPartition, (i64, OffsetSyncs)>) {
         self.places.retain(|place, _| stored.contains_key(place));
         let mut unchanged = BTreeSet::new();
-        for (place, (next_offset, trail)) in stored {
-            if self.places.entry(place.clone()).or_default().learn(*next_offset, trail) {
+        for (place, (next_offset, offset_syncs)) in stored {
+            if self.places.entry(place.clone()).or_default().learn(*next_offset, offset_syncs) {
                 unchanged.insert(place);
             }
         }
@@ -105,7 +105,7 @@ impl Translator {
     }
 
     /// The first and the newest mark of a partition.
-    pub fn marks(&self, source: &TopicPartition) -> Option<(Mark, Mark)> {
+    pub fn marks(&self, source: &TopicPartition) -> Option<(OffsetSync, OffsetSync)> {
         self.places.get(source)?.ends()
     }
 
@@ -231,7 +231,7 @@ impl Search<'_> {
         &mut self,
         question: &Question,
         places: &mut OffsetMap,
-        (before, after): (Mark, Mark),
+        (before, after): (OffsetSync, OffsetSync),
         deadline: Instant,
     ) -> Result<Option<Searched>, Error> {
         let Question { source, next, target, .. } = question;
@@ -243,24 +243,24 @@ impl Search<'_> {
             return self.compare_between(question, first, after).map(Searched::compared).map(Some);
         }
         let sequence = before.sequence + counted.records;
-        let number = Number { producer: places.producer, sequence };
+        let number = ProducerSequence { producer: places.producer, sequence };
         let offset = match places.mark_after(sequence) {
             _ if !question.is_shared => self.scanner.find_number(target, number, (before, after))?,
             Some(after) => self.scanner.find_number_among_others(target, number, (before, after))?,
             None => {
                 // The next copy does not exist yet. Until then, this mark is the result.
-                places.add(Mark { source: counted.until, sequence, target: after.target });
+                places.add(OffsetSync { source: counted.until, sequence, target: after.target });
                 return Ok(None);
             }
         };
         if counted.until > before.source {
-            places.add(Mark { source: counted.until, sequence, target: offset });
+            places.add(OffsetSync { source: counted.until, sequence, target: offset });
         }
         Ok((counted.until == *next).then_some(Searched { found: Translation::at(offset), due: None }))
     }
 
     /// Searches for a record that this route has copied, from a target offset up to a mark.
-    fn compare_between(&mut self, question: &Question, from: i64, after: Mark) -> Result<Translation, Error> {
+    fn compare_between(&mut self, question: &Question, from: i64, after: OffsetSync) -> Result<Translation, Error> {
         let from = from.max(question.target_start);
         let (matched, offset) = match self.find(question, from, after)? {
             Match::At { source, target } => (source, target),
@@ -273,7 +273,7 @@ impl Search<'_> {
     }
 
     /// Searches for a record before the first known mark. Another engine or tool may have copied it, or nobody.
-    fn compare_before(&mut self, question: &Question, first: Mark) -> Result<Translation, Error> {
+    fn compare_before(&mut self, question: &Question, first: OffsetSync) -> Result<Translation, Error> {
         let found = self.find(question, question.target_start, first)?;
         let (unread, offset) = match found {
             Match::At { source, target } => (first_needed(question, (source, target), self.admin)?, target),
@@ -288,7 +288,7 @@ impl Search<'_> {
     }
 
     /// Finds the first unread record at the target, from an offset up to a mark. Its timestamp tells where to begin.
-    fn find(&mut self, question: &Question, from: i64, end: Mark) -> Result<Match, Error> {
+    fn find(&mut self, question: &Question, from: i64, end: OffsetSync) -> Result<Match, Error> {
         let Question { source, next, target, .. } = question;
         let unread = (source, *next..end.source);
         if from < end.target

@@ -168,5 +168,5 @@ fn shared_targets(state: &State, links: Vec<Link>) -> BTreeMap<TopicName, Shared
 fn copies_end(state: &State, flow: &Flow, partition: Partition) -> Option<i64> {
     let id = RoutePartition { route: flow.route.clone(), topic: flow.source.topic.clone(), partition };
     let checkpoint = state.slots().get(&id)?.checkpoint.as_deref()?;
-    checkpoint.trail.filter(|_| checkpoint.records_beyond == 0).map(|trail| trail.newest.target)
+    checkpoint.offset_syncs.filter(|_| checkpoint.records_beyond == 0).map(|offset_syncs| offset_syncs.newest.target)
 }

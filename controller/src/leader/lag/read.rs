@@ -3,12 +3,12 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use common::identity::StoredOffset;
+use common::identity::CommittedOffset;
 use common::ids::{Partition, TopicName, TopicPartition};
 use common::lag::{Basis, Lag};
+use common::offset_syncs::OffsetSyncs;
 use common::offsets::{NextOffset, StartPosition};
 use common::reason::{Reason, Side};
-use common::trail::Trail;
 use kafka::client::admin::OffsetQuery;
 use kafka::client::offsets::GroupOffset;
 use kafka::error::{Error, ErrorKind};
@@ -33,7 +33,7 @@ pub(super) struct Found {
 struct Offsets {
     next: NextOffset,
     end: NextOffset,
-    trail: Option<Trail>,
+    offset_syncs: Option<OffsetSyncs>,
 }
 
 /// What `read` will ask.
@@ -53,8 +53,9 @@ pub(super) fn read(query: &LagQuery, source: &Cluster) -> Result<Found, Error> {
     let mut found = Found { lags: RouteLags { beyond, ..RouteLags::default() }, positions: Vec::new() };
     for (unreported, offsets) in query.partitions.iter().zip(offsets(&query.partitions, query, source)?) {
         found.lags.partitions.insert(unreported.partition.clone(), lag(offsets));
-        if let Some((epoch, Offsets { next, end, trail })) = unreported.checkpoint_epoch.zip(offsets) {
-            let reached = Reached { epoch, next_offset: next, source_end: Some(end).into(), trail, offsets_to_fill: 0 };
+        if let Some((epoch, Offsets { next, end, offset_syncs })) = unreported.checkpoint_epoch.zip(offsets) {
+            let reached =
+                Reached { epoch, next_offset: next, source_end: Some(end).into(), offset_syncs, offsets_to_fill: 0 };
             found.positions.push((unreported.partition.clone(), reached));
         }
     }
@@ -95,7 +96,7 @@ fn topics_beyond(listing: &Listing, query: &LagQuery, source: &Cluster) -> Resul
 fn offsets(unreported: &[Unreported], query: &LagQuery, source: &Cluster) -> Result<Vec<Option<Offsets>>, Error> {
     let partitions: Vec<TopicPartition> = unreported.iter().map(|one| one.partition.clone()).collect();
     let keys: Vec<_> = partitions.iter().map(|partition| (query.group.clone(), partition.clone())).collect();
-    let parse = |offset: GroupOffset| StoredOffset::parse(offset.next_offset, offset.leader_epoch, &offset.metadata);
+    let parse = |offset: GroupOffset| CommittedOffset::parse(offset.next_offset, offset.leader_epoch, &offset.metadata);
     let (mut nexts, mut lookups) = (Vec::new(), Vec::new());
     for (one, stored) in unreported.iter().zip(source.stored(&keys)?) {
         let next = next(one, query, stored?.map(parse));
@@ -109,12 +110,12 @@ fn offsets(unreported: &[Unreported], query: &LagQuery, source: &Cluster) -> Res
         looked_up.extend(source.admin().offsets(lookups)?);
     }
     let offsets = |(next, end): (Next, Result<NextOffset, Error>)| {
-        let (next, trail) = match next {
-            Next::At(next, trail) => (next, trail),
+        let (next, offset_syncs) = match next {
+            Next::At(next, offset_syncs) => (next, offset_syncs),
             Next::Ask(_) => (looked_up.pop_front()?.ok()?, None),
             Next::Unknown => return None,
         };
-        Some(Offsets { next, end: end.ok()?, trail })
+        Some(Offsets { next, end: end.ok()?, offset_syncs })
     };
     Ok(nexts.into_iter().zip(source.ends(&partitions)?).map(offsets).collect())
 }
@@ -122,15 +123,15 @@ fn offsets(unreported: &[Unreported], query: &LagQuery, source: &Cluster) -> Res
 /// The first record of a partition that is not at the target.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 enum Next {
-    At(NextOffset, Option<Trail>),
+    At(NextOffset, Option<OffsetSyncs>),
     Ask(OffsetQuery),
     Unknown,
 }
 
 /// Where a worker would continue. Decides as a claim does, except for cases that need an operator.
-fn next(unreported: &Unreported, query: &LagQuery, stored: Option<StoredOffset>) -> Next {
+fn next(unreported: &Unreported, query: &LagQuery, stored: Option<CommittedOffset>) -> Next {
     let Unreported { identity, noted, start, .. } = unreported;
-    let Some(StoredOffset { position, stored_by, trail }) = stored else {
+    let Some(CommittedOffset { position, committed_by, offset_syncs }) = stored else {
         return match noted.map(StartPosition::Offset).or(*start) {
             Some(StartPosition::Offset(offset)) => Next::At(offset, None),
             Some(StartPosition::Earliest) => Next::Ask(OffsetQuery::Earliest),
@@ -139,10 +140,10 @@ fn next(unreported: &Unreported, query: &LagQuery, stored: Option<StoredOffset>)
             Some(StartPosition::Latest) | None => Next::Unknown,
         };
     };
-    match identity.mismatch(&stored_by, query.offsets_since) {
+    match identity.mismatch(&committed_by, query.offsets_since) {
         // Nothing of the topic that has the name now was copied.
         Some(Reason::TopicRecreated { side: Side::Source, .. }) => Next::Ask(OffsetQuery::Earliest),
         Some(_) if !query.accept_foreign => Next::Unknown,
-        _ => Next::At(position.next_offset, trail),
+        _ => Next::At(position.next_offset, offset_syncs),
     }
 }

@@ -11,7 +11,7 @@ use common::reason::{Reason, Side};
 
 use crate::leader::base::context::Context;
 use crate::leader::base::each_route::Incarnation;
-use crate::state::{Slot, Topic};
+use crate::state::{PartitionRow, Topic};
 
 /// The questions about one route.
 pub(super) struct LagQuery {
@@ -73,7 +73,7 @@ impl LagQuery {
                 owner: Owner { epoch: Epoch(0), session: context.session },
             })
         };
-        let is_reported = |id: &_, slot: &Slot| {
+        let is_reported = |id: &_, slot: &PartitionRow| {
             let owner = slot.life.owner().filter(|(session, _)| !missing.contains(session));
             owner.is_some_and(|owner| context.registry.reports_lag(owner, id))
         };

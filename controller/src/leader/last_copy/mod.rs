@@ -46,7 +46,7 @@ pub fn find(
                 continue;
             };
             requests += 1;
-            let position = FetchPosition { offset, leader_epoch: None, or_end: true };
+            let position = FetchPosition { offset, leader_epoch: None, returns_at_end: true };
             client.fetch(RequestId(requests), Side::Target, &partition, position);
             in_flight.insert(RequestId(requests), partition);
         }

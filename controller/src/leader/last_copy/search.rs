@@ -13,13 +13,13 @@
 
 use std::ops::Range;
 
+use common::offset_syncs::{DivergedRange, OffsetSync, is_computed};
 use common::offsets::NextOffset;
-use common::trail::{Differing, Mark, is_computed};
-use kafka::batch::{Batch, Number};
+use kafka::batch::{Batch, ProducerSequence};
 use kafka::client::batches::Fetched;
 use kafka::error::{Error, ErrorKind};
 
-use crate::state::{Checkpoint, ShortTrail};
+use crate::state::{Checkpoint, ShortOffsetSyncs};
 
 /// After so many bytes of other producers in a row, the applications are taken to have moved to the target.
 const FOREIGN_BYTES_MAX: usize = 4 << 20;
@@ -37,7 +37,7 @@ pub struct LastCopy {
 #[derive(Clone, Debug)]
 pub struct Search {
     checkpoint: Checkpoint,
-    trail: ShortTrail,
+    offset_syncs: ShortOffsetSyncs,
     /// The offsets of the target that can have copies of this trail.
     log: Range<i64>,
     stage: Stage,
@@ -72,19 +72,19 @@ struct BatchEnd {
 impl Search {
     /// `log` has the offsets of the target partition. `None` if the checkpoint has no trail.
     pub fn new(checkpoint: Checkpoint, log: Range<i64>) -> Option<Self> {
-        let trail = checkpoint.trail?;
-        let log = log.start.max(trail.first.target).min(log.end)..log.end;
+        let offset_syncs = checkpoint.offset_syncs?;
+        let log = log.start.max(offset_syncs.first.target).min(log.end)..log.end;
         // Without sequences, no batch can be recognised as a copy. So the mark stands, if the target reaches it.
-        let is_assumed = trail.hides_sequences && trail.newest.target <= log.end;
-        let last = if trail.hides_sequences { log.end } else { (log.end - 1).max(log.start) };
+        let is_assumed = offset_syncs.hides_sequences && offset_syncs.newest.target <= log.end;
+        let last = if offset_syncs.hides_sequences { log.end } else { (log.end - 1).max(log.start) };
         Some(Self {
             checkpoint,
-            trail,
+            offset_syncs,
             stage: if last == log.end { Stage::Done } else { Stage::LastBatch },
             window: last..log.end,
             next: last,
             // There is no batch before the mark, or retention has deleted it.
-            is_confirmed: trail.newest.sequence == 0 || trail.newest.target <= log.start || is_assumed,
+            is_confirmed: offset_syncs.newest.sequence == 0 || offset_syncs.newest.target <= log.start || is_assumed,
             log,
             last_own: None,
             copies_end: None,
@@ -101,10 +101,10 @@ impl Search {
     pub fn on_fetched(&mut self, mut fetched: Fetched) -> Result<(), Error> {
         let requested = self.next;
         // A broker responds without batches while its remote storage is slow. The fetch is repeated.
-        if fetched.batches.is_empty() && (fetched.start..fetched.end).contains(&requested) {
+        if fetched.batches.is_empty() && (fetched.log_start_offset..fetched.last_stable_offset).contains(&requested) {
             return Ok(());
         }
-        self.next = self.next.max(fetched.start);
+        self.next = self.next.max(fetched.log_start_offset);
         while self.next < self.window.end
             && let Some(batch) = Batch::take(&mut fetched.batches)
         {
@@ -128,7 +128,7 @@ impl Search {
 
     fn on_batch(&mut self, batch: &Batch) {
         let header = &batch.header;
-        let mark = self.trail.newest;
+        let mark = self.offset_syncs.newest;
         let own = self.own_end(batch);
         let is_marker = batch.is_marker_in_place() || header.is_emptied_marker();
         let fits_mark = own.is_some_and(|own| {
@@ -155,16 +155,17 @@ impl Search {
 
     fn own_end(&self, batch: &Batch) -> Option<BatchEnd> {
         let header = &batch.header;
-        if header.producer != self.trail.producer || header.is_control() {
+        if header.producer != self.offset_syncs.producer || header.is_control() {
             return None;
         }
-        let at_mark = Number { producer: self.trail.producer, sequence: self.trail.newest.sequence };
+        let at_mark =
+            ProducerSequence { producer: self.offset_syncs.producer, sequence: self.offset_syncs.newest.sequence };
         let records = i64::from(header.last_offset_delta) + 1 - i64::from(at_mark.distance_from(header.base_sequence));
         Some(BatchEnd { offset: header.next_offset(), sequence: at_mark.sequence.saturating_add_signed(records) })
     }
 
     fn next_stage(&mut self) {
-        let before_mark = (self.trail.newest.target - 1).clamp(self.log.start, self.log.end - 1);
+        let before_mark = (self.offset_syncs.newest.target - 1).clamp(self.log.start, self.log.end - 1);
         let has_result = self.is_confirmed || self.last_own.is_some();
         let is_exhausted = self.window.start == self.log.start
             || self.stage == Stage::Earlier && self.foreign_bytes > FOREIGN_BYTES_MAX;
@@ -186,7 +187,7 @@ impl Search {
     }
 
     pub fn result(&self) -> LastCopy {
-        let ShortTrail { first, newest, .. } = self.trail;
+        let ShortOffsetSyncs { first, newest, .. } = self.offset_syncs;
         // What holds without any batch that was read.
         let (least_end, least_sequence) = if self.is_confirmed {
             (newest.target.clamp(self.log.start, self.log.end), newest.sequence)
@@ -200,18 +201,18 @@ impl Search {
         let checkpoint = Checkpoint {
             next_offset: NextOffset(acknowledged.max(mark.source)),
             source_end: self.checkpoint.source_end,
-            trail: Some(ShortTrail { newest: mark, ..self.trail }),
+            offset_syncs: Some(ShortOffsetSyncs { newest: mark, ..self.offset_syncs }),
             records_beyond: sequence.saturating_sub(mark.sequence),
         };
         LastCopy { checkpoint, end: NextOffset(end) }
     }
 
     /// Only identical offsets tell where later copies are at the source: it can have had offsets without records.
-    fn advanced_mark(&self, end: i64, sequence: u64) -> Mark {
-        let newest = self.trail.newest;
+    fn advanced_mark(&self, end: i64, sequence: u64) -> OffsetSync {
+        let newest = self.offset_syncs.newest;
         let is_undisturbed = self.first_foreign.is_none_or(|foreign| foreign >= end);
         if self.has_identical_offsets() && is_undisturbed && sequence > newest.sequence {
-            Mark { source: end, sequence, target: end }
+            OffsetSync { source: end, sequence, target: end }
         } else {
             newest
         }
@@ -219,23 +220,23 @@ impl Search {
 
     /// The latest mark that holds although the target has lost records. Never counts back in target offsets, because those
     /// of other producers would make it skip records.
-    fn rewound_mark(&self) -> Mark {
-        let ShortTrail { first, newest, .. } = self.trail;
+    fn rewound_mark(&self) -> OffsetSync {
+        let ShortOffsetSyncs { first, newest, .. } = self.offset_syncs;
         let Some(own) = self.last_own.filter(|own| (first.sequence..=newest.sequence).contains(&own.sequence)) else {
             return first;
         };
         let lost = (newest.sequence - own.sequence).cast_signed();
         let is_source_gapless = newest.source - first.source == (newest.sequence - first.sequence).cast_signed();
         if self.has_identical_offsets() && own.offset + lost <= newest.target {
-            Mark { source: own.offset, sequence: own.sequence, target: own.offset }
+            OffsetSync { source: own.offset, sequence: own.sequence, target: own.offset }
         } else if is_source_gapless || lost == 0 {
-            Mark { source: newest.source - lost, sequence: own.sequence, target: own.offset }
+            OffsetSync { source: newest.source - lost, sequence: own.sequence, target: own.offset }
         } else {
             first
         }
     }
 
     fn has_identical_offsets(&self) -> bool {
-        self.trail.differing.is_some_and(Differing::is_empty)
+        self.offset_syncs.diverged.is_some_and(DivergedRange::is_empty)
     }
 }

@@ -1,54 +1,60 @@
+use common::offset_syncs::{DivergedRange, OffsetSync};
 use common::offsets::{NextOffset, OptionalOffset};
-use common::trail::{Differing, Mark};
-use kafka::batch::{Builder, Codec, Number, RawRecord};
+use kafka::batch::{Builder, Codec, ProducerSequence, RawRecord};
 use kafka::client::batches::Fetched;
 
 use super::Search;
-use crate::state::{Checkpoint, ShortTrail};
+use crate::state::{Checkpoint, ShortOffsetSyncs};
 
 const OURS: i64 = 1 << 62;
 const APPLICATION: i64 = 7;
 
 #[derive(PartialEq, Debug)]
 struct Found {
-    mark: Mark,
+    mark: OffsetSync,
     beyond: u64,
     end: i64,
 }
 
-fn mark(source: i64, sequence: u64, target: i64) -> Mark {
-    Mark { source, sequence, target }
+fn mark(source: i64, sequence: u64, target: i64) -> OffsetSync {
+    OffsetSync { source, sequence, target }
 }
 
-fn trail(first_source: i64, newest: Mark) -> ShortTrail {
-    ShortTrail { producer: OURS, first: mark(first_source, 0, 0), newest, differing: None, hides_sequences: false }
+fn offset_syncs(first_source: i64, newest: OffsetSync) -> ShortOffsetSyncs {
+    ShortOffsetSyncs { producer: OURS, first: mark(first_source, 0, 0), newest, diverged: None, hides_sequences: false }
 }
 
 /// Searches a log with batches of these producers and sizes, one batch for each read. Each read first gets an empty
 /// response. Also returns the number of reads.
-fn search(trail: ShortTrail, batches: &[(i64, i64)]) -> (Found, usize) {
+fn search(offset_syncs: ShortOffsetSyncs, batches: &[(i64, i64)]) -> (Found, usize) {
     let (mut log, mut end, mut sequence) = (Vec::new(), 0_i64, 0);
     for &(producer, records) in batches {
         let mut builder = Builder::new(Codec::None);
         (0..records).for_each(|_| builder.push(&RawRecord { offset: 0, timestamp_ms: 1, body: &[0, 1, 0] }));
-        let stamped = builder.finish(0, -1).unwrap().stamped(Number { producer, sequence });
+        let stamped = builder.finish(0, -1).unwrap().with_sequence(ProducerSequence { producer, sequence });
         let bytes = [&end.to_be_bytes()[..], &stamped.header[8..], &stamped.records].concat();
         end += records;
         sequence += if producer == OURS { records.unsigned_abs() } else { 0 };
         log.push((end, bytes));
     }
-    let next_offset = NextOffset(trail.newest.source);
-    let checkpoint =
-        Checkpoint { next_offset, source_end: OptionalOffset::NONE, trail: Some(trail), records_beyond: 0 };
+    let next_offset = NextOffset(offset_syncs.newest.source);
+    let checkpoint = Checkpoint {
+        next_offset,
+        source_end: OptionalOffset::NONE,
+        offset_syncs: Some(offset_syncs),
+        records_beyond: 0,
+    };
     let (mut search, mut reads) = (Search::new(checkpoint, 0..end).unwrap(), 0);
     while let Some(offset) = search.next_read() {
         let (_, bytes) = log.iter().find(|(end, _)| *end > offset).unwrap();
-        search.on_fetched(Fetched { end, ..Fetched::default() }).unwrap();
-        search.on_fetched(Fetched { batches: bytes.clone().into(), end, ..Fetched::default() }).unwrap();
+        search.on_fetched(Fetched { last_stable_offset: end, ..Fetched::default() }).unwrap();
+        search
+            .on_fetched(Fetched { batches: bytes.clone().into(), last_stable_offset: end, ..Fetched::default() })
+            .unwrap();
         reads += 1;
     }
     let result = search.result();
-    let mark = result.checkpoint.trail.unwrap().newest;
+    let mark = result.checkpoint.offset_syncs.unwrap().newest;
     assert_eq!(result.checkpoint.next_offset.0, mark.source);
     (Found { mark, beyond: result.checkpoint.records_beyond, end: result.end.0 }, reads)
 }
@@ -56,39 +62,43 @@ fn search(trail: ShortTrail, batches: &[(i64, i64)]) -> (Found, usize) {
 #[test]
 fn one_read_counts_the_copies_behind_an_old_mark() {
     let newest = mark(110, 10, 10);
-    assert_eq!(search(trail(100, newest), &[(OURS, 10); 50]), (Found { mark: newest, beyond: 490, end: 500 }, 1));
+    assert_eq!(
+        search(offset_syncs(100, newest), &[(OURS, 10); 50]),
+        (Found { mark: newest, beyond: 490, end: 500 }, 1)
+    );
 }
 
 #[test]
 fn records_of_applications_are_no_copies() {
     let newest = mark(110, 10, 10);
     let log = [(OURS, 10), (APPLICATION, 3), (OURS, 5), (APPLICATION, 40)];
-    assert_eq!(search(trail(100, newest), &log).0, Found { mark: newest, beyond: 5, end: 18 });
+    assert_eq!(search(offset_syncs(100, newest), &log).0, Found { mark: newest, beyond: 5, end: 18 });
     let unused = mark(100, 0, 0);
     for log in [&[][..], &[(APPLICATION, 40)]] {
-        assert_eq!(search(trail(100, unused), log).0, Found { mark: unused, beyond: 0, end: 0 });
+        assert_eq!(search(offset_syncs(100, unused), log).0, Found { mark: unused, beyond: 0, end: 0 });
     }
 }
 
 #[test]
 fn copies_under_a_later_producer_id_do_not_travel_back() {
     let log = [(OURS, 10), (OURS + 99, 5), (APPLICATION, 40)];
-    assert_eq!(search(trail(100, mark(110, 10, 10)), &log).0.end, 15);
+    assert_eq!(search(offset_syncs(100, mark(110, 10, 10)), &log).0.end, 15);
 }
 
 #[test]
 fn identical_offsets_hold_up_to_the_last_copy_unless_another_producer_came_between() {
-    let trail = ShortTrail { differing: Some(Differing::default()), ..trail(0, mark(10, 10, 10)) };
-    let found = search(trail, &[(OURS, 10), (OURS, 5), (APPLICATION, 3)]).0;
+    let offset_syncs =
+        ShortOffsetSyncs { diverged: Some(DivergedRange::default()), ..offset_syncs(0, mark(10, 10, 10)) };
+    let found = search(offset_syncs, &[(OURS, 10), (OURS, 5), (APPLICATION, 3)]).0;
     assert_eq!(found, Found { mark: mark(15, 15, 15), beyond: 0, end: 15 });
-    let found = search(trail, &[(OURS, 10), (APPLICATION, 3), (OURS, 5)]).0;
-    assert_eq!(found, Found { mark: trail.newest, beyond: 5, end: 18 });
+    let found = search(offset_syncs, &[(OURS, 10), (APPLICATION, 3), (OURS, 5)]).0;
+    assert_eq!(found, Found { mark: offset_syncs.newest, beyond: 5, end: 18 });
 }
 
 #[test]
 fn a_mark_goes_back_if_the_target_has_lost_records() {
-    let gapless = trail(100, mark(5_100, 5_000, 5_000));
-    let with_transactions = trail(100, mark(6_000, 5_000, 5_000));
+    let gapless = offset_syncs(100, mark(5_100, 5_000, 5_000));
+    let with_transactions = offset_syncs(100, mark(6_000, 5_000, 5_000));
     for log in [&[(OURS, 10)][..], &[(OURS, 10), (APPLICATION, 4_990)], &[(OURS, 10), (APPLICATION, 9_000)]] {
         assert_eq!(search(gapless, log).0, Found { mark: mark(110, 10, 10), beyond: 0, end: 10 });
         assert_eq!(search(with_transactions, log).0, Found { mark: mark(100, 0, 0), beyond: 10, end: 10 });
@@ -99,7 +109,7 @@ fn a_mark_goes_back_if_the_target_has_lost_records() {
 #[test]
 fn at_a_target_without_producer_ids_the_copies_end_at_the_mark() {
     let newest = mark(130, 30, 30);
-    let trail = ShortTrail { hides_sequences: true, ..trail(100, newest) };
-    assert_eq!(search(trail, &[(-1, 10); 5]), (Found { mark: newest, beyond: 0, end: 30 }, 0));
-    assert_eq!(search(trail, &[(-1, 10); 2]), (Found { mark: trail.first, beyond: 0, end: 20 }, 0));
+    let offset_syncs = ShortOffsetSyncs { hides_sequences: true, ..offset_syncs(100, newest) };
+    assert_eq!(search(offset_syncs, &[(-1, 10); 5]), (Found { mark: newest, beyond: 0, end: 30 }, 0));
+    assert_eq!(search(offset_syncs, &[(-1, 10); 2]), (Found { mark: offset_syncs.first, beyond: 0, end: 20 }, 0));
 }

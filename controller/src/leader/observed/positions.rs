@@ -7,10 +7,10 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use common::assignment::Progress;
 use common::ids::{Epoch, RouteName, RoutePartition};
+use common::offset_syncs::OffsetSyncs;
 use common::offsets::{NextOffset, OptionalOffset};
-use common::trail::Trail;
 
-use crate::state::{Checkpoint, Slot, State};
+use crate::state::{Checkpoint, PartitionRow, State};
 
 #[derive(Debug, Default)]
 pub(crate) struct Positions(Mutex<Known>);
@@ -30,14 +30,14 @@ pub struct Reached {
     /// The high watermark of the source.
     pub source_end: OptionalOffset,
     /// `None` with the engine `records`.
-    pub trail: Option<Trail>,
+    pub offset_syncs: Option<OffsetSyncs>,
     pub offsets_to_fill: u64,
 }
 
 impl Reached {
     pub fn checkpoint(&self) -> Checkpoint {
-        let trail = self.trail.map(Into::into);
-        Checkpoint { next_offset: self.next_offset, source_end: self.source_end, trail, records_beyond: 0 }
+        let offset_syncs = self.offset_syncs.map(Into::into);
+        Checkpoint { next_offset: self.next_offset, source_end: self.source_end, offset_syncs, records_beyond: 0 }
     }
 }
 
@@ -46,10 +46,10 @@ impl Positions {
     pub fn note_report(&self, report: &[Progress], now_ms: i64) {
         let mut known = self.lock();
         for progress in report {
-            let &Progress { ref partition, epoch, trail, offsets_to_fill, .. } = progress;
+            let &Progress { ref partition, epoch, offset_syncs, offsets_to_fill, .. } = progress;
             let Some(next_offset) = progress.next_offset else { continue };
             let source_end = progress.source_high_watermark.or(progress.source_end);
-            let reached = Reached { epoch, next_offset, source_end: source_end.into(), trail, offsets_to_fill };
+            let reached = Reached { epoch, next_offset, source_end: source_end.into(), offset_syncs, offsets_to_fill };
             let before = known.partitions.insert(partition.clone(), reached);
             // An end that has not moved can be old: workers notice a lost source only after a timeout.
             if before.and_then(|before| before.source_end.get()).is_some_and(|before| source_end > Some(before)) {
@@ -79,7 +79,7 @@ impl Positions {
     }
 
     /// What this leader has observed, or else the checkpoint of an earlier one.
-    pub fn of(&self, partition: &RoutePartition, slot: &Slot) -> Option<Reached> {
+    pub fn of(&self, partition: &RoutePartition, slot: &PartitionRow) -> Option<Reached> {
         let observed = self.lock().partitions.get(partition).copied();
         let observed = observed.filter(|observed| slot.is_checkpoint_epoch(observed.epoch));
         let Some(checkpoint) = slot.checkpoint.as_deref() else { return observed };
@@ -90,7 +90,7 @@ impl Positions {
                 epoch: slot.checkpoint_epoch(),
                 next_offset: checkpoint.next_offset,
                 source_end: checkpoint.source_end,
-                trail: checkpoint.trail.map(Into::into),
+                offset_syncs: checkpoint.offset_syncs.map(Into::into),
                 offsets_to_fill: 0,
             },
         })
@@ -100,7 +100,7 @@ impl Positions {
     pub fn routes_with_hidden_sequences(&self, state: &State) -> BTreeSet<RouteName> {
         let mut routes = BTreeSet::new();
         for (id, reached) in &self.lock().partitions {
-            if reached.trail.is_some_and(|trail| trail.hides_sequences)
+            if reached.offset_syncs.is_some_and(|offset_syncs| offset_syncs.hides_sequences)
                 && !routes.contains(&id.route)
                 && state.slots().get(id).is_some_and(|slot| slot.is_checkpoint_epoch(reached.epoch))
             {

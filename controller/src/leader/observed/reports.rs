@@ -224,7 +224,7 @@ impl CompactProgress {
             lost: None,
             offsets_event: None,
             // See `Positions`.
-            trail: None,
+            offset_syncs: None,
         }
     }
 }

@@ -22,7 +22,7 @@ use crate::leader::base::entries::entries;
 use crate::leader::base::table_work::TableWork;
 use crate::leader::base::tasks::End;
 use crate::planner::PlanInput;
-use crate::state::{Command, Move, Slot, State};
+use crate::state::{Command, Move, PartitionRow, State};
 
 /// The interval of deadline checks: a tenth of the shortest deadline.
 const TICK: Duration = Duration::from_millis(100);
@@ -168,7 +168,7 @@ pub(super) fn moves_of(context: &Context, session: SessionId, lost: &BTreeSet<Se
 }
 
 fn owned_by(state: &State, session: SessionId) -> BTreeSet<RoutePartition> {
-    let is_its = |slot: &Slot| slot.life.owner().is_some_and(|(owner, _)| owner == session);
+    let is_its = |slot: &PartitionRow| slot.life.owner().is_some_and(|(owner, _)| owner == session);
     state.slots().iter().filter(|(_, slot)| is_its(slot)).map(|(id, _)| id.clone()).collect()
 }
 

@@ -5,7 +5,7 @@
 
 use std::ops::{ControlFlow, Range};
 
-use common::trail::{Mark, Trail, is_successor};
+use common::offset_syncs::{OffsetSync, OffsetSyncs, is_successor};
 use kafka::batch::{Batch, Damaged};
 use kafka::error::Error;
 
@@ -18,7 +18,7 @@ const BYTES_MAX: usize = 64 << 20;
 const PRODUCERS_MAX: usize = 64;
 
 /// Learns the producer id of the reverse route, and passes the offsets that contain only its copies.
-pub(super) fn follow(cursor: &mut Cursor, reverse: &Trail) {
+pub(super) fn follow(cursor: &mut Cursor, reverse: &OffsetSyncs) {
     if !cursor.reverse_producers.contains(&reverse.producer) {
         add_producer(cursor, reverse.producer);
         // Its first batches may have been counted.
@@ -27,11 +27,11 @@ pub(super) fn follow(cursor: &mut Cursor, reverse: &Trail) {
     if cursor.reverse_producers.last() != Some(&reverse.producer) {
         return;
     }
-    let here = cursor.reverse_sequence.map(|sequence| Mark { source: 0, sequence, target: cursor.scanned });
+    let here = cursor.reverse_sequence.map(|sequence| OffsetSync { source: 0, sequence, target: cursor.scanned });
     let first = Some(reverse.first()).filter(|first| first.target <= cursor.scanned);
-    let shift = |mark: Mark| mark.target - mark.sequence.cast_signed();
-    let has_only_copies = |mark: Mark| here.into_iter().chain(first).any(|from| shift(from) == shift(mark));
-    if let Some(mark) = reverse.marks().iter().find(|mark| mark.target > cursor.scanned && has_only_copies(**mark)) {
+    let shift = |mark: OffsetSync| mark.target - mark.sequence.cast_signed();
+    let has_only_copies = |mark: OffsetSync| here.into_iter().chain(first).any(|from| shift(from) == shift(mark));
+    if let Some(mark) = reverse.entries().iter().find(|mark| mark.target > cursor.scanned && has_only_copies(**mark)) {
         cursor.reverse_sequence = Some(mark.sequence);
         pass_to(cursor, mark.target);
     }
@@ -59,7 +59,7 @@ pub(super) fn expire(cursor: &mut Cursor, log_start_offset: i64) -> Option<Range
 }
 
 /// Counts on, up to the offset `end` or until it has read enough.
-pub(super) fn count(cursor: &mut Cursor, log: &Log<'_>, end: i64, reverse: Option<&Trail>) -> Result<(), Error> {
+pub(super) fn count(cursor: &mut Cursor, log: &Log<'_>, end: i64, reverse: Option<&OffsetSyncs>) -> Result<(), Error> {
     let end = end.min(log.offsets.end);
     let mut bytes = 0;
     while cursor.scanned < end && bytes < BYTES_MAX {

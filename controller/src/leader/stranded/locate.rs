@@ -10,8 +10,8 @@
 use std::collections::{BTreeSet, HashSet};
 use std::ops::ControlFlow;
 
-use common::trail::{Mark, Trail, is_successor};
-use kafka::batch::{Batch, Damaged, Marker, Number, RawRecord};
+use common::offset_syncs::{OffsetSync, OffsetSyncs, is_successor};
+use kafka::batch::{Batch, Damaged, ProducerSequence, ProvenanceHeader, RawRecord};
 use kafka::error::Error;
 use tokio_util::bytes::BytesMut;
 
@@ -27,7 +27,7 @@ pub(super) struct Locator<'a> {
     pub source: &'a Log<'a>,
     pub target: &'a Log<'a>,
     /// Set if the copies have a provenance header.
-    pub marker: Option<Marker>,
+    pub marker: Option<ProvenanceHeader>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -55,14 +55,15 @@ struct Copies {
 }
 
 impl Locator<'_> {
-    /// `trail` is the newest one. `at_switch` is the next sequence number that the switch has found.
-    pub fn locate(&self, trail: Trail, at_switch: Option<Number>) -> Result<Located, Error> {
-        let at_switch = at_switch.filter(|number| number.producer == trail.producer).map(|number| number.sequence);
-        let mark = self.newest_true_mark(trail)?;
-        if trail.hides_sequences {
+    /// `offset_syncs` is the newest one. `at_switch` is the next sequence number that the switch has found.
+    pub fn locate(&self, offset_syncs: OffsetSyncs, at_switch: Option<ProducerSequence>) -> Result<Located, Error> {
+        let at_switch =
+            at_switch.filter(|number| number.producer == offset_syncs.producer).map(|number| number.sequence);
+        let mark = self.newest_true_mark(offset_syncs)?;
+        if offset_syncs.hides_sequences {
             return Ok(Located { offset: mark.source, is_exact: false, late_copies: 0 });
         }
-        let mut copies = self.copies_behind(trail.producer, mark)?;
+        let mut copies = self.copies_behind(offset_syncs.producer, mark)?;
         if copies.has_holes {
             copies.written = copies.written.max(at_switch.unwrap_or(0).saturating_sub(mark.sequence));
         }
@@ -73,20 +74,21 @@ impl Locator<'_> {
         Ok(located)
     }
 
-    fn newest_true_mark(&self, trail: Trail) -> Result<Mark, Error> {
+    fn newest_true_mark(&self, offset_syncs: OffsetSyncs) -> Result<OffsetSync, Error> {
         // The first mark can be far back. Without gaps, marks at growing distances spare reading everything since.
-        let between = (10..40).filter_map(|power| trail.mark_at(trail.newest().target - (1 << power)));
-        let marks: BTreeSet<Mark> = trail.marks().iter().copied().chain(between).collect();
+        let between =
+            (10..40).filter_map(|power| offset_syncs.at_target_offset(offset_syncs.newest().target - (1 << power)));
+        let marks: BTreeSet<OffsetSync> = offset_syncs.entries().iter().copied().chain(between).collect();
         for mark in marks.into_iter().rev() {
-            if self.is_true(&trail, mark)? {
+            if self.is_true(&offset_syncs, mark)? {
                 return Ok(mark);
             }
         }
-        Ok(trail.first())
+        Ok(offset_syncs.first())
     }
 
     /// Whether both clusters have the same record before a mark, unless retention or compaction has removed it.
-    fn is_true(&self, trail: &Trail, mark: Mark) -> Result<bool, Error> {
+    fn is_true(&self, offset_syncs: &OffsetSyncs, mark: OffsetSync) -> Result<bool, Error> {
         if mark.source > self.source.offsets.end || mark.target > self.target.offsets.end {
             return Ok(false);
         }
@@ -95,8 +97,8 @@ impl Locator<'_> {
         };
         let header = copies.header;
         let sequence = i64::from(header.base_sequence) + (mark.target - header.base_offset);
-        let is_other = header.producer != trail.producer || sequence != mark.sequence.cast_signed();
-        if is_other && !trail.hides_sequences {
+        let is_other = header.producer != offset_syncs.producer || sequence != mark.sequence.cast_signed();
+        if is_other && !offset_syncs.hides_sequences {
             return Ok(false);
         }
         let Some(originals) = self.source.batch_at(mark.source - 1)? else { return Ok(true) };
@@ -107,9 +109,9 @@ impl Locator<'_> {
         Ok(copy.zip(original).is_none_or(|(copy, original)| copy == original))
     }
 
-    fn copies_behind(&self, producer: i64, mark: Mark) -> Result<Copies, Error> {
+    fn copies_behind(&self, producer: i64, mark: OffsetSync) -> Result<Copies, Error> {
         let mut copies = Copies::default();
-        let mut next = Number { producer, sequence: mark.sequence };
+        let mut next = ProducerSequence { producer, sequence: mark.sequence };
         let mut next_offset = mark.target;
         let mut foreign_bytes = 0;
         let mut has_others = false;
@@ -118,7 +120,7 @@ impl Locator<'_> {
             copies.has_holes |= header.base_offset > next_offset;
             next_offset = header.next_offset();
             if header.producer != next.producer && is_successor(header.producer, next.producer, next.sequence) {
-                next = Number { producer: header.producer, sequence: 0 };
+                next = ProducerSequence { producer: header.producer, sequence: 0 };
             }
             let sequence =
                 u64::try_from(i64::from(header.base_sequence) + i64::from(header.last_offset_delta) + 1).unwrap_or(0);
@@ -139,7 +141,7 @@ impl Locator<'_> {
     }
 
     /// Passes the originals of the copies.
-    fn pass(&self, mark: Mark, copies: &Copies) -> Result<Located, Error> {
+    fn pass(&self, mark: OffsetSync, copies: &Copies) -> Result<Located, Error> {
         let are_all_left = copies.left == copies.written;
         // Each copy had an offset of its own, also if the source has deleted it.
         let mut offset = self.source.offsets.start.clamp(mark.source, mark.source + copies.written.cast_signed());

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use common::identity::StoredOffset;
+use common::identity::CommittedOffset;
 use common::ids::{Partition, TopicId, TopicName, TopicPartition};
 use common::offsets::NextOffset;
 use kafka::client::admin::{OffsetQuery, TopicDescription};
@@ -17,7 +17,7 @@ use crate::state::{Cursor, HandedTopic};
 const PARTITIONS_MAX: usize = 1_000;
 
 pub(super) type Offsets = BTreeMap<TopicPartition, Result<NextOffset, Error>>;
-pub(super) type Committed = BTreeMap<TopicPartition, StoredOffset>;
+pub(super) type Committed = BTreeMap<TopicPartition, CommittedOffset>;
 
 pub(super) struct Observed {
     /// For each handover of the view: its topics, without those that are being recovered.
@@ -110,6 +110,6 @@ pub(super) fn offsets(cluster: &Cluster, partitions: &[TopicPartition], query: O
 pub(super) fn committed(cluster: &Cluster, group: &str) -> Result<Committed, Error> {
     let offsets = cluster.admin().group_offsets(group)?.into_iter();
     Ok(offsets
-        .map(|(partition, it)| (partition, StoredOffset::parse(it.next_offset, it.leader_epoch, &it.metadata)))
+        .map(|(partition, it)| (partition, CommittedOffset::parse(it.next_offset, it.leader_epoch, &it.metadata)))
         .collect())
 }

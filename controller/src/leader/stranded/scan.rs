@@ -6,12 +6,12 @@ use std::ops::Range;
 use std::time::Duration;
 
 use common::config::Engine;
-use common::identity::{StoredBy, StoredOffset};
+use common::identity::{CommittedBy, CommittedOffset};
 use common::ids::{Revision, RouteName, TopicName, TopicPartition};
+use common::offset_syncs::OffsetSyncs;
 use common::plural::counted;
 use common::reason::Side;
-use common::trail::Trail;
-use kafka::batch::{Number, Provenance};
+use kafka::batch::{ProducerSequence, Provenance};
 use kafka::client::admin::OffsetQuery;
 use kafka::client::batches::Fetched;
 use kafka::client::reader::Reader;
@@ -179,17 +179,19 @@ impl<'a> PartitionScan<'a> {
             cursor.end = Some(end);
             cursor.is_upper_bound |= reverse.owner().is_some();
         }
-        let reverse = reverse.and_then(|offset| offset.trail);
+        let reverse = reverse.and_then(|offset| offset.offset_syncs);
         if let Some(known) = cursor.unconfirmed.clone() {
             // Where the log ended when the source came back, or later.
-            let returned_at = reverse.map_or(high_watermark, |trail| trail.first().target.min(high_watermark));
+            let returned_at =
+                reverse.map_or(high_watermark, |offset_syncs| offset_syncs.first().target.min(high_watermark));
             self.confirm(cursor, &known, &log, returned_at)?;
         }
         if let Some(reverse) = &reverse {
             count::follow(cursor, reverse);
         }
         // With identical offsets, the reverse route itself moves the start of an empty partition.
-        let is_filled = cursor.scanned == 0 && reverse.is_some_and(|trail| is_filled_to(&trail, log.offsets.start));
+        let is_filled =
+            cursor.scanned == 0 && reverse.is_some_and(|offset_syncs| is_filled_to(&offset_syncs, log.offsets.start));
         self.lost.extend(count::expire(cursor, log.offsets.start).filter(|_| !is_filled));
         count::count(cursor, &log, end, reverse.as_ref())?;
         if cursor.scanned >= end {
@@ -231,10 +233,14 @@ impl<'a> PartitionScan<'a> {
             .committed()?
             .filter(|offset| !self.topic.is_returned && (offset.owner().is_some() || known.acked_offset.is_none()));
         let committed_offset = committed.map(|offset| offset.position.next_offset.0);
-        let trails = known.trail.map(Trail::from).into_iter().chain(committed.and_then(|offset| offset.trail));
-        let trail = trails.max_by_key(|trail| trail.newest().target);
+        let trails = known
+            .offset_syncs
+            .map(OffsetSyncs::from)
+            .into_iter()
+            .chain(committed.and_then(|offset| offset.offset_syncs));
+        let offset_syncs = trails.max_by_key(|offset_syncs| offset_syncs.newest().target);
         let is_all_copied = known.is_clean && committed_offset == Some(returned_at);
-        let Some(trail) = trail.filter(|_| !is_all_copied) else {
+        let Some(offset_syncs) = offset_syncs.filter(|_| !is_all_copied) else {
             let offset = committed_offset.max(known.acked_offset);
             let is_exact = offset.is_none() || known.is_clean && committed.is_some();
             return Ok(Located { offset: offset.unwrap_or(source.offsets.start), is_exact, late_copies: 0 });
@@ -247,23 +253,26 @@ impl<'a> PartitionScan<'a> {
             fetch: &|offset| scan.fetch(Side::Target, &copy[0], offset),
         };
         let marker = Provenance::of(&scan.view.config).map(|it| it.marker(&self.partition.topic, &self.topic.target));
-        let at_switch =
-            known.trail.zip(known.sequence).map(|(trail, sequence)| Number { producer: trail.producer, sequence });
-        let mut located = Locator { source, target: &target, marker }.locate(trail, at_switch)?;
+        let at_switch = known
+            .offset_syncs
+            .zip(known.sequence)
+            .map(|(offset_syncs, sequence)| ProducerSequence { producer: offset_syncs.producer, sequence });
+        let mut located = Locator { source, target: &target, marker }.locate(offset_syncs, at_switch)?;
         // Nothing was written after a clean release.
-        located.is_exact |= known.is_clean && committed.is_some() && located.offset >= trail.newest().source;
+        located.is_exact |= known.is_clean && committed.is_some() && located.offset >= offset_syncs.newest().source;
         Ok(located)
     }
 
     /// Where the route has continued after the switch back.
     fn restart_offset(&self) -> Result<i64, Error> {
-        let start =
-            |offset: &StoredOffset| offset.trail.map_or(offset.position.next_offset.0, |trail| trail.first().source);
+        let start = |offset: &CommittedOffset| {
+            offset.offset_syncs.map_or(offset.position.next_offset.0, |offset_syncs| offset_syncs.first().source)
+        };
         Ok(self.committed()?.map_or(0, start))
     }
 
     /// The committed offset of the route, unless it belongs to another topic with this name.
-    fn committed(&self) -> Result<Option<&'a StoredOffset>, Error> {
+    fn committed(&self) -> Result<Option<&'a CommittedOffset>, Error> {
         let scan = self.scan;
         let all = scan.committed.get_or_init(|| committed(scan.source, &scan.view.config.group));
         let offset = all.as_ref().map_err(Clone::clone)?.get(&self.partition);
@@ -271,7 +280,7 @@ impl<'a> PartitionScan<'a> {
     }
 
     /// The same for the reverse route.
-    fn reverse_committed(&self) -> Result<Option<&'a StoredOffset>, Error> {
+    fn reverse_committed(&self) -> Result<Option<&'a CommittedOffset>, Error> {
         let scan = self.scan;
         let name = &self.handover.reverse;
         let Some(reverse) = scan.view.reverses.get(name) else { return Ok(None) };
@@ -282,14 +291,14 @@ impl<'a> PartitionScan<'a> {
         Ok(offset.filter(|offset| self.is_of_topic(offset, Side::Target)))
     }
 
-    fn is_of_topic(&self, offset: &StoredOffset, side: Side) -> bool {
-        let StoredBy::Us(identity) = &offset.stored_by else { return true };
+    fn is_of_topic(&self, offset: &CommittedOffset, side: Side) -> bool {
+        let CommittedBy::Us(identity) = &offset.committed_by else { return true };
         let id = if side == Side::Source { identity.source_topic_id } else { identity.target_topic_id };
         !id.contradicts(self.topic.source_topic_id)
     }
 }
 
 /// Whether a route with identical offsets has started at this offset or behind it.
-fn is_filled_to(trail: &Trail, offset: i64) -> bool {
-    trail.differing.is_some() && trail.first().source >= offset
+fn is_filled_to(offset_syncs: &OffsetSyncs, offset: i64) -> bool {
+    offset_syncs.diverged.is_some() && offset_syncs.first().source >= offset
 }

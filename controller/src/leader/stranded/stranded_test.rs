@@ -1,7 +1,7 @@
 use std::cell::Cell;
 
-use common::trail::{Mark, Trail, successor};
-use kafka::batch::{Batch, Builder, Codec, Number, RawRecord};
+use common::offset_syncs::{OffsetSync, OffsetSyncs, successor};
+use kafka::batch::{Batch, Builder, Codec, ProducerSequence, RawRecord};
 use kafka::client::batches::Fetched;
 use kafka::error::Error;
 
@@ -38,10 +38,10 @@ impl Partition {
     fn fetch(&self, offset: i64) -> Result<Fetched, Error> {
         self.reads.set(self.reads.get() + 1);
         let batch = self.batches.iter().find(|batch| batch.header.next_offset() > offset).unwrap();
-        Ok(Fetched { batches: batch.bytes().clone(), end: self.end, ..Fetched::default() })
+        Ok(Fetched { batches: batch.bytes().clone(), last_stable_offset: self.end, ..Fetched::default() })
     }
 
-    fn count(&self, cursor: &mut Cursor, reverse: &Trail) {
+    fn count(&self, cursor: &mut Cursor, reverse: &OffsetSyncs) {
         let log = Log { offsets: 0..self.end, fetch: &|offset| self.fetch(offset) };
         count::follow(cursor, reverse);
         count::count(cursor, &log, self.end, Some(reverse)).unwrap();
@@ -58,10 +58,10 @@ fn batch(offset: i64, letter: u8, producer: i64, sequence: i32) -> Batch {
     built.unwrap()
 }
 
-fn trail(first_target: i64, sequence: u64, target: i64) -> Trail {
-    let mut trail = Trail::at(OURS, Mark { source: 0, sequence: 0, target: first_target });
-    trail.reach(Mark { source: sequence.cast_signed(), sequence, target });
-    trail
+fn offset_syncs(first_target: i64, sequence: u64, target: i64) -> OffsetSyncs {
+    let mut offset_syncs = OffsetSyncs::at(OURS, OffsetSync { source: 0, sequence: 0, target: first_target });
+    offset_syncs.reach(OffsetSync { source: sequence.cast_signed(), sequence, target });
+    offset_syncs
 }
 
 #[test]
@@ -87,8 +87,12 @@ fn the_copied_position_is_exact_or_earlier() {
             target: &Log { offsets: 0..target.end, fetch: &|offset| target.fetch(offset) },
             marker: None,
         };
-        let at_switch = at_switch.map(|sequence| Number { producer: OURS, sequence });
-        assert_eq!(locator.locate(trail(0, 2, 2), at_switch), Ok(Located { offset, is_exact, late_copies }), "{case}");
+        let at_switch = at_switch.map(|sequence| ProducerSequence { producer: OURS, sequence });
+        assert_eq!(
+            locator.locate(offset_syncs(0, 2, 2), at_switch),
+            Ok(Located { offset, is_exact, late_copies }),
+            "{case}"
+        );
     }
 }
 
@@ -96,11 +100,11 @@ fn the_copied_position_is_exact_or_earlier() {
 fn copies_of_the_reverse_route_are_not_counted_and_are_read_only_before_a_stranded_record() {
     let mut cursor = Cursor::default();
     let first = Partition::of("ABabcd");
-    first.count(&mut cursor, &trail(2, 4, 6));
+    first.count(&mut cursor, &offset_syncs(2, 4, 6));
     assert_eq!((cursor.records, cursor.from..cursor.until, cursor.scanned, first.reads.get()), (2, 0..2, 6, 2));
     cursor.settle();
     let later = Partition::of("ABabcdeXfghi");
-    later.count(&mut cursor, &trail(2, 9, 12));
+    later.count(&mut cursor, &offset_syncs(2, 9, 12));
     assert_eq!((cursor.records, cursor.from..cursor.until, cursor.scanned, later.reads.get()), (1, 7..8, 12, 2));
 }
 
@@ -109,9 +113,9 @@ fn only_the_producer_ids_of_the_reverse_route_are_left_out() {
     let mut log = Partition::of("ab..");
     log.batches.extend([batch(2, b'c', successor(OURS, 2), 0), batch(3, b'd', OURS + 9, 0)]);
     let mut cursor = Cursor::default();
-    log.count(&mut cursor, &trail(0, 2, 2));
+    log.count(&mut cursor, &offset_syncs(0, 2, 2));
     assert_eq!((cursor.records, cursor.from), (1, 3), "another route may write to the topic");
-    log.count(&mut cursor, &Trail::at(OURS + 9, Mark { source: 3, sequence: 0, target: 3 }));
+    log.count(&mut cursor, &OffsetSyncs::at(OURS + 9, OffsetSync { source: 3, sequence: 0, target: 3 }));
     assert_eq!((cursor.records, cursor.from), (0, 4), "the reverse route has committed its new id");
 }
 

@@ -8,8 +8,8 @@ use std::time::Duration;
 
 use common::config::ClusterConfig;
 use common::ids::{ClusterName, TopicPartition};
+use common::offset_syncs::is_computed;
 use common::reason::Side;
-use common::trail::is_computed;
 use kafka::batch::Damaged;
 use kafka::client::batches::Fetched;
 use kafka::client::reader::Reader;
@@ -99,7 +99,7 @@ impl Reads<'_> {
     /// Whether the source never had a record of the target, so that it cannot have deleted its key.
     fn is_foreign(&self, job: &Job, producer: i64, offset: i64) -> bool {
         let partition = &job.partition;
-        let Some(trail) = partition.trail else {
+        let Some(offset_syncs) = partition.offset_syncs else {
             // With the engine `records`, only offsets tell stranded records from copies.
             let is_stranded = if job.copies_batches { !is_computed(producer) } else { offset < job.stranded_until };
             return partition
@@ -107,20 +107,20 @@ impl Reads<'_> {
                 .as_ref()
                 .is_some_and(|originals| offset < originals.start || offset >= originals.end && is_stranded);
         };
-        if offset >= trail.first().target {
+        if offset >= offset_syncs.first().target {
             // Some brokers return no producer ids.
-            return producer >= 0 && producer != trail.producer;
+            return producer >= 0 && producer != offset_syncs.producer;
         }
         // Copies before a trail from offset 0 are those of another route, unless an operator has set the offset back.
         // That does not repair stale keys.
-        let may_have_earlier_trail = trail.first().source > 0 || job.request.has_stale_keys;
-        if is_computed(producer) && may_have_earlier_trail && !self.is_mirror {
+        let may_have_earlier_offset_syncs = offset_syncs.first().source > 0 || job.request.has_stale_keys;
+        if is_computed(producer) && may_have_earlier_offset_syncs && !self.is_mirror {
             return false;
         }
         match &partition.originals {
             Some(originals) => !originals.contains(&offset),
             // Otherwise, the route may continue the work of another tool.
-            None => trail.first().source == 0,
+            None => offset_syncs.first().source == 0,
         }
     }
 

@@ -276,7 +276,10 @@ impl Route {
                     || self.inputs.lags.of(id).is_some_and(|lag| lag.current().is_some());
                 let next = reached.next_offset.0;
                 let end = reached.source_end.get().filter(|_| is_current).map(|end| end.0);
-                window.observe(Position { next, end, gaps: reached.trail.map(|trail| Gaps::of(trail, next)) }, now);
+                window.observe(
+                    Position { next, end, gaps: reached.offset_syncs.map(|offset_syncs| Gaps::of(offset_syncs, next)) },
+                    now,
+                );
             }
             topics.insert(name.clone(), topic);
         }
@@ -289,7 +292,7 @@ impl Route {
         let copies = RouteCopies::of(&state, &self.name);
         let job = |(id, request): &(RoutePartition, Request)| {
             let reached = self.inputs.observations.positions.of(id, state.slots().get(id)?)?;
-            let partition = copies.partition(id, reached.next_offset, reached.trail)?;
+            let partition = copies.partition(id, reached.next_offset, reached.offset_syncs)?;
             let other_writers = copies.other_writers(&partition.target.topic);
             let settings = &state.routes().get(&self.name)?.settings;
             let copies_batches = settings.engine == Engine::Batches;

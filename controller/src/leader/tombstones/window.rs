@@ -10,7 +10,7 @@
 
 use std::time::Duration;
 
-use common::trail::Trail;
+use common::offset_syncs::OffsetSyncs;
 use tokio::time::Instant;
 
 /// How old an end offset can be that counts as current: a worker notices a silent source only after a timeout.
@@ -38,9 +38,9 @@ pub(super) struct Gaps {
 }
 
 impl Gaps {
-    pub fn of(trail: Trail, next: i64) -> Self {
-        let first = trail.first();
-        let records = trail.newest().sequence.saturating_sub(first.sequence);
+    pub fn of(offset_syncs: OffsetSyncs, next: i64) -> Self {
+        let first = offset_syncs.first();
+        let records = offset_syncs.newest().sequence.saturating_sub(first.sequence);
         Self { first: first.source, offsets: (next - first.source).saturating_sub_unsigned(records) }
     }
 }

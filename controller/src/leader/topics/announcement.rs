@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use common::identity::{Identity, Owner, StoredBy, StoredOffset};
+use common::identity::{CommittedBy, CommittedOffset, Identity, Owner};
 use common::ids::{Epoch, SessionId, TopicId, TopicName, TopicPartition};
 use common::offsets::{Position, StartPosition};
 use kafka::client::admin::OffsetQuery;
@@ -34,7 +34,7 @@ pub(super) fn is_announced(owner: Owner) -> bool {
 }
 
 /// Whether an offset was announced for a partition that had none. It counts as missing: a mirror that only waited has not begun.
-pub fn is_provisional(stored: &StoredOffset) -> bool {
+pub fn is_provisional(stored: &CommittedOffset) -> bool {
     stored.owner().is_some_and(|owner| owner.epoch == Epoch(0) && is_announced(owner))
 }
 
@@ -75,18 +75,18 @@ pub(super) fn store(
             route_incarnation: view.incarnation,
             source_topic_id: facts.source_topic_id,
             target_topic_id: facts.target_topic_id,
-            owner: Owner { epoch: stored.as_ref().map(StoredOffset::epoch).unwrap_or_default(), session },
+            owner: Owner { epoch: stored.as_ref().map(CommittedOffset::epoch).unwrap_or_default(), session },
         };
-        let is_own = |stored: &StoredOffset| {
-            stored.owner().is_some() && identity.mismatch(&stored.stored_by, view.incarnation).is_none()
+        let is_own = |stored: &CommittedOffset| {
+            stored.owner().is_some() && identity.mismatch(&stored.committed_by, view.incarnation).is_none()
         };
-        let (position, trail) = match (stored, start) {
-            (Some(stored), _) => is_own(&stored).then_some((stored.position, stored.trail))?,
+        let (position, offset_syncs) = match (stored, start) {
+            (Some(stored), _) => is_own(&stored).then_some((stored.position, stored.offset_syncs))?,
             (None, StartPosition::Offset(offset)) => (Position::at(offset), None),
             (None, StartPosition::Earliest) => (Position::at(earliest.get(&place)?.clone().ok()?), None),
             (None, StartPosition::Latest | StartPosition::Time(_)) => return None,
         };
-        Some((place, StoredOffset { position, trail, stored_by: StoredBy::Us(identity) }.into()))
+        Some((place, CommittedOffset { position, offset_syncs, committed_by: CommittedBy::Us(identity) }.into()))
     };
     let announced: Vec<(TopicPartition, GroupOffset)> = new.into_iter().zip(stored).filter_map(announce).collect();
     if !announced.is_empty() {

@@ -12,7 +12,7 @@
 use std::collections::BTreeSet;
 
 use common::command;
-use common::identity::{StoredBy, StoredOffset};
+use common::identity::{CommittedBy, CommittedOffset};
 use common::ids::{RouteName, TopicId, TopicName};
 use common::reason::{Reason, Side};
 use kafka::client::admin::TopicDescription;
@@ -74,10 +74,10 @@ pub enum Decision {
 
 impl StoredIds {
     /// The ids in these offsets. Offsets of other tools have none.
-    pub fn of<'a>(offsets: impl IntoIterator<Item = &'a StoredOffset>) -> Self {
+    pub fn of<'a>(offsets: impl IntoIterator<Item = &'a CommittedOffset>) -> Self {
         let mut ids = Self::default();
         for offset in offsets {
-            if let StoredBy::Us(identity) = &offset.stored_by {
+            if let CommittedBy::Us(identity) = &offset.committed_by {
                 ids.source.insert(identity.source_topic_id);
                 ids.target.insert(identity.target_topic_id);
             }
@@ -89,7 +89,7 @@ impl StoredIds {
 /// Whether Replisome never used the group. Then partitions without a stored offset start where the route says. Later, such
 /// partitions are new and start at their first record. Another tool may store only some offsets: MirrorMaker 1 stores none for
 /// a partition without new records.
-pub fn is_first_start<'a>(stored: impl IntoIterator<Item = &'a StoredOffset>) -> bool {
+pub fn is_first_start<'a>(stored: impl IntoIterator<Item = &'a CommittedOffset>) -> bool {
     stored.into_iter().all(|stored| stored.owner().is_none())
 }
 

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use common::identity::StoredOffset;
+use common::identity::CommittedOffset;
 use common::ids::{Partition, TopicName, TopicPartition};
 use common::offsets::StartPosition;
 use common::plural::counted;
@@ -75,10 +75,11 @@ pub(super) fn rows(
         *(if start == end { &mut sum.empty } else { &mut sum.others }) +=
             end.map_or(next.0.unsigned_abs(), |end| end.lag_to(next));
         sum.rest += next.lag_to(source_end);
-        let trail =
-            stored.get(place).and_then(|it| StoredOffset::parse(it.next_offset, it.leader_epoch, &it.metadata).trail);
-        let differs = match trail.and_then(|trail| trail.keeping_offsets(true).differing) {
-            Some(differing) => !differing.is_empty(),
+        let offset_syncs = stored
+            .get(place)
+            .and_then(|it| CommittedOffset::parse(it.next_offset, it.leader_epoch, &it.metadata).offset_syncs);
+        let differs = match offset_syncs.and_then(|offset_syncs| offset_syncs.keeping_offsets(true).diverged) {
+            Some(diverged) => !diverged.is_empty(),
             None => start != end && end < Some(next),
         };
         sum.displaced = sum.displaced.or(differs.then_some(place.partition));

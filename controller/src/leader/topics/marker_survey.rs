@@ -202,8 +202,8 @@ impl<'a> Surveyor<'a> {
                 break;
             }
             let fetched = self.reader.read(log.side, &log.partition, next)?;
-            if fetched.start > next {
-                next = fetched.start;
+            if fetched.log_start_offset > next {
+                next = fetched.log_start_offset;
                 continue;
             }
             let mut sample = Footprint { has_record: sum.has_record, ..Footprint::default() };

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
 
-use common::identity::StoredOffset;
+use common::identity::CommittedOffset;
 use common::ids::{Epoch, Partition, TopicId, TopicName, TopicPartition};
 use common::offsets::{NextOffset, StartPosition};
 use kafka::client::admin::{ClusterAdmin, OffsetQuery};
@@ -28,7 +28,7 @@ pub(super) struct Observed {
     /// By target name.
     pub target: BTreeMap<TopicName, Described>,
     /// The offsets of partitions that the table does not contain.
-    pub stored: BTreeMap<TopicPartition, StoredOffset>,
+    pub stored: BTreeMap<TopicPartition, CommittedOffset>,
     /// The ends of partitions whose topic was added with the start `latest`.
     pub ends: BTreeMap<TopicPartition, NextOffset>,
 }
@@ -120,7 +120,7 @@ impl Observer {
         source: &Cluster,
 
         partitions: &[TopicPartition],
-    ) -> Result<BTreeMap<TopicPartition, StoredOffset>, Error> {
+    ) -> Result<BTreeMap<TopicPartition, CommittedOffset>, Error> {
         let mut group = source.group(&view.settings.group);
         if !view.surveyed && self.first.is_none() {
             let all = match group.read_all() {
@@ -138,7 +138,7 @@ impl Observer {
                 StartPosition::Latest if is_fresh => ends(source.admin(), partitions)?,
                 _ => BTreeMap::new(),
             };
-            let epoch = stored.values().map(StoredOffset::epoch).max().unwrap_or_default();
+            let epoch = stored.values().map(CommittedOffset::epoch).max().unwrap_or_default();
             self.first = Some(FirstInspection { is_fresh, epoch, partitions: source.topics()?.clone(), ends });
             return Ok(stored);
         }
@@ -176,7 +176,7 @@ fn read(group: &mut GroupStore, partitions: &[TopicPartition]) -> Result<Vec<(To
 }
 
 /// The offsets from which copying continues.
-fn parsed(offsets: Vec<(TopicPartition, GroupOffset)>) -> BTreeMap<TopicPartition, StoredOffset> {
+fn parsed(offsets: Vec<(TopicPartition, GroupOffset)>) -> BTreeMap<TopicPartition, CommittedOffset> {
     let parsed = offsets.into_iter().map(|(partition, offset)| (partition, parse(&offset)));
     parsed.filter(|(_, stored)| !is_provisional(stored)).collect()
 }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use common::identity::StoredOffset;
+use common::identity::CommittedOffset;
 use common::ids::TopicPartition;
 use common::offsets::NextOffset;
 use kafka::client::admin::{ClusterAdmin, OffsetQuery};
@@ -20,6 +20,6 @@ pub(super) fn offsets(
     Ok(queries.into_iter().map(|(place, _)| place).zip(found).collect())
 }
 
-pub(super) fn parse(offset: &GroupOffset) -> StoredOffset {
-    StoredOffset::parse(offset.next_offset, offset.leader_epoch, &offset.metadata)
+pub(super) fn parse(offset: &GroupOffset) -> CommittedOffset {
+    CommittedOffset::parse(offset.next_offset, offset.leader_epoch, &offset.metadata)
 }

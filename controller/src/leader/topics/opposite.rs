@@ -20,7 +20,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use common::backoff::Backoff;
-use common::identity::{Owner, StoredBy, StoredOffset};
+use common::identity::{CommittedBy, CommittedOffset, Owner};
 use common::ids::{SessionId, TopicId, TopicName, TopicPartition};
 use common::offsets::NextOffset;
 use kafka::client::admin::{ClusterAdmin, OffsetQuery};
@@ -221,8 +221,8 @@ impl Opposite {
         let now = Instant::now();
         let mut found = BTreeMap::<&TopicName, BTreeMap<TopicPartition, (NextOffset, Owner)>>::new();
         for (partition, offset) in offsets {
-            let stored = StoredOffset::parse(offset.next_offset, offset.leader_epoch, &offset.metadata);
-            let StoredBy::Us(identity) = stored.stored_by else { continue };
+            let stored = CommittedOffset::parse(offset.next_offset, offset.leader_epoch, &offset.metadata);
+            let CommittedBy::Us(identity) = stored.committed_by else { continue };
             // Its source is our target.
             let Some(topic) = topics.get(&(identity.target_topic_id, identity.source_topic_id)) else { continue };
             found.entry(topic).or_default().insert(partition.clone(), (offset.next_offset, identity.owner));
@@ -261,7 +261,7 @@ impl Opposite {
             if std::mem::take(&mut copier.asks) && session.is_some() {
                 verdict = Verdict::Answer;
             }
-            if session.is_none() && now - copier.found < copier.patience(announced.and(self.session)) {
+            if session.is_none() && now - copier.found < copier.timeout(announced.and(self.session)) {
                 verdict = Verdict::Unknown;
             }
         }
@@ -304,7 +304,7 @@ impl Copier {
     }
 
     /// How long its offsets must stay unchanged before the topic is copied. `ours` is the session of our announcement, if there is one.
-    fn patience(&self, ours: Option<SessionId>) -> Duration {
+    fn timeout(&self, ours: Option<SessionId>) -> Duration {
         match ours {
             None => WATCHED,
             Some(ours) if self.owners().all(|owner| is_announced(owner) && owner.session > ours) => CLAIMED,

@@ -59,7 +59,8 @@ impl Scene {
             owner: Owner { epoch: Epoch(1), session },
         };
         let position = Position::at(NextOffset(next_offset));
-        let metadata = StoredOffset { position, trail: None, stored_by: StoredBy::Us(identity) }.metadata();
+        let metadata =
+            CommittedOffset { position, offset_syncs: None, committed_by: CommittedBy::Us(identity) }.metadata();
         let offset = GroupOffset { next_offset: position.next_offset, leader_epoch: None, metadata };
         self.target.set_group_offset(GROUP, "t", 0, offset);
     }

@@ -10,7 +10,7 @@ use crate::leader::base::context::Context;
 use crate::leader::base::entries::entries;
 use crate::leader::base::tasks::End;
 use crate::state::command::{Finding, TopicReport};
-use crate::state::{Cause, Command, Effect, Life, Move, Outcome, Slot, State, Step};
+use crate::state::{AssignmentState, Cause, Command, Effect, Move, Outcome, PartitionRow, State, Step};
 
 pub(super) async fn report(
     context: &Context,
@@ -69,8 +69,8 @@ pub(super) async fn report(
 
 /// Releases the partitions of these topics. The topics wait, so their partitions are not granted again.
 fn releases(state: &State, route: &RouteName, topics: &BTreeSet<TopicName>) -> Vec<Move> {
-    let release = |(partition, slot): (&RoutePartition, &Slot)| {
-        let Life::Assigned { session: from, .. } = slot.life else { return None };
+    let release = |(partition, slot): (&RoutePartition, &PartitionRow)| {
+        let AssignmentState::Assigned { session: from, .. } = slot.life else { return None };
         let step = Step::Release { from };
         Some(Move { partition: partition.clone(), planned_on: slot.epoch, step, cause: Cause::Paused })
     };

@@ -2,7 +2,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use common::config::{ClientProperties, ClusterConfig, NameFilter, RouteSettings};
-use common::identity::StoredOffset;
+use common::identity::CommittedOffset;
 use common::ids::{ClusterName, Epoch, RouteName, TopicId};
 use common::offsets::{NextOffset, StartPosition};
 use common::reason::{Reason, Side};
@@ -338,7 +338,7 @@ async fn a_mirror_announces_a_topic_where_it_starts_before_a_worker_gets_it() {
     let fleet = lead_mirror((source, target), settings()).await;
     fleet.until(|state| state.slots().len() == 1).await;
     let GroupOffset { next_offset, metadata, .. } = fleet.source.group_offset(GROUP, "a", 0).unwrap();
-    let owner = StoredOffset::parse(next_offset, None, &metadata).owner().unwrap();
+    let owner = CommittedOffset::parse(next_offset, None, &metadata).owner().unwrap();
     assert_eq!((next_offset, owner.epoch, is_announced(owner)), (NextOffset(1), Epoch(0), true));
 
     let clusters = (fleet.source.clone(), fleet.target.clone());

@@ -11,7 +11,7 @@
 
 use std::collections::BTreeMap;
 
-use common::identity::StoredBy;
+use common::identity::CommittedBy;
 use common::ids::{Partition, TopicName, TopicPartition};
 use common::offsets::NextOffset;
 use common::reason::Reason;
@@ -41,7 +41,7 @@ pub(super) fn check(
     }
     let (targets, stored) = (&observed.selected.topics, &observed.stored);
     let first_offsets = |topic: &TopicName| {
-        stored.range(partitions_of(topic)).filter(|(_, offset)| offset.stored_by == StoredBy::OtherTool)
+        stored.range(partitions_of(topic)).filter(|(_, offset)| offset.committed_by == CommittedBy::OtherTool)
     };
     let is_starting = |topic: &TopicName| {
         view.facts(topic).is_none() && !view.is_accepting(topic) && first_offsets(topic).next().is_some()

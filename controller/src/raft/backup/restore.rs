@@ -13,8 +13,8 @@ use openraft::{CommittedLeaderId, Membership};
 
 use crate::leader::now_ms;
 use crate::raft::backup::{Backup, BackupOf};
+use crate::raft::storage::backend::Storage;
 use crate::raft::storage::disk::Disk;
-use crate::raft::storage::medium::Medium;
 use crate::raft::storage::sled_dir::SledDir;
 use crate::raft::storage::snapshot_file::SnapshotFile;
 use crate::raft::storage::store_id::StoreId;
@@ -70,13 +70,13 @@ fn write(settings: &RaftSettings, backup: Backup) -> Result<BackupOf, OpenError>
         last_membership: StoredMembership::new(Some(last), membership),
         snapshot_id: last.to_string(),
     };
-    let medium: Arc<dyn Medium> = Arc::new(SledDir::open(dir)?);
-    let disk = Disk::open(medium.clone()).map_err(io("opening its log"))?;
+    let storage: Arc<dyn Storage> = Arc::new(SledDir::open(dir)?);
+    let disk = Disk::open(storage.clone()).map_err(io("opening its log"))?;
     disk.save_vote(&Vote::new(term, id.node)).map_err(io("writing its vote"))?;
-    let (file, _) = SnapshotFile::open(medium.clone()).map_err(io("opening its snapshot"))?;
+    let (file, _) = SnapshotFile::open(storage.clone()).map_err(io("opening its snapshot"))?;
     file.save(&meta, &table.to_bytes()).map_err(io("writing the table"))?;
     disk.purge(last).map_err(io("writing the start of its log"))?;
-    id.save(&*medium, dir)?;
+    id.save(&*storage, dir)?;
     Ok(of)
 }
 

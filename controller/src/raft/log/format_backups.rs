@@ -9,19 +9,19 @@ use std::io;
 use std::ops::Range;
 
 use crate::raft::backup::Backup;
-use crate::raft::storage::medium::Medium;
+use crate::raft::storage::backend::Storage;
 
 /// Stores the backup under the name of each format that the fleet leaves or skips. Blocks.
-pub(super) fn write(medium: &dyn Medium, backup: &Backup, formats: Range<u8>) -> io::Result<()> {
+pub(super) fn write(storage: &dyn Storage, backup: &Backup, formats: Range<u8>) -> io::Result<()> {
     let bytes = backup.to_bytes();
     for format in formats {
         let file = format!("format-{format}.backup");
         // After a restart, the log is applied again.
-        let existing = medium.read_file(&file)?.and_then(|bytes| Backup::from_bytes(&bytes).ok());
+        let existing = storage.read_file(&file)?.and_then(|bytes| Backup::from_bytes(&bytes).ok());
         if existing.is_some_and(|existing| existing.of.revision >= backup.of.revision) {
             continue;
         }
-        medium.replace_file(&file, &[&bytes])?;
+        storage.replace_file(&file, &[&bytes])?;
         tracing::info!(file, revision = backup.of.revision, "wrote a backup for a downgrade");
     }
     Ok(())

@@ -9,8 +9,8 @@ use std::sync::Arc;
 use openraft::storage::{LogFlushed, RaftLogStorage};
 use openraft::{AnyError, LogState, OptionalSend, RaftLogReader, StorageIOError};
 
+use crate::raft::storage::backend::access;
 use crate::raft::storage::disk::Disk;
-use crate::raft::storage::medium::access;
 use crate::raft::storage::snapshot_file::SnapshotFile;
 use crate::raft::types::{Entry, LogId, StorageError, TRANSFER_BYTES, Types, Vote};
 
@@ -35,7 +35,7 @@ impl LogStore {
         work: impl FnOnce(&Disk) -> io::Result<T> + Send + 'static,
     ) -> Result<T, StorageError> {
         let disk = self.disk.clone();
-        let result = access(&*self.disk.medium, move || work(&disk)).await;
+        let result = access(&*self.disk.storage, move || work(&disk)).await;
         result.map_err(|error| failure(AnyError::new(&error)).into())
     }
 }

@@ -25,7 +25,7 @@ const COMMAND_BYTES_MAX: usize = 1024 * 1024;
 /// The maximum number of queued proposals. Further callers wait.
 const QUEUE: usize = 4 * ENVELOPES_MAX;
 /// After this time the outcome is reported as unknown.
-pub(crate) const PATIENCE: Duration = Duration::from_secs(5);
+pub(crate) const TIMEOUT: Duration = Duration::from_secs(5);
 
 /// A command that waits for its outcome.
 struct Proposal {
@@ -68,7 +68,7 @@ impl RaftLog {
             self.queue.send(Proposal { envelope, bytes, answer }).await.map_err(|_| ProposeError::NotLeader)?;
             outcome.await.map_err(|_| ProposeError::Unknown("the log has stopped".into()))?
         };
-        timeout(PATIENCE, proposed).await.unwrap_or_else(|_| Err(no_answer()))
+        timeout(TIMEOUT, proposed).await.unwrap_or_else(|_| Err(no_answer()))
     }
 }
 
@@ -78,7 +78,7 @@ fn unknown(error: &impl ToString) -> ProposeError {
 
 /// The error for a change that was not committed in time. It may still be committed later.
 pub(crate) fn no_answer() -> ProposeError {
-    ProposeError::Unknown(format!("not committed within {} s", PATIENCE.as_secs()))
+    ProposeError::Unknown(format!("not committed within {} s", TIMEOUT.as_secs()))
 }
 
 impl CommandLog for RaftLog {
@@ -159,7 +159,7 @@ async fn write(
 ) -> Result<Vec<Result<Outcome, Rejection>>, ProposeError> {
     let batch = Batch::new(envelopes);
     let logged = batch.logged();
-    let error = match timeout(PATIENCE, raft.client_write(batch)).await {
+    let error = match timeout(TIMEOUT, raft.client_write(batch)).await {
         Ok(Ok(written)) => {
             written_term.store(written.log_id.leader_id.term, Ordering::Release);
             return Ok(written.data);

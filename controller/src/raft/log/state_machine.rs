@@ -10,7 +10,7 @@ use openraft::{AnyError, EntryPayload, OptionalSend, RaftSnapshotBuilder, Snapsh
 use super::format_backups;
 use super::table::Table;
 use crate::raft::backup::Backup;
-use crate::raft::storage::medium::access;
+use crate::raft::storage::backend::access;
 use crate::raft::storage::snapshot_file::SnapshotFile;
 use crate::raft::types::{Entry, LogId, SnapshotMeta, StorageError, StoredMembership, StoredSnapshot, Types};
 use crate::state::stored::{OLDEST, format_of_all};
@@ -69,8 +69,8 @@ impl StateMachine {
         let applied = self.applied.unwrap_or_default();
         let backup = Backup::of(self.table.read().clone(), self.node, entry.log_id.leader_id.term, applied.index);
         let formats = self.format..needed;
-        let medium = self.file.medium.clone();
-        access(&*self.file.medium, move || format_backups::write(&*medium, &backup, formats)).await?;
+        let storage = self.file.storage.clone();
+        access(&*self.file.storage, move || format_backups::write(&*storage, &backup, formats)).await?;
         self.format = needed;
         Ok(())
     }
@@ -126,7 +126,7 @@ impl RaftStateMachine<Types> for StateMachine {
         // No entry is applied before this function returns, so this is the table at that log index. Encoding needs less
         // memory than a copy.
         let table = self.table.clone();
-        let table = access(&*self.file.medium, move || Ok(table.read().to_bytes())).await;
+        let table = access(&*self.file.storage, move || Ok(table.read().to_bytes())).await;
         if let Ok(bytes) = &table {
             // A table returns to an older format when nothing in it needs the newer one.
             self.format = bytes[0];
@@ -153,7 +153,7 @@ impl RaftStateMachine<Types> for StateMachine {
             file.save(&kept, &bytes)?;
             Ok((table, bytes[0]))
         };
-        let installed = access(&*self.file.medium, install).await;
+        let installed = access(&*self.file.storage, install).await;
         let (table, format) = installed.inspect_err(|error| self.file.fail(error)).map_err(failed)?;
         self.adopt(meta, table, format);
         Ok(())
@@ -161,7 +161,7 @@ impl RaftStateMachine<Types> for StateMachine {
 
     async fn get_current_snapshot(&mut self) -> Result<Option<Snapshot<Types>>, StorageError> {
         let file = self.file.clone();
-        let held = access(&*self.file.medium, move || file.load()).await;
+        let held = access(&*self.file.storage, move || file.load()).await;
         let failed = |error: io::Error| StorageIOError::read_snapshot(None, AnyError::new(&error));
         Ok(held.map_err(failed)?.map(|(meta, bytes)| Snapshot { meta, snapshot: Box::new(Cursor::new(bytes)) }))
     }
@@ -186,7 +186,7 @@ impl RaftSnapshotBuilder<Types> for Builder {
             file.save(&meta, &table)?;
             Ok(table)
         };
-        let kept = access(&*self.file.medium, keep).await.map_err(failed)?;
+        let kept = access(&*self.file.storage, keep).await.map_err(failed)?;
         Ok(Snapshot { meta: self.meta.clone(), snapshot: Box::new(Cursor::new(kept)) })
     }
 }

@@ -11,8 +11,8 @@ use crate::raft::membership::status::{Absence, RaftStatus};
 use crate::raft::peers::heard::Heard;
 use crate::raft::peers::network::Network;
 use crate::raft::peers::service::PeerService;
+use crate::raft::storage::backend::Storage;
 use crate::raft::storage::disk::Disk;
-use crate::raft::storage::medium::Medium;
 use crate::raft::storage::snapshot_file::SnapshotFile;
 use crate::raft::storage::store_id::StoreId;
 use crate::raft::storage::watched::Health;
@@ -37,7 +37,7 @@ pub(super) struct Inner {
     pub log_history: watch::Sender<LogHistory>,
     pub log: Arc<RaftLog>,
     /// openraft owns the data directory. This reference only shows whether it is closed.
-    pub medium: Weak<dyn Medium>,
+    pub storage: Weak<dyn Storage>,
     pub disk: Weak<Disk>,
     pub file: Weak<SnapshotFile>,
     pub health: Arc<Health>,

@@ -7,13 +7,13 @@ use std::time::Duration;
 use tokio::time::{sleep, timeout};
 
 use super::inner::Inner;
+use crate::raft::storage::backend::access;
 use crate::raft::storage::disk::{Disk, LOG_BYTES_MAX};
-use crate::raft::storage::medium::access;
 
 /// How often the size is checked.
 const INTERVAL: Duration = Duration::from_millis(200);
 /// The timeout for a snapshot.
-const SNAPSHOT_PATIENCE: Duration = Duration::from_secs(10);
+const SNAPSHOT_TIMEOUT: Duration = Duration::from_secs(10);
 
 impl Inner {
     /// Makes a snapshot and purges the log up to it whenever the log is too large.
@@ -31,7 +31,7 @@ impl Inner {
             let _ = self.raft.trigger().snapshot().await;
             let mut shown = self.raft.metrics();
             let made = shown.wait_for(|metrics| metrics.snapshot >= applied);
-            let is_made = timeout(SNAPSHOT_PATIENCE, made).await.is_ok_and(|seen| seen.is_ok());
+            let is_made = timeout(SNAPSHOT_TIMEOUT, made).await.is_ok_and(|seen| seen.is_ok());
             if let Some(applied) = applied.filter(|_| is_made) {
                 let _ = self.raft.trigger().purge_log(applied.index).await;
             }
@@ -40,6 +40,6 @@ impl Inner {
 }
 
 async fn room(disk: &Disk) -> Option<u64> {
-    let medium = disk.medium.clone();
-    access(&*disk.medium, move || Ok(medium.room())).await.ok().flatten()
+    let storage = disk.storage.clone();
+    access(&*disk.storage, move || Ok(storage.room())).await.ok().flatten()
 }

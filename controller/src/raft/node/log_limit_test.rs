@@ -16,8 +16,8 @@ use tokio_util::sync::CancellationToken;
 use super::RaftNode;
 use crate::leader::command_log::ProposeError;
 use crate::raft::node_test::{DEADLINE, Fleet, add_cluster, envelope, until};
+use crate::raft::storage::backend::{Pairs, Storage, Tree};
 use crate::raft::storage::disk::DIRECTORY_BYTES_MAX;
-use crate::raft::storage::medium::{Medium, Pairs, Tree};
 use crate::raft::storage::sled_dir::SledDir;
 use crate::raft::types::settings::{RaftSettings, RaftTuning};
 use crate::state::{Command, Envelope};
@@ -84,7 +84,7 @@ impl Filling {
 
 impl Blocking for Filling {}
 
-impl Medium for Filling {
+impl Storage for Filling {
     fn get(&self, tree: Tree, key: &[u8]) -> io::Result<Option<Vec<u8>>> {
         self.dir.get(tree, key)
     }
@@ -119,9 +119,9 @@ async fn a_full_disk_stops_the_log_without_losing_acknowledged_changes() {
     let fleet = Fleet::of(1);
     let (dir, is_full) = (fleet.dir(1), Arc::new(AtomicBool::new(false)));
     fs::create_dir_all(&dir).unwrap();
-    let medium = Filling { dir: SledDir::open(&dir).unwrap(), is_full: is_full.clone() };
+    let storage = Filling { dir: SledDir::open(&dir).unwrap(), is_full: is_full.clone() };
     let settings = RaftSettings { node: 1, dir, advertise: fleet.address(1), initial_members: fleet.members.clone() };
-    let node = RaftNode::open_on(settings, Arc::new(medium), Arc::new(Tcp), RaftTuning::default()).await.unwrap();
+    let node = RaftNode::open_on(settings, Arc::new(storage), Arc::new(Tcp), RaftTuning::default()).await.unwrap();
     let (running, shutdown) = (node.clone(), CancellationToken::new());
     let run = tokio::spawn(async move { running.run(shutdown).await });
     until("it leads", || node.status().borrow().leads.is_some()).await;

@@ -15,7 +15,7 @@ use tracing::{info, warn};
 use super::RaftNode;
 use super::inner::Inner;
 use crate::leader::command_log::ProposeError;
-use crate::raft::log::proposer::{PATIENCE, no_answer};
+use crate::raft::log::proposer::{TIMEOUT, no_answer};
 use crate::raft::membership::lag::SAMPLE_INTERVAL;
 use crate::raft::membership::status::ControllerView;
 use crate::raft::membership::steps::{Answer, MemberStep, Members, Refused, newest_format};
@@ -247,7 +247,7 @@ impl Inner {
 
     /// Commits a membership change. A node that loses its vote stays a learner.
     async fn change_members(&self, change: ChangeMembers<u64, Member>) -> Result<(), ProposeError> {
-        let error = match timeout(PATIENCE, self.raft.change_membership(change, true)).await {
+        let error = match timeout(TIMEOUT, self.raft.change_membership(change, true)).await {
             Ok(Ok(_)) => return Ok(()),
             Ok(Err(error)) => error,
             Err(_) => return Err(no_answer()),

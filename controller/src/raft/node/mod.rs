@@ -37,17 +37,17 @@ use crate::raft::membership::status::RaftStatus;
 use crate::raft::peers::heard::Heard;
 use crate::raft::peers::network::{Network, TRANSFER_TIMEOUT};
 use crate::raft::peers::service::PeerService;
+use crate::raft::storage::backend::Storage;
 use crate::raft::storage::data_dir::DataDir;
-use crate::raft::storage::medium::Medium;
 use crate::raft::types::settings::{OpenError, RaftSettings, RaftTuning};
 use crate::raft::types::{Raft, TRANSFER_BYTES};
 use crate::state::stored::Unreadable;
 use inner::Inner;
 
 /// How long a linearizable read waits for a quorum.
-const LINEARIZE_PATIENCE: Duration = Duration::from_secs(1);
+const LINEARIZE_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long a stop waits for pending writes.
-const CLOSE_PATIENCE: Duration = Duration::from_secs(5);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Clone)]
 pub struct RaftNode(Arc<Inner>);
@@ -89,12 +89,12 @@ impl RaftNode {
     /// If the content of the medium belongs to another node, or is damaged.
     pub async fn open_on(
         settings: RaftSettings,
-        medium: Arc<dyn Medium>,
+        storage: Arc<dyn Storage>,
         wire: Arc<dyn Wire>,
         tuning: RaftTuning,
     ) -> Result<Self, OpenError> {
         settings.validate()?;
-        let opened = DataDir::on(medium, &settings.dir, settings.node)?;
+        let opened = DataDir::on(storage, &settings.dir, settings.node)?;
         Self::start(settings, opened, wire, tuning).await
     }
 
@@ -116,7 +116,7 @@ impl RaftNode {
             let problem = Unreadable::Format(format).to_string();
             return Err(OpenError::Refused { dir: settings.dir.clone(), problem });
         }
-        let (medium, log, snapshot) = (Arc::downgrade(&disk.medium), Arc::downgrade(&disk), Arc::downgrade(&file));
+        let (storage, log, snapshot) = (Arc::downgrade(&disk.storage), Arc::downgrade(&disk), Arc::downgrade(&file));
         let machine =
             StateMachine::new(table.clone(), file.clone(), node, held).map_err(|error| failed(error.to_string()))?;
         let network = Network::new(own.clone(), wire.clone());
@@ -147,7 +147,7 @@ impl RaftNode {
             status: watch::Sender::default(),
             log_history: watch::Sender::default(),
             acts_for,
-            medium,
+            storage,
             disk: log,
             file: snapshot,
             health,
@@ -205,7 +205,7 @@ impl RaftNode {
     /// `NotLeader` if this node does not lead, cannot reach a quorum within a second, or has not committed anything in
     /// its term since it started. A leader that restarted within its term does not know which entries were committed.
     pub async fn linearize(&self) -> Result<(), ProposeError> {
-        match timeout(LINEARIZE_PATIENCE, self.0.confirm_read()).await {
+        match timeout(LINEARIZE_TIMEOUT, self.0.confirm_read()).await {
             Ok(true) => Ok(()),
             _ => Err(ProposeError::NotLeader),
         }
@@ -269,11 +269,11 @@ impl RaftNode {
         }
         // A running replication ends with its current request.
         let closed = async {
-            while self.0.medium.strong_count() > 0 {
+            while self.0.storage.strong_count() > 0 {
                 sleep(Duration::from_millis(5)).await;
             }
         };
-        if timeout(CLOSE_PATIENCE, closed).await.is_err() {
+        if timeout(CLOSE_TIMEOUT, closed).await.is_err() {
             error!("the data directory is still open after the shutdown");
         }
     }

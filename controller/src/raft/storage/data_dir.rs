@@ -15,8 +15,8 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 
+use super::backend::Storage;
 use super::disk::Disk;
-use super::medium::Medium;
 use super::sled_dir::SledDir;
 use super::snapshot_file::SnapshotFile;
 use super::store_id::StoreId;
@@ -75,15 +75,15 @@ impl DataDir {
     }
 
     /// Opens or initialises a medium for a node. Blocks. `dir` is only used in messages.
-    pub fn on(medium: Arc<dyn Medium>, dir: &Path, node: u64) -> Result<Self, OpenError> {
+    pub fn on(storage: Arc<dyn Storage>, dir: &Path, node: u64) -> Result<Self, OpenError> {
         let io = |doing| move |error| OpenError::Io { dir: dir.to_owned(), doing, error };
         let refuse = |problem: String| Err(OpenError::Refused { dir: dir.to_owned(), problem });
-        let watched = Watched::new(medium);
+        let watched = Watched::new(storage);
         let health = watched.health.clone();
-        let medium: Arc<dyn Medium> = Arc::new(watched);
-        let disk = Disk::open(medium.clone()).map_err(io("reading its log"))?;
+        let storage: Arc<dyn Storage> = Arc::new(watched);
+        let disk = Disk::open(storage.clone()).map_err(io("reading its log"))?;
         let last = disk.last().map_err(io("reading its log"))?;
-        let id = match StoreId::read(&*medium, dir, node)? {
+        let id = match StoreId::read(&*storage, dir, node)? {
             Some(id) => id,
             None if last.is_some() || disk.vote().map_err(io("reading its vote"))?.is_some() => {
                 let problem = "its file `store` is missing, but its log is not empty: put the file back";
@@ -91,7 +91,7 @@ impl DataDir {
             }
             None => {
                 let id = StoreId::generate(node);
-                id.save(&*medium, dir)?;
+                id.save(&*storage, dir)?;
                 id
             }
         };
@@ -101,7 +101,7 @@ impl DataDir {
                 id.node
             ));
         }
-        let (file, held) = match SnapshotFile::open(medium) {
+        let (file, held) = match SnapshotFile::open(storage) {
             Ok(opened) => opened,
             Err(error) if error.kind() == io::ErrorKind::InvalidData => {
                 return refuse(format!(

@@ -15,7 +15,7 @@ use common::bug::{self, Bug};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::medium::{Medium, Tree};
+use super::backend::{Storage, Tree};
 use crate::raft::types::{Entry, FORMAT, LogId, Vote, decode, decode_entry, encode, encode_entry};
 
 /// Above this size, a snapshot is made and the log is purged up to it, whatever the number of entries. The limit is
@@ -37,7 +37,7 @@ const PROBE: &str = "probe";
 
 #[derive(Debug)]
 pub(crate) struct Disk {
-    pub medium: Arc<dyn Medium>,
+    pub storage: Arc<dyn Storage>,
     /// The total size of the entries.
     log_bytes: AtomicU64,
     /// The newest format of an entry since the start.
@@ -46,10 +46,10 @@ pub(crate) struct Disk {
 
 impl Disk {
     /// Opens the log of a medium, which may be empty.
-    pub fn open(medium: Arc<dyn Medium>) -> io::Result<Self> {
-        let disk = Self { medium, log_bytes: AtomicU64::new(0), format: AtomicU8::new(FORMAT) };
+    pub fn open(storage: Arc<dyn Storage>) -> io::Result<Self> {
+        let disk = Self { storage, log_bytes: AtomicU64::new(0), format: AtomicU8::new(FORMAT) };
         let (first, last) = (key(0, 0), key(u64::MAX, u32::MAX));
-        for pair in disk.medium.range(Tree::Log, &first..=&last) {
+        for pair in disk.storage.range(Tree::Log, &first..=&last) {
             let (key, piece) = pair?;
             disk.log_bytes.fetch_add(piece.len() as u64, Ordering::Relaxed);
             if let (Ok(0), Some(format)) = (piece_of(&key), piece.first()) {
@@ -72,7 +72,7 @@ impl Disk {
     /// Writes and syncs a value without a meaning, to measure latency.
     pub fn probe(&self) -> io::Result<()> {
         self.set_value(PROBE, Some(&0u8))?;
-        self.medium.sync()
+        self.storage.sync()
     }
 
     /// The last saved vote.
@@ -83,7 +83,7 @@ impl Disk {
     /// Saves and syncs the vote.
     pub fn save_vote(&self, vote: &Vote) -> io::Result<()> {
         self.set_value(VOTE, Some(vote))?;
-        if bug::is(Bug::VoteNotFlushed) { Ok(()) } else { self.medium.sync() }
+        if bug::is(Bug::VoteNotFlushed) { Ok(()) } else { self.storage.sync() }
     }
 
     /// The last committed entry that was known at the last sync.
@@ -106,7 +106,7 @@ impl Disk {
     pub fn last(&self) -> io::Result<Option<LogId>> {
         let purged = self.purged()?;
         let (first, last) = (key(0, 0), key(u64::MAX, u32::MAX));
-        let Some(pair) = self.medium.range(Tree::Log, &first..=&last).next_back() else { return Ok(purged) };
+        let Some(pair) = self.storage.range(Tree::Log, &first..=&last).next_back() else { return Ok(purged) };
         let index = index_of(&pair?.0)?;
         if purged.is_some_and(|purged| purged.index >= index) {
             return Ok(purged);
@@ -128,7 +128,7 @@ impl Disk {
         let mut bytes = 0;
         let mut open: Option<(u64, Vec<u8>, u32)> = None;
         let (first, last) = (key(*range.start(), 0), key(*range.end(), u32::MAX));
-        for pair in self.medium.range(Tree::Log, &first..=&last) {
+        for pair in self.storage.range(Tree::Log, &first..=&last) {
             let (key, piece) = pair?;
             let (index, number) = (index_of(&key)?, piece_of(&key)?);
             match &mut open {
@@ -163,7 +163,7 @@ impl Disk {
     /// unreadable.
     pub fn check(&self) -> io::Result<Option<(u64, u64)>> {
         let (first, last) = (key(0, 0), key(u64::MAX, u32::MAX));
-        let Some(pair) = self.medium.range(Tree::Log, &first..=&last).next() else { return Ok(None) };
+        let Some(pair) = self.storage.range(Tree::Log, &first..=&last).next() else { return Ok(None) };
         let first = self.purged()?.map_or(index_of(&pair?.0)?, |purged| purged.index + 1);
         let mut next = first;
         loop {
@@ -191,10 +191,10 @@ impl Disk {
                 changes.push((key(entry.log_id.index, number).to_vec(), Some(piece.to_vec())));
             }
         }
-        self.medium.write(Tree::Log, changes)?;
+        self.storage.write(Tree::Log, changes)?;
         self.log_bytes.fetch_add(bytes, Ordering::Relaxed);
         metrics::counter!(crate::metrics::LOG_BYTES_TOTAL).increment(bytes);
-        if bug::is(Bug::LogNotFlushed) { Ok(()) } else { self.medium.sync() }
+        if bug::is(Bug::LogNotFlushed) { Ok(()) } else { self.storage.sync() }
     }
 
     /// Removes and syncs the entries from `index` on.
@@ -207,28 +207,28 @@ impl Disk {
         // Store the new start of the log first. In the opposite order, a crash between the two steps would leave a log
         // without a known start.
         self.set_value(PURGED, Some(&upto))?;
-        self.medium.sync()?;
+        self.storage.sync()?;
         self.remove(key(0, 0), key(upto.index, u32::MAX))
     }
 
     fn remove(&self, first: [u8; 12], last: [u8; 12]) -> io::Result<()> {
         let (mut changes, mut bytes) = (Vec::new(), 0);
-        for pair in self.medium.range(Tree::Log, &first..=&last) {
+        for pair in self.storage.range(Tree::Log, &first..=&last) {
             let (key, piece) = pair?;
             bytes += piece.len() as u64;
             changes.push((key, None));
         }
-        self.medium.write(Tree::Log, changes)?;
+        self.storage.write(Tree::Log, changes)?;
         self.log_bytes.fetch_sub(bytes, Ordering::Relaxed);
-        self.medium.sync()
+        self.storage.sync()
     }
 
     fn value<T: DeserializeOwned>(&self, name: &str) -> io::Result<Option<T>> {
-        self.medium.get(Tree::Meta, name.as_bytes())?.map(|bytes| decode(&bytes)).transpose()
+        self.storage.get(Tree::Meta, name.as_bytes())?.map(|bytes| decode(&bytes)).transpose()
     }
 
     fn set_value(&self, name: &str, value: Option<&impl Serialize>) -> io::Result<()> {
-        self.medium.write(Tree::Meta, vec![(name.into(), value.map(encode))])
+        self.storage.write(Tree::Meta, vec![(name.into(), value.map(encode))])
     }
 }
 

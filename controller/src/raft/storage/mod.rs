@@ -9,13 +9,13 @@
 //! repair    opens a log that sled refuses, if no data is lost
 //! ```
 
+pub mod backend;
 pub mod checksum;
 #[cfg(test)]
 mod damage_test;
 pub mod data_dir;
 pub mod disk;
 mod durable_file;
-pub mod medium;
 pub mod repair;
 #[cfg(test)]
 mod repair_test;

@@ -22,8 +22,8 @@ use std::time::{Duration, Instant};
 use common::blocking::Blocking;
 use sled::{Batch, Db, IVec};
 
+use super::backend::{Pairs, Storage, Tree};
 use super::durable_file::{self, sync_dir};
-use super::medium::{Medium, Pairs, Tree};
 use super::sync_counter::SyncCounter;
 use crate::raft::types::settings::OpenError;
 
@@ -34,7 +34,7 @@ const SYNCS: &str = "syncs";
 /// sled's default is a gigabyte, but the log is short.
 const CACHE_BYTES: u64 = 16 * 1024 * 1024;
 /// How long to wait for the lock of a directory: a killed predecessor or sled's own threads may still hold it.
-const LOCK_PATIENCE: Duration = Duration::from_secs(2);
+const LOCK_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// An open directory. Closed when the last owner drops it.
 #[derive(Debug)]
@@ -95,7 +95,7 @@ impl SledDir {
 
 impl Blocking for SledDir {}
 
-impl Medium for SledDir {
+impl Storage for SledDir {
     fn get(&self, tree: Tree, key: &[u8]) -> io::Result<Option<Vec<u8>>> {
         Ok(self.tree(tree).get(key)?.map(|value| value.to_vec()))
     }
@@ -140,7 +140,7 @@ impl Medium for SledDir {
 }
 
 fn open_sled(path: &Path) -> sled::Result<Db> {
-    let give_up = Instant::now() + LOCK_PATIENCE;
+    let give_up = Instant::now() + LOCK_TIMEOUT;
     loop {
         let config = sled::Config::new().path(path).cache_capacity(CACHE_BYTES).flush_every_ms(None);
         match config.open() {
@@ -153,7 +153,7 @@ fn open_sled(path: &Path) -> sled::Result<Db> {
 /// Whether a process has opened the log of a directory: sled holds a lock on its file.
 pub(crate) fn is_in_use(dir: &Path) -> io::Result<bool> {
     let file = File::open(dir.join(DIR).join("db"))?;
-    let give_up = Instant::now() + LOCK_PATIENCE;
+    let give_up = Instant::now() + LOCK_TIMEOUT;
     loop {
         match rustix::fs::flock(&file, rustix::fs::FlockOperation::NonBlockingLockExclusive) {
             Ok(()) => return Ok(false),

@@ -20,15 +20,15 @@ use std::time::Duration;
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
+use super::backend::Storage;
 use super::checksum;
-use super::medium::Medium;
 use crate::raft::types::{LogId, SnapshotMeta, StoredSnapshot, decode, encode};
 
 const FILE: &str = "table.snapshot";
 
 #[derive(Debug)]
 pub(crate) struct SnapshotFile {
-    pub medium: Arc<dyn Medium>,
+    pub storage: Arc<dyn Storage>,
     kept: Mutex<Kept>,
     changed: Notify,
 }
@@ -55,12 +55,12 @@ enum Coming {
 }
 
 /// How long a purge waits for a snapshot that is being stored. Tables have a few MiB.
-const PATIENCE: Duration = Duration::from_secs(60);
+const TIMEOUT: Duration = Duration::from_secs(60);
 
 impl SnapshotFile {
     /// Opens the file and returns its content. Blocks.
-    pub fn open(medium: Arc<dyn Medium>) -> io::Result<(Self, Option<StoredSnapshot>)> {
-        let file = Self { medium, kept: Mutex::default(), changed: Notify::new() };
+    pub fn open(storage: Arc<dyn Storage>) -> io::Result<(Self, Option<StoredSnapshot>)> {
+        let file = Self { storage, kept: Mutex::default(), changed: Notify::new() };
         let held = file.load()?;
         if let Some((meta, table)) = &held {
             let mut kept = file.kept();
@@ -76,7 +76,7 @@ impl SnapshotFile {
     /// The content of the file. Blocks.
     pub fn load(&self) -> io::Result<Option<StoredSnapshot>> {
         let _alone = self.kept();
-        let Some(bytes) = self.medium.read_file(FILE)? else { return Ok(None) };
+        let Some(bytes) = self.storage.read_file(FILE)? else { return Ok(None) };
         let damaged = || io::Error::new(io::ErrorKind::InvalidData, format!("{FILE} is damaged"));
         decode(checksum::checked(&bytes).ok_or_else(damaged)?).map(Some)
     }
@@ -88,7 +88,7 @@ impl SnapshotFile {
             return Ok(());
         }
         let content = encode(&(meta, table));
-        self.medium.replace_file(FILE, &[&content, &checksum::of(&content)])?;
+        self.storage.replace_file(FILE, &[&content, &checksum::of(&content)])?;
         (kept.newest, kept.format) = (meta.last_log_id, format_of(table));
         self.changed.notify_waiters();
         Ok(())
@@ -126,7 +126,7 @@ impl SnapshotFile {
             }
         };
         let late = || io::Error::new(io::ErrorKind::TimedOut, "the leader's snapshot is not stored yet");
-        timeout(PATIENCE, kept).await.unwrap_or_else(|_| Err(late()))
+        timeout(TIMEOUT, kept).await.unwrap_or_else(|_| Err(late()))
     }
 
     /// Whether the log may be purged up to `upto`; `None` while a snapshot that covers it may be arriving.
@@ -168,8 +168,8 @@ mod tests {
 
     fn file() -> (TempDir, SnapshotFile) {
         let dir = tempfile::tempdir().expect("a directory");
-        let medium = Arc::new(SledDir::open(dir.path()).expect("it opens"));
-        let file = SnapshotFile::open(medium).expect("it opens").0;
+        let storage = Arc::new(SledDir::open(dir.path()).expect("it opens"));
+        let file = SnapshotFile::open(storage).expect("it opens").0;
         (dir, file)
     }
 

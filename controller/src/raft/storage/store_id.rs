@@ -4,9 +4,9 @@ use std::path::Path;
 
 use ulid::Ulid;
 
+use super::backend::Storage;
 use super::checksum;
 use super::data_dir::lost;
-use super::medium::Medium;
 use crate::raft::types::settings::OpenError;
 
 const FILE: &str = "store";
@@ -27,8 +27,8 @@ impl StoreId {
     }
 
     /// Reads the identity, if the file exists.
-    pub fn read(medium: &dyn Medium, dir: &Path, node: u64) -> Result<Option<Self>, OpenError> {
-        let bytes = medium.read_file(FILE).map_err(|error| OpenError::Io {
+    pub fn read(storage: &dyn Storage, dir: &Path, node: u64) -> Result<Option<Self>, OpenError> {
+        let bytes = storage.read_file(FILE).map_err(|error| OpenError::Io {
             dir: dir.into(),
             doing: "reading the file `store`",
             error,
@@ -59,8 +59,8 @@ impl StoreId {
     }
 
     /// Writes the identity to the directory.
-    pub fn save(&self, medium: &dyn Medium, dir: &Path) -> Result<(), OpenError> {
-        medium.replace_file(FILE, &[self.text().as_bytes()]).map_err(|error| OpenError::Io {
+    pub fn save(&self, storage: &dyn Storage, dir: &Path) -> Result<(), OpenError> {
+        storage.replace_file(FILE, &[self.text().as_bytes()]).map_err(|error| OpenError::Io {
             dir: dir.into(),
             doing: "writing the file `store`",
             error,

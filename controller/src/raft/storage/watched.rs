@@ -10,8 +10,8 @@ use metrics::{gauge, histogram};
 use tokio::time::Instant;
 use tracing::{info, warn};
 
+use super::backend::{Pairs, Storage, Tree};
 use super::disk::DIRECTORY_BYTES_MAX;
-use super::medium::{Medium, Pairs, Tree};
 use super::sync_times::{DiskSpeed, P99_MAX, SyncTimes};
 use crate::metrics::{DISK_FREE, FSYNC_SECONDS};
 use crate::raft::types::settings::remedy;
@@ -34,13 +34,13 @@ impl Default for Health {
 /// A medium with monitoring.
 #[derive(Debug)]
 pub(crate) struct Watched {
-    medium: Arc<dyn Medium>,
+    storage: Arc<dyn Storage>,
     pub health: Arc<Health>,
 }
 
 impl Watched {
-    pub fn new(medium: Arc<dyn Medium>) -> Self {
-        Self { medium, health: Arc::default() }
+    pub fn new(storage: Arc<dyn Storage>) -> Self {
+        Self { storage, health: Arc::default() }
     }
 }
 
@@ -121,39 +121,39 @@ fn little_room(bytes: u64) -> String {
 
 impl Blocking for Watched {
     fn run(&self, call: Call) -> Made {
-        self.medium.run(call)
+        self.storage.run(call)
     }
 }
 
-impl Medium for Watched {
+impl Storage for Watched {
     fn get(&self, tree: Tree, key: &[u8]) -> io::Result<Option<Vec<u8>>> {
-        self.health.seen("reading its log", self.medium.get(tree, key))
+        self.health.seen("reading its log", self.storage.get(tree, key))
     }
 
     fn range(&self, tree: Tree, range: RangeInclusive<&[u8]>) -> Pairs<'_> {
-        Box::new(self.medium.range(tree, range).map(|pair| self.health.seen("reading its log", pair)))
+        Box::new(self.storage.range(tree, range).map(|pair| self.health.seen("reading its log", pair)))
     }
 
     fn write(&self, tree: Tree, changes: Vec<(Vec<u8>, Option<Vec<u8>>)>) -> io::Result<()> {
-        self.health.seen("writing its log", self.medium.write(tree, changes))
+        self.health.seen("writing its log", self.storage.write(tree, changes))
     }
 
     fn sync(&self) -> io::Result<()> {
         let started = Instant::now();
-        let synced = self.health.seen("writing its log", self.medium.sync());
+        let synced = self.health.seen("writing its log", self.storage.sync());
         self.health.synced(started);
         synced
     }
 
     fn read_file(&self, name: &str) -> io::Result<Option<Vec<u8>>> {
-        self.health.seen(&format!("reading its file {name}"), self.medium.read_file(name))
+        self.health.seen(&format!("reading its file {name}"), self.storage.read_file(name))
     }
 
     fn replace_file(&self, name: &str, parts: &[&[u8]]) -> io::Result<()> {
-        self.health.seen(&format!("writing its file {name}"), self.medium.replace_file(name, parts))
+        self.health.seen(&format!("writing its file {name}"), self.storage.replace_file(name, parts))
     }
 
     fn room(&self) -> Option<u64> {
-        self.medium.room()
+        self.storage.room()
     }
 }

@@ -1,25 +1,25 @@
 use common::ids::Epoch;
+use common::offset_syncs::{DivergedRange, OffsetSync};
 use common::offsets::NextOffset;
-use common::trail::{Differing, Mark};
 
 use crate::state::state_test::{done, fleet, id, ready, refused, route, session, step, topic};
 use crate::state::stored::{FAILOVER, OLDEST};
-use crate::state::{Checkpoint, Command, NotedCheckpoint, Rejection, ShortTrail, State, Step};
+use crate::state::{Checkpoint, Command, NotedCheckpoint, Rejection, ShortOffsetSyncs, State, Step};
 
 /// The source ends at offset 500.
 pub(super) fn checkpoint(next: i64) -> Checkpoint {
-    let newest = Mark { source: next, sequence: next.unsigned_abs(), target: next };
-    let trail = ShortTrail {
+    let newest = OffsetSync { source: next, sequence: next.unsigned_abs(), target: next };
+    let offset_syncs = ShortOffsetSyncs {
         producer: 1 << 62,
-        first: Mark::default(),
+        first: OffsetSync::default(),
         newest,
-        differing: Some(Differing::default()),
+        diverged: Some(DivergedRange::default()),
         hides_sequences: false,
     };
     Checkpoint {
         next_offset: NextOffset(next),
         source_end: Some(NextOffset(500)).into(),
-        trail: Some(trail),
+        offset_syncs: Some(offset_syncs),
         records_beyond: 0,
     }
 }

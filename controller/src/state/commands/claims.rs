@@ -17,14 +17,14 @@
 use common::ids::RoutePartition;
 
 use crate::state::queries::desired_state::DesiredState;
-use crate::state::rows::{Slot, State, wrong_life};
+use crate::state::rows::{PartitionRow, State, wrong_life};
 use crate::state::types::command::{ClaimBegin, ClaimEnd, ClaimOutcome};
 use crate::state::types::event::{EventKind, NewEvent, Stamp};
 use crate::state::types::outcome::Rejection;
 
 impl State {
     /// Whether the leader must begin a claim of a slot: its last owner may still write it, and it must not be copied.
-    pub fn is_to_be_claimed(&self, id: &RoutePartition, slot: &Slot) -> bool {
+    pub fn is_to_be_claimed(&self, id: &RoutePartition, slot: &PartitionRow) -> bool {
         slot.owes_claim() && slot.leader_claim.is_none() && self.desired_state(id) != DesiredState::Run
     }
 

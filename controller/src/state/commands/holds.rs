@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use common::ids::PoolName;
 
-use crate::state::rows::{Hold, State};
+use crate::state::rows::{ReassignmentDelay, State};
 use crate::state::types::event::{EventKind, NewEvent, Stamp};
 use crate::state::types::outcome::Effect;
 
@@ -31,7 +31,7 @@ impl State {
             "{lost} of {registered} workers of pool {pool} were lost at once: they keep their partitions for \
              {lasts:?}, or until they reconnect"
         );
-        self.holds.insert(pool, Hold { since: stamp.revision, lost, registered, lasts });
+        self.holds.insert(pool, ReassignmentDelay { since: stamp.revision, lost, registered, lasts });
         self.events.record(stamp, NewEvent::new(EventKind::Pause, text));
         Effect::Done
     }

@@ -3,7 +3,7 @@
 
 use common::ids::{Epoch, RoutePartition, SessionId, WorkerId};
 
-use crate::state::rows::{Destination, Life, Slot, State, wrong_life};
+use crate::state::rows::{AssignmentState, Destination, PartitionRow, State, wrong_life};
 use crate::state::types::command::{Cause, Move, Release, Step};
 use crate::state::types::event::{EventKind, NewEvent, Stamp};
 use crate::state::types::outcome::{Effect, Rejection};
@@ -31,7 +31,7 @@ impl State {
 
     /// The cause of a move. For display only.
     fn why(&self, step: &Move) -> String {
-        let Slot { pin, destination, .. } = &self.slots[&step.partition];
+        let PartitionRow { pin, destination, .. } = &self.slots[&step.partition];
         match (step.cause, pin, destination) {
             (Cause::Pinned, Some(worker), _) => format!("{} to worker {worker}", step.cause),
             (Cause::Load, _, Some(destination)) => destination.why.clone(),
@@ -48,13 +48,13 @@ impl State {
             return Err(Rejection::StaleEpoch { partition, planned_on, found: slot.epoch });
         }
         match (slot.life, step.step) {
-            (Life::Assigned { session, .. }, Step::Release { from }) if session == from => {
+            (AssignmentState::Assigned { session, .. }, Step::Release { from }) if session == from => {
                 if let Some(why) = self.stays(id, from, step.cause) {
                     return Err(Rejection::Stays { partition: id.clone(), why: why.to_owned() });
                 }
                 Ok(())
             }
-            (Life::Unassigned(_), Step::Assign { to }) => self.check_takes(to, id),
+            (AssignmentState::Unassigned(_), Step::Assign { to }) => self.check_takes(to, id),
             (life, _) => Err(wrong_life(id, life)),
         }
     }
@@ -124,7 +124,7 @@ impl State {
             let worker = self.sessions[&pin].worker.clone();
             return Err(Rejection::Pinned { partition: id.clone(), worker });
         }
-        let is_there = matches!(slot.life, Life::Assigned { session, .. } if session == to);
+        let is_there = matches!(slot.life, AssignmentState::Assigned { session, .. } if session == to);
         let asked = slot.destination.as_ref().filter(|sent| sent.cause == Cause::Operator);
         if is_there || asked.is_some_and(|sent| sent.session == to) {
             return Ok(Effect::Exists);

@@ -12,7 +12,7 @@ use std::collections::BTreeMap;
 use common::ids::{Partition, RouteName, RoutePartition, TopicId, TopicName};
 use common::offsets::StartPosition;
 
-use crate::state::rows::{Life, State, wrong_life};
+use crate::state::rows::{AssignmentState, State, wrong_life};
 use crate::state::types::command::{NotedOffset, PartitionFacts};
 use crate::state::types::outcome::Rejection;
 
@@ -30,7 +30,7 @@ impl State {
         let NotedOffset { partition: id, epoch, .. } = noted;
         let slot = self.slots.get(id).ok_or_else(|| Rejection::UnknownPartition(id.clone()))?;
         match slot.life {
-            Life::Assigned { epoch: granted, .. } if granted == *epoch => {}
+            AssignmentState::Assigned { epoch: granted, .. } if granted == *epoch => {}
             life => return Err(wrong_life(id, life)),
         }
         let facts = self.topic(&id.route, &id.topic)?.facts;

@@ -62,7 +62,9 @@ fn no_offset_is_noted_for_a_topic_without_an_id() {
 fn noted_offsets_are_deleted_when_a_source_topic_is_re_created() {
     let mut state = granted();
     done(&mut state, note(5, 40));
-    state.slots.load(id(0), Slot { start: StartPosition::Offset(NextOffset(7)), ..state.slots[&id(0)].clone() });
+    state
+        .slots
+        .load(id(0), PartitionRow { start: StartPosition::Offset(NextOffset(7)), ..state.slots[&id(0)].clone() });
     // If the inspection used the current table, its report contains no new partitions.
     let again = found(&state, 2, &[]);
     done(&mut state, again);

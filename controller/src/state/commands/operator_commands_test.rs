@@ -149,7 +149,10 @@ fn only_a_drained_worker_leaves_and_others_are_lost() {
     let assign = step(&state, 0, Step::Assign { to: session(1) });
     done(&mut state, assign);
     done(&mut state, Command::DrainSession { session: session(1) });
-    assert!(matches!(state.slots[&id(0)].life, Life::Releasing { .. }), "its partitions are released at once");
+    assert!(
+        matches!(state.slots[&id(0)].life, AssignmentState::Releasing { .. }),
+        "its partitions are released at once"
+    );
     done(&mut state, end(1));
     assert_eq!(presence(&state, "w1"), Presence::Lost, "it had not released its partition");
 }

@@ -4,7 +4,7 @@
 use common::ids::{RoutePartition, SessionId};
 
 use super::batch;
-use crate::state::rows::{Destination, ENDED_SESSIONS_MAX, Life, Presence, Session, Slot, State};
+use crate::state::rows::{AssignmentState, Destination, ENDED_SESSIONS_MAX, PartitionRow, Presence, Session, State};
 use crate::state::types::command::{Cause, Move, Step};
 use crate::state::types::event::{EventKind, NewEvent, Stamp};
 use crate::state::types::outcome::{Effect, Rejection};
@@ -62,8 +62,8 @@ impl State {
     /// The partitions that a session owns or is about to get, with `next` as their new destination. Excludes partitions
     /// that the session is releasing.
     fn place_of(&self, session: SessionId, next: SessionId) -> Vec<(RoutePartition, Destination)> {
-        let entry = |(id, slot): (&RoutePartition, &Slot)| match (slot.life, &slot.destination) {
-            (Life::Assigned { session: owner, .. }, _) if owner == session => {
+        let entry = |(id, slot): (&RoutePartition, &PartitionRow)| match (slot.life, &slot.destination) {
+            (AssignmentState::Assigned { session: owner, .. }, _) if owner == session => {
                 let (cause, why) = (Cause::Returned, Cause::Returned.to_string());
                 Some((id.clone(), Destination { session: next, cause, why }))
             }
@@ -84,8 +84,8 @@ impl State {
         let text = format!("session {id} of worker {} drains", session.worker);
         self.sessions.drain(id);
         self.events.record(stamp, NewEvent::new(EventKind::Session, text));
-        let release = |(partition, slot): (&RoutePartition, &Slot)| match slot.life {
-            Life::Assigned { session, epoch: planned_on } if session == id => {
+        let release = |(partition, slot): (&RoutePartition, &PartitionRow)| match slot.life {
+            AssignmentState::Assigned { session, epoch: planned_on } if session == id => {
                 let (partition, step) = (partition.clone(), Step::Release { from: id });
                 Some(Move { partition, planned_on, step, cause: Cause::Drain })
             }

@@ -11,7 +11,7 @@ use common::ids::{Revision, RouteName, RoutePartition, TopicId, TopicName};
 use common::offsets::StartPosition;
 use common::plural::counted;
 
-use crate::state::rows::{Life, Slot, State, Vacancy};
+use crate::state::rows::{AssignmentState, PartitionRow, State, UnassignedReason};
 use crate::state::types::event::{EventKind, NewEvent, Stamp};
 use crate::state::types::handover::{Cursor, HandedTopic, Handover, LastKnown, Recovers, StrandedAction};
 use crate::state::types::outcome::{Effect, Rejection};
@@ -212,29 +212,29 @@ impl State {
 
 /// The cursor of a partition at its switch. `opposite` is its row in the reverse route. `is_searched` tells whether the
 /// switch has confirmed the checkpoint at the target.
-fn first_cursor(slot: &Slot, opposite: Option<&Slot>, is_searched: bool) -> Cursor {
+fn first_cursor(slot: &PartitionRow, opposite: Option<&PartitionRow>, is_searched: bool) -> Cursor {
     let checkpoint = slot.checkpoint.as_deref();
-    let trail = checkpoint.and_then(|checkpoint| checkpoint.trail);
+    let offset_syncs = checkpoint.and_then(|checkpoint| checkpoint.offset_syncs);
     let beyond = checkpoint.map_or(0, |checkpoint| checkpoint.records_beyond);
     let start = if let StartPosition::Offset(start) = slot.start { Some(start) } else { None };
     let acked_offset = checkpoint.map(|checkpoint| checkpoint.next_offset).or(slot.noted_offset.get()).or(start);
-    let is_clean = matches!(slot.life, Life::Unassigned(Vacancy::New | Vacancy::Released));
+    let is_clean = matches!(slot.life, AssignmentState::Unassigned(UnassignedReason::New | UnassignedReason::Released));
     let known = LastKnown {
         acked_offset: acked_offset.map(|offset| offset.0),
         source_end: checkpoint.and_then(|checkpoint| checkpoint.source_end.get()).map(|end| end.0),
-        trail,
-        sequence: trail.filter(|_| is_searched).map(|trail| trail.newest.sequence + beyond),
+        offset_syncs,
+        sequence: offset_syncs.filter(|_| is_searched).map(|offset_syncs| offset_syncs.newest.sequence + beyond),
         is_clean,
     };
-    let late_copies = trail.filter(|_| !is_clean).map(|trail| BatchFilter {
-        producers: vec![trail.producer],
-        from_offset: trail.newest.target.saturating_add_unsigned(beyond),
+    let late_copies = offset_syncs.filter(|_| !is_clean).map(|offset_syncs| BatchFilter {
+        producers: vec![offset_syncs.producer],
+        from_offset: offset_syncs.newest.target.saturating_add_unsigned(beyond),
         end_offset: None,
     });
-    let reverse = opposite.and_then(|slot| slot.checkpoint.as_ref()?.trail);
+    let reverse = opposite.and_then(|slot| slot.checkpoint.as_ref()?.offset_syncs);
     Cursor {
         unconfirmed: Some(Box::new(known)),
-        reverse_producers: Vec::from_iter(reverse.map(|trail| trail.producer)),
+        reverse_producers: Vec::from_iter(reverse.map(|offset_syncs| offset_syncs.producer)),
         late_copies: late_copies.map(Box::new),
         ..Cursor::default()
     }

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use common::ids::{Partition, RouteName, RoutePartition, TopicId, TopicName};
 use common::offsets::StartPosition;
 
-use crate::state::rows::{Life, Route, Slot, State, Topic};
+use crate::state::rows::{AssignmentState, PartitionRow, Route, State, Topic};
 use crate::state::types::command::{Finding, PartitionFacts, TopicFacts, TopicReport};
 use crate::state::types::event::{EventKind, NewEvent, Stamp};
 use crate::state::types::outcome::{Effect, Rejection};
@@ -278,13 +278,13 @@ impl State {
         self.drop_topic_if_empty(&id.route, &id.topic);
     }
 
-    fn drop_slot(&mut self, id: &RoutePartition) -> Option<Slot> {
+    fn drop_slot(&mut self, id: &RoutePartition) -> Option<PartitionRow> {
         let topic = self.topics.get(&(id.route.clone(), id.topic.clone()))?;
         let keeps = if topic.leaving { 0 } else { topic.facts.map_or(0, |facts| facts.partitions) };
         let (slot, route) = (self.slots.get(id)?, self.routes.get(&id.route)?);
         // A lost owner also stops when its stored offset is deleted, so no claim is needed.
         let offsets_go = route.leaving && !route.keep_offsets;
-        let is_vacant = matches!(slot.life, Life::Unassigned(_));
+        let is_vacant = matches!(slot.life, AssignmentState::Unassigned(_));
         if id.partition.0 < keeps || !is_vacant || (slot.owes_claim() && !offsets_go) {
             return None;
         }

@@ -7,7 +7,7 @@ use common::ids::{RoutePartition, TopicId};
 
 use crate::state::rows::requests::REQUESTS_MAX;
 use crate::state::rows::{
-    ABSENT_WORKERS_MAX, Accept, ENDED_SESSIONS_MAX, EVENTS_PER_KIND_MAX, Life, Presence, Slot, State,
+    ABSENT_WORKERS_MAX, Accept, AssignmentState, ENDED_SESSIONS_MAX, EVENTS_PER_KIND_MAX, PartitionRow, Presence, State,
 };
 
 /// An invariant that is violated.
@@ -86,7 +86,7 @@ pub fn check_step(before: &State, after: &State) -> Result<(), Violation> {
         };
         notes_fit([before, after], id, [old, new])?;
         ensure(new.epoch >= old.epoch, C1, || format!("{id} fell from {} to {}", old.epoch, new.epoch))?;
-        let Life::Assigned { session, epoch } = new.life else { continue };
+        let AssignmentState::Assigned { session, epoch } = new.life else { continue };
         if old.life == new.life {
             continue;
         }
@@ -108,11 +108,11 @@ pub fn check_step(before: &State, after: &State) -> Result<(), Violation> {
     Ok(())
 }
 
-fn notes_fit(states: [&State; 2], id: &RoutePartition, [old, new]: [&Slot; 2]) -> Result<(), Violation> {
+fn notes_fit(states: [&State; 2], id: &RoutePartition, [old, new]: [&PartitionRow; 2]) -> Result<(), Violation> {
     let [source_before, source_after] = states.map(|state| source(state, id));
     let is_same = source_before == source_after;
     let (was, is) = (old.noted_offset.get(), new.noted_offset.get());
-    let is_granted_still = matches!(new.life, Life::Assigned { .. }) && old.life == new.life;
+    let is_granted_still = matches!(new.life, AssignmentState::Assigned { .. }) && old.life == new.life;
     let may_change = if is.is_some() { is_granted_still } else { !is_same };
     ensure(was == is || may_change, S11, || format!("{id} went from {was:?} to {is:?}"))?;
     let is_another = source_after.is_some() && !is_same;
@@ -131,7 +131,7 @@ fn ends_disturb_nobody(before: &State, after: &State) -> Result<(), Violation> {
         return Ok(());
     }
     for (id, old) in &before.slots {
-        let Life::Assigned { session, .. } = old.life else { continue };
+        let AssignmentState::Assigned { session, .. } = old.life else { continue };
         let new = after.slots.get(id).map(|slot| slot.life);
         let stays = !after.sessions().contains_key(&session) || new == Some(old.life);
         ensure(stays, C5, || format!("{id} of session {session} is {new:?}"))?;
@@ -143,7 +143,8 @@ fn takes_own_place(before: &State, after: &State) -> Result<(), Violation> {
     for (ended, session) in before.sessions().iter().filter(|(id, _)| !after.sessions().contains_key(id)) {
         let next = after.session_of(&session.worker).filter(|next| after.sessions()[next].pool == session.pool);
         let Some(next) = next.filter(|_| !before.is_draining(*ended)) else { continue };
-        let own = |slot: &Slot| matches!(slot.life, Life::Assigned { session, .. } if session == *ended);
+        let own =
+            |slot: &PartitionRow| matches!(slot.life, AssignmentState::Assigned { session, .. } if session == *ended);
         for (id, _) in before.slots.iter().filter(|(_, slot)| own(slot)) {
             let sent = after.slots.get(id).map(|slot| slot.destination.as_ref().map(|sent| sent.session));
             ensure(sent.is_none_or(|to| to == Some(next)), S10, || {
@@ -173,10 +174,10 @@ fn owners(state: &State) -> Result<(), Violation> {
         }
         let Some((session, epoch)) = slot.life.owner() else { continue };
         ensure(state.sessions().contains_key(&session), C3, || format!("{id} belongs to session {session}"))?;
-        let is_releasing = matches!(slot.life, Life::Releasing { .. });
+        let is_releasing = matches!(slot.life, AssignmentState::Releasing { .. });
         ensure(is_releasing || state.is_in_pool_of(session, id), S9, || format!("{id} belongs to session {session}"))?;
         ensure(epoch <= slot.epoch, C2, || format!("{id} is held under {epoch}, the slot has {}", slot.epoch))?;
-        let is_assigned = matches!(slot.life, Life::Assigned { .. });
+        let is_assigned = matches!(slot.life, AssignmentState::Assigned { .. });
         let is_asked = slot.destination.is_some() || slot.accept == Some(Accept::Next);
         ensure(!(is_assigned && is_asked), S7, || format!("{id} is assigned: {slot:?}"))?;
     }

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use common::ids::{RoutePartition, SessionId, WorkerId};
 use common::member::{Member, Name};
 
-use crate::state::rows::{Presence, Slot, State, Worker};
+use crate::state::rows::{PartitionRow, Presence, State, Worker};
 
 impl State {
     /// The worker's session, if it is registered.
@@ -25,7 +25,7 @@ impl State {
     }
 
     /// The session of the worker to which a slot is pinned, if that worker has a session in the slot's pool.
-    pub fn pinned_session(&self, id: &RoutePartition, slot: &Slot) -> Option<SessionId> {
+    pub fn pinned_session(&self, id: &RoutePartition, slot: &PartitionRow) -> Option<SessionId> {
         self.session_of(slot.pin.as_ref()?).filter(|session| self.is_in_pool_of(*session, id))
     }
 

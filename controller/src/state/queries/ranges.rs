@@ -3,7 +3,7 @@
 
 use common::ids::{Partition, RouteName, RoutePartition, TopicName};
 
-use crate::state::rows::{Slot, State, Topic};
+use crate::state::rows::{PartitionRow, State, Topic};
 
 impl State {
     /// The topics of one route, by source name.
@@ -13,12 +13,15 @@ impl State {
     }
 
     /// Every slot with its topic, in the table's order.
-    pub fn slots_with_topics(&self) -> impl Iterator<Item = (&RoutePartition, &Slot, &Topic)> {
+    pub fn slots_with_topics(&self) -> impl Iterator<Item = (&RoutePartition, &PartitionRow, &Topic)> {
         self.routes.keys().flat_map(|route| self.slots_with_topics_of(route))
     }
 
     /// The slots of one route with their topics, in the table's order.
-    pub fn slots_with_topics_of(&self, route: &RouteName) -> impl Iterator<Item = (&RoutePartition, &Slot, &Topic)> {
+    pub fn slots_with_topics_of(
+        &self,
+        route: &RouteName,
+    ) -> impl Iterator<Item = (&RoutePartition, &PartitionRow, &Topic)> {
         let mut topics = self.topics_of(route);
         let mut current = topics.next();
         self.slots_of_route(route).map(move |(id, slot)| {
@@ -34,14 +37,18 @@ impl State {
     }
 
     /// The slots of one route, in the table's order.
-    pub fn slots_of_route(&self, route: &RouteName) -> impl Iterator<Item = (&RoutePartition, &Slot)> {
+    pub fn slots_of_route(&self, route: &RouteName) -> impl Iterator<Item = (&RoutePartition, &PartitionRow)> {
         let first = RoutePartition { route: route.clone(), topic: first_topic(), partition: Partition(0) };
-        let of_route = move |entry: &(&RoutePartition, &Slot)| entry.0.route == *route;
+        let of_route = move |entry: &(&RoutePartition, &PartitionRow)| entry.0.route == *route;
         self.slots.range(first..).take_while(of_route)
     }
 
     /// The slots of one topic, by partition.
-    pub fn slots_of(&self, route: &RouteName, topic: &TopicName) -> impl Iterator<Item = (&RoutePartition, &Slot)> {
+    pub fn slots_of(
+        &self,
+        route: &RouteName,
+        topic: &TopicName,
+    ) -> impl Iterator<Item = (&RoutePartition, &PartitionRow)> {
         let at = |partition| RoutePartition { route: route.clone(), topic: topic.clone(), partition };
         self.slots.range(at(Partition(0))..=at(Partition(u32::MAX)))
     }

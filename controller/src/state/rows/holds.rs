@@ -6,7 +6,7 @@ use common::ids::Revision;
 
 /// Missing workers of a pool keep their partitions.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Hold {
+pub struct ReassignmentDelay {
     /// The revision that started the hold.
     pub since: Revision,
     /// The number of sessions that were lost within one lease.

@@ -27,11 +27,11 @@ use std::ops::Deref;
 
 pub use balance::{Balance, Run};
 pub use events::{EVENTS_PER_KIND_MAX, Events};
-pub use holds::Hold;
+pub use holds::ReassignmentDelay;
 pub use retired::Retired;
 pub use routes::Route;
 pub use sessions::{ENDED_SESSIONS_MAX, Session};
-pub use slots::{Accept, Destination, LeaderClaim, Life, Slot, Vacancy, wrong_life};
+pub use slots::{Accept, AssignmentState, Destination, LeaderClaim, PartitionRow, UnassignedReason, wrong_life};
 pub use switches::{Switch, SwitchPause};
 pub use table::State;
 pub use tokens::Token;

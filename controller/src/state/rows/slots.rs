@@ -22,10 +22,10 @@ use crate::state::types::outcome::Rejection;
 
 /// One row of the table: a partition of a route.
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub struct Slot {
+pub struct PartitionRow {
     /// The greatest epoch that was granted or found stored. The next grant uses the next epoch. Never decreases.
     pub epoch: Epoch,
-    pub life: Life,
+    pub life: AssignmentState,
     /// Where copying starts if no offset was ever stored.
     pub start: StartPosition,
     /// The last stored offset that the leader noted. Copying starts here if Kafka has expired the offset.
@@ -73,9 +73,9 @@ pub enum LeaderClaim {
 
 /// The life cycle of a slot.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Life {
+pub enum AssignmentState {
     /// The slot has no owner.
-    Unassigned(Vacancy),
+    Unassigned(UnassignedReason),
     Assigned {
         session: SessionId,
         epoch: Epoch,
@@ -91,7 +91,7 @@ pub enum Life {
 
 /// Why a slot has no owner.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub enum Vacancy {
+pub enum UnassignedReason {
     /// It never had an owner.
     New,
     /// Its owner released it.
@@ -101,7 +101,7 @@ pub enum Vacancy {
     Lost,
 }
 
-impl Slot {
+impl PartitionRow {
     /// Whether its last owner may still copy it, and no claim has ended that.
     pub fn owes_claim(&self) -> bool {
         self.life.was_left_open() && self.leader_claim != Some(LeaderClaim::Ended)
@@ -111,7 +111,7 @@ impl Slot {
     fn new(epoch: Epoch, start: StartPosition) -> Self {
         Self {
             epoch,
-            life: Life::Unassigned(Vacancy::New),
+            life: AssignmentState::Unassigned(UnassignedReason::New),
             start,
             noted_offset: OptionalOffset::NONE,
             destination: None,
@@ -140,7 +140,7 @@ impl Slot {
     }
 }
 
-impl Life {
+impl AssignmentState {
     /// The session that may write, and its epoch.
     pub fn owner(&self) -> Option<(SessionId, Epoch)> {
         match *self {
@@ -151,7 +151,7 @@ impl Life {
 
     /// Whether the slot has no owner, but the last one may still write records or store offsets.
     pub fn was_left_open(&self) -> bool {
-        matches!(self, Self::Unassigned(Vacancy::Unclean | Vacancy::Lost))
+        matches!(self, Self::Unassigned(UnassignedReason::Unclean | UnassignedReason::Lost))
     }
 
     /// The name of the state, for display and for scripts.
@@ -164,18 +164,18 @@ impl Life {
     }
 }
 
-impl From<Vacancy> for Cause {
-    fn from(vacancy: Vacancy) -> Self {
-        match vacancy {
-            Vacancy::New => Self::New,
-            Vacancy::Released | Vacancy::Unclean => Self::Released,
-            Vacancy::Lost => Self::SessionLost,
+impl From<UnassignedReason> for Cause {
+    fn from(unassigned_reason: UnassignedReason) -> Self {
+        match unassigned_reason {
+            UnassignedReason::New => Self::New,
+            UnassignedReason::Released | UnassignedReason::Unclean => Self::Released,
+            UnassignedReason::Lost => Self::SessionLost,
         }
     }
 }
 
-impl Rows<RoutePartition, Slot> {
-    fn known(&mut self, id: &RoutePartition) -> Result<&mut Slot, Rejection> {
+impl Rows<RoutePartition, PartitionRow> {
+    fn known(&mut self, id: &RoutePartition) -> Result<&mut PartitionRow, Rejection> {
         self.0.get_mut(id).ok_or_else(|| Rejection::UnknownPartition(id.clone()))
     }
 
@@ -184,13 +184,13 @@ impl Rows<RoutePartition, Slot> {
         let mut is_new = false;
         let slot = self.0.entry(id).or_insert_with(|| {
             is_new = true;
-            Slot::new(floor, facts.start)
+            PartitionRow::new(floor, facts.start)
         });
         slot.epoch = slot.epoch.max(facts.stored_epoch);
         is_new
     }
 
-    pub fn remove(&mut self, id: &RoutePartition) -> Option<Slot> {
+    pub fn remove(&mut self, id: &RoutePartition) -> Option<PartitionRow> {
         self.0.remove(id)
     }
 
@@ -199,7 +199,7 @@ impl Rows<RoutePartition, Slot> {
         let slot = self.row(id);
         let epoch = slot.epoch.next();
         slot.epoch = epoch;
-        slot.life = Life::Assigned { session, epoch };
+        slot.life = AssignmentState::Assigned { session, epoch };
         slot.destination = None;
         slot.leader_claim = None;
         slot.accept = slot.accept.filter(|accept| *accept == Accept::Next).map(|_| Accept::Under(epoch));
@@ -209,8 +209,8 @@ impl Rows<RoutePartition, Slot> {
     /// Starts a release if the partition is assigned. Returns its owner.
     pub fn release(&mut self, id: &RoutePartition, since: Revision) -> Option<(SessionId, Epoch)> {
         let slot = self.row(id);
-        let Life::Assigned { session, epoch } = slot.life else { return None };
-        slot.life = Life::Releasing { session, epoch, since };
+        let AssignmentState::Assigned { session, epoch } = slot.life else { return None };
+        slot.life = AssignmentState::Releasing { session, epoch, since };
         Some((session, epoch))
     }
 
@@ -219,10 +219,11 @@ impl Rows<RoutePartition, Slot> {
         let Release { partition: id, epoch, clean } = release;
         let slot = self.known(id)?;
         let session = match slot.life {
-            Life::Releasing { session, epoch: held, .. } if held == *epoch => session,
+            AssignmentState::Releasing { session, epoch: held, .. } if held == *epoch => session,
             life => return Err(wrong_life(id, life)),
         };
-        slot.life = Life::Unassigned(if *clean { Vacancy::Released } else { Vacancy::Unclean });
+        slot.life =
+            AssignmentState::Unassigned(if *clean { UnassignedReason::Released } else { UnassignedReason::Unclean });
         Ok(session)
     }
 
@@ -236,9 +237,9 @@ impl Rows<RoutePartition, Slot> {
     ) -> Result<(), Rejection> {
         let slot = self.known(id)?;
         match slot.life {
-            Life::Assigned { session, epoch } if epoch == granted && stored >= granted => {
+            AssignmentState::Assigned { session, epoch } if epoch == granted && stored >= granted => {
                 slot.epoch = slot.epoch.max(stored);
-                slot.life = Life::Releasing { session, epoch, since };
+                slot.life = AssignmentState::Releasing { session, epoch, since };
                 // The grant was never used, so the operator's acceptance applies to the next one.
                 if slot.accept == Some(Accept::Under(granted)) {
                     slot.accept = Some(Accept::Next);
@@ -255,7 +256,7 @@ impl Rows<RoutePartition, Slot> {
         for (id, slot) in &mut self.0 {
             slot.destination.take_if(|sent| sent.session == lost);
             if slot.life.owner().is_some_and(|(session, _)| session == lost) {
-                slot.life = Life::Unassigned(Vacancy::Lost);
+                slot.life = AssignmentState::Unassigned(UnassignedReason::Lost);
                 vacated.push(id.clone());
             }
         }
@@ -325,7 +326,7 @@ impl Rows<RoutePartition, Slot> {
 }
 
 /// The rejection of a change that does not fit the life cycle.
-pub fn wrong_life(id: &RoutePartition, life: Life) -> Rejection {
+pub fn wrong_life(id: &RoutePartition, life: AssignmentState) -> Rejection {
     let found = match life.owner() {
         Some((session, epoch)) => format!("{} (session {session}, epoch {epoch})", life.name()),
         None => life.name().to_owned(),

@@ -9,7 +9,9 @@ use common::ids::{
 };
 
 use super::requests::Requests;
-use super::{Balance, Events, Hold, Retired, Route, Rows, Session, Slot, Token, Topic, UnknownRows, Worker};
+use super::{
+    Balance, Events, PartitionRow, ReassignmentDelay, Retired, Route, Rows, Session, Token, Topic, UnknownRows, Worker,
+};
 use crate::state::types::checkpoint::Checkpoint;
 use crate::state::types::event::Event;
 use crate::state::types::format::{FAILOVER, TOPOLOGIES};
@@ -30,13 +32,13 @@ pub struct State {
     pub(in crate::state) clusters: BTreeMap<ClusterName, ClusterConfig>,
     pub(in crate::state) routes: Rows<RouteName, Route>,
     pub(in crate::state) topics: Rows<(RouteName, TopicName), Topic>,
-    pub(in crate::state) slots: Rows<RoutePartition, Slot>,
+    pub(in crate::state) slots: Rows<RoutePartition, PartitionRow>,
     pub(in crate::state) retired: BTreeMap<RouteName, Retired>,
     pub(in crate::state) sessions: Rows<SessionId, Session>,
     /// The most recently ended sessions, oldest first, bounded. None of them can register again.
     pub(in crate::state) ended_sessions: VecDeque<SessionId>,
     pub(in crate::state) workers: Rows<WorkerId, Worker>,
-    pub(in crate::state) holds: BTreeMap<PoolName, Hold>,
+    pub(in crate::state) holds: BTreeMap<PoolName, ReassignmentDelay>,
     pub(in crate::state) balance: Balance,
     pub(in crate::state) tokens: BTreeMap<MemberName, Token>,
     pub(in crate::state) requests: Requests,
@@ -123,8 +125,8 @@ impl State {
 
     /// A checkpoint without what the enabled format cannot store.
     pub fn storable(&self, mut checkpoint: Checkpoint) -> Checkpoint {
-        if let Some(trail) = &mut checkpoint.trail {
-            trail.hides_sequences &= self.keeps_topology_state();
+        if let Some(offset_syncs) = &mut checkpoint.offset_syncs {
+            offset_syncs.hides_sequences &= self.keeps_topology_state();
         }
         checkpoint
     }
@@ -142,7 +144,7 @@ impl State {
         &self.topics
     }
 
-    pub fn slots(&self) -> &BTreeMap<RoutePartition, Slot> {
+    pub fn slots(&self) -> &BTreeMap<RoutePartition, PartitionRow> {
         &self.slots
     }
 
@@ -156,7 +158,7 @@ impl State {
     }
 
     /// The pools whose missing workers keep their partitions.
-    pub fn holds(&self) -> &BTreeMap<PoolName, Hold> {
+    pub fn holds(&self) -> &BTreeMap<PoolName, ReassignmentDelay> {
         &self.holds
     }
 

@@ -27,8 +27,8 @@ mod live {
     pub use common::reason::{Reason, Side};
 
     pub use crate::state::rows::{
-        Accept, Accepting, Balance, Destination, Hold, LeaderClaim, Life, Presence, Retired, Route, Run, Session, Slot,
-        Topic, Vacancy, Worker,
+        Accept, Accepting, AssignmentState, Balance, Destination, LeaderClaim, PartitionRow, Presence,
+        ReassignmentDelay, Retired, Route, Run, Session, Topic, UnassignedReason, Worker,
     };
     pub use crate::state::types::command::{
         Cause, ClaimBegin, ClaimEnd, ClaimOutcome, Command, Exchange, Finding, Given, Move, NotedOffset,
@@ -133,9 +133,9 @@ frozen! {
 
     struct TopicFacts { source_topic_id: TopicId, target_topic_id: TopicId, partitions: u32 };
 
-    struct Slot {
+    struct PartitionRow {
         epoch: Epoch,
-        life: Life,
+        life: AssignmentState,
         start: StartPosition,
         noted_offset: OptionalOffset,
         destination: Option<Box<Destination>>,
@@ -148,7 +148,7 @@ frozen! {
 
     enum Accept { Next, Under(epoch: Epoch) };
 
-    enum Vacancy { New, Released, Unclean, Lost };
+    enum UnassignedReason { New, Released, Unclean, Lost };
 
     enum LeaderClaim { Begun, Ended };
 
@@ -177,7 +177,7 @@ frozen! {
 
     enum Presence { Registered, Left, Lost };
 
-    struct Hold { since: Revision, lost: usize, registered: usize, lasts: Duration };
+    struct ReassignmentDelay { since: Revision, lost: usize, registered: usize, lasts: Duration };
 
     enum Balance { Idle, Running(run: Run), Frozen { since: Revision } };
 
@@ -293,30 +293,32 @@ frozen! {
 
 /// `Fencing` was never stored: a slot left this state within the same log entry.
 #[derive(Serialize, Deserialize)]
-enum Life {
-    Unassigned(Vacancy),
+enum AssignmentState {
+    Unassigned(UnassignedReason),
     Assigned { session: SessionId, epoch: Epoch },
     Releasing { session: SessionId, epoch: Epoch, since: Revision },
     Fencing { session: SessionId, epoch: Epoch },
 }
 
-impl Frozen for Life {
-    type Live = live::Life;
+impl Frozen for AssignmentState {
+    type Live = live::AssignmentState;
 
-    fn freeze(live: &live::Life) -> Result<Self, Newer> {
+    fn freeze(live: &live::AssignmentState) -> Result<Self, Newer> {
         Ok(match *live {
-            live::Life::Unassigned(vacancy) => Self::Unassigned(Vacancy::freeze(&vacancy)?),
-            live::Life::Assigned { session, epoch } => Self::Assigned { session, epoch },
-            live::Life::Releasing { session, epoch, since } => Self::Releasing { session, epoch, since },
+            live::AssignmentState::Unassigned(unassigned_reason) => {
+                Self::Unassigned(UnassignedReason::freeze(&unassigned_reason)?)
+            }
+            live::AssignmentState::Assigned { session, epoch } => Self::Assigned { session, epoch },
+            live::AssignmentState::Releasing { session, epoch, since } => Self::Releasing { session, epoch, since },
         })
     }
 
-    fn thaw(self) -> live::Life {
+    fn thaw(self) -> live::AssignmentState {
         match self {
-            Self::Unassigned(vacancy) => live::Life::Unassigned(vacancy.thaw()),
-            Self::Assigned { session, epoch } => live::Life::Assigned { session, epoch },
-            Self::Releasing { session, epoch, since } => live::Life::Releasing { session, epoch, since },
-            Self::Fencing { .. } => live::Life::Unassigned(live::Vacancy::Lost),
+            Self::Unassigned(unassigned_reason) => live::AssignmentState::Unassigned(unassigned_reason.thaw()),
+            Self::Assigned { session, epoch } => live::AssignmentState::Assigned { session, epoch },
+            Self::Releasing { session, epoch, since } => live::AssignmentState::Releasing { session, epoch, since },
+            Self::Fencing { .. } => live::AssignmentState::Unassigned(live::UnassignedReason::Lost),
         }
     }
 }
@@ -462,12 +464,12 @@ struct WrittenTable<'a> {
     clusters: Rows<'a, ClusterName, ClusterConfig>,
     routes: Rows<'a, RouteName, Route>,
     topics: Rows<'a, (RouteName, TopicName), Topic>,
-    slots: Rows<'a, RoutePartition, Slot>,
+    slots: Rows<'a, RoutePartition, PartitionRow>,
     retired: Rows<'a, RouteName, Retired>,
     sessions: Rows<'a, SessionId, Session>,
     ended_sessions: &'a VecDeque<SessionId>,
     workers: Rows<'a, WorkerId, Worker>,
-    holds: Rows<'a, PoolName, Hold>,
+    holds: Rows<'a, PoolName, ReassignmentDelay>,
     balance: Balance,
     requests: StoredRequests,
     events: StoredEvents,
@@ -483,12 +485,12 @@ struct ReadTable {
     clusters: Thawed<ClusterName, ClusterConfig>,
     routes: Thawed<RouteName, Route>,
     topics: Thawed<(RouteName, TopicName), Topic>,
-    slots: Thawed<RoutePartition, Slot>,
+    slots: Thawed<RoutePartition, PartitionRow>,
     retired: Thawed<RouteName, Retired>,
     sessions: Thawed<SessionId, Session>,
     ended_sessions: VecDeque<SessionId>,
     workers: Thawed<WorkerId, Worker>,
-    holds: Thawed<PoolName, Hold>,
+    holds: Thawed<PoolName, ReassignmentDelay>,
     balance: Balance,
     requests: StoredRequests,
     events: StoredEvents,

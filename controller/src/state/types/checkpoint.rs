@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use common::ids::{Epoch, RouteName, RoutePartition};
 use common::lag::{Basis, Lag};
+use common::offset_syncs::{DivergedRange, OffsetSync, OffsetSyncs};
 use common::offsets::{NextOffset, OptionalOffset};
-use common::trail::{Differing, Mark, Trail};
 
 /// How far a partition was copied. Copying never starts from a checkpoint: workers use the committed offsets.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -15,18 +15,18 @@ pub struct Checkpoint {
     /// The high watermark of the source.
     pub source_end: OptionalOffset,
     /// `None` with the engine `records`.
-    pub trail: Option<ShortTrail>,
+    pub offset_syncs: Option<ShortOffsetSyncs>,
     /// How many copies a search of the target has found behind the newest mark. 0 without a search.
     pub records_beyond: u64,
 }
 
-/// A `Trail` without its intermediate marks, which would double the size of a checkpoint.
+/// A `OffsetSyncs` without its intermediate marks, which would double the size of a checkpoint.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct ShortTrail {
+pub struct ShortOffsetSyncs {
     pub producer: i64,
-    pub first: Mark,
-    pub newest: Mark,
-    pub differing: Option<Differing>,
+    pub first: OffsetSync,
+    pub newest: OffsetSync,
+    pub diverged: Option<DivergedRange>,
     /// Needs data format 13.
     pub hides_sequences: bool,
 }
@@ -59,7 +59,9 @@ pub struct NotedSource {
 impl Checkpoint {
     /// A source offset before which all records are at the target. Each copy behind the mark had an offset of its own.
     pub fn copied_until(&self) -> NextOffset {
-        let counted = self.trail.map(|trail| trail.newest.source.saturating_add_unsigned(self.records_beyond));
+        let counted = self
+            .offset_syncs
+            .map(|offset_syncs| offset_syncs.newest.source.saturating_add_unsigned(self.records_beyond));
         self.next_offset.max(NextOffset(counted.unwrap_or(0)))
     }
 
@@ -72,22 +74,22 @@ impl Checkpoint {
     }
 }
 
-impl From<Trail> for ShortTrail {
-    fn from(trail: Trail) -> Self {
+impl From<OffsetSyncs> for ShortOffsetSyncs {
+    fn from(offset_syncs: OffsetSyncs) -> Self {
         Self {
-            producer: trail.producer,
-            first: trail.first(),
-            newest: trail.newest(),
-            differing: trail.differing,
-            hides_sequences: trail.hides_sequences,
+            producer: offset_syncs.producer,
+            first: offset_syncs.first(),
+            newest: offset_syncs.newest(),
+            diverged: offset_syncs.diverged,
+            hides_sequences: offset_syncs.hides_sequences,
         }
     }
 }
 
-impl From<ShortTrail> for Trail {
-    fn from(short: ShortTrail) -> Self {
-        let mut trail = Self::between(short.producer, short.first, short.newest, short.differing);
-        trail.hides_sequences = short.hides_sequences;
-        trail
+impl From<ShortOffsetSyncs> for OffsetSyncs {
+    fn from(short: ShortOffsetSyncs) -> Self {
+        let mut offset_syncs = Self::between(short.producer, short.first, short.newest, short.diverged);
+        offset_syncs.hides_sequences = short.hides_sequences;
+        offset_syncs
     }
 }

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use common::batch_filter::BatchFilter;
 use common::ids::{Revision, RouteName, TopicId, TopicName};
 
-use super::checkpoint::ShortTrail;
+use super::checkpoint::ShortOffsetSyncs;
 
 /// The topics that a route has handed over in one switch.
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -73,7 +73,7 @@ pub struct Cursor {
 pub struct LastKnown {
     pub acked_offset: Option<i64>,
     pub source_end: Option<i64>,
-    pub trail: Option<ShortTrail>,
+    pub offset_syncs: Option<ShortOffsetSyncs>,
     /// How many records of the trail's producer the switch has found at the target.
     pub sequence: Option<u64>,
     /// Whether the last owner had released it cleanly, so that its committed offset is exact.

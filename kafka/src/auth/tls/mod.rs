@@ -22,7 +22,7 @@ use std::{env, io};
 
 use common::file::{self, VALUE_MIB_MAX};
 
-use crate::properties::{Identity, Place, Source, Tls, Trust};
+use crate::properties::{Identity, Location, Source, Tls, Trust};
 use stores::Password;
 
 pub use connector::Connector;
@@ -55,7 +55,7 @@ fn load_trusted(trust: &Trust, config: &mut BTreeMap<String, String>, parties: &
         return Ok(());
     }
     for source in &trust.sources {
-        if let Place::File(path) = &source.place
+        if let Location::File(path) = &source.place
             && Path::new(path).is_dir()
         {
             config.insert("ssl.ca.location".to_owned(), path.clone());
@@ -104,8 +104,8 @@ impl Source {
 
 fn read(source: &Source) -> Result<Vec<u8>, String> {
     match &source.place {
-        Place::Text(text) => Ok(text.clone().into_bytes()),
-        Place::File(path) => file::read(path, VALUE_MIB_MAX).map_err(|error| {
+        Location::Text(text) => Ok(text.clone().into_bytes()),
+        Location::File(path) => file::read(path, VALUE_MIB_MAX).map_err(|error| {
             let remedy = match error.kind() {
                 io::ErrorKind::NotFound => "set it to the path of a file on this machine",
                 io::ErrorKind::PermissionDenied => "make the file readable for the user of this process",

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use common::ids::TopicPartition;
 use common::reason::Side;
-use kafka::batch::Stamped;
-use kafka::client::batches::{Adjustment, BatchClient, Event, FetchPosition, RequestId};
+use kafka::batch::SequencedBatch;
+use kafka::client::batches::{BatchClient, Event, FetchPosition, LogOperation, RequestId};
 use kafka::error::ErrorKind;
 use kafka::fake::FakeBatchClient;
 
@@ -84,7 +84,7 @@ impl BatchClient for ViewedBatchClient {
         self.inner.cancel(request_id);
     }
 
-    fn write(&mut self, request_id: RequestId, target: &TopicPartition, batch: Stamped) {
+    fn write(&mut self, request_id: RequestId, target: &TopicPartition, batch: SequencedBatch) {
         self.view.brokers.copies_of(self.direction).produced(&self.view.process, target);
         if self.view.brokers.is_stalled(target) {
             self.view.brokers.world.bit("target-stall");
@@ -97,9 +97,9 @@ impl BatchClient for ViewedBatchClient {
         self.inner.write(request_id, target, batch);
     }
 
-    fn adjust(&mut self, request_id: RequestId, target: &TopicPartition, adjustment: Adjustment) {
+    fn send_log_operation(&mut self, request_id: RequestId, target: &TopicPartition, operation: LogOperation) {
         self.view.brokers.copies_of(self.direction).produced(&self.view.process, target);
-        self.inner.adjust(request_id, target, adjustment);
+        self.inner.send_log_operation(request_id, target, operation);
     }
 
     fn poll(&mut self, _wait: Duration) -> Option<Event> {
@@ -129,8 +129,8 @@ impl BatchClient for ViewedBatchClient {
         self.inner.limit_source(bytes);
     }
 
-    fn trouble(&self, side: Side) -> Option<&str> {
-        self.inner.trouble(side)
+    fn last_error(&self, side: Side) -> Option<&str> {
+        self.inner.last_error(side)
     }
 
     /// For some of the workers, so that both ways of writing meet all faults.

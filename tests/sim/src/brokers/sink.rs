@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use common::ids::TopicPartition;
-use kafka::client::record::{Record, Slot};
+use kafka::client::record::{PartitionIndex, Record};
 use kafka::client::sink::{Delivery, Sink};
 use kafka::error::{Error, ErrorKind};
 use kafka::fake::{FakeCluster, FakeSink};
@@ -16,7 +16,7 @@ pub struct ViewedSink {
     direction: Direction,
     /// Taken on drop.
     inner: Option<FakeSink>,
-    open: BTreeMap<Slot, TopicPartition>,
+    open: BTreeMap<PartitionIndex, TopicPartition>,
     /// All partitions for which it was opened.
     written: Vec<TopicPartition>,
 }
@@ -57,7 +57,7 @@ impl ViewedSink {
 }
 
 impl Sink for ViewedSink {
-    fn open(&mut self, slot: Slot, target: &TopicPartition) -> Result<(), Error> {
+    fn open(&mut self, slot: PartitionIndex, target: &TopicPartition) -> Result<(), Error> {
         self.open.insert(slot, target.clone());
         if !self.written.contains(target) {
             self.written.push(target.clone());
@@ -65,11 +65,11 @@ impl Sink for ViewedSink {
         self.inner().open(slot, target)
     }
 
-    fn close(&mut self, slot: Slot) {
+    fn close(&mut self, slot: PartitionIndex) {
         self.inner().close(slot);
     }
 
-    fn produce(&mut self, slot: Slot, record: &Record<'_>) -> Result<(), Error> {
+    fn produce(&mut self, slot: PartitionIndex, record: &Record<'_>) -> Result<(), Error> {
         let place = &self.open[&slot];
         self.view.brokers.copies_of(self.direction).produced(&self.view.process, place);
         if self.view.brokers.is_stalled(place) {

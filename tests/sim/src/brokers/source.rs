@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use common::ids::TopicPartition;
 use common::offsets::Position;
-use kafka::client::record::Slot;
+use kafka::client::record::PartitionIndex;
 use kafka::client::source::{Polled, Source};
 use kafka::error::{Error, ErrorKind};
 use kafka::fake::FakeSource;
@@ -26,19 +26,19 @@ impl ViewedSource {
 }
 
 impl Source for ViewedSource {
-    fn assign(&mut self, assignments: &[(Slot, TopicPartition, Position)]) -> Result<(), Error> {
+    fn assign(&mut self, assignments: &[(PartitionIndex, TopicPartition, Position)]) -> Result<(), Error> {
         self.inner.assign(assignments)
     }
 
-    fn unassign(&mut self, slots: &[Slot]) -> Result<(), Error> {
+    fn unassign(&mut self, slots: &[PartitionIndex]) -> Result<(), Error> {
         self.inner.unassign(slots)
     }
 
-    fn pause(&mut self, slot: Slot) -> Result<(), Error> {
+    fn pause(&mut self, slot: PartitionIndex) -> Result<(), Error> {
         self.inner.pause(slot)
     }
 
-    fn resume(&mut self, slot: Slot) -> Result<(), Error> {
+    fn resume(&mut self, slot: PartitionIndex) -> Result<(), Error> {
         self.inner.resume(slot)
     }
 

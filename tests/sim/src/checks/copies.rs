@@ -10,7 +10,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use common::identity::{Owner, StoredBy, StoredOffset};
+use common::identity::{CommittedBy, CommittedOffset, Owner};
 use common::ids::{Epoch, Revision, SessionId, TopicPartition};
 use common::offsets::NextOffset;
 use kafka::client::offsets::GroupOffset;
@@ -93,9 +93,9 @@ struct Claim {
 
 /// The rank of the owner that stored an offset, if it was Replisome.
 pub fn rank(offset: &GroupOffset) -> Option<Rank> {
-    match StoredOffset::parse(offset.next_offset, offset.leader_epoch, &offset.metadata).stored_by {
-        StoredBy::Us(identity) => Some((identity.route_incarnation, identity.owner)),
-        StoredBy::OtherTool | StoredBy::Unreadable(_) => None,
+    match CommittedOffset::parse(offset.next_offset, offset.leader_epoch, &offset.metadata).committed_by {
+        CommittedBy::Us(identity) => Some((identity.route_incarnation, identity.owner)),
+        CommittedBy::OtherTool | CommittedBy::Unreadable(_) => None,
     }
 }
 

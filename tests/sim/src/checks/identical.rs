@@ -1,6 +1,6 @@
 //! Checks identical offsets when everything is copied (D7): offsets differ only for a known cause, and the stored offset says so.
 
-use common::identity::StoredOffset;
+use common::identity::CommittedOffset;
 use controller::state::State;
 
 use super::offsets::stored;
@@ -12,8 +12,9 @@ pub fn check(site: &Site, table: &State) {
     for (place, copied) in copies.all() {
         let (topic, partition) = (place.topic.as_str(), place.partition.0);
         let offset = table.slots().keys().find(|id| id.source() == *place).and_then(|id| stored(site, table, id));
-        let trail = offset.and_then(|it| StoredOffset::parse(it.next_offset, it.leader_epoch, &it.metadata).trail);
-        let reported = trail.and_then(|trail| trail.differing);
+        let offset_syncs =
+            offset.and_then(|it| CommittedOffset::parse(it.next_offset, it.leader_epoch, &it.metadata).offset_syncs);
+        let reported = offset_syncs.and_then(|offset_syncs| offset_syncs.diverged);
         let violated = |rule| {
             let found = format!("{place}: {:?} are at other offsets, and {reported:?} is reported", copied.displaced);
             site.world.violated("D7", rule, found);

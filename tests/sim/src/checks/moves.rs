@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use common::ids::{RoutePartition, SessionId};
 use controller::planner::{PlanInput, plan};
-use controller::state::{Life, State};
+use controller::state::{AssignmentState, State};
 
 use crate::site::Site;
 
@@ -22,7 +22,7 @@ impl Moves {
     /// Checks a table.
     pub fn look(&mut self, site: &Site, table: &State) {
         for (id, slot) in table.slots() {
-            let Life::Assigned { session, .. } = slot.life else {
+            let AssignmentState::Assigned { session, .. } = slot.life else {
                 if self.is_frozen {
                     self.moved(site, id, &format!("is {}", slot.life.name()));
                 }

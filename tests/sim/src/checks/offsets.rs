@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use common::ids::{RouteName, RoutePartition, TopicName, TopicPartition};
-use controller::state::{Life, Slot, State};
+use controller::state::{AssignmentState, PartitionRow, State};
 use kafka::client::offsets::GroupOffset;
 
 use crate::brokers::Direction;
@@ -53,8 +53,8 @@ fn is_low(site: &Site, table: &State, id: &RoutePartition) -> bool {
 }
 
 /// Since when the owner of a partition has been able to repair its offset; `None` if there is no such owner.
-fn owner_well_since(site: &Site, id: &RoutePartition, slot: &Slot) -> Option<Duration> {
-    let Life::Assigned { session, epoch } = slot.life else { return None };
+fn owner_well_since(site: &Site, id: &RoutePartition, slot: &PartitionRow) -> Option<Duration> {
+    let AssignmentState::Assigned { session, epoch } = slot.life else { return None };
     let copies = site.brokers.copies_of(Direction::of_route(&id.route));
     let owner = copies.owner(&id.source(), session, epoch)?;
     (site.worker(&owner.host) == Some(owner.clone())).then(|| copies.well_since(&owner.host))
@@ -86,7 +86,7 @@ fn unfinished_in(direction: Direction, site: &Site, table: &State) -> Vec<String
             continue;
         }
         slots.insert(id.source(), id);
-        if !matches!(slot.life, Life::Assigned { .. }) {
+        if !matches!(slot.life, AssignmentState::Assigned { .. }) {
             unfinished.push(format!("{id} is {}", slot.life.name()));
         }
     }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use controller::state::{Life, Vacancy};
+use controller::state::{AssignmentState, UnassignedReason};
 use kafka::error::ErrorKind;
 use kafka::fake::Faults as Roughness;
 use turmoil::Sim;
@@ -293,7 +293,9 @@ fn forget_offsets(site: &Site) -> Option<()> {
     let leading = site.running().into_values().find_map(|it| it.current_leader.leading())?;
     let (state, source) = (leading.handle.state(), &site.brokers.source);
     let mut is_any = false;
-    for (id, slot) in state.slots().iter().filter(|(_, slot)| slot.life == Life::Unassigned(Vacancy::Released)) {
+    for (id, slot) in
+        state.slots().iter().filter(|(_, slot)| slot.life == AssignmentState::Unassigned(UnassignedReason::Released))
+    {
         let (group, topic) = (&state.routes()[&id.route].settings.group, id.topic.as_str());
         let is_stored = |partition| source.group_offset(group, topic, partition).is_some();
         if let Some(noted) = slot.noted_offset.get().filter(|_| (0..id.partition.0).any(is_stored)) {

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use common::assignment::Phase;
 use common::ids::TopicPartition;
-use controller::state::Life;
+use controller::state::AssignmentState;
 
 use crate::brokers::Process;
 use crate::site::Site;
@@ -33,7 +33,7 @@ impl Outage {
         let copies = lock(&site.brokers.copies);
         let state = leading.handle.state();
         let copied = state.slots().iter().filter_map(|(id, slot)| {
-            let Life::Assigned { session, epoch } = slot.life else { return None };
+            let AssignmentState::Assigned { session, epoch } = slot.life else { return None };
             let (phase, _) = leading.handle.reported((session, epoch), id);
             let place = id.source();
             let process = copies.owner(&place, session, epoch)?;

@@ -39,11 +39,11 @@ impl Asker {
     }
 
     /// Asks controllers until one answers or the timeout expires.
-    pub async fn ask<T, Asked>(&mut self, patience: Duration, call: impl Fn(AdminClient<Channel>) -> Asked) -> Answer<T>
+    pub async fn ask<T, Asked>(&mut self, max_wait: Duration, call: impl Fn(AdminClient<Channel>) -> Asked) -> Answer<T>
     where
         Asked: Future<Output = Result<Response<T>, Status>>,
     {
-        let give_up = Instant::now() + patience;
+        let give_up = Instant::now() + max_wait;
         while Instant::now() < give_up {
             let address = match self.leader.take() {
                 Some(leader) => leader,

@@ -124,9 +124,9 @@ impl Operator {
     }
 
     /// Sends a change under a new request id.
-    async fn change(&mut self, request: Request, patience: Duration) -> Answer<ChangeReply> {
+    async fn change(&mut self, request: Request, timeout: Duration) -> Answer<ChangeReply> {
         let id = ulid::Ulid::generate().to_string();
-        let answer = self.ask(&request, &id, patience).await;
+        let answer = self.ask(&request, &id, timeout).await;
         let world = &self.site.world;
         match &answer {
             // A rebalance without moves is not a change, so each repetition evaluates the current state.
@@ -149,8 +149,8 @@ impl Operator {
     }
 
     /// Sends a change under this request id.
-    async fn ask(&mut self, request: &Request, id: &str, patience: Duration) -> Answer<ChangeReply> {
+    async fn ask(&mut self, request: &Request, id: &str, timeout: Duration) -> Answer<ChangeReply> {
         let context = RequestContext { request_id: id.to_owned(), actor: NAME.to_owned() };
-        self.asker.ask(patience, |admin| request.clone().ask(admin, context.clone())).await
+        self.asker.ask(timeout, |admin| request.clone().ask(admin, context.clone())).await
     }
 }

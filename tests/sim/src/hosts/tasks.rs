@@ -36,7 +36,7 @@ impl Host for SimHost {
             loop {
                 stops.passed(&host).await;
                 let longest = match work.turn(Duration::ZERO) {
-                    Turn::Next(patience) => patience,
+                    Turn::Next(timeout) => timeout,
                     Turn::Pause(pause) => pause,
                     Turn::End => return,
                 };

@@ -1,8 +1,8 @@
 //! Whole batches, and what a broker's check of sequence numbers does with them.
 
 use common::reason::Side;
-use kafka::batch::{Batch, Number};
-use kafka::client::batches::{Adjustment, BatchClient, Event, FetchPosition, Fetched, RequestId, Written};
+use kafka::batch::{Batch, ProducerSequence};
+use kafka::client::batches::{BatchClient, Event, FetchPosition, Fetched, LogOperation, RequestId, Written};
 use kafka::wire::WireBatchClient;
 use replisome_tests::admin::Admin;
 use replisome_tests::child::Signal;
@@ -40,13 +40,13 @@ impl Line {
             if let Some(event) = self.client.poll(Duration::from_millis(100)) {
                 return event;
             }
-            assert!(started.elapsed() < MINUTE, "no answer: {:?}", self.client.trouble(Side::Target));
+            assert!(started.elapsed() < MINUTE, "no answer: {:?}", self.client.last_error(Side::Target));
         }
     }
 
     fn fetch(&mut self, side: Side, topic: &str, offset: i64) -> Result<Fetched, ErrorKind> {
         self.request_id += 1;
-        let from = FetchPosition { offset, leader_epoch: None, or_end: true };
+        let from = FetchPosition { offset, leader_epoch: None, returns_at_end: true };
         self.client.fetch(RequestId(self.request_id), side, &place(topic, 0), from);
         match self.answer() {
             Event::Fetched { request_id, outcome } if request_id == RequestId(self.request_id) => {
@@ -62,18 +62,18 @@ impl Line {
     }
 
     fn write(&mut self, topic: &str, batch: &Batch, sequence: u64) -> Result<Written, ErrorKind> {
-        self.write_as(topic, batch, Number { producer: PRODUCER, sequence })
+        self.write_as(topic, batch, ProducerSequence { producer: PRODUCER, sequence })
     }
 
-    fn write_as(&mut self, topic: &str, batch: &Batch, number: Number) -> Result<Written, ErrorKind> {
+    fn write_as(&mut self, topic: &str, batch: &Batch, number: ProducerSequence) -> Result<Written, ErrorKind> {
         self.request_id += 1;
-        self.client.write(RequestId(self.request_id), &place(topic, 0), batch.stamped(number));
+        self.client.write(RequestId(self.request_id), &place(topic, 0), batch.with_sequence(number));
         self.written()
     }
 
-    fn adjust(&mut self, topic: &str, adjustment: Adjustment) -> Result<i64, ErrorKind> {
+    fn send_log_operation(&mut self, topic: &str, operation: LogOperation) -> Result<i64, ErrorKind> {
         self.request_id += 1;
-        self.client.adjust(RequestId(self.request_id), &place(topic, 0), adjustment);
+        self.client.send_log_operation(RequestId(self.request_id), &place(topic, 0), operation);
         self.written().map(|written| written.offset)
     }
 
@@ -121,7 +121,7 @@ fn a_mirror_copies_a_batch_that_the_broker_drops_because_another_writer_used_its
         let mut bytes = line.fetch(Side::Target, topic, 0).expect("the topic is there").batches;
         let producer = Batch::take(&mut bytes).expect("a batch").expect("valid").header.producer;
         let first = line.batches(topic).remove(0);
-        line.write_as(topic, &first, Number { producer, sequence: 20 }).expect("these are the next numbers");
+        line.write_as(topic, &first, ProducerSequence { producer, sequence: 20 }).expect("these are the next numbers");
         copy(2);
         let keys = contents::read(target.bootstrap(), topic).into_iter().map(|record| record.key.expect("a key")[0]);
         assert_eq!(keys.collect::<Vec<_>>(), b"0102".map(|key| [key; 10]).concat(), "{timestamp_type}");
@@ -157,10 +157,14 @@ fn a_read_outside_of_the_partition_returns_where_it_starts_and_ends() {
     let mut line = Line::new(source, target);
     for offset in [5, 21] {
         let found = line.fetch(Side::Source, "client-range", offset).expect("the topic is there");
-        assert_eq!((found.start, found.end, found.batches.len()), (10, 20, 0), "{offset}");
+        assert_eq!((found.log_start_offset, found.last_stable_offset, found.batches.len()), (10, 20, 0), "{offset}");
     }
     let found = line.fetch(Side::Source, "client-range", 20).expect("the topic is there");
-    assert_eq!((found.start, found.end, found.batches.len()), (10, 20, 0), "the end is no error");
+    assert_eq!(
+        (found.log_start_offset, found.last_stable_offset, found.batches.len()),
+        (10, 20, 0),
+        "the end is no error"
+    );
     assert_eq!(line.fetch(Side::Target, "client-missing", 0), Err(ErrorKind::UnknownTopic));
 }
 
@@ -172,7 +176,7 @@ fn the_answer_to_a_cancelled_read_does_not_belong_to_the_next_one() {
     assert_eq!(line.batches("client-cancelled").len(), 8);
     for _ in 0..20 {
         line.request_id += 1;
-        let from = FetchPosition { offset: 70, leader_epoch: None, or_end: true };
+        let from = FetchPosition { offset: 70, leader_epoch: None, returns_at_end: true };
         line.client.fetch(RequestId(line.request_id), Side::Source, &place("client-cancelled", 0), from);
         // A poll without a wait sends the request only if the connections have not just run.
         wait::pass(Duration::from_millis(1));
@@ -189,15 +193,17 @@ fn empty_answers_below_the_end_are_no_result_and_are_explained() {
     fill(source, target, "client-empty", 1);
     let proxy = Proxy::to(source.bootstrap());
     let mut line = Line::between(proxy.bootstrap(), proxy.bootstrap());
-    for (request_id, side, or_end) in [(1, Side::Source, true), (2, Side::Source, false), (3, Side::Target, true)] {
+    for (request_id, side, returns_at_end) in
+        [(1, Side::Source, true), (2, Side::Source, false), (3, Side::Target, true)]
+    {
         proxy.empty_answers(true);
-        let from = FetchPosition { offset: 0, leader_epoch: None, or_end };
+        let from = FetchPosition { offset: 0, leader_epoch: None, returns_at_end };
         line.client.fetch(RequestId(request_id), side, &place("client-empty", 0), from);
         wait::until_true("the read says why it waits", MINUTE, || {
             assert_eq!(line.client.poll(Duration::from_millis(100)), None);
             line.client.delay(RequestId(request_id)).is_some_and(|(_, why)| why.contains("remote.fetch.max.wait.ms"))
         });
-        assert!(line.client.trouble(side).is_some_and(|why| why.contains("client-empty/0 from offset 0")));
+        assert!(line.client.last_error(side).is_some_and(|why| why.contains("client-empty/0 from offset 0")));
         proxy.empty_answers(false);
         assert!(matches!(line.answer(), Event::Fetched { outcome: Ok(found), .. } if !found.batches.is_empty()));
     }
@@ -210,7 +216,7 @@ fn a_record_does_not_wait_for_the_backlog_of_another_partition() {
     let backlog = vec![load::numbered(18, 1_000); 2_000];
     Producer::with(source, &[("linger.ms", "5")]).send_all(topic, backlog.iter().chain([&load::numbered(19, 0)]));
     let mut line = Line::between(source, source);
-    let from = FetchPosition { offset: 0, leader_epoch: None, or_end: false };
+    let from = FetchPosition { offset: 0, leader_epoch: None, returns_at_end: false };
     (0..20).for_each(|number| line.client.fetch(RequestId(number.into()), Side::Source, &place(topic, number), from));
     let mut answers = 0;
     while !matches!(line.answer(), Event::Fetched { request_id: RequestId(19), .. }) {
@@ -239,7 +245,7 @@ fn a_broker_that_leads_a_partition_no_longer_is_not_asked_what_the_partition_con
     second.start_again();
     wait::until_true("the second broker leads again", MINUTE, || admin.leaders(&topic) == [2]);
     second.signal(Signal::Stop);
-    let from = FetchPosition { offset: 0, leader_epoch: None, or_end: true };
+    let from = FetchPosition { offset: 0, leader_epoch: None, returns_at_end: true };
     line.client.fetch(RequestId(0), Side::Target, &place(&topic, 0), from);
     let answer = line.client.poll(Duration::from_secs(1));
     second.signal(Signal::Continue);
@@ -255,7 +261,7 @@ fn a_broker_refuses_markers_with_lower_epochs_and_a_compacted_topic_deletes_noth
     admin.create_topic(topic, 1, &[("cleanup.policy", "compact")]);
     let began = load::millis_ago(Duration::ZERO);
     let mut mark = |producer_epoch, offsets| {
-        line.adjust(topic, Adjustment::Markers { producer: PRODUCER, producer_epoch, offsets }).ok()
+        line.send_log_operation(topic, LogOperation::Markers { producer: PRODUCER, producer_epoch, offsets }).ok()
     };
     assert_eq!(mark(5, 0..10), Some(10));
     assert_eq!([mark(4, 10..11), mark(6, 8..9)], [None, None], "a lower producer epoch, and a lower coordinator epoch");
@@ -266,5 +272,5 @@ fn a_broker_refuses_markers_with_lower_epochs_and_a_compacted_topic_deletes_noth
     let markers = Vec::from_iter(std::iter::from_fn(|| Batch::take(&mut bytes)).flatten());
     assert!(markers.iter().all(|marker| marker.header.max_timestamp >= began));
     assert_eq!(markers.iter().position(|marker| !marker.is_marker_in_place()), Some(10));
-    assert_eq!(line.adjust(topic, Adjustment::Delete { before: 0 }), Err(ErrorKind::InvalidRecord));
+    assert_eq!(line.send_log_operation(topic, LogOperation::Delete { before: 0 }), Err(ErrorKind::InvalidRecord));
 }

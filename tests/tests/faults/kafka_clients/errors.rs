@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use kafka::client::record::Slot;
+use kafka::client::record::PartitionIndex;
 use kafka::client::sink::{Sink, SinkBounds};
 use kafka::client::source::Source;
 use kafka::error::ErrorKind;
@@ -59,11 +59,11 @@ fn missing_permissions_are_reported_for_a_partition_and_a_wrong_password_for_the
     poll_until(&mut reader, "the second denial", is_denied);
 
     let mut writer = sink_with(cluster.sasl_bootstrap(), &login("secret"), BOUNDS);
-    writer.open(Slot(0), &place("clients-open", 0)).unwrap();
-    writer.open(Slot(1), &place("clients-denied", 0)).unwrap();
-    writer.produce(Slot(0), &plain(0, b"v")).unwrap();
-    assert!(matches!(drain(&mut writer)[..], [Delivery { slot: Slot(0), offset: 0, outcome: Ok(()), .. }]));
-    let denied = match writer.produce(Slot(1), &plain(5, b"v")) {
+    writer.open(PartitionIndex(0), &place("clients-open", 0)).unwrap();
+    writer.open(PartitionIndex(1), &place("clients-denied", 0)).unwrap();
+    writer.produce(PartitionIndex(0), &plain(0, b"v")).unwrap();
+    assert!(matches!(drain(&mut writer)[..], [Delivery { slot: PartitionIndex(0), offset: 0, outcome: Ok(()), .. }]));
+    let denied = match writer.produce(PartitionIndex(1), &plain(5, b"v")) {
         Ok(()) => drain(&mut writer)[0].outcome.unwrap_err(),
         Err(error) => error.kind,
     };
@@ -84,10 +84,10 @@ fn a_broker_restart_loses_nothing_and_a_stalled_broker_blocks_no_caller_timed() 
     let mut writer = sink_with(cluster.bootstrap(), &[], BOUNDS);
     let mut store = offsets(cluster.bootstrap(), "clients-restarted");
     reader.assign(&[at(0, "clients-restarted", 0, 0)]).unwrap();
-    writer.open(Slot(0), &place("clients-restarted", 0)).unwrap();
+    writer.open(PartitionIndex(0), &place("clients-restarted", 0)).unwrap();
     let write = |writer: &mut LibrdkafkaSink, numbers: std::ops::Range<i64>| {
         for number in numbers {
-            writer.produce(Slot(0), &plain(number, b"v")).unwrap();
+            writer.produce(PartitionIndex(0), &plain(number, b"v")).unwrap();
         }
     };
     write(&mut writer, 0..100);
@@ -115,11 +115,11 @@ fn a_broker_restart_loses_nothing_and_a_stalled_broker_blocks_no_caller_timed() 
     // Repeat this while the partition is being read from a valid position: the client must stop that reader first.
     for _ in 0..40 {
         reader.assign(&[at(0, "clients-restarted", 0, 100)]).unwrap();
-        reader.assign(&[(Slot(0), place("clients-restarted", 0), after(250))]).unwrap();
+        reader.assign(&[(PartitionIndex(0), place("clients-restarted", 0), after(250))]).unwrap();
         let seen = poll_until(&mut reader, "the truncation", truncated);
         assert_eq!(seen_offsets(&seen, 0), [0; 0]);
     }
-    reader.assign(&[(Slot(0), place("clients-restarted", 0), after(100))]).unwrap();
+    reader.assign(&[(PartitionIndex(0), place("clients-restarted", 0), after(100))]).unwrap();
     assert_eq!(seen_offsets(&until_end(&mut reader, 0), 0), (100..300).collect::<Vec<_>>());
 
     // The offset before the position may be a transaction marker with a later epoch than the last record. This is not a
@@ -138,7 +138,11 @@ fn a_broker_restart_loses_nothing_and_a_stalled_broker_blocks_no_caller_timed() 
     // 300 record, 301 marker after the restart, 302 record, 303 marker, 304 aborted record, 305 marker
     for (next_offset, expected) in [(302, vec![302]), (301, vec![302]), (304, vec![]), (306, vec![])] {
         reader
-            .assign(&[(Slot(0), place("clients-restarted", 0), Position { leader_epoch: epoch, ..after(next_offset) })])
+            .assign(&[(
+                PartitionIndex(0),
+                place("clients-restarted", 0),
+                Position { leader_epoch: epoch, ..after(next_offset) },
+            )])
             .unwrap();
         let seen =
             poll_until(&mut reader, "an answer", |seen| matches!(seen, Seen::End(0, 306) | Seen::Failed(Some(0), ..)));

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
 
-use kafka::client::record::{Header, Record, Slot};
+use kafka::client::record::{Header, PartitionIndex, Record};
 use kafka::client::sink::{Sink, SinkBounds};
 use kafka::error::ErrorKind;
 use replisome_tests::admin::Admin;
@@ -55,18 +55,22 @@ fn a_record_arrives_unchanged() {
     // First send the records one by one, then all in one batch, because a batch stores timestamps as differences.
     let mut sink =
         sink_with(cluster.bootstrap(), &[("linger.ms", "50")], SinkBounds { queued_bytes: 32 * MIB, batch_bytes: MIB });
-    sink.open(Slot(65_535), &place("clients-fields", 0)).unwrap();
+    sink.open(PartitionIndex(65_535), &place("clients-fields", 0)).unwrap();
     for record in &records {
-        sink.produce(Slot(65_535), record).unwrap();
+        sink.produce(PartitionIndex(65_535), record).unwrap();
         let deliveries = drain(&mut sink);
         let offset = record.offset;
-        assert_eq!(deliveries, [Delivery { slot: Slot(65_535), offset, target_offset: Some(offset), outcome: Ok(()) }]);
+        assert_eq!(
+            deliveries,
+            [Delivery { slot: PartitionIndex(65_535), offset, target_offset: Some(offset), outcome: Ok(()) }]
+        );
     }
     for record in &records {
-        sink.produce(Slot(65_535), record).unwrap();
+        sink.produce(PartitionIndex(65_535), record).unwrap();
     }
     let deliveries = drain(&mut sink);
-    let delivered = |offset| Delivery { slot: Slot(65_535), offset, target_offset: Some(12 + offset), outcome: Ok(()) };
+    let delivered =
+        |offset| Delivery { slot: PartitionIndex(65_535), offset, target_offset: Some(12 + offset), outcome: Ok(()) };
     assert_eq!(deliveries, (0..12).map(delivered).collect::<Vec<_>>());
 
     let mut source = source(cluster.bootstrap());
@@ -101,9 +105,9 @@ fn a_record_that_is_too_large_is_reported_for_its_partition_and_no_other_overtak
     admin.create_topic("clients-innocent", 2, &[]);
     let bounds = SinkBounds { queued_bytes: 16 * MIB, batch_bytes: 19_000 };
     let mut sink = sink_with(cluster.bootstrap(), &[("linger.ms", "0")], bounds);
-    sink.open(Slot(0), &place("clients-guilty", 0)).unwrap();
-    sink.open(Slot(1), &place("clients-innocent", 0)).unwrap();
-    sink.open(Slot(2), &place("clients-innocent", 1)).unwrap();
+    sink.open(PartitionIndex(0), &place("clients-guilty", 0)).unwrap();
+    sink.open(PartitionIndex(1), &place("clients-innocent", 0)).unwrap();
+    sink.open(PartitionIndex(2), &place("clients-innocent", 1)).unwrap();
     let value = vec![b'x'; 30_000];
     let (mut deliveries, mut next) = (Vec::new(), [0; 3]);
     let started = Instant::now();
@@ -111,7 +115,7 @@ fn a_record_that_is_too_large_is_reported_for_its_partition_and_no_other_overtak
         assert!(started.elapsed() < MINUTE, "the sink must fail");
         for (slot, next) in next.iter_mut().enumerate() {
             let bytes = if slot == 0 && *next == 500 { value.len() } else { 100 };
-            match sink.produce(Slot(slot as u16), &plain(*next, &value[..bytes])) {
+            match sink.produce(PartitionIndex(slot as u16), &plain(*next, &value[..bytes])) {
                 Ok(()) => *next += 1,
                 Err(error) if error.kind == ErrorKind::QueueFull => std::thread::sleep(Duration::from_millis(1)),
                 Err(error) => break 'produce error,
@@ -121,7 +125,7 @@ fn a_record_that_is_too_large_is_reported_for_its_partition_and_no_other_overtak
     };
     assert_eq!(end.kind, ErrorKind::ProducerFatal, "{end}");
     deliveries.extend(drain(&mut sink));
-    let mut kinds: BTreeMap<(Slot, String), usize> = BTreeMap::new();
+    let mut kinds: BTreeMap<(PartitionIndex, String), usize> = BTreeMap::new();
     let mut acknowledged = BTreeMap::new();
     for delivery in &deliveries {
         *kinds.entry((delivery.slot, format!("{:?}", delivery.outcome))).or_default() += 1;
@@ -134,15 +138,15 @@ fn a_record_that_is_too_large_is_reported_for_its_partition_and_no_other_overtak
     println!("deliveries by slot and outcome: {kinds:?}");
     let guilty: Vec<_> = kinds.keys().filter(|(_, outcome)| outcome.contains("RecordTooLarge")).collect();
     assert_eq!(guilty.len(), 1, "{kinds:?}");
-    assert_eq!(guilty[0].0, Slot(0), "{kinds:?}");
-    for (slot, outcome) in kinds.keys().filter(|(slot, _)| *slot != Slot(0)) {
+    assert_eq!(guilty[0].0, PartitionIndex(0), "{kinds:?}");
+    for (slot, outcome) in kinds.keys().filter(|(slot, _)| *slot != PartitionIndex(0)) {
         assert!(["Ok(())", "Err(Purged)", "Err(ProducerFatal)"].contains(&&**outcome), "{slot:?} {outcome}");
     }
     // The target holds a prefix of the records, including all acknowledged ones.
-    let acknowledged = acknowledged.get(&Slot(0)).copied().unwrap_or(0);
+    let acknowledged = acknowledged.get(&PartitionIndex(0)).copied().unwrap_or(0);
     let lies = contents::read(cluster.bootstrap(), "clients-guilty").len() as i64;
     assert!((acknowledged..=500).contains(&lies), "{lies} records, {acknowledged} acknowledged");
-    assert_eq!(sink.produce(Slot(1), &plain(next[1], b"x")).unwrap_err().kind, ErrorKind::ProducerFatal);
+    assert_eq!(sink.produce(PartitionIndex(1), &plain(next[1], b"x")).unwrap_err().kind, ErrorKind::ProducerFatal);
 }
 
 #[test]
@@ -152,10 +156,10 @@ fn a_batch_is_refused_as_a_whole_and_two_bad_records_are_identified() {
     let refused = |bad: &[i64]| {
         let bounds = SinkBounds { queued_bytes: MIB, batch_bytes: MIB };
         let mut sink = sink_with(cluster.bootstrap(), &[("linger.ms", "200")], bounds);
-        sink.open(Slot(0), &place("clients-compacted", 0)).unwrap();
+        sink.open(PartitionIndex(0), &place("clients-compacted", 0)).unwrap();
         for offset in 0..10 {
             let key = if bad.contains(&offset) { None } else { Some(&b"k"[..]) };
-            sink.produce(Slot(0), &Record { key, ..plain(offset, b"v") }).unwrap();
+            sink.produce(PartitionIndex(0), &Record { key, ..plain(offset, b"v") }).unwrap();
         }
         drain(&mut sink).iter().map(|delivery| (delivery.offset, delivery.outcome)).collect::<Vec<_>>()
     };
@@ -171,14 +175,14 @@ fn a_missing_topic_fails_its_records_and_ends_the_sink() {
     let (_, cluster) = shared();
     Admin::new(cluster.bootstrap()).create_topic("clients-one-partition", 1, &[]);
     let mut sink = sink(cluster.bootstrap());
-    sink.open(Slot(0), &place("clients-missing", 0)).unwrap();
-    sink.produce(Slot(0), &plain(7, b"v")).unwrap();
+    sink.open(PartitionIndex(0), &place("clients-missing", 0)).unwrap();
+    sink.produce(PartitionIndex(0), &plain(7, b"v")).unwrap();
     let deliveries = drain(&mut sink);
     assert_eq!(
         deliveries,
-        [Delivery { slot: Slot(0), offset: 7, target_offset: None, outcome: Err(ErrorKind::UnknownTopic) }]
+        [Delivery { slot: PartitionIndex(0), offset: 7, target_offset: None, outcome: Err(ErrorKind::UnknownTopic) }]
     );
-    assert_eq!(sink.produce(Slot(0), &plain(8, b"v")).unwrap_err().kind, ErrorKind::ProducerFatal);
+    assert_eq!(sink.produce(PartitionIndex(0), &plain(8, b"v")).unwrap_err().kind, ErrorKind::ProducerFatal);
 }
 
 #[test]
@@ -187,12 +191,14 @@ fn a_full_queue_is_reported_and_a_record_larger_than_the_queue_is_sent_alone() {
     Admin::new(cluster.bootstrap()).create_topic("clients-full", 1, &[]);
     let bounds = SinkBounds { queued_bytes: 10_000, batch_bytes: MIB };
     let mut sink = sink_with(cluster.bootstrap(), &[("linger.ms", "100")], bounds);
-    sink.open(Slot(0), &place("clients-full", 0)).unwrap();
+    sink.open(PartitionIndex(0), &place("clients-full", 0)).unwrap();
     let value = vec![b'x'; 100_000];
-    sink.produce(Slot(0), &plain(0, &value)).unwrap();
-    assert_eq!(sink.produce(Slot(0), &plain(1, b"")).unwrap_err().kind, ErrorKind::QueueFull);
+    sink.produce(PartitionIndex(0), &plain(0, &value)).unwrap();
+    assert_eq!(sink.produce(PartitionIndex(0), &plain(1, b"")).unwrap_err().kind, ErrorKind::QueueFull);
     assert_eq!(drain(&mut sink).len(), 1);
-    let fits = (0..1_000).take_while(|offset| sink.produce(Slot(0), &plain(*offset, &value[..1_000])).is_ok()).count();
+    let fits = (0..1_000)
+        .take_while(|offset| sink.produce(PartitionIndex(0), &plain(*offset, &value[..1_000])).is_ok())
+        .count();
     assert!((5..10).contains(&fits), "{fits} records of 1,000 bytes");
     assert_eq!(drain(&mut sink).len(), fits);
 }
@@ -200,9 +206,9 @@ fn a_full_queue_is_reported_and_a_record_larger_than_the_queue_is_sent_alone() {
 #[test]
 fn a_purge_returns_every_record_and_dropping_does_not_block_timed() {
     let mut sink = sink("127.0.0.1:1");
-    sink.open(Slot(0), &place("clients-nowhere", 0)).unwrap();
+    sink.open(PartitionIndex(0), &place("clients-nowhere", 0)).unwrap();
     for offset in 0..100 {
-        sink.produce(Slot(0), &plain(offset, b"v")).unwrap();
+        sink.produce(PartitionIndex(0), &plain(offset, b"v")).unwrap();
     }
     let mut deliveries = Vec::new();
     sink.serve(&mut deliveries);
@@ -213,8 +219,8 @@ fn a_purge_returns_every_record_and_dropping_does_not_block_timed() {
     assert_eq!(deliveries.len(), 100);
 
     let mut sink = super::sink("127.0.0.1:1");
-    sink.open(Slot(0), &place("clients-nowhere", 0)).unwrap();
-    sink.produce(Slot(0), &plain(0, b"v")).unwrap();
+    sink.open(PartitionIndex(0), &place("clients-nowhere", 0)).unwrap();
+    sink.produce(PartitionIndex(0), &plain(0, b"v")).unwrap();
     let started = Instant::now();
     drop(sink);
     time_limit::check("dropping a sink without a cluster", started.elapsed(), Duration::from_secs(1));

@@ -2,7 +2,7 @@
 
 use std::time::{Duration, Instant};
 
-use kafka::client::record::Slot;
+use kafka::client::record::PartitionIndex;
 use kafka::client::source::Source;
 use kafka::error::ErrorKind;
 use replisome_tests::admin::Admin;
@@ -58,7 +58,7 @@ fn an_assignment_at_another_offset_discards_prefetched_records() {
         source.assign(&[at(0, "clients-rewind", 0, start)]).unwrap();
         expected[0] = start;
     }
-    source.unassign(&[Slot(1), Slot(9)]).unwrap();
+    source.unassign(&[PartitionIndex(1), PartitionIndex(9)]).unwrap();
     let seen = until_end(&mut source, 0);
     assert_eq!(seen_offsets(&seen, 0), (7..20_000).collect::<Vec<_>>());
     assert_eq!(seen_offsets(&seen, 1), [0; 0], "an unassigned partition is silent");
@@ -161,17 +161,17 @@ fn a_paused_partition_returns_nothing_and_resumes_at_its_position() {
     source.assign(&[at(0, "clients-paused", 0, 0)]).unwrap();
     let first = poll_until(&mut source, "a record", |seen| matches!(seen, Seen::Record(..)));
     assert_eq!(seen_offsets(&first, 0), [0]);
-    source.pause(Slot(0)).unwrap();
+    source.pause(PartitionIndex(0)).unwrap();
     assert_eq!(poll(&mut source, Duration::from_millis(300)), None);
-    source.resume(Slot(0)).unwrap();
+    source.resume(PartitionIndex(0)).unwrap();
     let rest = until_end(&mut source, 0);
     assert_eq!(seen_offsets(&rest, 0), (1..1_000).collect::<Vec<_>>());
     // A new assignment is never paused, even if the previous one was.
-    source.pause(Slot(0)).unwrap();
+    source.pause(PartitionIndex(0)).unwrap();
     source.assign(&[at(0, "clients-paused", 0, 990)]).unwrap();
     assert_eq!(seen_offsets(&until_end(&mut source, 0), 0), (990..1_000).collect::<Vec<_>>());
-    source.pause(Slot(0)).unwrap();
-    source.unassign(&[Slot(0)]).unwrap();
+    source.pause(PartitionIndex(0)).unwrap();
+    source.unassign(&[PartitionIndex(0)]).unwrap();
     source.assign(&[at(4, "clients-paused", 0, 995)]).unwrap();
     assert_eq!(seen_offsets(&until_end(&mut source, 4), 4), (995..1_000).collect::<Vec<_>>());
 }

@@ -20,9 +20,9 @@ const SOURCE_PAUSE: Duration = Duration::from_millis(250);
 impl Partition {
     /// Prepares the comparison that the trail asks for. `is_copy` tells that this route has written the records.
     pub(super) fn begin_comparison(&mut self, is_copy: bool) {
-        let trail = self.recovery.trail();
-        let is_copy = is_copy || trail.newest().source > trail.first().source;
-        let offsets = trail.uncompared().filter(|_| self.gaps.is_some());
+        let offset_syncs = self.recovery.offset_syncs();
+        let is_copy = is_copy || offset_syncs.newest().source > offset_syncs.first().source;
+        let offsets = offset_syncs.uncompared().filter(|_| self.gaps.is_some());
         self.prefix = offsets.map(|offsets| Box::new(Prefix::new(offsets, self.claim.limits().compacted, is_copy)));
     }
 
@@ -104,7 +104,7 @@ impl Partition {
     /// Handles a response of the source before the first copy. Returns whether its batches are to be copied.
     pub(super) fn follow_source_start(&mut self, next: i64, fetched: &Fetched, cx: &mut Context<'_>) -> bool {
         let verdict = self.source_start.on_fetched(next, fetched, cx.now);
-        let first = self.recovery.trail().first();
+        let first = self.recovery.offset_syncs().first();
         let grant = &self.claim.assignment.grant;
         let may_follow = grant.start == StartPosition::Earliest
             && self.gaps.as_ref().is_some_and(|gaps| gaps.has_prepared || verdict == Verdict::Empty && next == 0);
@@ -123,7 +123,7 @@ impl Partition {
             Verdict::FillersUntil(start) => {
                 let text = format!("another route has filled the source up to offset {start}; starting there");
                 // In the middle of a log, sequence 0 can also be that of a successor, behind deleted records.
-                if (1..fetched.start).contains(&next) {
+                if (1..fetched.log_start_offset).contains(&next) {
                     self.claim
                         .report
                         .tell_of_offsets(format!("the source has deleted offsets from {next} on; {text}"), cx.now);
@@ -133,10 +133,10 @@ impl Partition {
                 start
             }
             Verdict::Deleted | Verdict::Empty if may_follow => {
-                let last = fetched.start - 1;
+                let last = fetched.log_start_offset - 1;
                 let text = format!("the source has deleted offsets {next} to {last} while the target was prepared");
                 self.claim.report.tell_of_offsets(text, cx.now);
-                fetched.start
+                fetched.log_start_offset
             }
             Verdict::Deleted | Verdict::Empty => {
                 self.source_lacks(next, fetched);

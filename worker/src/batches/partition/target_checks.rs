@@ -1,7 +1,7 @@
 //! Sends the requests of `ForeignMarkers` and `ReturnedFillers` while a partition is copied.
 
 use common::reason::Side;
-use kafka::client::batches::{Adjustment, Event, RequestId};
+use kafka::client::batches::{Event, LogOperation, RequestId};
 
 use super::{Context, Partition, Request, Stage, at_target};
 use crate::batches::foreign_markers::ForeignMarkers;
@@ -21,9 +21,9 @@ impl Partition {
         }
         let Some(gaps) = self.gaps.as_mut().filter(|gaps| !gaps.is_preparing()) else { return };
         let id = cx.next_id();
-        match gaps.returned_fillers.next(id, self.recovery.trail().newest().target, cx.now) {
+        match gaps.returned_fillers.next(id, self.recovery.offset_syncs().newest().target, cx.now) {
             Some(Check::Fetch { offset }) => cx.send(Request::Fetch(id, Side::Target, at_target(offset))),
-            Some(Check::Delete { before }) => cx.send(Request::Adjust(id, Adjustment::Delete { before })),
+            Some(Check::Delete { before }) => cx.send(Request::Adjust(id, LogOperation::Delete { before })),
             None => {}
         }
     }

@@ -22,7 +22,7 @@ use super::handover::Handover;
 use crate::api::admin::{clusters, route_start, routes};
 use crate::api::base::Api;
 use crate::api::base::errors::ApiError;
-use crate::api::base::probes::PATIENCE;
+use crate::api::base::probes::TIMEOUT;
 use crate::leader::clusters::ClusterAccess;
 use crate::leader::last_copy::{self, Search, Searches};
 use crate::leader::topics::selection::describe;
@@ -56,7 +56,7 @@ pub async fn find(
     let mut open = std::mem::take(searches);
     let request = move |admin: &dyn ClusterAdmin| Ok((query.run(&*access, admin, &mut open)?, open));
     let failed = |error: &Error| format!("reading the last copies from cluster {}: {error}", target.name);
-    match api.probes.ask(target.clone(), PATIENCE + SEARCH_TIMEOUT, request).await {
+    match api.probes.ask(target.clone(), TIMEOUT + SEARCH_TIMEOUT, request).await {
         Ok((found, open)) => {
             *searches = open;
             Ok(found)
@@ -82,7 +82,7 @@ pub async fn commit(api: &Api, switch: &Switch, handover: &Handover) -> Result<O
     }
     let group = handover.settings.group.clone();
     let response =
-        api.probes.ask(handover.source.clone(), PATIENCE, move |admin| admin.set_group_offsets(&group, &offsets));
+        api.probes.ask(handover.source.clone(), TIMEOUT, move |admin| admin.set_group_offsets(&group, &offsets));
     let Err(error) = response.await else { return Ok(None) };
     let text = format!("committing the start offsets on cluster {}: {error}", handover.source.name);
     if error.is_retryable() { Ok(Some(text)) } else { Err(ApiError::Conflict(text)) }
@@ -90,9 +90,9 @@ pub async fn commit(api: &Api, switch: &Switch, handover: &Handover) -> Result<O
 
 /// Names the topics in which the reverse route starts at the end, because copies cannot be recognised there.
 pub fn note_on_ends(state: &State, switch: &Switch) -> Option<String> {
-    let has_trail = |id| state.slots().get(id).and_then(|slot| slot.checkpoint.as_ref()?.trail).is_some();
+    let has_offset_syncs = |id| state.slots().get(id).and_then(|slot| slot.checkpoint.as_ref()?.offset_syncs).is_some();
     let start_offsets = switch.pause.as_ref()?.start_offsets.iter();
-    let at_ends = start_offsets.filter(|&(id, offset)| *offset > NextOffset::ZERO && !has_trail(id));
+    let at_ends = start_offsets.filter(|&(id, offset)| *offset > NextOffset::ZERO && !has_offset_syncs(id));
     let topics: BTreeSet<&TopicName> = at_ends.map(|(id, _)| &id.topic).collect();
     (!topics.is_empty()).then(|| {
         format!(
@@ -131,7 +131,7 @@ impl Query {
             for (id, slot) in state.slots_of(route, name) {
                 let Some(mut reached) = handle.reached(id, slot) else { continue };
                 // A trail from before a change of the engine does not know the later copies.
-                reached.trail = reached.trail.filter(|_| row.settings.engine == Engine::Batches);
+                reached.offset_syncs = reached.offset_syncs.filter(|_| row.settings.engine == Engine::Batches);
                 checkpoints.insert(id.partition, state.storable(reached.checkpoint()));
             }
             let stranded = state.routes().get(&switch.plan.back).and_then(|back| back.handed_over(&topic.target));
@@ -226,9 +226,9 @@ impl Query {
         for ((partition, cutover), (start, end)) in cutovers.iter_mut().zip(logs) {
             let log = start?.0..end?.0;
             cutover.start_offset = NextOffset(log.end);
-            let unexplained = cutover
-                .checkpoint
-                .filter(|checkpoint| checkpoint.trail.is_some_and(|trail| trail.newest.target != log.end));
+            let unexplained = cutover.checkpoint.filter(|checkpoint| {
+                checkpoint.offset_syncs.is_some_and(|offset_syncs| offset_syncs.newest.target != log.end)
+            });
             if let Some(search) = unexplained.and_then(|checkpoint| Search::new(checkpoint, log)) {
                 searches.entry(partition.clone()).or_insert(search);
             }

@@ -17,7 +17,7 @@ messages! {
         unconfirmed, from, until, scanned, end, records, is_upper_bound, oldest_ms, reverse_producers, reverse_sequence,
         late_copies,
     };
-    LastKnown as LastKnown { acked_offset, source_end, trail, sequence, is_clean };
+    LastKnown as LastKnown { acked_offset, source_end, offset_syncs as trail, sequence, is_clean };
     BatchFilter as BatchFilter { producers, from_offset, end_offset };
     Recovers as Recovers { route, handover };
 }

@@ -274,9 +274,10 @@ impl Stored<Vec<m::Property>> for ClientProperties {
     }
 }
 
-/// Types whose fields have the same names as those of their message. `later` is a field of the type alone.
+/// Types with the same fields as their message. `a as b` maps a field that has another name in the message.
+/// `later` is a field of the type alone.
 macro_rules! messages {
-    ($($live:path as $message:ident { $($field:ident),+ $(,)? } $(+ $later:ident)?;)+) => {$(
+    ($($live:path as $message:ident { $($field:ident $(as $stored:ident)?),+ $(,)? } $(+ $later:ident)?;)+) => {$(
         const _: () = {
             use $live as Live;
 
@@ -284,11 +285,12 @@ macro_rules! messages {
                 #[allow(clippy::needless_update, reason = "some messages also contain the key of their row")]
                 fn store(&self) -> m::$message {
                     let Live { $($field,)+ $($later: _)? } = self;
-                    m::$message { $($field: Stored::store($field),)+ ..Default::default() }
+                    $(let $field = Stored::store($field);)+
+                    m::$message { $($($stored:)? $field,)+ ..Default::default() }
                 }
 
                 fn load(message: m::$message) -> Result<Self, Unreadable> {
-                    let m::$message { $($field,)+ .. } = message;
+                    let m::$message { $($($stored:)? $field,)+ .. } = message;
                     Ok(Live { $($field: Stored::load($field)?,)+ $($later: Default::default())? })
                 }
             }
@@ -306,17 +308,20 @@ macro_rules! messages {
     )+};
 }
 
-/// Enumerations with the same names as in the messages.
+/// Enumerations whose variants have the same names as in the messages.
 macro_rules! enumerations {
-    ($($live:ident { $($variant:ident),+ $(,)? })+) => {$(
+    ($($live:ident { $($variant:ident),+ $(,)? })+) => {
+        enumerations! { $($live as $live { $($variant),+ })+ }
+    };
+    ($($live:ident as $message:ident { $($variant:ident),+ $(,)? })+) => {$(
         impl Stored<i32> for $live {
             fn store(&self) -> i32 {
-                match self { $(Self::$variant => m::$live::$variant.into()),+ }
+                match self { $(Self::$variant => m::$message::$variant.into()),+ }
             }
 
             fn load(number: i32) -> Result<Self, Unreadable> {
-                match m::$live::try_from(number) {
-                    $(Ok(m::$live::$variant) => Ok(Self::$variant),)+
+                match m::$message::try_from(number) {
+                    $(Ok(m::$message::$variant) => Ok(Self::$variant),)+
                     _ => Err(Unreadable::Later(concat!("a value of ", stringify!($live)))),
                 }
             }

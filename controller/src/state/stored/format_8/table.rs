@@ -13,8 +13,9 @@ use super::message::{Stored, choices, damaged, enumerations, messages, required}
 use super::{read, read_known};
 use crate::state::rows::requests::Answer;
 use crate::state::rows::{
-    Accept, Accepting, Balance, Destination, Hold, Later, LeaderClaim, Life, Presence, Retired, Route, Run, Session,
-    Slot, State, Switch, SwitchPause, Token, Topic, UnknownRows, Vacancy, Worker,
+    Accept, Accepting, AssignmentState, Balance, Destination, Later, LeaderClaim, PartitionRow, Presence,
+    ReassignmentDelay, Retired, Route, Run, Session, State, Switch, SwitchPause, Token, Topic, UnassignedReason,
+    UnknownRows, Worker,
 };
 use crate::state::types::event::Event;
 use crate::state::types::format::Unreadable;
@@ -31,14 +32,14 @@ messages! {
         tombstones, former_writers,
     } + later;
     Accepting as Accepting { asked, partitions };
-    Slot as Slot {
+    PartitionRow as Slot {
         epoch, life, start, noted_offset, destination, pin, accept, leader_claim, checkpoint, checkpoint_epoch_min,
     } + later;
     Destination as Destination { session, cause, why };
     Retired as RetiredRoute { incarnation, source, group };
     Session as Session { worker, address, software, weight, pool, draining, registered, owed } + later;
     Worker as Worker { session, presence, drained, pool, address, software, since } + later;
-    Hold as Hold { since, lost, registered, lasts };
+    ReassignmentDelay as Hold { since, lost, registered, lasts };
     Run as Rebalance { since, moves_max, moves };
     Answer as Answer { fingerprint, revision, existed };
     Event as Event { revision, time_ms, actor, event };
@@ -46,13 +47,16 @@ messages! {
 }
 
 enumerations! {
-    Vacancy { New, Released, Unclean, Lost }
+    UnassignedReason as Vacancy { New, Released, Unclean, Lost }
+}
+
+enumerations! {
     LeaderClaim { Begun, Ended }
     Presence { Registered, Left, Lost }
 }
 
 choices! {
-    Life as Life { life: life::Life }
+    AssignmentState as Life { life: life::Life }
     flags {}
     values { Unassigned }
     fields { Assigned as Assigned { session, epoch }, Releasing as Releasing { session, epoch, since } }
@@ -194,7 +198,7 @@ pub fn decode_table(bytes: &[u8]) -> Result<State, Unreadable> {
             field::SLOT => {
                 let (row, later) = read::<m::Slot>(row)?;
                 let id: RoutePartition = Stored::load(row.id.clone())?;
-                slots.push((id, Slot { later, ..Stored::load(row)? }));
+                slots.push((id, PartitionRow { later, ..Stored::load(row)? }));
             }
             field if field <= field::TOKEN => load_row(&mut state, field, row)?,
             _ => unknown.extend_from_slice(&start[..start.len() - rest.len()]),

@@ -3,13 +3,13 @@
 use common::config::{ClusterConfig, Engine, NameFilter, RouteSettings};
 use common::ids::RoutePartition;
 use common::member::Role;
+use common::offset_syncs::{DivergedRange, OffsetSync};
 use common::offsets::StartPosition;
 use common::route_options::{GivenOptions, Offsets, OnDelete, Provenance, Rate, RouteOptions};
-use common::trail::{Differing, Mark};
 use proto::store as m;
 
 use super::message::{Stored, choices, enumerations, messages, required};
-use crate::state::types::checkpoint::{Checkpoint, ShortTrail, SourceSeen};
+use crate::state::types::checkpoint::{Checkpoint, ShortOffsetSyncs, SourceSeen};
 use crate::state::types::command::{Cause, TopicFacts};
 use crate::state::types::event::{Change, EventKind, NewEvent};
 use crate::state::types::format::Unreadable;
@@ -24,10 +24,10 @@ messages! {
     TopicFacts as TopicFacts { source_topic_id, target_topic_id, partitions };
     NewEvent as NewEvent { kind, route, topic, partition, text, detail, change };
     Change as Change { address, request, old, new };
-    Checkpoint as Checkpoint { next_offset, source_end, trail, records_beyond };
-    ShortTrail as ShortTrail { producer, first, newest, differing, hides_sequences };
-    Mark as Mark { source, sequence, target };
-    Differing as Differing { from, until };
+    Checkpoint as Checkpoint { next_offset, source_end, offset_syncs as trail, records_beyond };
+    ShortOffsetSyncs as ShortTrail { producer, first, newest, diverged as differing, hides_sequences };
+    OffsetSync as Mark { source, sequence, target };
+    DivergedRange as Differing { from, until };
     SourceSeen as SourceSeen { at_ms, lag_time };
     SwitchPlan as SwitchPlan { topics, back, now, accepted, detached };
 }

@@ -14,20 +14,20 @@ use kafka_protocol::messages::{
 
 use super::messages::{REPLICATION, by_topic, place, wire_name};
 use crate::batch::marker_epoch;
-use crate::client::batches::Adjustment;
+use crate::client::batches::LogOperation;
 use crate::code::Code;
 use crate::error::{Error, ErrorKind};
 
 /// One adjustment of each partition.
-pub(super) type Adjustments = BTreeMap<TopicPartition, Adjustment>;
+pub(super) type LogOperations = BTreeMap<TopicPartition, LogOperation>;
 
 /// The offset of each partition in an answer, or the error.
 pub(super) type Results = Vec<(TopicPartition, Result<i64, Code>)>;
 
-pub(super) fn deletions(adjustments: &Adjustments) -> DeleteRecordsRequest {
-    let deletions = adjustments.iter().filter_map(|(partition, adjustment)| match adjustment {
-        Adjustment::Delete { before } => Some((partition, *before)),
-        Adjustment::Markers { .. } => None,
+pub(super) fn deletions(log_operations: &LogOperations) -> DeleteRecordsRequest {
+    let deletions = log_operations.iter().filter_map(|(partition, operation)| match operation {
+        LogOperation::Delete { before } => Some((partition, *before)),
+        LogOperation::Markers { .. } => None,
     });
     let partition = |(index, before)| DeleteRecordsPartition::default().with_partition_index(index).with_offset(before);
     let topics = by_topic(deletions).map(|(topic, partitions)| {
@@ -38,10 +38,10 @@ pub(super) fn deletions(adjustments: &Adjustments) -> DeleteRecordsRequest {
     DeleteRecordsRequest::default().with_topics(topics.collect()).with_timeout_ms(REPLICATION.as_millis() as i32)
 }
 
-pub(super) fn markers(adjustments: &Adjustments) -> WriteTxnMarkersRequest {
+pub(super) fn markers(log_operations: &LogOperations) -> WriteTxnMarkersRequest {
     let mut markers = Vec::new();
-    for (partition, adjustment) in adjustments {
-        let Adjustment::Markers { producer, producer_epoch, offsets } = adjustment else { continue };
+    for (partition, operation) in log_operations {
+        let LogOperation::Markers { producer, producer_epoch, offsets } = operation else { continue };
         let topic = WritableTxnMarkerTopic::default()
             .with_name(wire_name(&partition.topic))
             .with_partition_indexes(vec![partition.partition.0 as i32]);

@@ -29,7 +29,7 @@ const NAMESPACE: Uuid = Uuid::from_u128(0x5f1e_8c0e_9d2b_4c63_8f7a_2b64_0d91_c3a
 
 /// A place in a partition, at both clusters.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
-pub struct Mark {
+pub struct OffsetSync {
     /// The source offset of the next record.
     pub source: i64,
     /// How many records were copied before it, since counting started.
@@ -38,7 +38,7 @@ pub struct Mark {
     pub target: i64,
 }
 
-impl Mark {
+impl OffsetSync {
     /// Whether each offset between this mark and a later one had a record of this partition, on both sides.
     pub fn is_gapless_to(self, later: Self) -> bool {
         let records = later.sequence.cast_signed() - self.sequence.cast_signed();
@@ -50,12 +50,12 @@ impl Mark {
 ///
 /// A reversed range is empty too. It says that the offsets `until..from`, before the first mark, are identical.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Differing {
+pub struct DivergedRange {
     pub from: i64,
     pub until: i64,
 }
 
-impl Differing {
+impl DivergedRange {
     pub fn is_empty(self) -> bool {
         self.from >= self.until
     }
@@ -74,7 +74,7 @@ impl Differing {
     }
 }
 
-impl fmt::Display for Differing {
+impl fmt::Display for DivergedRange {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}-{}", self.from, self.until)
     }
@@ -82,35 +82,35 @@ impl fmt::Display for Differing {
 
 /// The producer id of a partition, and marks on its way.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub struct Trail {
+pub struct OffsetSyncs {
     pub producer: i64,
     /// The newest one first. The last one stays where counting started: if no offsets were left out since, it tells where each
     /// record is.
-    marks: [Mark; MARKS],
+    marks: [OffsetSync; MARKS],
     /// How often the newest mark was kept.
     kept: u32,
     /// Set if offsets are kept identical.
-    pub differing: Option<Differing>,
+    pub diverged: Option<DivergedRange>,
     /// Whether the target returns batches without the producer id or the sequence with which they were written.
     pub hides_sequences: bool,
 }
 
-impl Trail {
+impl OffsetSyncs {
     /// Starts to count. `partition` identifies the source and the target partition.
     pub fn begin(partition: &str, source: i64, target: i64) -> Self {
-        Self::at(computed(&format!("{partition} {source} {target}")), Mark { source, sequence: 0, target })
+        Self::at(computed(&format!("{partition} {source} {target}")), OffsetSync { source, sequence: 0, target })
     }
 
     /// A trail with only this mark.
-    pub fn at(producer: i64, mark: Mark) -> Self {
-        Self { producer, marks: [mark; MARKS], kept: 0, differing: None, hides_sequences: false }
+    pub fn at(producer: i64, mark: OffsetSync) -> Self {
+        Self { producer, marks: [mark; MARKS], kept: 0, diverged: None, hides_sequences: false }
     }
 
     /// A trail without the marks between its first and its newest one.
-    pub fn between(producer: i64, first: Mark, newest: Mark, differing: Option<Differing>) -> Self {
-        let mut trail = Self { differing, ..Self::at(producer, first) };
-        trail.marks[0] = newest;
-        trail
+    pub fn between(producer: i64, first: OffsetSync, newest: OffsetSync, diverged: Option<DivergedRange>) -> Self {
+        let mut offset_syncs = Self { diverged, ..Self::at(producer, first) };
+        offset_syncs.marks[0] = newest;
+        offset_syncs
     }
 
     /// Starts to count anew at another place.
@@ -119,57 +119,58 @@ impl Trail {
     }
 
     /// The marks, the newest one first. The last one is where counting started.
-    pub fn marks(&self) -> &[Mark] {
+    pub fn entries(&self) -> &[OffsetSync] {
         &self.marks
     }
 
     /// The mark at a target offset before the newest one, if no offset was left out since counting started.
-    pub fn mark_at(&self, target: i64) -> Option<Mark> {
+    pub fn at_target_offset(&self, target: i64) -> Option<OffsetSync> {
         let (first, newest) = (self.first(), self.newest());
         let records = u64::try_from(target - first.target).ok()?;
-        let place = Mark { source: first.source + (target - first.target), sequence: first.sequence + records, target };
+        let place =
+            OffsetSync { source: first.source + (target - first.target), sequence: first.sequence + records, target };
         (first.is_gapless_to(newest) && target <= newest.target).then_some(place)
     }
 
     /// Where counting started.
-    pub fn first(&self) -> Mark {
+    pub fn first(&self) -> OffsetSync {
         self.marks[MARKS - 1]
     }
 
-    pub fn newest(&self) -> Mark {
+    pub fn newest(&self) -> OffsetSync {
         self.marks[0]
     }
 
     /// Whether both are equal apart from their older marks.
     pub fn ends_like(&self, other: &Self) -> bool {
-        (self.producer, self.newest(), self.differing) == (other.producer, other.newest(), other.differing)
+        (self.producer, self.newest(), self.diverged) == (other.producer, other.newest(), other.diverged)
             && self.hides_sequences == other.hides_sequences
     }
 
     /// The same trail for an owner that keeps offsets identical, or for one that does not.
     pub fn keeping_offsets(self, keeps: bool) -> Self {
-        let (first, Mark { source, sequence, target }) = (self.first(), self.newest());
+        let (first, OffsetSync { source, sequence, target }) = (self.first(), self.newest());
         let so_far = match sequence {
-            0 if target <= source => Differing::default(),
-            1.. if target == source && first.is_gapless_to(self.newest()) => Differing::default(),
-            _ => Differing { from: 0, until: target.max(source + 1) },
+            0 if target <= source => DivergedRange::default(),
+            1.. if target == source && first.is_gapless_to(self.newest()) => DivergedRange::default(),
+            _ => DivergedRange { from: 0, until: target.max(source + 1) },
         };
-        Self { differing: keeps.then(|| self.differing.unwrap_or(so_far)), ..self }
+        Self { diverged: keeps.then(|| self.diverged.unwrap_or(so_far)), ..self }
     }
 
     /// Whether a consumer continues with the same record at this offset of both clusters. The source is copied up to `next_offset`.
     pub fn is_identical_at(&self, offset: i64, next_offset: i64) -> bool {
-        let Mark { source, target, .. } = self.newest();
+        let OffsetSync { source, target, .. } = self.newest();
         // Offsets without records are passed only when the target has them, too.
         let reached = if source == target { next_offset.max(source) } else { source.min(target) };
         (self.identical_from()..=reached).contains(&offset)
-            && self.differing.is_some_and(|differing| !(differing.from..differing.until).contains(&offset))
+            && self.diverged.is_some_and(|diverged| !(diverged.from..diverged.until).contains(&offset))
     }
 
-    /// The first offset that `differing` speaks for.
+    /// The first offset that `diverged` speaks for.
     pub fn identical_from(&self) -> i64 {
-        match self.differing {
-            Some(Differing { from, until }) if from > until => until,
+        match self.diverged {
+            Some(DivergedRange { from, until }) if from > until => until,
             _ => self.first().source,
         }
     }
@@ -177,21 +178,21 @@ impl Trail {
     /// A trail for a target that may have the records of the source at these offsets. Its first mark is at their
     /// end, and its newest one follows the comparison.
     pub fn comparing(producer: i64, offsets: Range<i64>) -> Self {
-        let newest = Mark { source: offsets.start, sequence: 0, target: offsets.start };
-        Self::between(producer, Mark { target: offsets.end, ..newest }, newest, Some(Differing::default()))
+        let newest = OffsetSync { source: offsets.start, sequence: 0, target: offsets.start };
+        Self::between(producer, OffsetSync { target: offsets.end, ..newest }, newest, Some(DivergedRange::default()))
     }
 
     /// The offsets that such a trail has not compared yet.
     pub fn uncompared(&self) -> Option<Range<i64>> {
-        let Mark { source, sequence, target } = self.newest();
+        let OffsetSync { source, sequence, target } = self.newest();
         let end = self.first().target;
         (sequence == 0 && source == target && target < end).then_some(target..end)
     }
 
     /// Moves the newest mark forward.
-    pub fn reach(&mut self, mark: Mark) {
+    pub fn reach(&mut self, mark: OffsetSync) {
         // With identical offsets, the target was filled before the first record, and no longer has the offsets of older marks.
-        if let Mark { sequence: 0, target, .. } = self.newest()
+        if let OffsetSync { sequence: 0, target, .. } = self.newest()
             && mark.sequence > 0
         {
             self.marks.iter_mut().for_each(|older| older.target = older.target.max(target.min(older.source)));
@@ -213,7 +214,7 @@ impl Trail {
     }
 
     /// Forgets the marks that are newer than this one.
-    pub fn go_back_to(&mut self, mark: Mark) {
+    pub fn go_back_to(&mut self, mark: OffsetSync) {
         for newer in self.marks.iter_mut().take_while(|newer| newer.sequence > mark.sequence) {
             *newer = mark;
         }
@@ -224,19 +225,19 @@ impl Trail {
     pub fn to_text(self) -> String {
         let mut marks = self.marks.to_vec();
         marks.dedup();
-        let mark = |Mark { source, sequence, target }: Mark| format!("{source}:{sequence}:{target}");
-        let differing = self.differing.map(|differing| format!("/{differing}")).unwrap_or_default();
+        let mark = |OffsetSync { source, sequence, target }: OffsetSync| format!("{source}:{sequence}:{target}");
+        let diverged = self.diverged.map(|diverged| format!("/{diverged}")).unwrap_or_default();
         let sign = if self.hides_sequences { "+" } else { "" };
-        format!("{sign}{:x}/{}{differing}", self.producer, marks.into_iter().map(mark).collect::<Vec<_>>().join(","))
+        format!("{sign}{:x}/{}{diverged}", self.producer, marks.into_iter().map(mark).collect::<Vec<_>>().join(","))
     }
 
     pub fn parse(text: &str) -> Option<Self> {
         let number = |text: &str| text.parse::<u64>().ok().filter(|number| number >> 62 == 0);
         let (producer, marks) = text.split_once('/')?;
-        let (marks, differing) = match marks.split_once('/') {
-            Some((marks, differing)) => {
-                let (from, until) = differing.split_once('-')?;
-                (marks, Some(Differing { from: number(from)?.cast_signed(), until: number(until)?.cast_signed() }))
+        let (marks, diverged) = match marks.split_once('/') {
+            Some((marks, diverged)) => {
+                let (from, until) = diverged.split_once('-')?;
+                (marks, Some(DivergedRange { from: number(from)?.cast_signed(), until: number(until)?.cast_signed() }))
             }
             None => (marks, None),
         };
@@ -245,9 +246,9 @@ impl Trail {
             let mut numbers = text.split(':').map(number);
             let mut next = || numbers.next().flatten();
             let (source, sequence, target) = (next()?.cast_signed(), next()?, next()?.cast_signed());
-            numbers.next().is_none().then_some(Mark { source, sequence, target })
+            numbers.next().is_none().then_some(OffsetSync { source, sequence, target })
         };
-        let found = marks.split(',').map(mark).collect::<Option<Vec<Mark>>>()?;
+        let found = marks.split(',').map(mark).collect::<Option<Vec<OffsetSync>>>()?;
         let oldest = *found.last()?;
         let is_ordered = found.is_sorted_by(|newer, older| newer.sequence >= older.sequence);
         if found.len() > MARKS || !is_ordered {
@@ -255,7 +256,7 @@ impl Trail {
         }
         let mut marks = [oldest; MARKS];
         marks[..found.len()].copy_from_slice(&found);
-        Some(Self { producer, marks, kept: 0, differing, hides_sequences: text.starts_with('+') })
+        Some(Self { producer, marks, kept: 0, diverged, hides_sequences: text.starts_with('+') })
     }
 }
 
@@ -287,58 +288,66 @@ pub fn computed(name: &str) -> i64 {
 mod tests {
     use super::*;
 
-    fn mark(second: u64) -> Mark {
-        Mark { source: second as i64 * 10, sequence: second * 10, target: second as i64 * 11 }
+    fn mark(second: u64) -> OffsetSync {
+        OffsetSync { source: second as i64 * 10, sequence: second * 10, target: second as i64 * 11 }
     }
 
     #[test]
     fn marks_reach_back_over_minutes() {
-        let mut trail = Trail::begin("a", 0, 0);
+        let mut offset_syncs = OffsetSyncs::begin("a", 0, 0);
         for second in 1..=1_000 {
-            trail.reach(mark(second));
-            trail.keep();
-            let ages: Vec<u64> = trail.marks().iter().map(|mark| second - mark.sequence / 10).collect();
+            offset_syncs.reach(mark(second));
+            offset_syncs.keep();
+            let ages: Vec<u64> = offset_syncs.entries().iter().map(|mark| second - mark.sequence / 10).collect();
             if second > 400 {
                 let bounds = [(0, 0), (0, 5), (6, 41), (42, 257), (second, second)];
                 assert!(ages.iter().zip(bounds).all(|(age, (least, most))| (least..=most).contains(age)), "{ages:?}");
             }
-            let read = Trail::parse(&trail.to_text()).expect("just written");
-            let distinct = |trail: Trail| trail.marks.into_iter().collect::<std::collections::BTreeSet<_>>();
-            assert_eq!((read.newest(), distinct(read)), (trail.newest(), distinct(trail)));
+            let read = OffsetSyncs::parse(&offset_syncs.to_text()).expect("just written");
+            let distinct =
+                |offset_syncs: OffsetSyncs| offset_syncs.marks.into_iter().collect::<std::collections::BTreeSet<_>>();
+            assert_eq!((read.newest(), distinct(read)), (offset_syncs.newest(), distinct(offset_syncs)));
         }
     }
 
     #[test]
     fn without_gaps_the_first_mark_tells_every_place() {
-        let mut trail = Trail::begin("a", 3, 7);
+        let mut offset_syncs = OffsetSyncs::begin("a", 3, 7);
         for second in 1..=300_u64 {
             let records = second.cast_signed() * 1_000;
-            trail.reach(Mark { source: 3 + records, sequence: second * 1_000, target: 7 + records });
-            trail.keep();
+            offset_syncs.reach(OffsetSync { source: 3 + records, sequence: second * 1_000, target: 7 + records });
+            offset_syncs.keep();
         }
-        assert_eq!(trail.marks().last(), Some(&Mark { source: 3, sequence: 0, target: 7 }));
-        assert_eq!(trail.mark_at(1_007), Some(Mark { source: 1_003, sequence: 1_000, target: 1_007 }));
-        assert_eq!((trail.mark_at(6), trail.mark_at(300_008)), (None, None));
-        trail.reach(Mark { source: 400_000, sequence: 300_001, target: 300_008 });
-        assert_eq!(trail.mark_at(1_007), None, "the source has left out offsets");
+        assert_eq!(offset_syncs.entries().last(), Some(&OffsetSync { source: 3, sequence: 0, target: 7 }));
+        assert_eq!(
+            offset_syncs.at_target_offset(1_007),
+            Some(OffsetSync { source: 1_003, sequence: 1_000, target: 1_007 })
+        );
+        assert_eq!((offset_syncs.at_target_offset(6), offset_syncs.at_target_offset(300_008)), (None, None));
+        offset_syncs.reach(OffsetSync { source: 400_000, sequence: 300_001, target: 300_008 });
+        assert_eq!(offset_syncs.at_target_offset(1_007), None, "the source has left out offsets");
     }
 
     #[test]
     fn other_places_have_other_producers_that_no_broker_allocates() {
-        let trails =
-            [Trail::begin("a", 0, 0), Trail::begin("b", 0, 0), Trail::begin("a", 1, 0), Trail::begin("a", 0, 1)];
-        for (at, trail) in trails.iter().enumerate() {
-            assert!(trail.producer >= 1 << 62);
-            assert!(trails[..at].iter().all(|other| other.producer != trail.producer));
+        let trails = [
+            OffsetSyncs::begin("a", 0, 0),
+            OffsetSyncs::begin("b", 0, 0),
+            OffsetSyncs::begin("a", 1, 0),
+            OffsetSyncs::begin("a", 0, 1),
+        ];
+        for (at, offset_syncs) in trails.iter().enumerate() {
+            assert!(offset_syncs.producer >= 1 << 62);
+            assert!(trails[..at].iter().all(|other| other.producer != offset_syncs.producer));
         }
-        assert_eq!(Trail::begin("a", 0, 0), trails[0], "two owners that start at one place continue each other");
+        assert_eq!(OffsetSyncs::begin("a", 0, 0), trails[0], "two owners that start at one place continue each other");
     }
 
     #[test]
     fn damaged_text_is_no_trail() {
-        let mut trail = Trail::begin("a", 5, 7);
-        trail.reach(mark(1_000));
-        let text = trail.to_text();
+        let mut offset_syncs = OffsetSyncs::begin("a", 5, 7);
+        offset_syncs.reach(mark(1_000));
+        let text = offset_syncs.to_text();
         let wrong = [
             String::new(),
             text.replace('/', " "),
@@ -351,20 +360,20 @@ mod tests {
             text.replace("1000", "-1"),
         ];
         for text in wrong {
-            assert_eq!(Trail::parse(&text), None, "{text}");
+            assert_eq!(OffsetSyncs::parse(&text), None, "{text}");
         }
     }
 
     #[test]
     fn offsets_are_identical_from_the_start_to_the_last_filled_gap_except_those_that_differ() {
-        let mut trail = Trail::begin("a", 10, 0).keeping_offsets(true);
-        assert!(!trail.is_identical_at(10, 10), "the target is not prepared yet");
-        trail.reach(Mark { source: 50, sequence: 30, target: 50 });
-        trail.differing = Some(Differing::default().with(20..22).with(28..30));
-        let identical = Vec::from_iter((0..60).filter(|offset| trail.is_identical_at(*offset, 52)));
+        let mut offset_syncs = OffsetSyncs::begin("a", 10, 0).keeping_offsets(true);
+        assert!(!offset_syncs.is_identical_at(10, 10), "the target is not prepared yet");
+        offset_syncs.reach(OffsetSync { source: 50, sequence: 30, target: 50 });
+        offset_syncs.diverged = Some(DivergedRange::default().with(20..22).with(28..30));
+        let identical = Vec::from_iter((0..60).filter(|offset| offset_syncs.is_identical_at(*offset, 52)));
         assert_eq!(identical, Vec::from_iter((10..20).chain(30..=52)));
-        assert_eq!(Trail::parse(&trail.to_text()).map(|read| read.differing), Some(trail.differing));
-        assert!(!trail.keeping_offsets(false).is_identical_at(10, 52));
+        assert_eq!(OffsetSyncs::parse(&offset_syncs.to_text()).map(|read| read.diverged), Some(offset_syncs.diverged));
+        assert!(!offset_syncs.keeping_offsets(false).is_identical_at(10, 52));
     }
 
     #[test]
@@ -376,21 +385,25 @@ mod tests {
             ((5, 0), (8, 3, 3), 9),
             ((5, 5), (8, 2, 8), 9),
         ] {
-            let mut trail = Trail::begin("a", first.0, first.1);
-            trail.reach(Mark { source: newest.0, sequence: newest.1, target: newest.2 });
-            assert_eq!(trail.keeping_offsets(true).differing, Some(Differing { from: 0, until }), "{trail:?}");
+            let mut offset_syncs = OffsetSyncs::begin("a", first.0, first.1);
+            offset_syncs.reach(OffsetSync { source: newest.0, sequence: newest.1, target: newest.2 });
+            assert_eq!(
+                offset_syncs.keeping_offsets(true).diverged,
+                Some(DivergedRange { from: 0, until }),
+                "{offset_syncs:?}"
+            );
         }
     }
 
     #[test]
     fn going_back_forgets_newer_marks_only() {
-        let mut trail = Trail::begin("a", 0, 0);
+        let mut offset_syncs = OffsetSyncs::begin("a", 0, 0);
         for second in 1..=100 {
-            trail.reach(mark(second));
-            trail.keep();
+            offset_syncs.reach(mark(second));
+            offset_syncs.keep();
         }
-        let (older, oldest) = (trail.marks()[3], trail.marks()[4]);
-        trail.go_back_to(older);
-        assert_eq!(trail.marks(), [older, older, older, older, oldest]);
+        let (older, oldest) = (offset_syncs.entries()[3], offset_syncs.entries()[4]);
+        offset_syncs.go_back_to(older);
+        assert_eq!(offset_syncs.entries(), [older, older, older, older, oldest]);
     }
 }

@@ -21,7 +21,7 @@ pub type Pair = (Vec<u8>, Vec<u8>);
 pub type Pairs<'a> = Box<dyn DoubleEndedIterator<Item = io::Result<Pair>> + 'a>;
 
 /// Access to the storage. All functions block: call them through `access`.
-pub trait Medium: Blocking + Debug + 'static {
+pub trait Storage: Blocking + Debug + 'static {
     fn get(&self, tree: Tree, key: &[u8]) -> io::Result<Option<Vec<u8>>>;
 
     fn range(&self, tree: Tree, range: RangeInclusive<&[u8]>) -> Pairs<'_>;
@@ -47,8 +47,8 @@ pub trait Medium: Blocking + Debug + 'static {
 
 /// Runs an access where it may block.
 pub(crate) async fn access<T: Send + 'static>(
-    medium: &dyn Medium,
+    storage: &dyn Storage,
     access: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {
-    blocking::call(medium, access).await.map_err(io::Error::other).flatten()
+    blocking::call(storage, access).await.map_err(io::Error::other).flatten()
 }
