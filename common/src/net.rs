@@ -4,8 +4,9 @@
 //! Messages to the leader are sent in order through a bounded queue. For messages to the worker, only the latest one of
 //! each kind is kept: a slow worker receives the newest snapshot and skips those in between.
 
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use tokio::sync::{mpsc, watch};
 
 use crate::assignment::{Down, Refusal, Renewal, Snapshot, Up};
@@ -68,7 +69,7 @@ impl LeaderLink {
     /// dropped are still received. Cancel-safe.
     pub async fn receive(&mut self) -> Result<Down, Closed> {
         loop {
-            if let Some(message) = locked(&self.down).take() {
+            if let Some(message) = self.down.lock().take() {
                 return Ok(message);
             }
             self.told.changed().await.map_err(|_| Closed)?;
@@ -83,10 +84,6 @@ impl Told {
         let next = refused.or_else(|| self.snapshot.take().map(Down::Snapshot));
         next.or_else(|| self.renewed.take().map(Down::Renewed))
     }
-}
-
-fn locked(told: &Mutex<Told>) -> MutexGuard<'_, Told> {
-    told.lock().expect("nothing panics while it is locked")
 }
 
 impl WorkerLink {
@@ -109,7 +106,7 @@ impl WorkerLink {
 impl ToWorker {
     /// Sends a message. It replaces a pending message of the same kind. Does nothing if the worker's end is closed.
     pub fn send(&self, message: Down) {
-        let mut told = locked(&self.down);
+        let mut told = self.down.lock();
         match message {
             Down::Snapshot(snapshot) => told.snapshot = Some(snapshot),
             Down::Renewed(renewal) => told.renewed = Some(renewal),

@@ -3,8 +3,10 @@
 
 use std::collections::BTreeMap;
 use std::fmt::{self, Display, Write};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use parking_lot::{Mutex, MutexGuard};
 
 /// The series with one name.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -104,7 +106,7 @@ pub fn is_served() -> bool {
 }
 
 fn collectors() -> MutexGuard<'static, BTreeMap<u64, Collect>> {
-    COLLECTORS.lock().unwrap_or_else(PoisonError::into_inner)
+    COLLECTORS.lock()
 }
 
 fn write_series(text: &mut String, name: &str, labels: &[Label<'_>], value: f64) -> fmt::Result {

@@ -2,10 +2,11 @@
 //! of which groups.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
 use common::config::{HOW_TO_AGGREGATE, NameFilter, TOPIC};
 use common::ids::TopicName;
+use parking_lot::Mutex;
 use regex::Regex;
 
 /// A filter ready to match. Patterns are matched whole: `test` is not `my-test-2`.
@@ -120,7 +121,7 @@ static COMPILED: Mutex<BTreeMap<String, Weak<Pattern>>> = Mutex::new(BTreeMap::n
 impl Pattern {
     /// Compiles a pattern, unless it is in use already.
     fn shared(text: &str) -> Result<Arc<Self>, BadPattern> {
-        let compiled = || COMPILED.lock().unwrap_or_else(PoisonError::into_inner);
+        let compiled = || COMPILED.lock();
         if let Some(pattern) = compiled().get(text).and_then(Weak::upgrade) {
             return Ok(pattern);
         }
@@ -219,7 +220,7 @@ mod tests {
         assert!(Arc::ptr_eq(&first, &second));
         drop((first, second));
         Pattern::shared("compiled-later").unwrap();
-        assert!(!COMPILED.lock().unwrap().contains_key("compiled-once"));
+        assert!(!COMPILED.lock().contains_key("compiled-once"));
     }
 
     #[test]

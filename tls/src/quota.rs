@@ -4,10 +4,11 @@
 //! unconfirmed: it ends soon, and it makes room for a newer one. So silent clients cannot lock out those with a token.
 
 use std::net::IpAddr;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use common::member::Member;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::timeout;
 
@@ -66,7 +67,7 @@ pub struct Quota(Arc<Mutex<Vec<(Client, Permit)>>>);
 impl Quota {
     /// Counts a connection while the returned future exists. The future completes when the connection must end.
     pub fn enter(&self, client: Client) -> Result<(Permit, impl Future<Output = ()> + Send + use<>), &'static str> {
-        let mut open = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut open = self.0.lock();
         open.retain(|(_, permit)| !permit.0.is_closed());
         let is_stranger = |client: &Client| matches!(client, Client::Stranger(_));
         let limit = if matches!(&client, Client::Member(member) if member.is_shared()) { SHARED_MAX } else { OWN_MAX };

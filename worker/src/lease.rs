@@ -1,9 +1,9 @@
 //! Stores when the leader last renewed this worker's lease. It shows whether the worker is attached or detached.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use common::assignment::Renewal;
+use parking_lot::Mutex;
 
 use crate::clock::Moment;
 
@@ -33,19 +33,19 @@ impl Lease {
     }
 
     fn state(&self) -> State {
-        *self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        *self.0.lock()
     }
 
     /// Records a renewal. `sent` is the time when the answered heartbeat was sent.
     pub fn renew(&self, renewal: &Renewal, sent: Moment) {
-        let mut state = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.0.lock();
         let renewed = state.renewed.max(sent);
         *state = State { connected: true, renewed, every: renewal.every, lease: renewal.lease };
     }
 
     /// Records that the connection is closed.
     pub fn disconnect(&self) {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).connected = false;
+        self.0.lock().connected = false;
     }
 
     /// Whether no leader currently serves the session: the connection is closed, or the last renewal is more than two

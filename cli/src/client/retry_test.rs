@@ -1,8 +1,9 @@
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::body::{Body, to_bytes};
 use axum::extract::Request;
+use parking_lot::Mutex;
 use proto::v1::{AddTopicRequest, GetStatusReply, GetStatusRequest, ListRoutesRequest};
 use tokio::net::TcpListener;
 use tokio::time::Instant;
@@ -39,7 +40,7 @@ impl Fake {
         let router = axum::Router::new().fallback(async move |request: Request| {
             let body = to_bytes(request.into_body(), 1 << 20).await.unwrap();
             let number = {
-                let mut seen = seen.lock().unwrap();
+                let mut seen = seen.lock();
                 seen.push(body.to_vec());
                 seen.len()
             };
@@ -52,7 +53,7 @@ impl Fake {
     }
 
     fn times_asked(&self) -> usize {
-        self.asked.lock().unwrap().len()
+        self.asked.lock().len()
     }
 }
 
@@ -135,7 +136,7 @@ async fn a_change_is_repeated_under_the_same_request_id() {
     for code in [Code::DeadlineExceeded, Code::Cancelled, Code::Unknown] {
         let controller = Fake::start(fails(code)).await;
         assert_eq!(change(&client(&[&controller.address])).await.exit, Exit::Conflict);
-        let asked = controller.asked.lock().unwrap();
+        let asked = controller.asked.lock();
         assert_eq!(asked.len(), 3, "{code:?}");
         assert!(asked.iter().all(|body| body == &asked[0]), "{code:?}");
     }

@@ -3,14 +3,15 @@
 //! Records pauses and the progress so far. `audit` checks the content.
 
 use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, JoinHandle};
 use std::time::Duration;
 
 use common::ids::TopicPartition;
 use kafka::error::Error;
 use kafka::librdkafka::mock::PlainReader;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 use super::producer;
@@ -78,7 +79,7 @@ impl Arrivals {
 
     /// The arrivals so far. The reader waits while the lock is held.
     pub fn log(&self) -> MutexGuard<'_, Log> {
-        self.shared.log.lock().unwrap_or_else(PoisonError::into_inner)
+        self.shared.log.lock()
     }
 
     /// Returns the error of the reader if it has stopped by itself.
@@ -105,7 +106,7 @@ fn follow(reader: &PlainReader, shared: &Shared) -> Result<(), Error> {
     while !shared.stop.load(Ordering::Relaxed) {
         reader.next(POLL_TIMEOUT, |partition, record| {
             let (number, now) = (producer::number(record.key), Instant::now());
-            let mut log = shared.log.lock().unwrap_or_else(PoisonError::into_inner);
+            let mut log = shared.log.lock();
             log.entry(partition).or_default().add(number, now);
         })?;
     }

@@ -1,7 +1,7 @@
 //! A whole leader over clusters in memory, in paused time: workers here do at once what a snapshot says.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, RwLockReadGuard};
+use std::sync::{Arc, RwLockReadGuard};
 use std::time::Duration;
 
 use common::assignment::{
@@ -18,6 +18,7 @@ use common::weight::Weight;
 use futures_util::future::BoxFuture;
 use kafka::client::offsets::GroupOffset;
 use kafka::fake::{FakeClients, FakeCluster};
+use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
@@ -112,7 +113,7 @@ impl SlowLog {
 impl CommandLog for SlowLog {
     fn propose(&self, envelope: Envelope) -> BoxFuture<'_, Result<Outcome, ProposeError>> {
         Box::pin(async {
-            let takes = *self.takes.lock().unwrap();
+            let takes = *self.takes.lock();
             sleep(takes).await;
             self.log.propose(envelope).await
         })
@@ -247,7 +248,7 @@ impl Fleet {
 
 impl Worker {
     pub fn grants(&self) -> Vec<(RoutePartition, Epoch)> {
-        let snapshot = self.snapshot.lock().unwrap();
+        let snapshot = self.snapshot.lock();
         let grants = snapshot.iter().flat_map(|snapshot| &snapshot.grants);
         grants.map(|grant| (grant.partition.clone(), grant.epoch)).collect()
     }
@@ -278,7 +279,7 @@ async fn work(
             match timeout(Duration::from_secs(1), link.receive()).await {
                 Ok(message) => break message,
                 Err(_) => {
-                    let progress = copied(&inventory, &rates.lock().unwrap(), &mut granted);
+                    let progress = copied(&inventory, &rates.lock(), &mut granted);
                     for up in [Up::Heartbeat(Heartbeat::default()), Up::Progress(progress)] {
                         if link.send(up).await.is_err() {
                             return;
@@ -299,10 +300,10 @@ async fn work(
                     running: snapshot.grants.iter().map(running).collect(),
                     ..Inventory::default()
                 };
-                *latest.lock().unwrap() = Some(snapshot);
+                *latest.lock() = Some(snapshot);
             }
             Ok(Down::Renewed(_)) => {}
-            Ok(Down::Refused(refusal)) => *refused.lock().unwrap() = Some(refusal.text),
+            Ok(Down::Refused(refusal)) => *refused.lock() = Some(refusal.text),
             Err(_) => return,
         }
     }

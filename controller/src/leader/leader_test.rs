@@ -100,10 +100,10 @@ async fn a_reconnecting_worker_is_not_lost_while_the_log_is_slow() {
     let before = fleet.owners();
     worker.stop();
     sleep(Duration::from_millis(500)).await;
-    *log.takes.lock().unwrap() = Duration::from_secs(2);
+    *log.takes.lock() = Duration::from_secs(2);
     let again = fleet.worker(0).await;
     sleep(Duration::from_secs(30)).await;
-    assert_eq!((fleet.owners(), again.refused.lock().unwrap().clone()), (before, None));
+    assert_eq!((fleet.owners(), again.refused.lock().clone()), (before, None));
 }
 
 #[tokio::test(start_paused = true)]
@@ -114,7 +114,7 @@ async fn a_draining_worker_is_served_while_the_log_is_slow() {
     let session = SessionId::from_number(5);
     link.send(Up::Hello(hello("w", session))).await.unwrap();
     next_snapshot(&mut link).await;
-    *log.takes.lock().unwrap() = Duration::from_secs(4);
+    *log.takes.lock() = Duration::from_secs(4);
     let drained = Instant::now();
     link.send(Up::Draining).await.unwrap();
     link.send(Up::Heartbeat(Heartbeat { number: 9, rss_bytes: 0, ..Default::default() })).await.unwrap();
@@ -234,7 +234,7 @@ async fn a_paused_leader_declares_no_worker_lost() {
     tokio::time::advance(Duration::from_secs(60)).await;
     sleep(Duration::from_secs(3)).await;
     assert_eq!(fleet.owned_by(&worker), 2);
-    assert_eq!(*worker.refused.lock().unwrap(), None);
+    assert_eq!(*worker.refused.lock(), None);
 }
 
 #[tokio::test(start_paused = true)]
@@ -365,7 +365,7 @@ async fn partitions_of_workers_that_leave_together_are_spread_evenly() {
     for link in &mut links {
         farewells.push(run_and_drain(link, 3).await);
     }
-    *log.takes.lock().unwrap() = Duration::from_millis(50);
+    *log.takes.lock() = Duration::from_millis(50);
     for (link, farewell) in links.into_iter().zip(farewells) {
         link.send(farewell).await.unwrap();
     }
@@ -467,5 +467,5 @@ async fn sessions_missing_on_the_board_get_a_lease_and_those_missing_in_the_tabl
     fleet.until(move |state| !state.sessions().contains_key(&unseen)).await;
     let lease = LeaderConfig::default().lease;
     assert!(began.elapsed() >= lease && began.elapsed() < lease * 2, "{:?}", began.elapsed());
-    assert!(worker.refused.lock().unwrap().as_ref().is_some_and(|text| text.contains("not in the table")));
+    assert!(worker.refused.lock().as_ref().is_some_and(|text| text.contains("not in the table")));
 }

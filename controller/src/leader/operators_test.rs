@@ -1,4 +1,4 @@
-use std::sync::{Arc, Condvar, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use common::blocking::Blocking;
@@ -11,6 +11,7 @@ use kafka::client::batches::BatchClient;
 use kafka::client::offsets::OffsetStore;
 use kafka::error::{Error, ErrorKind};
 use kafka::fake::{FakeClients, FakeCluster};
+use parking_lot::{Condvar, Mutex};
 use tokio::time::{Instant, sleep, timeout};
 
 use super::base::command_log::LocalLog;
@@ -111,7 +112,7 @@ async fn a_stored_offset_of_another_identity_is_accepted_by_one_grant() {
     fleet.until(|state| state.slots()[&id("a", 1)].epoch == Epoch(2)).await;
     fleet.until_all_assigned(2).await;
     let accepted = || {
-        let snapshot = owner.snapshot.lock().unwrap().clone().unwrap();
+        let snapshot = owner.snapshot.lock().clone().unwrap();
         let grants = snapshot.grants.iter().map(|grant| (grant.epoch, grant.accept_foreign_offset));
         grants.collect::<Vec<_>>()
     };
@@ -133,7 +134,7 @@ async fn a_re_created_topic_continues_after_an_operator_accepts_it() {
     let resume = Command::ResumeTopic { route, topic: name, partition: None, accept_foreign_offsets: true };
     propose(&fleet, resume).await;
     fleet.until_all_assigned(2).await;
-    let snapshot = owner.snapshot.lock().unwrap().clone().unwrap();
+    let snapshot = owner.snapshot.lock().clone().unwrap();
     for grant in &snapshot.grants {
         assert_eq!(Some(grant.source_topic_id), fleet.source.topic_id("a"));
         assert!(grant.accept_foreign_offset, "{}", grant.partition);
@@ -198,7 +199,7 @@ impl ClusterAccess for OneHangs {
     fn admin(&self, cluster: &ClusterConfig) -> Result<Arc<dyn ClusterAdmin>, Error> {
         if cluster.name == self.hanging {
             let (ends, changed) = &*self.ends;
-            drop(changed.wait_while(ends.lock().unwrap(), |ends| !*ends).unwrap());
+            changed.wait_while(&mut ends.lock(), |ends| !*ends);
         }
         ClusterAccess::admin(&self.clusters, cluster)
     }
@@ -245,7 +246,7 @@ async fn add_routes_beside_a_hanging_cluster() {
         handle.propose("test", add).await.unwrap();
     }
     let found = timeout(Duration::from_secs(20), handle.wait_until(|state| state.slots().len() == 3)).await;
-    *ends.0.lock().unwrap() = true;
+    *ends.0.lock() = true;
     ends.1.notify_all();
     found.expect("the other route's topics are found");
 }

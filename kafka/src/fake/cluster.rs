@@ -2,10 +2,11 @@
 //! that is a mistake of the test.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use common::ids::{Partition, TopicId, TopicName, TopicPartition};
 use common::offsets::NextOffset;
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::client::acl::Acl;
 use crate::client::admin::GroupMember;
@@ -32,7 +33,7 @@ impl FakeCluster {
 
     pub(super) fn state(&self) -> MutexGuard<'_, State> {
         // a failed assertion of one test thread shall not hide behind a second panic
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Creates a topic, with a new id even if the name was used before.

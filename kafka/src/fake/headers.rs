@@ -1,7 +1,8 @@
 //! Headers with a static lifetime, so that a source can lend them together with its record.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
+
+use parking_lot::Mutex;
 
 use crate::client::record::Header;
 
@@ -16,7 +17,7 @@ pub(super) fn keep(headers: &[Header<'_>]) -> &'static [Header<'static>] {
         return &[];
     }
     let owned: Owned = headers.iter().map(|header| (header.name.to_vec(), header.value.map(<[u8]>::to_vec))).collect();
-    let mut kept = KEPT.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut kept = KEPT.lock();
     kept.entry(owned).or_insert_with(|| {
         let bytes = |bytes: &[u8]| -> &'static [u8] { Box::leak(bytes.into()) };
         headers

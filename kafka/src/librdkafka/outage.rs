@@ -1,10 +1,10 @@
 //! Logs outages of clusters: one line at the start and one at the end, however many clients notice.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
 use common::ids::ClusterName;
+use parking_lot::{Mutex, MutexGuard};
 use tracing::{debug, info, warn};
 
 use super::errors;
@@ -104,7 +104,7 @@ impl Drop for Outage {
 }
 
 fn outages() -> MutexGuard<'static, BTreeMap<ClusterName, usize>> {
-    OUTAGES.lock().unwrap_or_else(PoisonError::into_inner)
+    OUTAGES.lock()
 }
 
 #[cfg(test)]

@@ -3,11 +3,12 @@
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use bytes::{Buf, Bytes, BytesMut};
 use common::reason::Side;
+use parking_lot::Mutex;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use tokio::sync::Notify;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
@@ -221,7 +222,7 @@ impl Task {
 
     /// Expects no answer for this time.
     fn throttle(&self, pause: Duration) {
-        self.open.lock().unwrap_or_else(PoisonError::into_inner).throttled_until = Some(TaskInstant::now() + pause);
+        self.open.lock().throttled_until = Some(TaskInstant::now() + pause);
     }
 }
 
@@ -251,7 +252,7 @@ async fn run(
             return Ok(());
         }
         // The login waits for a pause that the broker has announced, like any request.
-        let pause = open.lock().unwrap_or_else(PoisonError::into_inner).throttled_until;
+        let pause = open.lock().throttled_until;
         let pause = pause.map_or(Duration::ZERO, |until| until.saturating_duration_since(TaskInstant::now()));
         let renewed = timeout(pause + settings.connect_timeout, link.log_in(settings)).await;
         renewed.unwrap_or_else(|_| Err(unreachable("the login was not renewed in time"))).map_err(named)?;
@@ -286,7 +287,7 @@ async fn exchange(
     sender: &EventSender,
 ) -> Result<Option<Request>, Error> {
     let (mut reader, mut writer) = tokio::io::split(stream);
-    let (lock, answered) = (|| open.lock().unwrap_or_else(PoisonError::into_inner), Notify::new());
+    let (lock, answered) = (|| open.lock(), Notify::new());
     let write = async {
         loop {
             let Request { correlation, frame, wait } = match first.take() {

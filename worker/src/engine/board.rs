@@ -1,12 +1,13 @@
 //! The status of all partitions of an engine. Lanes update it a few times a second, never per record.
 
 use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use common::assignment::{Grant, Phase, Progress, Running, UncleanRelease};
 use common::ids::RoutePartition;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::{Notify, watch};
 
 use crate::host::{Turn, Work};
@@ -157,12 +158,12 @@ impl Board {
     }
 
     fn releases(&self) -> MutexGuard<'_, Releases> {
-        self.released.lock().unwrap_or_else(PoisonError::into_inner)
+        self.released.lock()
     }
 
     fn entries(&self) -> MutexGuard<'_, BTreeMap<RoutePartition, Status>> {
         // Each write leaves the map consistent, so it is valid even after a panic.
-        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
+        self.entries.lock()
     }
 }
 

@@ -1,6 +1,6 @@
 //! The engine: opens a set of lanes for each layout, and closes it when it is no longer needed.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::thread::JoinHandle;
 
 use common::assignment::{Grant, UncleanRelease};
@@ -8,6 +8,7 @@ use common::config::RouteConfig;
 use common::ids::RoutePartition;
 use kafka::client::Clients;
 use kafka::error::Error;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 use super::Engine;
@@ -40,7 +41,7 @@ impl<C> LaneEngine<C> {
     /// The state, without the partitions that were released.
     fn state(&self) -> MutexGuard<'_, State> {
         // A panic here ends the worker.
-        let mut state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut state = self.state.lock();
         for partition in self.board.take_released() {
             state.sets.iter_mut().for_each(|set| set.forget(&partition));
         }

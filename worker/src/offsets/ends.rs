@@ -8,7 +8,7 @@
 //! Partitions that no lane has asked about for a while are dropped.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use common::ids::TopicPartition;
@@ -16,6 +16,7 @@ use common::offsets::NextOffset;
 use common::reason::Side;
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
 use kafka::client::admin::{ClusterAdmin, OffsetQuery};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 use crate::clock::Now;
@@ -145,7 +146,7 @@ impl Ends {
 
     fn entries(&self) -> MutexGuard<'_, BTreeMap<TopicPartition, Entry>> {
         // Each write leaves the map consistent, so it is valid even after a panic.
-        self.entries.lock().unwrap_or_else(PoisonError::into_inner)
+        self.entries.lock()
     }
 }
 

@@ -12,11 +12,11 @@ mod bucket;
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use common::assignment::Demand;
 use common::config::RouteConfig;
 use common::ids::RouteName;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 pub use bucket::Bucket;
@@ -59,6 +59,6 @@ impl Rates {
 
     fn buckets(&self) -> MutexGuard<'_, BTreeMap<RouteName, Bucket>> {
         // Each write leaves the map consistent.
-        self.buckets.lock().unwrap_or_else(PoisonError::into_inner)
+        self.buckets.lock()
     }
 }

@@ -1,7 +1,7 @@
 //! Tests a session with an engine that only records calls, over an in-process connection.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 
 use common::assignment::{
     Abilities, Grant, Inventory, PROTOCOL, Phase, Renewal, Running, Snapshot, UncleanRelease, Version,
@@ -14,6 +14,7 @@ use common::ids::{
 use common::net::{WorkerLink, in_process};
 use common::offsets::StartPosition;
 use common::weight::Weight;
+use parking_lot::Mutex;
 use tokio::sync::{Notify, mpsc};
 
 use super::*;
@@ -30,7 +31,7 @@ struct Books {
 
 impl Books {
     fn release(&self, partition: &RoutePartition) {
-        self.running.lock().expect("not poisoned").remove(partition);
+        self.running.lock().remove(partition);
         self.changed.notify_one();
     }
 }
@@ -39,7 +40,7 @@ impl Engine for Books {
     fn start(&self, _route: &Arc<RouteConfig>, grant: Grant) -> Result<(), kafka::error::Error> {
         let running = Running { partition: grant.partition.clone(), epoch: grant.epoch, phase: Phase::Copying };
         let status = Status { running, stopping: false, progress: None };
-        let before = self.running.lock().expect("not poisoned").insert(grant.partition, status);
+        let before = self.running.lock().insert(grant.partition, status);
         assert!(before.is_none(), "started beside itself");
         self.changed.notify_one();
         Ok(())
@@ -48,13 +49,13 @@ impl Engine for Books {
     fn stop(&self, partition: &RoutePartition, _by: Instant) {
         if !self.slow_release {
             self.release(partition);
-        } else if let Some(status) = self.running.lock().expect("not poisoned").get_mut(partition) {
+        } else if let Some(status) = self.running.lock().get_mut(partition) {
             status.stopping = true;
         }
     }
 
     fn statuses(&self) -> Vec<Status> {
-        self.running.lock().expect("not poisoned").values().cloned().collect()
+        self.running.lock().values().cloned().collect()
     }
 
     async fn changed(&self) {

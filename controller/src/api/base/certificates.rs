@@ -1,10 +1,11 @@
 //! When the certificates of connected workers expire, for `status`.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 use std::time::SystemTime;
 
 use common::command;
+use parking_lot::{Mutex, MutexGuard};
 use proto::v1::Problem;
 use tls::{Member, Peer, Validity, Who};
 
@@ -43,7 +44,7 @@ impl Certificates {
     }
 
     fn all(&self) -> MutexGuard<'_, All> {
-        self.0.lock().expect("nothing panics while it is locked")
+        self.0.lock()
     }
 }
 

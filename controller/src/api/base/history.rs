@@ -1,9 +1,10 @@
 //! Lag and throughput of each route during the last hour. Only in memory: it starts anew with each leadership.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use proto::v1;
 use tokio::time::Instant;
 
@@ -44,7 +45,7 @@ impl History {
     }
 
     fn all(&self) -> MutexGuard<'_, BTreeMap<String, Samples>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

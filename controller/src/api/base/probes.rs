@@ -1,7 +1,7 @@
 //! Sends requests to Kafka clusters while an operator waits, with short timeouts.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use common::blocking::call;
@@ -9,6 +9,7 @@ use common::config::ClusterConfig;
 use common::ids::ClusterName;
 use kafka::client::admin::ClusterAdmin;
 use kafka::error::{Error, ErrorKind};
+use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::time::timeout;
 
@@ -51,7 +52,7 @@ impl Probes {
     }
 
     fn threads_of(&self, cluster: &ClusterName) -> Arc<Semaphore> {
-        let mut threads = self.threads.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut threads = self.threads.lock();
         threads.retain(|_, semaphore| Arc::strong_count(semaphore) > 1);
         threads.entry(cluster.clone()).or_insert_with(|| Arc::new(Semaphore::new(QUESTIONS_MAX))).clone()
     }
@@ -104,7 +105,6 @@ impl Probes {
 #[cfg(test)]
 mod tests {
     use std::future;
-    use std::sync::Mutex;
 
     use common::blocking::{Blocking, Call, Made};
     use common::config::ClientProperties;
@@ -112,6 +112,7 @@ mod tests {
     use kafka::client::Clients;
     use kafka::client::offsets::OffsetStore;
     use kafka::fake::{FakeClients, FakeCluster};
+    use parking_lot::Mutex;
 
     use super::*;
 
@@ -123,7 +124,7 @@ mod tests {
 
     impl Blocking for Clusters {
         fn run(&self, call: Call) -> Made {
-            let mut calls = self.calls.lock().unwrap();
+            let mut calls = self.calls.lock();
             if std::mem::replace(&mut calls.0, true) {
                 calls.1.push(call);
                 return Box::pin(future::pending());

@@ -1,10 +1,11 @@
 //! What a leader remembers between the steps of switches. The next leader starts without it.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use common::ids::Revision;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::leader::last_copy::Searches;
@@ -43,7 +44,7 @@ impl SwitchRuns {
     pub fn of(&self, state: &State, id: Revision) -> Arc<SwitchRun> {
         let switches = state.routes().values().flat_map(|route| &route.switches);
         let ids: BTreeSet<Revision> = switches.map(|switch| switch.id).collect();
-        let mut runs = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut runs = self.0.lock();
         runs.retain(|id, _| ids.contains(id));
         runs.entry(id).or_default().clone()
     }
@@ -52,8 +53,7 @@ impl SwitchRuns {
 impl SwitchRun {
     /// `failure` tells why the step was refused or has failed.
     pub fn end_step(&self, failure: Option<String>) {
-        *self.last_step.lock().unwrap_or_else(PoisonError::into_inner) =
-            Some(LastStep { ended: Instant::now(), failure });
+        *self.last_step.lock() = Some(LastStep { ended: Instant::now(), failure });
     }
 
     pub fn failure(&self) -> Option<String> {
@@ -66,6 +66,6 @@ impl SwitchRun {
     }
 
     fn last_step(&self) -> Option<LastStep> {
-        self.last_step.lock().unwrap_or_else(PoisonError::into_inner).clone()
+        self.last_step.lock().clone()
     }
 }

@@ -18,7 +18,7 @@ async fn busy_and_quiet() -> (Fleet, [Worker; 2]) {
     fleet.until(|state| state.budget(&PoolName::default()) == 0).await;
     let rate = |owner: SessionId| if owner == workers[0].session { 20 * MIB } else { MIB };
     let rates = fleet.owners().into_iter().map(|(partition, (owner, _))| (partition, rate(owner))).collect();
-    *fleet.rates.lock().unwrap() = rates;
+    *fleet.rates.lock() = rates;
     (fleet, workers)
 }
 
@@ -28,7 +28,7 @@ async fn propose(fleet: &Fleet, command: Command) {
 
 /// The throughput of each worker's partitions in MiB per second.
 fn loads(fleet: &Fleet, workers: &[Worker; 2]) -> [u64; 2] {
-    let (owners, rates) = (fleet.owners(), fleet.rates.lock().unwrap().clone());
+    let (owners, rates) = (fleet.owners(), fleet.rates.lock().clone());
     workers.each_ref().map(|worker| {
         let own = owners.iter().filter(|(_, (owner, _))| *owner == worker.session);
         own.map(|(partition, _)| rates[partition] / MIB).sum()
@@ -88,7 +88,7 @@ async fn load_balancing_respects_freezes_and_pins() {
 async fn a_manually_moved_partition_stays_for_a_cool_down() {
     let (fleet, workers) = busy_and_quiet().await;
     let busy: Vec<_> = {
-        let rates = fleet.rates.lock().unwrap();
+        let rates = fleet.rates.lock();
         rates.iter().filter(|(_, rate)| **rate > MIB).map(|(partition, _)| partition.clone()).collect()
     };
     sleep(LeaderConfig::default().load_cool_down / 2).await;

@@ -1,10 +1,10 @@
 //! Stores the current failure of each route's clusters for display, and logs each change once.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard};
 
 use common::ids::RouteName;
 use kafka::error::Error;
+use parking_lot::Mutex;
 use tracing::{info, warn};
 
 /// The last failure of each route whose last attempt failed.
@@ -12,15 +12,11 @@ use tracing::{info, warn};
 pub(crate) struct RouteErrors(Mutex<BTreeMap<RouteName, Error>>);
 
 impl RouteErrors {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<RouteName, Error>> {
-        self.0.lock().expect("nothing panics while it is locked")
-    }
-
     /// Records a failure. Only a different kind of error is logged, because the texts can differ each time.
     pub fn note(&self, route: &RouteName, doing: &str, error: Error) {
         let kind = error.kind;
         let text = error.to_string();
-        let before = self.lock().insert(route.clone(), error);
+        let before = self.0.lock().insert(route.clone(), error);
         if before.is_none_or(|before| before.kind != kind) {
             warn!(%route, error = text, "{doing} failed; will retry");
         }
@@ -28,16 +24,16 @@ impl RouteErrors {
 
     /// The last attempt succeeded, or there will be no further attempt.
     pub fn clear(&self, route: &RouteName) {
-        if self.lock().remove(route).is_some() {
+        if self.0.lock().remove(route).is_some() {
             info!(%route, "recovered");
         }
     }
 
     pub fn has(&self, route: &RouteName) -> bool {
-        self.lock().contains_key(route)
+        self.0.lock().contains_key(route)
     }
 
     pub fn all(&self) -> BTreeMap<RouteName, Error> {
-        self.lock().clone()
+        self.0.lock().clone()
     }
 }

@@ -5,7 +5,7 @@
 //! change depends on if the change cannot be undone.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 
 use common::config::ClusterConfig;
 use common::ids::{TopicName, TopicPartition};
@@ -17,6 +17,7 @@ use kafka::client::admin::{
 use kafka::client::batches::BatchClient;
 use kafka::client::offsets::{GroupOffset, GroupStore, OffsetStore};
 use kafka::error::{Error, ErrorKind};
+use parking_lot::Mutex;
 
 use super::access::ClusterAccess;
 use super::off_runtime::OffRuntime;
@@ -209,8 +210,7 @@ impl<K: Ord + Clone, T: Clone> Batched<K, T> {
         if keys.is_empty() {
             return Ok(Vec::new());
         }
-        let lock = || self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        let mut batch = lock();
+        let mut batch = self.0.lock();
         let Batch { pending, answers, failure } = &mut *batch;
         if !pending.is_empty() {
             pending.extend(keys.iter().cloned());
@@ -222,7 +222,7 @@ impl<K: Ord + Clone, T: Clone> Batched<K, T> {
             drop(batch);
             let mut found = BTreeMap::new();
             request_all(others, &request, &mut found)?;
-            batch = lock();
+            batch = self.0.lock();
             batch.answers.extend(found);
         }
         let missing = || Error::new(ErrorKind::Other, "the answer is incomplete");
@@ -264,7 +264,7 @@ impl Client {
     }
 
     fn with_store<T>(&self, work: impl FnOnce(&mut dyn OffsetStore) -> T) -> Result<T, Error> {
-        let idle = || self.0.idle_stores.lock().unwrap_or_else(PoisonError::into_inner);
+        let idle = || self.0.idle_stores.lock();
         let store = idle().pop();
         let mut store = store.map_or_else(|| self.0.access.offset_store(&self.0.config), Ok)?;
         let result = work(&mut *store);

@@ -13,12 +13,13 @@
 //! - Idle routes wake at the same time (`next_tick`), so they meet in one round.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use common::blocking::call;
 use common::config::ClusterConfig;
 use kafka::error::{Error, ErrorKind};
+use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::time::{Instant, sleep};
 
@@ -105,13 +106,13 @@ impl<const N: usize> Pools<N> {
         sleep(LINGER).await;
         let slow = if self.was_slow { Some(pool.free_for_slow.clone().acquire_owned().await) } else { None };
         let permits = (slow, pool.free.clone().acquire_owned().await, self.threads.free.clone().acquire_owned().await);
-        lock(&pool.open).take_if(|open| Arc::ptr_eq(open, &round));
+        pool.open.lock().take_if(|open| Arc::ptr_eq(open, &round));
         let (access, begun) = (self.threads.access.clone(), Instant::now());
         let done = call(&*self.threads.access, move || {
             // The thread stays busy if the route's task is cancelled.
             let _permits = permits;
             let result = pool.clients(&access).and_then(|clients| {
-                let answers = lock(&round).answers(place, &clients);
+                let answers = round.lock().answers(place, &clients);
                 let result = work(&answers.clusters);
                 answers.expires.get_or_init(|| Instant::now() + REUSE_MAX);
                 result
@@ -119,7 +120,7 @@ impl<const N: usize> Pools<N> {
             if result.as_ref().is_err_and(|error| matches!(error.kind, ErrorKind::Authentication | ErrorKind::Protocol))
             {
                 // New clients read the secrets and certificates again.
-                *lock(&pool.clients) = None;
+                *pool.clients.lock() = None;
             }
             result
         });
@@ -146,7 +147,7 @@ impl<const N: usize> Pools<N> {
     }
 
     fn pool(&mut self, configs: [&ClusterConfig; N]) -> Arc<Pool<N>> {
-        let mut all = lock(&self.all);
+        let mut all = self.all.lock();
         let found = all.iter().filter_map(Weak::upgrade).find(|pool| pool.configs.each_ref() == configs);
         let pool = found.unwrap_or_else(|| {
             let (configs, free) = (configs.map(Clone::clone), Arc::new(Semaphore::new(POOL_THREADS_MAX)));
@@ -169,16 +170,16 @@ impl<const N: usize> Pool<N> {
     /// The open round, and the route's place in it.
     fn join(&self, expect: Expect<N>) -> (Arc<Mutex<Round<N>>>, usize) {
         let new = || Round { joined: Vec::new(), expected: BTreeMap::new(), answers: None };
-        let mut open = lock(&self.open);
+        let mut open = self.open.lock();
         let round = open.get_or_insert_with(|| Arc::new(Mutex::new(new())));
-        let joined = &mut lock(round).joined;
+        let joined = &mut round.lock().joined;
         joined.push(expect);
         (round.clone(), joined.len() - 1)
     }
 
     /// One client for each cluster. Blocks.
     fn clients(&self, access: &Arc<dyn ClusterAccess>) -> Result<Vec<Client>, Error> {
-        let mut clients = lock(&self.clients);
+        let mut clients = self.clients.lock();
         let create = || self.configs.iter().map(|config| Client::new(access, config)).collect();
         let current = clients.take().map_or_else(create, Ok)?;
         Ok(clients.insert(current).clone())
@@ -199,8 +200,4 @@ impl<const N: usize> Round<N> {
         self.expected.remove(&place);
         answers
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

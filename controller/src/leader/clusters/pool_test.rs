@@ -1,4 +1,4 @@
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::time::Duration;
 
 use common::blocking::{Blocking, Call, Made};
@@ -10,6 +10,7 @@ use kafka::client::batches::BatchClient;
 use kafka::client::offsets::OffsetStore;
 use kafka::error::Error;
 use kafka::fake::{FakeClients, FakeCluster};
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep};
 
 use super::pool::{POOL_THREADS_MAX, REUSE_MAX};
@@ -36,7 +37,7 @@ impl Blocking for Slow {
 
 impl ClusterAccess for Slow {
     fn admin(&self, cluster: &ClusterConfig) -> Result<Arc<dyn ClusterAdmin>, Error> {
-        self.created.lock().unwrap().push(cluster.name.to_string());
+        self.created.lock().push(cluster.name.to_string());
         self.clients.admin(&config("a"))
     }
 
@@ -87,7 +88,7 @@ async fn one_client_and_one_request_serve_a_round_and_the_next_round_asks_again(
     let ((pools, cluster, access), all) = (pools(Duration::from_millis(1)), topics(200));
     let round = || join_all(all.iter().map(|own| describe(pools.clone(), &cluster, own, &all)));
     assert_eq!(round().await, [false; 200], "the request of the first route was for all topics");
-    assert_eq!(*access.created.lock().unwrap(), ["a"]);
+    assert_eq!(*access.created.lock(), ["a"]);
     assert_eq!(round().await, [true; 200]);
 }
 

@@ -26,11 +26,12 @@ mod translate;
 mod view;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use common::ids::RouteName;
 use kafka::error::{Error, ErrorKind};
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep_until};
 
 use crate::leader::base::context::Context;
@@ -60,7 +61,7 @@ pub(crate) struct Results {
 
 impl Results {
     pub fn all(&self) -> BTreeMap<RouteName, SyncResult> {
-        lock(&self.routes).clone()
+        self.routes.lock().clone()
     }
 
     fn set(&self, route: &RouteName, begun: Instant, result: Result<SyncResult, Error>) {
@@ -72,7 +73,7 @@ impl Results {
             Some(error) => self.errors.note(route, "keeping consumer groups at the target", error.clone()),
             None => self.errors.clear(route),
         }
-        let mut routes = lock(&self.routes);
+        let mut routes = self.routes.lock();
         let known = routes.entry(route.clone()).or_default();
         match result {
             Ok(result) => *known = SyncResult { begun: Some(begun), ..result },
@@ -81,7 +82,7 @@ impl Results {
     }
 
     fn clear(&self, route: &RouteName) {
-        lock(&self.routes).remove(route);
+        self.routes.lock().remove(route);
         self.errors.clear(route);
     }
 }
@@ -123,13 +124,13 @@ async fn watch(context: Context, mut pools: Pools<2>, results: Arc<Results>, inc
         let (own_group, log, id) = (view.own_group.clone(), context.log.clone(), incarnation.clone());
         let result = pools.run(
             clusters.each_ref(),
-            move |expected| lock(&to_expect).expect(own_group, expected),
+            move |expected| to_expect.lock().expect(own_group, expected),
             move |clusters| {
                 // The route may have been paused or switched while it waited for a thread.
                 let is_current = begun.elapsed() < REUSE_MAX
                     || View::of(&log.read(), &id)
                         .is_some_and(|now| now.rewinds == view.rewinds && now.shared == view.shared);
-                is_current.then(|| lock(&to_sync).sync(&view, clusters)).transpose()
+                is_current.then(|| to_sync.lock().sync(&view, clusters)).transpose()
             },
         );
         let Some(result) = result.await.transpose() else {
@@ -145,8 +146,4 @@ async fn watch(context: Context, mut pools: Pools<2>, results: Arc<Results>, inc
         }
         sleep_until(pools.next_tick(INTERVAL, (begun.elapsed() * 2).min(REST_MAX))).await;
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

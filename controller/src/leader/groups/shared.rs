@@ -4,10 +4,11 @@
 //! locks of its shared topics from reading the target's offsets until its commits have ended.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
 use common::ids::{ClusterName, Partition, RouteName, TopicId, TopicName, TopicPartition};
 use kafka::client::offsets::GroupOffset;
+use parking_lot::{Mutex, MutexGuard};
 
 use super::commits::Offsets;
 use super::limits::{self, Limit};
@@ -49,11 +50,11 @@ pub(super) struct Locked<'a> {
 
 impl SharedTopics {
     pub fn is_empty(&self) -> bool {
-        lock(&self.0).values().all(|topic| topic.strong_count() == 0)
+        self.0.lock().values().all(|topic| topic.strong_count() == 0)
     }
 
     pub fn open(&self, view: &View) -> Open {
-        let mut all = lock(&self.0);
+        let mut all = self.0.lock();
         all.retain(|_, topic| topic.strong_count() > 0);
         let mut open = Open::default();
         for shared in view.shared.values() {
@@ -70,7 +71,7 @@ impl SharedTopics {
 impl Open {
     /// All routes lock in the order of the topic names, so they cannot deadlock.
     pub fn lock<'a>(&'a self, view: &'a View) -> Locked<'a> {
-        Locked { view, topics: self.0.iter().map(|(name, topic)| (name, lock(topic))).collect() }
+        Locked { view, topics: self.0.iter().map(|(name, topic)| (name, topic.lock())).collect() }
     }
 }
 
@@ -174,10 +175,6 @@ fn apply(limits: &[(&RouteName, Limit)], current: Option<&GroupOffset>, position
     if let Some(route) = combined.held_by {
         position.repeats = Some(Repeats::HeldBy(route.clone()));
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 #[cfg(test)]

@@ -1,10 +1,10 @@
 //! The committed offsets of partitions when they enter the table. A moment later, a worker overwrites them.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use common::ids::{Partition, RouteName, TopicName};
 use common::offsets::NextOffset;
+use parking_lot::Mutex;
 
 use crate::state::State;
 
@@ -18,13 +18,13 @@ impl FirstOffsets {
     /// Call it before the table gets the partitions.
     pub fn note(&self, route: &RouteName, topics: BTreeMap<TopicName, TopicOffsets>) {
         if !topics.is_empty() {
-            self.lock().entry(route.clone()).or_default().extend(topics);
+            self.0.lock().entry(route.clone()).or_default().extend(topics);
         }
     }
 
     /// Takes those of a topic, once the table has them among its `partitions`.
     pub fn take(&self, route: &RouteName, topic: &TopicName, partitions: u32) -> Option<TopicOffsets> {
-        let mut routes = self.lock();
+        let mut routes = self.0.lock();
         let topics = routes.get_mut(route)?;
         let is_in_table = topics.get(topic)?.keys().all(|partition| partition.0 < partitions);
         if is_in_table { topics.remove(topic) } else { None }
@@ -32,10 +32,6 @@ impl FirstOffsets {
 
     /// Forgets the routes that are gone.
     pub fn prune(&self, state: &State) {
-        self.lock().retain(|route, _| state.routes().contains_key(route));
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<RouteName, BTreeMap<TopicName, TopicOffsets>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().retain(|route, _| state.routes().contains_key(route));
     }
 }

@@ -2,10 +2,10 @@
 //! of restored. They keep their partitions, and `status` reports them.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use common::ids::{FleetId, WorkerId};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 /// These workers ask once a second. One that has not asked for this time has found its fleet or stopped.
@@ -18,7 +18,7 @@ pub(crate) struct ForeignWorkers(Mutex<BTreeMap<WorkerId, (FleetId, Instant)>>);
 
 impl ForeignWorkers {
     fn recent(&self, now: Instant) -> MutexGuard<'_, BTreeMap<WorkerId, (FleetId, Instant)>> {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.0.lock();
         all.retain(|_, (_, asked)| now.saturating_duration_since(*asked) < FORGOTTEN_AFTER);
         all
     }

@@ -4,12 +4,12 @@
 
 use std::collections::BTreeMap;
 use std::ops::Deref;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use common::assignment::{Incident, Progress};
 use common::command;
 use common::ids::{Epoch, RouteName, RoutePartition, TopicName};
 use common::plural::counted;
+use parking_lot::{Mutex, MutexGuard};
 
 use crate::state::{EventKind, NewEvent, State};
 use crate::topology::Topology;
@@ -95,7 +95,7 @@ impl Incidents {
     }
 
     fn sums(&self) -> MutexGuard<'_, Sums> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

@@ -2,12 +2,12 @@
 //! moves, so the load of the new owner is known at once.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use common::assignment::Progress;
 use common::ids::{Epoch, RoutePartition};
 use common::offsets::OptionalOffset;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// The interval of measurements.
@@ -40,13 +40,9 @@ pub(crate) struct Meter {
 }
 
 impl Meters {
-    fn lock(&self) -> MutexGuard<'_, Vec<(RoutePartition, Option<Meter>)>> {
-        self.0.lock().expect("nothing panics while it is locked")
-    }
-
     /// Adds and removes meters to match these partitions, which must be in order.
     pub fn align<'a>(&self, all: impl Iterator<Item = &'a RoutePartition> + Clone) {
-        let mut meters = self.lock();
+        let mut meters = self.0.lock();
         if meters.iter().map(|(partition, _)| partition).eq(all.clone()) {
             return;
         }
@@ -61,7 +57,7 @@ impl Meters {
 
     /// Takes a sample from the reports of a session. Ignores reports under an earlier epoch.
     pub fn observe(&self, reported: &[Progress], now: Instant) {
-        let mut meters = self.lock();
+        let mut meters = self.0.lock();
         for progress in reported {
             let Some(meter) = place(&meters, &progress.partition).map(|place| &mut meters[place].1) else { continue };
             match meter {
@@ -77,11 +73,11 @@ impl Meters {
         let rate = |(partition, meter): &(RoutePartition, Option<Meter>)| {
             Some((partition.clone(), meter.as_ref().filter(|meter| meter.is_measured)?.rate))
         };
-        self.lock().iter().filter_map(rate).collect()
+        self.0.lock().iter().filter_map(rate).collect()
     }
 
     pub fn of(&self, partition: &RoutePartition) -> Option<Meter> {
-        let meters = self.lock();
+        let meters = self.0.lock();
         place(&meters, partition).and_then(|place| meters[place].1.clone())
     }
 }

@@ -3,12 +3,12 @@
 //! This outlasts the owner and the source. What must also outlast the leadership goes to the table, as checkpoints.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use common::assignment::Progress;
 use common::ids::{Epoch, RouteName, RoutePartition};
 use common::offset_syncs::OffsetSyncs;
 use common::offsets::{NextOffset, OptionalOffset};
+use parking_lot::Mutex;
 
 use crate::state::{Checkpoint, PartitionRow, State};
 
@@ -44,7 +44,7 @@ impl Reached {
 impl Positions {
     /// Takes in the report of a worker.
     pub fn note_report(&self, report: &[Progress], now_ms: i64) {
-        let mut known = self.lock();
+        let mut known = self.0.lock();
         for progress in report {
             let &Progress { ref partition, epoch, offset_syncs, offsets_to_fill, .. } = progress;
             let Some(next_offset) = progress.next_offset else { continue };
@@ -60,7 +60,7 @@ impl Positions {
 
     /// Takes in a committed offset and an end offset that the leader has read.
     pub fn note_read(&self, partition: RoutePartition, read: Reached) {
-        let mut known = self.lock();
+        let mut known = self.0.lock();
         let reached = known.partitions.entry(partition).or_insert(read);
         if reached.epoch <= read.epoch {
             *reached = Reached { offsets_to_fill: reached.offsets_to_fill, ..read };
@@ -69,18 +69,18 @@ impl Positions {
 
     /// The source of a route has responded to a request that was sent at this time.
     pub fn note_source_seen(&self, route: &RouteName, at_ms: i64) {
-        let mut known = self.lock();
+        let mut known = self.0.lock();
         let seen_ms = known.sources_seen_ms.entry(route.clone()).or_default();
         *seen_ms = at_ms.max(*seen_ms);
     }
 
     pub fn source_seen_ms(&self, route: &RouteName) -> Option<i64> {
-        self.lock().sources_seen_ms.get(route).copied()
+        self.0.lock().sources_seen_ms.get(route).copied()
     }
 
     /// What this leader has observed, or else the checkpoint of an earlier one.
     pub fn of(&self, partition: &RoutePartition, slot: &PartitionRow) -> Option<Reached> {
-        let observed = self.lock().partitions.get(partition).copied();
+        let observed = self.0.lock().partitions.get(partition).copied();
         let observed = observed.filter(|observed| slot.is_checkpoint_epoch(observed.epoch));
         let Some(checkpoint) = slot.checkpoint.as_deref() else { return observed };
         Some(match observed {
@@ -99,7 +99,7 @@ impl Positions {
     /// The routes whose workers have found that the target hides sequences.
     pub fn routes_with_hidden_sequences(&self, state: &State) -> BTreeSet<RouteName> {
         let mut routes = BTreeSet::new();
-        for (id, reached) in &self.lock().partitions {
+        for (id, reached) in &self.0.lock().partitions {
             if reached.offset_syncs.is_some_and(|offset_syncs| offset_syncs.hides_sequences)
                 && !routes.contains(&id.route)
                 && state.slots().get(id).is_some_and(|slot| slot.is_checkpoint_epoch(reached.epoch))
@@ -112,14 +112,10 @@ impl Positions {
 
     /// Forgets what the table no longer contains, or contains anew.
     pub fn prune(&self, state: &State) {
-        let mut known = self.lock();
+        let mut known = self.0.lock();
         known
             .partitions
             .retain(|id, reached| state.slots().get(id).is_some_and(|slot| slot.is_checkpoint_epoch(reached.epoch)));
         known.sources_seen_ms.retain(|route, _| state.routes().contains_key(route));
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Known> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }

@@ -2,10 +2,10 @@
 //! balancing returns these partitions to it, and no others move.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use common::ids::{RoutePartition, SessionId, WorkerId};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 use crate::state::State;
@@ -29,12 +29,12 @@ impl PreviousAssignments {
         let Some(worker) = state.sessions().get(&session).map(|session| session.worker.clone()) else { return };
         let own = state.slots().iter().filter(|(_, slot)| slot.life.owner().is_some_and(|(owner, _)| owner == session));
         let shutdown = Shutdown { at: now, session, partitions: own.map(|(id, _)| id.clone()).collect() };
-        self.0.lock().unwrap_or_else(PoisonError::into_inner).insert(worker, shutdown);
+        self.0.lock().insert(worker, shutdown);
     }
 
     /// The current session of each remembered partition's worker. Forgets workers that have their even share again.
     pub fn of(&self, state: &State, now: Instant) -> BTreeMap<RoutePartition, SessionId> {
-        let mut all = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.0.lock();
         // The session that shuts down is not draining until its command is committed.
         let successor =
             |worker: &WorkerId, shutdown: &Shutdown| state.session_of(worker).filter(|id| *id != shutdown.session);

@@ -2,10 +2,10 @@
 //! crashes repeatedly would not be copied.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use common::ids::{SessionId, WorkerId};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// The period for the limit.
@@ -45,13 +45,9 @@ impl Recent {
 }
 
 impl QuickReturns {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<WorkerId, Recent>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Decides whether a worker may replace its previous session now, and counts the return.
     pub fn judge(&self, worker: &WorkerId, before: SessionId, now: Instant) -> Return {
-        let mut all = self.lock();
+        let mut all = self.0.lock();
         all.retain(|_, recent| recent.prune(now));
         let recent = all.entry(worker.clone()).or_default();
         if recent.returns.len() >= RETURNS_MAX {
@@ -63,7 +59,7 @@ impl QuickReturns {
 
     /// The workers that have used all their quick returns, because they restart repeatedly.
     pub fn flapping(&self, now: Instant) -> Vec<WorkerId> {
-        let mut all = self.lock();
+        let mut all = self.0.lock();
         all.retain(|_, recent| recent.prune(now));
         all.iter().filter(|(_, recent)| recent.returns.len() >= RETURNS_MAX).map(|(id, _)| id.clone()).collect()
     }

@@ -1,7 +1,7 @@
 //! The sessions of workers: their connections, their deadlines, the last snapshot sent to them, and their reports.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 use std::time::Duration;
 
 use common::assignment::{
@@ -10,6 +10,7 @@ use common::assignment::{
 use common::bug::{self, Bug};
 use common::ids::{Epoch, Revision, RouteName, RoutePartition, SessionId};
 use common::net::ToWorker;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::watch;
 use tokio::time::Instant;
 
@@ -89,7 +90,7 @@ impl Default for Registry {
 
 impl Registry {
     fn live(&self) -> MutexGuard<'_, BTreeMap<SessionId, Live>> {
-        self.live.lock().expect("nothing panics while it is locked")
+        self.live.lock()
     }
 
     /// Changes when a session connects, disconnects, or reports another inventory.

@@ -2,10 +2,10 @@
 //! that has not released a partition may still write it.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard};
 use std::time::Duration;
 
 use common::ids::{Epoch, Revision, RoutePartition, SessionId};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// A partition that a session must release.
@@ -22,13 +22,9 @@ pub(crate) struct Releasing<'a> {
 pub(crate) struct Releases(Mutex<BTreeMap<RoutePartition, (Revision, Instant)>>);
 
 impl Releases {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<RoutePartition, (Revision, Instant)>> {
-        self.0.lock().expect("nothing panics while it is locked")
-    }
-
     /// Adds new releases and removes completed ones.
     pub fn note(&self, releasing: &[Releasing<'_>], now: Instant) {
-        let mut known = self.lock();
+        let mut known = self.0.lock();
         let before = std::mem::take(&mut *known);
         for Releasing { partition, since, .. } in releasing {
             let entry = before.get(*partition).filter(|(release, _)| release == since);
@@ -39,7 +35,7 @@ impl Releases {
     /// The releases that have been pending for at least this time, with their duration.
     pub fn overdue(&self, now: Instant, at_least: Duration) -> BTreeMap<RoutePartition, Duration> {
         let lasted = |(_, since): &(Revision, Instant)| now.saturating_duration_since(*since);
-        let all = self.lock();
+        let all = self.0.lock();
         let overdue = all.iter().map(|(id, entry)| (id.clone(), lasted(entry)));
         overdue.filter(|(_, lasted)| *lasted >= at_least).collect()
     }

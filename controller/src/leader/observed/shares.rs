@@ -5,12 +5,12 @@
 //! - A share grows only after the others have shrunk, so all together keep to the limit. Only the room comes on top.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use common::assignment::Demand;
 use common::ids::{RouteName, SessionId};
 use common::route_options::Rate;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 use crate::state::State;
@@ -64,7 +64,7 @@ impl Shares {
     }
 
     fn routes(&self) -> MutexGuard<'_, BTreeMap<RouteName, Workers>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

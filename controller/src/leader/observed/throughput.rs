@@ -3,9 +3,9 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::Add;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use common::ids::RouteName;
+use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 /// A rate is the mean of so many seconds. Each worker reports at least once in this time.
@@ -64,7 +64,7 @@ impl Throughput {
     }
 
     fn all(&self) -> MutexGuard<'_, BTreeMap<RouteName, Window>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 }
 

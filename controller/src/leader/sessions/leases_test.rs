@@ -96,7 +96,7 @@ async fn a_worker_that_is_being_registered_counts_as_reconnected() {
     let elected = Elected::new(3).await;
     let _come = [elected.fleet.worker(0).await, elected.fleet.worker(1).await];
     sleep(COME_WITHIN_MIN / 2).await;
-    *elected.log.takes.lock().unwrap() = COME_WITHIN_MIN;
+    *elected.log.takes.lock() = COME_WITHIN_MIN;
     let _late = elected.fleet.worker(2).await;
     sleep(Duration::from_secs(30)).await;
     assert_eq!(elected.fleet.handle.state().sessions().len(), 3);

@@ -1,12 +1,13 @@
 //! The current findings of each route, and requests for newer ones.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use common::ids::{RouteName, TopicName};
 use common::plural::{counted, grouped};
 use kafka::error::Error;
+use parking_lot::Mutex;
 use tokio::sync::watch;
 
 #[derive(Default)]
@@ -53,18 +54,14 @@ impl Findings {
 
     pub(super) fn open(&self, route: &RouteName) -> Arc<Channel> {
         let channel = Arc::default();
-        let mut channels = self.lock();
+        let mut channels = self.0.lock();
         channels.retain(|_, channel| channel.strong_count() > 0);
         channels.insert(route.clone(), Arc::downgrade(&channel));
         channel
     }
 
     fn channel(&self, route: &RouteName) -> Option<Arc<Channel>> {
-        self.lock().get(route)?.upgrade()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<RouteName, Weak<Channel>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().get(route)?.upgrade()
     }
 }
 

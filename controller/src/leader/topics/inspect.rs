@@ -5,12 +5,13 @@
 //! ```
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use common::ids::{SessionId, TopicName};
 use common::reason::Reason;
 use kafka::error::Error;
+use parking_lot::Mutex;
 use tokio::time::Instant;
 use tracing::debug;
 
@@ -95,7 +96,7 @@ impl Inspector {
         source.descriptions.extend(topics.clone().map(|(name, _)| name.clone()));
         target.descriptions.extend(topics.clone().map(|(_, topic)| topic.target.clone()));
         // The previous incarnation may hold the lock while it waits for a cluster.
-        if let Ok(memory) = self.memory.try_lock() {
+        if let Some(memory) = self.memory.try_lock() {
             let copied = topics.filter(|(_, topic)| topic.facts.is_some() && topic.waiting.is_none());
             for (topic, name) in memory.config_sync.due(copied.map(|(name, topic)| (name, &topic.target))) {
                 source.configs.insert(topic.clone());
@@ -110,7 +111,7 @@ impl Inspector {
         let mut inspection = Inspection::default();
         let listing = source.topics()?;
         inspection.source_partitions = listing.values().sum();
-        self.memory.lock().unwrap_or_else(PoisonError::into_inner).acls.begin(view, source);
+        self.memory.lock().acls.begin(view, source);
         let observed = self.observer.observe(view, clusters, &mut inspection)?;
 
         let (first, created) = (self.observer.first.as_ref(), &self.creator.created);
@@ -133,7 +134,7 @@ impl Inspector {
 
         way_back::check(view, clusters, &observed, &mut findings, &mut inspection)?;
         if view.settings.options.keeps_offsets() {
-            let sync = &mut self.memory.lock().unwrap_or_else(PoisonError::into_inner).config_sync;
+            let sync = &mut self.memory.lock().config_sync;
             self.markers.inspect(view, clusters, &observed, sync, &mut findings, &mut inspection);
         }
         self.search_opposite(view, clusters, &observed, &findings)?;
@@ -220,7 +221,7 @@ impl Inspector {
         let is_delayed =
             |topic: &TopicName| self.adopting.get(topic).is_some_and(|since| since.elapsed() < ADOPTION_DELAY);
         let compared = existing.clone().filter(|(topic, _)| !is_delayed(topic));
-        let Memory { config_sync, acls } = &mut *self.memory.lock().unwrap_or_else(PoisonError::into_inner);
+        let Memory { config_sync, acls } = &mut *self.memory.lock();
         let news = config_sync.inspect(source, target, compared, view.synced.as_deref(), rules);
         for topic in self.adopting.keys().filter(|topic| !config_sync.is_compared(topic)) {
             findings.remove(topic);

@@ -56,12 +56,13 @@ pub(crate) mod view;
 mod way_back;
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use common::backoff::Backoff;
 use common::ids::{Revision, RouteName};
 use kafka::error::Error;
+use parking_lot::Mutex;
 use tokio::time::{Instant, sleep, timeout_at};
 
 use crate::leader::base::context::{Context, now_ms};
@@ -161,7 +162,7 @@ impl RouteTask {
                     let competes = view.competes_for_targets && !inspection.reports.is_empty();
                     let _admission = if competes { Some(results.admission.lock().await) } else { None };
                     let inspection = self.compare(inspection).await;
-                    let is_watching = lock(&self.inspector).opposite.is_watching();
+                    let is_watching = self.inspector.lock().opposite.is_watching();
                     let regular = if is_watching { interval } else { inspection.interval(interval) };
                     is_extended = regular > interval;
                     let next = if inspection.only_waits() {
@@ -181,7 +182,7 @@ impl RouteTask {
                 }
                 Err(error) => {
                     results.errors.note(&route, "looking at the topics", error);
-                    lock(&self.inspector).restart_grace_periods();
+                    self.inspector.lock().restart_grace_periods();
                     let pause = Backoff { first: interval, max: AFTER_FAILURE_MAX }.delay(failures);
                     failures = failures.saturating_add(1);
                     Instant::now() + pause
@@ -211,17 +212,17 @@ impl RouteTask {
         let (log, (route, incarnation), begun) = (self.context.log.clone(), self.route.clone(), Instant::now());
         let inspect = move |clusters: &[Cluster; 2]| {
             if begun.elapsed() < REUSE_MAX || earlier.revision == log.read().revision() {
-                return lock(&inspector).inspect(&earlier, clusters).map(Some);
+                return inspector.lock().inspect(&earlier, clusters).map(Some);
             }
             // The table has changed during a long wait for a thread. The round's answers may be older than the new view.
             let view = RouteView::of(&log.read(), &route, incarnation);
             let view = view.filter(|view| (&view.source, &view.target) == (&earlier.source, &earlier.target));
-            view.map(|view| lock(&inspector).inspect(&view, &clusters.each_ref().map(Cluster::fresh))).transpose()
+            view.map(|view| inspector.lock().inspect(&view, &clusters.each_ref().map(Cluster::fresh))).transpose()
         };
         self.pools
             .run(
                 [&view.source, &view.target],
-                move |expected| lock(&to_expect.0).expect(&to_expect.1, expected),
+                move |expected| to_expect.0.lock().expect(&to_expect.1, expected),
                 inspect,
             )
             .await
@@ -252,7 +253,7 @@ impl RouteTask {
         let inspected = &view.pending & &RouteView::pending_topics(&self.context.log.read(), &view.route);
         sleep(PAUSE_MIN).await;
         loop {
-            let is_watching = lock(&self.inspector).opposite.is_watching();
+            let is_watching = self.inspector.lock().opposite.is_watching();
             let watch_at = match is_watching {
                 true => Instant::now() + WATCH_EVERY,
                 false if is_extended => self.pools.next_tick(self.context.config.topics_interval, PAUSE_MIN),
@@ -269,8 +270,8 @@ impl RouteTask {
                 [&view.source, &view.target],
                 |_| (),
                 move |[_, target]| match is_watching {
-                    true => Ok(lock(&inspector).opposite.watch(target.admin())),
-                    false => lock(&inspector).opposite.needs_search(target, &own.groups_at_target, Instant::now()),
+                    true => Ok(inspector.lock().opposite.watch(target.admin())),
+                    false => inspector.lock().opposite.needs_search(target, &own.groups_at_target, Instant::now()),
                 },
             );
             if has_moved.await == Ok(true) {
@@ -286,8 +287,4 @@ impl RouteTask {
             state.routes().get(route).is_some_and(|found| found.incarnation == *incarnation && !found.leaving);
         !is_there || !RouteView::pending_topics(&state, route).is_subset(inspected)
     }
-}
-
-fn lock(inspector: &Mutex<Inspector>) -> MutexGuard<'_, Inspector> {
-    inspector.lock().unwrap_or_else(PoisonError::into_inner)
 }

@@ -2,9 +2,9 @@
 //! because the next leader finds it again.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Mutex, MutexGuard};
 
 use common::ids::{RouteName, TopicName};
+use parking_lot::Mutex;
 
 /// The notes on one route, by source topic.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -27,23 +27,19 @@ pub(crate) struct TopicNotes(Mutex<BTreeMap<RouteName, Notes>>);
 const SIMILAR_MAX: usize = 3;
 
 impl TopicNotes {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<RouteName, Notes>> {
-        self.0.lock().expect("nothing panics while it is locked")
-    }
-
     /// Replaces the notes on a route.
     pub fn set(&self, route: &RouteName, notes: Notes) {
-        self.lock().insert(route.clone(), notes);
+        self.0.lock().insert(route.clone(), notes);
     }
 
     /// Forgets a route.
     pub fn clear(&self, route: &RouteName) {
-        self.lock().remove(route);
+        self.0.lock().remove(route);
     }
 
     /// All notes.
     pub fn all(&self) -> BTreeMap<RouteName, Notes> {
-        self.lock().clone()
+        self.0.lock().clone()
     }
 }
 

@@ -40,7 +40,7 @@ async fn a_topic_is_found_created_with_its_settings_assigned_and_pushed() {
     assert_eq!(configs.value("message.timestamp.type"), Some("CreateTime"));
     assert_eq!(fleet.event_texts(EventKind::Topic).len(), 3, "{:?}", fleet.event_texts(EventKind::Topic));
 
-    let snapshot = worker.snapshot.lock().unwrap().clone().unwrap();
+    let snapshot = worker.snapshot.lock().clone().unwrap();
     let grant = &snapshot.grants[0];
     let start = StartPosition::Offset(NextOffset(0));
     assert_eq!((grant.epoch, grant.start), (Epoch(1), start), "the group was empty: where it ended when first seen");
@@ -59,7 +59,7 @@ async fn a_topic_that_grows_is_grown_and_its_new_partitions_start_at_the_earlies
     fleet.until_all_assigned(6).await;
     let after = fleet.owners();
     assert!(before.iter().all(|(id, owner)| after[id] == *owner), "those that ran were left alone");
-    let snapshot = worker.snapshot.lock().unwrap().clone().unwrap();
+    let snapshot = worker.snapshot.lock().clone().unwrap();
     for grant in &snapshot.grants {
         let seen_first = StartPosition::Offset(NextOffset(0));
         let expected = if before.contains_key(&grant.partition) { seen_first } else { StartPosition::Earliest };
@@ -76,7 +76,7 @@ async fn any_stored_offset_makes_a_partition_without_one_a_later_one() {
     let worker = fleet.worker(0).await;
     fleet.until_all_assigned(2).await;
     assert_eq!(worker.grants(), [(id("a", 0), Epoch(7)), (id("a", 1), Epoch(1))], "one above the stored epoch");
-    let snapshot = worker.snapshot.lock().unwrap().clone().unwrap();
+    let snapshot = worker.snapshot.lock().clone().unwrap();
     assert!(snapshot.grants.iter().all(|grant| grant.start == StartPosition::Earliest));
 }
 
@@ -90,7 +90,7 @@ async fn in_a_group_of_another_tool_a_partition_without_an_offset_starts_where_t
     let fleet = lead((source, target), settings()).await;
     let worker = fleet.worker(0).await;
     fleet.until_all_assigned(2).await;
-    let snapshot = worker.snapshot.lock().unwrap().clone().unwrap();
+    let snapshot = worker.snapshot.lock().clone().unwrap();
     let starts: BTreeMap<_, _> =
         snapshot.grants.iter().map(|grant| (grant.partition.partition.0, grant.start)).collect();
     let (forgotten, latest) = (StartPosition::Earliest, StartPosition::Offset(NextOffset(1)));
@@ -107,7 +107,7 @@ async fn a_topic_that_is_added_to_start_at_the_latest_record_starts_where_it_end
     let add = Command::AddTopic { route: route(), topic: secret.clone(), target: secret, start };
     fleet.handle.propose("test", add).await.unwrap();
     fleet.until_all_assigned(2).await;
-    let snapshot = worker.snapshot.lock().unwrap().clone().unwrap();
+    let snapshot = worker.snapshot.lock().clone().unwrap();
     let grant = snapshot.grants.iter().find(|grant| grant.partition == id("secret", 0)).unwrap();
     assert_eq!(grant.start, StartPosition::Offset(NextOffset(1)));
 }
@@ -213,7 +213,7 @@ async fn admin_calls_that_a_cluster_lacks_are_done_without() {
     let worker = fleet.worker(0).await;
     fleet.until_all_assigned(2).await;
     assert!(fleet.handle.topics_ready());
-    let snapshot = worker.snapshot.lock().unwrap().clone().unwrap();
+    let snapshot = worker.snapshot.lock().clone().unwrap();
     assert!(snapshot.grants.iter().all(|grant| grant.source_topic_id == TopicId::NONE));
     assert!(matches!(fleet.topic_state("b"), TopicState::Waiting(Reason::Waiting { .. })), "it can't be created");
     assert_eq!(fleet.event_texts(EventKind::Topic).len(), 2, "a note for each side, once");

@@ -4,7 +4,7 @@
 
 use std::collections::BTreeMap;
 use std::error::Error;
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use openraft::error::{Infallible, InstallSnapshotError, NetworkError, RPCError, RaftError, RemoteError, Unreachable};
@@ -12,6 +12,7 @@ use openraft::raft::{
     AppendEntriesRequest, AppendEntriesResponse, InstallSnapshotRequest, InstallSnapshotResponse, VoteRequest,
     VoteResponse,
 };
+use parking_lot::Mutex;
 use proto::MESSAGE_BYTES_MAX;
 use proto::v1::raft_client::RaftClient;
 use proto::v1::{ProbeReply, ProbeRequest, RaftRequest};
@@ -108,12 +109,12 @@ impl Network {
     /// Drops the connections to an address. An unused channel keeps its last attempt to connect, and fails the next
     /// request with the timeout of that attempt.
     pub fn disconnect(&self, address: &str) {
-        self.clients.lock().expect(NOT_POISONED).retain(|(known, _), _| known != address);
+        self.clients.lock().retain(|(known, _), _| known != address);
     }
 
     fn client(&self, address: &str, connection: Connection) -> Result<RaftClient<Channel>, Status> {
         let key = (address.to_owned(), connection);
-        let mut clients = self.clients.lock().expect(NOT_POISONED);
+        let mut clients = self.clients.lock();
         if let Some(client) = clients.get(&key) {
             return Ok(client.clone());
         }
@@ -134,7 +135,7 @@ impl Network {
 
     /// Logs once when a peer stops answering, and once when it answers again.
     fn note(&self, id: u64, address: &str, sent_at: Instant, failure: Option<&str>) {
-        let mut failing = self.failing.lock().expect(NOT_POISONED);
+        let mut failing = self.failing.lock();
         let Some(error) = failure else {
             if failing.remove(&id).is_some_and(|failing| failing.said) {
                 info!(controller = id, address, "controller answers again");
@@ -277,5 +278,3 @@ fn timed_out(limit: Duration) -> Status {
 fn payload(request: &impl Serialize) -> Vec<u8> {
     postcard::to_stdvec(request).expect("openraft's requests without commands can be encoded")
 }
-
-const NOT_POISONED: &str = "nothing panics while it is locked";

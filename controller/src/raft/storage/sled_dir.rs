@@ -15,11 +15,11 @@ use std::fs::{self, File};
 use std::io;
 use std::ops::RangeInclusive;
 use std::path::{Path, PathBuf};
-use std::sync::Mutex;
 use std::thread::sleep;
 use std::time::{Duration, Instant};
 
 use common::blocking::Blocking;
+use parking_lot::Mutex;
 use sled::{Batch, Db, IVec};
 
 use super::backend::{Pairs, Storage, Tree};
@@ -117,7 +117,7 @@ impl Storage for SledDir {
     }
 
     fn sync(&self) -> io::Result<()> {
-        let mut sync_counter = self.sync_counter.lock().expect("nothing panics while it is locked");
+        let mut sync_counter = self.sync_counter.lock();
         let count = sync_counter.count() + 1;
         self.db.insert(SYNCS, &count.to_be_bytes())?;
         self.db.flush()?;

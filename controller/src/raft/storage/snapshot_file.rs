@@ -14,9 +14,10 @@
 
 use std::io;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard};
+use std::sync::Arc;
 use std::time::Duration;
 
+use parking_lot::{Mutex, MutexGuard};
 use tokio::sync::Notify;
 use tokio::time::timeout;
 
@@ -70,7 +71,7 @@ impl SnapshotFile {
     }
 
     fn kept(&self) -> MutexGuard<'_, Kept> {
-        self.kept.lock().expect(NOT_POISONED)
+        self.kept.lock()
     }
 
     /// The content of the file. Blocks.
@@ -145,8 +146,6 @@ impl SnapshotFile {
 fn format_of(table: &[u8]) -> u8 {
     table.first().copied().unwrap_or_default()
 }
-
-const NOT_POISONED: &str = "nothing panics while the snapshot file is locked";
 
 #[cfg(test)]
 mod tests {

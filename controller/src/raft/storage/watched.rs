@@ -3,10 +3,11 @@
 use std::io::{self, ErrorKind};
 use std::ops::RangeInclusive;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock};
+use std::sync::{Arc, OnceLock};
 
 use common::blocking::{Blocking, Call, Made};
 use metrics::{gauge, histogram};
+use parking_lot::Mutex;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
@@ -77,8 +78,8 @@ impl Health {
         u64::try_from(self.times().p99().as_millis()).unwrap_or(u64::MAX)
     }
 
-    fn times(&self) -> std::sync::MutexGuard<'_, SyncTimes> {
-        self.times.lock().expect("nothing panics while it is locked")
+    fn times(&self) -> parking_lot::MutexGuard<'_, SyncTimes> {
+        self.times.lock()
     }
 
     fn seen<T>(&self, doing: &str, result: io::Result<T>) -> io::Result<T> {

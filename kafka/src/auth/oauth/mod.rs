@@ -14,7 +14,7 @@ mod msk;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use tokio::sync::{Mutex, Notify};
@@ -90,9 +90,9 @@ impl Provider {
     /// The provider of these settings, which `properties` has checked. `None` for other mechanisms. All clients with the
     /// same settings share it, so that they ask for one token.
     pub fn of(values: &BTreeMap<String, String>) -> Option<Arc<Self>> {
-        static KNOWN: std::sync::Mutex<VecDeque<Arc<Provider>>> = std::sync::Mutex::new(VecDeque::new());
+        static KNOWN: parking_lot::Mutex<VecDeque<Arc<Provider>>> = parking_lot::Mutex::new(VecDeque::new());
         let origin = Origin::read(values)?;
-        let mut known = KNOWN.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = KNOWN.lock();
         if let Some(provider) = known.iter().find(|provider| provider.origin == origin) {
             return Some(provider.clone());
         }

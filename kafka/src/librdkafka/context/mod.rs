@@ -3,8 +3,9 @@
 
 mod sockets;
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
+use parking_lot::Mutex;
 use rdkafka::ClientContext;
 use tokio::sync::Notify;
 
@@ -37,7 +38,7 @@ impl Context {
     pub fn accepts(&self, refused: &Refused<'_>) -> bool {
         let Some(parties) = &self.parties else { return false };
         let Some(rejection) = tls::of_broker_certificate(parties, refused) else { return true };
-        *self.rejection.lock().unwrap_or_else(PoisonError::into_inner) = Some(rejection);
+        *self.rejection.lock() = Some(rejection);
         false
     }
 
@@ -45,7 +46,7 @@ impl Context {
     pub fn explain_certificate(&self, error: &str) -> Option<String> {
         let parties = self.parties.as_ref()?;
         if error.contains("certificate verify failed") {
-            return self.rejection.lock().unwrap_or_else(PoisonError::into_inner).clone();
+            return self.rejection.lock().clone();
         }
         tls::of_own_certificate(parties, error)
     }

@@ -10,11 +10,11 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::os::fd::{AsFd, AsRawFd, BorrowedFd, RawFd};
-use std::sync::{Condvar, Mutex, MutexGuard, PoisonError};
 use std::thread::{self, ThreadId};
 use std::time::{Duration, Instant};
 
 use common::backoff::Backoff;
+use parking_lot::{Condvar, Mutex, MutexGuard};
 use rustix::net::{Shutdown, shutdown};
 use tokio::net::TcpSocket;
 
@@ -163,15 +163,15 @@ impl Sockets {
 
     /// Does not wait while a broker responds on another connection: it has just named the broker to connect to.
     fn back_off(&self, failures: impl Fn(&State) -> &Failures) {
-        let state = self.state();
+        let mut state = self.state();
         if !state.open.values().any(|socket| socket.has_response) {
             let delay = failures(&state).delay(Instant::now());
-            drop(self.interrupted.wait_timeout_while(state, delay, |state| !state.is_interrupted));
+            self.interrupted.wait_while_for(&mut state, |state| !state.is_interrupted, delay);
         }
     }
 
     fn state(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 

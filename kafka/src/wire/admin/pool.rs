@@ -11,14 +11,15 @@
 
 use std::collections::{BTreeMap, HashMap};
 use std::pin::pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use futures_util::FutureExt;
 use futures_util::future::{FusedFuture, join_all};
 use kafka_protocol::messages::{BrokerId, MetadataRequest, MetadataResponse};
 use kafka_protocol::protocol::{Request, StrBytes};
+use parking_lot::{Mutex, MutexGuard};
 use tokio::runtime::Runtime;
 use tokio::time::{Instant, timeout, timeout_at};
 
@@ -124,13 +125,13 @@ impl Pool {
             return Err(unreachable("the cluster names no broker"));
         }
         let brokers = metadata.brokers.iter().map(|broker| Broker::new(broker.node_id, &broker.host, broker.port));
-        *lock(&self.brokers) = Arc::new(brokers.map(|broker| (broker.id, broker)).collect());
+        *self.brokers.lock() = Arc::new(brokers.map(|broker| (broker.id, broker)).collect());
         Ok(metadata)
     }
 
     /// The brokers in the last metadata, by id. After any metadata there is at least one.
     pub fn brokers(&self) -> Arc<BTreeMap<i32, Broker>> {
-        lock(&self.brokers).clone()
+        self.brokers.lock().clone()
     }
 
     /// Opens a TCP connection to each known broker. Returns the error of those that fail; as `Err` if all do.
@@ -162,7 +163,7 @@ impl Pool {
     /// Sends the next request for any broker over another connection. A broker that is cut off from its cluster names old
     /// leaders and coordinators.
     pub fn prefer_another_broker(&self) {
-        let mut idle = lock(&self.idle);
+        let mut idle = self.idle.lock();
         let steps = idle.len().min(1);
         idle.rotate_left(steps);
     }
@@ -202,7 +203,7 @@ impl Pool {
 
     /// The most recent idle connection to a broker, or to any.
     fn take(&self, broker: Option<&Broker>) -> Option<Link> {
-        let (mut idle, now) = (lock(&self.idle), Instant::now());
+        let (mut idle, now) = (self.idle.lock(), Instant::now());
         idle.retain(|(since, _)| now.duration_since(*since) < self.settings.idle_max);
         let at = idle.iter().rposition(|(_, link)| broker.is_none_or(|broker| broker.address == link.address))?;
         Some(idle.remove(at).1)
@@ -220,7 +221,7 @@ impl Pool {
             Ok((link.ask_all(&requests(version), &self.settings).await?, version))
         };
         let answers = timeout_at(deadline, exchange).await.unwrap_or_else(|_| Err(unreachable("no answer in time")));
-        let mut idle = lock(&self.idle);
+        let mut idle = self.idle.lock();
         match answers {
             Err(error) if error.kind != ErrorKind::Unsupported => {
                 idle.retain(|(_, other)| other.address != link.address);
@@ -329,7 +330,7 @@ impl<K, V> Default for Cache<K, V> {
 
 impl<K, V> Cache<K, V> {
     pub fn lock(&self) -> MutexGuard<'_, HashMap<K, V>> {
-        let (mut emptied, mut entries) = (lock(&self.emptied), lock(&self.entries));
+        let (mut emptied, mut entries) = (self.emptied.lock(), self.entries.lock());
         if emptied.elapsed() >= CACHED_FOR {
             (*emptied, *entries) = (Instant::now(), HashMap::new());
         }
@@ -339,8 +340,4 @@ impl<K, V> Cache<K, V> {
 
 pub(super) fn is_unreachable<T>(result: &Result<T, Error>) -> bool {
     result.as_ref().is_err_and(|error| error.kind == ErrorKind::Unreachable)
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }
