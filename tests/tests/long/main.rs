@@ -5,6 +5,7 @@ mod backlogs;
 mod compacted_transactions;
 mod fillers;
 mod flink;
+mod grpc_manual;
 mod identical_offsets;
 mod kafka_connect;
 mod kafka_streams;
