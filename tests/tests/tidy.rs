@@ -43,9 +43,9 @@ const PURE: &[&str] = &[
     "worker/src/batches/",
     "worker/src/engine/layout.rs",
     "worker/src/lane/claim.rs",
+    "worker/src/lane/foreign_writes.rs",
     "worker/src/lane/hold.rs",
     "worker/src/lane/report.rs",
-    "worker/src/lane/tally.rs",
     "worker/src/offsets/rules.rs",
     "worker/src/records/partition.rs",
 ];

@@ -38,7 +38,7 @@ fn copying_passes_gaps_and_control_records<L: Tested>() {
     world.source.skip_to("t", 0, 2_000);
     world.start(2);
     world.run_until("both are copied", |world| world.is_copied(0) && world.is_copied(1));
-    assert_eq!((world.stored(0), world.stored(1)), (Some(2_000), Some(0)));
+    assert_eq!((world.committed_offset(0), world.committed_offset(1)), (Some(2_000), Some(0)));
     world.check_order(0);
     assert_eq!(world.target.records("t", 0).len(), 1_000);
 }
@@ -58,7 +58,7 @@ fn a_predicted_rejection_holds_only_its_partition_until_fixed<L: Tested>() {
         world.held(0)
     );
     world.run_for(2 * MINUTE);
-    assert_eq!(world.stored(0), Some(10));
+    assert_eq!(world.committed_offset(0), Some(10));
     world.target.set_config("t", "max.message.bytes", "5000");
     world.run_until("it is mended", |world| world.is_copied(0));
     assert_eq!(world.target.records("t", 0).len(), 20, "nothing came twice");
@@ -90,7 +90,7 @@ fn a_recreated_topic_is_held_before_anything_is_stored_for_it<L: Tested>() {
         assert!(matches!(world.held(0), Some(Reason::TopicRecreated { .. })), "{:?}", world.held(0));
         // Kafka deletes the offsets of a deleted topic.
         let expected = if side == Side::Source { None } else { Some(10) };
-        assert_eq!(world.stored(0), expected, "{side}");
+        assert_eq!(world.committed_offset(0), expected, "{side}");
     }
 }
 
@@ -157,7 +157,7 @@ fn a_suspended_lane_writes_nothing_after_another_owner_has_taken_over<L: Tested>
     let mut world = WorldOf::<L>::new(1);
     fill(&world, 0, 0..10);
     world.start(1);
-    world.run_until("it is stored", |world| world.stored(0) == Some(10));
+    world.run_until("it is stored", |world| world.committed_offset(0) == Some(10));
     let stopped = world.process.take();
     world.start(1);
     fill(&world, 0, 10..400);
@@ -173,7 +173,7 @@ fn a_paused_lane_continues_if_it_is_still_the_owner<L: Tested>() {
     let mut world = WorldOf::<L>::new(1);
     fill(&world, 0, 0..10);
     world.start(1);
-    world.run_until("it is stored", |world| world.stored(0) == Some(10));
+    world.run_until("it is stored", |world| world.committed_offset(0) == Some(10));
     world.now += MINUTE;
     fill(&world, 0, 10..400);
     world.run_until("it is copied", |world| world.is_copied(0));
@@ -185,7 +185,7 @@ fn a_lane_that_is_suspended_during_each_check_says_so<L: Tested>() {
     let mut world = WorldOf::<L>::new(1);
     fill(&world, 0, 0..10);
     world.start(1);
-    world.run_until("it is stored", |world| world.stored(0) == Some(10));
+    world.run_until("it is stored", |world| world.committed_offset(0) == Some(10));
     for _ in 0..10 {
         world.now += Duration::from_secs(5);
         world.step();
@@ -206,7 +206,7 @@ fn a_release_completes_and_stores_in_flight_records<L: Tested>() {
     world.stop_all(2, 10 * MINUTE);
     world.await_release();
     let arrived = world.target.records("t", 0).len();
-    assert_eq!(world.stored(0), Some(i64::try_from(arrived).expect("few")));
+    assert_eq!(world.committed_offset(0), Some(i64::try_from(arrived).expect("few")));
     world.start(2);
     world.run_until("the next owner copied the rest", |world| world.is_copied(0));
     assert_eq!(world.target.records("t", 0).len(), 500, "nothing came twice");
@@ -216,7 +216,7 @@ fn an_answer_for_an_older_floor_completes_no_release<L: Tested>() {
     let mut world = WorldOf::<L>::new(1);
     world.start(1);
     fill(&world, 0, 0..100);
-    world.run_until("all is stored", |world| world.stored(0) == Some(100));
+    world.run_until("all is stored", |world| world.committed_offset(0) == Some(100));
     world.process().is_committer_slow = true;
     world.run_for(Duration::from_secs(2));
     fill(&world, 0, 100..300);
@@ -225,7 +225,7 @@ fn an_answer_for_an_older_floor_completes_no_release<L: Tested>() {
     world.run_for(Duration::from_millis(10));
     world.process().is_committer_slow = false;
     world.await_release();
-    assert_eq!(world.stored(0), Some(300));
+    assert_eq!(world.committed_offset(0), Some(300));
 }
 
 fn a_stalled_target_partition_stops_neither_its_neighbours_nor_a_release<L: Tested>() {
@@ -269,7 +269,7 @@ fn a_release_stores_records_acknowledged_after_the_last_request<L: Tested>() {
     world.await_release();
     let arrived = world.target.records("t", 0).len();
     assert!(arrived > 10);
-    assert_eq!(world.stored(0), Some(i64::try_from(arrived).expect("few")));
+    assert_eq!(world.committed_offset(0), Some(i64::try_from(arrived).expect("few")));
 }
 
 /// Offset 50 is stored, the source has the offsets 80 to 100, and a new process has just started.
@@ -291,7 +291,7 @@ fn an_out_of_range_claim_keeps_the_stored_offset<L: Tested>() {
     assert!(matches!(world.held(0), Some(Reason::OutOfRange { .. })), "{:?}", world.held(0));
     world.stop_all(1, Duration::from_secs(1));
     world.await_release();
-    assert_eq!(world.stored(0), Some(50));
+    assert_eq!(world.committed_offset(0), Some(50));
 }
 
 fn an_offset_that_an_operator_sets_for_a_deleted_range_is_kept<L: Tested>() {
@@ -303,7 +303,7 @@ fn an_offset_that_an_operator_sets_for_a_deleted_range_is_kept<L: Tested>() {
     world.run_for(MINUTE);
     world.stop_all(1, Duration::from_secs(1));
     world.await_release();
-    assert_eq!(world.stored(0), Some(90));
+    assert_eq!(world.committed_offset(0), Some(90));
 }
 
 fn an_unresponsive_target_is_reported<L: Tested>() {
@@ -404,7 +404,7 @@ fn a_release_times_out_without_an_answer_of_the_committer<L: Tested>() {
         fill(&world, 0, 0..10);
         world.start(1);
         if claimed {
-            world.run_until("it is copied and stored", |world| world.stored(0) == Some(10));
+            world.run_until("it is copied and stored", |world| world.committed_offset(0) == Some(10));
             world.run_for(Duration::from_secs(2));
         }
         world.process().is_committer_slow = true;

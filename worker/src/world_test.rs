@@ -27,7 +27,7 @@ use crate::lane::Lane;
 use crate::lane::report::PartitionStatus;
 use crate::lease::Lease;
 use crate::offsets::committer::Committer;
-use crate::offsets::ends::End;
+use crate::offsets::ends::EndOffsets;
 use crate::offsets::request::{Assignment, Response};
 use crate::rates::Rates;
 use crate::records::RecordLane;
@@ -277,7 +277,7 @@ impl<K: Tested> WorldOf<K> {
                     [OffsetQuery::LastStable, OffsetQuery::HighWatermark].map(|query| (partition.clone(), query));
                 let admin = clients.admin(&cluster(name)).expect("known");
                 let [last_stable, high_watermark] = admin.offsets(&queries).ok()?.try_into().ok()?;
-                Some(End::new(last_stable.ok()?, high_watermark.ok()?, None, now, 1_000_000))
+                Some(EndOffsets::new(last_stable.ok()?, high_watermark.ok()?, None, now, 1_000_000))
             }
         };
         let clock = self.clock();
@@ -343,12 +343,12 @@ impl<K: Tested> WorldOf<K> {
         }
     }
 
-    pub(super) fn stored(&self, partition: u32) -> Option<i64> {
+    pub(super) fn committed_offset(&self, partition: u32) -> Option<i64> {
         Some(self.source.group_offset(GROUP, "t", partition)?.next_offset.0)
     }
 
     pub(super) fn is_copied(&self, partition: u32) -> bool {
-        self.stored(partition) == Some(self.source.end("t", partition).0)
+        self.committed_offset(partition) == Some(self.source.end("t", partition).0)
     }
 
     /// D1, D2, D3: the records at the target, in order of first arrival, are a prefix of the source. Returns their number.
@@ -383,7 +383,7 @@ impl<K: Tested> WorldOf<K> {
 
     /// D6: all records below the stored offset are at the target.
     pub(super) fn check_stored(&self, partition: u32) {
-        let Some(stored) = self.stored(partition) else { return };
+        let Some(stored) = self.committed_offset(partition) else { return };
         let target = self.target.records("t", partition);
         for record in self.source.records("t", partition).iter().filter(|record| record.offset < stored) {
             let arrived = target.iter().any(|other| other.same_content(record));

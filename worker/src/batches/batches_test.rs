@@ -275,7 +275,7 @@ fn the_stored_offset_stays_behind_a_marker_when_the_numbers_start_again() {
     world.start(1);
     for _ in 0..100 {
         world.step();
-        assert_eq!(world.stored(0), Some(51));
+        assert_eq!(world.committed_offset(0), Some(51));
     }
 }
 
@@ -362,7 +362,7 @@ fn a_source_that_deleted_records_after_the_stored_offset_skips_no_record() {
     world.start(1);
     world.run_for(MINUTE);
     assert!(matches!(world.held(0), Some(Reason::OutOfRange { .. })), "{:?}", world.phases());
-    assert_eq!(world.stored(0), Some(50));
+    assert_eq!(world.committed_offset(0), Some(50));
 }
 
 #[test]
@@ -499,7 +499,7 @@ fn empty_answers_of_either_cluster_after_a_crash_delay_the_copy_and_repeat_nothi
         cluster.set_faults(only_empty_responses());
         world.start(1);
         world.run_for(MINUTE);
-        assert_eq!((world.stored(0), world.target.end("t", 0).0), (Some(50), 60), "{side}");
+        assert_eq!((world.committed_offset(0), world.target.end("t", 0).0), (Some(50), 60), "{side}");
         assert!(side == Side::Source || matches!(world.phases().remove(0), Phase::Held(_)), "the wait is reported");
         cluster.set_faults(Faults::none());
         finish(&mut world);
@@ -515,7 +515,7 @@ fn a_batch_is_read_back_until_the_target_returns_it() {
     world.target.set_faults(only_empty_responses());
     fill(&world, 0, 70..71);
     world.run_for(MINUTE);
-    assert_eq!((world.stored(0), world.target.end("t", 0).0), (Some(70), 71));
+    assert_eq!((world.committed_offset(0), world.target.end("t", 0).0), (Some(70), 71));
     world.target.set_faults(Faults::none());
     finish(&mut world);
     world.check_once(0);

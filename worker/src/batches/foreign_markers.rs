@@ -6,7 +6,7 @@ use common::offset_syncs::is_computed;
 use kafka::batch::Batch;
 use kafka::client::batches::{Fetched, RequestId};
 
-use crate::lane::tally::Unexplained;
+use crate::lane::foreign_writes::UnexplainedRange;
 
 /// Offsets that are not read with so many responses count as records.
 const FETCHES_MAX: u32 = 64;
@@ -14,14 +14,14 @@ const FETCHES_MAX: u32 = 64;
 #[derive(Debug)]
 pub(super) struct ForeignMarkers {
     /// What is still to be read and to be found.
-    rest: Unexplained,
+    rest: UnexplainedRange,
     markers: u64,
     fetches: u32,
     pub request: Option<RequestId>,
 }
 
 impl ForeignMarkers {
-    pub(super) fn new(rest: Unexplained) -> Self {
+    pub(super) fn new(rest: UnexplainedRange) -> Self {
         Self { rest, markers: 0, fetches: 0, request: None }
     }
 
@@ -39,7 +39,7 @@ impl ForeignMarkers {
         self.request = None;
         self.fetches += 1;
         let Some(mut fetched) = fetched else { return Some(self.markers) };
-        let Unexplained { offsets, count } = &mut self.rest;
+        let UnexplainedRange { offsets, count } = &mut self.rest;
         *offsets = offsets.start.max(fetched.log_start_offset)..offsets.end.min(fetched.last_stable_offset);
         while offsets.start < offsets.end
             && let Some(Ok(batch)) = Batch::take(&mut fetched.batches)

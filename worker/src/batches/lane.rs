@@ -21,9 +21,9 @@ use crate::clock::Now;
 use crate::host::Turn;
 use crate::lane::claim::{Claim, ClaimEvent};
 use crate::lane::partitions::Partitions;
-use crate::lane::report::Delays;
+use crate::lane::report::{Delays, Stall};
 use crate::lane::{Lane, WAIT_IDLE};
-use crate::offsets::ends::End;
+use crate::offsets::ends::EndOffsets;
 use crate::offsets::request::Assignment;
 use crate::rates::Rates;
 
@@ -169,10 +169,10 @@ impl<C: BatchClient + 'static> Lane for BatchLane<C> {
         Turn::Next(if self.answers.is_empty() { longest } else { WAIT_BUSY })
     }
 
-    fn fetched_end(&self, slot: PartitionIndex, now: Now) -> Option<End> {
+    fn fetched_end(&self, slot: PartitionIndex, now: Now) -> Option<EndOffsets> {
         let (request_id, offset) = self.partitions[slot].awaited_records()?;
         let as_of = self.client.at_end_as_of(request_id, now.instant.into_std())?;
-        Some(End::new(offset, offset, None, Instant::from_std(as_of), now.wall_ms))
+        Some(EndOffsets::new(offset, offset, None, Instant::from_std(as_of), now.wall_ms))
     }
 
     fn delays(&self, slot: PartitionIndex, now: Now) -> Delays {
@@ -180,9 +180,11 @@ impl<C: BatchClient + 'static> Lane for BatchLane<C> {
         let delay_at = |side| client.delay(partition.open_fetch(side)?);
         let target_trouble = delay_at(Side::Target).map(|(_, why)| why).or(client.last_error(Side::Target));
         Delays {
-            source: delay_at(Side::Source).map(|(since, why)| (Instant::from_std(since), why.to_owned())),
-            target: partition.outage(target_trouble, now),
-            throttled_until: [Side::Source, Side::Target].map(|side| client.throttled_until(side)),
+            source: delay_at(Side::Source)
+                .map(|(since, cause)| Stall { since: Instant::from_std(since), cause: cause.to_owned() }),
+            target: partition.outage(target_trouble, now).map(|(since, cause)| Stall { since, cause }),
+            source_throttled_until: client.throttled_until(Side::Source),
+            target_throttled_until: client.throttled_until(Side::Target),
             ..Delays::default()
         }
     }

@@ -261,7 +261,7 @@ impl Partition {
         }
         self.advance(cx);
         if let Some(from) = self.differs_from().filter(|_| !differed) {
-            self.claim.report.tell_of_offsets(format!("offsets are not identical from offset {from} on"), cx.now);
+            self.claim.report.log_offsets_event(format!("offsets are not identical from offset {from} on"), cx.now);
         }
     }
 
@@ -322,7 +322,7 @@ impl Partition {
             }
         }
         if matches!(self.stage, Stage::Stopped) && self.claim.may_copy() && !self.sequence_check.is_awaited() {
-            self.awaits_commit = self.awaits_commit && !self.claim.is_stored(self.state());
+            self.awaits_commit = self.awaits_commit && !self.claim.is_committed(self.state());
             if self.prefix.is_some() {
                 self.stage = Stage::Comparing;
             } else if !self.awaits_commit {
@@ -456,7 +456,7 @@ impl Partition {
     fn continue_at(&mut self, position: Position, now: Now) {
         let reason = self.recovery.take_reason();
         if let Some(why) = &reason {
-            self.claim.report.copies_again(why, position.next_offset, self.floor.next_offset, now);
+            self.claim.report.on_rewind(why, position.next_offset, self.floor.next_offset, now);
         }
         match self.writer.is_empty() {
             true if reason.is_some() && self.recovery.has_lost() => self.floor = Position::at(position.next_offset),
@@ -558,7 +558,7 @@ impl Partition {
             {
                 return self.stage = Stage::Finishing(Obstacle::Record(reason, record));
             }
-            self.claim.report.read(piece.timestamp_ms(), self.writer.is_empty(), now);
+            self.claim.report.on_read(piece.timestamp_ms(), self.writer.is_empty(), now);
             self.writer.push(piece);
         }
         match error {
@@ -717,7 +717,7 @@ impl Partition {
             }
             None => return,
         }
-        self.claim.report.read(None, self.writer.is_empty(), cx.now);
+        self.claim.report.on_read(None, self.writer.is_empty(), cx.now);
     }
 
     fn filled(&mut self, outcome: Outcome, cx: &mut Context<'_>) {
@@ -735,7 +735,7 @@ impl Partition {
             }
             Outcome::Denied(text) => self.claim.hold(Reason::Waiting { text }, None, self.state(), cx.now),
             Outcome::GivenUp(why) => {
-                self.claim.report.tell_of_offsets(why, cx.now);
+                self.claim.report.log_offsets_event(why, cx.now);
                 // The next owner must not take the offsets of the following records for those of the source.
                 self.writer.retire();
             }
@@ -752,7 +752,7 @@ impl Partition {
                  markers for a while, on which kafka-go and aiokafka fail; to prevent that, raise delete.retention.ms \
                  of the topic from {retention_ms} to {expiry_ms}"
             );
-            self.claim.report.tell_of_offsets(text, now);
+            self.claim.report.log_offsets_event(text, now);
         }
     }
 
@@ -829,7 +829,7 @@ impl Partition {
         Usage {
             bytes: self.writer.bytes(),
             is_paused: self.is_paused,
-            since_written: self.claim.report.waited(now),
+            since_written: self.claim.report.time_since_progress(now),
             since_read,
         }
     }
@@ -872,7 +872,7 @@ impl Partition {
         let floor = if bug::is(Bug::CommitsAhead) { Position { next_offset: head, ..self.floor } } else { self.floor };
         // The next owner needs the result of the check.
         let is_writing = self.is_writing() || self.claim.is_stopping() && self.sequence_check.is_awaited();
-        CopyState { floor, head, is_writing, is_settled: true, is_counted: read.is_some() }
+        CopyState { acked_offset: floor, read_offset: head, is_writing, is_settled: true, is_counted: read.is_some() }
     }
 }
 

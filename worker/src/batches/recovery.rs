@@ -112,7 +112,7 @@ impl Recovery {
             SearchResult { source: mark.source, target_end: end, own_end, floor: floor.next_offset.0, lost };
         self.lacks_since = None;
         if starts_again && end < mark.target {
-            report.tally.lose((mark.target - end).unsigned_abs(), now);
+            report.foreign_writes.count_lost((mark.target - end).unsigned_abs(), now);
             let why = format!(
                 "the target has lost its offsets {end} to {} (these are not copied again) and does not show which later records it has",
                 mark.target - 1
@@ -222,7 +222,7 @@ impl Recovery {
     pub(super) fn source_deleted(&mut self, offsets: Range<i64>, report: &mut Report, now: Now) {
         let SearchResult { floor, lost, .. } = self.last_search;
         let gone = lost.saturating_sub((floor - offsets.end).unsigned_abs());
-        report.tally.lose(gone, now);
+        report.foreign_writes.count_lost(gone, now);
         (self.last_search.source, self.last_search.lost) = (offsets.end, lost - gone);
         self.reason =
             (lost > 0).then(|| format!("both clusters have lost the records from source offset {} on", offsets.start));

@@ -241,8 +241,15 @@ impl Claim {
             _ if self.is_claimed() => self.report.log(Level::WARN, "partition is held", Some(&reason)),
             _ => {}
         }
-        let (limits, is_stored) = (*self.limits(), self.is_stored(copy));
-        self.enter(State::Held(Hold { reason, since: now.instant, record, limits, attempts: self.holds, is_stored }));
+        let (limits, is_committed) = (*self.limits(), self.is_committed(copy));
+        self.enter(State::Held(Hold {
+            reason,
+            since: now.instant,
+            record,
+            limits,
+            attempts: self.holds,
+            is_committed,
+        }));
         self.holds += 1;
     }
 
@@ -297,20 +304,20 @@ impl Claim {
         now: Now,
     ) -> Option<Request> {
         self.request_due(copy).filter(|due| *due <= now.instant)?;
-        let has_news = self.has_news || self.report.tally.awaits_review(copy.floor.next_offset);
+        let has_news = self.has_news || self.report.foreign_writes.awaits_review(copy.acked_offset.next_offset);
         let checks_idle = (with_idle || has_news) && self.check_due <= now.instant;
         let commits = self.commit_due <= now.instant || self.is_drained(copy);
         self.check_due = next_due(self.check_due, CHECK_EVERY, now.instant);
         self.commit_due = next_due(self.commit_due, self.assignment.route.commit_interval, now.instant);
-        let is_idle = self.may_copy() && !copy.is_writing && self.is_stored(copy) && self.unanswered.is_none();
-        let floor = copy.floor;
+        let is_idle = self.may_copy() && !copy.is_writing && self.is_committed(copy) && self.unanswered.is_none();
+        let acked_offset = copy.acked_offset;
         let (kind, wants_current) = match &self.state {
             _ if is_idle && !checks_idle => return None,
             State::Claiming(_) => (Kind::Claim, false),
-            State::Held(hold) if hold.awaits_an_offset() => (Kind::Watch { floor }, false),
+            State::Held(hold) if hold.awaits_an_offset() => (Kind::Watch { acked_offset }, false),
             // After a refused commit, only another commit can show that the cause is fixed.
-            State::Held(hold) => (Kind::Check { floor, commits: true }, hold.needs_fresh_limits()),
-            state => (Kind::Check { floor, commits }, matches!(state, State::Checking(_))),
+            State::Held(hold) => (Kind::Check { acked_offset, commits: true }, hold.needs_fresh_limits()),
+            state => (Kind::Check { acked_offset, commits }, matches!(state, State::Checking(_))),
         };
         self.has_open_request = true;
         // The trail is stored only after that time.
@@ -345,13 +352,13 @@ impl Claim {
             }
             Outcome::Stored(offset) => {
                 self.stored = Some(offset);
-                self.report.tally.confirm(request.sent);
-                let is_stored = self.is_stored(copy);
+                self.report.foreign_writes.confirm(request.sent);
+                let is_committed = self.is_committed(copy);
                 if let State::Held(hold) = &mut self.state {
-                    hold.is_stored = is_stored;
+                    hold.is_committed = is_committed;
                 }
                 match self.is_drained(copy) {
-                    true if is_stored && Some(request.sent) > self.offset_syncs_changed_at => self.release(copy),
+                    true if is_committed && Some(request.sent) > self.offset_syncs_changed_at => self.release(copy),
                     true => {}
                     false if is_outdated => {
                         self.unanswered =
@@ -400,10 +407,12 @@ impl Claim {
             State::Checking(doubt) => match (*doubt, range) {
                 (Doubt::Suspended, _) => self.state = State::Owned,
                 (Doubt::Packing, _) if self.limits().source_batch_bytes_max.is_some() => self.state = State::Owned,
-                (doubt @ (Doubt::OutOfRange | Doubt::Truncated), Some(range)) => match loss(doubt, copy.floor, range) {
-                    Some(reason) => self.hold(reason, None, copy, now),
-                    None => self.state = State::Owned,
-                },
+                (doubt @ (Doubt::OutOfRange | Doubt::Truncated), Some(range)) => {
+                    match loss(doubt, copy.acked_offset, range) {
+                        Some(reason) => self.hold(reason, None, copy, now),
+                        None => self.state = State::Owned,
+                    }
+                }
                 _ => self.retry_at = now.instant + RETRY_AFTER,
             },
             _ => {}
@@ -411,7 +420,7 @@ impl Claim {
     }
 
     fn release(&mut self, copy: CopyState) {
-        self.enter(State::Released { clean: self.is_stored(copy) && copy.is_settled });
+        self.enter(State::Released { clean: self.is_committed(copy) && copy.is_settled });
     }
 
     fn enter(&mut self, state: State) {
@@ -419,9 +428,9 @@ impl Claim {
     }
 
     /// Whether the floor is stored, as far as known.
-    pub fn is_stored(&self, copy: CopyState) -> bool {
+    pub fn is_committed(&self, copy: CopyState) -> bool {
         matches!(&self.state, State::Held(hold) if hold.awaits_an_offset())
-            || self.stored == Some(copy.floor.next_offset)
+            || self.stored == Some(copy.acked_offset.next_offset)
     }
 
     /// Whether only the last floor must be stored to complete the release.
@@ -452,7 +461,7 @@ impl Claim {
         };
         let grant = &self.assignment.grant;
         let progress = Progress {
-            next_offset: self.is_claimed().then_some(copy.floor.next_offset),
+            next_offset: self.is_claimed().then_some(copy.acked_offset.next_offset),
             stored_offset: self.stored,
             ..Progress::unknown(grant.partition.clone(), grant.epoch)
         };
@@ -467,11 +476,11 @@ fn next_due(due: Instant, interval: Duration, now: Instant) -> Instant {
     now + interval - Duration::from_nanos(past as u64)
 }
 
-/// What the source has lost, if it has refused to be read at `floor` and has the offsets of `range`.
-fn loss(doubt: Doubt, floor: Position, range: SourceRange) -> Option<Reason> {
-    let (next, log_end) = (floor.next_offset, range.high_watermark);
+/// What the source has lost, if it has refused to be read at `acked_offset` and has the offsets of `range`.
+fn loss(doubt: Doubt, acked_offset: Position, range: SourceRange) -> Option<Reason> {
+    let (next, log_end) = (acked_offset.next_offset, range.high_watermark);
     // With a leader epoch, records before `next` were read.
-    if doubt == Doubt::Truncated || next > log_end && floor.leader_epoch.is_some() {
+    if doubt == Doubt::Truncated || next > log_end && acked_offset.leader_epoch.is_some() {
         return Some(Reason::Truncated { next, log_end });
     }
     range.lacks(next)

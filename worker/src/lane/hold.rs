@@ -27,7 +27,7 @@ pub(super) struct Hold {
     /// How often the partition was held before, since the last acknowledgement.
     pub attempts: u32,
     /// Whether the floor is stored. If the stored offset changes afterwards, an operator may have set it.
-    pub is_stored: bool,
+    pub is_committed: bool,
 }
 
 impl Hold {
@@ -66,7 +66,7 @@ impl Hold {
 
     /// Whether an operator must set another offset, which the lane must not overwrite.
     pub(super) fn awaits_an_offset(&self) -> bool {
-        self.is_stored && matches!(self.reason, Reason::OutOfRange { .. } | Reason::Truncated { .. })
+        self.is_committed && matches!(self.reason, Reason::OutOfRange { .. } | Reason::Truncated { .. })
     }
 }
 
@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     fn hold(reason: Reason, record: Option<RecordShape>, limits: Limits) -> Hold {
-        Hold { reason, since: Instant::now(), record, limits, attempts: 0, is_stored: false }
+        Hold { reason, since: Instant::now(), record, limits, attempts: 0, is_committed: false }
     }
 
     #[test]

@@ -7,11 +7,11 @@
 //! ```
 
 pub mod claim;
+pub mod foreign_writes;
 mod hold;
 mod idle_checks;
 pub mod partitions;
 pub mod report;
-pub mod tally;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,7 +27,7 @@ use crate::host::Turn;
 use crate::lane::claim::{Claim, ClaimEvent};
 use crate::lane::partitions::Partitions;
 use crate::lane::report::{CopyState, Delays, PartitionStatus};
-use crate::offsets::ends::End;
+use crate::offsets::ends::EndOffsets;
 use crate::offsets::request::{Assignment, Outcome, Request, Response};
 
 /// How long a lane waits for its clients while it expects nothing. Commands to the lane wait equally long.
@@ -68,15 +68,15 @@ pub trait Lane: Send + 'static {
     fn delays(&self, slot: PartitionIndex, now: Now) -> Delays;
 
     /// The end of the source partition, if the responses to its Fetch requests show it.
-    fn fetched_end(&self, _slot: PartitionIndex, _now: Now) -> Option<End> {
+    fn fetched_end(&self, _slot: PartitionIndex, _now: Now) -> Option<EndOffsets> {
         None
     }
 
     /// Updates the end offsets of all partitions, as far as the functions know them. The first one gets `fetched_end`.
     fn see_ends(
         &mut self,
-        source: impl Fn(&TopicPartition, Option<End>) -> Option<End>,
-        target: impl Fn(&TopicPartition) -> Option<End>,
+        source: impl Fn(&TopicPartition, Option<EndOffsets>) -> Option<EndOffsets>,
+        target: impl Fn(&TopicPartition) -> Option<EndOffsets>,
         now: Now,
     ) {
         for slot in self.partitions().slots() {

@@ -12,8 +12,8 @@ use tokio::time::Instant;
 use tracing::Level;
 
 use crate::clock::Now;
-use crate::lane::tally::Tally;
-use crate::offsets::ends::End;
+use crate::lane::foreign_writes::ForeignWrites;
+use crate::offsets::ends::EndOffsets;
 
 /// After this time without progress, a partition is reported as held.
 const SILENCE_MAX: Duration = Duration::from_secs(15);
@@ -28,9 +28,9 @@ const THROTTLED_FOR: Duration = Duration::from_secs(15);
 #[derive(Clone, Copy, PartialEq, Debug)]
 pub struct CopyState {
     /// The target has acknowledged all records below it. This is the offset that is stored.
-    pub floor: Position,
+    pub acked_offset: Position,
     /// One past the last offset that was read.
-    pub head: NextOffset,
+    pub read_offset: NextOffset,
     /// Whether records wait for an acknowledgement.
     pub is_writing: bool,
     /// Whether the next owner will repeat no record that was sent.
@@ -42,15 +42,22 @@ pub struct CopyState {
 /// What an engine knows about a lack of progress.
 #[derive(Debug, Default)]
 pub struct Delays {
-    /// Since when a cluster has returned or accepted nothing, and why.
-    pub source: Option<(Instant, String)>,
-    pub target: Option<(Instant, String)>,
+    pub source: Option<Stall>,
+    pub target: Option<Stall>,
     /// The last error of the client that writes.
     pub target_error: Option<String>,
     /// Whether that client fails again and again.
     pub is_target_failing: bool,
     /// The end of the last pause that the source and the target have announced because of a quota.
-    pub throttled_until: [Option<std::time::Instant>; 2],
+    pub source_throttled_until: Option<std::time::Instant>,
+    pub target_throttled_until: Option<std::time::Instant>,
+}
+
+/// A period in which a cluster has returned or accepted no records of a partition.
+#[derive(Clone, PartialEq, Eq, Debug)]
+pub struct Stall {
+    pub since: Instant,
+    pub cause: String,
 }
 
 #[derive(Clone, PartialEq, Debug)]
@@ -80,10 +87,10 @@ pub struct Notice {
 
 #[derive(Debug)]
 pub struct Report {
-    pub tally: Tally,
+    pub foreign_writes: ForeignWrites,
     pub notices: Vec<Notice>,
     /// The end offsets of the source partition.
-    pub source_end: Option<End>,
+    pub source_end: Option<EndOffsets>,
     /// When the target last acknowledged a record, or when the wait for the next acknowledgement began.
     pub progressed_at: Instant,
     /// Why the target acknowledges nothing, if the committer found a cause.
@@ -102,7 +109,7 @@ pub struct Report {
 impl Report {
     pub(super) fn new(now: Instant) -> Self {
         Self {
-            tally: Tally::new(now),
+            foreign_writes: ForeignWrites::new(now),
             notices: Vec::new(),
             source_end: None,
             progressed_at: now,
@@ -126,7 +133,7 @@ impl Report {
 
     /// Called when records were read for the target. `is_first` tells that no others wait for an acknowledgement.
     #[inline]
-    pub fn read(&mut self, timestamp_ms: Option<i64>, is_first: bool, now: Now) {
+    pub fn on_read(&mut self, timestamp_ms: Option<i64>, is_first: bool, now: Now) {
         self.last_timestamp_ms = timestamp_ms.or(self.last_timestamp_ms);
         if is_first {
             self.progressed_at = now.instant;
@@ -140,50 +147,50 @@ impl Report {
         (self.progressed_at, self.target_error) = (now.instant, None);
     }
 
-    /// Called when copying goes back from `floor` to `from`.
-    pub fn copies_again(&mut self, why: &str, from: NextOffset, floor: NextOffset, now: Now) {
+    /// Called when copying goes back from `acked_offset` to `from`.
+    pub fn on_rewind(&mut self, why: &str, from: NextOffset, acked_offset: NextOffset, now: Now) {
         let text = format!("{why}; copying again from source offset {from}");
         self.log(Level::WARN, text.clone(), None);
         self.copied_again = Some((now.instant, text));
-        self.tally.repeated += from.lag_to(floor);
+        self.foreign_writes.repeated += from.lag_to(acked_offset);
     }
 
     /// Reports what has happened to identical offsets. An earlier text of the same moment is its cause.
-    pub fn tell_of_offsets(&mut self, text: String, now: Now) {
+    pub fn log_offsets_event(&mut self, text: String, now: Now) {
         self.log(Level::WARN, text.clone(), None);
         let cause = self.offsets_event.take().filter(|(at, _)| *at == now.instant);
         self.offsets_event = Some((now.instant, cause.map_or(text.clone(), |(_, cause)| format!("{text}: {cause}"))));
     }
 
     pub(super) fn claimed(&mut self, position: Position, offset_syncs: Option<OffsetSyncs>, has_rival: bool, now: Now) {
-        self.tally = Tally::new(now.instant);
-        offset_syncs.inspect(|offset_syncs| self.tally.follow(offset_syncs, now.instant));
+        self.foreign_writes = ForeignWrites::new(now.instant);
+        offset_syncs.inspect(|offset_syncs| self.foreign_writes.follow(offset_syncs, now.instant));
         if has_rival {
-            self.tally.expect_rival(position.next_offset.0, now.instant);
+            self.foreign_writes.expect_rival(position.next_offset.0, now.instant);
         }
     }
 
-    pub(super) fn see_ends(&mut self, source: Option<End>, target: Option<End>) {
+    pub(super) fn see_ends(&mut self, source: Option<EndOffsets>, target: Option<EndOffsets>) {
         self.source_end = source.or(self.source_end);
-        target.inspect(|end| self.tally.see_target(end));
+        target.inspect(|end| self.foreign_writes.see_target(end));
     }
 
     /// Looks for records of other producers. Call this with each check.
     pub(super) fn review(&mut self, copy: CopyState, offset_syncs: Option<OffsetSyncs>, now: Now) {
-        offset_syncs.inspect(|offset_syncs| self.tally.follow(offset_syncs, now.instant));
+        offset_syncs.inspect(|offset_syncs| self.foreign_writes.follow(offset_syncs, now.instant));
         if copy.is_counted {
-            self.tally.review(copy.floor.next_offset, self.source_end, now);
+            self.foreign_writes.review(copy.acked_offset.next_offset, self.source_end, now);
         }
     }
 
     /// How long ago the partition last made progress.
-    pub fn waited(&self, now: Now) -> Duration {
+    pub fn time_since_progress(&self, now: Now) -> Duration {
         now.instant.saturating_duration_since(self.progressed_at)
     }
 
     /// Whether the target acknowledges nothing, for an unknown reason.
     pub(super) fn is_stalled(&self, copy: CopyState, now: Now) -> bool {
-        copy.is_writing && self.target_error.is_none() && self.waited(now) >= STALLED_AFTER
+        copy.is_writing && self.target_error.is_none() && self.time_since_progress(now) >= STALLED_AFTER
     }
 
     /// The phase of a partition that is not held. `unanswered` tells since when its checks have had no result.
@@ -196,13 +203,13 @@ impl Report {
     ) -> Phase {
         let lasts = |since: &Instant| now.instant.saturating_duration_since(*since) >= SILENCE_MAX;
         let unreachable = |side, error| Reason::Unreachable { side, error };
-        let lasting = |delay: &Option<(Instant, String)>| delay.clone().filter(|(since, _)| lasts(since));
+        let lasting = |stall: &Option<Stall>| stall.clone().filter(|stall| lasts(&stall.since));
         let reason = if copy.is_writing && lasts(&self.progressed_at) {
             let silence = format!("no record was acknowledged for more than {} s", SILENCE_MAX.as_secs());
             let cause = self.target_error.as_ref().or(delays.target_error.as_ref());
             Some(unreachable(Side::Target, cause.map_or(silence.clone(), |cause| format!("{silence}: {cause}"))))
-        } else if let Some((_, why)) = lasting(&delays.target) {
-            Some(unreachable(Side::Target, why))
+        } else if let Some(stall) = lasting(&delays.target) {
+            Some(unreachable(Side::Target, stall.cause))
         } else if delays.is_target_failing {
             let why =
                 delays.target_error.as_deref().unwrap_or("the producer fails repeatedly without an error message");
@@ -210,7 +217,7 @@ impl Report {
         } else if let Some((since, reason)) = unanswered {
             lasts(since).then(|| reason.clone())
         } else {
-            lasting(&delays.source).map(|(_, why)| unreachable(Side::Source, why))
+            lasting(&delays.source).map(|stall| unreachable(Side::Source, stall.cause))
         };
         if !std::mem::replace(&mut self.was_stalled, reason.is_some()) && reason.is_some() {
             self.log_shared(Level::WARN, "partition makes no progress", reason.as_ref());
@@ -221,25 +228,23 @@ impl Report {
     /// Adds all that it knows to the offsets in `known`.
     pub(super) fn progress(&self, known: Progress, copy: CopyState, delays: &Delays, now: Now) -> Progress {
         let is_recent = |(at, _): &&(Instant, String)| now.instant.saturating_duration_since(*at) < COPIED_AGAIN_FOR;
-        let [source_throttled, target_throttled] = delays
-            .throttled_until
-            .map(|until| until.is_some_and(|until| now.instant.into_std() < until + THROTTLED_FOR));
+        let is_throttled = |until: std::time::Instant| now.instant.into_std() < until + THROTTLED_FOR;
         let end = self.source_end;
         let mut progress = Progress {
             // The end offsets can be older than the last records that were read.
-            source_end: end.map(|end| end.last_stable.max(copy.head)),
-            source_high_watermark: end.map(|end| end.high_watermark.max(copy.head)),
+            source_end: end.map(|end| end.last_stable.max(copy.read_offset)),
+            source_high_watermark: end.map(|end| end.high_watermark.max(copy.read_offset)),
             source_silent: end.is_some_and(|end| end.silent),
-            source_throttled,
-            target_throttled,
+            source_throttled: delays.source_throttled_until.is_some_and(is_throttled),
+            target_throttled: delays.target_throttled_until.is_some_and(is_throttled),
             transaction_since_ms: end.and_then(|end| end.transaction_since_ms),
             records: self.records,
             bytes: self.bytes,
             copied_again: self.copied_again.as_ref().filter(is_recent).map(|(_, why)| why.clone()),
             offsets_event: self.offsets_event.as_ref().filter(is_recent).map(|(_, text)| text.clone()),
-            repeated: self.tally.repeated,
-            foreign: self.tally.foreign,
-            lost: self.tally.lost,
+            repeated: self.foreign_writes.repeated,
+            foreign: self.foreign_writes.foreign,
+            lost: self.foreign_writes.lost,
             ..known
         };
         if progress.lag().records() > 0 {

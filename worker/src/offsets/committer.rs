@@ -189,10 +189,10 @@ fn decide(job: &mut Job, is_detached: bool, now: Instant) -> Result<(), Reason> 
     let Request { assignment, kind, offset_syncs, history, .. } = &mut job.request;
     let (Assignment { route, grant }, stored) = (&**assignment, job.stored.as_ref());
     let (position, commits) = match *kind {
-        Kind::Check { floor, commits } => (floor, commits),
-        Kind::Watch { floor } => {
-            let position = rules::watched(&job.identity, stored, floor);
-            if position.next_offset != floor.next_offset {
+        Kind::Check { acked_offset, commits } => (acked_offset, commits),
+        Kind::Watch { acked_offset } => {
+            let position = rules::watched(&job.identity, stored, acked_offset);
+            if position.next_offset != acked_offset.next_offset {
                 *offset_syncs = stored.and_then(|stored| stored.offset_syncs);
             }
             (position, false)

@@ -71,8 +71,8 @@ impl Rig {
         self.ask(&mut self.committer(session), self.request(epoch, start, Kind::Claim))
     }
 
-    fn keep(&self, owner: &mut Owner, epoch: u64, floor: i64) -> Outcome {
-        let kind = Kind::Check { floor: Position::at(NextOffset(floor)), commits: true };
+    fn keep(&self, owner: &mut Owner, epoch: u64, acked_offset: i64) -> Outcome {
+        let kind = Kind::Check { acked_offset: Position::at(NextOffset(acked_offset)), commits: true };
         self.ask(owner, self.request(epoch, StartPosition::Earliest, kind))
     }
 
@@ -241,7 +241,7 @@ fn nothing_is_stored_after_the_target_was_recreated() {
     assert_eq!(rig.ask(&mut committer, claim), claimed(0));
     rig.target.delete_topic("t");
     rig.target.create_topic("t", 2);
-    let kind = Kind::Check { floor: Position::at(NextOffset(5)), commits: true };
+    let kind = Kind::Check { acked_offset: Position::at(NextOffset(5)), commits: true };
     let outcome = rig.ask(&mut committer, Request { kind, ..earlier });
     assert!(matches!(outcome, Outcome::Blocked(Reason::TopicRecreated { side: Side::Target, .. })), "{outcome:?}");
     assert_eq!(rig.stored(), Some(0));
@@ -253,7 +253,7 @@ fn an_unchanged_floor_is_stored_again_before_it_expires() {
     let mut committer = rig.committer(1);
     assert_eq!(rig.ask(&mut committer, rig.request(1, StartPosition::Earliest, Kind::Claim)), claimed(0));
     let stored = rig.source.group_offset("g", "t", 0).expect("claimed");
-    let kind = Kind::Check { floor: Position::at(NextOffset(0)), commits: true };
+    let kind = Kind::Check { acked_offset: Position::at(NextOffset(0)), commits: true };
     let keep = rig.request(1, StartPosition::Earliest, kind);
     // This leader epoch disappears when the offset is written again.
     let marked = GroupOffset { leader_epoch: Some(common::offsets::LeaderEpoch(77)), ..stored };
@@ -280,7 +280,7 @@ fn a_worker_that_reaches_neither_a_leader_nor_the_stored_offsets_stops_after_a_l
     let mut committer = rig.committer(1);
     assert_eq!(rig.ask(&mut committer, rig.request(1, StartPosition::Earliest, Kind::Claim)), claimed(0));
     rig.source.set_unreachable(true);
-    let kind = Kind::Check { floor: Position::at(NextOffset(0)), commits: true };
+    let kind = Kind::Check { acked_offset: Position::at(NextOffset(0)), commits: true };
     let keep = rig.request(1, StartPosition::Earliest, kind);
     let began = Instant::now();
     let look = |owner: &mut Owner, second| owner.serve(keep.clone(), began + Duration::from_secs(second));
@@ -304,7 +304,7 @@ fn a_partition_with_an_unreadable_offset_stops_although_others_are_answered() {
     let cut_off = Clusters::new(2);
     cut_off.source.set_unreachable(true);
     committer.committer.offsets = cut_off.clients.offset_store(&cluster("source")).expect("known");
-    let kind = Kind::Check { floor: Position::at(NextOffset(0)), commits: true };
+    let kind = Kind::Check { acked_offset: Position::at(NextOffset(0)), commits: true };
     let (keep, mut other) =
         (rig.request(1, StartPosition::Earliest, kind), rig.request(1, StartPosition::Earliest, kind));
     Arc::make_mut(&mut other.assignment).grant.partition.partition = Partition(7);

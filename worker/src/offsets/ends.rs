@@ -37,7 +37,7 @@ const IDLE_POLLS_MAX: u32 = 30;
 
 /// The end offsets of a partition.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub struct End {
+pub struct EndOffsets {
     /// One past the last offset that consumers of committed records can read. Not requested of the target.
     pub last_stable: NextOffset,
     /// One past the last offset.
@@ -51,7 +51,7 @@ pub struct End {
     pub transaction_since_ms: Option<i64>,
 }
 
-impl End {
+impl EndOffsets {
     /// The end offsets from a new answer. `before` contains the previous ones.
     pub fn new(
         last_stable: NextOffset,
@@ -77,7 +77,7 @@ pub struct Ends {
 
 #[derive(Default)]
 struct Entry {
-    end: Option<End>,
+    end: Option<EndOffsets>,
     /// The number of requests since a lane last asked.
     idle_polls: u32,
     /// Whether a lane keeps `end` current.
@@ -104,7 +104,7 @@ impl Ends {
 
     /// The end offsets of a partition; `None` until the cluster has answered. Includes the partition in further
     /// requests, unless the lane knows them from its own Fetch requests.
-    pub fn of(&self, partition: &TopicPartition, fetched: Option<End>) -> Option<End> {
+    pub fn of(&self, partition: &TopicPartition, fetched: Option<EndOffsets>) -> Option<EndOffsets> {
         let mut entries = self.entries();
         let entry = entries.entry(partition.clone()).or_default();
         entry.idle_polls = 0;
@@ -138,9 +138,9 @@ impl Ends {
         let Some(entry) = entries.get_mut(partition) else { return };
         entry.end = match ends {
             Some((last_stable, high_watermark)) => {
-                Some(End::new(last_stable, high_watermark, entry.end, asked, now_ms))
+                Some(EndOffsets::new(last_stable, high_watermark, entry.end, asked, now_ms))
             }
-            None => entry.end.map(|end| End { silent: true, ..end }),
+            None => entry.end.map(|end| EndOffsets { silent: true, ..end }),
         };
     }
 
@@ -227,8 +227,8 @@ mod tests {
         source.set_unreachable(true);
         work.due = Instant::now();
         work.turn(Duration::ZERO);
-        assert_eq!(ends.of(&partition, None), Some(End { silent: true, ..found }));
-        let fetched = End { asked: Instant::now(), ..found };
+        assert_eq!(ends.of(&partition, None), Some(EndOffsets { silent: true, ..found }));
+        let fetched = EndOffsets { asked: Instant::now(), ..found };
         assert_eq!((ends.of(&partition, Some(fetched)), ends.wanted(fetched.asked).len()), (Some(fetched), 0));
         assert_eq!((ends.of(&partition, None), ends.wanted(fetched.asked).len()), (Some(fetched), 1));
         drop(ends);
@@ -245,7 +245,8 @@ mod tests {
             (8, 9, 4, Some(4)), // the first has ended, another one is open
             (9, 9, 5, None),
         ] {
-            let found = End::new(NextOffset(last_stable), NextOffset(high_watermark), end, Instant::now(), now_ms);
+            let found =
+                EndOffsets::new(NextOffset(last_stable), NextOffset(high_watermark), end, Instant::now(), now_ms);
             assert_eq!(found.transaction_since_ms, since, "{found:?}");
             end = Some(found);
         }

@@ -43,9 +43,9 @@ pub enum Kind {
     Claim,
     /// Check that both topics are unchanged and that no other owner has taken over. With `commits`, store the floor if it has
     /// changed.
-    Check { floor: Position, commits: bool },
+    Check { acked_offset: Position, commits: bool },
     /// Like `Check`, while the partition waits for an operator to set an offset. That offset is not overwritten.
-    Watch { floor: Position },
+    Watch { acked_offset: Position },
 }
 
 /// What the committer knows from earlier requests about a partition. The lane keeps it, so that any committer can serve the next.

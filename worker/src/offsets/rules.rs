@@ -85,7 +85,7 @@ pub(super) enum Keep {
 pub(super) fn keep(
     mine: &Identity,
     stored: Option<&CommittedOffset>,
-    floor: Position,
+    acked_offset: Position,
     (store, again): (bool, bool),
     detached: bool,
 ) -> Result<Keep, Reason> {
@@ -97,20 +97,20 @@ pub(super) fn keep(
     let next_offset = stored.position.next_offset;
     // A lower pair is a late commit of a previous owner. Overwrite it.
     let is_mine = is_mine(mine, &stored.committed_by) || bug::is(Bug::LateStoreStays);
-    let moved = next_offset != floor.next_offset;
+    let moved = next_offset != acked_offset.next_offset;
     Ok(if again || !is_mine || (store && moved) { Keep::Store } else { Keep::Leave(next_offset) })
 }
 
 /// The position to keep for a partition that waits for an operator's decision. It is the stored offset, which the
 /// operator may have changed, unless a previous owner stored it late.
-pub(super) fn watched(mine: &Identity, stored: Option<&CommittedOffset>, floor: Position) -> Position {
+pub(super) fn watched(mine: &Identity, stored: Option<&CommittedOffset>, acked_offset: Position) -> Position {
     match stored {
         Some(CommittedOffset { position, committed_by, .. })
             if is_mine(mine, committed_by) || !matches!(committed_by, CommittedBy::Us(_)) =>
         {
             *position
         }
-        _ => floor,
+        _ => acked_offset,
     }
 }
 
@@ -238,10 +238,11 @@ mod tests {
 
     #[test]
     fn a_floor_is_stored_if_it_moved_if_due_and_over_a_lower_pair() {
-        let floor = Position::at(NextOffset(40));
+        let acked_offset = Position::at(NextOffset(40));
         let mine = identity(2, 5);
-        let judge =
-            |found: Option<CommittedOffset>, store, again| keep(&mine, found.as_ref(), floor, (store, again), false);
+        let judge = |found: Option<CommittedOffset>, store, again| {
+            keep(&mine, found.as_ref(), acked_offset, (store, again), false)
+        };
         let leave = |offset| Ok(Keep::Leave(NextOffset(offset)));
         assert_eq!(judge(Some(stored(40, mine.clone())), true, false), leave(40));
         assert_eq!(judge(Some(stored(40, mine.clone())), false, true), Ok(Keep::Store));
@@ -255,10 +256,10 @@ mod tests {
 
     #[test]
     fn an_operators_offset_is_kept_and_a_late_commit_is_not() {
-        let (mine, floor) = (identity(2, 5), Position::at(NextOffset(40)));
+        let (mine, acked_offset) = (identity(2, 5), Position::at(NextOffset(40)));
         let position = Position::at(NextOffset(60));
         let by_hand = CommittedOffset { position, offset_syncs: None, committed_by: CommittedBy::OtherTool };
-        let kept = |stored: Option<CommittedOffset>| watched(&mine, stored.as_ref(), floor).next_offset.0;
+        let kept = |stored: Option<CommittedOffset>| watched(&mine, stored.as_ref(), acked_offset).next_offset.0;
         assert_eq!(kept(Some(by_hand)), 60);
         assert_eq!(kept(Some(stored(60, mine.clone()))), 60, "it was taken over before");
         assert_eq!(kept(Some(stored(60, identity(1, 9)))), 40);
@@ -267,10 +268,10 @@ mod tests {
 
     #[test]
     fn a_later_incarnation_of_the_route_beats_every_epoch_of_an_earlier_one() {
-        let floor = Position::at(NextOffset(40));
+        let acked_offset = Position::at(NextOffset(40));
         let (old, new) = (identity(9, 9), Identity { route_incarnation: Revision(2), ..identity(1, 1) });
         let judge = |mine: &Identity, theirs: &Identity| {
-            keep(mine, Some(&stored(40, theirs.clone())), floor, (true, false), false)
+            keep(mine, Some(&stored(40, theirs.clone())), acked_offset, (true, false), false)
         };
         assert!(matches!(judge(&old, &new), Err(Reason::Superseded { .. })), "an outdated worker stops");
         assert_eq!(judge(&new, &old), Ok(Keep::Store), "its late commit is overwritten");
@@ -278,9 +279,9 @@ mod tests {
 
     #[test]
     fn a_missing_offset_stops_only_a_detached_owner() {
-        let floor = Position::at(NextOffset(40));
-        assert_eq!(keep(&identity(1, 1), None, floor, (false, false), false), Ok(Keep::Store));
-        let stopped = keep(&identity(1, 1), None, floor, (false, false), true).unwrap_err();
+        let acked_offset = Position::at(NextOffset(40));
+        assert_eq!(keep(&identity(1, 1), None, acked_offset, (false, false), false), Ok(Keep::Store));
+        let stopped = keep(&identity(1, 1), None, acked_offset, (false, false), true).unwrap_err();
         assert!(stopped.heals(), "it resumes when a leader renews the lease: {stopped}");
     }
 }

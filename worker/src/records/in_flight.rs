@@ -19,9 +19,9 @@ use common::offsets::{LeaderEpoch, NextOffset, Position};
 #[derive(Debug)]
 pub struct InFlight {
     /// All records below are acknowledged. Copying continues here after a crash.
-    floor: Position,
+    acked_offset: Position,
     /// One past the last record that was begun or passed.
-    head: NextOffset,
+    read_offset: NextOffset,
     /// Records from the floor on, ordered by offset. The first one is not acknowledged.
     entries: VecDeque<Entry>,
     /// The total weight of outstanding records.
@@ -41,7 +41,7 @@ struct Entry {
 impl InFlight {
     /// Starts without in-flight records. The first record has the offset `start` or a greater one.
     pub fn new(start: Position) -> Self {
-        Self { floor: start, head: start.next_offset, entries: VecDeque::new(), bytes: 0, outstanding: 0 }
+        Self { acked_offset: start, read_offset: start.next_offset, entries: VecDeque::new(), bytes: 0, outstanding: 0 }
     }
 
     /// Adds a record that was produced. `weight` is its share of the memory limit in bytes.
@@ -49,9 +49,9 @@ impl InFlight {
     /// # Panics
     /// If the offset is not greater than all previous ones: the source must deliver each offset once, in order.
     pub fn begin(&mut self, offset: i64, leader_epoch: Option<LeaderEpoch>, weight: u32) {
-        assert!(offset >= self.head.0, "offset {offset} begun after everything below {}", self.head);
+        assert!(offset >= self.read_offset.0, "offset {offset} begun after everything below {}", self.read_offset);
         self.entries.push_back(Entry { offset, leader_epoch, weight, done: false });
-        self.head = NextOffset::after(offset);
+        self.read_offset = NextOffset::after(offset);
         self.bytes += weight as usize;
         self.outstanding += 1;
     }
@@ -62,7 +62,7 @@ impl InFlight {
     /// If the record is not in flight, because a delivery was counted twice or for the wrong partition.
     pub fn ack(&mut self, offset: i64) {
         self.settle(offset).done = true;
-        self.advance_floor();
+        self.advance_acked_offset();
     }
 
     /// Records a failed delivery. The record stays in the list until `rewind`, so the floor cannot pass it.
@@ -76,14 +76,14 @@ impl InFlight {
     /// The source has no more records below this offset. The floor passes this gap when all records before it are
     /// acknowledged.
     pub fn pass(&mut self, next_offset: NextOffset) {
-        let leader_epoch = self.entries.back().map_or(self.floor.leader_epoch, |last| last.leader_epoch);
-        if next_offset <= self.head {
+        let leader_epoch = self.entries.back().map_or(self.acked_offset.leader_epoch, |last| last.leader_epoch);
+        if next_offset <= self.read_offset {
             return;
         }
-        self.head = next_offset;
+        self.read_offset = next_offset;
         let gap = Entry { offset: next_offset.0 - 1, leader_epoch, weight: 0, done: true };
         match self.entries.is_empty() {
-            true => self.floor = Position { next_offset, leader_epoch },
+            true => self.acked_offset = Position { next_offset, leader_epoch },
             false => self.entries.push_back(gap),
         }
     }
@@ -97,28 +97,28 @@ impl InFlight {
         self.entries.clear();
         self.bytes = 0;
         if bug::is(Bug::NoRewind) {
-            self.floor.next_offset = self.head;
+            self.acked_offset.next_offset = self.read_offset;
         }
-        self.head = self.floor.next_offset;
-        self.floor
+        self.read_offset = self.acked_offset.next_offset;
+        self.acked_offset
     }
 
     /// The offset that may be stored: all records below are acknowledged.
-    pub fn floor(&self) -> Position {
+    pub fn acked_offset(&self) -> Position {
         if bug::is(Bug::CommitsAhead) {
-            return Position { next_offset: self.head, ..self.floor };
+            return Position { next_offset: self.read_offset, ..self.acked_offset };
         }
-        self.floor
+        self.acked_offset
     }
 
     /// Where the next record is read.
-    pub fn head(&self) -> NextOffset {
-        self.head
+    pub fn read_offset(&self) -> NextOffset {
+        self.read_offset
     }
 
     /// Whether all records are acknowledged.
     pub fn is_settled(&self) -> bool {
-        self.floor.next_offset == self.head
+        self.acked_offset.next_offset == self.read_offset
     }
 
     /// The number of records that are neither acknowledged nor failed.
@@ -149,12 +149,12 @@ impl InFlight {
         entry
     }
 
-    fn advance_floor(&mut self) {
+    fn advance_acked_offset(&mut self) {
         while let Some(entry) = self.entries.front()
             && entry.done
         {
-            let leader_epoch = entry.leader_epoch.or(self.floor.leader_epoch);
-            self.floor = Position { next_offset: NextOffset::after(entry.offset), leader_epoch };
+            let leader_epoch = entry.leader_epoch.or(self.acked_offset.leader_epoch);
+            self.acked_offset = Position { next_offset: NextOffset::after(entry.offset), leader_epoch };
             self.entries.pop_front();
         }
     }

@@ -18,9 +18,9 @@ fn the_floor_waits_for_the_first_gap() {
     }
     flight.ack(1);
     flight.ack(2);
-    assert_eq!((flight.floor().next_offset, flight.outstanding(), flight.bytes()), (NextOffset(0), 1, 10));
+    assert_eq!((flight.acked_offset().next_offset, flight.outstanding(), flight.bytes()), (NextOffset(0), 1, 10));
     flight.ack(0);
-    assert_eq!((flight.floor().next_offset, flight.outstanding(), flight.bytes()), (NextOffset(3), 0, 0));
+    assert_eq!((flight.acked_offset().next_offset, flight.outstanding(), flight.bytes()), (NextOffset(3), 0, 0));
 }
 
 #[test]
@@ -30,11 +30,11 @@ fn a_failed_record_holds_the_floor_until_it_is_read_again() {
     flight.begin(1, None, 1);
     flight.fail(0);
     flight.ack(1);
-    assert_eq!(flight.floor().next_offset, NextOffset(0));
+    assert_eq!(flight.acked_offset().next_offset, NextOffset(0));
     assert_eq!(flight.rewind(), Position::at(NextOffset(0)));
     flight.begin(0, None, 1);
     flight.ack(0);
-    assert_eq!(flight.floor().next_offset, NextOffset(1));
+    assert_eq!(flight.acked_offset().next_offset, NextOffset(1));
 }
 
 #[test]
@@ -42,13 +42,13 @@ fn gaps_are_passed_only_after_the_records_before_them() {
     let mut flight = from_zero();
     flight.begin(0, None, 1);
     flight.pass(NextOffset(5));
-    assert_eq!(flight.floor().next_offset, NextOffset(0));
+    assert_eq!(flight.acked_offset().next_offset, NextOffset(0));
     flight.ack(0);
-    assert_eq!(flight.floor().next_offset, NextOffset(5));
+    assert_eq!(flight.acked_offset().next_offset, NextOffset(5));
     flight.pass(NextOffset(9));
-    assert_eq!(flight.floor().next_offset, NextOffset(9));
+    assert_eq!(flight.acked_offset().next_offset, NextOffset(9));
     flight.pass(NextOffset(3));
-    assert_eq!(flight.floor().next_offset, NextOffset(9));
+    assert_eq!(flight.acked_offset().next_offset, NextOffset(9));
 }
 
 #[test]
@@ -58,9 +58,9 @@ fn the_floor_carries_the_leader_epoch_of_the_last_record_below_it() {
     flight.begin(1, Some(LeaderEpoch(5)), 1);
     flight.pass(NextOffset(7));
     flight.ack(0);
-    assert_eq!(flight.floor(), Position { next_offset: NextOffset(1), leader_epoch: Some(LeaderEpoch(4)) });
+    assert_eq!(flight.acked_offset(), Position { next_offset: NextOffset(1), leader_epoch: Some(LeaderEpoch(4)) });
     flight.ack(1);
-    assert_eq!(flight.floor(), Position { next_offset: NextOffset(7), leader_epoch: Some(LeaderEpoch(5)) });
+    assert_eq!(flight.acked_offset(), Position { next_offset: NextOffset(7), leader_epoch: Some(LeaderEpoch(5)) });
 }
 
 #[test]
@@ -94,22 +94,22 @@ proptest! {
     #[test]
     fn the_floor_is_the_first_unacknowledged_offset(ops in prop::collection::vec(op(), 0..80)) {
         let mut flight = from_zero();
-        let mut head = 0i64;
+        let mut read_offset = 0i64;
         // Maps each offset begun since the last rewind to whether it was acknowledged; `None` while it is outstanding.
         let mut begun: BTreeMap<i64, Option<bool>> = BTreeMap::new();
         let mut weights: BTreeMap<i64, usize> = BTreeMap::new();
         for op in ops {
             match op {
                 Op::Begin { hole, weight } => {
-                    let offset = head + hole;
+                    let offset = read_offset + hole;
                     flight.begin(offset, None, weight);
                     begun.insert(offset, None);
                     weights.insert(offset, weight as usize);
-                    head = offset + 1;
+                    read_offset = offset + 1;
                 }
                 Op::Pass { hole } => {
-                    head += hole;
-                    flight.pass(NextOffset(head));
+                    read_offset += hole;
+                    flight.pass(NextOffset(read_offset));
                 }
                 Op::Settle { pick, acked } => {
                     let open: Vec<i64> = begun.iter().filter(|(_, state)| state.is_none()).map(|(o, _)| *o).collect();
@@ -120,19 +120,19 @@ proptest! {
                     }
                 }
                 Op::Rewind if flight.outstanding() == 0 => {
-                    head = flight.rewind().next_offset.0;
-                    begun.retain(|offset, _| *offset < head);
+                    read_offset = flight.rewind().next_offset.0;
+                    begun.retain(|offset, _| *offset < read_offset);
                 }
                 Op::Rewind => {}
             }
             let first_missing = begun.iter().find(|(_, state)| **state != Some(true)).map(|(offset, _)| *offset);
-            let floor = flight.floor().next_offset.0;
+            let acked_offset = flight.acked_offset().next_offset.0;
             match first_missing {
                 Some(missing) => {
-                    prop_assert!(floor <= missing);
-                    prop_assert!(begun.range(floor..missing).next().is_none(), "floor {} lags {}", floor, missing);
+                    prop_assert!(acked_offset <= missing);
+                    prop_assert!(begun.range(acked_offset..missing).next().is_none(), "floor {} lags {}", acked_offset, missing);
                 }
-                None => prop_assert_eq!(floor, head),
+                None => prop_assert_eq!(acked_offset, read_offset),
             }
             prop_assert_eq!(flight.outstanding(), weights.len());
             prop_assert_eq!(flight.bytes(), weights.values().sum::<usize>());

@@ -32,7 +32,7 @@ use crate::crash_point;
 use crate::host::Turn;
 use crate::lane::claim::{Claim, ClaimEvent, Doubt, refusal};
 use crate::lane::partitions::Partitions;
-use crate::lane::report::Delays;
+use crate::lane::report::{Delays, Stall};
 use crate::lane::{Lane, Partition as _, WAIT_FOR_COMMITTER};
 use crate::offsets::cut_off::CutOff;
 use crate::offsets::limits::{Packing, RecordShape};
@@ -434,11 +434,12 @@ impl<C: Clients> Lane for RecordLane<C> {
     fn delays(&self, slot: PartitionIndex, _: Now) -> Delays {
         Delays {
             // In a busy lane, a partition can just wait for its turn.
-            source: self.partitions[slot].source_delay().map(|why| (self.busy_at, why)),
+            source: self.partitions[slot].source_delay().map(|cause| Stall { since: self.busy_at, cause }),
             target: None,
             target_error: self.producer.error.clone(),
             is_target_failing: self.producer.is_failing(),
-            throttled_until: [self.source.throttled_until(), self.producer.sink.throttled_until()],
+            source_throttled_until: self.source.throttled_until(),
+            target_throttled_until: self.producer.sink.throttled_until(),
         }
     }
 }

@@ -56,7 +56,7 @@ impl Partition {
     /// Called when a record was produced. Returns its memory in bytes.
     #[inline]
     pub(super) fn produced(&mut self, record: &Record<'_>, now: Now) -> usize {
-        self.claim.report.read(record.timestamp_ms, self.flight.outstanding() == 0, now);
+        self.claim.report.on_read(record.timestamp_ms, self.flight.outstanding() == 0, now);
         let bytes = record.payload_bytes() + RECORD_OVERHEAD_BYTES;
         self.flight.begin(
             record.offset,
@@ -73,8 +73,8 @@ impl Partition {
         self.claim.acknowledged(1, before - self.flight.bytes() - RECORD_OVERHEAD_BYTES, now);
         (self.is_proven, self.restarts) = (true, 0);
         // An acknowledgement that overtakes an earlier one would make that one look like a step back.
-        let is_in_order = self.flight.floor().next_offset.0 > offset;
-        if let Some(lost) = self.claim.report.tally.acknowledge(target_offset.filter(|_| is_in_order), now) {
+        let is_in_order = self.flight.acked_offset().next_offset.0 > offset;
+        if let Some(lost) = self.claim.report.foreign_writes.acknowledge(target_offset.filter(|_| is_in_order), now) {
             let text = format!(
                 "the target has lost its offsets {} to {}, which it had acknowledged. They had records from before source offset \
                  {offset}, and are not copied again",
@@ -88,16 +88,17 @@ impl Partition {
     /// Called when a delivery has failed. The record may still have been written.
     pub(super) fn failed(&mut self, offset: i64, now: Now) {
         self.flight.fail(offset);
-        self.claim.report.tally.expect_strays(1, now.instant);
+        self.claim.report.foreign_writes.expect_strays(1, now.instant);
     }
 
     pub(super) fn is_stalled(&self, now: Now) -> bool {
-        self.flight.outstanding() > 0 && self.claim.report.waited(now) > STALLED_AFTER
+        self.flight.outstanding() > 0 && self.claim.report.time_since_progress(now) > STALLED_AFTER
     }
 
     /// Whether reading must be restarted, because the consumer seems to have lost track of the partition. Counts the restart.
     pub(super) fn needs_restart(&mut self, now: Now) -> bool {
-        let is_due = self.awaits_the_source() && self.claim.report.waited(now) >= RESTART_AFTER.delay(self.restarts);
+        let is_due = self.awaits_the_source()
+            && self.claim.report.time_since_progress(now) >= RESTART_AFTER.delay(self.restarts);
         if is_due {
             let text = "the source has more records but delivers none; reading the partition again";
             self.claim.report.log(Level::WARN, text, None);
@@ -110,13 +111,13 @@ impl Partition {
     pub(super) fn source_delay(&self) -> Option<String> {
         let is_lasting = self.restarts > 1 && self.awaits_the_source() && !self.claim.report.source_end?.silent;
         let source = &self.claim.assignment.grant.partition;
-        is_lasting.then(|| only_empty_responses(&source.source(), self.flight.floor().next_offset.0))
+        is_lasting.then(|| only_empty_responses(&source.source(), self.flight.acked_offset().next_offset.0))
     }
 
     /// Whether all records that were read are acknowledged, and the source has more.
     fn awaits_the_source(&self) -> bool {
         let has_more =
-            self.claim.report.source_end.is_some_and(|end| self.flight.floor().next_offset < end.last_stable);
+            self.claim.report.source_end.is_some_and(|end| self.flight.acked_offset().next_offset < end.last_stable);
         has_more && !self.is_paused && self.flight.outstanding() == 0
     }
 }
@@ -128,8 +129,8 @@ impl crate::lane::Partition for Partition {
 
     fn copy_state(&self) -> CopyState {
         CopyState {
-            floor: self.flight.floor(),
-            head: self.flight.head(),
+            acked_offset: self.flight.acked_offset(),
+            read_offset: self.flight.read_offset(),
             is_writing: self.flight.outstanding() > 0,
             is_settled: self.flight.is_settled(),
             is_counted: self.is_assigned,

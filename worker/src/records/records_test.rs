@@ -31,7 +31,7 @@ fn an_unpredicted_rejection_holds_its_partition_and_interrupts_others_once() {
     world.run_until("the other is copied", |world| world.is_copied(1));
     world.run_for(Duration::from_secs(2));
     assert!(matches!(world.held(0), Some(Reason::RecordRefused { offset: 20, .. })), "{:?}", world.held(0));
-    assert_eq!(world.stored(0), Some(20));
+    assert_eq!(world.committed_offset(0), Some(20));
     world.check_order(0);
     world.check_order(1);
 }
@@ -108,7 +108,7 @@ fn a_silent_reader_is_assigned_again_but_a_full_partition_is_not() {
     fill(&world, 0, 10..20);
     fill(&world, 1, 0..10);
     world.run_until("the neighbour is copied", |world| world.is_copied(1));
-    assert_eq!(world.stored(0), Some(10));
+    assert_eq!(world.committed_offset(0), Some(10));
     let before = world.now;
     world.run_until("it is read again", |world| world.is_copied(0));
     assert!(world.now - before < Duration::from_secs(15), "{:?}", world.now - before);

@@ -73,7 +73,7 @@ impl Partition {
         if let Some(start) = prefix.deleted_until().filter(|start| *start <= next) {
             gaps.start_at(start, cx.now);
             let text = format!("the target has deleted its records before offset {start}; they are not copied again");
-            report.tell_of_offsets(text, cx.now);
+            report.log_offsets_event(text, cx.now);
         }
         if unconfirmed.is_empty() {
             report.log(Level::INFO, format!("the target already has the records before offset {next}"), None);
@@ -83,7 +83,7 @@ impl Partition {
                  source offset {next} on are copied behind them, and can be there twice",
                 unconfirmed.end - 1
             );
-            report.tell_of_offsets(text, cx.now);
+            report.log_offsets_event(text, cx.now);
             gaps.differ(unconfirmed.clone());
         }
         self.start_at(next, unconfirmed.end, cx);
@@ -126,7 +126,7 @@ impl Partition {
                 if (1..fetched.log_start_offset).contains(&next) {
                     self.claim
                         .report
-                        .tell_of_offsets(format!("the source has deleted offsets from {next} on; {text}"), cx.now);
+                        .log_offsets_event(format!("the source has deleted offsets from {next} on; {text}"), cx.now);
                 } else {
                     self.claim.report.log(Level::INFO, text, None);
                 }
@@ -135,7 +135,7 @@ impl Partition {
             Verdict::Deleted | Verdict::Empty if may_follow => {
                 let last = fetched.log_start_offset - 1;
                 let text = format!("the source has deleted offsets {next} to {last} while the target was prepared");
-                self.claim.report.tell_of_offsets(text, cx.now);
+                self.claim.report.log_offsets_event(text, cx.now);
                 fetched.log_start_offset
             }
             Verdict::Deleted | Verdict::Empty => {

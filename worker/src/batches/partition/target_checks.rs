@@ -14,7 +14,7 @@ impl Partition {
             return;
         }
         if self.foreign_markers.is_none() {
-            self.foreign_markers = self.claim.report.tally.unexplained().map(ForeignMarkers::new);
+            self.foreign_markers = self.claim.report.foreign_writes.unexplained().map(ForeignMarkers::new);
         }
         if let Some(offset) = self.foreign_markers.as_mut().and_then(|markers| markers.next(cx.next_id())) {
             cx.send(Request::Fetch(cx.next_id(), Side::Target, at_target(offset)));
@@ -49,12 +49,12 @@ impl Partition {
                     Err(error) => format!("they cannot be deleted: {error}; use kafka-delete-records"),
                 };
                 let text = format!("the target has brought back the fillers before offset {end}; {result}");
-                self.claim.report.tell_of_offsets(text, now);
+                self.claim.report.log_offsets_event(text, now);
             }
             (None, Event::Fetched { outcome, .. }) => {
                 let Some(markers) = &mut self.foreign_markers else { return };
                 if let Some(count) = markers.on_fetched(outcome.ok(), self.writer.number().producer) {
-                    self.claim.report.tally.explain(count, now);
+                    self.claim.report.foreign_writes.resolve_unexplained(count, now);
                     self.foreign_markers = None;
                 }
             }

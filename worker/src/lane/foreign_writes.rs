@@ -24,7 +24,7 @@ use common::offsets::NextOffset;
 use tokio::time::Instant;
 
 use crate::clock::Now;
-use crate::offsets::ends::End;
+use crate::offsets::ends::EndOffsets;
 
 /// An earlier owner reads for at most this long after our claim: it checks the stored offset once a second.
 const RIVAL_READS_FOR: Duration = Duration::from_secs(5);
@@ -32,7 +32,7 @@ const RIVAL_READS_FOR: Duration = Duration::from_secs(5);
 const STRAYS_FOR: Duration = Duration::from_secs(600);
 
 #[derive(Debug)]
-pub struct Tally {
+pub struct ForeignWrites {
     /// Of the trail, if whole batches are copied.
     producer: Option<i64>,
     /// How many records were acknowledged, or are in the trail's count. With identical offsets, gaps count too.
@@ -47,7 +47,7 @@ pub struct Tally {
     settled: Option<i64>,
     /// The target offset up to which that is so.
     settled_until: i64,
-    unexplained: Option<Unexplained>,
+    unexplained: Option<UnexplainedRange>,
     sample: Option<Sample>,
     /// When the last check began that found the partition still ours.
     owned: Option<Instant>,
@@ -63,7 +63,7 @@ pub struct Tally {
 
 /// Offsets of the target, of which others have taken `count`.
 #[derive(Clone, Debug)]
-pub struct Unexplained {
+pub struct UnexplainedRange {
     pub offsets: Range<i64>,
     pub count: u64,
 }
@@ -77,7 +77,7 @@ struct Sample {
     target_end: Option<i64>,
 }
 
-impl Tally {
+impl ForeignWrites {
     pub fn new(now: Instant) -> Self {
         Self {
             producer: None,
@@ -120,12 +120,12 @@ impl Tally {
         self.settled.get_or_insert(others);
         let lost = before.map(|(end, _)| offset..end).filter(|lost| !lost.is_empty())?;
         (self.settled, self.sample, self.target_end, self.since) = (Some(others), None, None, now.instant);
-        self.lose((lost.end - lost.start).unsigned_abs(), now);
+        self.count_lost((lost.end - lost.start).unsigned_abs(), now);
         Some(lost)
     }
 
     /// Counts acknowledged records that the target has lost and does not get again.
-    pub fn lose(&mut self, records: u64, now: Now) {
+    pub fn count_lost(&mut self, records: u64, now: Now) {
         if records > 0 {
             self.lost = Some(Incident::after(self.lost, records, now.wall_ms));
         }
@@ -148,7 +148,7 @@ impl Tally {
         }
     }
 
-    pub fn see_target(&mut self, end: &End) {
+    pub fn see_target(&mut self, end: &EndOffsets) {
         if end.asked >= self.since {
             self.target_end = Some(end.high_watermark.0);
         }
@@ -160,8 +160,8 @@ impl Tally {
     }
 
     /// Counts the foreign records that the last sample has shown, if that is certain by now, and takes the next sample. All records
-    /// below `floor` must be counted.
-    pub fn review(&mut self, floor: NextOffset, source: Option<End>, now: Now) {
+    /// below `acked_offset` must be counted.
+    pub fn review(&mut self, acked_offset: NextOffset, source: Option<EndOffsets>, now: Now) {
         let Some(source) = source else { return };
         if let Some((from, until)) = self.rival {
             self.expect_strays(source.high_watermark.0 - from, now.instant);
@@ -175,8 +175,8 @@ impl Tally {
         }
         if let Some(sample) = self.sample.take_if(|sample| Some(sample.at) <= self.owned && sample.at <= source.asked) {
             // If the source had nothing more even later, each copy that the target had then is counted.
-            let is_counted = floor >= source.last_stable && (self.settled.is_some() || self.written == 0);
-            let written = if self.keeps_offsets { floor.0 } else { self.written };
+            let is_counted = acked_offset >= source.last_stable && (self.settled.is_some() || self.written == 0);
+            let written = if self.keeps_offsets { acked_offset.0 } else { self.written };
             let counted_end = sample.target_end.filter(|_| is_counted);
             let at_end = counted_end.map(|end| end - written);
             if let Some(others) = sample.others.max(at_end) {
@@ -189,20 +189,20 @@ impl Tally {
     }
 
     /// Whether further checks and reviews may find records of others.
-    pub fn awaits_review(&self, floor: NextOffset) -> bool {
-        let written = if self.keeps_offsets { floor.0 } else { self.written };
+    pub fn awaits_review(&self, acked_offset: NextOffset) -> bool {
+        let written = if self.keeps_offsets { acked_offset.0 } else { self.written };
         let at_end = self.target_end.map(|end| end - written);
         self.rival.is_some() || self.acknowledged.map(|(_, others)| others).max(at_end) > self.settled
     }
 
     /// The offsets that the engine must read before they are reported.
-    pub fn unexplained(&self) -> Option<Unexplained> {
+    pub fn unexplained(&self) -> Option<UnexplainedRange> {
         self.unexplained.clone()
     }
 
     /// So many of them are transaction markers.
-    pub fn explain(&mut self, markers: u64, now: Now) {
-        if let Some(Unexplained { count, .. }) = self.unexplained.take()
+    pub fn resolve_unexplained(&mut self, markers: u64, now: Now) {
+        if let Some(UnexplainedRange { count, .. }) = self.unexplained.take()
             && count > markers
         {
             self.foreign = Some(Incident::after(self.foreign, count - markers, now.wall_ms));
@@ -220,7 +220,7 @@ impl Tally {
         self.settled_until = self.settled_until.max(until);
         let count = (new - strays).unsigned_abs();
         if count > 0 && self.producer.is_some() && self.foreign.is_none() {
-            self.unexplained = Some(Unexplained { offsets, count });
+            self.unexplained = Some(UnexplainedRange { offsets, count });
         } else if count > 0 {
             self.foreign = Some(Incident::after(self.foreign, count, wall_ms));
         }
