@@ -52,7 +52,7 @@ stage_shared() { # DIRECTORY
   replisome=$(binary_of "$host")
   install -D -m 0644 -t "$1/etc/replisome" deploy/packages/etc/*
   install -D -m 0644 -t "$1/usr/lib/systemd/system" deploy/packages/systemd/*
-  install -D -m 0644 -t "$share/doc/replisome" README.md LICENSE
+  install -D -m 0644 -t "$share/doc/replisome" README.md CHANGELOG.md SECURITY.md LICENSE
   cp -r --no-preserve=mode docs "$share/doc/replisome"
   mkdir -p "$share"/{bash-completion/completions,fish/vendor_completions.d,zsh/site-functions}
   "$replisome" completions bash >"$share/bash-completion/completions/replisome"
