@@ -15,12 +15,12 @@ use crate::clock::Now;
 use crate::world_test::*;
 
 /// A world whose records 0 to 49 are copied and stored.
-fn copied() -> BatchWorld {
-    copied_to("CreateTime")
+fn copied_world() -> BatchWorld {
+    copied_world_with("CreateTime")
 }
 
 /// The same with this timestamp type at the target.
-fn copied_to(timestamp_type: &str) -> BatchWorld {
+fn copied_world_with(timestamp_type: &str) -> BatchWorld {
     let mut world = BatchWorld::new(1);
     world.target.set_config("t", "message.timestamp.type", timestamp_type);
     fill(&world, 0, 0..50);
@@ -31,7 +31,7 @@ fn copied_to(timestamp_type: &str) -> BatchWorld {
 }
 
 /// Writes ten records, and ends the process when they are at the target but not stored.
-fn die_before_storing(world: &mut BatchWorld) {
+fn crash_before_commit(world: &mut BatchWorld) {
     fill(world, 0, 50..60);
     let end = world.target.end("t", 0).0;
     world.run_until("the records arrive", |world| world.target.end("t", 0).0 == end + 10);
@@ -64,7 +64,7 @@ fn finish(world: &mut BatchWorld) {
 
 #[test]
 fn a_target_that_does_not_show_its_records_is_reported_after_a_while() {
-    let mut world = copied();
+    let mut world = copied_world();
     fill(&world, 0, 50..60);
     world.target.stall_partition("t", 0);
     world.start(1);
@@ -81,7 +81,7 @@ fn a_target_that_does_not_show_its_records_is_reported_after_a_while() {
 
 #[test]
 fn a_record_that_the_target_accepts_is_copied_although_our_clock_would_refuse_its_timestamp() {
-    let mut world = copied();
+    let mut world = copied_world();
     world.target.set_config("t", "message.timestamp.difference.max.ms", "0");
     world.start(1);
     fill(&world, 0, 50..51);
@@ -90,49 +90,49 @@ fn a_record_that_the_target_accepts_is_copied_although_our_clock_would_refuse_it
 
 #[test]
 fn a_new_owner_skips_what_the_previous_one_wrote() {
-    let mut world = copied();
-    die_before_storing(&mut world);
+    let mut world = copied_world();
+    crash_before_commit(&mut world);
     world.start(1);
     finish(&mut world);
     world.check_once(0);
 }
 
 #[test]
-fn an_offset_that_is_stored_again_between_two_commits_keeps_its_trail() {
-    let mut world = copied();
+fn an_offset_that_is_committed_again_between_two_commits_keeps_its_offset_syncs() {
+    let mut world = copied_world();
     world.commit_interval = 60 * MINUTE;
     world.start(1);
     world.run_for(11 * MINUTE);
     world.commit_interval = Duration::from_secs(1);
-    die_before_storing(&mut world);
-    continue_once(&mut world);
+    crash_before_commit(&mut world);
+    restart_without_duplicates(&mut world);
     world.check_once(0);
 }
 
 #[test]
-fn an_idle_partition_stores_its_trail_after_an_owner_without_one() {
-    let mut world = copied();
-    let stored = |world: &BatchWorld| {
+fn an_idle_partition_commits_its_offset_syncs_after_an_owner_without_any() {
+    let mut world = copied_world();
+    let committed = |world: &BatchWorld| {
         let offset = world.source.group_offset(GROUP, "t", 0).expect("it is stored");
         CommittedOffset::parse(offset.next_offset, offset.leader_epoch, &offset.metadata)
     };
-    world.source.set_group_offset(GROUP, "t", 0, CommittedOffset { offset_syncs: None, ..stored(&world) }.into());
+    world.source.set_group_offset(GROUP, "t", 0, CommittedOffset { offset_syncs: None, ..committed(&world) }.into());
     world.start(1);
     world.run_for(Duration::from_secs(2));
-    assert_eq!(stored(&world).offset_syncs, None, "an earlier release can read it");
+    assert_eq!(committed(&world).offset_syncs, None, "an earlier release can read it");
     world.run_for(Duration::from_secs(3));
     assert_eq!(
-        stored(&world).offset_syncs.map(|offset_syncs| offset_syncs.newest()),
+        committed(&world).offset_syncs.map(|offset_syncs| offset_syncs.newest()),
         Some(OffsetSync { source: 50, sequence: 0, target: 50 })
     );
 }
 
 #[test]
-fn records_are_copied_although_another_writer_used_their_numbers() {
+fn records_are_copied_although_another_writer_used_their_sequences() {
     // The source's next batch has six records. With as many, the target takes it for a repeated one.
     for (timestamp_type, records) in [("CreateTime", 3), ("CreateTime", 6), ("LogAppendTime", 3), ("LogAppendTime", 6)]
     {
-        let mut world = copied_to(timestamp_type);
+        let mut world = copied_world_with(timestamp_type);
         write_as_another_owner(&world, records);
         fill(&world, 0, 50..60);
         world.run_until("everything is copied", |world| world.is_copied(0));
@@ -141,8 +141,8 @@ fn records_are_copied_although_another_writer_used_their_numbers() {
 }
 
 #[test]
-fn records_whose_numbers_another_writer_used_are_copied_although_many_later_ones_have_arrived() {
-    let mut world = copied();
+fn records_whose_sequences_another_writer_used_are_copied_although_many_later_ones_have_arrived() {
+    let mut world = copied_world();
     // The target drops the first batch, and accepts the four that are in flight behind it.
     write_as_another_owner(&world, 6);
     fill(&world, 0, 50..120);
@@ -152,15 +152,15 @@ fn records_whose_numbers_another_writer_used_are_copied_although_many_later_ones
 
 #[test]
 fn a_target_that_sets_timestamps_gets_each_record_once() {
-    let mut world = copied_to("LogAppendTime");
-    die_before_storing(&mut world);
-    continue_once(&mut world);
+    let mut world = copied_world_with("LogAppendTime");
+    crash_before_commit(&mut world);
+    restart_without_duplicates(&mut world);
     world.check_once(0);
 }
 
 #[test]
 fn a_target_that_sets_timestamps_and_alters_records_does_not_get_a_batch_forever() {
-    let mut world = copied_to("LogAppendTime");
+    let mut world = copied_world_with("LogAppendTime");
     world.target.alter_batches("t", 0);
     fill(&world, 0, 50..51);
     world.run_until("the record is copied", |world| world.is_copied(0));
@@ -172,8 +172,8 @@ fn a_target_that_sets_timestamps_and_alters_records_does_not_get_a_batch_forever
 
 #[test]
 fn a_restarted_broker_that_forgot_older_batches_gets_none_of_them_again() {
-    let mut world = copied();
-    die_before_storing(&mut world);
+    let mut world = copied_world();
+    crash_before_commit(&mut world);
     // It then knows only the last batch of a producer.
     let end = world.target.end("t", 0).0;
     world.target.truncate("t", 0, end);
@@ -184,7 +184,7 @@ fn a_restarted_broker_that_forgot_older_batches_gets_none_of_them_again() {
 
 #[test]
 fn a_source_that_deleted_everything_behind_a_marker_is_copied_further() {
-    let mut world = copied();
+    let mut world = copied_world();
     world.source.append_control("t", 0);
     world.run_until("the marker is passed", |world| world.is_copied(0));
     let end = world.source.end("t", 0).0;
@@ -198,8 +198,8 @@ fn a_source_that_deleted_everything_behind_a_marker_is_copied_further() {
 
 #[test]
 fn a_source_that_was_compacted_since_skips_no_record() {
-    let mut world = copied();
-    die_before_storing(&mut world);
+    let mut world = copied_world();
+    crash_before_commit(&mut world);
     world.source.compact_away("t", 0, 55);
     fill(&world, 0, 60..70);
     world.start(1);
@@ -210,7 +210,7 @@ fn a_source_that_was_compacted_since_skips_no_record() {
 #[test]
 fn a_target_that_lost_its_latest_records_gets_them_again() {
     for lost in [1, 10, 50] {
-        let mut world = copied();
+        let mut world = copied_world();
         world.process = None;
         world.target.truncate("t", 0, 50 - lost);
         fill(&world, 0, 50..60);
@@ -223,7 +223,7 @@ fn a_target_that_lost_its_latest_records_gets_them_again() {
 
 #[test]
 fn a_target_that_loses_records_while_nothing_is_written_gets_them_again() {
-    let mut world = copied();
+    let mut world = copied_world();
     world.target.truncate("t", 0, 30);
     world.target.forget_producers("t", 0);
     fill(&world, 0, 50..60);
@@ -233,7 +233,7 @@ fn a_target_that_loses_records_while_nothing_is_written_gets_them_again() {
 
 #[test]
 fn a_target_that_loses_records_and_cannot_be_read_gets_the_next_ones() {
-    let mut world = copied();
+    let mut world = copied_world();
     world.target.set_denied("t", true, false);
     world.target.truncate("t", 0, 0);
     fill(&world, 0, 50..60);
@@ -256,17 +256,17 @@ fn a_target_that_loses_a_record_of_others_at_the_start_gets_all() {
 
 #[test]
 fn a_target_that_deleted_all_old_records_shows_the_new_ones() {
-    let mut world = copied();
+    let mut world = copied_world();
     world.target.delete_records("t", 0, 50);
-    die_before_storing(&mut world);
+    crash_before_commit(&mut world);
     world.start(1);
     world.run_until("everything is copied", |world| world.is_copied(0));
     assert_eq!(world.target.records("t", 0).len(), 10);
 }
 
 #[test]
-fn the_stored_offset_stays_behind_a_marker_when_the_numbers_start_again() {
-    let mut world = copied();
+fn the_committed_offset_stays_behind_a_marker_when_the_sequences_start_again() {
+    let mut world = copied_world();
     world.source.append_control("t", 0);
     world.run_until("the marker is passed", |world| world.is_copied(0));
     world.target.append_text("t", 0, "foreign", "record", 900_000);
@@ -291,7 +291,7 @@ fn a_target_that_sets_timestamps_and_cannot_be_read_gets_each_record() {
 }
 
 /// Starts another process, and checks that it copies further records and repeats none.
-fn continue_once(world: &mut BatchWorld) {
+fn restart_without_duplicates(world: &mut BatchWorld) {
     let end = world.target.end("t", 0).0;
     world.start(1);
     fill(world, 0, 60..70);
@@ -302,28 +302,28 @@ fn continue_once(world: &mut BatchWorld) {
 
 #[test]
 fn skipped_records_of_a_new_source_leader_do_not_look_like_a_truncation() {
-    let mut world = copied();
+    let mut world = copied_world();
     world.source.elect_leader("t", 0);
-    die_before_storing(&mut world);
+    crash_before_commit(&mut world);
     world.start(1);
     finish(&mut world);
-    continue_once(&mut world);
+    restart_without_duplicates(&mut world);
 }
 
 #[test]
 fn a_record_of_others_after_skipped_ones_does_not_look_like_a_loss() {
-    let mut world = copied();
-    die_before_storing(&mut world);
+    let mut world = copied_world();
+    crash_before_commit(&mut world);
     world.target.append_text("t", 0, "other", "record", 900_000);
     world.start(1);
     world.run_until("the records are skipped", |world| world.is_copied(0));
     world.source.compact_away("t", 0, 55);
-    continue_once(&mut world);
+    restart_without_duplicates(&mut world);
 }
 
 #[test]
-fn an_owner_that_cannot_read_the_target_never_uses_the_numbers_of_the_previous_one() {
-    let mut world = copied();
+fn an_owner_that_cannot_read_the_target_never_uses_the_sequences_of_the_previous_one() {
+    let mut world = copied_world();
     world.target.set_denied("t", true, false);
     fill(&world, 0, 50..51);
     world.start(1);
@@ -354,9 +354,9 @@ fn a_source_that_deletes_records_while_the_target_gets_them_again_is_copied_furt
 }
 
 #[test]
-fn a_source_that_deleted_records_after_the_stored_offset_skips_no_record() {
-    let mut world = copied();
-    die_before_storing(&mut world);
+fn a_source_that_deleted_records_after_the_committed_offset_skips_no_record() {
+    let mut world = copied_world();
+    crash_before_commit(&mut world);
     fill(&world, 0, 60..70);
     world.source.delete_records("t", 0, 55);
     world.start(1);
@@ -366,9 +366,9 @@ fn a_source_that_deleted_records_after_the_stored_offset_skips_no_record() {
 }
 
 #[test]
-fn a_source_that_replaced_records_after_the_stored_offset_skips_no_record() {
-    let mut world = copied();
-    die_before_storing(&mut world);
+fn a_source_that_replaced_records_after_the_committed_offset_skips_no_record() {
+    let mut world = copied_world();
+    crash_before_commit(&mut world);
     world.source.truncate("t", 0, 55);
     fill(&world, 0, 60..70);
     world.start(1);
@@ -396,24 +396,24 @@ fn two_first_owners_use_one_producer_id() {
 }
 
 #[test]
-fn an_old_stored_offset_that_returns_repeats_nothing() {
-    let mut world = copied();
+fn an_old_committed_offset_that_returns_repeats_nothing() {
+    let mut world = copied_world();
     let old = world.source.group_offset(GROUP, "t", 0).expect("it is stored");
     fill(&world, 0, 50..60);
     finish(&mut world);
     world.source.set_group_offset(GROUP, "t", 0, old);
-    continue_once(&mut world);
+    restart_without_duplicates(&mut world);
 }
 
 #[test]
 fn a_batch_that_a_restarted_broker_has_but_calls_out_of_order_is_not_written_again() {
-    let mut world = copied();
+    let mut world = copied_world();
     // This owner has searched the target before the batches of another one arrive.
     let waiting = world.process.take();
-    let stored = world.source.group_offset(GROUP, "t", 0).expect("it is stored");
+    let committed = world.source.group_offset(GROUP, "t", 0).expect("it is stored");
     world.start(1);
-    die_before_storing(&mut world);
-    world.source.set_group_offset(GROUP, "t", 0, stored);
+    crash_before_commit(&mut world);
+    world.source.set_group_offset(GROUP, "t", 0, committed);
     // The broker now knows only the last batch, and answers the first one with error 45.
     world.target.truncate("t", 0, 60);
     world.process = waiting;
@@ -422,7 +422,7 @@ fn a_batch_that_a_restarted_broker_has_but_calls_out_of_order_is_not_written_aga
 }
 
 /// The ways in which a target can hide sequences.
-const HIDING: [fn(&mut Header); 3] =
+const SEQUENCE_HIDING_CHANGES: [fn(&mut Header); 3] =
     [|header| header.producer = -1, |header| header.base_sequence = -1, |header| header.base_sequence = 0];
 
 fn reports_hidden_sequences(world: &mut BatchWorld) -> bool {
@@ -431,7 +431,9 @@ fn reports_hidden_sequences(world: &mut BatchWorld) -> bool {
 
 #[test]
 fn a_target_that_hides_sequences_is_reported_and_a_planned_restart_at_any_moment_repeats_nothing() {
-    for (change, steps) in HIDING.into_iter().flat_map(|change| (0..30).map(move |steps| (change, steps))) {
+    for (change, steps) in
+        SEQUENCE_HIDING_CHANGES.into_iter().flat_map(|change| (0..30).map(move |steps| (change, steps)))
+    {
         let mut world = BatchWorld::new(1);
         world.target.change_headers("t", 0, change);
         world.commit_interval = Duration::from_micros(1);
@@ -451,14 +453,14 @@ fn a_target_that_hides_sequences_is_reported_and_a_planned_restart_at_any_moment
 
 #[test]
 fn a_target_that_hides_sequences_lacks_no_record_after_a_crash_another_producer_or_a_loss() {
-    for change in HIDING {
+    for change in SEQUENCE_HIDING_CHANGES {
         let mut world = BatchWorld::new(1);
         world.target.change_headers("t", 0, change);
         fill(&world, 0, 0..50);
         world.start(1);
         world.run_for(Duration::from_secs(20));
-        die_before_storing(&mut world);
-        continue_once(&mut world);
+        crash_before_commit(&mut world);
+        restart_without_duplicates(&mut world);
 
         world.target.truncate("t", 0, 65);
         world.start(1);
@@ -476,7 +478,7 @@ fn a_target_that_hides_sequences_lacks_no_record_after_a_crash_another_producer_
 
 #[test]
 fn records_without_sequences_in_the_place_of_lost_ones_are_not_taken_for_copies() {
-    let mut world = copied();
+    let mut world = copied_world();
     world.target.truncate("t", 0, 49);
     world.target.append_text("t", 0, "other", "record", 900_000);
     world.start(1);
@@ -490,11 +492,11 @@ fn only_empty_responses() -> Faults {
 }
 
 #[test]
-fn empty_answers_of_either_cluster_after_a_crash_delay_the_copy_and_repeat_nothing() {
+fn empty_responses_of_either_cluster_after_a_crash_delay_the_copy_and_repeat_nothing() {
     for side in [Side::Source, Side::Target] {
-        let mut world = copied();
+        let mut world = copied_world();
         let cluster = if side == Side::Source { world.source.clone() } else { world.target.clone() };
-        die_before_storing(&mut world);
+        crash_before_commit(&mut world);
         fill(&world, 0, 60..70);
         cluster.set_faults(only_empty_responses());
         world.start(1);
@@ -509,9 +511,9 @@ fn empty_answers_of_either_cluster_after_a_crash_delay_the_copy_and_repeat_nothi
 
 #[test]
 fn a_batch_is_read_back_until_the_target_returns_it() {
-    let mut world = copied_to("LogAppendTime");
-    die_before_storing(&mut world);
-    continue_once(&mut world);
+    let mut world = copied_world_with("LogAppendTime");
+    crash_before_commit(&mut world);
+    restart_without_duplicates(&mut world);
     world.target.set_faults(only_empty_responses());
     fill(&world, 0, 70..71);
     world.run_for(MINUTE);
@@ -530,23 +532,23 @@ fn first_sequences(world: &BatchWorld) -> Vec<i32> {
 
 #[test]
 fn a_refused_producer_id_is_replaced_and_the_next_owner_finds_the_new_one() {
-    let mut world = copied();
-    let stored = world.source.group_offset(GROUP, "t", 0).expect("it is stored");
+    let mut world = copied_world();
+    let committed = world.source.group_offset(GROUP, "t", 0).expect("it is stored");
     for records in [50..55, 55..60] {
         world.target.refuse_known_producers("t", 0);
         fill(&world, 0, records);
         finish(&mut world);
     }
-    world.source.set_group_offset(GROUP, "t", 0, stored);
-    continue_once(&mut world);
+    world.source.set_group_offset(GROUP, "t", 0, committed);
+    restart_without_duplicates(&mut world);
     world.check_once(0);
     assert_eq!(first_sequences(&world), [0, 0, 0]);
 }
 
 #[test]
 fn a_target_that_refuses_each_producer_id_is_reported_with_the_other_engine() {
-    let mut world = copied();
-    let stored = world.source.group_offset(GROUP, "t", 0).expect("it is stored");
+    let mut world = copied_world();
+    let committed = world.source.group_offset(GROUP, "t", 0).expect("it is stored");
     world.target.refuse_all_producers("t", 0, true);
     fill(&world, 0, 50..60);
     world.run_for(Duration::from_secs(20));
@@ -557,37 +559,37 @@ fn a_target_that_refuses_each_producer_id_is_reported_with_the_other_engine() {
     }
     world.target.refuse_all_producers("t", 0, false);
     finish(&mut world);
-    world.source.set_group_offset(GROUP, "t", 0, stored);
-    continue_once(&mut world);
+    world.source.set_group_offset(GROUP, "t", 0, committed);
+    restart_without_duplicates(&mut world);
     world.check_once(0);
 }
 
 /// The last sequence number at which a batch starts.
-const LAST_START: i32 = i32::MAX - (1 << 26);
+const LAST_BASE_SEQUENCE: i32 = i32::MAX - (1 << 26);
 
 /// A world whose first record gets this sequence number, and its stored offset.
-fn counted_to(sequence: i32) -> (BatchWorld, CommittedOffset) {
+fn world_at_sequence(sequence: i32) -> (BatchWorld, CommittedOffset) {
     let mut world = BatchWorld::new(1);
     world.start(1);
     world.run_until("it is claimed", |world| world.is_copied(0));
     let offset = world.source.group_offset(GROUP, "t", 0).expect("it is stored");
-    let mut stored = CommittedOffset::parse(offset.next_offset, offset.leader_epoch, &offset.metadata);
+    let mut committed = CommittedOffset::parse(offset.next_offset, offset.leader_epoch, &offset.metadata);
     let mark = OffsetSync { source: 0, sequence: sequence.unsigned_abs().into(), target: 0 };
-    stored.offset_syncs = stored.offset_syncs.map(|offset_syncs| OffsetSyncs::at(offset_syncs.producer, mark));
-    world.source.set_group_offset(GROUP, "t", 0, stored.clone().into());
+    committed.offset_syncs = committed.offset_syncs.map(|offset_syncs| OffsetSyncs::at(offset_syncs.producer, mark));
+    world.source.set_group_offset(GROUP, "t", 0, committed.clone().into());
     world.start(1);
-    (world, stored)
+    (world, committed)
 }
 
 #[test]
-fn a_new_producer_id_is_taken_before_the_sequence_numbers_wrap() {
+fn a_new_producer_id_is_taken_before_the_sequences_wrap() {
     // An earlier release can have counted further.
-    for (sequence, expected) in [(LAST_START - 10, vec![LAST_START - 10, 0]), (i32::MAX - 3, vec![0])] {
-        let (mut world, stored) = counted_to(sequence);
+    for (sequence, expected) in [(LAST_BASE_SEQUENCE - 10, vec![LAST_BASE_SEQUENCE - 10, 0]), (i32::MAX - 3, vec![0])] {
+        let (mut world, committed) = world_at_sequence(sequence);
         fill(&world, 0, 0..60);
         finish(&mut world);
-        world.source.set_group_offset(GROUP, "t", 0, stored.into());
-        continue_once(&mut world);
+        world.source.set_group_offset(GROUP, "t", 0, committed.into());
+        restart_without_duplicates(&mut world);
         world.check_once(0);
         assert_eq!(first_sequences(&world), expected);
     }
@@ -595,7 +597,7 @@ fn a_new_producer_id_is_taken_before_the_sequence_numbers_wrap() {
 
 #[test]
 fn the_last_records_of_a_producer_id_are_copied_again_if_the_target_loses_them() {
-    let (mut world, _) = counted_to(LAST_START);
+    let (mut world, _) = world_at_sequence(LAST_BASE_SEQUENCE);
     fill(&world, 0, 0..5);
     finish(&mut world);
     world.target.truncate("t", 0, 2);
@@ -606,14 +608,15 @@ fn the_last_records_of_a_producer_id_are_copied_again_if_the_target_loses_them()
 
 #[test]
 fn two_routes_copy_the_same_partition_through_one_lane() {
-    let mut world = copied();
+    let mut world = copied_world();
     world.target.create_topic("u", 1);
     let other = RouteConfig { name: RouteName::new("other").unwrap(), group: "other".to_owned(), ..route() };
     world.assign(&other, 0, "u");
     fill(&world, 0, 50..60);
     finish(&mut world);
-    let stored = |world: &mut BatchWorld| world.source.group_offset("other", "t", 0).map(|offset| offset.next_offset.0);
-    world.run_until("the other route has stored its offset", |world| stored(world) == Some(60));
+    let committed =
+        |world: &mut BatchWorld| world.source.group_offset("other", "t", 0).map(|offset| offset.next_offset.0);
+    world.run_until("the other route has stored its offset", |world| committed(world) == Some(60));
     assert_eq!(["t", "u"].map(|topic| world.target.records(topic, 0).len()), [60, 60]);
 }
 

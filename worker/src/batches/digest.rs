@@ -58,11 +58,11 @@ pub(super) fn hash(value: impl Hash) -> u64 {
 
 /// The records that the target already has, while the source passes them.
 #[derive(Clone, Debug)]
-pub(super) struct Skip {
+pub(super) struct RecordsToSkip {
     /// How many records are left to pass.
-    left: u64,
-    at_target: Digest,
-    passed: Digest,
+    remaining_records: u64,
+    target_digest: Digest,
+    source_digest: Digest,
 }
 
 /// The result after the last record.
@@ -74,25 +74,27 @@ pub(super) enum Comparison {
     Different,
 }
 
-impl Skip {
+impl RecordsToSkip {
     /// The target has `count` records.
-    pub(super) fn new(count: u64, at_target: Digest) -> Self {
-        Self { left: count, at_target, passed: Digest::default() }
+    pub(super) fn new(count: u64, target_digest: Digest) -> Self {
+        Self { remaining_records: count, target_digest, source_digest: Digest::default() }
     }
 
     /// Plants a bug.
     pub(super) fn miscount(&mut self, records: u64) {
-        self.left = self.left.saturating_sub(records).max(1);
+        self.remaining_records = self.remaining_records.saturating_sub(records).max(1);
     }
 
     /// Passes a record of the source.
-    pub(super) fn pass(&mut self, record: &RawRecord<'_>) -> Comparison {
-        self.passed.add(record);
-        self.left -= 1;
-        if self.left > 0 {
+    pub(super) fn skip_record(&mut self, record: &RawRecord<'_>) -> Comparison {
+        self.source_digest.add(record);
+        self.remaining_records -= 1;
+        if self.remaining_records > 0 {
             return Comparison::Incomplete;
         }
-        let is_same = self.at_target.is_copy_of(&self.passed) || bug::is(Bug::OnlyCounts) || bug::is(Bug::CountsHidden);
+        let is_same = self.target_digest.is_copy_of(&self.source_digest)
+            || bug::is(Bug::OnlyCounts)
+            || bug::is(Bug::CountsHidden);
         if is_same { Comparison::Same } else { Comparison::Different }
     }
 }

@@ -14,24 +14,24 @@ const FETCHES_MAX: u32 = 64;
 #[derive(Debug)]
 pub(super) struct ForeignMarkers {
     /// What is still to be read and to be found.
-    rest: UnexplainedRange,
+    remaining: UnexplainedRange,
     markers: u64,
     fetches: u32,
     pub request: Option<RequestId>,
 }
 
 impl ForeignMarkers {
-    pub(super) fn new(rest: UnexplainedRange) -> Self {
-        Self { rest, markers: 0, fetches: 0, request: None }
+    pub(super) fn new(remaining: UnexplainedRange) -> Self {
+        Self { remaining, markers: 0, fetches: 0, request: None }
     }
 
     /// The offset to fetch with this id, unless a request is open.
-    pub(super) fn next(&mut self, id: RequestId) -> Option<i64> {
+    pub(super) fn next_fetch(&mut self, id: RequestId) -> Option<i64> {
         if self.request.is_some() {
             return None;
         }
         self.request = Some(id);
-        Some(self.rest.offsets.start)
+        Some(self.remaining.offsets.start)
     }
 
     /// Returns the number of markers when nothing more is read. `None` stands for an error. `producer` is our own.
@@ -39,7 +39,7 @@ impl ForeignMarkers {
         self.request = None;
         self.fetches += 1;
         let Some(mut fetched) = fetched else { return Some(self.markers) };
-        let UnexplainedRange { offsets, count } = &mut self.rest;
+        let UnexplainedRange { offsets, count } = &mut self.remaining;
         *offsets = offsets.start.max(fetched.log_start_offset)..offsets.end.min(fetched.last_stable_offset);
         while offsets.start < offsets.end
             && let Some(Ok(batch)) = Batch::take(&mut fetched.batches)

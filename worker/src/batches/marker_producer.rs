@@ -18,16 +18,16 @@ use crate::offsets::request::Assignment;
 
 /// A producer of old records expires with the broker's next check, which is every ten minutes by default. For this long
 /// after a write, it is assumed to exist. Otherwise each gap of a backlog would take a new producer id.
-const JUST_WRITTEN: Duration = Duration::from_secs(2);
+const RECENT_WRITE: Duration = Duration::from_secs(2);
 /// One refusal can be caused by the markers of another owner. The search after it would show them.
-const FENCED_MAX: u32 = 2;
+const FENCED_ERRORS_MAX: u32 = 2;
 
 /// The owner of a partition, and what it knows of the target.
 #[derive(Clone, Copy)]
 pub(super) struct Owner<'a> {
     pub assignment: &'a Assignment,
     /// The producer id and sequence of the next record.
-    pub next: ProducerSequence,
+    pub next_sequence: ProducerSequence,
     pub is_compacted: bool,
     /// `producer.id.expiration.ms` of the target.
     pub producer_expiry: Duration,
@@ -51,7 +51,7 @@ impl MarkerProducer {
     /// The request for these offsets. `None` if the records must get the successor of their producer id first.
     pub(super) fn request(&mut self, offsets: Range<i64>, owner: Owner<'_>, now: Now) -> Option<LogOperation> {
         // The target has a marker that was meant for a later offset, or the coordinator epoch has wrapped.
-        let is_fenced = self.fenced_count >= FENCED_MAX && self.fenced_offset == offsets.start;
+        let is_fenced = self.fenced_count >= FENCED_ERRORS_MAX && self.fenced_offset == offsets.start;
         if is_fenced {
             self.fenced_count = 0;
             self.replaced_at = Some(offsets.start);
@@ -60,10 +60,10 @@ impl MarkerProducer {
             return Some(self.with_own_id(offsets, owner));
         }
         // After a marker of an expired producer, a broker accepts only sequence 0 (`ProducerAppendInfo.checkSequence`).
-        if is_fenced || (owner.next.sequence > 0 && self.may_have_expired(owner.producer_expiry, now)) {
+        if is_fenced || (owner.next_sequence.sequence > 0 && self.may_have_expired(owner.producer_expiry, now)) {
             return None;
         }
-        Some(LogOperation::Markers { producer: owner.next.producer, producer_epoch: 0, offsets })
+        Some(LogOperation::Markers { producer: owner.next_sequence.producer, producer_epoch: 0, offsets })
     }
 
     pub(super) fn on_searched(&mut self, last_timestamp_ms: Option<i64>) {
@@ -87,9 +87,9 @@ impl MarkerProducer {
 
     /// Half of the time is a margin for different clocks.
     fn may_have_expired(&self, expiry: Duration, now: Now) -> bool {
-        let is_just_written = self.written_at.is_some_and(|at| now.instant - at < JUST_WRITTEN);
+        let has_recent_write = self.written_at.is_some_and(|at| now.instant - at < RECENT_WRITE);
         let age = |timestamp_ms| Duration::from_millis(now.wall_ms.saturating_sub(timestamp_ms).max(0).unsigned_abs());
-        !is_just_written && self.last_timestamp_ms.is_none_or(|time| time < 0 || age(time) >= expiry / 2)
+        !has_recent_write && self.last_timestamp_ms.is_none_or(|time| time < 0 || age(time) >= expiry / 2)
     }
 
     /// The producer epoch grows with each grant and each failure, so the broker refuses the rest of an earlier request.
@@ -99,7 +99,8 @@ impl MarkerProducer {
         let Assignment { route, grant } = owner.assignment;
         let grant_wraps = grant.epoch.0 >> GRANT_BITS;
         let offset_wraps = offsets.start >> (i32::BITS - 1);
-        let mut name = format!("markers {} {} {grant_wraps} {offset_wraps}", owner.next.producer, route.incarnation);
+        let mut name =
+            format!("markers {} {} {grant_wraps} {offset_wraps}", owner.next_sequence.producer, route.incarnation);
         if let Some(offset) = self.replaced_at {
             name = format!("{name} {offset}");
         }

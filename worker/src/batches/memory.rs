@@ -17,13 +17,13 @@ use crate::clock::Now;
 /// A partition is stalled if the target has acknowledged none of its batches for this long.
 const STALLED_AFTER: Duration = Duration::from_millis(400);
 /// The same while paused partitions leave nothing. The target may be slow for all, and each pause admits another answer.
-const STALLED_WITHOUT_ROOM_AFTER: Duration = Duration::from_secs(2);
+const STALLED_WITHOUT_MEMORY_AFTER: Duration = Duration::from_secs(2);
 /// How often a lane with full memory looks for such partitions.
-const SCAN_EVERY: Duration = Duration::from_millis(100);
+const SCAN_INTERVAL: Duration = Duration::from_millis(100);
 /// A batch keeps the whole answer in memory that it came in. So if one waits this long, all are copied out of their answers for
-/// `SLOW_FOR`.
-const SLOW: Duration = Duration::from_millis(200);
-const SLOW_FOR: Duration = Duration::from_secs(60);
+/// `DETACH_FOR`.
+const DETACH_AFTER: Duration = Duration::from_millis(200);
+const DETACH_FOR: Duration = Duration::from_secs(60);
 
 #[derive(Debug)]
 pub(super) struct Memory {
@@ -31,7 +31,7 @@ pub(super) struct Memory {
     /// The size of the batches of partitions that are read, and of paused ones.
     active_bytes: usize,
     paused_bytes: usize,
-    slow_until: Instant,
+    detach_until: Instant,
     scan_after: Instant,
 }
 
@@ -41,16 +41,16 @@ pub(super) struct Usage {
     pub bytes: usize,
     pub is_paused: bool,
     /// The time since its last acknowledgement, and since its last answer of the source.
-    pub since_written: Duration,
-    pub since_read: Duration,
+    pub since_last_ack: Duration,
+    pub since_last_fetch: Duration,
 }
 
 /// What a partition must know before it reads.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Room {
+pub(super) struct MemoryBudget {
     pub free_bytes: usize,
     /// Whether batches must be copied out of their answer.
-    pub is_slow: bool,
+    pub detaches_batches: bool,
 }
 
 impl Memory {
@@ -59,25 +59,25 @@ impl Memory {
             batch_bytes_max: bytes / 2,
             active_bytes: 0,
             paused_bytes: 0,
-            slow_until: now.instant,
+            detach_until: now.instant,
             scan_after: now.instant,
         }
     }
 
-    pub(super) fn room(&self, now: Now) -> Room {
-        Room { free_bytes: self.free_bytes(), is_slow: now.instant < self.slow_until }
+    pub(super) fn budget(&self, now: Now) -> MemoryBudget {
+        MemoryBudget { free_bytes: self.free_bytes(), detaches_batches: now.instant < self.detach_until }
     }
 
     /// Notices a slow target.
     pub(super) fn observe(&mut self, usage: Usage, now: Now) {
-        if usage.bytes > 0 && usage.since_written.max(usage.since_read) >= SLOW {
-            self.slow_until = now.instant + SLOW_FOR;
+        if usage.bytes > 0 && usage.since_last_ack.max(usage.since_last_fetch) >= DETACH_AFTER {
+            self.detach_until = now.instant + DETACH_FOR;
         }
     }
 
     pub(super) fn update(&mut self, before: Usage, after: Usage) {
-        *self.account(before) -= before.bytes;
-        *self.account(after) += after.bytes;
+        *self.counter_for(before) -= before.bytes;
+        *self.counter_for(after) += after.bytes;
     }
 
     /// The memory for responses of the source, if it is less than usual.
@@ -87,17 +87,17 @@ impl Memory {
     }
 
     /// Whether the lane must look for stalled partitions now.
-    pub(super) fn needs_room(&mut self, now: Now) -> bool {
+    pub(super) fn take_scan_due(&mut self, now: Now) -> bool {
         let is_due = self.free_bytes() == 0 && now.instant >= self.scan_after;
         if is_due {
-            self.scan_after = now.instant + SCAN_EVERY;
+            self.scan_after = now.instant + SCAN_INTERVAL;
         }
         is_due
     }
 
     pub(super) fn is_stalled(&self, usage: Usage) -> bool {
-        let limit = if self.paused_bytes < self.batch_bytes_max { STALLED_AFTER } else { STALLED_WITHOUT_ROOM_AFTER };
-        usage.bytes > 0 && (usage.is_paused || usage.since_written > limit)
+        let limit = if self.paused_bytes < self.batch_bytes_max { STALLED_AFTER } else { STALLED_WITHOUT_MEMORY_AFTER };
+        usage.bytes > 0 && (usage.is_paused || usage.since_last_ack > limit)
     }
 
     /// Whether paused partitions must give up their unsent batches.
@@ -110,7 +110,7 @@ impl Memory {
         share.max(1).saturating_sub(self.active_bytes)
     }
 
-    fn account(&mut self, usage: Usage) -> &mut usize {
+    fn counter_for(&mut self, usage: Usage) -> &mut usize {
         if usage.is_paused { &mut self.paused_bytes } else { &mut self.active_bytes }
     }
 }
@@ -120,7 +120,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn stalled_batches_make_answers_smaller_but_never_stop_reading() {
+    fn stalled_batches_make_responses_smaller_but_never_stop_reading() {
         let free_if_short = |(active, paused)| {
             let mut memory = Memory::new(96, Now::at(Instant::now(), 0));
             memory.update(Usage::default(), Usage { bytes: active, ..Usage::default() });

@@ -7,11 +7,12 @@
 //!                    target have?
 //! ```
 //!
-//! `lane` is the loop between the client and the partitions, and `turns` keeps it to rate limits. All other modules are pure. `gaps` and
+//! `lane` is the loop between the client and the partitions, and `fetch_scheduler` keeps it to rate limits. All other modules are pure. `gaps` and
 //! `placement` serve identical offsets. `docs/design/batches.md` explains why each record arrives once.
 
 mod codecs;
 mod digest;
+mod fetch_scheduler;
 mod foreign_markers;
 mod gaps;
 mod lane;
@@ -30,7 +31,6 @@ mod search;
 mod sequence_check;
 mod source_start;
 mod transform;
-mod turns;
 mod window;
 mod writer;
 
@@ -39,6 +39,6 @@ pub use lane::BatchLane;
 #[cfg(test)]
 mod batches_test;
 #[cfg(test)]
-mod offsets_test;
+mod fetch_scheduler_test;
 #[cfg(test)]
-mod turns_test;
+mod offsets_test;

@@ -114,7 +114,7 @@ fn markers_that_a_slow_broker_writes_after_the_search_do_not_overfill_a_gap() {
 }
 
 #[test]
-fn a_foreign_record_is_reported_and_the_next_gap_restores_the_offsets() {
+fn a_foreign_record_is_reported_and_the_next_gap_recommits_the_offsets() {
     for restarts in [false, true] {
         let mut world = world(0);
         write_round(&world, 0);
@@ -158,7 +158,7 @@ fn without_the_permission_to_delete_nothing_is_written() {
 }
 
 #[test]
-fn a_target_that_is_further_than_the_source_is_reported_and_gets_all_records() {
+fn a_target_that_is_ahead_of_the_source_is_reported_and_gets_all_records() {
     let mut world = world(0);
     (0..3).for_each(|_| _ = world.target.append_text("t", 0, "earlier", "record", 900_000));
     fill(&world, 0, 0..10);
@@ -347,7 +347,7 @@ fn a_new_route_continues_behind_equal_records_with_a_crash_at_any_step() {
 
 #[test]
 fn a_target_that_is_ahead_differs_until_the_source_has_the_same_records() {
-    for (later, differs_from, end) in [(100..130, None, 130), (500..530, Some(100), 150)] {
+    for (later, diverged_from, end) in [(100..130, None, 130), (500..530, Some(100), 150)] {
         let mut world = world(0);
         fill(&world, 0, 0..100);
         fill_target(&world, 0..120);
@@ -355,26 +355,26 @@ fn a_target_that_is_ahead_differs_until_the_source_has_the_same_records() {
         assert_eq!(finish(&mut world), Some(100));
         world.start(1);
         fill(&world, 0, later);
-        assert_eq!((finish(&mut world), world.target.end("t", 0).0), (differs_from, end));
+        assert_eq!((finish(&mut world), world.target.end("t", 0).0), (diverged_from, end));
     }
 }
 
 #[test]
 fn a_target_that_has_deleted_records_is_continued_only_if_others_are_equal() {
-    for (start, differs_from, end, text) in [(40, None, 120, "not copied again"), (100, Some(0), 220, "twice")] {
+    for (start, diverged_from, end, text) in [(40, None, 120, "not copied again"), (100, Some(0), 220, "twice")] {
         let mut world = world(0);
         fill(&world, 0, 0..120);
         fill_target(&world, 0..100);
         world.target.delete_records("t", 0, start);
         world.start(1);
-        assert_eq!((finish(&mut world), world.target.end("t", 0).0), (differs_from, end));
+        assert_eq!((finish(&mut world), world.target.end("t", 0).0), (diverged_from, end));
         assert!(event(&mut world).contains(text), "{}", event(&mut world));
     }
 }
 
 #[test]
 fn a_compacted_target_is_continued_unless_it_lacks_a_key() {
-    for (key, differs_from) in [("key", None), ("only-at-the-source", Some(0))] {
+    for (key, diverged_from) in [("key", None), ("only-at-the-source", Some(0))] {
         let mut world = compacted_world();
         world.source.append_text("t", 0, key, "first", 900_000);
         fill(&world, 0, 1..120);
@@ -382,8 +382,8 @@ fn a_compacted_target_is_continued_unless_it_lacks_a_key() {
         world.target.compact_away("t", 0, 0);
         world.source.compact_away("t", 0, 30);
         world.start(1);
-        assert_eq!(finish(&mut world), differs_from);
-        assert_eq!(world.target.end("t", 0).0 == 120, differs_from.is_none());
+        assert_eq!(finish(&mut world), diverged_from);
+        assert_eq!(world.target.end("t", 0).0 == 120, diverged_from.is_none());
     }
 }
 
@@ -430,12 +430,12 @@ fn a_chain_writes_no_markers_for_fillers_that_it_reads() {
 
 #[test]
 fn a_reverse_route_differs_from_where_the_clusters_have_diverged() {
-    for (old_source_end, differs_from) in [(110, 100), (90, 90)] {
+    for (old_source_end, diverged_from) in [(110, 100), (90, 90)] {
         let mut world = world(0);
         world.start_position = common::offsets::StartPosition::Offset(NextOffset(100));
         fill(&world, 0, 0..120);
         fill_target(&world, 0..old_source_end);
         world.start(1);
-        assert_eq!(finish(&mut world), Some(differs_from));
+        assert_eq!(finish(&mut world), Some(diverged_from));
     }
 }

@@ -18,25 +18,25 @@ pub(super) struct Outage {
     pub failures: u32,
     /// When it began, and when it was last noted.
     span: Option<(Instant, Instant)>,
-    why: Option<String>,
+    last_error: Option<String>,
 }
 
 impl Outage {
     /// Notes that the partition waits for the target.
-    pub(super) fn note(&mut self, why: Option<String>, now: Now) {
+    pub(super) fn record_wait(&mut self, last_error: Option<String>, now: Now) {
         let earlier = self.span.filter(|(_, last)| now.instant - *last < GAP_MAX);
-        self.why = why.or(self.why.take().filter(|_| earlier.is_some()));
+        self.last_error = last_error.or(self.last_error.take().filter(|_| earlier.is_some()));
         self.span = Some((earlier.map_or(now.instant, |(since, _)| since), now.instant));
     }
 
     /// After failed writes, a successful search does not end the outage.
-    pub(super) fn search_ended(&mut self, now: Now) {
+    pub(super) fn on_search_ended(&mut self, now: Now) {
         self.span = self.span.filter(|_| self.failures > 0).map(|(since, _)| (since, now.instant));
     }
 
     /// Its beginning and its cause, if it goes on.
     pub(super) fn current(&self, is_waiting: bool, now: Now) -> Option<(Instant, &str)> {
         let (since, _) = self.span.filter(|(_, last)| is_waiting || now.instant - *last < NEXT_WRITE_MAX)?;
-        Some((since, self.why.as_deref().unwrap_or("the target partition does not answer")))
+        Some((since, self.last_error.as_deref().unwrap_or("the target partition does not answer")))
     }
 }

@@ -30,26 +30,26 @@ use common::offset_syncs::OffsetSyncs;
 use common::offsets::{NextOffset, Position, StartPosition};
 use common::reason::{Reason, Side};
 use kafka::batch::{Codec, Provenance, ProvenanceHeader, SequencedBatch};
-use kafka::client::batches::{Event as Answer, FetchPosition, Fetched, LogOperation, RequestId, Written};
+use kafka::client::batches::{Event as Response, FetchPosition, Fetched, LogOperation, RequestId, Written};
 use kafka::client::record::PartitionIndex;
 use kafka::error::{Error, ErrorKind};
 use tokio::time::Instant;
 use tracing::Level;
 
+use super::fetch_scheduler::Permit;
 use super::foreign_markers::ForeignMarkers;
 use super::gaps::{Action, Gaps, Outcome};
 use super::marker_producer::Owner;
-use super::memory::{Room, Usage};
+use super::memory::{MemoryBudget, Usage};
 use super::outage::Outage;
-use super::prefix::Prefix;
+use super::prefix::PrefixComparison;
 use super::read_back::WriteResult;
-use super::reader::{Read, ReadError, Reader};
-use super::recovery::{Recovery, Resume};
+use super::reader::{ReadError, ReadResult, Reader};
+use super::recovery::{Recovery, ResumePoint};
 use super::retention::RetentionGuard;
-use super::search::{Found, Search, Step};
-use super::sequence_check::{SequenceCheck, Sequences};
+use super::search::{Search, SearchResult, Step};
+use super::sequence_check::{SequenceCheck, SequenceVisibility};
 use super::source_start::SourceStart;
-use super::turns::Gate;
 use super::writer::Writer;
 use crate::clock::Now;
 use crate::crash_point;
@@ -68,17 +68,17 @@ pub struct Partition {
     source: TopicPartition,
     target: TopicPartition,
     /// Set if records get a provenance header.
-    marker: Option<ProvenanceHeader>,
+    provenance: Option<ProvenanceHeader>,
     stage: Stage,
     /// The target has acknowledged all records below it.
-    floor: Position,
+    acked_offset: Position,
     writer: Writer,
     recovery: Recovery,
     sequence_check: SequenceCheck,
     /// Set if offsets are kept identical.
     gaps: Option<Gaps>,
     /// Set until the records that the target already has are compared.
-    prefix: Option<Box<Prefix>>,
+    prefix: Option<Box<PrefixComparison>>,
     source_start: SourceStart,
     /// Whether it stays stopped until the floor is committed.
     awaits_commit: bool,
@@ -100,18 +100,18 @@ pub struct Partition {
 enum Stage {
     Stopped,
     Comparing,
-    /// Reads the target from `next` on.
+    /// Reads the target from `next_offset` on.
     Searching {
         search: Box<Search>,
-        next: i64,
+        next_offset: i64,
     },
     Copying(Reader),
-    Finishing(Obstacle),
+    Draining(CopyError),
 }
 
 /// Why the next record cannot be copied.
 #[derive(Debug)]
-enum Obstacle {
+enum CopyError {
     Source(Error),
     /// The target topic would refuse it.
     Record(Reason, RecordShape),
@@ -120,7 +120,7 @@ enum Obstacle {
 #[derive(Debug)]
 pub(super) enum Event {
     Claim(ClaimEvent),
-    Client(Answer),
+    Client(Response),
     /// The time of `Partition::timer` has come.
     Timer,
     /// The lane needs memory: read nothing more for now.
@@ -128,7 +128,7 @@ pub(super) enum Event {
     /// That was not enough: give up the batches that were not sent.
     Evict,
     /// The rate limit is used up: cancel the open read of the source.
-    Recall,
+    CancelFetch,
 }
 
 #[derive(Debug)]
@@ -136,22 +136,22 @@ pub(super) enum Request {
     Fetch(RequestId, Side, FetchPosition),
     FetchAtRate(RequestId, FetchPosition, u64),
     Write(RequestId, SequencedBatch),
-    Adjust(RequestId, LogOperation),
+    LogOperation(RequestId, LogOperation),
     Cancel(RequestId),
 }
 
 /// The circumstances of an event, and where its requests go.
 pub(super) struct Context<'a> {
-    pub slot: PartitionIndex,
+    pub index: PartitionIndex,
     pub now: Now,
-    pub room: Room,
+    pub budget: MemoryBudget,
     pub is_target_far: bool,
-    pub gate: Gate,
+    pub permit: Permit,
     pub requests: &'a mut Requests,
     /// The target topics of which a partition has passed its `SequenceCheck`. The others need none.
     pub topics_with_sequences: &'a mut BTreeSet<TopicName>,
     /// Set to the size of the batches in an answer of the source.
-    pub read_bytes: Option<usize>,
+    pub fetched_bytes: Option<usize>,
 }
 
 /// The requests that a lane has not sent yet. Their ids grow, and end with the slot of their partition.
@@ -162,7 +162,7 @@ pub(super) struct Requests {
 }
 
 impl Requests {
-    pub(super) fn slot_of(id: RequestId) -> PartitionIndex {
+    pub(super) fn partition_of(id: RequestId) -> PartitionIndex {
         PartitionIndex(id.0 as u16)
     }
 
@@ -174,7 +174,7 @@ impl Requests {
 impl Context<'_> {
     /// The id of the next request. It stays the same until one is sent.
     fn next_id(&self) -> RequestId {
-        RequestId(self.requests.count << u16::BITS | u64::from(self.slot.0))
+        RequestId(self.requests.count << u16::BITS | u64::from(self.index.0))
     }
 
     fn send(&mut self, request: Request) {
@@ -191,12 +191,12 @@ impl Partition {
     pub(super) fn new(claim: Claim, now: Now) -> Self {
         let (source, target) = (claim.assignment.grant.partition.source(), claim.assignment.grant.target());
         Self {
-            marker: Provenance::of(&claim.assignment.route).map(|it| it.marker(&source.topic, &target.topic)),
+            provenance: Provenance::of(&claim.assignment.route).map(|it| it.marker(&source.topic, &target.topic)),
             claim,
             source,
             target,
             stage: Stage::Stopped,
-            floor: Position::at(NextOffset::ZERO),
+            acked_offset: Position::at(NextOffset::ZERO),
             writer: Writer::default(),
             recovery: Recovery::default(),
             sequence_check: SequenceCheck::default(),
@@ -216,51 +216,53 @@ impl Partition {
     }
 
     pub(super) fn handle(&mut self, event: Event, cx: &mut Context<'_>) {
-        let differed = self.differs_from().is_some();
+        let was_diverged = self.diverged_from().is_some();
         if let Event::Client(_) = event {
             self.claim.note_activity();
         }
         match event {
-            Event::Client(Answer::Fetched { request_id, outcome }) if self.fetch == Some(request_id) => {
+            Event::Client(Response::Fetched { request_id, outcome }) if self.fetch == Some(request_id) => {
                 (self.fetch, self.fetched_at) = (None, cx.now.instant);
                 match self.stage {
-                    Stage::Searching { .. } => self.target_fetched(outcome, cx.now),
-                    Stage::Comparing => self.prefix_fetched(outcome, cx),
-                    _ => self.source_fetched(outcome, cx),
+                    Stage::Searching { .. } => self.on_search_fetched(outcome, cx.now),
+                    Stage::Comparing => self.on_comparison_fetched(outcome, cx),
+                    _ => self.on_source_fetched(outcome, cx),
                 }
             }
             Event::Client(response) if self.is_target_check(response.request_id()) => {
-                self.target_checked(response, cx.now)
+                self.on_target_check_response(response, cx.now)
             }
-            Event::Client(Answer::Fetched { request_id, outcome }) if self.sequence_check.has_requested(request_id) => {
+            Event::Client(Response::Fetched { request_id, outcome })
+                if self.sequence_check.has_requested(request_id) =>
+            {
                 if let Some(result) = self.sequence_check.on_fetched(request_id, outcome) {
-                    self.set_sequences(result, cx.now);
-                    if result == Sequences::Returned {
+                    self.set_sequence_visibility(result, cx.now);
+                    if result == SequenceVisibility::Returned {
                         cx.topics_with_sequences.insert(self.target.topic.clone());
                     }
                 }
             }
-            Event::Client(Answer::Fetched { request_id, outcome }) => self.read_back(request_id, outcome, cx),
-            Event::Client(Answer::Written { request_id, outcome }) => self.written(request_id, outcome, cx),
+            Event::Client(Response::Fetched { request_id, outcome }) => self.on_read_back(request_id, outcome, cx),
+            Event::Client(Response::Written { request_id, outcome }) => self.on_written(request_id, outcome, cx),
             Event::Claim(event) => {
                 if let Some(start) = self.claim.handle(event, self.state(), cx.now) {
                     let offset_syncs = start.offset_syncs.expect("a claim for whole batches finds or begins a trail");
-                    (self.floor, self.recovery) = (start.position, Recovery::new(offset_syncs));
+                    (self.acked_offset, self.recovery) = (start.position, Recovery::new(offset_syncs));
                     self.gaps = Gaps::new(&offset_syncs, cx.now);
-                    self.writer.size.keeps_gaps = self.gaps.is_some();
+                    self.writer.limits.splits_at_gaps = self.gaps.is_some();
                     self.begin_comparison(false);
                     if offset_syncs.hides_sequences {
-                        self.set_sequences(Sequences::Hidden, cx.now);
+                        self.set_sequence_visibility(SequenceVisibility::Hidden, cx.now);
                     }
                 }
             }
             Event::Pause => self.is_paused = true,
             Event::Evict => self.stop(cx),
-            Event::Recall if !self.reads_target() => cx.cancel(self.fetch.take()),
-            Event::Recall | Event::Timer => {}
+            Event::CancelFetch if !self.reads_target() => cx.cancel(self.fetch.take()),
+            Event::CancelFetch | Event::Timer => {}
         }
         self.advance(cx);
-        if let Some(from) = self.differs_from().filter(|_| !differed) {
+        if let Some(from) = self.diverged_from().filter(|_| !was_diverged) {
             self.claim.report.log_offsets_event(format!("offsets are not identical from offset {from} on"), cx.now);
         }
     }
@@ -273,18 +275,18 @@ impl Partition {
         if self.claim.is_overdue(cx.now) {
             // The next owner finds out what has arrived.
             self.writer.clear();
-            self.gaps.iter_mut().for_each(Gaps::clear);
+            self.gaps.iter_mut().for_each(Gaps::abandon_request);
         }
         self.advance_sequence_check(cx);
-        self.write(cx);
-        self.fill(cx);
+        self.send_batches(cx);
+        self.fill_gap(cx);
         if !self.is_writing() {
-            self.all_written(cx);
+            self.on_drained(cx);
         }
         self.claim.advance(self.state(), cx.now);
         self.retry_at.take_if(|at| *at <= cx.now.instant);
         if self.retry_at.is_none() {
-            self.read(cx);
+            self.send_fetches(cx);
         }
         self.send_target_checks(cx);
     }
@@ -298,24 +300,24 @@ impl Partition {
         cx.cancel(self.fetch.take());
     }
 
-    fn all_written(&mut self, cx: &mut Context<'_>) {
+    fn on_drained(&mut self, cx: &mut Context<'_>) {
         self.is_paused = false;
         cx.cancel(self.writer.read_back.clear());
         if let Stage::Copying(reader) = &self.stage
             && !reader.is_skipping()
-            && self.gaps.as_ref().is_none_or(|gaps| gaps.admits(reader.position.next_offset.0))
+            && self.gaps.as_ref().is_none_or(|gaps| gaps.allows_write_at(reader.position.next_offset.0))
         {
             // Offsets without records need no acknowledgement.
             let position = reader.position;
-            self.pass_to(position);
-            if self.marker.is_some() {
-                self.recovery.left_out_until(position.next_offset.0, self.writer.number());
+            self.advance_acked_offset(position);
+            if self.provenance.is_some() {
+                self.recovery.on_records_filtered(position.next_offset.0, self.writer.next_sequence());
             }
         }
-        if let Stage::Finishing(_) = self.stage {
+        if let Stage::Draining(_) = self.stage {
             match std::mem::replace(&mut self.stage, Stage::Stopped) {
-                Stage::Finishing(Obstacle::Source(error)) => self.claim.source_failed(&error, self.state(), cx.now),
-                Stage::Finishing(Obstacle::Record(reason, record)) => {
+                Stage::Draining(CopyError::Source(error)) => self.claim.source_failed(&error, self.state(), cx.now),
+                Stage::Draining(CopyError::Record(reason, record)) => {
                     self.claim.hold(reason, Some(record), self.state(), cx.now);
                 }
                 _ => {}
@@ -331,24 +333,24 @@ impl Partition {
         }
     }
 
-    fn pass_to(&mut self, position: Position) {
-        if position.next_offset > self.floor.next_offset {
-            self.floor = position;
+    fn advance_acked_offset(&mut self, position: Position) {
+        if position.next_offset > self.acked_offset.next_offset {
+            self.acked_offset = position;
         }
     }
 
     /// Requests the next batches of the stage, and those that must be read back.
-    fn read(&mut self, cx: &mut Context<'_>) {
-        if let Some(offset) = self.writer.read_back.next(cx.next_id()) {
-            self.outage.note(None, cx.now);
-            cx.send(Request::Fetch(cx.next_id(), Side::Target, at_target(offset)));
+    fn send_fetches(&mut self, cx: &mut Context<'_>) {
+        if let Some(offset) = self.writer.read_back.next_fetch(cx.next_id()) {
+            self.outage.record_wait(None, cx.now);
+            cx.send(Request::Fetch(cx.next_id(), Side::Target, target_position(offset)));
         }
         let (side, from) = match &self.stage {
             Stage::Copying(_) if self.is_paused => return cx.cancel(self.fetch.take()),
             _ if self.fetch.is_some() => return,
-            Stage::Searching { next, .. } => (Side::Target, at_target(*next)),
-            Stage::Copying(reader) if self.may_read(cx.room) => {
-                (Side::Source, self.source_start.position().unwrap_or(reader.next()))
+            Stage::Searching { next_offset, .. } => (Side::Target, target_position(*next_offset)),
+            Stage::Copying(reader) if self.may_fetch(cx.budget) => {
+                (Side::Source, self.source_start.position().unwrap_or(reader.fetch_position()))
             }
             _ => match self.comparison() {
                 Some(prefix) => (prefix.side(), prefix.position()),
@@ -356,96 +358,96 @@ impl Partition {
             },
         };
         let id = cx.next_id();
-        cx.send(match (side, cx.gate) {
-            (Side::Target, _) | (_, Gate::Open) => Request::Fetch(id, side, from),
-            (_, Gate::Turn { bytes_per_second }) => Request::FetchAtRate(id, from, bytes_per_second),
-            (_, Gate::Closed) => return,
+        cx.send(match (side, cx.permit) {
+            (Side::Target, _) | (_, Permit::Unlimited) => Request::Fetch(id, side, from),
+            (_, Permit::Limited { bytes_per_second }) => Request::FetchAtRate(id, from, bytes_per_second),
+            (_, Permit::Wait) => return,
         });
         self.fetch = Some(id);
     }
 
-    fn may_read(&self, room: Room) -> bool {
-        !self.claim.assignment.grant.ends_before(self.floor.next_offset.0)
-            && self.writer.unsent_bytes() <= room.free_bytes
-            && !self.gaps.as_ref().is_some_and(Gaps::is_preparing)
+    fn may_fetch(&self, budget: MemoryBudget) -> bool {
+        !self.claim.assignment.grant.ends_before(self.acked_offset.next_offset.0)
+            && self.writer.unsent_bytes() <= budget.free_bytes
+            && !self.gaps.as_ref().is_some_and(Gaps::is_moving_log_start)
     }
 }
 
-fn at_target(offset: i64) -> FetchPosition {
+fn target_position(offset: i64) -> FetchPosition {
     FetchPosition { offset, leader_epoch: None, returns_at_end: true }
 }
 
 /// Searching.
 impl Partition {
     fn start_search(&mut self, cx: &mut Context<'_>) {
-        let (search, next) = match &self.gaps {
-            Some(gaps) => self.recovery.search_with_offsets(gaps.diverged, self.claim.limits().compacted),
+        let (search, next_offset) = match &self.gaps {
+            Some(gaps) => self.recovery.search_with_identical_offsets(gaps.diverged, self.claim.limits().compacted),
             None => self.recovery.search(),
         };
         let search = search.with_hidden_sequences(self.hides_sequences());
-        self.stage = Stage::Searching { search: Box::new(search), next };
-        self.outage.note(None, cx.now);
+        self.stage = Stage::Searching { search: Box::new(search), next_offset };
+        self.outage.record_wait(None, cx.now);
         if self.outage.failures > 1 {
-            let pause = BACKOFF.jittered(self.outage.failures, &self.target);
-            self.retry_at = self.retry_at.max(Some(cx.now.instant + pause));
+            let backoff = BACKOFF.jittered(self.outage.failures, &self.target);
+            self.retry_at = self.retry_at.max(Some(cx.now.instant + backoff));
         }
     }
 
-    fn target_fetched(&mut self, outcome: Result<Fetched, Error>, now: Now) {
-        let Stage::Searching { search, next } = &mut self.stage else { return };
-        match outcome.map(|fetched| search.see(fetched)) {
-            Ok(Step::Read(from)) => *next = from,
-            Ok(Step::Again) => self.target_was_empty(now),
-            Ok(Step::Done(found)) => self.found(found, now),
+    fn on_search_fetched(&mut self, outcome: Result<Fetched, Error>, now: Now) {
+        let Stage::Searching { search, next_offset } = &mut self.stage else { return };
+        match outcome.map(|fetched| search.on_fetched(fetched)) {
+            Ok(Step::Fetch(from)) => *next_offset = from,
+            Ok(Step::Retry) => self.on_empty_target_response(now),
+            Ok(Step::Done(result)) => self.on_search_done(result, now),
             Err(error) if error.kind == ErrorKind::TopicDenied => {
                 let newest = self.recovery.offset_syncs().newest();
-                if self.gaps.as_mut().is_some_and(|gaps| !gaps.found_nothing(newest)) {
+                if self.gaps.as_mut().is_some_and(|gaps| !gaps.after_denied_search(newest)) {
                     let text = "identical offsets need Read on the target topic; grant it, or set --offsets translated";
                     return self.claim.hold(Reason::Waiting { text: text.to_owned() }, None, self.state(), now);
                 }
-                let resume = self.recovery.denied(self.floor, &mut self.claim.report, now);
+                let resume = self.recovery.resume_without_search(self.acked_offset, &mut self.claim.report, now);
                 self.resume(resume, now);
             }
             // The committer checks the topic, and holds the partition if it is missing.
             Err(error) => {
-                self.outage.note(Some(error.text), now);
+                self.outage.record_wait(Some(error.text), now);
                 self.retry_at = Some(now.instant + BACKOFF.max);
             }
         }
     }
 
-    fn found(&mut self, found: Found, now: Now) {
-        self.outage.search_ended(now);
-        if found.has_seen_sequence {
-            self.set_sequences(Sequences::Returned, now);
+    fn on_search_done(&mut self, result: SearchResult, now: Now) {
+        self.outage.on_search_ended(now);
+        if result.has_seen_sequence {
+            self.set_sequence_visibility(SequenceVisibility::Returned, now);
         }
         if let Some(gaps) = &mut self.gaps {
             // A reverse route starts at an offset, and the records before it are the originals.
-            let judges_earlier = !matches!(self.claim.assignment.grant.start, StartPosition::Offset(_));
-            gaps.found(&found, judges_earlier, now);
+            let earlier_records_diverge = !matches!(self.claim.assignment.grant.start, StartPosition::Offset(_));
+            gaps.after_search(&result, earlier_records_diverge, now);
         }
-        if let Some(offsets) = found.placed.unproven.clone() {
-            self.recovery.compare(offsets);
+        if let Some(offsets) = result.placement.offsets_to_compare.clone() {
+            self.recovery.start_comparison(offsets);
             self.begin_comparison(true);
             self.stage = Stage::Comparing;
             return;
         }
-        let ends_with_marker = found.placed.last_own.is_some_and(|header| header.is_control());
-        let resume = self.recovery.found(found, self.floor, &mut self.claim.report, now);
-        if resume.retires && ends_with_marker {
+        let ends_with_marker = result.placement.last_own_header.is_some_and(|header| header.is_control());
+        let resume = self.recovery.resume_after_search(result, self.acked_offset, &mut self.claim.report, now);
+        if resume.needs_new_producer && ends_with_marker {
             self.warn_of_emptied_markers(now);
         }
         self.resume(resume, now);
     }
 
     /// Handles an answer of the target that has no batch, although the partition goes on.
-    fn target_was_empty(&mut self, now: Now) {
-        self.outage.note(Some(format!("{} returns no records below its end", self.target)), now);
+    fn on_empty_target_response(&mut self, now: Now) {
+        self.outage.record_wait(Some(format!("{} returns no records below its end", self.target)), now);
         self.retry_at = Some(now.instant + BACKOFF.first);
     }
 
-    fn resume(&mut self, Resume { number, retires, reader }: Resume, now: Now) {
-        self.writer.start(number, retires);
+    fn resume(&mut self, ResumePoint { next_sequence, needs_new_producer, reader }: ResumePoint, now: Now) {
+        self.writer.start(next_sequence, needs_new_producer);
         if !reader.is_skipping() {
             self.continue_at(reader.position, now);
         }
@@ -454,14 +456,16 @@ impl Partition {
 
     /// Called when it is known that the target lacks the records from `position` on.
     fn continue_at(&mut self, position: Position, now: Now) {
-        let reason = self.recovery.take_reason();
-        if let Some(why) = &reason {
-            self.claim.report.on_rewind(why, position.next_offset, self.floor.next_offset, now);
+        let reason = self.recovery.take_recopy_reason();
+        if let Some(cause) = &reason {
+            self.claim.report.on_rewind(cause, position.next_offset, self.acked_offset.next_offset, now);
         }
         match self.writer.is_empty() {
-            true if reason.is_some() && self.recovery.has_lost() => self.floor = Position::at(position.next_offset),
+            true if reason.is_some() && self.recovery.has_lost_records() => {
+                self.acked_offset = Position::at(position.next_offset)
+            }
             // The floor can be further, behind offsets without records.
-            true => self.pass_to(position),
+            true => self.advance_acked_offset(position),
             false => {}
         }
     }
@@ -469,64 +473,68 @@ impl Partition {
 
 /// Copying.
 impl Partition {
-    fn source_fetched(&mut self, outcome: Result<Fetched, Error>, cx: &mut Context<'_>) {
+    fn on_source_fetched(&mut self, outcome: Result<Fetched, Error>, cx: &mut Context<'_>) {
         let (Stage::Copying(reader), now) = (&self.stage, cx.now) else { return };
         let fetched = match outcome {
             Ok(fetched) => fetched,
-            Err(error) => return self.stage = Stage::Finishing(Obstacle::Source(error)),
+            Err(error) => return self.stage = Stage::Draining(CopyError::Source(error)),
         };
-        let (next, start, end) = (reader.position.next_offset.0, fetched.log_start_offset, fetched.last_stable_offset);
+        let (next_offset, start, end) =
+            (reader.position.next_offset.0, fetched.log_start_offset, fetched.last_stable_offset);
         self.source_end = Some(end);
-        if self.recovery.were_copied(next..start) {
-            return self.source_deleted(next..start, now);
+        if self.recovery.were_copied(next_offset..start) {
+            return self.on_source_deleted(next_offset..start, now);
         }
         let is_before_first_copy =
-            self.writer.number().sequence == 0 && self.writer.is_empty() && !reader.is_skipping();
+            self.writer.next_sequence().sequence == 0 && self.writer.is_empty() && !reader.is_skipping();
         let has_end = self.claim.assignment.grant.ends_before(i64::MAX);
-        if is_before_first_copy && !has_end && !self.follow_source_start(next, &fetched, cx) {
+        if is_before_first_copy && !has_end && !self.follow_source_start(next_offset, &fetched, cx) {
             return;
         }
-        if fetched.batches.is_empty() && !(start..=end).contains(&next) {
-            return self.source_lacks(next, &fetched);
+        if fetched.batches.is_empty() && !(start..=end).contains(&next_offset) {
+            return self.on_offset_out_of_range(next_offset, &fetched);
         }
         let Stage::Copying(reader) = &mut self.stage else { return };
         if fetched.batches.is_empty() {
             self.retry_at = Some(now.instant + BACKOFF.first);
         }
-        let fills_gaps = !reader.is_skipping() && self.gaps.as_ref().is_some_and(|gaps| gaps.diverged.until <= next);
+        let fills_gaps =
+            !reader.is_skipping() && self.gaps.as_ref().is_some_and(|gaps| gaps.diverged.until <= next_offset);
         if let Some(limit) = self.claim.limits().retention_bytes.filter(|_| fills_gaps) {
             // The target of a reverse route has the earlier records from the start.
-            let has_copies = self.writer.number().sequence > 0 || self.recovery.offset_syncs().first().target > 0;
+            let has_copies =
+                self.writer.next_sequence().sequence > 0 || self.recovery.offset_syncs().first().target > 0;
             self.retention.is_compacted = self.claim.limits().compacted;
-            if let Err(reason) = self.retention.admit(&fetched, next, has_copies, limit) {
+            if let Err(reason) = self.retention.admit(&fetched, next_offset, has_copies, limit) {
                 return self.claim.hold(reason, None, self.state(), now);
             }
         }
-        let read = reader.read(fetched, self.writer.size, self.marker.as_ref(), cx.room.is_slow);
-        cx.read_bytes = Some(read.bytes);
-        if self.recovery.source_lacks_too_long(next >= end && reader.is_skipping(), now) {
-            let resume = self.recovery.repeat("the source lacks records that the target has", &mut self.claim.report);
+        let read = reader.read(fetched, self.writer.limits, self.provenance.as_ref(), cx.budget.detaches_batches);
+        cx.fetched_bytes = Some(read.bytes);
+        if self.recovery.track_source_behind(next_offset >= end && reader.is_skipping(), now) {
+            let resume =
+                self.recovery.copy_again("the source lacks records that the target has", &mut self.claim.report);
             return self.resume(resume, now);
         }
-        self.enqueue(read, NextOffset(next), now);
+        self.enqueue(read, NextOffset(next_offset), now);
     }
 
-    fn source_lacks(&mut self, next: i64, fetched: &Fetched) {
+    fn on_offset_out_of_range(&mut self, next_offset: i64, fetched: &Fetched) {
         let text = format!(
-            "{} has offsets {} to {}, not {next}",
+            "{} has offsets {} to {}, not {next_offset}",
             self.source, fetched.log_start_offset, fetched.last_stable_offset
         );
-        self.stage = Stage::Finishing(Obstacle::Source(Error::new(ErrorKind::OffsetOutOfRange, text)));
+        self.stage = Stage::Draining(CopyError::Source(Error::new(ErrorKind::OffsetOutOfRange, text)));
     }
 
     /// Called when the source has deleted offsets that were copied before.
-    fn source_deleted(&mut self, offsets: Range<i64>, now: Now) {
+    fn on_source_deleted(&mut self, offsets: Range<i64>, now: Now) {
         let Stage::Copying(reader) = &mut self.stage else { return };
         let position = Position::at(NextOffset(offsets.end));
-        self.recovery.source_deleted(offsets, &mut self.claim.report, now);
+        self.recovery.on_source_deleted(offsets, &mut self.claim.report, now);
         if reader.is_skipping() {
             let resume =
-                self.recovery.repeat("the source has deleted records that the target has", &mut self.claim.report);
+                self.recovery.copy_again("the source has deleted records that the target has", &mut self.claim.report);
             self.resume(resume, now);
         } else {
             reader.position = position;
@@ -535,60 +543,65 @@ impl Partition {
     }
 
     /// Gives the writer what was read from the offset `from` on.
-    fn enqueue(&mut self, Read { skipped_to, pieces, error, .. }: Read, mut from: NextOffset, now: Now) {
+    fn enqueue(
+        &mut self,
+        ReadResult { skipped_to, pending_batches, error, .. }: ReadResult,
+        mut from: NextOffset,
+        now: Now,
+    ) {
         if let Some(position) = skipped_to {
             from = position.next_offset;
             let before = self.recovery.offset_syncs().newest();
-            self.recovery.skipped_to(from.0, self.writer.number());
+            self.recovery.on_skipped(from.0, self.writer.next_sequence());
             if let Some(gaps) = &mut self.gaps {
-                gaps.compared(before, from.0, self.recovery.offset_syncs().newest().target);
+                gaps.on_skipped(before, from.0, self.recovery.offset_syncs().newest().target);
             }
             self.continue_at(position, now);
         }
-        for piece in pieces {
+        for pending in pending_batches {
             crash_point::pass("after-poll");
             // The target lacks records below the floor. Only the first piece can show that, and it begins at `from`.
-            if piece.last_offset < self.floor.next_offset.0 {
-                self.floor = Position::at(from);
+            if pending.last_offset < self.acked_offset.next_offset.0 {
+                self.acked_offset = Position::at(from);
             }
             // Of several records, the writer finds out which one is refused. Timestamps are left to the target, because our clock
             // may be wrong.
-            if let Some(record) = piece.single_record()
+            if let Some(record) = pending.single_record()
                 && let Some(reason) = self.claim.limits().refusal(&record, now.wall_ms)
             {
-                return self.stage = Stage::Finishing(Obstacle::Record(reason, record));
+                return self.stage = Stage::Draining(CopyError::Record(reason, record));
             }
-            self.claim.report.on_read(piece.timestamp_ms(), self.writer.is_empty(), now);
-            self.writer.push(piece);
+            self.claim.report.on_read(pending.timestamp_ms(), self.writer.is_empty(), now);
+            self.writer.push(pending);
         }
         match error {
-            Some(ReadError::OtherRecords) => {
+            Some(ReadError::RecordMismatch) => {
                 let resume =
-                    self.recovery.repeat("the source has other records than the target", &mut self.claim.report);
+                    self.recovery.copy_again("the source has other records than the target", &mut self.claim.report);
                 self.resume(resume, now);
             }
             Some(ReadError::Damaged(damaged)) => {
                 let error = Error::new(ErrorKind::Corrupt, format_args!("{}: {damaged}", self.source));
-                self.stage = Stage::Finishing(Obstacle::Source(error));
+                self.stage = Stage::Draining(CopyError::Source(error));
             }
             None => {}
         }
     }
 
-    fn write(&mut self, cx: &mut Context<'_>) {
+    fn send_batches(&mut self, cx: &mut Context<'_>) {
         // A target that hides sequences may not check them either.
         self.writer.producer_expiry =
             if self.hides_sequences() { Some(Duration::ZERO) } else { self.claim.producer_expiry() };
-        if let Some(producer) = self.writer.take_successor() {
-            self.recovery.succeeded_by(producer);
+        if let Some(producer) = self.writer.switch_producer_if_retired() {
+            self.recovery.on_producer_switched(producer);
         }
-        while self.gaps.as_ref().is_none_or(|gaps| self.writer.next_offset().is_some_and(|at| gaps.admits(at)))
-            && let sequence = self.writer.number().sequence
-            && let Some(batch) = self.writer.next(cx.next_id(), cx.is_target_far, cx.now)
+        while self.gaps.as_ref().is_none_or(|gaps| self.writer.next_offset().is_some_and(|at| gaps.allows_write_at(at)))
+            && let sequence = self.writer.next_sequence().sequence
+            && let Some(batch) = self.writer.next_batch(cx.next_id(), cx.is_target_far, cx.now)
         {
-            self.gaps.iter_mut().for_each(|gaps| gaps.sent(self.writer.number().sequence - sequence));
+            self.gaps.iter_mut().for_each(|gaps| gaps.on_batch_sent(self.writer.next_sequence().sequence - sequence));
             if self.recovery.reads_back() {
-                self.writer.read_back.expect(cx.next_id(), &batch);
+                self.writer.read_back.on_sent(cx.next_id(), &batch);
             }
             self.sequence_check.on_sent(cx.next_id(), &batch);
             cx.send(Request::Write(cx.next_id(), batch));
@@ -596,71 +609,71 @@ impl Partition {
         }
         if self.writer.is_exhausted() {
             // The search that follows is the last one that can go back to the marks of this producer id.
-            self.recovery.exhausted(self.writer.number());
+            self.recovery.on_exhausted(self.writer.next_sequence());
             self.stop(cx);
         }
     }
 
-    fn written(&mut self, id: RequestId, outcome: Result<Written, Error>, cx: &mut Context<'_>) {
-        if let Some(outcome) = self.gaps.as_mut().and_then(|gaps| gaps.answered(id, &outcome, cx.now)) {
-            return self.filled(outcome, cx);
+    fn on_written(&mut self, id: RequestId, outcome: Result<Written, Error>, cx: &mut Context<'_>) {
+        if let Some(outcome) = self.gaps.as_mut().and_then(|gaps| gaps.after_response(id, &outcome, cx.now)) {
+            return self.on_fill_outcome(outcome, cx);
         }
         if !self.writer.awaits(id) {
             return;
         }
         let offset = outcome.as_ref().ok().map(|written| written.offset);
         if let Some(offset) = self.sequence_check.on_written(id, offset, cx.next_id(), cx.now.instant) {
-            cx.send(Request::Fetch(cx.next_id(), Side::Target, at_target(offset)));
+            cx.send(Request::Fetch(cx.next_id(), Side::Target, target_position(offset)));
         }
         let result = match outcome {
-            Ok(written) if self.recovery.doubts(written) => Err(ErrorKind::ProducerFatal),
+            Ok(written) if self.recovery.needs_search(written) => Err(ErrorKind::ProducerFatal),
             Ok(written) => Ok(written),
             Err(error) => {
                 self.claim.report.log(Level::DEBUG, format!("a batch was not written: {error}"), None);
-                self.outage.note(Some(error.text), cx.now);
+                self.outage.record_wait(Some(error.text), cx.now);
                 Err(error.kind)
             }
         };
-        if let Some(result) = self.writer.read_back.answered(id, result) {
-            self.settle(id, result, cx);
+        if let Some(result) = self.writer.read_back.on_response(id, result) {
+            self.on_write_result(id, result, cx);
         }
     }
 
-    fn read_back(&mut self, id: RequestId, outcome: Result<Fetched, Error>, cx: &mut Context<'_>) {
+    fn on_read_back(&mut self, id: RequestId, outcome: Result<Fetched, Error>, cx: &mut Context<'_>) {
         // After an error the batches count as failed, and a search follows.
-        let fetched = outcome.map_err(|error| self.outage.note(Some(error.text), cx.now));
-        match self.writer.read_back.see(id, fetched.unwrap_or_default()) {
-            Some(results) => results.into_iter().for_each(|(id, result)| self.settle(id, result, cx)),
-            None => self.target_was_empty(cx.now),
+        let fetched = outcome.map_err(|error| self.outage.record_wait(Some(error.text), cx.now));
+        match self.writer.read_back.on_fetched(id, fetched.unwrap_or_default()) {
+            Some(results) => results.into_iter().for_each(|(id, result)| self.on_write_result(id, result, cx)),
+            None => self.on_empty_target_response(cx.now),
         }
     }
 
     /// Handles a batch whose result is certain.
-    fn settle(&mut self, id: RequestId, result: WriteResult, cx: &mut Context<'_>) {
-        self.writer.answered(id, result);
-        while let Some(acknowledged) = self.writer.take_acknowledged(cx.is_target_far, cx.now) {
-            let leader_epoch = acknowledged.leader_epoch.or(self.floor.leader_epoch);
-            self.floor = Position { next_offset: NextOffset(acknowledged.mark.source), leader_epoch };
-            self.recovery.acknowledged(acknowledged.mark, self.writer.number().producer);
+    fn on_write_result(&mut self, id: RequestId, result: WriteResult, cx: &mut Context<'_>) {
+        self.writer.on_response(id, result);
+        while let Some(acked) = self.writer.take_acked(cx.is_target_far, cx.now) {
+            let leader_epoch = acked.leader_epoch.or(self.acked_offset.leader_epoch);
+            self.acked_offset = Position { next_offset: NextOffset(acked.offset_sync.source), leader_epoch };
+            self.recovery.on_acked(acked.offset_sync, self.writer.next_sequence().producer);
             if let Some(gaps) = &mut self.gaps {
-                gaps.acknowledged(&acknowledged, self.writer.in_flight(), cx.now);
+                gaps.on_batch_acked(&acked, self.writer.records_in_flight(), cx.now);
             }
-            self.claim.acknowledged(acknowledged.records, acknowledged.bytes, cx.now);
+            self.claim.acknowledged(acked.records, acked.bytes, cx.now);
             (self.outage, self.is_paused) = (Outage::default(), false);
         }
         let Some(failure) = self.writer.take_failure() else { return };
         self.stop(cx);
-        self.outage.failures += u32::from(!failure.is_of_records());
+        self.outage.failures += u32::from(!failure.is_record_error());
         if failure.kind == ErrorKind::ProducerFatal {
-            self.recovery.refused(failure.number);
+            self.recovery.on_refused(failure.base_sequence);
         }
         if failure.kind == ErrorKind::UnsupportedCodec {
-            self.codec_refused(failure.codec, cx.now);
+            self.on_codec_refused(failure.codec, cx.now);
         }
         if failure.may_be_accepted_twice(self.writer.producer_expiry, cx.now) {
             self.recovery.await_replicas();
         }
-        if failure.is_lasting() {
+        if failure.is_permanent() {
             let record = failure.record_with_refused_timestamp();
             let explained = record.and_then(|record| self.claim.limits().refusal(&record, cx.now.wall_ms));
             let reason =
@@ -669,8 +682,8 @@ impl Partition {
         }
     }
 
-    fn codec_refused(&mut self, codec: Codec, now: Now) {
-        let Some(substitute) = self.writer.size.refused_codecs.insert(codec) else {
+    fn on_codec_refused(&mut self, codec: Codec, now: Now) {
+        let Some(substitute) = self.writer.limits.refused_codecs.insert(codec) else {
             let text = "the target refuses batches with each codec, and without one; set message.format.version of \
                         the target topic to 0.11 or later; for details: `replisome cluster check NAME`";
             return self.claim.hold(Reason::Waiting { text: text.to_owned() }, None, self.state(), now);
@@ -683,33 +696,33 @@ impl Partition {
 /// Identical offsets.
 impl Partition {
     /// Lets the target pass the offsets before the next record, or before the end of what was read.
-    fn fill(&mut self, cx: &mut Context<'_>) {
+    fn fill_gap(&mut self, cx: &mut Context<'_>) {
         let Some(gaps) = &mut self.gaps else { return };
-        let goal = match &self.stage {
-            _ if self.writer.in_flight() > 0 && !bug::is(Bug::EarlyMarkers) => None,
-            Stage::Copying(reader) if !reader.is_skipping() || gaps.is_preparing() => {
+        let fill_until = match &self.stage {
+            _ if self.writer.records_in_flight() > 0 && !bug::is(Bug::EarlyMarkers) => None,
+            Stage::Copying(reader) if !reader.is_skipping() || gaps.is_moving_log_start() => {
                 self.writer.next_offset().or(Some(reader.position.next_offset.0))
             }
-            Stage::Finishing(_) => self.writer.next_offset(),
+            Stage::Draining(_) => self.writer.next_offset(),
             _ => None,
         };
         let id = cx.next_id();
         let owner = Owner {
             assignment: &self.claim.assignment,
-            next: self.writer.number(),
+            next_sequence: self.writer.next_sequence(),
             is_compacted: self.claim.limits().compacted,
             producer_expiry: self.claim.producer_expiry().unwrap_or(DEFAULT_PRODUCER_EXPIRY),
         };
-        match goal.and_then(|goal| gaps.next(goal, id, owner, cx.now)) {
+        match fill_until.and_then(|fill_until| gaps.before_write(fill_until, id, owner, cx.now)) {
             Some(Action::Write(fillers)) => cx.send(Request::Write(id, fillers)),
-            Some(Action::Adjust(operation)) => cx.send(Request::Adjust(id, operation)),
+            Some(Action::LogOperation(operation)) => cx.send(Request::LogOperation(id, operation)),
             Some(Action::ChangeProducer) => {
-                let successor = self.writer.succeed();
-                self.recovery.succeeded_by(successor);
-                if self.writer.next_offset().is_none() && goal >= self.source_end {
+                let successor = self.writer.switch_producer();
+                self.recovery.on_producer_switched(successor);
+                if self.writer.next_offset().is_none() && fill_until >= self.source_end {
                     self.warn_of_emptied_markers(cx.now);
                 }
-                return self.fill(cx);
+                return self.fill_gap(cx);
             }
             Some(Action::Search(at)) => {
                 self.stop(cx);
@@ -720,24 +733,24 @@ impl Partition {
         self.claim.report.on_read(None, self.writer.is_empty(), cx.now);
     }
 
-    fn filled(&mut self, outcome: Outcome, cx: &mut Context<'_>) {
+    fn on_fill_outcome(&mut self, outcome: Outcome, cx: &mut Context<'_>) {
         match outcome {
             Outcome::Done(reached) => {
-                reached.into_iter().for_each(|offset| self.recovery.filled_until(offset));
+                reached.into_iter().for_each(|offset| self.recovery.on_filled(offset));
                 (self.outage, self.claim.report.progressed_at) = (Outage::default(), cx.now.instant);
             }
-            Outcome::Allowed => {}
-            Outcome::Failed(why) => {
-                self.claim.report.log(Level::DEBUG, format!("a gap was not filled: {why}"), None);
-                self.outage.note(Some(why), cx.now);
+            Outcome::DeletionAllowed => {}
+            Outcome::Failed(cause) => {
+                self.claim.report.log(Level::DEBUG, format!("a gap was not filled: {cause}"), None);
+                self.outage.record_wait(Some(cause), cx.now);
                 self.outage.failures += 1;
                 self.stop(cx);
             }
             Outcome::Denied(text) => self.claim.hold(Reason::Waiting { text }, None, self.state(), cx.now),
-            Outcome::GivenUp(why) => {
-                self.claim.report.log_offsets_event(why, cx.now);
+            Outcome::GivenUp(cause) => {
+                self.claim.report.log_offsets_event(cause, cx.now);
                 // The next owner must not take the offsets of the following records for those of the source.
-                self.writer.retire();
+                self.writer.retire_producer();
             }
         }
     }
@@ -756,12 +769,12 @@ impl Partition {
         }
     }
 
-    fn differs_from(&self) -> Option<i64> {
+    fn diverged_from(&self) -> Option<i64> {
         self.gaps.as_ref().filter(|gaps| !gaps.diverged.is_empty()).map(|gaps| gaps.diverged.from)
     }
 
-    fn with_findings(&self, mut offset_syncs: OffsetSyncs) -> OffsetSyncs {
-        offset_syncs.diverged = self.gaps.as_ref().map(|gaps| gaps.differing_for(offset_syncs.first()));
+    fn with_target_state(&self, mut offset_syncs: OffsetSyncs) -> OffsetSyncs {
+        offset_syncs.diverged = self.gaps.as_ref().map(|gaps| gaps.diverged_range_to_commit(offset_syncs.first()));
         offset_syncs.hides_sequences = self.hides_sequences();
         offset_syncs
     }
@@ -770,11 +783,11 @@ impl Partition {
 /// Targets that hide sequences.
 impl Partition {
     fn hides_sequences(&self) -> bool {
-        self.sequence_check.result == Sequences::Hidden
+        self.sequence_check.result == SequenceVisibility::Hidden
     }
 
-    fn set_sequences(&mut self, result: Sequences, now: Now) {
-        if result == Sequences::Hidden && !self.hides_sequences() {
+    fn set_sequence_visibility(&mut self, result: SequenceVisibility, now: Now) {
+        if result == SequenceVisibility::Hidden && !self.hides_sequences() {
             let text = "delivery is at-least-once: the target does not return the producer ids and sequences of \
                         batches, so records can arrive twice after a failure";
             self.claim.report.log_shared(Level::WARN, text, None);
@@ -784,8 +797,10 @@ impl Partition {
     }
 
     fn advance_sequence_check(&mut self, cx: &mut Context<'_>) {
-        if self.sequence_check.result == Sequences::Unknown && cx.topics_with_sequences.contains(&self.target.topic) {
-            self.set_sequences(Sequences::Returned, cx.now);
+        if self.sequence_check.result == SequenceVisibility::Unknown
+            && cx.topics_with_sequences.contains(&self.target.topic)
+        {
+            self.set_sequence_visibility(SequenceVisibility::Returned, cx.now);
         }
         self.sequence_check.advance(cx.now.instant);
         if self.claim.is_overdue(cx.now) || self.claim.is_stopping() && !self.sequence_check.is_awaited() {
@@ -799,13 +814,13 @@ impl Partition {
 /// What the lane asks.
 impl Partition {
     /// Whether it would read the source now, and then whether the source is known to have more.
-    pub(super) fn wants_to_read(&self, room: Room) -> Option<bool> {
+    pub(super) fn fetch_demand(&self, budget: MemoryBudget) -> Option<bool> {
         if let Some(prefix) = self.comparison() {
             let is_ready = self.fetch.is_none() && self.retry_at.is_none() && prefix.side() == Side::Source;
-            return is_ready.then_some(!prefix.is_ahead());
+            return is_ready.then_some(!prefix.is_target_ahead());
         }
         let Stage::Copying(reader) = &self.stage else { return None };
-        let is_ready = self.fetch.is_none() && self.retry_at.is_none() && !self.is_paused && self.may_read(room);
+        let is_ready = self.fetch.is_none() && self.retry_at.is_none() && !self.is_paused && self.may_fetch(budget);
         let end = self.source_end.max(self.claim.report.source_end.map(|end| end.last_stable.0))?;
         is_ready.then_some(end > reader.position.next_offset.0)
     }
@@ -814,7 +829,7 @@ impl Partition {
         &self.claim.assignment.grant.partition.route
     }
 
-    pub(super) fn at(&self, side: Side) -> &TopicPartition {
+    pub(super) fn topic_partition(&self, side: Side) -> &TopicPartition {
         if side == Side::Source { &self.source } else { &self.target }
     }
 
@@ -825,12 +840,12 @@ impl Partition {
     }
 
     pub(super) fn usage(&self, now: Now) -> Usage {
-        let since_read = now.instant.saturating_duration_since(self.fetched_at);
+        let since_last_fetch = now.instant.saturating_duration_since(self.fetched_at);
         Usage {
             bytes: self.writer.bytes(),
             is_paused: self.is_paused,
-            since_written: self.claim.report.time_since_progress(now),
-            since_read,
+            since_last_ack: self.claim.report.time_since_progress(now),
+            since_last_fetch,
         }
     }
 
@@ -851,16 +866,16 @@ impl Partition {
             || self.comparison().is_some_and(|prefix| prefix.side() == Side::Target)
     }
 
-    /// Since when the target has accepted nothing, and why. `trouble` is what the client reports.
-    pub(super) fn outage(&self, trouble: Option<&str>, now: Now) -> Option<(Instant, String)> {
+    /// Since when the target has accepted nothing, and why. `client_error` is what the client reports.
+    pub(super) fn outage(&self, client_error: Option<&str>, now: Now) -> Option<(Instant, String)> {
         let is_searching = self.reads_target();
-        let (since, why) = self.outage.current(is_searching || self.is_writing(), now)?;
-        Some((since, format!("{}{}", trouble.filter(|_| is_searching).unwrap_or(why), self.recovery.remedy())))
+        let (since, cause) = self.outage.current(is_searching || self.is_writing(), now)?;
+        Some((since, format!("{}{}", client_error.filter(|_| is_searching).unwrap_or(cause), self.recovery.remedy())))
     }
 
     /// Whether the target must still answer.
     fn is_writing(&self) -> bool {
-        !self.writer.is_empty() || self.gaps.as_ref().is_some_and(Gaps::is_open)
+        !self.writer.is_empty() || self.gaps.as_ref().is_some_and(Gaps::has_request_in_flight)
     }
 
     fn state(&self) -> CopyState {
@@ -868,8 +883,12 @@ impl Partition {
             Stage::Copying(reader) if !reader.is_skipping() => Some(reader.position.next_offset),
             _ => None,
         };
-        let head = self.floor.next_offset.max(read.unwrap_or(NextOffset::ZERO));
-        let floor = if bug::is(Bug::CommitsAhead) { Position { next_offset: head, ..self.floor } } else { self.floor };
+        let head = self.acked_offset.next_offset.max(read.unwrap_or(NextOffset::ZERO));
+        let floor = if bug::is(Bug::CommitsAhead) {
+            Position { next_offset: head, ..self.acked_offset }
+        } else {
+            self.acked_offset
+        };
         // The next owner needs the result of the check.
         let is_writing = self.is_writing() || self.claim.is_stopping() && self.sequence_check.is_awaited();
         CopyState { acked_offset: floor, read_offset: head, is_writing, is_settled: true, is_counted: read.is_some() }
@@ -887,19 +906,19 @@ impl crate::lane::Partition for Partition {
 
     fn offset_syncs(&mut self) -> Option<OffsetSyncs> {
         let offset_syncs = self.claim.is_claimed().then(|| self.recovery.keep_offset_syncs())?;
-        Some(self.with_findings(offset_syncs))
+        Some(self.with_target_state(offset_syncs))
     }
 
     fn describe(&self, progress: &mut Progress) {
-        progress.offset_syncs = self.claim.is_claimed().then(|| self.with_findings(self.recovery.offset_syncs()));
-        progress.offsets_to_fill = self.gaps.as_ref().map_or(0, Gaps::to_fill);
+        progress.offset_syncs = self.claim.is_claimed().then(|| self.with_target_state(self.recovery.offset_syncs()));
+        progress.offsets_to_fill = self.gaps.as_ref().map_or(0, Gaps::offsets_to_fill);
         let (Some(prefix), Some(offset_syncs)) = (&self.prefix, &mut progress.offset_syncs) else { return };
-        let unconfirmed = prefix.unconfirmed();
-        if prefix.is_ahead() {
+        let unconfirmed_offsets = prefix.unconfirmed_offsets();
+        if prefix.is_target_ahead() {
             // This is not committed, because the source can still get the same records.
-            offset_syncs.diverged = offset_syncs.diverged.map(|diverged| diverged.with(unconfirmed));
+            offset_syncs.diverged = offset_syncs.diverged.map(|diverged| diverged.with(unconfirmed_offsets));
         } else {
-            progress.offsets_to_fill = unconfirmed.end.abs_diff(unconfirmed.start);
+            progress.offsets_to_fill = unconfirmed_offsets.end.abs_diff(unconfirmed_offsets.start);
         }
     }
 }

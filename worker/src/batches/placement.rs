@@ -20,32 +20,32 @@ pub(super) struct Placement {
     /// Whether the batch at their end is still to be seen.
     pub reads_fillers: bool,
     /// The records before this offset are in place, and so many markers follow them.
-    reached: i64,
-    markers: i64,
+    verified_until: i64,
+    marker_count: i64,
     /// The offset after the last of these markers.
-    marked: i64,
+    markers_end: i64,
     /// Whether anything else was seen since the mark.
-    has_others: bool,
+    has_other_batches: bool,
     is_displaced: bool,
     /// Whether the records can be in place, although the target alone does not show it.
-    is_unproven: bool,
+    needs_comparison: bool,
     /// The last batch or marker with our producer id.
-    pub last_own: Option<Header>,
+    pub last_own_header: Option<Header>,
     /// From the first record of another producer to the last one, or to the last filler behind it.
-    foreign: Option<Range<i64>>,
+    foreign_offsets: Option<Range<i64>>,
 }
 
 /// The result of a search.
 #[derive(Clone, PartialEq, Debug, Default)]
-pub(super) struct Placed {
+pub(super) struct PlacementResult {
     pub fillers: Option<Range<i64>>,
     /// Offsets that differ, or may differ.
-    pub displaced: Vec<Range<i64>>,
+    pub diverged_offsets: Vec<Range<i64>>,
     /// The offsets from the end of earlier records of others to the start of this route.
-    pub after_earlier: Option<Range<i64>>,
+    pub gap_after_earlier_records: Option<Range<i64>>,
     /// Offsets that must be compared with the source.
-    pub unproven: Option<Range<i64>>,
-    pub last_own: Option<Header>,
+    pub offsets_to_compare: Option<Range<i64>>,
+    pub last_own_header: Option<Header>,
 }
 
 impl Placement {
@@ -57,14 +57,14 @@ impl Placement {
             diverged,
             fillers: None,
             reads_fillers,
-            reached: 0,
-            markers: 0,
-            marked: 0,
+            verified_until: 0,
+            marker_count: 0,
+            markers_end: 0,
             is_displaced: false,
-            is_unproven: false,
-            last_own: None,
-            has_others: false,
-            foreign: None,
+            needs_comparison: false,
+            last_own_header: None,
+            has_other_batches: false,
+            foreign_offsets: None,
         }
     }
 
@@ -79,7 +79,7 @@ impl Placement {
     }
 
     /// Takes in the batches from there on, in a target with these offsets.
-    pub(super) fn see_start(&mut self, mut batches: Bytes, offsets: Range<i64>) {
+    pub(super) fn read_leading_fillers(&mut self, mut batches: Bytes, offsets: Range<i64>) {
         let end = self.fillers_end().clamp(offsets.start, offsets.end.max(offsets.start));
         let fillers = self.fillers.insert(offsets.start..end);
         while let Some(batch) = Batch::take(&mut batches) {
@@ -96,46 +96,46 @@ impl Placement {
 
     /// Starts at a mark.
     pub(super) fn begin(&mut self, OffsetSync { source, target, .. }: OffsetSync) {
-        (self.reached, self.markers, self.marked, self.foreign) = (target, 0, target, None);
+        (self.verified_until, self.marker_count, self.markers_end, self.foreign_offsets) = (target, 0, target, None);
         self.is_displaced = target > source || self.diverged.until > source;
-        self.is_unproven = false;
-        self.has_others = false;
-        self.last_own = None;
+        self.needs_comparison = false;
+        self.has_other_batches = false;
+        self.last_own_header = None;
     }
 
     /// Takes in the first batch of a successor of the producer id. Without a marker, an owner may have left out a gap.
-    pub(super) fn see_successor(&mut self, header: &Header) {
-        self.is_unproven |= self.is_compacted && (header.is_control() || self.markers > 0);
+    pub(super) fn on_successor_batch(&mut self, header: &Header) {
+        self.needs_comparison |= self.is_compacted && (header.is_control() || self.marker_count > 0);
     }
 
     /// Takes in a marker, or a batch of another producer id.
-    pub(super) fn see_other(&mut self, batch: &Batch) {
+    pub(super) fn on_other_batch(&mut self, batch: &Batch) {
         let header = &batch.header;
-        if header.base_offset < self.reached {
+        if header.base_offset < self.verified_until {
             return;
         }
         if batch.is_marker_in_place() {
-            (self.markers, self.marked) = (self.markers + 1, header.next_offset());
+            (self.marker_count, self.markers_end) = (self.marker_count + 1, header.next_offset());
             return;
         }
-        self.has_others |= !header.is_emptied_marker();
-        if !header.is_control() && (self.foreign.is_some() || !header.is_filler()) {
+        self.has_other_batches |= !header.is_emptied_marker();
+        if !header.is_control() && (self.foreign_offsets.is_some() || !header.is_filler()) {
             // In a gap they displace no record, but consumers read them.
-            self.foreign.get_or_insert(header.base_offset..0).end = header.next_offset();
+            self.foreign_offsets.get_or_insert(header.base_offset..0).end = header.next_offset();
         }
     }
 
     /// Takes in our records at these offsets. Compaction has removed so many since the last ones.
-    pub(super) fn see_own(&mut self, offsets: Range<i64>, removed: i64) {
-        let follows_marker = removed == 0 && offsets.start == self.marked;
-        let expected = self.reached + self.markers + removed;
+    pub(super) fn on_own_records(&mut self, offsets: Range<i64>, compacted_records: i64) {
+        let follows_marker = compacted_records == 0 && offsets.start == self.markers_end;
+        let expected = self.verified_until + self.marker_count + compacted_records;
         if !follows_marker && offsets.start != expected {
-            let may_be_cleaned = self.is_compacted && !self.has_others && offsets.start > expected;
-            self.is_unproven |= may_be_cleaned;
+            let may_be_cleaned = self.is_compacted && !self.has_other_batches && offsets.start > expected;
+            self.needs_comparison |= may_be_cleaned;
             self.is_displaced |= !may_be_cleaned;
         }
         if !self.is_displaced {
-            (self.reached, self.markers) = (offsets.end, 0);
+            (self.verified_until, self.marker_count) = (offsets.end, 0);
         }
     }
 
@@ -143,18 +143,19 @@ impl Placement {
         !self.is_displaced
     }
 
-    /// The result for a search from `mark` on, in which our last record has ended at `own_end`. `first` is where counting started.
-    pub(super) fn placed(&self, first: OffsetSync, mark: OffsetSync, own_end: i64) -> Placed {
-        let beyond = (self.is_displaced && own_end > mark.target).then_some(self.reached..own_end);
+    /// The result for a search from `sync` on, in which our last record has ended at `own_end_offset`. `first` is where counting started.
+    pub(super) fn result(&self, first: OffsetSync, sync: OffsetSync, own_end_offset: i64) -> PlacementResult {
+        let displaced_offsets =
+            (self.is_displaced && own_end_offset > sync.target).then_some(self.verified_until..own_end_offset);
         // Another tool or route has copied them, and has not reached the offset of the source.
-        let has_earlier = self.fillers.as_ref().is_some_and(|fillers| fillers.end < first.target);
-        let is_unproven = self.is_unproven && !self.is_displaced && own_end > mark.source;
-        Placed {
+        let has_earlier_records = self.fillers.as_ref().is_some_and(|fillers| fillers.end < first.target);
+        let needs_comparison = self.needs_comparison && !self.is_displaced && own_end_offset > sync.source;
+        PlacementResult {
             fillers: self.fillers.clone(),
-            displaced: [beyond, self.foreign.clone()].into_iter().flatten().collect(),
-            after_earlier: has_earlier.then_some(first.target..first.source),
-            unproven: is_unproven.then_some(mark.source..own_end),
-            last_own: self.last_own,
+            diverged_offsets: [displaced_offsets, self.foreign_offsets.clone()].into_iter().flatten().collect(),
+            gap_after_earlier_records: has_earlier_records.then_some(first.target..first.source),
+            offsets_to_compare: needs_comparison.then_some(sync.source..own_end_offset),
+            last_own_header: self.last_own_header,
         }
     }
 }

@@ -18,27 +18,27 @@ use kafka::client::batches::{FetchPosition, Fetched};
 use super::digest::hash;
 
 /// The records in a window. They take 256 KiB.
-const WINDOW_MAX: usize = 8_192;
+const WINDOW_RECORDS_MAX: usize = 8_192;
 /// The size of the sample of keys that must appear later in a compacted target.
 const MISSING_KEYS_MAX: usize = 4_096;
 
 #[derive(Debug)]
-pub(super) struct Prefix {
+pub(super) struct PrefixComparison {
     is_compacted: bool,
     /// The offsets that are not compared yet.
-    rest: Range<i64>,
-    /// The records of the target from the start of `rest` to `window_end`.
+    remaining_offsets: Range<i64>,
+    /// The records of the target from the start of `remaining_offsets` to `window_end`.
     window: VecDeque<TargetRecord>,
     window_end: i64,
     /// Hashes of keys whose last value so far only the source has.
     missing_keys: BTreeSet<u64>,
-    has_equal: bool,
-    has_uncompared: bool,
+    has_equal_record: bool,
+    has_uncompared_record: bool,
     /// No record before this offset must be copied.
     equal_until: i64,
     /// The log start offset of the target, if that has deleted offsets before they were compared.
     deleted_until: Option<i64>,
-    is_ahead: bool,
+    is_target_ahead: bool,
 }
 
 #[derive(Debug)]
@@ -53,7 +53,7 @@ struct TargetRecord {
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Step {
-    Read,
+    Fetch,
     /// The response had nothing to compare.
     Retry,
     /// The source ends before the records that would decide.
@@ -70,7 +70,7 @@ impl From<Damaged> for Mismatch {
     }
 }
 
-impl Prefix {
+impl PrefixComparison {
     /// `is_copy` tells that the target is known to have copies of this source.
     pub(super) fn new(offsets: Range<i64>, is_compacted: bool, is_copy: bool) -> Self {
         Self {
@@ -78,28 +78,28 @@ impl Prefix {
             window: VecDeque::new(),
             window_end: offsets.start,
             missing_keys: BTreeSet::new(),
-            has_equal: is_copy,
-            has_uncompared: false,
+            has_equal_record: is_copy,
+            has_uncompared_record: false,
             equal_until: offsets.start,
             deleted_until: None,
-            is_ahead: false,
-            rest: offsets,
+            is_target_ahead: false,
+            remaining_offsets: offsets,
         }
     }
 
     /// The cluster to read next.
     pub(super) fn side(&self) -> Side {
-        if self.rest.start < self.window_end { Side::Source } else { Side::Target }
+        if self.remaining_offsets.start < self.window_end { Side::Source } else { Side::Target }
     }
 
     pub(super) fn position(&self) -> FetchPosition {
-        let waits = self.is_ahead && self.side() == Side::Source;
-        FetchPosition { offset: self.rest.start, leader_epoch: None, returns_at_end: !waits }
+        let waits = self.is_target_ahead && self.side() == Side::Source;
+        FetchPosition { offset: self.remaining_offsets.start, leader_epoch: None, returns_at_end: !waits }
     }
 
     /// The offsets of the target that are not known to be equal.
-    pub(super) fn unconfirmed(&self) -> Range<i64> {
-        self.equal_until.min(self.rest.end)..self.rest.end
+    pub(super) fn unconfirmed_offsets(&self) -> Range<i64> {
+        self.equal_until.min(self.remaining_offsets.end)..self.remaining_offsets.end
     }
 
     pub(super) fn deleted_until(&self) -> Option<i64> {
@@ -107,47 +107,47 @@ impl Prefix {
     }
 
     /// Whether the target has all records of the source, and further offsets. The source may still get the same.
-    pub(super) fn is_ahead(&self) -> bool {
-        self.is_ahead
+    pub(super) fn is_target_ahead(&self) -> bool {
+        self.is_target_ahead
     }
 
     pub(super) fn on_fetched(&mut self, fetched: Fetched) -> Step {
-        let before = (self.rest.start, self.window_end);
+        let before = (self.remaining_offsets.start, self.window_end);
         let source_end = (self.side() == Side::Source).then_some(fetched.last_stable_offset);
         let result = match self.side() {
             Side::Source => self.on_source(fetched),
             Side::Target => self.on_target(fetched),
         };
-        if result.is_err() || self.rest.is_empty() {
+        if result.is_err() || self.remaining_offsets.is_empty() {
             Step::Done
-        } else if !self.is_ahead && source_end.is_some_and(|end| self.rest.start >= end) {
+        } else if !self.is_target_ahead && source_end.is_some_and(|end| self.remaining_offsets.start >= end) {
             Step::SourceEnded
-        } else if (self.rest.start, self.window_end) == before {
+        } else if (self.remaining_offsets.start, self.window_end) == before {
             Step::Retry
         } else {
-            Step::Read
+            Step::Fetch
         }
     }
 
     fn on_target(&mut self, mut fetched: Fetched) -> Result<(), Mismatch> {
-        self.rest.end = self.rest.end.min(fetched.last_stable_offset);
-        if self.rest.start < fetched.log_start_offset {
+        self.remaining_offsets.end = self.remaining_offsets.end.min(fetched.last_stable_offset);
+        if self.remaining_offsets.start < fetched.log_start_offset {
             self.deleted_until = Some(fetched.log_start_offset);
             self.skip_to(fetched.log_start_offset);
             return Ok(());
         }
-        let mut wanted = self.rest.clone();
-        while self.window_end < wanted.end
+        let mut window_offsets = self.remaining_offsets.clone();
+        while self.window_end < window_offsets.end
             && let Some(batch) = Batch::take(&mut fetched.batches)
         {
             let batch = batch?;
             let header = batch.header;
             if !header.is_control() && header.records > 0 {
                 batch.each_record(|record| {
-                    if self.window.len() == WINDOW_MAX {
-                        wanted.end = wanted.end.min(record.offset);
+                    if self.window.len() == WINDOW_RECORDS_MAX {
+                        window_offsets.end = window_offsets.end.min(record.offset);
                     }
-                    if wanted.contains(&record.offset) {
+                    if window_offsets.contains(&record.offset) {
                         self.window.push_back(TargetRecord {
                             offset: record.offset,
                             key: key_hash(&record),
@@ -159,37 +159,37 @@ impl Prefix {
                     Ok::<_, Damaged>(())
                 })?;
             }
-            self.window_end = header.next_offset().min(wanted.end);
+            self.window_end = header.next_offset().min(window_offsets.end);
         }
         Ok(())
     }
 
     fn on_source(&mut self, mut fetched: Fetched) -> Result<(), Mismatch> {
-        if self.rest.start < fetched.log_start_offset {
+        if self.remaining_offsets.start < fetched.log_start_offset {
             self.skip_to(fetched.log_start_offset);
             return Ok(());
         }
         let mut transactions = Transactions::new(fetched.aborted);
-        while self.rest.start < self.window_end
+        while self.remaining_offsets.start < self.window_end
             && let Some(batch) = Batch::take(&mut fetched.batches)
         {
             let batch = batch?;
             if transactions.shows(&batch) && batch.header.records > 0 {
                 batch.each_record(|record| self.compare(&record))?;
             }
-            self.pass_gap(batch.header.next_offset().min(self.window_end))?;
+            self.skip_source_gap(batch.header.next_offset().min(self.window_end))?;
         }
-        self.is_ahead = self.equal_until == fetched.last_stable_offset;
+        self.is_target_ahead = self.equal_until == fetched.last_stable_offset;
         Ok(())
     }
 
     fn compare(&mut self, record: &RawRecord<'_>) -> Result<(), Mismatch> {
-        if !(self.rest.start..self.window_end).contains(&record.offset) {
+        if !(self.remaining_offsets.start..self.window_end).contains(&record.offset) {
             return Ok(());
         }
-        self.pass_gap(record.offset)?;
+        self.skip_source_gap(record.offset)?;
         match self.take_before(record.offset + 1) {
-            Some(copy) if copy.content == content_hash(record, copy.has_append_time) => self.has_equal = true,
+            Some(copy) if copy.content == content_hash(record, copy.has_append_time) => self.has_equal_record = true,
             None if self.is_compacted => self.on_missing(record),
             _ => return Err(Mismatch),
         }
@@ -199,7 +199,7 @@ impl Prefix {
 
     /// Compaction explains a record that the target lacks if a later one has its key, or if it is a tombstone.
     fn on_missing(&mut self, record: &RawRecord<'_>) {
-        self.has_uncompared = true;
+        self.has_uncompared_record = true;
         if record.read(|record| record.value.is_none()) == Some(true) {
             self.missing_keys.remove(&key_hash(record));
         } else if self.missing_keys.len() < MISSING_KEYS_MAX {
@@ -208,12 +208,12 @@ impl Prefix {
     }
 
     /// Passes offsets at which the source has no record.
-    fn pass_gap(&mut self, end: i64) -> Result<(), Mismatch> {
+    fn skip_source_gap(&mut self, end: i64) -> Result<(), Mismatch> {
         while let Some(record) = self.take_before(end) {
             if !self.is_compacted && !record.may_be_aborted {
                 return Err(Mismatch);
             }
-            self.has_uncompared = true;
+            self.has_uncompared_record = true;
         }
         self.advance(end);
         Ok(())
@@ -222,7 +222,7 @@ impl Prefix {
     /// Passes offsets that one of the clusters has deleted.
     fn skip_to(&mut self, offset: i64) {
         self.window.retain(|record| record.offset >= offset);
-        self.has_uncompared = true;
+        self.has_uncompared_record = true;
         self.advance(offset);
     }
 
@@ -233,9 +233,9 @@ impl Prefix {
     }
 
     fn advance(&mut self, offset: i64) {
-        self.rest.start = self.rest.start.max(offset);
-        if self.missing_keys.is_empty() && (self.has_equal || !self.has_uncompared) {
-            self.equal_until = self.rest.start;
+        self.remaining_offsets.start = self.remaining_offsets.start.max(offset);
+        if self.missing_keys.is_empty() && (self.has_equal_record || !self.has_uncompared_record) {
+            self.equal_until = self.remaining_offsets.start;
         }
     }
 }

@@ -34,35 +34,35 @@ pub(super) struct ReadBack {
 struct Check {
     id: RequestId,
     records: i32,
-    sent: Digest,
-    seen: Digest,
+    sent_digest: Digest,
+    fetched_digest: Digest,
     /// The answer, and the offsets at the target that are still to be read.
     unread: Option<(Written, Range<i64>)>,
 }
 
 impl ReadBack {
     /// Remembers a batch that is sent.
-    pub(super) fn expect(&mut self, id: RequestId, stamped: &SequencedBatch) {
-        let (batch, mut sent) = (stamped.to_batch(), Digest::default());
+    pub(super) fn on_sent(&mut self, id: RequestId, sequenced: &SequencedBatch) {
+        let (batch, mut sent_digest) = (sequenced.to_batch(), Digest::default());
         let records = batch.header.records;
-        sent.add_any_batch(&batch, 0..records.into());
-        self.checks.push_back(Check { id, records, sent, seen: Digest::default(), unread: None });
+        sent_digest.add_any_batch(&batch, 0..records.into());
+        self.checks.push_back(Check { id, records, sent_digest, fetched_digest: Digest::default(), unread: None });
     }
 
     /// Takes in the answer to a batch. Returns it if it is clear.
-    pub(super) fn answered(&mut self, id: RequestId, answer: WriteResult) -> Option<WriteResult> {
-        let Some(at) = self.checks.iter().position(|check| check.id == id) else { return Some(answer) };
-        if let Ok(written @ Written { offset, is_repeated: true }) = answer {
-            let check = &mut self.checks[at];
+    pub(super) fn on_response(&mut self, id: RequestId, response: WriteResult) -> Option<WriteResult> {
+        let Some(index) = self.checks.iter().position(|check| check.id == id) else { return Some(response) };
+        if let Ok(written @ Written { offset, is_repeated: true }) = response {
+            let check = &mut self.checks[index];
             check.unread = Some((written, offset..offset.saturating_add(check.records.into())));
             return None;
         }
-        self.checks.remove(at);
-        Some(answer)
+        self.checks.remove(index);
+        Some(response)
     }
 
     /// The offset of the target to request with this id, unless a request is open.
-    pub(super) fn next(&mut self, id: RequestId) -> Option<i64> {
+    pub(super) fn next_fetch(&mut self, id: RequestId) -> Option<i64> {
         if self.request.is_some() {
             return None;
         }
@@ -78,40 +78,40 @@ impl ReadBack {
 
     /// Takes in the answer to a request. Returns the answers to batches that are clear now. `None` if it has no batch, although
     /// the partition goes on: the request must be repeated.
-    pub(super) fn see(&mut self, id: RequestId, fetched: Fetched) -> Option<Vec<(RequestId, WriteResult)>> {
-        let Some((_, from)) = self.request.take_if(|(open, _)| *open == id) else { return Some(Vec::new()) };
+    pub(super) fn on_fetched(&mut self, id: RequestId, fetched: Fetched) -> Option<Vec<(RequestId, WriteResult)>> {
+        let Some((_, fetch_offset)) = self.request.take_if(|(open, _)| *open == id) else { return Some(Vec::new()) };
         let Fetched { batches: mut bytes, log_start_offset: start, last_stable_offset: end, .. } = fetched;
         let mut batches = std::iter::from_fn(|| Batch::take(&mut bytes)).peekable();
-        if batches.peek().is_none() && (start..end).contains(&from) {
+        if batches.peek().is_none() && (start..end).contains(&fetch_offset) {
             return None;
         }
         // A damaged batch confirms nothing.
         let batches: Vec<Batch> = batches.map_while(Result::ok).collect();
-        let mut answers = Vec::new();
+        let mut results = Vec::new();
         self.checks.retain_mut(|check| {
-            let answer = check.see(from, &batches);
-            answers.extend(answer.map(|answer| (check.id, answer)));
-            answer.is_none()
+            let response = check.on_fetched(fetch_offset, &batches);
+            results.extend(response.map(|response| (check.id, response)));
+            response.is_none()
         });
-        Some(answers)
+        Some(results)
     }
 }
 
 impl Check {
-    fn see(&mut self, from: i64, batches: &[Batch]) -> Option<WriteResult> {
+    fn on_fetched(&mut self, fetch_offset: i64, batches: &[Batch]) -> Option<WriteResult> {
         let (written, unread) = self.unread.as_mut()?;
         for batch in batches {
             let offsets = batch.header.base_offset..batch.header.next_offset();
             if !unread.is_empty() && offsets.contains(&unread.start) {
-                self.seen.add_any_batch(batch, unread.clone());
+                self.fetched_digest.add_any_batch(batch, unread.clone());
                 unread.start = offsets.end;
             }
         }
-        let is_missing = unread.start == from || batches.is_empty();
+        let is_missing = unread.start == fetch_offset || batches.is_empty();
         if !unread.is_empty() && !is_missing {
             return None;
         }
-        let is_written = unread.is_empty() && self.seen.is_copy_of(&self.sent);
+        let is_written = unread.is_empty() && self.fetched_digest.is_copy_of(&self.sent_digest);
         Some(if is_written { Ok(*written) } else { Err(ErrorKind::ProducerFatal) })
     }
 }

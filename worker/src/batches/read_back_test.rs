@@ -3,7 +3,7 @@ use kafka::batch::{Builder, Codec, ProducerSequence, RawRecord};
 use super::*;
 
 const WRITE: RequestId = RequestId(1);
-const READ: RequestId = RequestId(2);
+const FETCH: RequestId = RequestId(2);
 const WRITTEN: Written = Written { offset: 10, is_repeated: true };
 const FAILED: WriteResult = Err(ErrorKind::ProducerFatal);
 
@@ -30,17 +30,17 @@ fn undecodable(values: &[u8], offset: i64) -> Batch {
 /// Sends a batch. The target's answer names offset 10, and its answers to reads have these batches.
 fn outcome(sent: &Batch, reads: &[&[Batch]]) -> Option<WriteResult> {
     let mut read_back = ReadBack::default();
-    read_back.expect(WRITE, &sent.with_sequence(ProducerSequence { producer: 1, sequence: 0 }));
-    assert_eq!(read_back.answered(WRITE, Ok(WRITTEN)), None, "the answer alone confirms nothing");
-    let mut answers = Vec::new();
+    read_back.on_sent(WRITE, &sent.with_sequence(ProducerSequence { producer: 1, sequence: 0 }));
+    assert_eq!(read_back.on_response(WRITE, Ok(WRITTEN)), None, "the answer alone confirms nothing");
+    let mut responses = Vec::new();
     for batches in reads {
-        assert!(read_back.next(READ).is_some());
-        assert_eq!(read_back.next(RequestId(3)), None, "one request at a time");
+        assert!(read_back.next_fetch(FETCH).is_some());
+        assert_eq!(read_back.next_fetch(RequestId(3)), None, "one request at a time");
         let bytes: Vec<u8> = batches.iter().flat_map(|batch| batch.bytes().to_vec()).collect();
         let fetched = Fetched { batches: bytes.into(), last_stable_offset: 20, ..Fetched::default() };
-        answers.extend(read_back.see(READ, fetched).unwrap_or_default());
+        responses.extend(read_back.on_fetched(FETCH, fetched).unwrap_or_default());
     }
-    answers.pop().map(|(_, answer)| answer)
+    responses.pop().map(|(_, response)| response)
 }
 
 #[test]
@@ -52,21 +52,21 @@ fn a_batch_is_acknowledged_only_if_the_target_has_its_records() {
 }
 
 #[test]
-fn an_empty_answer_below_the_end_decides_nothing() {
+fn an_empty_response_below_the_end_decides_nothing() {
     let sent = batch(b"abc", 0);
     assert_eq!(outcome(&sent, &[&[], &[]]), None);
     assert_eq!(outcome(&sent, &[&[], &[], &[batch(b"abc", 10)]]), Some(Ok(WRITTEN)));
 }
 
 #[test]
-fn the_records_can_arrive_in_several_answers() {
+fn the_records_can_arrive_in_several_responses() {
     let sent = batch(b"abc", 0);
     assert_eq!(outcome(&sent, &[&[batch(b"xab", 9)]]), None);
     assert_eq!(outcome(&sent, &[&[batch(b"xab", 9)], &[batch(b"cy", 12)]]), Some(Ok(WRITTEN)));
 }
 
 #[test]
-fn a_batch_that_cannot_be_decoded_is_compared_as_it_is_stored() {
+fn a_batch_that_cannot_be_decoded_is_compared_as_it_is_committed() {
     let sent = undecodable(b"abc", 0);
     assert_eq!(outcome(&sent, &[&[undecodable(b"abc", 10)]]), Some(Ok(WRITTEN)));
     assert_eq!(outcome(&sent, &[&[undecodable(b"abx", 10)]]), Some(FAILED));

@@ -10,28 +10,28 @@ use common::offsets::{NextOffset, Position};
 use kafka::batch::{Batch, Damaged, ProvenanceHeader, Transactions};
 use kafka::client::batches::{FetchPosition, Fetched};
 
-use super::digest::{Comparison, Skip};
+use super::digest::{Comparison, RecordsToSkip};
 use super::transform::Splitter;
-use super::writer::{Piece, Size};
+use super::writer::{BatchLimits, PendingBatch};
 
 /// A batch keeps the whole answer in memory that it came in. So a partition's part is copied out of it if it is smaller than this.
-const SMALL_BYTES: usize = 64 << 10;
+const COPY_BELOW_BYTES: usize = 64 << 10;
 
 #[derive(Debug)]
 pub(super) struct Reader {
     /// The next source offset to read, and the leader epoch of the last batch before it.
     pub position: Position,
     /// The records that the target already has.
-    skip: Option<Skip>,
+    skip: Option<RecordsToSkip>,
     filter: Option<Box<BatchFilter>>,
 }
 
 /// The content of an answer.
 #[derive(Debug, Default)]
-pub(super) struct Read {
+pub(super) struct ReadResult {
     /// The position after the records that the target already has, if the answer contains the last of them.
     pub skipped_to: Option<Position>,
-    pub pieces: Vec<Piece>,
+    pub pending_batches: Vec<PendingBatch>,
     /// Why nothing after them can be read.
     pub error: Option<ReadError>,
     /// The size of its whole batches.
@@ -43,7 +43,7 @@ pub(super) struct Read {
 pub(super) enum ReadError {
     Damaged(Damaged),
     /// The source has other records than the target where both should have the same.
-    OtherRecords,
+    RecordMismatch,
 }
 
 impl From<Damaged> for ReadError {
@@ -53,7 +53,7 @@ impl From<Damaged> for ReadError {
 }
 
 impl Reader {
-    pub(super) fn new(position: Position, skip: Option<Skip>) -> Self {
+    pub(super) fn new(position: Position, skip: Option<RecordsToSkip>) -> Self {
         Self { position, skip, filter: None }
     }
 
@@ -67,63 +67,63 @@ impl Reader {
     }
 
     /// What to request next.
-    pub(super) fn next(&self) -> FetchPosition {
+    pub(super) fn fetch_position(&self) -> FetchPosition {
         let Position { next_offset, leader_epoch } = self.position;
         FetchPosition { offset: next_offset.0, leader_epoch, returns_at_end: self.is_skipping() }
     }
 
-    /// Takes in an answer. `marker` adds a header to records, or leaves them out. With `detaches`, no piece refers to the answer.
+    /// Takes in an answer. `provenance` adds a header to records, or leaves them out. With `detaches`, no piece refers to the answer.
     pub(super) fn read(
         &mut self,
         fetched: Fetched,
-        size: Size,
-        marker: Option<&ProvenanceHeader>,
+        limits: BatchLimits,
+        provenance: Option<&ProvenanceHeader>,
         detaches: bool,
-    ) -> Read {
+    ) -> ReadResult {
         let Fetched { mut batches, aborted, .. } = fetched;
-        if batches.len() < SMALL_BYTES && !detaches {
+        if batches.len() < COPY_BELOW_BYTES && !detaches {
             batches = Bytes::copy_from_slice(&batches);
         }
-        let (mut read, mut transactions) = (Read::default(), Transactions::new(aborted));
-        read.error = std::iter::from_fn(|| Batch::take(&mut batches))
-            .try_for_each(|batch| self.take(batch?, &mut transactions, size, marker, &mut read))
+        let (mut result, mut transactions) = (ReadResult::default(), Transactions::new(aborted));
+        result.error = std::iter::from_fn(|| Batch::take(&mut batches))
+            .try_for_each(|batch| self.read_batch(batch?, &mut transactions, limits, provenance, &mut result))
             .err();
         if detaches {
-            read.pieces.iter_mut().for_each(|piece| piece.batch.detach());
+            result.pending_batches.iter_mut().for_each(|pending| pending.batch.detach());
         }
-        read
+        result
     }
 
-    fn take(
+    fn read_batch(
         &mut self,
         batch: Batch,
         transactions: &mut Transactions,
-        size: Size,
-        marker: Option<&ProvenanceHeader>,
-        read: &mut Read,
+        limits: BatchLimits,
+        provenance: Option<&ProvenanceHeader>,
+        result: &mut ReadResult,
     ) -> Result<(), ReadError> {
-        let (header, next) = (batch.header, self.position.next_offset.0);
-        read.bytes += batch.size();
-        let is_shown = transactions.shows(&batch);
-        let is_left_out =
+        let (header, next_offset) = (batch.header, self.position.next_offset.0);
+        result.bytes += batch.size();
+        let is_visible = transactions.shows(&batch);
+        let is_filtered =
             self.filter.as_ref().is_some_and(|filter| filter.leaves_out(header.producer, header.base_offset));
-        let is_wanted = is_shown && !is_left_out && header.records > 0 && header.next_offset() > next;
-        let is_whole = self.skip.is_none() && header.base_offset >= next && marker.is_none();
-        let is_forwarded = is_wanted && is_whole && header.is_forwardable() && size.allows(&batch);
+        let is_wanted = is_visible && !is_filtered && header.records > 0 && header.next_offset() > next_offset;
+        let is_whole = self.skip.is_none() && header.base_offset >= next_offset && provenance.is_none();
+        let is_forwarded = is_wanted && is_whole && header.is_forwardable() && limits.allows(&batch);
         // The target checks the checksum of a forwarded batch. Others are checked here, so that damage hides no records.
-        let is_opened = !is_forwarded || header.records == 1;
-        if is_opened {
+        let is_decoded = !is_forwarded || header.records == 1;
+        if is_decoded {
             batch.check()?;
         }
-        if header.next_offset() <= next {
+        if header.next_offset() <= next_offset {
             return Ok(());
         }
         if is_forwarded {
-            let has_key = !is_opened || batch.first_has_key()?;
-            read.pieces.push(Piece { batch, last_offset: header.next_offset() - 1, has_key });
+            let has_key = !is_decoded || batch.first_has_key()?;
+            result.pending_batches.push(PendingBatch { batch, last_offset: header.next_offset() - 1, has_key });
         } else if is_wanted {
-            self.rebuild(&batch, size, marker, read)?;
-        } else if let Some(skip) = self.skip.as_mut().filter(|_| !is_shown && bug::is(Bug::CountsHidden)) {
+            self.rebuild(&batch, limits, provenance, result)?;
+        } else if let Some(skip) = self.skip.as_mut().filter(|_| !is_visible && bug::is(Bug::CountsHidden)) {
             skip.miscount(header.records.unsigned_abs().into());
         }
         self.position =
@@ -135,26 +135,28 @@ impl Reader {
     fn rebuild(
         &mut self,
         batch: &Batch,
-        size: Size,
-        marker: Option<&ProvenanceHeader>,
-        read: &mut Read,
+        limits: BatchLimits,
+        provenance: Option<&ProvenanceHeader>,
+        result: &mut ReadResult,
     ) -> Result<(), ReadError> {
-        let (mut splitter, mut buffer) =
-            (Splitter::new(batch.header, size, &mut read.pieces, &mut read.built_bytes), BytesMut::new());
+        let (mut splitter, mut buffer) = (
+            Splitter::new(batch.header, limits, &mut result.pending_batches, &mut result.built_bytes),
+            BytesMut::new(),
+        );
         batch.each_record(|record| {
-            let record = match marker {
+            let record = match provenance {
                 _ if record.offset < self.position.next_offset.0 => None,
-                Some(marker) => marker.mark(&record, &mut buffer)?,
+                Some(provenance) => provenance.mark(&record, &mut buffer)?,
                 None => Some(record),
             };
             let Some(record) = record else { return Ok(()) };
-            match self.skip.as_mut().map(|skip| skip.pass(&record)) {
+            match self.skip.as_mut().map(|skip| skip.skip_record(&record)) {
                 None => splitter.push(&record)?,
                 Some(Comparison::Incomplete) => {}
-                Some(Comparison::Different) => return Err(ReadError::OtherRecords),
+                Some(Comparison::Different) => return Err(ReadError::RecordMismatch),
                 Some(Comparison::Same) => {
                     let leader_epoch = batch.header.known_leader_epoch();
-                    read.skipped_to = Some(Position { next_offset: NextOffset::after(record.offset), leader_epoch });
+                    result.skipped_to = Some(Position { next_offset: NextOffset::after(record.offset), leader_epoch });
                     self.skip = None;
                 }
             }

@@ -9,10 +9,10 @@ use super::*;
 use crate::batches::writer::merge;
 
 fn bytes(offset: i64, values: &[&str]) -> Vec<u8> {
-    packed(Codec::None, offset, values)
+    compressed(Codec::None, offset, values)
 }
 
-fn packed(codec: Codec, offset: i64, values: &[&str]) -> Vec<u8> {
+fn compressed(codec: Codec, offset: i64, values: &[&str]) -> Vec<u8> {
     let mut builder = Builder::new(codec);
     for value in values {
         let value = Some(value.as_bytes());
@@ -28,22 +28,23 @@ fn damaged(mut bytes: Vec<u8>, at: usize) -> Vec<u8> {
     bytes
 }
 
-fn piece(bytes: Vec<u8>) -> Piece {
+fn pending_batch(bytes: Vec<u8>) -> PendingBatch {
     let batch = Batch::take(&mut Bytes::from(bytes)).expect("complete").expect("readable");
-    Piece { last_offset: batch.header.next_offset() - 1, batch, has_key: true }
+    PendingBatch { last_offset: batch.header.next_offset() - 1, batch, has_key: true }
 }
 
 /// Reads from this offset on. Returns the next offset, too.
-fn read(from: i64, batches: Vec<u8>) -> (Read, i64) {
+fn read(from: i64, batches: Vec<u8>) -> (ReadResult, i64) {
     let mut reader = Reader::new(Position::at(NextOffset(from)), None);
-    let read = reader.read(Fetched { batches: batches.into(), ..Fetched::default() }, Size::default(), None, false);
-    (read, reader.next().offset)
+    let read =
+        reader.read(Fetched { batches: batches.into(), ..Fetched::default() }, BatchLimits::default(), None, false);
+    (read, reader.fetch_position().offset)
 }
 
 /// How many pieces become one batch, and its records.
-fn merged(pieces: &VecDeque<Piece>) -> (usize, i32) {
-    merge(pieces, Size::default())
-        .map_or((1, pieces[0].batch.header.records), |(batch, count)| (count, batch.header.records))
+fn merged(pending_batches: &VecDeque<PendingBatch>) -> (usize, i32) {
+    merge(pending_batches, BatchLimits::default())
+        .map_or((1, pending_batches[0].batch.header.records), |(batch, count)| (count, batch.header.records))
 }
 
 #[test]
@@ -52,7 +53,7 @@ fn records_before_a_damaged_one_are_copied() {
     let end = bad.len() - 2;
     let (found, next) = read(0, [bytes(0, &["a", "b", "c"]), damaged(bad, end)].concat());
     assert!(matches!(found.error, Some(ReadError::Damaged(Damaged { offset: 3, .. }))), "{found:?}");
-    assert_eq!((found.pieces.len(), next), (1, 3));
+    assert_eq!((found.pending_batches.len(), next), (1, 3));
 }
 
 #[test]
@@ -68,9 +69,9 @@ fn a_damaged_header_hides_no_records() {
 fn a_damaged_batch_is_merged_with_no_other() {
     let (good, bad) = (bytes(0, &["a", "b"]), bytes(2, &["c", "d"]));
     let end = bad.len() - 2;
-    let pieces = |second| [good.clone(), second].map(piece).into_iter().collect::<VecDeque<_>>();
-    assert_eq!(merged(&pieces(bad.clone())).0, 2);
-    assert_eq!(merged(&pieces(damaged(bad.clone(), end))).0, 1);
+    let pending_batches = |second| [good.clone(), second].map(pending).into_iter().collect::<VecDeque<_>>();
+    assert_eq!(merged(&pending_batches(bad.clone())).0, 2);
+    assert_eq!(merged(&pending_batches(damaged(bad.clone(), end))).0, 1);
 }
 
 const CODECS: [Codec; 4] = [Codec::Gzip, Codec::Snappy, Codec::Lz4, Codec::Zstd];
@@ -80,18 +81,19 @@ fn merging_is_bounded_by_the_size_after_decompression() {
     for codec in CODECS {
         for (record_bytes, expected) in [(100, 6), (300_000, 3), (900_000, 1), (1_100_000, 1)] {
             let value = "0".repeat(record_bytes);
-            let pieces = (0..6).map(|offset| piece(packed(codec, offset, &[&value]))).collect();
-            assert_eq!(merged(&pieces), (expected, expected as i32), "{codec:?}, {record_bytes} bytes");
+            let pending_batches = (0..6).map(|offset| pending_batch(compressed(codec, offset, &[&value]))).collect();
+            assert_eq!(merged(&pending_batches), (expected, expected as i32), "{codec:?}, {record_bytes} bytes");
         }
     }
 }
 
 #[test]
-fn a_batch_that_is_built_anew_is_split_by_the_size_after_decompression() {
+fn a_batch_that_is_rebuilt_is_split_by_the_size_after_decompression() {
     let (small, large) = ("0".repeat(400_000), "0".repeat(1_100_000));
     for codec in CODECS {
-        let (found, _) = read(1, packed(codec, 0, &["copied", &small, &small, &small, &large, "last"]));
-        let pieces = found.pieces.iter().map(|piece| (piece.batch.header.records, piece.last_offset));
-        assert_eq!(Vec::from_iter(pieces), [(2, 2), (1, 3), (1, 4), (1, 5)], "{codec:?}");
+        let (found, _) = read(1, compressed(codec, 0, &["copied", &small, &small, &small, &large, "last"]));
+        let pending_batches =
+            found.pending_batches.iter().map(|pending| (pending.batch.header.records, pending.last_offset));
+        assert_eq!(Vec::from_iter(pending_batches), [(2, 2), (1, 3), (1, 4), (1, 5)], "{codec:?}");
     }
 }

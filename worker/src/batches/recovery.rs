@@ -14,15 +14,15 @@ use kafka::client::batches::Written;
 use tokio::time::Instant;
 use tracing::Level;
 
-use super::digest::Skip;
+use super::digest::RecordsToSkip;
 use super::placement::Placement;
 use super::reader::Reader;
-use super::search::{Found, Search, Tail};
+use super::search::{Search, SearchResult, UnreplicatedTail};
 use crate::clock::Now;
 use crate::lane::report::Report;
 
 /// After so many repetitions in a row, the target itself is the cause: a proxy, or a broker that encodes records again.
-const REPETITIONS_MAX: u32 = 3;
+const RECOPIES_MAX: u32 = 3;
 /// After so many refusals of its numbers with nothing written, a producer id is replaced. The first one can be caused by a batch
 /// that arrived during the search.
 const REFUSALS_MAX: u32 = 2;
@@ -30,43 +30,43 @@ const REFUSALS_MAX: u32 = 2;
 /// waits for a replica (`replica.lag.time.max.ms`).
 const REFUSALS_WHILE_BUSY_MAX: u32 = 30;
 /// How long the source may lack records that the target has. A new leader needs time until it returns everything.
-const SOURCE_LACKS_MAX: Duration = Duration::from_secs(10);
+const SOURCE_BEHIND_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The default stands until the partition is claimed.
 #[derive(Debug, Default)]
 pub(super) struct Recovery {
     offset_syncs: OffsetSyncs,
-    last_search: SearchResult,
-    on_repeat: OnRepeat,
+    last_search: LastSearch,
+    on_duplicate: OnDuplicate,
     /// Why records are copied again, until that is reported.
-    reason: Option<String>,
+    recopy_reason: Option<String>,
     /// Since when the source has lacked records that the target has.
-    lacks_since: Option<Instant>,
+    source_behind_since: Option<Instant>,
     /// How often records were repeated since the last acknowledgement.
-    repetitions: u32,
+    recopies: u32,
     /// How often the target has refused which number since the last acknowledgement. Successors continue the count.
     refusals: Option<(u32, ProducerSequence)>,
     /// Whether a batch may wait for its replicas, and the target would not refuse its repetition.
     awaits_replicas: bool,
     /// The number at which the producer id is used up.
-    exhausted: Option<ProducerSequence>,
+    exhausted_at: Option<ProducerSequence>,
 }
 
 #[derive(Clone, Copy, Debug, Default)]
-struct SearchResult {
+struct LastSearch {
     /// The source offset of the newest mark that the target still has.
     source: i64,
     /// The end of the target partition, and of our last batch there. Those of other producers can follow.
     target_end: i64,
-    own_end: i64,
+    own_end_offset: i64,
     /// The floor at that time, and how many of the last records before it the target has lost.
-    floor: i64,
-    lost: u64,
+    acked_offset: i64,
+    lost_records: u64,
 }
 
 /// What to do if the target answers a batch as it answers a repeated one.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-enum OnRepeat {
+enum OnDuplicate {
     /// Someone else has written records under these numbers. Only a search tells which.
     #[default]
     Search,
@@ -77,11 +77,11 @@ enum OnRepeat {
 }
 
 /// How copying continues.
-pub(super) struct Resume {
+pub(super) struct ResumePoint {
     /// The number of the next record.
-    pub number: ProducerSequence,
+    pub next_sequence: ProducerSequence,
     /// Whether that record gets the successor of the producer id instead.
-    pub retires: bool,
+    pub needs_new_producer: bool,
     pub reader: Reader,
 }
 
@@ -93,66 +93,96 @@ impl Recovery {
 
     /// A new search, and the first offset that it reads.
     pub(super) fn search(&self) -> (Search, i64) {
-        let awaits_replicas = self.awaits_replicas || self.refused_number().is_some();
-        Search::new(self.offset_syncs, if awaits_replicas { Tail::Await } else { Tail::Ignore })
+        let awaits_replicas = self.awaits_replicas || self.refused_sequence().is_some();
+        Search::new(self.offset_syncs, if awaits_replicas { UnreplicatedTail::Await } else { UnreplicatedTail::Ignore })
     }
 
     /// The same for a partition with identical offsets.
-    pub(super) fn search_with_offsets(&self, diverged: DivergedRange, is_compacted: bool) -> (Search, i64) {
-        Search::with_offsets(self.offset_syncs, Placement::new(&self.offset_syncs, diverged, is_compacted))
+    pub(super) fn search_with_identical_offsets(&self, diverged: DivergedRange, is_compacted: bool) -> (Search, i64) {
+        Search::with_identical_offsets(self.offset_syncs, Placement::new(&self.offset_syncs, diverged, is_compacted))
     }
 
-    pub(super) fn found(&mut self, found: Found, floor: Position, report: &mut Report, now: Now) -> Resume {
-        let Found { mark, beyond, mut number, end, own_end, digest, is_complete, starts_again, .. } = found;
-        let sets_timestamps = digest.has_append_time || self.on_repeat == OnRepeat::ReadBack;
-        self.on_repeat = if sets_timestamps { OnRepeat::ReadBack } else { OnRepeat::Search };
+    pub(super) fn resume_after_search(
+        &mut self,
+        result: SearchResult,
+        acked_offset: Position,
+        report: &mut Report,
+        now: Now,
+    ) -> ResumePoint {
+        let SearchResult {
+            sync,
+            records_after_sync,
+            mut next_sequence,
+            end,
+            own_end_offset,
+            digest,
+            is_complete,
+            restarts_sequence,
+            ..
+        } = result;
+        let sets_timestamps = digest.has_append_time || self.on_duplicate == OnDuplicate::ReadBack;
+        self.on_duplicate = if sets_timestamps { OnDuplicate::ReadBack } else { OnDuplicate::Search };
         let newest = self.offset_syncs.newest();
-        let lost = newest.sequence.saturating_sub(mark.sequence + beyond);
-        self.last_search =
-            SearchResult { source: mark.source, target_end: end, own_end, floor: floor.next_offset.0, lost };
-        self.lacks_since = None;
-        if starts_again && end < mark.target {
-            report.foreign_writes.count_lost((mark.target - end).unsigned_abs(), now);
-            let why = format!(
+        let lost_records = newest.sequence.saturating_sub(sync.sequence + records_after_sync);
+        self.last_search = LastSearch {
+            source: sync.source,
+            target_end: end,
+            own_end_offset,
+            acked_offset: acked_offset.next_offset.0,
+            lost_records,
+        };
+        self.source_behind_since = None;
+        if restarts_sequence && end < sync.target {
+            report.foreign_writes.count_lost((sync.target - end).unsigned_abs(), now);
+            let cause = format!(
                 "the target has lost its offsets {end} to {} (these are not copied again) and does not show which later records it has",
-                mark.target - 1
+                sync.target - 1
             );
-            return self.repeat(&why, report);
+            return self.copy_again(&cause, report);
         }
-        if starts_again {
-            return self.repeat("the target does not show which records it has", report);
+        if restarts_sequence {
+            return self.copy_again("the target does not show which records it has", report);
         }
-        self.offset_syncs.go_back_to(mark);
+        self.offset_syncs.go_back_to(sync);
         // With identical offsets, a search can tell a later mark.
-        if (mark.sequence, mark.target) > (newest.sequence, newest.target) {
-            self.offset_syncs.reach(mark);
+        if (sync.sequence, sync.target) > (newest.sequence, newest.target) {
+            self.offset_syncs.reach(sync);
         }
         if bug::is(Bug::NewProducer) {
-            self.offset_syncs.producer = self.offset_syncs.begin_again(floor.next_offset.0, end).producer;
-            number.producer = self.offset_syncs.producer;
+            self.offset_syncs.producer = self.offset_syncs.begin_again(acked_offset.next_offset.0, end).producer;
+            next_sequence.producer = self.offset_syncs.producer;
         }
-        let enough = if is_complete { REFUSALS_MAX } else { REFUSALS_WHILE_BUSY_MAX };
-        let is_exhausted = self.exhausted.take() == Some(number);
-        let is_refused = self.refusals.is_some_and(|(count, refused)| count >= enough && refused == number)
-            && !bug::is(Bug::KeepsRefusedId);
-        if is_refused && !is_exhausted && number.sequence > 0 {
+        let refusals_max = if is_complete { REFUSALS_MAX } else { REFUSALS_WHILE_BUSY_MAX };
+        let is_exhausted = self.exhausted_at.take() == Some(next_sequence);
+        let is_refused =
+            self.refusals.is_some_and(|(count, refused)| count >= refusals_max && refused == next_sequence)
+                && !bug::is(Bug::KeepsRefusedId);
+        if is_refused && !is_exhausted && next_sequence.sequence > 0 {
             report.log(Level::INFO, "the target refuses the producer id; taking a new one", None);
         }
-        self.reason = (lost > 0).then(|| format!("the target has lost {lost} records that it had acknowledged"));
+        self.recopy_reason =
+            (lost_records > 0).then(|| format!("the target has lost {lost_records} records that it had acknowledged"));
         // The floor's epoch belongs to the record before it.
-        let leader_epoch = floor.leader_epoch.filter(|_| (newest.source..=floor.next_offset.0).contains(&mark.source));
+        let leader_epoch =
+            acked_offset.leader_epoch.filter(|_| (newest.source..=acked_offset.next_offset.0).contains(&sync.source));
         // Markers move a mark beyond the floor. Only the floor has the epoch that shows a truncated source.
-        let position = match mark.sequence == newest.sequence && mark.source > floor.next_offset.0 {
-            true => floor,
-            false => Position { next_offset: NextOffset(mark.source), leader_epoch },
+        let position = match sync.sequence == newest.sequence && sync.source > acked_offset.next_offset.0 {
+            true => acked_offset,
+            false => Position { next_offset: NextOffset(sync.source), leader_epoch },
         };
-        let skip = (beyond > 0 && !bug::is(Bug::RepeatsKnown)).then(|| Skip::new(beyond, digest));
+        let skip = (records_after_sync > 0 && !bug::is(Bug::RepeatsKnown))
+            .then(|| RecordsToSkip::new(records_after_sync, digest));
         let reader = Reader::new(position, skip);
-        Resume { number, retires: is_exhausted || is_refused, reader }
+        ResumePoint { next_sequence, needs_new_producer: is_exhausted || is_refused, reader }
     }
 
     /// Continues without a search. Users often may not read what they write. Copying then works, but not exactly once.
-    pub(super) fn denied(&mut self, floor: Position, report: &mut Report, now: Now) -> Resume {
+    pub(super) fn resume_without_search(
+        &mut self,
+        acked_offset: Position,
+        report: &mut Report,
+        now: Now,
+    ) -> ResumePoint {
         let text =
             "the target denies Read on the topic, so records can arrive twice; grant it for exactly-once delivery";
         report.log(Level::WARN, text, None);
@@ -160,32 +190,37 @@ impl Recovery {
         // An earlier owner may have started here too, with other records. So the producer id must be a new one.
         self.offset_syncs =
             OffsetSyncs::begin(&format!("{} {}", self.offset_syncs.producer, now.wall_ms), source, target);
-        self.last_search =
-            SearchResult { source, target_end: target, own_end: target, floor: floor.next_offset.0, lost: 0 };
-        self.on_repeat = OnRepeat::Accept;
-        self.start_again(None)
+        self.last_search = LastSearch {
+            source,
+            target_end: target,
+            own_end_offset: target,
+            acked_offset: acked_offset.next_offset.0,
+            lost_records: 0,
+        };
+        self.on_duplicate = OnDuplicate::Accept;
+        self.restart_sequence(None)
     }
 
     /// Copies the records from the last search's mark on, although the target may have some of them.
-    pub(super) fn repeat(&mut self, why: &str, report: &mut Report) -> Resume {
-        self.repetitions += 1;
+    pub(super) fn copy_again(&mut self, cause: &str, report: &mut Report) -> ResumePoint {
+        self.recopies += 1;
         // If no batch is confirmed under several new producer ids, no other owner is the cause. Reading back would then repeat
         // the same batch forever.
-        if self.repetitions >= REPETITIONS_MAX && self.on_repeat == OnRepeat::ReadBack {
+        if self.recopies >= RECOPIES_MAX && self.on_duplicate == OnDuplicate::ReadBack {
             report.log(Level::WARN, "the target alters records, so they can arrive twice", None);
-            self.on_repeat = OnRepeat::Accept;
+            self.on_duplicate = OnDuplicate::Accept;
         }
-        self.start_again(Some(format!("{why}, so records can arrive twice")))
+        self.restart_sequence(Some(format!("{cause}, so records can arrive twice")))
     }
 
-    fn start_again(&mut self, reason: Option<String>) -> Resume {
-        let SearchResult { source, target_end, .. } = self.last_search;
-        (self.offset_syncs, self.reason, self.lacks_since) =
-            (self.offset_syncs.begin_again(source, target_end), reason, None);
+    fn restart_sequence(&mut self, recopy_reason: Option<String>) -> ResumePoint {
+        let LastSearch { source, target_end, .. } = self.last_search;
+        (self.offset_syncs, self.recopy_reason, self.source_behind_since) =
+            (self.offset_syncs.begin_again(source, target_end), recopy_reason, None);
         let reader = Reader::new(Position::at(NextOffset(source)), None);
-        Resume {
-            number: ProducerSequence { producer: self.offset_syncs.producer, sequence: 0 },
-            retires: false,
+        ResumePoint {
+            next_sequence: ProducerSequence { producer: self.offset_syncs.producer, sequence: 0 },
+            needs_new_producer: false,
             reader,
         }
     }
@@ -196,18 +231,18 @@ impl Recovery {
     }
 
     /// Forgets the count, because these offsets are compared with the source instead.
-    pub(super) fn compare(&mut self, offsets: Range<i64>) {
+    pub(super) fn start_comparison(&mut self, offsets: Range<i64>) {
         self.offset_syncs =
             OffsetSyncs::comparing(self.offset_syncs.begin_again(offsets.start, offsets.end).producer, offsets);
     }
 
-    pub(super) fn take_reason(&mut self) -> Option<String> {
-        self.reason.take()
+    pub(super) fn take_recopy_reason(&mut self) -> Option<String> {
+        self.recopy_reason.take()
     }
 
     /// Whether the last search has missed records that the target had acknowledged.
-    pub(super) fn has_lost(&self) -> bool {
-        self.last_search.lost > 0
+    pub(super) fn has_lost_records(&self) -> bool {
+        self.last_search.lost_records > 0
     }
 }
 
@@ -215,36 +250,39 @@ impl Recovery {
 impl Recovery {
     /// Whether there are such source offsets, and all were below the floor at the last search.
     pub(super) fn were_copied(&self, offsets: Range<i64>) -> bool {
-        !offsets.is_empty() && offsets.end <= self.last_search.floor
+        !offsets.is_empty() && offsets.end <= self.last_search.acked_offset
     }
 
     /// Called when the source has deleted such offsets. Counts the records that the target has lost among them.
-    pub(super) fn source_deleted(&mut self, offsets: Range<i64>, report: &mut Report, now: Now) {
-        let SearchResult { floor, lost, .. } = self.last_search;
-        let gone = lost.saturating_sub((floor - offsets.end).unsigned_abs());
-        report.foreign_writes.count_lost(gone, now);
-        (self.last_search.source, self.last_search.lost) = (offsets.end, lost - gone);
-        self.reason =
-            (lost > 0).then(|| format!("both clusters have lost the records from source offset {} on", offsets.start));
+    pub(super) fn on_source_deleted(&mut self, offsets: Range<i64>, report: &mut Report, now: Now) {
+        let LastSearch { acked_offset, lost_records, .. } = self.last_search;
+        let unrecoverable_records = lost_records.saturating_sub((acked_offset - offsets.end).unsigned_abs());
+        report.foreign_writes.count_lost(unrecoverable_records, now);
+        (self.last_search.source, self.last_search.lost_records) = (offsets.end, lost_records - unrecoverable_records);
+        self.recopy_reason = (lost_records > 0)
+            .then(|| format!("both clusters have lost the records from source offset {} on", offsets.start));
     }
 
     /// Notes whether an answer of the source ends before the records that the target has. Returns whether that has lasted too long.
-    pub(super) fn source_lacks_too_long(&mut self, lacks: bool, now: Now) -> bool {
-        self.lacks_since = lacks.then(|| self.lacks_since.unwrap_or(now.instant));
-        self.lacks_since.is_some_and(|since| now.instant - since >= SOURCE_LACKS_MAX)
+    pub(super) fn track_source_behind(&mut self, is_behind: bool, now: Now) -> bool {
+        self.source_behind_since = is_behind.then(|| self.source_behind_since.unwrap_or(now.instant));
+        self.source_behind_since.is_some_and(|since| now.instant - since >= SOURCE_BEHIND_TIMEOUT)
     }
 
-    /// Called when the source has shown all records that the search found. `next` is the number after them.
-    pub(super) fn skipped_to(&mut self, source: i64, next: ProducerSequence) {
-        self.reach(OffsetSync { source, sequence: next.sequence, target: self.last_search.own_end }, next.producer);
+    /// Called when the source has shown all records that the search found. `next_sequence` is the number after them.
+    pub(super) fn on_skipped(&mut self, source: i64, next_sequence: ProducerSequence) {
+        self.advance_to(
+            OffsetSync { source, sequence: next_sequence.sequence, target: self.last_search.own_end_offset },
+            next_sequence.producer,
+        );
     }
 
     /// Moves the newest mark past records that were left out, when the target has all others. Otherwise the next owner would read
     /// them again, and copy them if the route's rules have changed.
-    pub(super) fn left_out_until(&mut self, source: i64, next: ProducerSequence) {
-        let mark = self.offset_syncs.newest();
-        if next == (ProducerSequence { producer: self.offset_syncs.producer, sequence: mark.sequence }) {
-            self.offset_syncs.reach(OffsetSync { source: mark.source.max(source), ..mark });
+    pub(super) fn on_records_filtered(&mut self, source: i64, next_sequence: ProducerSequence) {
+        let sync = self.offset_syncs.newest();
+        if next_sequence == (ProducerSequence { producer: self.offset_syncs.producer, sequence: sync.sequence }) {
+            self.offset_syncs.reach(OffsetSync { source: sync.source.max(source), ..sync });
         }
     }
 }
@@ -252,42 +290,42 @@ impl Recovery {
 /// While the target is written.
 impl Recovery {
     pub(super) fn reads_back(&self) -> bool {
-        self.on_repeat == OnRepeat::ReadBack
+        self.on_duplicate == OnDuplicate::ReadBack
     }
 
     /// Whether a successful answer needs a search: the batch was a repeated one, or it lies before acknowledged records, which the
     /// target has then lost.
-    pub(super) fn doubts(&self, written: Written) -> bool {
+    pub(super) fn needs_search(&self, written: Written) -> bool {
         let newest = self.offset_syncs.newest();
-        written.is_repeated && self.on_repeat == OnRepeat::Search
+        written.is_repeated && self.on_duplicate == OnDuplicate::Search
             || newest.sequence > 0 && written.offset < newest.target
     }
 
-    pub(super) fn acknowledged(&mut self, mark: OffsetSync, producer: i64) {
-        self.reach(mark, producer);
-        (self.repetitions, self.refusals, self.awaits_replicas) = (0, None, false);
+    pub(super) fn on_acked(&mut self, sync: OffsetSync, producer: i64) {
+        self.advance_to(sync, producer);
+        (self.recopies, self.refusals, self.awaits_replicas) = (0, None, false);
     }
 
     /// Moves the newest mark past a gap, or a part of one. Otherwise each search would read its markers again.
-    pub(super) fn filled_until(&mut self, target: i64) {
-        let mark = self.offset_syncs.newest();
-        self.acknowledged(OffsetSync { source: mark.source.max(target), target, ..mark }, self.offset_syncs.producer);
+    pub(super) fn on_filled(&mut self, target: i64) {
+        let sync = self.offset_syncs.newest();
+        self.on_acked(OffsetSync { source: sync.source.max(target), target, ..sync }, self.offset_syncs.producer);
     }
 
-    pub(super) fn refused(&mut self, number: ProducerSequence) {
-        let earlier = self.refusals.filter(|(_, refused)| *refused == number || number.sequence == 0);
-        self.refusals = Some((earlier.map_or(1, |(count, _)| count.saturating_add(1)), number));
+    pub(super) fn on_refused(&mut self, next_sequence: ProducerSequence) {
+        let earlier = self.refusals.filter(|(_, refused)| *refused == next_sequence || next_sequence.sequence == 0);
+        self.refusals = Some((earlier.map_or(1, |(count, _)| count.saturating_add(1)), next_sequence));
     }
 
     pub(super) fn await_replicas(&mut self) {
         self.awaits_replicas = true;
     }
 
-    pub(super) fn exhausted(&mut self, number: ProducerSequence) {
-        self.exhausted = Some(number);
+    pub(super) fn on_exhausted(&mut self, next_sequence: ProducerSequence) {
+        self.exhausted_at = Some(next_sequence);
     }
 
-    pub(super) fn succeeded_by(&mut self, producer: i64) {
+    pub(super) fn on_producer_switched(&mut self, producer: i64) {
         match self.offset_syncs.newest() {
             // The first mark tells what the target had before it was filled.
             OffsetSync { sequence: 0, .. } => self.offset_syncs.producer = producer,
@@ -307,7 +345,7 @@ impl Recovery {
 
     /// What an operator can do about an outage, as the end of a sentence.
     pub(super) fn remedy(&self) -> &'static str {
-        match self.refused_number() {
+        match self.refused_sequence() {
             Some(ProducerSequence { sequence: 0, .. }) => {
                 "; it refuses even new producer ids that its brokers did not allocate; copy with --engine records"
             }
@@ -316,15 +354,15 @@ impl Recovery {
     }
 
     /// Moves the newest mark. `producer` has written the records before it, and can be a successor of the trail's.
-    fn reach(&mut self, mark: OffsetSync, producer: i64) {
+    fn advance_to(&mut self, sync: OffsetSync, producer: i64) {
         match self.offset_syncs.producer == producer {
-            true => self.offset_syncs.reach(mark),
-            false => self.offset_syncs = OffsetSyncs::at(producer, mark),
+            true => self.offset_syncs.reach(sync),
+            false => self.offset_syncs = OffsetSyncs::at(producer, sync),
         }
     }
 
     /// The number that the target refuses repeatedly, if there is one.
-    fn refused_number(&self) -> Option<ProducerSequence> {
-        self.refusals.filter(|(count, _)| *count >= REFUSALS_MAX).map(|(_, number)| number)
+    fn refused_sequence(&self) -> Option<ProducerSequence> {
+        self.refusals.filter(|(count, _)| *count >= REFUSALS_MAX).map(|(_, next_sequence)| next_sequence)
     }
 }

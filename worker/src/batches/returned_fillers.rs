@@ -1,6 +1,6 @@
 //! Deletes fillers again that a broker has brought back. Pure.
 //!
-//! A broker writes its log start offsets to disk once a minute (`log.flush.start.offset.checkpoint.interval.ms`).
+//! A broker writes its log start offsets to disk once a minute (`log.flush.fillers_end.offset.checkpoint.interval.ms`).
 //! If all replicas crash before that, deleted records return.
 //!
 //! ```text
@@ -15,17 +15,17 @@ use tokio::time::Instant;
 
 use crate::clock::Now;
 
-const CHECK_EVERY: Duration = Duration::from_secs(5);
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// After so many responses with the right start, the broker has run for three of its intervals.
 const CHECKS: u32 = 36;
 
 #[derive(Debug)]
 pub(super) struct ReturnedFillers {
     /// Where the fillers have ended, if there were any.
-    start: i64,
+    fillers_end: i64,
     checks_left: u32,
     step: Step,
-    due: Instant,
+    next_check_at: Instant,
     request: Option<RequestId>,
 }
 
@@ -43,28 +43,32 @@ pub(super) enum Check {
 }
 
 impl ReturnedFillers {
-    pub(super) fn new(start: i64, now: Now) -> Self {
-        let checks_left = if start > 0 { CHECKS } else { 0 };
-        Self { start, checks_left, step: Step::ReadStart, due: now.instant, request: None }
+    pub(super) fn new(fillers_end: i64, now: Now) -> Self {
+        let checks_left = if fillers_end > 0 { CHECKS } else { 0 };
+        Self { fillers_end, checks_left, step: Step::ReadStart, next_check_at: now.instant, request: None }
     }
 
     /// The request to send with this id, if one is due. A fetch at `target_end` returns the start without old records.
-    pub(super) fn next(&mut self, id: RequestId, target_end: i64, now: Now) -> Option<Check> {
-        if self.checks_left == 0 || self.request.is_some() || now.instant < self.due || target_end < self.start {
+    pub(super) fn next_request(&mut self, id: RequestId, target_end: i64, now: Now) -> Option<Check> {
+        if self.checks_left == 0
+            || self.request.is_some()
+            || now.instant < self.next_check_at
+            || target_end < self.fillers_end
+        {
             return None;
         }
         self.request = Some(id);
-        self.due = now.instant + CHECK_EVERY;
+        self.next_check_at = now.instant + CHECK_INTERVAL;
         Some(match self.step {
             Step::ReadStart => Check::Fetch { offset: target_end },
-            Step::ReadLastBatch => Check::Fetch { offset: self.start - 1 },
-            Step::Delete => Check::Delete { before: self.start },
+            Step::ReadLastBatch => Check::Fetch { offset: self.fillers_end - 1 },
+            Step::Delete => Check::Delete { before: self.fillers_end },
         })
     }
 
     /// When the next check is due, if that is still to come.
     pub(super) fn timer(&self, now: Now) -> Option<Instant> {
-        (self.checks_left > 0 && self.due > now.instant).then_some(self.due)
+        (self.checks_left > 0 && self.next_check_at > now.instant).then_some(self.next_check_at)
     }
 
     pub(super) fn awaits(&self, id: RequestId) -> bool {
@@ -80,18 +84,19 @@ impl ReturnedFillers {
     pub(super) fn on_fetched(&mut self, fetched: Option<Fetched>, now: Now) {
         self.request = None;
         let Some(mut fetched) = fetched else { return };
-        if fetched.log_start_offset >= self.start {
+        if fetched.log_start_offset >= self.fillers_end {
             // A later start shows that the fill was long ago.
-            self.checks_left = if fetched.log_start_offset == self.start { self.checks_left - 1 } else { 0 };
+            self.checks_left = if fetched.log_start_offset == self.fillers_end { self.checks_left - 1 } else { 0 };
             self.step = Step::ReadStart;
         } else if self.step == Step::ReadStart {
             self.step = Step::ReadLastBatch;
-            self.due = now.instant;
+            self.next_check_at = now.instant;
         } else if let Some(batch) = Batch::take(&mut fetched.batches) {
-            if batch.is_ok_and(|batch| batch.header.follows_only_fillers() && batch.header.next_offset() == self.start)
-            {
+            if batch.is_ok_and(|batch| {
+                batch.header.follows_only_fillers() && batch.header.next_offset() == self.fillers_end
+            }) {
                 self.step = Step::Delete;
-                self.due = now.instant;
+                self.next_check_at = now.instant;
             } else {
                 self.checks_left = 0;
             }
@@ -103,6 +108,6 @@ impl ReturnedFillers {
         self.request = None;
         self.step = Step::ReadStart;
         self.checks_left = if has_succeeded { CHECKS } else { self.checks_left - 1 };
-        self.start
+        self.fillers_end
     }
 }

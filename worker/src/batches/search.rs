@@ -17,41 +17,41 @@ use kafka::batch::{Batch, Header, ProducerSequence};
 use kafka::client::batches::Fetched;
 
 use super::digest::Digest;
-use super::placement::{Placed, Placement};
+use super::placement::{Placement, PlacementResult};
 
 /// With identical offsets, how often the search reads behind an end that keeps moving.
-const AWAITS_MAX: u32 = 10;
+const TAIL_FETCHES_MAX: u32 = 10;
 
 /// What is known so far.
 #[derive(Clone, Debug)]
 pub(super) struct Search {
     offset_syncs: OffsetSyncs,
-    mark: OffsetSync,
-    mark_index: usize,
+    sync: OffsetSync,
+    sync_index: usize,
     /// The next offset to read.
-    next: i64,
+    next_offset: i64,
     /// Whether the batch before the mark was found, or cannot be expected.
-    is_confirmed: bool,
+    is_sync_confirmed: bool,
     /// Where to stop: the end of the partition when the search began.
-    until: Option<i64>,
+    stop_offset: Option<i64>,
     /// How many records were found beyond the mark.
-    beyond: u64,
+    records_after_sync: u64,
     /// The number of the record after them.
-    number: ProducerSequence,
+    next_sequence: ProducerSequence,
     digest: Digest,
-    own_end: i64,
-    tail: Tail,
+    own_end_offset: i64,
+    tail: UnreplicatedTail,
     /// With identical offsets: how often it reads behind the end again, and whether compaction has removed some of our records.
     placement: Option<Placement>,
-    awaits_left: u32,
-    has_holes: bool,
+    tail_fetches_left: u32,
+    has_compacted_records: bool,
     has_seen_sequence: bool,
 }
 
 /// What to do about batches that the partition's leader has, and its replicas not yet. No reader sees them, but the leader checks
 /// numbers against them.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Tail {
+pub(super) enum UnreplicatedTail {
     /// They only cause a refusal, and another search.
     Ignore,
     /// Read behind the end. The answer comes when they are replicated, or at once if there are none.
@@ -66,69 +66,69 @@ pub(super) enum Tail {
 #[derive(Clone, PartialEq, Debug)]
 pub(super) enum Step {
     /// Read the target from this offset on.
-    Read(i64),
+    Fetch(i64),
     /// The answer has no batch, although the partition goes on. Ask again.
-    Again,
-    Done(Found),
+    Retry,
+    Done(SearchResult),
 }
 
 /// The result of a search.
 #[derive(Clone, PartialEq, Debug)]
-pub(super) struct Found {
+pub(super) struct SearchResult {
     /// The newest mark that is still true.
-    pub mark: OffsetSync,
+    pub sync: OffsetSync,
     /// How many records the target has beyond the mark. They are at the source from the mark on.
-    pub beyond: u64,
+    pub records_after_sync: u64,
     /// The number of the record after them.
-    pub number: ProducerSequence,
+    pub next_sequence: ProducerSequence,
     /// The end of the target partition.
     pub end: i64,
     /// Where the last of these records ends. Those of other producers can follow.
-    pub own_end: i64,
+    pub own_end_offset: i64,
     /// The same records, to compare them with the source.
     pub digest: Digest,
     /// Whether the leader certainly had no further batches.
     pub is_complete: bool,
     /// Whether the numbers must start again.
-    pub starts_again: bool,
+    pub restarts_sequence: bool,
     /// Whether the target has returned a batch with our producer id and its sequence.
     pub has_seen_sequence: bool,
     /// Only with identical offsets.
-    pub placed: Box<Placed>,
+    pub placement: Box<PlacementResult>,
 }
 
 impl Search {
-    pub(super) fn new(offset_syncs: OffsetSyncs, tail: Tail) -> (Self, i64) {
+    pub(super) fn new(offset_syncs: OffsetSyncs, tail: UnreplicatedTail) -> (Self, i64) {
         let mut search = Self {
             offset_syncs,
-            mark: offset_syncs.newest(),
-            mark_index: 0,
-            next: 0,
-            is_confirmed: false,
-            until: None,
-            beyond: 0,
-            number: ProducerSequence { producer: offset_syncs.producer, sequence: 0 },
+            sync: offset_syncs.newest(),
+            sync_index: 0,
+            next_offset: 0,
+            is_sync_confirmed: false,
+            stop_offset: None,
+            records_after_sync: 0,
+            next_sequence: ProducerSequence { producer: offset_syncs.producer, sequence: 0 },
             digest: Digest::default(),
-            own_end: 0,
+            own_end_offset: 0,
             tail,
             placement: None,
-            awaits_left: 0,
-            has_holes: false,
+            tail_fetches_left: 0,
+            has_compacted_records: false,
             has_seen_sequence: false,
         };
-        search.try_mark(offset_syncs.newest());
-        let next = search.next;
-        (search, next)
+        search.start_from(offset_syncs.newest());
+        let next_offset = search.next_offset;
+        (search, next_offset)
     }
 
     /// A search for a partition with identical offsets. A marker that waits for its replicas would be written twice, so it always reads
     /// behind the end.
-    pub(super) fn with_offsets(offset_syncs: OffsetSyncs, placement: Placement) -> (Self, i64) {
-        let (search, next) = Self::new(offset_syncs, Tail::Await);
-        let next = if placement.reads_fillers { placement.fillers_end() } else { next };
-        let mut search = Self { placement: Some(placement), awaits_left: AWAITS_MAX, ..search };
-        search.try_mark(offset_syncs.newest());
-        (search, next)
+    pub(super) fn with_identical_offsets(offset_syncs: OffsetSyncs, placement: Placement) -> (Self, i64) {
+        let (search, next_offset) = Self::new(offset_syncs, UnreplicatedTail::Await);
+        let next_offset = if placement.reads_fillers { placement.fillers_end() } else { next_offset };
+        let mut search = Self { placement: Some(placement), tail_fetches_left: TAIL_FETCHES_MAX, ..search };
+        search.start_from(offset_syncs.newest());
+        (search, next_offset)
     }
 
     /// See `OffsetSyncs::hides_sequences`.
@@ -138,208 +138,218 @@ impl Search {
     }
 
     /// Starts at a mark. The batch before it must have our records or our marker, unless no record was written yet.
-    fn try_mark(&mut self, mark: OffsetSync) {
-        let OffsetSync { sequence, target, .. } = mark;
-        self.mark = mark;
-        self.number = ProducerSequence { producer: self.offset_syncs.producer, sequence };
-        self.is_confirmed = sequence == 0 || target == 0;
-        self.next = if self.is_confirmed { target } else { target - 1 };
-        (self.beyond, self.digest, self.own_end, self.has_holes) = (0, Digest::default(), target, false);
-        self.placement.iter_mut().for_each(|placement| placement.begin(mark));
+    fn start_from(&mut self, sync: OffsetSync) {
+        let OffsetSync { sequence, target, .. } = sync;
+        self.sync = sync;
+        self.next_sequence = ProducerSequence { producer: self.offset_syncs.producer, sequence };
+        self.is_sync_confirmed = sequence == 0 || target == 0;
+        self.next_offset = if self.is_sync_confirmed { target } else { target - 1 };
+        (self.records_after_sync, self.digest, self.own_end_offset, self.has_compacted_records) =
+            (0, Digest::default(), target, false);
+        self.placement.iter_mut().for_each(|placement| placement.begin(sync));
     }
 
     /// Goes on with the batches at the requested offset.
-    pub(super) fn see(&mut self, fetched: Fetched) -> Step {
+    pub(super) fn on_fetched(&mut self, fetched: Fetched) -> Step {
         let Fetched { batches, log_start_offset: start, last_stable_offset: end, .. } = fetched;
         if bug::is(Bug::TrustsCheckpoint) {
-            return self.done(self.mark.target, false);
+            return self.finish(self.sync.target, false);
         }
         if self.placement.as_ref().is_some_and(|placement| placement.reads_fillers) {
-            return self.see_start(batches, start..end);
+            return self.read_leading_fillers(batches, start..end);
         }
-        let end = if batches.is_empty() && bug::is(Bug::EmptyIsEnd) { end.min(self.next) } else { end };
-        if self.tail == Tail::Awaiting {
+        let end = if batches.is_empty() && bug::is(Bug::EmptyIsEnd) { end.min(self.next_offset) } else { end };
+        if self.tail == UnreplicatedTail::Awaiting {
             // If the end has moved, further batches can wait behind it.
-            let later = if self.awaits_left > 0 { Tail::Await } else { Tail::Ignore };
-            self.tail = if end <= self.next { Tail::Empty } else { later };
-            self.awaits_left = self.awaits_left.saturating_sub(1);
-            self.until = None;
+            let later = if self.tail_fetches_left > 0 { UnreplicatedTail::Await } else { UnreplicatedTail::Ignore };
+            self.tail = if end <= self.next_offset { UnreplicatedTail::Empty } else { later };
+            self.tail_fetches_left = self.tail_fetches_left.saturating_sub(1);
+            self.stop_offset = None;
             // Further fillers may have arrived.
             if let Some(placement) =
-                self.placement.as_mut().filter(|it| end > self.next && it.has_fillers_until(self.next))
+                self.placement.as_mut().filter(|it| end > self.next_offset && it.has_fillers_until(self.next_offset))
             {
                 placement.reads_fillers = true;
             }
-            return Step::Read(self.next);
+            return Step::Fetch(self.next_offset);
         }
-        let until = *self.until.insert(self.until.map_or(end, |until| until.min(end)));
-        let target = self.mark.target;
-        if self.next.max(target) > end {
-            return self.try_older(until);
+        let stop_offset = *self.stop_offset.insert(self.stop_offset.map_or(end, |stop_offset| stop_offset.min(end)));
+        let target = self.sync.target;
+        if self.next_offset.max(target) > end {
+            return self.try_older_sync(stop_offset);
         }
         if target < start {
             // The target has deleted what would tell. Nothing is lost if the numbers start again.
-            return self.done(until, true);
+            return self.finish(stop_offset, true);
         }
-        if self.next < start {
+        if self.next_offset < start {
             // Only the batch before the mark is deleted.
-            (self.is_confirmed, self.next) = (true, start);
-            return Step::Read(start);
+            (self.is_sync_confirmed, self.next_offset) = (true, start);
+            return Step::Fetch(start);
         }
-        let before = self.next;
-        match self.read(batches) {
-            Verdict::Lost => self.try_older(until),
-            Verdict::Gap => self.done(until, true),
-            Verdict::Fine if self.next >= until && self.tail == Tail::Await => {
-                self.tail = Tail::Awaiting;
-                Step::Read(self.next + 1)
+        let previous_offset = self.next_offset;
+        match self.read_batches(batches) {
+            Verdict::Truncated => self.try_older_sync(stop_offset),
+            Verdict::SequenceGap => self.finish(stop_offset, true),
+            Verdict::Consistent if self.next_offset >= stop_offset && self.tail == UnreplicatedTail::Await => {
+                self.tail = UnreplicatedTail::Awaiting;
+                Step::Fetch(self.next_offset + 1)
             }
-            Verdict::Fine if self.next >= until => self.done(until, false),
-            Verdict::Fine if self.next == before => Step::Again,
-            Verdict::Fine => Step::Read(self.next),
+            Verdict::Consistent if self.next_offset >= stop_offset => self.finish(stop_offset, false),
+            Verdict::Consistent if self.next_offset == previous_offset => Step::Retry,
+            Verdict::Consistent => Step::Fetch(self.next_offset),
         }
     }
 
     /// Passes the fillers at the start of the target, which are before the first record.
-    fn see_start(&mut self, batches: Bytes, offsets: Range<i64>) -> Step {
-        let Some(placement) = &mut self.placement else { return Step::Again };
-        let before = placement.fillers_end();
-        placement.see_start(batches, offsets);
+    fn read_leading_fillers(&mut self, batches: Bytes, offsets: Range<i64>) -> Step {
+        let Some(placement) = &mut self.placement else { return Step::Retry };
+        let previous_offset = placement.fillers_end();
+        placement.read_leading_fillers(batches, offsets);
         let end = placement.fillers_end();
         if placement.reads_fillers {
-            return if end == before { Step::Again } else { Step::Read(end) };
+            return if end == previous_offset { Step::Retry } else { Step::Fetch(end) };
         }
-        self.try_mark(OffsetSync { target: self.mark.target.max(end.min(self.mark.source)), ..self.mark });
-        Step::Read(self.next)
+        self.start_from(OffsetSync { target: self.sync.target.max(end.min(self.sync.source)), ..self.sync });
+        Step::Fetch(self.next_offset)
     }
 
-    fn read(&mut self, mut batches: Bytes) -> Verdict {
+    fn read_batches(&mut self, mut batches: Bytes) -> Verdict {
         while let Some(batch) = Batch::take(&mut batches) {
             // A damaged batch cannot confirm anything.
-            let Ok(batch) = batch else { return Verdict::Gap };
+            let Ok(batch) = batch else { return Verdict::SequenceGap };
             self.has_seen_sequence |= batch.header.has_computed_sequence();
             let header = self.with_assumed_sequence(batch.header);
-            if header.next_offset() <= self.next {
+            if header.next_offset() <= self.next_offset {
                 continue;
             }
-            self.next = header.next_offset();
-            let OffsetSync { sequence, target, .. } = self.mark;
-            let ProducerSequence { producer, sequence: written } = self.number;
+            self.next_offset = header.next_offset();
+            let OffsetSync { sequence, target, .. } = self.sync;
+            let ProducerSequence { producer, sequence: written_records } = self.next_sequence;
             if header.base_offset >= target
                 && header.producer != producer
-                && is_successor(header.producer, producer, written)
+                && is_successor(header.producer, producer, written_records)
             {
-                self.number = ProducerSequence { producer: header.producer, sequence: 0 };
+                self.next_sequence = ProducerSequence { producer: header.producer, sequence: 0 };
                 if let Some(placement) = &mut self.placement {
-                    placement.see_successor(&header);
+                    placement.on_successor_batch(&header);
                 }
             }
-            let has_our_id = header.producer == self.number.producer;
+            let has_our_id = header.producer == self.next_sequence.producer;
             if has_our_id && let Some(placement) = &mut self.placement {
-                placement.last_own = Some(header);
+                placement.last_own_header = Some(header);
             }
             // Markers can have our producer id, but have no sequence.
             let is_ours = has_our_id && !header.is_control();
             // The first offset beyond the mark, and its number.
             let first = header.base_offset.max(target);
-            let number = header.base_sequence.wrapping_add((first - header.base_offset) as i32) & i32::MAX;
+            let first_sequence = header.base_sequence.wrapping_add((first - header.base_offset) as i32) & i32::MAX;
             // If compaction has removed the batch before the mark, nothing can be compared.
-            let confirms =
-                || is_ours && number == wire(sequence) || batch.is_marker_in_place() || header.is_emptied_marker();
-            if !std::mem::replace(&mut self.is_confirmed, true) && header.base_offset < target && !confirms() {
-                return Verdict::Lost;
+            let confirms = || {
+                is_ours && first_sequence == wire_sequence(sequence)
+                    || batch.is_marker_in_place()
+                    || header.is_emptied_marker()
+            };
+            if !std::mem::replace(&mut self.is_sync_confirmed, true) && header.base_offset < target && !confirms() {
+                return Verdict::Truncated;
             }
             if !is_ours || header.next_offset() <= target {
-                self.placement.iter_mut().for_each(|placement| placement.see_other(&batch));
+                self.placement.iter_mut().for_each(|placement| placement.on_other_batch(&batch));
                 continue;
             }
-            let removed = number.wrapping_sub(self.number.wire_sequence()) & i32::MAX;
+            let missing_records = first_sequence.wrapping_sub(self.next_sequence.wire_sequence()) & i32::MAX;
             // The number was used before: the target had forgotten its producer, and has the records twice.
-            if removed > 1 << 30 {
+            if missing_records > 1 << 30 {
                 continue;
             }
-            if removed > 0 || !header.is_gapless() || self.digest.add_batch(&batch, first..self.next).is_err() {
+            if missing_records > 0
+                || !header.is_gapless()
+                || self.digest.add_batch(&batch, first..self.next_offset).is_err()
+            {
                 if !self.placement.as_ref().is_some_and(|placement| placement.is_compacted) {
-                    return Verdict::Gap;
+                    return Verdict::SequenceGap;
                 }
-                self.has_holes = true;
+                self.has_compacted_records = true;
             }
-            let records = (self.next - first).unsigned_abs() + u64::from(removed.unsigned_abs());
-            self.beyond += records;
-            self.number.sequence += records;
-            self.own_end = self.next;
-            self.placement.iter_mut().for_each(|placement| placement.see_own(first..self.next, removed.into()));
+            let records = (self.next_offset - first).unsigned_abs() + u64::from(missing_records.unsigned_abs());
+            self.records_after_sync += records;
+            self.next_sequence.sequence += records;
+            self.own_end_offset = self.next_offset;
+            self.placement
+                .iter_mut()
+                .for_each(|placement| placement.on_own_records(first..self.next_offset, missing_records.into()));
         }
-        Verdict::Fine
+        Verdict::Consistent
     }
 
     /// At a target that hides sequences, each batch that can be ours counts as our next one. The comparison with the
     /// source shows whether that is true.
     fn with_assumed_sequence(&self, header: Header) -> Header {
-        let is_of_other = header.is_transactional()
+        let is_foreign = header.is_transactional()
             || header.is_filler()
-            || is_computed(header.producer) && header.producer != self.number.producer;
-        if !self.offset_syncs.hides_sequences || is_of_other || header.has_computed_sequence() {
+            || is_computed(header.producer) && header.producer != self.next_sequence.producer;
+        if !self.offset_syncs.hides_sequences || is_foreign || header.has_computed_sequence() {
             return header;
         }
-        let before_mark = self.mark.target.saturating_sub(header.base_offset).max(0);
-        let base_sequence = self.number.wire_sequence().wrapping_sub(before_mark as i32);
-        Header { producer: self.number.producer, base_sequence, ..header }
+        let records_before_sync = self.sync.target.saturating_sub(header.base_offset).max(0);
+        let base_sequence = self.next_sequence.wire_sequence().wrapping_sub(records_before_sync as i32);
+        Header { producer: self.next_sequence.producer, base_sequence, ..header }
     }
 
-    fn try_older(&mut self, end: i64) -> Step {
-        let marks = self.offset_syncs.entries();
-        let (first, current) = (marks.len() - 1, self.mark);
-        let Some(older) = (self.mark_index + 1..=first).find(|older| marks[*older] != current) else {
-            return self.done(end, true);
+    fn try_older_sync(&mut self, end: i64) -> Step {
+        let syncs = self.offset_syncs.entries();
+        let (first, current) = (syncs.len() - 1, self.sync);
+        let Some(older) = (self.sync_index + 1..=first).find(|older| syncs[*older] != current) else {
+            return self.finish(end, true);
         };
-        self.mark_index = older;
+        self.sync_index = older;
         // The first mark can be far back. Usually the place of the end is known without reading everything since.
-        let known =
-            if older == first { self.offset_syncs.at_target_offset(end).filter(|mark| *mark != current) } else { None };
-        if known.is_some() {
-            self.mark_index = older - 1;
+        let interpolated_sync =
+            if older == first { self.offset_syncs.at_target_offset(end).filter(|sync| *sync != current) } else { None };
+        if interpolated_sync.is_some() {
+            self.sync_index = older - 1;
         }
-        self.try_mark(known.unwrap_or(marks[older]));
-        Step::Read(self.next)
+        self.start_from(interpolated_sync.unwrap_or(syncs[older]));
+        Step::Fetch(self.next_offset)
     }
 
-    fn done(&self, end: i64, starts_again: bool) -> Step {
-        let Self { offset_syncs, mut mark, mut beyond, number, own_end, digest, .. } = *self;
-        let placed =
-            self.placement.as_ref().map(|it| it.placed(offset_syncs.first(), mark, own_end)).unwrap_or_default();
+    fn finish(&self, end: i64, restarts_sequence: bool) -> Step {
+        let Self { offset_syncs, mut sync, mut records_after_sync, next_sequence, own_end_offset, digest, .. } = *self;
+        let placement =
+            self.placement.as_ref().map(|it| it.result(offset_syncs.first(), sync, own_end_offset)).unwrap_or_default();
         // Compacted records cannot be compared, but their offsets tell where the source continues.
-        let is_told = self.placement.as_ref().is_some_and(|it| it.is_compacted && it.is_in_place())
-            && !starts_again
+        let offsets_show_position = self.placement.as_ref().is_some_and(|it| it.is_compacted && it.is_in_place())
+            && !restarts_sequence
             && !offset_syncs.hides_sequences
-            && number.producer == offset_syncs.producer;
-        if is_told && beyond > 0 {
-            (mark, beyond) = (OffsetSync { source: own_end, sequence: number.sequence, target: own_end }, 0);
+            && next_sequence.producer == offset_syncs.producer;
+        if offsets_show_position && records_after_sync > 0 {
+            (sync, records_after_sync) =
+                (OffsetSync { source: own_end_offset, sequence: next_sequence.sequence, target: own_end_offset }, 0);
         }
-        Step::Done(Found {
-            mark,
-            beyond,
-            number,
+        Step::Done(SearchResult {
+            sync,
+            records_after_sync,
+            next_sequence,
             end,
-            own_end,
+            own_end_offset,
             digest,
-            is_complete: self.tail == Tail::Empty,
-            starts_again: starts_again || self.has_holes && !is_told,
+            is_complete: self.tail == UnreplicatedTail::Empty,
+            restarts_sequence: restarts_sequence || self.has_compacted_records && !offsets_show_position,
             has_seen_sequence: self.has_seen_sequence,
-            placed: Box::new(placed),
+            placement: Box::new(placement),
         })
     }
 }
 
 enum Verdict {
-    Fine,
+    Consistent,
     /// The target has lost the batch before the mark.
-    Lost,
+    Truncated,
     /// Numbers are missing.
-    Gap,
+    SequenceGap,
 }
 
-fn wire(sequence: u64) -> i32 {
+fn wire_sequence(sequence: u64) -> i32 {
     ProducerSequence { producer: 0, sequence }.wire_sequence()
 }
 

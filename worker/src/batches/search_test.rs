@@ -26,7 +26,7 @@ fn log(offset_syncs: &OffsetSyncs, batches: &[(bool, u64, u32)]) -> Vec<Batch> {
         }
         let batch = builder.finish_as(offset, 0, |header| {
             header.producer = if is_ours { offset_syncs.producer } else { OTHER };
-            header.base_sequence = wire(sequence);
+            header.base_sequence = wire_sequence(sequence);
         });
         offset += i64::from(count);
         batch.expect("there is no codec")
@@ -35,23 +35,23 @@ fn log(offset_syncs: &OffsetSyncs, batches: &[(bool, u64, u32)]) -> Vec<Batch> {
 }
 
 /// Searches a partition that starts at `start`. An answer has two batches.
-fn search_from(offset_syncs: &OffsetSyncs, log: &[Batch], start: i64) -> Found {
+fn search_from(offset_syncs: &OffsetSyncs, log: &[Batch], start: i64) -> SearchResult {
     let end = log.last().map_or(0, |last| last.header.next_offset());
-    let (mut search, mut next) = Search::new(*offset_syncs, Tail::Ignore);
+    let (mut search, mut next) = Search::new(*offset_syncs, UnreplicatedTail::Ignore);
     for _ in 0..1_000 {
         let mut batches = BytesMut::new();
         let found = log.iter().filter(|batch| batch.header.next_offset() > next.max(start));
         if (start..=end).contains(&next) {
             found.take(2).for_each(|batch| batches.extend_from_slice(batch.bytes()));
         }
-        match search.see(Fetched {
+        match search.on_fetched(Fetched {
             batches: batches.freeze(),
             aborted: Vec::new(),
             log_start_offset: start,
             last_stable_offset: end,
         }) {
-            Step::Read(from) => next = from,
-            Step::Again => panic!("the answer at {next} has batches"),
+            Step::Fetch(from) => next = from,
+            Step::Retry => panic!("the answer at {next} has batches"),
             Step::Done(found) => return found,
         }
     }
@@ -60,11 +60,11 @@ fn search_from(offset_syncs: &OffsetSyncs, log: &[Batch], start: i64) -> Found {
 
 fn search(offset_syncs: &OffsetSyncs, batches: &[(bool, u64, u32)]) -> (u64, u64, bool) {
     let found = search_from(offset_syncs, &log(offset_syncs, batches), 0);
-    (found.mark.sequence, found.beyond, found.starts_again)
+    (found.sync.sequence, found.records_after_sync, found.restarts_sequence)
 }
 
 #[test]
-fn records_beyond_the_newest_mark_are_counted_between_those_of_others() {
+fn records_beyond_the_newest_offset_sync_are_counted_between_those_of_others() {
     let offset_syncs = offset_syncs(50);
     assert_eq!(search(&offset_syncs, &[(true, 0, 40), (true, 40, 10)]), (50, 0, false));
     let batches = [(true, 0, 40), (true, 40, 10), (false, 7, 3), (true, 50, 5), (false, 10, 9), (true, 55, 1)];
@@ -72,7 +72,7 @@ fn records_beyond_the_newest_mark_are_counted_between_those_of_others() {
 }
 
 #[test]
-fn a_target_that_lost_its_latest_records_is_searched_from_an_older_mark() {
+fn a_target_that_lost_its_latest_records_is_searched_from_an_older_offset_sync() {
     let offset_syncs = offset_syncs(100);
     assert_eq!(search(&offset_syncs, &[(true, 0, 40), (true, 40, 10)]), (40, 10, false));
     let others_followed = [(true, 0, 40), (true, 40, 10), (false, 0, 70)];
@@ -82,39 +82,39 @@ fn a_target_that_lost_its_latest_records_is_searched_from_an_older_mark() {
 }
 
 #[test]
-fn a_target_that_lost_one_record_is_searched_from_an_older_mark() {
+fn a_target_that_lost_one_record_is_searched_from_an_older_offset_sync() {
     let offset_syncs = offset_syncs(50);
     let all_but_one = [(true, 0, 40), (true, 40, 9)];
     assert_eq!(search(&offset_syncs, &all_but_one), (40, 9, false));
 }
 
 #[test]
-fn missing_numbers_start_the_count_again_before_the_gap() {
+fn missing_sequences_restart_the_sequence_before_the_gap() {
     let offset_syncs = offset_syncs(50);
     let gap = [(true, 0, 40), (true, 40, 10), (true, 50, 5), (true, 60, 5)];
     assert_eq!(search(&offset_syncs, &gap), (50, 5, true));
 }
 
 #[test]
-fn numbers_that_arrived_twice_count_once() {
+fn sequences_that_arrived_twice_count_once() {
     let offset_syncs = offset_syncs(50);
     let twice = [(true, 0, 40), (true, 40, 10), (true, 50, 5), (true, 50, 5), (true, 55, 5)];
     assert_eq!(search(&offset_syncs, &twice), (50, 10, false));
 }
 
 #[test]
-fn a_target_that_has_deleted_the_place_starts_the_count_again() {
+fn a_target_that_has_deleted_the_synced_offset_restarts_the_sequence() {
     let offset_syncs = offset_syncs(50);
     let found = search_from(&offset_syncs, &log(&offset_syncs, &[(true, 0, 40), (true, 40, 10), (false, 0, 10)]), 55);
-    assert_eq!((found.mark.sequence, found.beyond, found.starts_again), (50, 0, true));
+    assert_eq!((found.sync.sequence, found.records_after_sync, found.restarts_sequence), (50, 0, true));
     let found = search_from(&offset_syncs, &log(&offset_syncs, &[(true, 0, 40), (true, 40, 10)]), 50);
-    assert!(!found.starts_again, "nothing that was written later is deleted");
+    assert!(!found.restarts_sequence, "nothing that was written later is deleted");
     let found = search_from(&offset_syncs, &log(&offset_syncs, &[(true, 0, 40), (true, 40, 10), (true, 50, 3)]), 50);
-    assert_eq!((found.beyond, found.starts_again), (3, false), "the log starts at the mark");
+    assert_eq!((found.records_after_sync, found.restarts_sequence), (3, false), "the log starts at the mark");
 }
 
 #[test]
-fn numbers_are_compared_after_the_greatest_too() {
+fn sequences_are_compared_after_they_wrap() {
     let mut offset_syncs = OffsetSyncs::begin("p", 0, 0);
     let sequence = (1 << 31) + (1 << 31) - 5;
     offset_syncs.reach(OffsetSync { source: 9, sequence, target: 10 });
@@ -122,33 +122,42 @@ fn numbers_are_compared_after_the_greatest_too() {
     assert_eq!(search(&offset_syncs, &batches), (sequence, 13, false));
 }
 
-fn answer(batches: &[Batch], end: i64) -> Fetched {
+fn response(batches: &[Batch], end: i64) -> Fetched {
     let batches: Vec<u8> = batches.iter().flat_map(|batch| batch.bytes().to_vec()).collect();
     Fetched { batches: batches.into(), last_stable_offset: end, ..Fetched::default() }
 }
 
 #[test]
-fn an_answer_without_a_whole_batch_below_the_end_is_no_result() {
+fn a_response_without_a_whole_batch_below_the_end_is_no_result() {
     let offset_syncs = offset_syncs(50);
     let log = log(&offset_syncs, &[(true, 0, 40), (true, 40, 10), (true, 50, 5)]);
-    let (mut search, _) = Search::new(offset_syncs, Tail::Ignore);
-    assert_eq!(search.see(answer(&[], 55)), Step::Again);
-    assert_eq!(search.see(answer(&log[1..2], 55)), Step::Read(50));
-    assert_eq!(search.see(Fetched { batches: log[2].bytes().slice(..70), ..answer(&[], 55) }), Step::Again);
-    assert!(matches!(search.see(answer(&log[2..], 55)), Step::Done(Found { beyond: 5, starts_again: false, .. })));
+    let (mut search, _) = Search::new(offset_syncs, UnreplicatedTail::Ignore);
+    assert_eq!(search.on_fetched(response(&[], 55)), Step::Retry);
+    assert_eq!(search.on_fetched(response(&log[1..2], 55)), Step::Fetch(50));
+    assert_eq!(search.on_fetched(Fetched { batches: log[2].bytes().slice(..70), ..response(&[], 55) }), Step::Retry);
+    assert!(matches!(
+        search.on_fetched(response(&log[2..], 55)),
+        Step::Done(SearchResult { records_after_sync: 5, restarts_sequence: false, .. })
+    ));
 }
 
 #[test]
 fn after_refusals_a_batch_that_waits_for_its_replicas_is_counted() {
     let offset_syncs = offset_syncs(50);
     let log = log(&offset_syncs, &[(true, 0, 40), (true, 40, 10), (true, 50, 1)]);
-    let (mut search, _) = Search::new(offset_syncs, Tail::Await);
-    assert_eq!(search.see(answer(&log[1..2], 50)), Step::Read(51));
-    assert_eq!(search.see(answer(&[], 51)), Step::Read(50));
-    assert!(matches!(search.see(answer(&log[2..], 51)), Step::Done(Found { beyond: 1, is_complete: false, .. })));
+    let (mut search, _) = Search::new(offset_syncs, UnreplicatedTail::Await);
+    assert_eq!(search.on_fetched(response(&log[1..2], 50)), Step::Fetch(51));
+    assert_eq!(search.on_fetched(response(&[], 51)), Step::Fetch(50));
+    assert!(matches!(
+        search.on_fetched(response(&log[2..], 51)),
+        Step::Done(SearchResult { records_after_sync: 1, is_complete: false, .. })
+    ));
 
-    let (mut search, _) = Search::new(offset_syncs, Tail::Await);
-    assert_eq!(search.see(answer(&log[1..2], 50)), Step::Read(51));
-    assert_eq!(search.see(answer(&[], 50)), Step::Read(50));
-    assert!(matches!(search.see(answer(&[], 50)), Step::Done(Found { beyond: 0, is_complete: true, .. })));
+    let (mut search, _) = Search::new(offset_syncs, UnreplicatedTail::Await);
+    assert_eq!(search.on_fetched(response(&log[1..2], 50)), Step::Fetch(51));
+    assert_eq!(search.on_fetched(response(&[], 50)), Step::Fetch(50));
+    assert!(matches!(
+        search.on_fetched(response(&[], 50)),
+        Step::Done(SearchResult { records_after_sync: 0, is_complete: true, .. })
+    ));
 }

@@ -19,7 +19,7 @@ const TIMEOUT: Duration = Duration::from_secs(5);
 
 #[derive(Debug, Default)]
 pub(super) struct SequenceCheck {
-    pub result: Sequences,
+    pub result: SequenceVisibility,
     /// At most one with the sequence 0, and one with another.
     samples: Vec<Sample>,
     fetches: u8,
@@ -28,7 +28,7 @@ pub(super) struct SequenceCheck {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
-pub(super) enum Sequences {
+pub(super) enum SequenceVisibility {
     #[default]
     Unknown,
     Returned,
@@ -39,7 +39,7 @@ pub(super) enum Sequences {
 struct Sample {
     /// The id of the write, and then of the fetch.
     request: RequestId,
-    sent: Header,
+    sent_header: Header,
     /// A target can split the batch, and then only a later part shows a wrong sequence.
     last_record: Digest,
     /// Of that record at the target. Set while it is fetched.
@@ -47,14 +47,18 @@ struct Sample {
 }
 
 impl SequenceCheck {
-    pub(super) fn on_sent(&mut self, request: RequestId, stamped: &SequencedBatch) {
-        if self.result != Sequences::Unknown || self.fetches >= FETCHES_MAX {
+    pub(super) fn on_sent(&mut self, request: RequestId, sequenced: &SequencedBatch) {
+        if self.result != SequenceVisibility::Unknown || self.fetches >= FETCHES_MAX {
             return;
         }
-        let Some(sent) = Header::read(&stamped.header) else { return };
-        if self.samples.iter().all(|sample| sample.sent.base_sequence.signum() != sent.base_sequence.signum()) {
-            let last_record = record_at(&stamped.to_batch(), sent.last_offset_delta.into());
-            self.samples.push(Sample { request, sent, last_record, offset: None });
+        let Some(sent_header) = Header::read(&sequenced.header) else { return };
+        if self
+            .samples
+            .iter()
+            .all(|sample| sample.sent_header.base_sequence.signum() != sent_header.base_sequence.signum())
+        {
+            let last_record = record_at(&sequenced.to_batch(), sent_header.last_offset_delta.into());
+            self.samples.push(Sample { request, sent_header, last_record, offset: None });
         }
     }
 
@@ -67,7 +71,7 @@ impl SequenceCheck {
         now: Instant,
     ) -> Option<i64> {
         let sample = self.take(write)?;
-        let offset = offset?.saturating_add(sample.sent.last_offset_delta.into());
+        let offset = offset?.saturating_add(sample.sent_header.last_offset_delta.into());
         self.samples.push(Sample { request: fetch, offset: Some(offset), ..sample });
         self.fetches += 1;
         self.deadline = Some(now + TIMEOUT);
@@ -79,8 +83,12 @@ impl SequenceCheck {
     }
 
     /// Returns what the response proves, if anything.
-    pub(super) fn on_fetched(&mut self, fetch: RequestId, outcome: Result<Fetched, Error>) -> Option<Sequences> {
-        let Sample { sent, last_record, offset, .. } = self.take(fetch)?;
+    pub(super) fn on_fetched(
+        &mut self,
+        fetch: RequestId,
+        outcome: Result<Fetched, Error>,
+    ) -> Option<SequenceVisibility> {
+        let Sample { sent_header, last_record, offset, .. } = self.take(fetch)?;
         if self.samples.iter().all(|sample| sample.offset.is_none()) {
             self.deadline = None;
         }
@@ -94,12 +102,12 @@ impl SequenceCheck {
         let batch = batches.find(|batch| batch.header.next_offset() > offset)?;
         let header = batch.header;
         let sequence = i64::from(header.base_sequence).saturating_add(offset.saturating_sub(header.base_offset));
-        let expected = i64::from(sent.base_sequence) + i64::from(sent.last_offset_delta);
-        if header.producer == sent.producer && sequence == expected {
-            return (header.base_sequence > 0).then_some(Sequences::Returned);
+        let expected = i64::from(sent_header.base_sequence) + i64::from(sent_header.last_offset_delta);
+        if header.producer == sent_header.producer && sequence == expected {
+            return (header.base_sequence > 0).then_some(SequenceVisibility::Returned);
         }
         let is_same_record = record_at(&batch, offset).is_copy_of(&last_record);
-        (is_same_record && !header.has_computed_sequence()).then_some(Sequences::Hidden)
+        (is_same_record && !header.has_computed_sequence()).then_some(SequenceVisibility::Hidden)
     }
 
     pub(super) fn deadline(&self) -> Option<Instant> {

@@ -13,12 +13,12 @@ use tokio::time::Instant;
 use crate::clock::Now;
 
 /// How long to wait for that batch. The other route can need several seconds for its first markers.
-const EMPTY_MAX: Duration = Duration::from_secs(10);
+const FIRST_BATCH_TIMEOUT: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Default)]
 pub(super) struct SourceStart {
     /// The new log start offset while it is read, and when it was first seen.
-    moved: Option<(i64, Instant)>,
+    new_start: Option<(i64, Instant)>,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
@@ -38,21 +38,21 @@ pub(super) enum Verdict {
 impl SourceStart {
     /// Where to read instead of the next offset to copy.
     pub(super) fn position(&self) -> Option<FetchPosition> {
-        self.moved.map(|(offset, _)| FetchPosition { offset, leader_epoch: None, returns_at_end: true })
+        self.new_start.map(|(offset, _)| FetchPosition { offset, leader_epoch: None, returns_at_end: true })
     }
 
-    /// `next` is the next offset to copy.
-    pub(super) fn on_fetched(&mut self, next: i64, fetched: &Fetched, now: Now) -> Verdict {
-        let (requested, since) = self.moved.take().unwrap_or((next, now.instant));
-        let has_moved = next < fetched.log_start_offset;
-        if requested != next.max(fetched.log_start_offset) {
-            self.moved = has_moved.then_some((fetched.log_start_offset, now.instant));
+    /// `next_offset` is the next offset to copy.
+    pub(super) fn on_fetched(&mut self, next_offset: i64, fetched: &Fetched, now: Now) -> Verdict {
+        let (fetch_offset, since) = self.new_start.take().unwrap_or((next_offset, now.instant));
+        let has_moved = next_offset < fetched.log_start_offset;
+        if fetch_offset != next_offset.max(fetched.log_start_offset) {
+            self.new_start = has_moved.then_some((fetched.log_start_offset, now.instant));
             return Verdict::Retry;
         }
         let mut bytes = fetched.batches.clone();
         let mut headers = std::iter::from_fn(|| Batch::take(&mut bytes)?.ok())
             .map(|batch| batch.header)
-            .filter(|header| !header.is_control() && header.next_offset() > requested);
+            .filter(|header| !header.is_control() && header.next_offset() > fetch_offset);
         match headers.next() {
             Some(first) if first.is_filler() => {
                 let last = headers.take_while(|header| header.is_filler()).last().unwrap_or(first);
@@ -60,14 +60,14 @@ impl SourceStart {
             }
             _ if !has_moved => Verdict::Unchanged,
             Some(first)
-                if is_computed(first.producer) && first.base_sequence == 0 && first.base_offset >= requested =>
+                if is_computed(first.producer) && first.base_sequence == 0 && first.base_offset >= fetch_offset =>
             {
-                Verdict::FillersUntil(requested)
+                Verdict::FillersUntil(fetch_offset)
             }
             Some(_) => Verdict::Deleted,
-            None if now.instant - since >= EMPTY_MAX => Verdict::Empty,
+            None if now.instant - since >= FIRST_BATCH_TIMEOUT => Verdict::Empty,
             None => {
-                self.moved = Some((requested, since));
+                self.new_start = Some((fetch_offset, since));
                 Verdict::Retry
             }
         }

@@ -14,12 +14,12 @@ const BATCHES_MAX: usize = 96;
 pub(super) struct Window {
     batches: usize,
     /// The shortest time from a batch to its answer.
-    round_trip: Duration,
+    latency_min: Duration,
 }
 
 impl Default for Window {
     fn default() -> Self {
-        Self { batches: BATCHES_MIN, round_trip: Duration::MAX }
+        Self { batches: BATCHES_MIN, latency_min: Duration::MAX }
     }
 }
 
@@ -29,11 +29,11 @@ impl Window {
     }
 
     /// Takes in the time from a batch to its acknowledgement, and whether a larger window would be used.
-    pub(super) fn acknowledged(&mut self, took: Duration, is_wanted: bool) {
-        self.round_trip = self.round_trip.min(took);
-        if took > 2 * self.round_trip {
+    pub(super) fn on_acked(&mut self, latency: Duration, wants_to_grow: bool) {
+        self.latency_min = self.latency_min.min(latency);
+        if latency > 2 * self.latency_min {
             self.batches = (self.batches - 1).max(BATCHES_MIN);
-        } else if is_wanted {
+        } else if wants_to_grow {
             self.batches = (self.batches + 1).min(BATCHES_MAX);
         }
     }
@@ -44,24 +44,24 @@ mod tests {
     use super::*;
 
     /// The window after many batches, on a link of 150 ms that carries one batch in this time.
-    fn settled(batch_ms: u64, is_wanted: bool) -> usize {
+    fn steady_window(batch_ms: u64, wants_to_grow: bool) -> usize {
         let mut window = Window::default();
-        window.acknowledged(Duration::from_millis(150), is_wanted);
+        window.on_acked(Duration::from_millis(150), wants_to_grow);
         for _ in 0..1_000 {
-            window.acknowledged(Duration::from_millis(150.max(batch_ms * window.batches() as u64)), is_wanted);
+            window.on_acked(Duration::from_millis(150.max(batch_ms * window.batches() as u64)), wants_to_grow);
         }
         window.batches()
     }
 
     #[test]
     fn the_window_fills_a_long_link_and_queues_for_no_more_than_a_round_trip() {
-        assert_eq!(settled(1, true), BATCHES_MAX);
-        assert!((30..=31).contains(&settled(10, true)), "{}", settled(10, true));
-        assert_eq!(settled(500, true), BATCHES_MIN);
+        assert_eq!(steady_window(1, true), BATCHES_MAX);
+        assert!((30..=31).contains(&steady_window(10, true)), "{}", steady_window(10, true));
+        assert_eq!(steady_window(500, true), BATCHES_MIN);
     }
 
     #[test]
     fn a_window_that_is_not_used_does_not_grow() {
-        assert_eq!(settled(1, false), BATCHES_MIN);
+        assert_eq!(steady_window(1, false), BATCHES_MIN);
     }
 }

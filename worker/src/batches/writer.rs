@@ -29,40 +29,40 @@ use crate::clock::Now;
 use crate::offsets::limits::RecordShape;
 
 /// Smaller batches are merged if more are waiting than may be in flight: at most five batches arrive in one round trip.
-const SMALL_BYTES: usize = 16 << 10;
+const SMALL_BATCH_BYTES: usize = 16 << 10;
 /// Up to this size. Merging copies the records, and may have to compress them again.
-const MERGED_BYTES: usize = 128 << 10;
+const MERGED_BYTES_MAX: usize = 128 << 10;
 /// A new batch has at most this size before compression, unless it has a single record. Consumers decompress a whole batch at once,
 /// and have limits for that. Producers have the same default (`batch.size` of librdkafka).
-pub(super) const UNPACKED_BYTES_MAX: usize = 1_000_000;
+pub(super) const UNCOMPRESSED_BYTES_MAX: usize = 1_000_000;
 /// The memory of an unsent batch besides its bytes.
-const PIECE_OVERHEAD_BYTES: usize = 256;
+const PENDING_OVERHEAD_BYTES: usize = 256;
 /// No batch starts at these numbers, so none reaches 2^31. Kafka continues with 0 there, but some brokers refuse that. A greater
 /// count is from an earlier release, and shows that the target accepts it.
-const EXHAUSTED: Range<u64> = (1 << 31) - (1 << 26)..1 << 31;
+const EXHAUSTED_SEQUENCES: Range<u64> = (1 << 31) - (1 << 26)..1 << 31;
 
 #[derive(Debug, Default)]
 pub(super) struct Writer {
     /// What the target accepts. Refused batches are split until the refused record is alone.
-    pub size: Size,
+    pub limits: BatchLimits,
     pub read_back: ReadBack,
     /// Of the target, if it is known.
     pub producer_expiry: Option<Duration>,
     /// The number of the next record.
-    number: ProducerSequence,
+    next_sequence: ProducerSequence,
     /// Whether the next batch gets the successor of the producer id.
-    retires: bool,
-    unsent: VecDeque<Piece>,
+    needs_new_producer: bool,
+    unsent: VecDeque<PendingBatch>,
     unsent_bytes: usize,
-    sent: VecDeque<Sent>,
+    in_flight: VecDeque<InFlightBatch>,
     window: Window,
     /// The greatest timestamp of the last batch that the target has accepted under these numbers.
-    accepted_ms: Option<i64>,
+    last_acked_timestamp_ms: Option<i64>,
 }
 
 /// A batch that a target accepts: a batch of the source, a part of one, or the records of several.
 #[derive(Clone, PartialEq, Debug)]
-pub(super) struct Piece {
+pub(super) struct PendingBatch {
     pub batch: Batch,
     /// The source offset of the last record. The source can have gaps before it, the batch has none.
     pub last_offset: i64,
@@ -70,7 +70,7 @@ pub(super) struct Piece {
     pub has_key: bool,
 }
 
-impl Piece {
+impl PendingBatch {
     /// The greatest timestamp, if the records have any.
     pub(super) fn timestamp_ms(&self) -> Option<i64> {
         Some(self.batch.header.max_timestamp).filter(|time| *time >= 0)
@@ -94,21 +94,21 @@ impl Piece {
 
 /// The batches that the target accepts, as far as known.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Size {
+pub(super) struct BatchLimits {
     pub records: u32,
     pub bytes: usize,
     /// Whether a batch must end at each gap of the source's offsets.
-    pub keeps_gaps: bool,
+    pub splits_at_gaps: bool,
     pub refused_codecs: RefusedCodecs,
 }
 
-impl Default for Size {
+impl Default for BatchLimits {
     fn default() -> Self {
-        Self { records: u32::MAX, bytes: usize::MAX, keeps_gaps: false, refused_codecs: RefusedCodecs::default() }
+        Self { records: u32::MAX, bytes: usize::MAX, splits_at_gaps: false, refused_codecs: RefusedCodecs::default() }
     }
 }
 
-impl Size {
+impl BatchLimits {
     pub(super) fn allows(self, batch: &Batch) -> bool {
         batch.header.records.unsigned_abs() <= self.records
             && batch.size() <= self.bytes
@@ -122,10 +122,10 @@ impl Size {
 }
 
 #[derive(Debug)]
-struct Sent {
+struct InFlightBatch {
     id: RequestId,
-    at: Instant,
-    number: ProducerSequence,
+    sent_at: Instant,
+    base_sequence: ProducerSequence,
     header: Header,
     bytes: usize,
     /// The source offset of its last record, and the size of its pieces before they were merged.
@@ -135,9 +135,9 @@ struct Sent {
 }
 
 #[derive(Clone, Copy, PartialEq, Debug)]
-pub(super) struct Acknowledged {
+pub(super) struct AckedBatch {
     /// The place after the batch.
-    pub mark: OffsetSync,
+    pub offset_sync: OffsetSync,
     pub leader_epoch: Option<LeaderEpoch>,
     pub timestamp_ms: i64,
     pub records: u32,
@@ -149,7 +149,7 @@ pub(super) struct Acknowledged {
 pub(super) struct Failure {
     pub kind: ErrorKind,
     /// The number of its first record, and the source offset of its last.
-    pub number: ProducerSequence,
+    pub base_sequence: ProducerSequence,
     pub last_offset: i64,
     pub codec: Codec,
     records: u32,
@@ -157,7 +157,7 @@ pub(super) struct Failure {
 }
 
 impl Failure {
-    pub(super) fn is_of_records(self) -> bool {
+    pub(super) fn is_record_error(self) -> bool {
         use ErrorKind::{Corrupt, InvalidRecord, InvalidTimestamp, RecordTooLarge};
         matches!(self.kind, RecordTooLarge | InvalidTimestamp | InvalidRecord | Corrupt)
     }
@@ -179,9 +179,9 @@ impl Failure {
     }
 
     /// Whether another attempt would fail in the same way.
-    pub(super) fn is_lasting(self) -> bool {
+    pub(super) fn is_permanent(self) -> bool {
         matches!(self.kind, ErrorKind::TopicDenied | ErrorKind::UnknownTopic)
-            || self.is_of_records() && self.records == 1
+            || self.is_record_error() && self.records == 1
     }
 }
 
@@ -190,106 +190,112 @@ impl Writer {
     ///
     /// # Panics
     /// If it has batches.
-    pub(super) fn start(&mut self, number: ProducerSequence, retires: bool) {
+    pub(super) fn start(&mut self, base_sequence: ProducerSequence, needs_new_producer: bool) {
         assert!(self.is_empty(), "numbers change while batches are outstanding");
-        (self.number, self.retires, self.accepted_ms, self.window) = (number, retires, None, Window::default());
+        (self.next_sequence, self.needs_new_producer, self.last_acked_timestamp_ms, self.window) =
+            (base_sequence, needs_new_producer, None, Window::default());
     }
 
-    pub(super) fn push(&mut self, piece: Piece) {
-        self.unsent_bytes += piece.batch.size() + PIECE_OVERHEAD_BYTES;
-        self.unsent.push_back(piece);
+    pub(super) fn push(&mut self, pending: PendingBatch) {
+        self.unsent_bytes += pending.batch.size() + PENDING_OVERHEAD_BYTES;
+        self.unsent.push_back(pending);
     }
 
     /// Gives the next batch the successor of the producer id.
-    pub(super) fn retire(&mut self) {
-        self.retires = true;
+    pub(super) fn retire_producer(&mut self) {
+        self.needs_new_producer = true;
     }
 
-    /// Where the next batch begins at the source, with `Size::keeps_gaps`.
+    /// Where the next batch begins at the source, with `BatchLimits::splits_at_gaps`.
     pub(super) fn next_offset(&self) -> Option<i64> {
-        self.unsent.front().map(Piece::first_offset)
+        self.unsent.front().map(PendingBatch::first_offset)
     }
 
     /// The number of records that were sent and are not acknowledged.
-    pub(super) fn in_flight(&self) -> u64 {
-        self.sent.front().map_or(0, |sent| self.number.sequence - sent.number.sequence)
+    pub(super) fn records_in_flight(&self) -> u64 {
+        self.in_flight.front().map_or(0, |sent| self.next_sequence.sequence - sent.base_sequence.sequence)
     }
 
     /// Changes to the successor of a retired producer id, if there is something to send. Returns it.
-    pub(super) fn take_successor(&mut self) -> Option<i64> {
-        (self.retires && !self.unsent.is_empty()).then(|| self.succeed())
+    pub(super) fn switch_producer_if_retired(&mut self) -> Option<i64> {
+        (self.needs_new_producer && !self.unsent.is_empty()).then(|| self.switch_producer())
     }
 
     /// Changes to the successor now, and returns it. No batch may be in flight.
-    pub(super) fn succeed(&mut self) -> i64 {
-        self.number = ProducerSequence { producer: successor(self.number.producer, self.number.sequence), sequence: 0 };
-        self.retires = false;
-        self.accepted_ms = None;
-        self.number.producer
+    pub(super) fn switch_producer(&mut self) -> i64 {
+        self.next_sequence = ProducerSequence {
+            producer: successor(self.next_sequence.producer, self.next_sequence.sequence),
+            sequence: 0,
+        };
+        self.needs_new_producer = false;
+        self.last_acked_timestamp_ms = None;
+        self.next_sequence.producer
     }
 
     /// The next batch to send with this id, if one may be sent.
-    pub(super) fn next(&mut self, id: RequestId, is_target_far: bool, now: Now) -> Option<SequencedBatch> {
+    pub(super) fn next_batch(&mut self, id: RequestId, is_target_far: bool, now: Now) -> Option<SequencedBatch> {
         let first = self
             .unsent
             .front()
-            .filter(|_| self.first_error().is_none() && !EXHAUSTED.contains(&self.number.sequence))?;
+            .filter(|_| self.first_error().is_none() && !EXHAUSTED_SEQUENCES.contains(&self.next_sequence.sequence))?;
         let is_recent = |timestamp_ms| is_recent(timestamp_ms, self.producer_expiry, now);
-        let is_remembered = self.accepted_ms.is_some_and(is_recent)
-            && self.sent.iter().all(|sent| is_recent(sent.header.max_timestamp))
+        let has_producer_state = self.last_acked_timestamp_ms.is_some_and(is_recent)
+            && self.in_flight.iter().all(|sent| is_recent(sent.header.max_timestamp))
             && is_recent(first.batch.header.max_timestamp);
-        let in_flight_max = if is_remembered || bug::is(Bug::ForgottenFlight) { self.window.batches() } else { 1 };
-        let free = in_flight_max.checked_sub(self.sent.len()).filter(|free| *free > 0)?;
-        let (small_bytes, merged_bytes) = match is_target_far && !is_remembered {
+        let in_flight_max = if has_producer_state || bug::is(Bug::ForgottenFlight) { self.window.batches() } else { 1 };
+        let window_space = in_flight_max.checked_sub(self.in_flight.len()).filter(|window_space| *window_space > 0)?;
+        let (small_bytes, merged_bytes_max) = match is_target_far && !has_producer_state {
             // A round trip carries only this batch.
-            true => (UNPACKED_BYTES_MAX / 2, UNPACKED_BYTES_MAX),
-            false => (SMALL_BYTES, MERGED_BYTES),
+            true => (UNCOMPRESSED_BYTES_MAX / 2, UNCOMPRESSED_BYTES_MAX),
+            false => (SMALL_BATCH_BYTES, MERGED_BYTES_MAX),
         };
-        let merges = self.unsent.len() > free && first.batch.size() < small_bytes;
-        let merged =
-            merges.then(|| merge(&self.unsent, Size { bytes: self.size.bytes.min(merged_bytes), ..self.size }));
+        let merges = self.unsent.len() > window_space && first.batch.size() < small_bytes;
+        let merged = merges.then(|| {
+            merge(&self.unsent, BatchLimits { bytes: self.limits.bytes.min(merged_bytes_max), ..self.limits })
+        });
         let (batch, count) = merged.flatten().unwrap_or_else(|| (first.batch.clone(), 1));
         let last_offset = self.unsent[count - 1].last_offset;
-        let source_bytes: usize = self.unsent.drain(..count).map(|piece| piece.batch.size()).sum();
-        self.unsent_bytes -= source_bytes + count * PIECE_OVERHEAD_BYTES;
-        let (number, header) = (self.number, batch.header);
-        self.number.sequence += u64::from(header.records.unsigned_abs());
-        self.sent.push_back(Sent {
+        let source_bytes: usize = self.unsent.drain(..count).map(|pending| pending.batch.size()).sum();
+        self.unsent_bytes -= source_bytes + count * PENDING_OVERHEAD_BYTES;
+        let (base_sequence, header) = (self.next_sequence, batch.header);
+        self.next_sequence.sequence += u64::from(header.records.unsigned_abs());
+        self.in_flight.push_back(InFlightBatch {
             id,
-            at: now.instant,
-            number,
+            sent_at: now.instant,
+            base_sequence,
             header,
             bytes: batch.size(),
             last_offset,
             source_bytes,
             result: None,
         });
-        Some(batch.with_sequence(number))
+        Some(batch.with_sequence(base_sequence))
     }
 
     pub(super) fn awaits(&self, id: RequestId) -> bool {
-        self.sent.iter().any(|sent| sent.id == id)
+        self.in_flight.iter().any(|sent| sent.id == id)
     }
 
-    pub(super) fn answered(&mut self, id: RequestId, result: WriteResult) {
-        if let Some(sent) = self.sent.iter_mut().find(|sent| sent.id == id) {
+    pub(super) fn on_response(&mut self, id: RequestId, result: WriteResult) {
+        if let Some(sent) = self.in_flight.iter_mut().find(|sent| sent.id == id) {
             sent.result = Some(result);
         }
     }
 
     /// Removes the first batch, if the target has accepted it.
-    pub(super) fn take_acknowledged(&mut self, is_target_far: bool, now: Now) -> Option<Acknowledged> {
-        let written = self.sent.front()?.result?.ok()?;
-        let is_used = self.sent.len() > self.window.batches() / 2;
-        let Sent { at, number, header, last_offset, source_bytes, .. } = self.sent.pop_front()?;
-        self.window.acknowledged(now.instant - at, is_target_far && is_used && !self.unsent.is_empty());
+    pub(super) fn take_acked(&mut self, is_target_far: bool, now: Now) -> Option<AckedBatch> {
+        let written = self.in_flight.front()?.result?.ok()?;
+        let is_window_used = self.in_flight.len() > self.window.batches() / 2;
+        let InFlightBatch { sent_at, base_sequence, header, last_offset, source_bytes, .. } =
+            self.in_flight.pop_front()?;
+        self.window.on_acked(now.instant - sent_at, is_target_far && is_window_used && !self.unsent.is_empty());
         let records = header.records.unsigned_abs();
-        self.accepted_ms = Some(header.max_timestamp);
-        self.size.records = self.size.records.saturating_mul(2);
-        let (sequence, target) = (number.sequence + u64::from(records), written.offset + i64::from(records));
-        let mark = OffsetSync { source: last_offset + 1, sequence, target };
-        Some(Acknowledged {
-            mark,
+        self.last_acked_timestamp_ms = Some(header.max_timestamp);
+        self.limits.records = self.limits.records.saturating_mul(2);
+        let (sequence, target) = (base_sequence.sequence + u64::from(records), written.offset + i64::from(records));
+        let offset_sync = OffsetSync { source: last_offset + 1, sequence, target };
+        Some(AckedBatch {
+            offset_sync,
             leader_epoch: header.known_leader_epoch(),
             timestamp_ms: header.max_timestamp,
             records,
@@ -299,20 +305,20 @@ impl Writer {
 
     /// Gives up all batches, if the first one has failed and all are answered.
     pub(super) fn take_failure(&mut self) -> Option<Failure> {
-        let kind = self.first_error().filter(|_| self.sent.iter().all(|sent| sent.result.is_some()))?;
-        let Sent { number, header, bytes, last_offset, .. } = self.sent.pop_front()?;
+        let kind = self.first_error().filter(|_| self.in_flight.iter().all(|sent| sent.result.is_some()))?;
+        let InFlightBatch { base_sequence, header, bytes, last_offset, .. } = self.in_flight.pop_front()?;
         let failure = Failure {
             kind,
-            number,
+            base_sequence,
             last_offset,
             codec: codec_of(&header),
             records: header.records.unsigned_abs(),
             timestamp_ms: header.max_timestamp,
         };
-        if failure.is_of_records() && failure.records > 1 {
-            self.size.records = failure.records / 2;
+        if failure.is_record_error() && failure.records > 1 {
+            self.limits.records = failure.records / 2;
             if kind == ErrorKind::RecordTooLarge {
-                self.size.bytes = self.size.bytes.min(bytes / 2);
+                self.limits.bytes = self.limits.bytes.min(bytes / 2);
             }
         }
         self.clear();
@@ -326,20 +332,22 @@ impl Writer {
     /// Gives up all batches. Later answers to them are ignored.
     pub(super) fn clear(&mut self) {
         self.drop_unsent();
-        self.sent.clear();
+        self.in_flight.clear();
     }
 
-    pub(super) fn number(&self) -> ProducerSequence {
-        self.number
+    pub(super) fn next_sequence(&self) -> ProducerSequence {
+        self.next_sequence
     }
 
     pub(super) fn is_empty(&self) -> bool {
-        self.unsent.is_empty() && self.sent.is_empty()
+        self.unsent.is_empty() && self.in_flight.is_empty()
     }
 
     /// Whether the next batch waits only because the numbers of the producer id are used up.
     pub(super) fn is_exhausted(&self) -> bool {
-        EXHAUSTED.contains(&self.number.sequence) && self.sent.is_empty() && !self.unsent.is_empty()
+        EXHAUSTED_SEQUENCES.contains(&self.next_sequence.sequence)
+            && self.in_flight.is_empty()
+            && !self.unsent.is_empty()
     }
 
     pub(super) fn unsent_bytes(&self) -> usize {
@@ -348,11 +356,11 @@ impl Writer {
 
     /// The memory of all its batches.
     pub(super) fn bytes(&self) -> usize {
-        self.unsent_bytes + self.sent.iter().map(|sent| sent.bytes).sum::<usize>()
+        self.unsent_bytes + self.in_flight.iter().map(|sent| sent.bytes).sum::<usize>()
     }
 
     fn first_error(&self) -> Option<ErrorKind> {
-        self.sent.front()?.result?.err()
+        self.in_flight.front()?.result?.err()
     }
 }
 
@@ -362,30 +370,30 @@ fn is_recent(timestamp_ms: i64, producer_expiry: Option<Duration>, now: Now) -> 
     timestamp_ms >= 0 && Duration::from_millis(age_ms.unsigned_abs()) < remembered_for(producer_expiry)
 }
 
-/// Merges the first pieces into one batch, as many as fit into `size` and `UNPACKED_BYTES_MAX`. Returns how many that were. `None`
+/// Merges the first pieces into one batch, as many as fit into `limits` and `UNCOMPRESSED_BYTES_MAX`. Returns how many that were. `None`
 /// if fewer than two.
-pub(super) fn merge(pieces: &VecDeque<Piece>, size: Size) -> Option<(Batch, usize)> {
-    let first = &pieces.front()?.batch.header;
-    let mut builder = size.builder_like(first);
+pub(super) fn merge(pending_batches: &VecDeque<PendingBatch>, limits: BatchLimits) -> Option<(Batch, usize)> {
+    let first = &pending_batches.front()?.batch.header;
+    let mut builder = limits.builder_like(first);
     let (mut count, mut bytes) = (0, 0);
-    for piece @ Piece { batch, .. } in pieces {
-        if size.keeps_gaps && count > 0 && piece.first_offset() != pieces[count - 1].last_offset + 1 {
+    for pending @ PendingBatch { batch, .. } in pending_batches {
+        if limits.splits_at_gaps && count > 0 && pending.first_offset() != pending_batches[count - 1].last_offset + 1 {
             break;
         }
         bytes += batch.size();
         let records = builder.count().saturating_add(batch.header.records.unsigned_abs());
-        if bytes > size.bytes || records > size.records || batch.header.codec() != first.codec() {
+        if bytes > limits.bytes || records > limits.records || batch.header.codec() != first.codec() {
             break;
         }
         // The new batch gets a new checksum.
-        let room = UNPACKED_BYTES_MAX.saturating_sub(builder.size());
-        let Ok(records) = batch.check().and_then(|()| batch.records_within(room)) else { break };
+        let remaining_bytes = UNCOMPRESSED_BYTES_MAX.saturating_sub(builder.size());
+        let Ok(records) = batch.check().and_then(|()| batch.records_within(remaining_bytes)) else { break };
         for record in records.iter() {
             builder.push(&record.ok()?);
         }
         count += 1;
     }
-    let last = (count > 1).then(|| &pieces[count - 1].batch.header)?;
+    let last = (count > 1).then(|| &pending_batches[count - 1].batch.header)?;
     Some((builder.finish(first.base_offset, last.leader_epoch).ok()?, count))
 }
 

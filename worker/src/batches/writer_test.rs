@@ -9,10 +9,10 @@ fn now() -> Now {
     Now::at(Instant::now(), NOW_MS)
 }
 
-fn piece(offset: i64, timestamp_ms: i64) -> Piece {
+fn pending_batch(offset: i64, timestamp_ms: i64) -> PendingBatch {
     let mut builder = Builder::new(Codec::None);
     builder.push(&RawRecord { offset, timestamp_ms, body: &[1, 1, 0] });
-    Piece { batch: builder.finish(offset, 0).expect("there is no codec"), last_offset: offset, has_key: false }
+    PendingBatch { batch: builder.finish(offset, 0).expect("there is no codec"), last_offset: offset, has_key: false }
 }
 
 /// Sends records of this age one by one. Returns how many are in flight before the first answer, and after it.
@@ -22,15 +22,15 @@ fn in_flight(age_ms: i64) -> (usize, usize) {
     let mut offsets = 0..;
     let mut send = |writer: &mut Writer| {
         let sent = offsets.by_ref().take_while(|offset| {
-            writer.push(piece(*offset, NOW_MS - age_ms));
-            writer.next(RequestId(offset.unsigned_abs()), false, now()).is_some()
+            writer.push(pending_batch(*offset, NOW_MS - age_ms));
+            writer.next_batch(RequestId(offset.unsigned_abs()), false, now()).is_some()
         });
         sent.count()
     };
     let before = send(&mut writer);
-    writer.answered(RequestId(0), Ok(Written { offset: 0, is_repeated: false }));
-    assert_eq!(writer.take_acknowledged(false, now()).expect("it was sent").mark.source, 1);
-    (before, writer.sent.len() + send(&mut writer))
+    writer.on_response(RequestId(0), Ok(Written { offset: 0, is_repeated: false }));
+    assert_eq!(writer.take_acked(false, now()).expect("it was sent").offset_sync.source, 1);
+    (before, writer.in_flight.len() + send(&mut writer))
 }
 
 #[test]
@@ -48,12 +48,12 @@ fn one_batch_is_in_flight_while_the_broker_may_forget_the_producer() {
 fn no_batch_follows_an_old_one_that_is_in_flight() {
     let mut writer = Writer::default();
     let send = |writer: &mut Writer, offset: i64, timestamp_ms| {
-        writer.push(piece(offset, timestamp_ms));
-        writer.next(RequestId(offset.unsigned_abs()), false, now()).is_some()
+        writer.push(pending_batch(offset, timestamp_ms));
+        writer.next_batch(RequestId(offset.unsigned_abs()), false, now()).is_some()
     };
     assert!(send(&mut writer, 0, NOW_MS));
-    writer.answered(RequestId(0), Ok(Written { offset: 0, is_repeated: false }));
-    assert_eq!(writer.take_acknowledged(false, now()).expect("it was sent").mark.source, 1);
+    writer.on_response(RequestId(0), Ok(Written { offset: 0, is_repeated: false }));
+    assert_eq!(writer.take_acked(false, now()).expect("it was sent").offset_sync.source, 1);
     assert!(send(&mut writer, 1, 0));
     assert!(!send(&mut writer, 2, NOW_MS));
 }

@@ -8,13 +8,13 @@ use kafka::client::batches::Fetched;
 use kafka::error::{Error, ErrorKind};
 use tracing::Level;
 
-use super::{BACKOFF, Context, Obstacle, Partition, Stage};
+use super::{BACKOFF, Context, CopyError, Partition, Stage};
 use crate::batches::outage::Outage;
-use crate::batches::prefix::{Prefix, Step};
+use crate::batches::prefix::{PrefixComparison, Step};
 use crate::batches::source_start::Verdict;
 
 /// The pause between reads while the source has no record that would decide.
-const SOURCE_PAUSE: Duration = Duration::from_millis(250);
+const SOURCE_BACKOFF: Duration = Duration::from_millis(250);
 
 /// Comparing.
 impl Partition {
@@ -23,76 +23,77 @@ impl Partition {
         let offset_syncs = self.recovery.offset_syncs();
         let is_copy = is_copy || offset_syncs.newest().source > offset_syncs.first().source;
         let offsets = offset_syncs.uncompared().filter(|_| self.gaps.is_some());
-        self.prefix = offsets.map(|offsets| Box::new(Prefix::new(offsets, self.claim.limits().compacted, is_copy)));
+        self.prefix =
+            offsets.map(|offsets| Box::new(PrefixComparison::new(offsets, self.claim.limits().compacted, is_copy)));
     }
 
     /// The comparison, while it may read.
-    pub(super) fn comparison(&self) -> Option<&Prefix> {
+    pub(super) fn comparison(&self) -> Option<&PrefixComparison> {
         self.prefix.as_deref().filter(|_| matches!(self.stage, Stage::Comparing))
     }
 
-    pub(super) fn prefix_fetched(&mut self, outcome: Result<Fetched, Error>, cx: &mut Context<'_>) {
+    pub(super) fn on_comparison_fetched(&mut self, outcome: Result<Fetched, Error>, cx: &mut Context<'_>) {
         let Some(prefix) = &mut self.prefix else { return };
         let step = match outcome {
             Ok(fetched) => {
                 if prefix.side() == Side::Source {
-                    cx.read_bytes = Some(fetched.batches.len());
+                    cx.fetched_bytes = Some(fetched.batches.len());
                 }
                 self.outage = Outage::default();
                 prefix.on_fetched(fetched)
             }
             Err(error) if prefix.side() == Side::Source => {
-                self.stage = Stage::Finishing(Obstacle::Source(error));
+                self.stage = Stage::Draining(CopyError::Source(error));
                 return;
             }
             Err(error) if error.kind == ErrorKind::TopicDenied => Step::Done,
             Err(error) => {
-                self.outage.note(Some(error.text), cx.now);
+                self.outage.record_wait(Some(error.text), cx.now);
                 self.retry_at = Some(cx.now.instant + BACKOFF.max);
                 return;
             }
         };
-        let equal_until = prefix.unconfirmed().start;
-        let has_waited = self.recovery.source_lacks_too_long(step == Step::SourceEnded, cx.now);
+        let equal_until = prefix.unconfirmed_offsets().start;
+        let has_timed_out = self.recovery.track_source_behind(step == Step::SourceEnded, cx.now);
         match step {
-            Step::Read => {
-                self.recovery.filled_until(equal_until);
-                self.pass_to(Position::at(NextOffset(equal_until)));
+            Step::Fetch => {
+                self.recovery.on_filled(equal_until);
+                self.advance_acked_offset(Position::at(NextOffset(equal_until)));
             }
             Step::Retry => self.retry_at = Some(cx.now.instant + BACKOFF.first),
-            Step::SourceEnded if !has_waited => self.retry_at = Some(cx.now.instant + SOURCE_PAUSE),
+            Step::SourceEnded if !has_timed_out => self.retry_at = Some(cx.now.instant + SOURCE_BACKOFF),
             Step::SourceEnded | Step::Done => self.end_comparison(cx),
         }
     }
 
     fn end_comparison(&mut self, cx: &mut Context<'_>) {
         let (Some(prefix), Some(gaps)) = (self.prefix.take(), &mut self.gaps) else { return };
-        let unconfirmed = prefix.unconfirmed();
-        let next = unconfirmed.start;
+        let unconfirmed_offsets = prefix.unconfirmed_offsets();
+        let next_offset = unconfirmed_offsets.start;
         let report = &mut self.claim.report;
-        if let Some(start) = prefix.deleted_until().filter(|start| *start <= next) {
+        if let Some(start) = prefix.deleted_until().filter(|start| *start <= next_offset) {
             gaps.start_at(start, cx.now);
             let text = format!("the target has deleted its records before offset {start}; they are not copied again");
             report.log_offsets_event(text, cx.now);
         }
-        if unconfirmed.is_empty() {
-            report.log(Level::INFO, format!("the target already has the records before offset {next}"), None);
+        if unconfirmed_offsets.is_empty() {
+            report.log(Level::INFO, format!("the target already has the records before offset {next_offset}"), None);
         } else {
             let text = format!(
-                "offsets {next} to {} of the target differ from the source or cannot be compared; the records from \
-                 source offset {next} on are copied behind them, and can be there twice",
-                unconfirmed.end - 1
+                "offsets {next_offset} to {} of the target differ from the source or cannot be compared; the records from \
+                 source offset {next_offset} on are copied behind them, and can be there twice",
+                unconfirmed_offsets.end - 1
             );
             report.log_offsets_event(text, cx.now);
-            gaps.differ(unconfirmed.clone());
+            gaps.mark_diverged(unconfirmed_offsets.clone());
         }
-        self.start_at(next, unconfirmed.end, cx);
+        self.start_at(next_offset, unconfirmed_offsets.end, cx);
     }
 
     /// Begins a new trail. Nothing is written until it is committed, because the next owner needs its producer id.
     fn start_at(&mut self, source: i64, target: i64, cx: &mut Context<'_>) {
         self.recovery.start_at(source, target);
-        self.floor = Position::at(NextOffset(source));
+        self.acked_offset = Position::at(NextOffset(source));
         self.awaits_commit = true;
         self.claim.commit_with_next_check();
         self.stop(cx);
@@ -102,31 +103,35 @@ impl Partition {
 /// Following the source.
 impl Partition {
     /// Handles a response of the source before the first copy. Returns whether its batches are to be copied.
-    pub(super) fn follow_source_start(&mut self, next: i64, fetched: &Fetched, cx: &mut Context<'_>) -> bool {
-        let verdict = self.source_start.on_fetched(next, fetched, cx.now);
+    pub(super) fn follow_source_start(&mut self, next_offset: i64, fetched: &Fetched, cx: &mut Context<'_>) -> bool {
+        let verdict = self.source_start.on_fetched(next_offset, fetched, cx.now);
         let first = self.recovery.offset_syncs().first();
         let grant = &self.claim.assignment.grant;
         let may_follow = grant.start == StartPosition::Earliest
-            && self.gaps.as_ref().is_some_and(|gaps| gaps.has_prepared || verdict == Verdict::Empty && next == 0);
+            && self
+                .gaps
+                .as_ref()
+                .is_some_and(|gaps| gaps.has_moved_log_start || verdict == Verdict::Empty && next_offset == 0);
         if verdict != Verdict::Retry
             && let Some(gaps) = &mut self.gaps
         {
-            gaps.has_prepared = false;
+            gaps.has_moved_log_start = false;
         }
-        cx.read_bytes = Some(fetched.batches.len());
+        cx.fetched_bytes = Some(fetched.batches.len());
         let start = match verdict {
             Verdict::Unchanged => return true,
             Verdict::Retry => {
-                self.retry_at = Some(cx.now.instant + SOURCE_PAUSE);
+                self.retry_at = Some(cx.now.instant + SOURCE_BACKOFF);
                 return false;
             }
             Verdict::FillersUntil(start) => {
                 let text = format!("another route has filled the source up to offset {start}; starting there");
                 // In the middle of a log, sequence 0 can also be that of a successor, behind deleted records.
-                if (1..fetched.log_start_offset).contains(&next) {
-                    self.claim
-                        .report
-                        .log_offsets_event(format!("the source has deleted offsets from {next} on; {text}"), cx.now);
+                if (1..fetched.log_start_offset).contains(&next_offset) {
+                    self.claim.report.log_offsets_event(
+                        format!("the source has deleted offsets from {next_offset} on; {text}"),
+                        cx.now,
+                    );
                 } else {
                     self.claim.report.log(Level::INFO, text, None);
                 }
@@ -134,12 +139,13 @@ impl Partition {
             }
             Verdict::Deleted | Verdict::Empty if may_follow => {
                 let last = fetched.log_start_offset - 1;
-                let text = format!("the source has deleted offsets {next} to {last} while the target was prepared");
+                let text =
+                    format!("the source has deleted offsets {next_offset} to {last} while the target was prepared");
                 self.claim.report.log_offsets_event(text, cx.now);
                 fetched.log_start_offset
             }
             Verdict::Deleted | Verdict::Empty => {
-                self.source_lacks(next, fetched);
+                self.on_offset_out_of_range(next_offset, fetched);
                 return false;
             }
         };

@@ -3,7 +3,7 @@
 use common::reason::Side;
 use kafka::client::batches::{Event, LogOperation, RequestId};
 
-use super::{Context, Partition, Request, Stage, at_target};
+use super::{Context, Partition, Request, Stage, target_position};
 use crate::batches::foreign_markers::ForeignMarkers;
 use crate::batches::returned_fillers::Check;
 use crate::clock::Now;
@@ -16,14 +16,14 @@ impl Partition {
         if self.foreign_markers.is_none() {
             self.foreign_markers = self.claim.report.foreign_writes.unexplained().map(ForeignMarkers::new);
         }
-        if let Some(offset) = self.foreign_markers.as_mut().and_then(|markers| markers.next(cx.next_id())) {
-            cx.send(Request::Fetch(cx.next_id(), Side::Target, at_target(offset)));
+        if let Some(offset) = self.foreign_markers.as_mut().and_then(|markers| markers.next_fetch(cx.next_id())) {
+            cx.send(Request::Fetch(cx.next_id(), Side::Target, target_position(offset)));
         }
-        let Some(gaps) = self.gaps.as_mut().filter(|gaps| !gaps.is_preparing()) else { return };
+        let Some(gaps) = self.gaps.as_mut().filter(|gaps| !gaps.is_moving_log_start()) else { return };
         let id = cx.next_id();
-        match gaps.returned_fillers.next(id, self.recovery.offset_syncs().newest().target, cx.now) {
-            Some(Check::Fetch { offset }) => cx.send(Request::Fetch(id, Side::Target, at_target(offset))),
-            Some(Check::Delete { before }) => cx.send(Request::Adjust(id, LogOperation::Delete { before })),
+        match gaps.returned_fillers.next_request(id, self.recovery.offset_syncs().newest().target, cx.now) {
+            Some(Check::Fetch { offset }) => cx.send(Request::Fetch(id, Side::Target, target_position(offset))),
+            Some(Check::Delete { before }) => cx.send(Request::LogOperation(id, LogOperation::Delete { before })),
             None => {}
         }
     }
@@ -38,7 +38,7 @@ impl Partition {
             || self.gaps.as_ref().is_some_and(|gaps| gaps.returned_fillers.awaits(id))
     }
 
-    pub(super) fn target_checked(&mut self, response: Event, now: Now) {
+    pub(super) fn on_target_check_response(&mut self, response: Event, now: Now) {
         let fillers = self.gaps.as_mut().map(|gaps| &mut gaps.returned_fillers);
         match (fillers.filter(|fillers| fillers.awaits(response.request_id())), response) {
             (Some(fillers), Event::Fetched { outcome, .. }) => fillers.on_fetched(outcome.ok(), now),
@@ -53,7 +53,7 @@ impl Partition {
             }
             (None, Event::Fetched { outcome, .. }) => {
                 let Some(markers) = &mut self.foreign_markers else { return };
-                if let Some(count) = markers.on_fetched(outcome.ok(), self.writer.number().producer) {
+                if let Some(count) = markers.on_fetched(outcome.ok(), self.writer.next_sequence().producer) {
                     self.claim.report.foreign_writes.resolve_unexplained(count, now);
                     self.foreign_markers = None;
                 }

@@ -6,7 +6,7 @@ use common::route_options::Rate;
 use kafka::client::record::PartitionIndex;
 use tokio::time::Instant;
 
-use super::turns::Turns;
+use super::fetch_scheduler::FetchScheduler;
 use crate::rates::Rates;
 use crate::world_test::*;
 
@@ -43,33 +43,33 @@ fn a_backlog_keeps_to_the_share_and_a_live_partition_does_not_wait_for_it() {
 
 /// Gives a partition one turn for each entry: whether it has lag, and the size of its answer, if one comes. Then it gets a turn with lag.
 /// Tells whether another backlog may read meanwhile, which it may unless a whole answer is reserved.
-fn leaves_room_after(earlier: &[(bool, Option<usize>)]) -> bool {
+fn admits_other_backlog_after(earlier: &[(bool, Option<usize>)]) -> bool {
     let (rates, mut route, start) = (Arc::new(Rates::default()), route(), Instant::now());
     route.options.rate_limit = Rate::new(SHARE);
     rates.set_routes([&route].into_iter(), start);
     rates.set_shares(&[(route.name.clone(), SHARE)].into(), start);
-    let (mut turns, now) = (Turns::new(rates), start + Duration::from_secs(1));
-    for (has_lag, answer) in earlier.iter().chain([&(true, None)]) {
-        turns.enqueue(&route.name, PartitionIndex(0), *has_lag, now);
-        assert_eq!(turns.next(now).map(|(slot, _)| slot), Some(PartitionIndex(0)));
-        answer.inspect(|bytes| turns.read(&route.name, PartitionIndex(0), *bytes, now));
+    let (mut scheduler, now) = (FetchScheduler::new(rates), start + Duration::from_secs(1));
+    for (has_lag, response) in earlier.iter().chain([&(true, None)]) {
+        scheduler.enqueue(&route.name, PartitionIndex(0), *has_lag, now);
+        assert_eq!(scheduler.next_permit(now).map(|(index, _)| index), Some(PartitionIndex(0)));
+        response.inspect(|bytes| scheduler.on_fetched(&route.name, PartitionIndex(0), *bytes, now));
     }
-    turns.enqueue(&route.name, PartitionIndex(1), true, now);
-    turns.next(now).is_some()
+    scheduler.enqueue(&route.name, PartitionIndex(1), true, now);
+    scheduler.next_permit(now).is_some()
 }
 
 #[test]
-fn a_backlog_reserves_the_size_of_its_last_answer() {
-    assert!(!leaves_room_after(&[]), "the first answer is expected to be whole");
-    assert!(leaves_room_after(&[(true, Some(100))]));
+fn a_backlog_reserves_the_size_of_its_last_response() {
+    assert!(!admits_other_backlog_after(&[]), "the first answer is expected to be whole");
+    assert!(admits_other_backlog_after(&[(true, Some(100))]));
 }
 
 #[test]
-fn an_answer_at_the_end_of_the_source_says_nothing_about_the_next_backlog() {
-    assert!(!leaves_room_after(&[(false, Some(100))]));
+fn a_response_at_the_end_of_the_source_says_nothing_about_the_next_backlog() {
+    assert!(!admits_other_backlog_after(&[(false, Some(100))]));
 }
 
 #[test]
-fn the_last_answer_of_a_backlog_says_nothing_about_the_next_backlog() {
-    assert!(!leaves_room_after(&[(true, Some(100)), (false, None)]));
+fn the_last_response_of_a_backlog_says_nothing_about_the_next_backlog() {
+    assert!(!admits_other_backlog_after(&[(true, Some(100)), (false, None)]));
 }
