@@ -280,7 +280,7 @@ impl Abilities {
     };
 
     /// The flag of an option that such a worker would ignore.
-    pub fn lack_of(self, options: RouteOptions) -> Option<&'static str> {
+    pub fn lack_of(self, options: &RouteOptions) -> Option<&'static str> {
         let flags = [
             (options.provenance == Provenance::Header && !self.provenance, "--provenance header"),
             (options.keeps_offsets() && !self.identical_offsets, "--offsets identical"),

@@ -145,7 +145,9 @@ impl RouteSettings {
 
     /// Whether the partitions must restart for these new settings. Workers follow a rate limit while they copy.
     pub fn restarts_for(&self, new: &Self) -> bool {
-        *new != Self { options: RouteOptions { rate_limit: new.options.rate_limit, ..self.options }, ..self.clone() }
+        let mut with_new_limit = self.clone();
+        with_new_limit.options.rate_limit = new.options.rate_limit;
+        *new != with_new_limit
     }
 
     /// The name at the source of a topic that this route has renamed. `None` if it has not.

@@ -20,6 +20,7 @@ pub mod member;
 pub mod net;
 pub mod offset_syncs;
 pub mod offsets;
+mod option_value;
 pub mod pace;
 pub mod plural;
 pub mod printable;

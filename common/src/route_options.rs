@@ -1,56 +1,135 @@
 //! The options of a route. Each is declared once, in the table below.
 //!
 //! ```text
-//!                  ┌─> RouteOptions ──> RouteSettings (stored) ──> RouteConfig (workers)
-//! route_options! ──┼─> GivenOptions     what a command or a file sets
-//!                  └─> OPTIONS ───────> flags and help, keys of TOML and JSON, plans, audit events, the data format
+//!                  ┌─> RouteSpec      the values of all options, as commands and files show them
+//!                  ├─> GivenSpec      the options that a command or a file sets
+//! route_options! ──┼─> RouteOptions   the extended options ──> RouteSettings (stored) ──> RouteConfig (workers)
+//!                  └─> all_options()  flags and help, keys of TOML and JSON, `route describe`, plans of `apply`
 //! ```
 //!
-//! The gRPC message and the stored message are written by hand, because their field numbers never change. Their conversions
-//! do not compile until they contain a new option.
+//! The table has two parts. Each basic option has its own field in the gRPC requests, and the leader translates it into
+//! `RouteSettings`. The extended options are sent, stored and passed to workers together, as `RouteOptions`. New
+//! options are extended ones.
+//!
+//! The gRPC message and the stored message are written by hand, because their field numbers never change. Their
+//! conversions do not compile until they contain a new option.
 
-use std::fmt;
-use std::num::NonZeroU64;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-/// Defines `RouteOptions`, `GivenOptions` and `OPTIONS` from rows of the form `name: type = default, { … }`.
+use crate::ids::PoolName;
+use crate::offsets::StartPosition;
+pub use crate::option_value::{Choice, Kind, Rate, Value};
+use crate::option_value::{OptionType, choice};
+
+/// Defines the types and lists of the diagram above from rows of the form `name: type = default, { … }`. The braces
+/// contain fields of [`RouteOption`]: first `format` (for an extended option), `help` and `heading`, then any others.
 macro_rules! route_options {
-    ($($name:ident: $type:ty = $default:expr, { format: $format:literal, label: $label:expr, help: $help:literal })+) => {
+    (
+        [basic]
+        $($basic_name:ident: $basic_type:ty = $basic_default:expr, {
+            help: $basic_help:literal,
+            heading: $basic_heading:expr,
+            $($basic_field:ident: $basic_value:expr,)*
+        })+
+        [extended]
+        $($name:ident: $type:ty = $default:expr, {
+            format: $format:literal,
+            help: $help:literal,
+            heading: $heading:expr,
+            $($field:ident: $value:expr,)*
+        })+
+    ) => {
         /// The values of all options.
-        #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
+        #[derive(Clone, PartialEq, Eq, Debug)]
+        pub struct RouteSpec {
+            $(#[doc = $basic_help] pub $basic_name: $basic_type,)+
+            pub options: RouteOptions,
+        }
+
+        /// The values of the extended options.
+        #[derive(Clone, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
         pub struct RouteOptions {
             $(#[doc = $help] pub $name: $type,)+
         }
 
         /// The options that a command or a file sets.
-        #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
+        #[derive(Clone, PartialEq, Eq, Debug, Default)]
+        pub struct GivenSpec {
+            $(pub $basic_name: Option<$basic_type>,)+
+            pub options: GivenOptions,
+        }
+
+        /// The extended options that a command or a file sets.
+        #[derive(Clone, PartialEq, Eq, Debug, Default)]
         pub struct GivenOptions {
             $(pub $name: Option<$type>,)+
         }
 
-        /// All options, in the order in which they are shown.
-        pub const OPTIONS: &[RouteOption] = &[$(RouteOption {
-            name: stringify!($name),
-            kind: <$type>::KIND,
-            format: $format,
-            label: $label,
-            help: $help,
-            get: |options| options.$name.to_value(),
-            set: |given, value| given.$name = <$type>::from_value(value),
+        const BASIC_OPTIONS: &[RouteOption] = &[$(RouteOption {
+            $($basic_field: $basic_value,)*
+            ..RouteOption::new(
+                stringify!($basic_name),
+                <$basic_type as OptionType>::KIND,
+                $basic_help,
+                $basic_heading,
+                |spec| spec.$basic_name.to_value(),
+                |given, value| given.$basic_name = OptionType::from_value(value),
+            )
         }),+];
+
+        /// The declarations of the fields of [`RouteOptions`].
+        pub const EXTENDED_OPTIONS: &[RouteOption] = &[$(RouteOption {
+            format: $format,
+            $($field: $value,)*
+            ..RouteOption::new(
+                stringify!($name),
+                <$type as OptionType>::KIND,
+                $help,
+                $heading,
+                |spec| spec.options.$name.to_value(),
+                |given, value| given.options.$name = OptionType::from_value(value),
+            )
+        }),+];
+
+        impl RouteSpec {
+            /// Replaces the options that are given.
+            pub fn with(self, given: GivenSpec) -> Self {
+                Self {
+                    $($basic_name: given.$basic_name.unwrap_or(self.$basic_name),)+
+                    options: self.options.with(given.options),
+                }
+            }
+        }
 
         impl RouteOptions {
             /// Replaces the options that are given.
             pub fn with(self, given: GivenOptions) -> Self {
                 Self { $($name: given.$name.unwrap_or(self.$name)),+ }
             }
+
+            /// Each extended option with its value.
+            pub fn values(&self) -> impl Iterator<Item = (&'static RouteOption, Value)> {
+                EXTENDED_OPTIONS.iter().zip([$(self.$name.to_value()),+])
+            }
+        }
+
+        impl Default for RouteSpec {
+            fn default() -> Self {
+                Self { $($basic_name: $basic_default,)+ options: RouteOptions::default() }
+            }
         }
 
         impl Default for RouteOptions {
             fn default() -> Self {
                 Self { $($name: $default),+ }
+            }
+        }
+
+        impl From<RouteSpec> for GivenSpec {
+            fn from(spec: RouteSpec) -> Self {
+                Self { $($basic_name: Some(spec.$basic_name),)+ options: spec.options.into() }
             }
         }
 
@@ -63,78 +142,156 @@ macro_rules! route_options {
 }
 
 route_options! {
+    [basic]
+    include: Vec<String> = Vec::new(), {
+        help: "Topics to copy",
+        heading: Heading::Topics,
+        label: Some("Include"),
+    }
+    exclude: Vec<String> = Vec::new(), {
+        help: "Topics to exclude from --include",
+        heading: Heading::Topics,
+        label: Some("Exclude"),
+    }
+    engine: EngineChoice = EngineChoice::Auto, {
+        help: "How records are copied: in whole batches (no duplicates after a crash, less CPU time), or one by one. \
+               auto: whole batches if both clusters and all workers support them",
+        heading: Heading::Copying,
+        label: Some("Engine"),
+    }
+    delivery: Delivery = Delivery::AtLeastOnce, {
+        help: "Delivery guarantee. at-least-once: nothing is lost. exactly-once: records also arrive only once; \
+               rejected if the clusters do not allow it",
+        heading: Heading::Copying,
+        label: Some("Delivery"),
+        value_name: Some("GUARANTEE"),
+    }
+    start: StartPosition = StartPosition::Earliest, {
+        help: "Start of existing partitions: earliest, latest, or a time such as 2026-01-31T08:00:00Z. Partitions that \
+               appear later are copied from their first record",
+        heading: Heading::Start,
+        label: Some("Start"),
+        update_note: Some("It has no effect after the first inspection of the source"),
+    }
+    manage_topics: bool = true, {
+        help: "Create missing target topics, and add partitions to copied topics when the source grows",
+        heading: Heading::TargetTopics,
+        label: Some("Manage topics"),
+    }
+    pool: PoolName = PoolName::default(), {
+        help: "Worker pool that copies the route",
+        heading: Heading::Copying,
+        label: Some("Pool"),
+        update_note: Some("The partitions move to the workers of this pool"),
+    }
+    accept_foreign_offsets: bool = false, {
+        help: "Accept committed offsets even if the topic was recreated after the commit, or if another fleet \
+               committed them",
+        heading: Heading::Start,
+        flag_without_value: Some("continue"),
+        is_in_json: false,
+    }
+    groups: Vec<String> = Vec::new(), {
+        help: "Consumer groups whose offsets are kept at the target",
+        heading: Heading::Groups,
+        label: Some("Groups"),
+    }
+    exclude_groups: Vec<String> = Vec::new(), {
+        help: "Groups to exclude from --groups",
+        heading: Heading::Groups,
+        label: Some("Exclude groups"),
+    }
+    rename: String = String::new(), {
+        help: "Names of topics at the target, such as 'west.{topic}'; {1} to {9} are the captures of --include. With \
+               '{topic}', the default, topics keep their names",
+        heading: Heading::Topics,
+        label: Some("Rename"),
+        value_name: Some("TEMPLATE"),
+        update_note: Some("It applies only to topics that are not copied yet"),
+    }
+
+    [extended]
     provenance: Provenance = Provenance::None, {
         format: 10,
+        help: "header: add a header with the clusters that a record came through, and send no record back. Routes in \
+               both directions can then copy topics with equal names",
+        heading: Heading::Copying,
         label: Some("Provenance"),
-        help: "header: add a header with the clusters that a record came through, and send no record back. Routes in both \
-               directions can then copy topics with equal names"
     }
     on_delete: OnDelete = OnDelete::Stop, {
         format: 10,
+        help: "What to do when a source topic is deleted. stop: wait for an operator. keep: forget the topic. \
+               delete: also delete the target topic",
+        heading: Heading::TargetTopics,
         label: Some("On delete"),
-        help: "What to do when a source topic is deleted. stop: wait for an operator. keep: forget the topic. delete: also \
-               delete the target topic"
     }
     // A day is time enough to notice a mistake.
     on_delete_after: Duration = Duration::from_secs(24 * 3_600), {
         format: 10,
-        label: None,
-        help: "How long a source topic must be missing before --on-delete applies"
+        help: "How long a source topic must be missing before --on-delete applies",
+        heading: Heading::TargetTopics,
     }
     acls: bool = false, {
         format: 10,
+        help: "Give target topics the ACLs of their source topics",
+        heading: Heading::TargetTopics,
         label: Some("ACLs"),
-        help: "Give target topics the ACLs of their source topics"
     }
     rewind_groups: bool = false, {
         format: 10,
+        help: "Also move committed offsets backwards, for groups without members at the target",
+        heading: Heading::Groups,
         label: Some("Rewind groups"),
-        help: "Let the offsets of groups without members at the target go back, too"
     }
     mm2_checkpoints: bool = false, {
         format: 10,
+        help: "Also write the offsets of groups to the topics of MirrorMaker 2, for its RemoteClusterUtils",
+        heading: Heading::Groups,
         label: Some("MM2 checkpoints"),
-        help: "Also write the offsets of groups to the topics of MirrorMaker 2, for its RemoteClusterUtils"
     }
     offsets: Offsets = Offsets::Translated, {
         format: 11,
+        help: "identical: give each record the same offset at the target, for applications that keep offsets \
+               outside Kafka",
+        heading: Heading::Copying,
         label: Some("Offsets"),
-        help: "identical: give each record the same offset at the target, for applications that keep offsets outside Kafka"
     }
     rate_limit: Option<Rate> = None, {
         format: 11,
+        help: "How much all workers together may copy per second, such as 50MiB; none or 0 for no limit. \
+               Partitions without a backlog go first",
+        heading: Heading::Copying,
         label: Some("Rate limit"),
-        help: "How much all workers together may copy per second, such as 50MiB; none or 0 for no limit. Partitions without a backlog go first"
     }
     follow_settings: bool = true, {
         format: 13,
-        label: Some("Follow settings"),
         help: "Make later changes of a source topic's settings at the target, too. With off, topics are still created \
-               and grown"
+               and grown",
+        heading: Heading::TargetTopics,
+        label: Some("Follow settings"),
     }
 }
 
-/// Defines an enum whose variants users choose by name.
-macro_rules! choice {
-    ($(#[$doc:meta])+ $type:ident { $($(#[$variant_doc:meta])+ $variant:ident = $name:literal,)+ }) => {
-        $(#[$doc])+
-        #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
-        pub enum $type {
-            $($(#[$variant_doc])+ $variant,)+
-        }
+choice! {
+    /// The engine that an operator requests.
+    EngineChoice {
+        /// Whole batches, if the clusters and the workers support them.
+        Auto = "auto",
+        /// Records are copied one by one.
+        Records = "records",
+        /// Records are copied in whole batches.
+        Batches = "batches",
+    }
+}
 
-        impl OptionType for $type {
-            const KIND: Kind = Kind::Choice(&[$($name),+]);
-
-            fn to_value(self) -> Value {
-                Value::Choice(match self { $(Self::$variant => $name),+ })
-            }
-
-            fn from_value(value: Value) -> Option<Self> {
-                [$(Self::$variant),+].into_iter().find(|variant| variant.to_value() == value)
-            }
-        }
-    };
+choice! {
+    /// The delivery guarantee of a route.
+    Delivery {
+        /// Nothing is lost. With the engine `records`, records of the last second can arrive twice after a crash.
+        AtLeastOnce = "at-least-once",
+        /// Nothing is lost, and each record arrives once.
+        ExactlyOnce = "exactly-once",
+    }
 }
 
 choice! {
@@ -169,27 +326,9 @@ choice! {
     }
 }
 
-/// Bytes per second.
-#[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
-pub struct Rate(NonZeroU64);
-
-impl Rate {
-    /// `None` for 0.
-    pub fn new(bytes: u64) -> Option<Self> {
-        NonZeroU64::new(bytes).map(Self)
-    }
-
-    pub fn bytes(self) -> u64 {
-        self.0.get()
-    }
-}
-
-impl fmt::Display for Rate {
-    /// In the greatest unit that loses nothing.
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let steps = (self.0.trailing_zeros() / 10).min(3);
-        write!(f, "{}{}", self.bytes() >> (10 * steps), ["B", "KiB", "MiB", "GiB"][steps as usize])
-    }
+/// All options, in the order of `route export` and `route describe`.
+pub fn all_options() -> impl Iterator<Item = &'static RouteOption> {
+    BASIC_OPTIONS.iter().chain(EXTENDED_OPTIONS)
 }
 
 /// The declaration of one option.
@@ -197,117 +336,99 @@ pub struct RouteOption {
     /// The name of its field, and its key in JSON.
     pub name: &'static str,
     pub kind: Kind,
-    /// The first data format that can store another value than the default.
+    /// The first data format that can store another value than the default. It is 0 for a basic option, whose format
+    /// follows from `RouteSettings`.
     pub format: u8,
-    /// The name of its line in `route describe`.
-    pub label: Option<&'static str>,
     /// The help of its flag, without the default.
     pub help: &'static str,
-    pub get: fn(&RouteOptions) -> Value,
+    pub heading: Heading,
+    /// A sentence that `route update` and `route plan` add to the help.
+    pub update_note: Option<&'static str>,
+    /// The placeholder for the value in the help. By default, it follows from the kind.
+    pub value_name: Option<&'static str>,
+    /// A `bool` option with this name has the flags `--NAME` and `--no-NAME`, instead of one flag with `on` or `off`.
+    pub flag_without_value: Option<&'static str>,
+    /// The name of its line in `route describe`. By default, it has no line.
+    pub label: Option<&'static str>,
+    /// Whether the JSON output of a route contains the option, which is the default.
+    pub is_in_json: bool,
+    pub get: fn(&RouteSpec) -> Value,
     /// The value must be of the option's kind.
-    pub set: fn(&mut GivenOptions, Value),
+    pub set: fn(&mut GivenSpec, Value),
 }
 
 impl RouteOption {
+    const fn new(
+        name: &'static str,
+        kind: Kind,
+        help: &'static str,
+        heading: Heading,
+        get: fn(&RouteSpec) -> Value,
+        set: fn(&mut GivenSpec, Value),
+    ) -> Self {
+        Self {
+            name,
+            kind,
+            format: 0,
+            help,
+            heading,
+            update_note: None,
+            value_name: None,
+            flag_without_value: None,
+            label: None,
+            is_in_json: true,
+            get,
+            set,
+        }
+    }
+
     /// The name of its flag, and its key in TOML.
     pub fn key(&self) -> String {
-        self.name.replace('_', "-")
+        self.flag_without_value.unwrap_or(self.name).replace('_', "-")
     }
 
     pub fn default_value(&self) -> Value {
-        (self.get)(&RouteOptions::default())
+        (self.get)(&RouteSpec::default())
     }
 }
 
-impl RouteOptions {
-    pub fn keeps_offsets(self) -> bool {
-        self.offsets == Offsets::Identical
-    }
-
-    /// Each option with its value.
-    pub fn values(self) -> impl Iterator<Item = (&'static RouteOption, Value)> {
-        OPTIONS.iter().map(move |option| (option, (option.get)(&self)))
-    }
-
-    /// The options that do not have their defaults.
-    pub fn changed(self) -> impl Iterator<Item = (&'static RouteOption, Value)> {
-        self.values().filter(|(option, value)| *value != option.default_value())
-    }
+/// The sections of the help, in their order.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub enum Heading {
+    Topics,
+    Groups,
+    Start,
+    Copying,
+    TargetTopics,
 }
 
-/// Which values an option can have.
-#[derive(Clone, Copy)]
-pub enum Kind {
-    Switch,
-    Choice(&'static [&'static str]),
-    Time,
-    Rate,
-}
-
-/// The value of any option.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize)]
-#[serde(untagged)]
-pub enum Value {
-    Switch(bool),
-    Choice(&'static str),
-    Time(Duration),
-    Rate(Option<Rate>),
-}
-
-impl fmt::Display for Value {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+impl Heading {
+    pub fn title(self) -> &'static str {
         match self {
-            Self::Switch(is_on) => f.write_str(if *is_on { "on" } else { "off" }),
-            Self::Choice(name) => f.write_str(name),
-            Self::Time(time) => write!(f, "{time:?}"),
-            Self::Rate(Some(rate)) => rate.fmt(f),
-            Self::Rate(None) => f.write_str("none"),
+            Self::Topics => "Topics",
+            Self::Groups => "Consumer groups",
+            Self::Start => "Start position",
+            Self::Copying => "Copying",
+            Self::TargetTopics => "Target topics",
         }
     }
 }
 
-/// A type that an option can have.
-trait OptionType: Sized {
-    const KIND: Kind;
-
-    fn to_value(self) -> Value;
-
-    /// `None` for a value of another kind.
-    fn from_value(value: Value) -> Option<Self>;
-}
-
-impl OptionType for bool {
-    const KIND: Kind = Kind::Switch;
-
-    fn to_value(self) -> Value {
-        Value::Switch(self)
-    }
-
-    fn from_value(value: Value) -> Option<Self> {
-        if let Value::Switch(is_on) = value { Some(is_on) } else { None }
+impl RouteSpec {
+    /// Each option with its value.
+    pub fn values(&self) -> impl Iterator<Item = (&'static RouteOption, Value)> {
+        all_options().map(move |option| (option, (option.get)(self)))
     }
 }
 
-impl OptionType for Duration {
-    const KIND: Kind = Kind::Time;
-
-    fn to_value(self) -> Value {
-        Value::Time(self)
+impl RouteOptions {
+    pub fn keeps_offsets(&self) -> bool {
+        self.offsets == Offsets::Identical
     }
 
-    fn from_value(value: Value) -> Option<Self> {
-        if let Value::Time(time) = value { Some(time) } else { None }
-    }
-}
-
-impl OptionType for Option<Rate> {
-    const KIND: Kind = Kind::Rate;
-
-    fn to_value(self) -> Value {
-        Value::Rate(self)
-    }
-
-    fn from_value(value: Value) -> Option<Self> {
-        if let Value::Rate(rate) = value { Some(rate) } else { None }
+    /// The extended options that do not have their defaults.
+    pub fn changed(&self) -> impl Iterator<Item = (&'static RouteOption, Value)> {
+        let defaults = RouteSpec::default();
+        self.values().filter(move |(option, value)| *value != (option.get)(&defaults))
     }
 }

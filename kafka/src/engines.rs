@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use common::config::{ClientProperties, Engine};
+use common::route_options::EngineChoice;
 
 use crate::properties;
 
@@ -46,6 +47,16 @@ pub enum Wanted {
     #[default]
     Auto,
     Only(Engine),
+}
+
+impl From<EngineChoice> for Wanted {
+    fn from(engine: EngineChoice) -> Self {
+        match engine {
+            EngineChoice::Auto => Self::Auto,
+            EngineChoice::Records => Self::Only(Engine::Records),
+            EngineChoice::Batches => Self::Only(Engine::Batches),
+        }
+    }
 }
 
 /// The engine, and why. `obstacles` are the reasons why whole batches cannot be copied.

@@ -208,7 +208,7 @@ impl<K: Tested> WorldOf<K> {
         let next = Self::new(1);
         let source = self.target.clone();
         let clusters = [(cluster("source").name, source.clone()), (cluster("target").name, next.target.clone())];
-        Self { source, clients: Arc::new(FakeClients::new(clusters)), options: self.options, ..next }
+        Self { source, clients: Arc::new(FakeClients::new(clusters)), options: self.options.clone(), ..next }
     }
 
     /// Starts a new process, with every partition granted under the next epoch.
@@ -220,7 +220,7 @@ impl<K: Tested> WorldOf<K> {
         let committer = committer(&self.clients, self.session, lease);
         let lane = K::create(&self.clients, self.memory_bytes, &self.rates, self.clock());
         self.process = Some(Process { lane, committer, responses: Vec::new(), is_committer_slow: false, requests: 0 });
-        let route = RouteConfig { commit_interval: self.commit_interval, options: self.options, ..route() };
+        let route = RouteConfig { commit_interval: self.commit_interval, options: self.options.clone(), ..route() };
         self.rates.set_routes([&route].into_iter(), self.now);
         (0..partitions).for_each(|partition| self.assign(&route, partition, "t"));
     }

@@ -48,7 +48,7 @@ pub async fn check_recent_leader(fleet: &Fleet) -> Result<(), Failure> {
 }
 
 /// Checks that the leader would not ignore one of these options.
-pub async fn check_options(fleet: &Fleet, options: Option<RouteOptions>) -> Result<(), Failure> {
+pub async fn check_options(fleet: &Fleet, options: Option<&RouteOptions>) -> Result<(), Failure> {
     match options {
         Some(options) if options.follow_settings == Some(false) => {
             // Both came with the same release.

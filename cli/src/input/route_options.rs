@@ -1,124 +1,92 @@
-//! The options of `common::route_options` as flags, as keys of TOML and JSON, and as lines of `route describe`.
+//! The values of `common::route_options` as text, in TOML and JSON, and as lines of `route describe`.
 
-use clap::builder::{PossibleValuesParser, TypedValueParser, ValueParser};
-use clap::{Arg, ArgMatches, Command};
-use common::route_options::{GivenOptions, Kind, OPTIONS, OnDelete, RouteOption, RouteOptions, Value};
+use common::ids::PoolName;
+use common::offsets::StartPosition;
+use common::route_options::{Kind, OnDelete, RouteOption, RouteSpec, Value};
 use jiff::SignedDuration;
-use proto::v1;
 use serde::Serializer;
 use serde::de::Error;
 
+use super::start;
 use super::values::{long_duration, rate};
+use crate::output::units;
 
-/// The flags that `route add`, `route update` and `route plan` have in common.
-pub struct OptionArgs(GivenOptions);
-
-impl OptionArgs {
-    /// `None` if no flag is given.
-    pub fn given(self) -> Option<v1::RouteOptions> {
-        (self.0 != GivenOptions::default()).then(|| self.0.into())
+/// Parses one value of a flag.
+pub fn parse(kind: Kind, text: &str) -> Result<Value, String> {
+    match kind {
+        Kind::Switch => choose(&["on", "off"], text).map(|name| Value::Switch(name == "on")),
+        Kind::Choice(names) => choose(names, text).map(Value::Choice),
+        Kind::Time => long_duration(text).map(Value::Time),
+        Kind::Rate => rate(text).map(Value::Rate),
+        Kind::Text => Ok(Value::Text(text.to_owned())),
+        Kind::Patterns => Ok(Value::Patterns(vec![text.to_owned()])),
+        Kind::Pool => PoolName::new(text).map(Value::Pool).map_err(|error| error.to_string()),
+        Kind::Start => {
+            StartPosition::try_from(start::parse(text)?).map(Value::Start).map_err(|error| error.to_string())
+        }
     }
 }
 
-impl clap::Args for OptionArgs {
-    fn augment_args(command: Command) -> Command {
-        command.args(OPTIONS.iter().map(flag))
-    }
-
-    fn augment_args_for_update(command: Command) -> Command {
-        Self::augment_args(command)
-    }
-}
-
-impl clap::FromArgMatches for OptionArgs {
-    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
-        let mut args = Self(GivenOptions::default());
-        args.update_from_arg_matches(matches).map(|()| args)
-    }
-
-    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
-        for option in OPTIONS {
-            if let Some(value) = matches.get_one(option.name) {
-                (option.set)(&mut self.0, *value);
-            }
-        }
-        Ok(())
-    }
-}
-
-fn flag(option: &RouteOption) -> Arg {
-    let (value_name, parser): (String, ValueParser) = match option.kind {
-        Kind::Switch => {
-            let parser = PossibleValuesParser::new(["on", "off"]).map(|text| Value::Switch(text == "on"));
-            ("on|off".to_owned(), parser.into())
-        }
-        Kind::Choice(names) => {
-            (names.join("|"), PossibleValuesParser::new(names).try_map(move |text| choose(names, &text)).into())
-        }
-        Kind::Time => ("TIME".to_owned(), long_duration.map(Value::Time).into()),
-        Kind::Rate => ("SIZE|none".to_owned(), rate.map(Value::Rate).into()),
-    };
-    // Clap takes only static names.
-    Arg::new(option.name)
-        .long(&*option.key().leak())
-        .value_name(&*value_name.leak())
-        .value_parser(parser)
-        .hide_possible_values(true)
-        .help(format!("{} [default: {}]", option.help, text(option.default_value())))
+fn choose(names: &[&'static str], text: &str) -> Result<&'static str, String> {
+    let name = names.iter().copied().find(|name| *name == text);
+    name.ok_or_else(|| format!("unknown variant `{text}`, expected one of `{}`", names.join("`, `")))
 }
 
 /// Parses the value of an option's key in a file.
 pub fn from_toml(option: &RouteOption, value: toml::Value) -> Result<Value, toml::de::Error> {
-    let parse = |value: toml::Value, parse: fn(&str) -> Result<Value, String>| {
-        let text: String = value.try_into()?;
-        parse(&text).map_err(|why| Error::custom(format!("{} {text:?}: {why}", option.key())))
-    };
     match option.kind {
         Kind::Switch => value.try_into().map(Value::Switch),
-        Kind::Choice(names) => choose(names, &value.try_into::<String>()?),
-        Kind::Time => parse(value, |text| long_duration(text).map(Value::Time)),
-        Kind::Rate => parse(value, |text| rate(text).map(Value::Rate)),
+        Kind::Patterns => value.try_into().map(Value::Patterns),
+        // The errors of these kinds contain the value.
+        Kind::Choice(_) | Kind::Pool => parse(option.kind, &value.try_into::<String>()?).map_err(Error::custom),
+        Kind::Time | Kind::Rate | Kind::Text | Kind::Start => {
+            let text: String = value.try_into()?;
+            parse(option.kind, &text).map_err(|why| Error::custom(format!("{} {text:?}: {why}", option.key())))
+        }
     }
-}
-
-fn choose(names: &'static [&'static str], text: &str) -> Result<Value, toml::de::Error> {
-    let name = names.iter().copied().find(|name| *name == text);
-    name.map(Value::Choice).ok_or_else(|| Error::unknown_variant(text, names))
 }
 
 /// A value as TOML and JSON have it.
 pub fn to_toml(value: Value) -> toml::Value {
     match value {
         Value::Switch(is_on) => is_on.into(),
-        other => text(other).into(),
+        Value::Patterns(patterns) => patterns.into(),
+        other => to_text(other).into(),
     }
 }
 
-/// A value as its flag takes it.
-fn text(value: Value) -> String {
+/// A value as the help and `route describe` show it.
+pub fn to_text(value: Value) -> String {
     match value {
         Value::Time(time) => format!("{:#}", SignedDuration::try_from(time).unwrap_or(SignedDuration::MAX)),
+        Value::Patterns(patterns) => units::names(&patterns),
+        Value::Start(position) => start::shown(Some(&position.into())),
         other => other.to_string(),
     }
 }
 
-/// Writes all options as fields of JSON output.
-pub fn json_fields<S: Serializer>(options: &RouteOptions, serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.collect_map(options.values().map(|(option, value)| (option.name, to_toml(value))))
-}
-
-/// Writes the options that do not have their defaults as keys of a file.
-pub fn toml_keys<S: Serializer>(options: &RouteOptions, serializer: S) -> Result<S::Ok, S::Error> {
-    serializer.collect_map(options.changed().map(|(option, value)| (option.key(), to_toml(value))))
+/// Writes the options as fields of JSON output. A text that is not set is `null`.
+pub fn json_fields<S: Serializer>(spec: &RouteSpec, serializer: S) -> Result<S::Ok, S::Error> {
+    let fields = spec.values().filter(|(option, _)| option.is_in_json).map(|(option, value)| match value {
+        Value::Text(text) if text.is_empty() => (option.name, None),
+        value => (option.name, Some(to_toml(value))),
+    });
+    serializer.collect_map(fields)
 }
 
 /// The lines for `route describe`.
-pub fn lines(options: RouteOptions) -> Vec<(&'static str, String)> {
-    let line = |option: &RouteOption, value| match option.name {
-        "on_delete" if options.on_delete != OnDelete::Stop => {
-            format!("{value}, after {}", text(Value::Time(options.on_delete_after)))
+pub fn lines(spec: &RouteSpec, engine_reason: &str) -> Vec<(&'static str, String)> {
+    let mut lines = Vec::new();
+    for (option, value) in spec.values() {
+        let Some(label) = option.label else { continue };
+        let mut text = to_text(value);
+        if option.name == "on_delete" && spec.options.on_delete != OnDelete::Stop {
+            text = format!("{text}, after {}", to_text(Value::Time(spec.options.on_delete_after)));
         }
-        _ => text(value),
-    };
-    options.values().filter_map(|(option, value)| Some((option.label?, line(option, value)))).collect()
+        lines.push((label, text));
+        if option.name == "engine" {
+            lines.push(("Engine reason", engine_reason.to_owned()));
+        }
+    }
+    lines
 }

@@ -5,11 +5,10 @@
 use std::time::Duration;
 
 use clap::ValueEnum;
-use common::config::Engine;
-use common::route_options::Rate;
+use clap::builder::{PossibleValuesParser, TypedValueParser};
+use common::route_options::{Choice, Rate};
 use common::telemetry::LogFormat;
 use jiff::SignedDuration;
-use kafka::engines::Wanted;
 
 /// The smallest memory limit of a process. With less, a single large record does not fit into the client buffers.
 const MEMORY_BYTES_MIN: usize = 16 << 20;
@@ -21,25 +20,9 @@ pub enum Switch {
     Off,
 }
 
-/// How records are copied.
-#[derive(Clone, Copy, PartialEq, Eq, Debug, ValueEnum)]
-pub enum EngineArg {
-    /// Whole batches, if both clusters support them.
-    Auto,
-    /// One by one.
-    Records,
-    /// Whole batches.
-    Batches,
-}
-
-impl From<EngineArg> for Wanted {
-    fn from(engine: EngineArg) -> Self {
-        match engine {
-            EngineArg::Auto => Self::Auto,
-            EngineArg::Records => Self::Only(Engine::Records),
-            EngineArg::Batches => Self::Only(Engine::Batches),
-        }
-    }
+/// The parser of a flag whose value is one of the names of an enum.
+pub fn choice<T: Choice>() -> impl TypedValueParser<Value = T> {
+    PossibleValuesParser::new(T::NAMES).map(|name: String| T::from_name(&name).expect("clap has checked the name"))
 }
 
 /// The log format.

@@ -4,19 +4,13 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::ArgAction;
-use common::route_options::Rate;
+use common::route_options::{EngineChoice, Offsets, Rate};
 
-use crate::input::values::{EngineArg, LogFormatArg, Switch, host_and_port, memory_bytes, rate};
+use crate::input::values::{LogFormatArg, Switch, choice, host_and_port, memory_bytes, rate};
 use crate::output::failure::Failure;
 
 /// Clap would take an `Option` for a flag that can be absent.
 type RateLimit = Option<Rate>;
-
-#[derive(Clone, Copy, PartialEq, Eq, Debug, clap::ValueEnum)]
-pub enum OffsetsArg {
-    Translated,
-    Identical,
-}
 
 /// Copies topics from one cluster to another, with the flags, files and consumer group of MirrorMaker 1.
 #[derive(clap::Args, Clone, Debug)]
@@ -73,18 +67,19 @@ pub struct MirrorArgs {
 
     /// How records are copied: in whole batches (no duplicates after a crash, less CPU time), or one by one. auto: whole batches
     /// if both clusters support them
-    #[arg(long, value_enum, value_name = "auto|records|batches", default_value = "auto", hide_possible_values = true)]
-    pub engine: EngineArg,
+    #[arg(long, value_parser = choice::<EngineChoice>(), value_name = "auto|records|batches", default_value = "auto",
+          hide_possible_values = true)]
+    pub engine: EngineChoice,
 
     /// identical: give each record the same offset at the target, for applications that keep offsets outside Kafka
     #[arg(
         long,
-        value_enum,
+        value_parser = choice::<Offsets>(),
         value_name = "translated|identical",
         default_value = "translated",
         hide_possible_values = true
     )]
-    pub offsets: OffsetsArg,
+    pub offsets: Offsets,
 
     /// How much to copy per second, such as 50MiB; none or 0 for no limit. Partitions without a backlog go first
     #[arg(long, value_name = "SIZE|none", default_value = "none", value_parser = rate)]

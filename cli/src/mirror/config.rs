@@ -6,14 +6,14 @@ use std::path::Path;
 use common::config::{ClientProperties, ClusterConfig, NameFilter, RouteSettings};
 use common::ids::{ClusterName, FleetId, InvalidName, RouteName};
 use common::offsets::StartPosition;
-use common::route_options::{Offsets, RouteOptions};
+use common::route_options::{EngineChoice, RouteOptions};
 use controller::leader::topics::NameMatcher;
 use kafka::properties::{self, Refusal, Refusals, Role};
 
-use super::args::{MirrorArgs, OffsetsArg};
+use super::args::MirrorArgs;
 use super::whitelist;
 use crate::input::properties_file::PropertiesFile;
-use crate::input::values::{EngineArg, Switch};
+use crate::input::values::Switch;
 use crate::output::failure::Failure;
 
 /// The configuration of a mirror.
@@ -66,9 +66,8 @@ impl MirrorConfig {
                 "none" => (StartPosition::Earliest, true),
                 _ => (StartPosition::Latest, false),
             };
-        let offsets = if args.offsets == OffsetsArg::Identical { Offsets::Identical } else { Offsets::Translated };
         let settings = RouteSettings {
-            options: RouteOptions { offsets, rate_limit: args.rate_limit, ..RouteOptions::default() },
+            options: RouteOptions { offsets: args.offsets, rate_limit: args.rate_limit, ..RouteOptions::default() },
             filter,
             start,
             manage_topics: args.manage_topics == Switch::On,
@@ -76,7 +75,7 @@ impl MirrorConfig {
             commit_interval: args.commit_interval(),
             ..RouteSettings::new(source.name.clone(), target.name.clone(), property(&source.properties, "group.id"))
         };
-        if let Some(flag) = settings.needs_batches().filter(|_| args.engine == EngineArg::Records) {
+        if let Some(flag) = settings.needs_batches().filter(|_| args.engine == EngineChoice::Records) {
             return Err(Failure::usage(format!("{flag} needs whole batches: remove it, or --engine records")));
         }
         let (fleet, route) = (FleetId::new("mirror").map_err(name)?, RouteName::new("mirror").map_err(name)?);

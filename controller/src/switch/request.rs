@@ -1,7 +1,7 @@
 //! Checks that a route and its reverse route fit the plan of a switch.
 
 use common::command;
-use common::route_options::{Provenance, RouteOptions};
+use common::route_options::Provenance;
 use common::states::RouteState;
 use proto::v1;
 
@@ -70,5 +70,5 @@ pub fn check(plan: &SwitchPlan, forward: &RouteRows, reverse: Option<&RouteRows>
 
 /// Whether applications can use both clusters of a route at once.
 pub fn needs_no_switch(route: &v1::Route) -> bool {
-    RouteOptions::from(route.options.unwrap_or_default()).provenance == Provenance::Header
+    route.spec().options.provenance == Provenance::Header
 }

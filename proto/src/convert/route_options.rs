@@ -2,7 +2,10 @@
 
 use std::time::Duration;
 
-use common::route_options::{GivenOptions, Offsets, OnDelete, Provenance, Rate, RouteOptions};
+use common::offsets::StartPosition;
+use common::route_options::{
+    Delivery, EngineChoice, GivenOptions, GivenSpec, Offsets, OnDelete, Provenance, Rate, RouteOptions, RouteSpec,
+};
 
 use crate::v1;
 
@@ -57,4 +60,98 @@ impl From<v1::RouteOptions> for RouteOptions {
     fn from(from: v1::RouteOptions) -> Self {
         Self::default().with(from.into())
     }
+}
+
+impl From<GivenSpec> for v1::AddRouteRequest {
+    /// The caller adds the name of the route and its clusters.
+    fn from(from: GivenSpec) -> Self {
+        Self {
+            include: from.include.unwrap_or_default(),
+            exclude: from.exclude.unwrap_or_default(),
+            engine: engine_field(from.engine.unwrap_or(EngineChoice::Auto)),
+            delivery: delivery_field(from.delivery.unwrap_or(Delivery::AtLeastOnce)),
+            start: from.start.map(Into::into),
+            leave_topics: from.manage_topics == Some(false),
+            manage_topics: from.manage_topics == Some(true),
+            pool: from.pool.map(String::from).unwrap_or_default(),
+            accept_foreign_offsets: from.accept_foreign_offsets.unwrap_or_default(),
+            groups: from.groups.unwrap_or_default(),
+            exclude_groups: from.exclude_groups.unwrap_or_default(),
+            rename: from.rename.unwrap_or_default(),
+            options: options_field(from.options),
+            ..Self::default()
+        }
+    }
+}
+
+impl From<GivenSpec> for v1::UpdateRouteRequest {
+    /// The caller adds the name of the route.
+    fn from(from: GivenSpec) -> Self {
+        Self {
+            include: from.include.map(patterns_field),
+            exclude: from.exclude.map(patterns_field),
+            engine: from.engine.map(engine_field),
+            delivery: from.delivery.map(delivery_field),
+            start: from.start.map(Into::into),
+            leave_topics: from.manage_topics.map(|manages| !manages),
+            pool: from.pool.map(String::from).unwrap_or_default(),
+            accept_foreign_offsets: from.accept_foreign_offsets,
+            groups: from.groups.map(patterns_field),
+            exclude_groups: from.exclude_groups.map(patterns_field),
+            rename: from.rename,
+            options: options_field(from.options),
+            ..Self::default()
+        }
+    }
+}
+
+impl v1::Route {
+    /// The options of the route, with the engine and the delivery guarantee that are in effect.
+    pub fn spec(&self) -> RouteSpec {
+        let route = self.clone();
+        RouteSpec {
+            include: route.include,
+            exclude: route.exclude,
+            engine: match self.engine() {
+                v1::Engine::Records | v1::Engine::Unspecified => EngineChoice::Records,
+                v1::Engine::Batches => EngineChoice::Batches,
+            },
+            delivery: match self.delivery() {
+                v1::Delivery::AtLeastOnce | v1::Delivery::Unspecified => Delivery::AtLeastOnce,
+                v1::Delivery::ExactlyOnce => Delivery::ExactlyOnce,
+            },
+            start: route.start.and_then(|start| StartPosition::try_from(start).ok()).unwrap_or(StartPosition::Earliest),
+            manage_topics: !route.leave_topics,
+            pool: route.pool.parse().unwrap_or_default(),
+            accept_foreign_offsets: route.accept_foreign_offsets,
+            groups: route.groups,
+            exclude_groups: route.exclude_groups,
+            rename: route.rename,
+            options: route.options.unwrap_or_default().into(),
+        }
+    }
+}
+
+fn patterns_field(patterns: Vec<String>) -> v1::TopicPatterns {
+    v1::TopicPatterns { patterns }
+}
+
+fn engine_field(engine: EngineChoice) -> i32 {
+    match engine {
+        EngineChoice::Auto => v1::Engine::Unspecified.into(),
+        EngineChoice::Records => v1::Engine::Records.into(),
+        EngineChoice::Batches => v1::Engine::Batches.into(),
+    }
+}
+
+fn delivery_field(delivery: Delivery) -> i32 {
+    match delivery {
+        Delivery::AtLeastOnce => v1::Delivery::AtLeastOnce.into(),
+        Delivery::ExactlyOnce => v1::Delivery::ExactlyOnce.into(),
+    }
+}
+
+/// The field is unset if no extended option is given, so that the request also suits a leader that knows none.
+fn options_field(options: GivenOptions) -> Option<v1::RouteOptions> {
+    (options != GivenOptions::default()).then(|| options.into())
 }

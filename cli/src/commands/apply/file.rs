@@ -4,16 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use common::config::ClientProperties;
-use common::ids::{ClusterName, PoolName, TopicName};
-use common::route_options::{GivenOptions, OPTIONS, RouteOption, RouteOptions};
+use common::ids::{ClusterName, TopicName};
+use common::route_options::{Delivery, EngineChoice, GivenSpec, Kind, RouteOption, RouteSpec, all_options};
 use common::text::{SAVE_AS_UTF_8, UNDECODED};
 use controller::api::check_new_route;
 use kafka::properties;
-use proto::v1::{AddRouteRequest, Delivery, Engine};
-use serde::{Deserialize, Deserializer, Serialize};
+use proto::v1::{AddRouteRequest, UpdateRouteRequest};
+use serde::ser::SerializeMap;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use toml::{Spanned, Value};
 
-use crate::input::route_options::{from_toml, toml_keys};
+use crate::input::route_options::{from_toml, to_toml};
 use crate::input::start;
 
 /// Clusters and routes, by name. Keys that are missing have their defaults.
@@ -30,60 +31,27 @@ pub struct FleetFile {
 pub struct Properties(pub BTreeMap<String, String>);
 
 /// The keys of a route before its options, and after them. `read_options` refuses all others.
-const ROUTE_KEYS: [&[&str]; 2] = [
-    &[
-        "source",
-        "target",
-        "include",
-        "exclude",
-        "engine",
-        "delivery",
-        "start",
-        "manage-topics",
-        "pool",
-        "continue",
-        "groups",
-        "exclude-groups",
-        "rename",
-    ],
-    &["take-over-group", "paused", "topics"],
-];
+const ROUTE_KEYS: [&[&str]; 2] = [&["source", "target"], &["take-over-group", "paused", "topics"]];
+
+/// The plan for a new route shows these options as the file has them, also with their defaults.
+const VERBATIM_KEYS: [&str; 3] = ["engine", "delivery", "start"];
 
 /// A route with the flags of `route add` as keys.
-#[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
+#[derive(Clone, PartialEq, Eq, Debug, Default, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub struct RouteFile {
     pub source: String,
     pub target: String,
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub include: Vec<String>,
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub exclude: Vec<String>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub engine: Option<String>,
-    #[serde(default, skip_serializing_if = "Option::is_none")]
-    pub delivery: Option<String>,
-    #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "text_or_time")]
-    pub start: Option<String>,
-    #[serde(default = "yes", skip_serializing_if = "Clone::clone")]
-    pub manage_topics: bool,
-    #[serde(default, skip_serializing_if = "is_default")]
-    pub pool: PoolName,
-    #[serde(default, rename = "continue", skip_serializing_if = "is_default")]
-    pub accept_foreign_offsets: bool,
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub groups: Vec<String>,
-    #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    pub exclude_groups: Vec<String>,
-    #[serde(default, skip_serializing_if = "String::is_empty")]
-    pub rename: String,
     /// Read by `read_options`.
-    #[serde(flatten, skip_deserializing, serialize_with = "toml_keys")]
-    pub options: RouteOptions,
+    #[serde(skip)]
+    pub spec: RouteSpec,
+    /// The texts of the `VERBATIM_KEYS` that the file contains.
+    #[serde(skip)]
+    pub verbatim: BTreeMap<String, String>,
     /// Counts only when the route is added.
-    #[serde(default, skip_serializing_if = "String::is_empty")]
+    #[serde(default)]
     pub take_over_group: String,
-    #[serde(default, skip_serializing_if = "is_default")]
+    #[serde(default)]
     pub paused: bool,
     /// Only for a route of the fleet.
     #[serde(skip)]
@@ -95,7 +63,7 @@ pub struct RouteFile {
     #[serde(skip)]
     pub removed: Vec<String>,
     /// Topics that are copied by name.
-    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    #[serde(default)]
     pub topics: BTreeMap<String, TopicFile>,
 }
 
@@ -108,8 +76,31 @@ pub struct TopicFile {
     pub start: Option<String>,
 }
 
-fn yes() -> bool {
-    true
+impl Serialize for RouteFile {
+    /// Leaves out the keys that have their defaults.
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let mut table = serializer.serialize_map(None)?;
+        table.serialize_entry("source", &self.source)?;
+        table.serialize_entry("target", &self.target)?;
+        for (option, value) in self.spec.values() {
+            let key = option.key();
+            if let Some(text) = self.verbatim.get(&key) {
+                table.serialize_entry(&key, text)?;
+            } else if value != option.default_value() {
+                table.serialize_entry(&key, &to_toml(value))?;
+            }
+        }
+        if !self.take_over_group.is_empty() {
+            table.serialize_entry("take-over-group", &self.take_over_group)?;
+        }
+        if self.paused {
+            table.serialize_entry("paused", &true)?;
+        }
+        if !self.topics.is_empty() {
+            table.serialize_entry("topics", &self.topics)?;
+        }
+        table.end()
+    }
 }
 
 /// A text, or one of TOML's own times as a text.
@@ -119,10 +110,6 @@ fn text_or_time<'de, D: Deserializer<'de>>(deserializer: D) -> Result<Option<Str
         Value::Datetime(time) => Ok(Some(time.to_string())),
         other => Err(serde::de::Error::custom(format!("start: give a text or a time, not {other}"))),
     }
-}
-
-fn is_default<T: Default + PartialEq>(value: &T) -> bool {
-    *value == T::default()
 }
 
 impl TryFrom<toml::Table> for Properties {
@@ -186,7 +173,8 @@ impl FleetFile {
         let options = read_options(text)?;
         let mut file: Self = toml::from_str(text).map_err(syntax_error)?;
         for (route, options) in file.routes.values_mut().zip(options) {
-            route.options = options;
+            route.spec = options.spec;
+            route.verbatim = options.verbatim;
         }
         Ok(file)
     }
@@ -204,42 +192,37 @@ impl FleetFile {
 impl RouteFile {
     /// A route with the default settings.
     pub fn between(source: String, target: String) -> Self {
-        let text = "source = ''\ntarget = ''";
-        Self { source, target, ..toml::from_str(text).expect("all other keys have defaults") }
+        Self { source, target, ..Self::default() }
     }
 
     /// Whether the file demands that each record arrives once.
     pub fn wants_exact(&self) -> bool {
-        self.delivery.as_deref() == Some("exactly-once")
+        self.spec.delivery == Delivery::ExactlyOnce
     }
 
     /// The request that adds the route.
     pub fn request(self, name: String) -> AddRouteRequest {
-        let engine = match self.engine.as_deref() {
-            Some("records") => Engine::Records,
-            Some("batches") => Engine::Batches,
-            _ => Engine::Unspecified,
-        };
-        let delivery = if self.wants_exact() { Delivery::ExactlyOnce } else { Delivery::Unspecified };
         AddRouteRequest {
             name,
-            delivery: delivery.into(),
-            engine: engine.into(),
-            start: self.start.as_deref().and_then(|text| start::parse(text).ok()),
             source: self.source,
             target: self.target,
-            include: self.include,
-            exclude: self.exclude,
-            leave_topics: !self.manage_topics,
-            accept_foreign_offsets: self.accept_foreign_offsets,
-            pool: self.pool.into(),
-            groups: self.groups,
-            exclude_groups: self.exclude_groups,
-            rename: self.rename,
             take_over_group: self.take_over_group,
-            options: Some(self.options.into()),
-            ..AddRouteRequest::default()
+            ..AddRouteRequest::from(GivenSpec::from(self.spec))
         }
+    }
+
+    /// The request that changes the options with these keys to the values of the file.
+    pub fn update_request(self, name: String, changed_keys: &[String]) -> UpdateRouteRequest {
+        let mut given = GivenSpec::default();
+        for (option, value) in self.spec.values() {
+            if changed_keys.contains(&option.key()) {
+                (option.set)(&mut given, value);
+            }
+        }
+        // The leader checks the guarantee again, because other patterns mean other topics.
+        given.delivery = self.wants_exact().then_some(Delivery::ExactlyOnce);
+        given.options = self.spec.options.into();
+        UpdateRouteRequest { name, ..UpdateRouteRequest::from(given) }
     }
 
     fn mistakes(&self, name: &str, is_known: impl Fn(&str) -> bool) -> Vec<String> {
@@ -249,16 +232,10 @@ impl RouteFile {
                 wrong.push(format!("{key}: there is no cluster {cluster:?} in the file or in the fleet"));
             }
         }
-        if !matches!(self.engine.as_deref(), None | Some("auto" | "records" | "batches")) {
-            wrong.push("engine: must be auto, records or batches".to_owned());
-        }
-        if !matches!(self.delivery.as_deref(), None | Some("at-least-once" | "exactly-once")) {
-            wrong.push("delivery: must be at-least-once or exactly-once".to_owned());
-        }
-        if self.wants_exact() && self.engine.as_deref() == Some("records") {
+        if self.wants_exact() && self.spec.engine == EngineChoice::Records {
             wrong.push("delivery: exactly-once needs whole batches: leave out engine".to_owned());
         }
-        let starts = self.topics.values().map(|topic| &topic.start).chain([&self.start]).flatten();
+        let starts = self.topics.values().filter_map(|topic| topic.start.as_ref());
         wrong.extend(starts.filter_map(|text| start::parse(text).err()).map(|error| format!("start: {error}")));
         let names = self.topics.iter().flat_map(|(name, topic)| [Some(name), topic.target.as_ref()]).flatten();
         wrong.extend(names.filter_map(|name| TopicName::new(name).err()).map(|error| format!("topics: {error}")));
@@ -266,33 +243,53 @@ impl RouteFile {
     }
 }
 
-/// The options of all routes, ordered by name. They have a pass of their own, because serde loses the lines of flattened keys.
-fn read_options(text: &str) -> Result<Vec<RouteOptions>, SyntaxError> {
+/// The fields of a `RouteFile` that `read_options` provides.
+struct ParsedOptions {
+    spec: RouteSpec,
+    verbatim: BTreeMap<String, String>,
+}
+
+/// The options of all routes, ordered by name. They have a pass of their own, because serde loses the lines of
+/// flattened keys.
+fn read_options(text: &str) -> Result<Vec<ParsedOptions>, SyntaxError> {
     #[derive(Deserialize)]
     struct File {
         #[serde(default)]
         routes: BTreeMap<String, BTreeMap<Spanned<String>, Value>>,
     }
-    let of_route = |keys: BTreeMap<Spanned<String>, Value>| {
-        let mut given = GivenOptions::default();
-        for (key, value) in keys {
-            let (span, key) = (Some(key.span()), key.into_inner());
-            match OPTIONS.iter().find(|option| option.key() == key) {
-                Some(option) => {
-                    (option.set)(&mut given, from_toml(option, value).map_err(|why| (span, why.message().to_owned()))?)
-                }
-                None if ROUTE_KEYS.concat().contains(&key.as_str()) => {}
-                None => return Err((span, unknown_key(&key))),
-            }
+    toml::from_str::<File>(text).map_err(syntax_error)?.routes.into_values().map(parse_options).collect()
+}
+
+fn parse_options(table: BTreeMap<Spanned<String>, Value>) -> Result<ParsedOptions, SyntaxError> {
+    let mut given = GivenSpec::default();
+    let mut verbatim = BTreeMap::new();
+    for (key, value) in table {
+        let span = Some(key.span());
+        let key = key.into_inner();
+        if ROUTE_KEYS.concat().contains(&key.as_str()) {
+            continue;
         }
-        Ok(RouteOptions::default().with(given))
-    };
-    toml::from_str::<File>(text).map_err(syntax_error)?.routes.into_values().map(of_route).collect()
+        let Some(option) = all_options().find(|option| option.key() == key) else {
+            return Err((span, unknown_key(&key)));
+        };
+        let value = match value {
+            Value::Datetime(time) if option.kind == Kind::Start => Value::String(time.to_string()),
+            other => other,
+        };
+        if VERBATIM_KEYS.contains(&key.as_str())
+            && let Some(text) = value.as_str()
+        {
+            verbatim.insert(key, text.to_owned());
+        }
+        let value = from_toml(option, value).map_err(|why| (span, why.message().to_owned()))?;
+        (option.set)(&mut given, value);
+    }
+    Ok(ParsedOptions { spec: RouteSpec::default().with(given), verbatim })
 }
 
 fn unknown_key(key: &str) -> String {
     let [before, after] = ROUTE_KEYS.map(|keys| keys.join("`, `"));
-    let options = OPTIONS.iter().map(RouteOption::key).collect::<Vec<_>>().join("`, `");
+    let options = all_options().map(RouteOption::key).collect::<Vec<_>>().join("`, `");
     format!("unknown field `{key}`, expected one of `{before}`, `{options}`, `{after}`")
 }
 
@@ -343,9 +340,9 @@ mod tests {
         let west = &file.clusters["west"].0;
         assert_eq!((west["linger.ms"].as_str(), west["socket.keepalive.enable"].as_str()), ("20", "true"));
         let route = &file.routes["west-east"];
-        assert!(route.manage_topics && !route.paused);
+        assert!(route.spec.manage_topics && !route.paused);
         let request = route.clone().request("r".to_owned());
-        assert_eq!(request.delivery(), Delivery::ExactlyOnce);
+        assert_eq!(request.delivery(), proto::v1::Delivery::ExactlyOnce);
         assert_eq!(start::shown(request.start.as_ref()), "2026-01-31T07:00:00.000Z");
         assert_eq!(route.topics["customers"].target.as_deref(), Some("clients"));
         assert_eq!(FleetFile::parse(&file.to_text(), &BTreeSet::new()), Ok(file));
@@ -365,14 +362,14 @@ mod tests {
             (&route("acls = 'on'"), "line 4: invalid type: string \"on\", expected a boolean"),
             (&route("include = ['(']"), "pattern \"(\" is not a valid regular expression"),
             (&route("groups = ['\u{fffd}']"), "save the file in UTF-8"),
-            (&route("engine = 'fast'"), "engine: must be auto, records or batches"),
+            (&route("engine = 'fast'"), "line 4: unknown variant `fast`, expected one of `auto`, `records`, `batches`"),
             (&route("rename = 'fixed'"), "it must contain {topic} once"),
             (&route("on-delete-after = 'soon'"), "on-delete-after \"soon\": give a time"),
             (&route("provenance = 'header'\ngroups = ['a']"), "--groups does not work with --provenance header"),
             (&route("provenance = 'header'\nengine = 'records'"), "--provenance header needs whole batches"),
-            (&route("start = 'now'"), "start: give earliest, latest or a time"),
+            (&route("start = 'now'"), "line 4: start \"now\": give earliest, latest or a time"),
             (&route("start = 2026-01-31"), "a time with its zone"),
-            (&route("delivery = 'once'"), "delivery: must be at-least-once or exactly-once"),
+            (&route("delivery = 'once'"), "expected one of `at-least-once`, `exactly-once`"),
             (&route("delivery = 'exactly-once'\nengine = 'records'"), "exactly-once needs whole batches"),
             (&route("topics = { 'a b' = {} }"), "topics: "),
             (&route(""), "source: there is no cluster \"a\""),

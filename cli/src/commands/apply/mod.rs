@@ -15,11 +15,12 @@ use std::time::Duration;
 
 use common::file::{SETTINGS_MIB_MAX, read_from};
 use common::plural::counted_with;
+use common::route_options::Delivery;
 use kafka::properties::is_needless_secret;
 use proto::v1::{
-    AddClusterRequest, AddRouteRequest, AddTopicRequest, ChangeReply, Cluster, Delivery, Engine, ListClustersRequest,
-    ListTopicsRequest, PauseRouteRequest, RemoveRouteRequest, RemoveTopicRequest, RequestContext, ResumeRouteRequest,
-    Route, Topic, TopicPatterns, UpdateClusterRequest, UpdateRouteRequest,
+    AddClusterRequest, AddRouteRequest, AddTopicRequest, ChangeReply, Cluster, ListClustersRequest, ListTopicsRequest,
+    PauseRouteRequest, RemoveRouteRequest, RemoveTopicRequest, RequestContext, ResumeRouteRequest, Route, Topic,
+    UpdateClusterRequest, UpdateRouteRequest,
 };
 use serde::Serialize;
 use tonic::{Response, Status};
@@ -161,20 +162,20 @@ async fn current(fleet: &Fleet) -> Result<FleetFile, Failure> {
     let clusters = clusters.map(|Cluster { name, properties }| (name, Properties(properties.into_iter().collect())));
     let mut file = FleetFile { clusters: clusters.collect(), ..FleetFile::default() };
     for route in routes.into_iter().filter(|route| route.state != "leaving") {
-        file.routes.insert(route.name.clone(), of_route(route)?);
+        file.routes.insert(route.name.clone(), of_route(route));
     }
     // Another fleet must not copy them from this side either.
     for topic in topics.iter().filter(|topic| topic.switched) {
         let pattern = regex::escape(&topic.topic);
-        if let Some(route) = file.routes.get_mut(&topic.route).filter(|route| !route.exclude.contains(&pattern)) {
-            route.exclude.push(pattern.clone());
+        if let Some(route) = file.routes.get_mut(&topic.route).filter(|route| !route.spec.exclude.contains(&pattern)) {
+            route.spec.exclude.push(pattern.clone());
             route.removed.push(pattern);
         }
     }
     let is_named = |topic: &Topic| topic.by_name && topic.state != "leaving" && !topic.switched;
     for Topic { route, topic, target_topic, start, .. } in topics.into_iter().filter(is_named) {
         let Some(route) = file.routes.get_mut(&route) else { continue };
-        let target = Some(target_topic).filter(|target| *target != topic || !route.rename.is_empty());
+        let target = Some(target_topic).filter(|target| *target != topic || !route.spec.rename.is_empty());
         let start = start.as_ref().map(|start| start::shown(Some(start)));
         let start = start.filter(|text| start::parse(text).is_ok());
         route.topics.insert(topic, TopicFile { target, start });
@@ -183,31 +184,23 @@ async fn current(fleet: &Fleet) -> Result<FleetFile, Failure> {
 }
 
 /// The settings of a route.
-pub fn of_route(route: Route) -> Result<RouteFile, Failure> {
-    let pool = route.pool.parse().map_err(|error| Failure::failed(format!("route {}: {error}", route.name)))?;
-    let engine = if route.engine() == Engine::Batches { "batches" } else { "records" };
-    let start = Some(start::shown(route.start.as_ref())).filter(|start| start != "earliest");
+fn of_route(route: Route) -> RouteFile {
+    let mut spec = route.spec();
+    let is_exact = spec.delivery == Delivery::ExactlyOnce;
+    // The fleet reports the guarantee that is in effect. In a file, it would be a requirement.
+    spec.delivery = Delivery::AtLeastOnce;
     // Topics that an operator removed are excluded by name.
     let removed = route.removed_topics.iter().map(|topic| regex::escape(topic));
     let removed: Vec<String> = removed.filter(|pattern| !route.exclude.contains(pattern)).collect();
-    Ok(RouteFile {
-        is_exact: route.delivery() == Delivery::ExactlyOnce,
-        exclude: [route.exclude, removed.clone()].concat(),
+    spec.exclude.extend_from_slice(&removed);
+    RouteFile {
+        spec,
+        is_exact,
         removed,
-        include: route.include,
-        engine: Some(engine.to_owned()),
-        start,
-        manage_topics: !route.leave_topics,
-        pool,
-        accept_foreign_offsets: route.accept_foreign_offsets,
-        groups: route.groups,
-        exclude_groups: route.exclude_groups,
-        rename: route.rename,
-        options: route.options.unwrap_or_default().into(),
         paused: route.state == "paused",
         switched: route.switched,
         ..RouteFile::between(route.source, route.target)
-    })
+    }
 }
 
 /// Makes one change.
@@ -230,27 +223,8 @@ pub async fn make(fleet: &Fleet, step: Change) -> Result<ChangeReply, Failure> {
         }
         Change::AddRoute(name, route) => add_route(fleet, route.request(name)).await,
         Change::UpdateRoute(name, route, keys) => {
-            let differs = |key: &str| keys.iter().any(|other| other == key);
-            let patterns = |key, patterns| differs(key).then_some(TopicPatterns { patterns });
-            // The promise is checked again, because other patterns mean other topics.
-            let delivery = route.wants_exact().then_some(Delivery::ExactlyOnce.into());
-            let route = route.request(name);
-            let request = UpdateRouteRequest {
-                name: route.name,
-                options: route.options,
-                engine: differs("engine").then_some(route.engine),
-                delivery,
-                include: patterns("include", route.include),
-                exclude: patterns("exclude", route.exclude),
-                groups: patterns("groups", route.groups),
-                exclude_groups: patterns("exclude-groups", route.exclude_groups),
-                leave_topics: Some(route.leave_topics),
-                accept_foreign_offsets: Some(route.accept_foreign_offsets),
-                pool: route.pool,
-                rename: differs("rename").then_some(route.rename),
-                ..UpdateRouteRequest::default()
-            };
-            check_options(fleet, request.options).await?;
+            let request = route.update_request(name, &keys);
+            check_options(fleet, request.options.as_ref()).await?;
             let call = async |mut admin: Admin, context| {
                 admin.update_route(UpdateRouteRequest { context: Some(context), ..request.clone() }).await
             };
@@ -294,7 +268,7 @@ pub async fn make(fleet: &Fleet, step: Change) -> Result<ChangeReply, Failure> {
 }
 
 pub async fn add_route(fleet: &Fleet, request: AddRouteRequest) -> Result<ChangeReply, Failure> {
-    check_options(fleet, request.options).await?;
+    check_options(fleet, request.options.as_ref()).await?;
     let call = async |mut admin: Admin, context| {
         admin.add_route(AddRouteRequest { context: Some(context), ..request.clone() }).await
     };

@@ -5,7 +5,7 @@ use std::fmt;
 
 use common::command;
 use common::config::TOPIC;
-use toml::Value;
+use common::route_options::{Delivery, EngineChoice, Value, all_options};
 
 use super::file::{FleetFile, Properties, RouteFile, TopicFile};
 use crate::input::route_options::to_toml;
@@ -67,7 +67,8 @@ impl Change {
                 keys.filter(|(key, _)| key != "topics").map(|(key, value)| format!("{key}: {value}")).collect()
             }
             Self::UpdateRoute(name, route, _) => differences(&fleet.routes[name], route)
-                .map(|(key, old, new)| format!("{key}: {old} -> {new}"))
+                .into_iter()
+                .map(|Difference { key, old, new }| format!("{key}: {old} -> {new}"))
                 .collect(),
             Self::AddTopic(_, _, TopicFile { target, start }) => {
                 let keys = [("target", target), ("start", start)].into_iter();
@@ -111,7 +112,7 @@ pub fn plan(fleet: &FleetFile, wanted: &FleetFile, prune: bool) -> Result<(Vec<C
                 "routes.{name}: it was switched and cannot be resumed: get the current routes with `replisome route export`"
             )),
             Some(known) => {
-                let keys: Vec<_> = differences(known, route).map(|(key, ..)| key).collect();
+                let keys: Vec<_> = differences(known, route).into_iter().map(|difference| difference.key).collect();
                 if !keys.is_empty() {
                     steps.push(Change::UpdateRoute(name.clone(), Box::new(route.clone()), keys));
                 }
@@ -165,35 +166,49 @@ fn update_cluster(name: &str, known: &Properties, wanted: &Properties) -> Option
     (!set.is_empty() || !unset.is_empty()).then(|| Change::UpdateCluster(name.to_owned(), set, unset))
 }
 
-/// The settings that differ, each with its key, its old value and its new one. The start of a route counts only when it is added,
-/// `auto` accepts every engine, and `at-least-once` every delivery.
-fn differences(known: &RouteFile, wanted: &RouteFile) -> impl Iterator<Item = (String, Value, Value)> {
-    let engine = wanted.engine.as_ref().filter(|engine| *engine != "auto").or(known.engine.as_ref());
-    let new = settings(wanted, engine, known.is_exact || wanted.wants_exact(), &known.removed);
-    let old = settings(known, known.engine.as_ref(), known.is_exact, &known.removed);
-    old.into_iter().zip(new).filter(|(old, new)| old != new).map(|((key, old), (_, new))| (key, old, new))
+/// An option whose value in the file is not the one in the fleet.
+struct Difference {
+    key: String,
+    old: toml::Value,
+    new: toml::Value,
 }
 
-/// The settings that an update can change, in a form in which equal ones are equal.
-fn settings(route: &RouteFile, engine: Option<&String>, is_exact: bool, removed: &[String]) -> Vec<(String, Value)> {
-    fn value(value: impl serde::Serialize) -> Value {
-        Value::try_from(value).expect("texts, numbers and lists")
+/// The start of a route counts only when it is added, `auto` accepts every engine, and `at-least-once` every delivery.
+fn differences(in_fleet: &RouteFile, in_file: &RouteFile) -> Vec<Difference> {
+    let mut old_spec = in_fleet.spec.clone();
+    let mut new_spec = in_file.spec.clone();
+    old_spec.delivery = if in_fleet.is_exact { Delivery::ExactlyOnce } else { Delivery::AtLeastOnce };
+    new_spec.start = old_spec.start;
+    if new_spec.engine == EngineChoice::Auto {
+        new_spec.engine = old_spec.engine;
     }
-    let exclude = route.exclude.iter().filter(|pattern| !removed.contains(pattern));
-    let settings = [
-        ("include", value(BTreeSet::from_iter(&route.include))),
-        ("exclude", value(BTreeSet::from_iter(exclude))),
-        ("engine", value(engine.map_or("auto", String::as_str))),
-        ("delivery", value(if is_exact { "exactly-once" } else { "at-least-once" })),
-        ("manage-topics", value(route.manage_topics)),
-        ("pool", value(&route.pool)),
-        ("continue", value(route.accept_foreign_offsets)),
-        ("groups", value(BTreeSet::from_iter(&route.groups))),
-        ("exclude-groups", value(BTreeSet::from_iter(&route.exclude_groups))),
-        ("rename", value(if route.rename.is_empty() { TOPIC } else { &route.rename })),
-    ];
-    let options = route.options.values().map(|(option, value)| (option.key(), to_toml(value)));
-    settings.into_iter().map(|(key, value)| (key.to_owned(), value)).chain(options).collect()
+    if new_spec.delivery == Delivery::AtLeastOnce {
+        new_spec.delivery = old_spec.delivery;
+    }
+    for spec in [&mut old_spec, &mut new_spec] {
+        spec.exclude.retain(|pattern| !in_fleet.removed.contains(pattern));
+        if spec.rename.is_empty() {
+            spec.rename = TOPIC.to_owned();
+        }
+    }
+    let mut differences = Vec::new();
+    for option in all_options() {
+        let old = normalize((option.get)(&old_spec));
+        let new = normalize((option.get)(&new_spec));
+        if old != new {
+            differences.push(Difference { key: option.key(), old, new });
+        }
+    }
+    differences
+}
+
+/// Neither the order of patterns nor a repeated pattern is a difference.
+fn normalize(mut value: Value) -> toml::Value {
+    if let Value::Patterns(patterns) = &mut value {
+        patterns.sort();
+        patterns.dedup();
+    }
+    to_toml(value)
 }
 
 #[cfg(test)]

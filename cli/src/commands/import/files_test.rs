@@ -33,7 +33,10 @@ fn connectors_and_their_workers_become_a_route_and_each_other_key_is_named() {
     let worker = "bootstrap.servers=e:1\ngroup.id=connect\noffset.storage.topic=places\nstatus.storage.topic=states\nrest.port=1";
     let (fleet, read) = imported(&[&format!("[{source}, {checkpoints}]"), worker], &[]).unwrap();
     let (route, store) = (&fleet.routes["west-east"], &read.positions[0]);
-    assert!(route.include == ["orders"] && route.groups == ["billing"] && route.rename == "west.{topic}", "{route:?}");
+    assert!(
+        route.spec.include == ["orders"] && route.spec.groups == ["billing"] && route.spec.rename == "west.{topic}",
+        "{route:?}"
+    );
     assert_eq!(
         fleet.clusters["west"].0["ssl.truststore.password"],
         "${file:/etc/0:/0/config/source.cluster.ssl.truststore.password}"
@@ -48,7 +51,9 @@ fn connectors_and_their_workers_become_a_route_and_each_other_key_is_named() {
     );
 
     let (fleet, read) = imported(&[&source], &[]).unwrap();
-    assert!(fleet.routes["west-east"].groups.is_empty() && read.positions[0].connect.as_ref().unwrap().lacks_topic);
+    assert!(
+        fleet.routes["west-east"].spec.groups.is_empty() && read.positions[0].connect.as_ref().unwrap().lacks_topic
+    );
 }
 
 #[test]
@@ -57,7 +62,7 @@ fn connectors_between_the_same_clusters_become_routes_with_their_names() {
         ["orders", "all logs"].map(|name| connector(name, "Source", &format!(r#""topics": "{name}""#)));
     let (fleet, read) = imported(&[&format!("[{orders}, {logs}]")], &[]).unwrap();
     assert_eq!(Vec::from_iter(fleet.routes.keys()), ["west-east-all-logs", "west-east-orders"]);
-    assert_eq!(fleet.routes["west-east-orders"].include, ["orders"]);
+    assert_eq!(fleet.routes["west-east-orders"].spec.include, ["orders"]);
     assert_eq!(Vec::from_iter(read.positions.iter().map(|store| &store.connector)), ["all logs", "orders"]);
 }
 
@@ -103,7 +108,7 @@ fn both_versions_of_the_resource_of_strimzi_give_the_same_route() {
     });
     assert_eq!(fleet, same);
     let (route, west, store) = (&fleet.routes["west-east"], &fleet.clusters["west"].0, &read.positions[0]);
-    assert!(route.include == ["a.*|b"] && route.groups == ["g"], "{route:?}");
+    assert!(route.spec.include == ["a.*|b"] && route.spec.groups == ["g"], "{route:?}");
     let login = ["security.protocol", "sasl.username", "sasl.password", "ssl.truststore.certificates"]
         .map(|key| west[key].as_str());
     assert_eq!(login, ["SASL_SSL", "me", "${file:/secrets/me/key}", "${file:/secrets/ca/ca.crt}"]);
@@ -193,7 +198,7 @@ fn a_regex_router_becomes_a_rename() {
     ] {
         let (fleet, read) = imported(&[&with_routers(topics, routers)], &[]).unwrap();
         let route = &fleet.routes["west-east"];
-        assert!(route.include == [include] && route.rename == rename, "{routers:?}: {route:?}");
+        assert!(route.spec.include == [include] && route.spec.rename == rename, "{routers:?}: {route:?}");
         assert!(!read.notes.concat().contains("transforms"), "{:?}", read.notes);
     }
 }
@@ -205,7 +210,7 @@ fn topics_that_a_regex_router_renames_in_different_ways_are_copied_by_name() {
     let route = &fleet.routes["west-east"];
     let targets = Vec::from_iter(route.topics.iter().map(|(name, topic)| (name.as_str(), topic.target.as_deref())));
     assert_eq!(targets, [("orders", Some("sales")), ("users", Some("west.users"))]);
-    assert!(route.include.is_empty(), "{route:?}");
+    assert!(route.spec.include.is_empty(), "{route:?}");
 }
 
 #[test]

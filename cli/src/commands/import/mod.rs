@@ -16,8 +16,9 @@ use std::path::PathBuf;
 use clap::Subcommand;
 use common::config::{ClientProperties, ClusterConfig, NameFilter};
 use common::ids::TopicName;
+use common::offsets::StartPosition;
 use common::plural::{counted, counted_with};
-use common::route_options::RouteOptions;
+use common::route_options::{RouteOptions, RouteSpec};
 use controller::leader::topics::NameMatcher;
 
 use super::apply::{FleetFile, Properties, RouteFile, TopicFile};
@@ -143,10 +144,14 @@ fn take_positions(
             store.policy.source_alias,
             found.topics.join(" or "),
             others.collect::<String>(),
-            if route.start.is_none() { "everything is copied again" } else { "the route starts at the end" }
+            if route.spec.start == StartPosition::Earliest {
+                "everything is copied again"
+            } else {
+                "the route starts at the end"
+            }
         ));
     }
-    let filter = NameFilter { include: route.include.clone(), exclude: route.exclude.clone() };
+    let filter = NameFilter { include: route.spec.include.clone(), exclude: route.spec.exclude.clone() };
     let selected = NameMatcher::new(&filter).map_err(Failure::usage)?;
     let selected = |topic: &&TopicName| selected.matches(topic);
     let new: Vec<&TopicName> = found.topics_without.iter().filter(selected).collect();
@@ -161,7 +166,7 @@ fn take_positions(
     let all: BTreeSet<&TopicName> = found.next.keys().map(|place| &place.topic).filter(selected).chain(new).collect();
     for (topic, target) in all.into_iter().filter_map(|topic| Some((topic, store.policy.exception(topic.as_str())?))) {
         output::note(format!("note: {what}: topic {topic} is copied to {target}, as the identity policy names it"));
-        route.exclude.push(regex::escape(topic.as_str()));
+        route.spec.exclude.push(regex::escape(topic.as_str()));
         route.topics.insert(topic.to_string(), TopicFile { target: Some(target), start: None });
     }
     Ok(())
@@ -192,13 +197,16 @@ pub fn converted(setup: &Setup, files: &Files) -> Result<FleetFile, Vec<String>>
         let named = |target: &String| TopicFile { target: Some(target.clone()), start: None };
         let route = RouteFile {
             topics: flow.topics.iter().map(|(topic, target)| (topic.clone(), named(target))).collect(),
-            include: include.clone(),
-            exclude: exclude.clone(),
-            groups: groups.clone(),
-            exclude_groups: exclude_groups.iter().cloned().chain(own_groups).collect(),
-            rename: rename.clone().unwrap_or_default(),
-            start: starts_at_end.then(|| "latest".to_owned()),
-            options: RouteOptions { follow_settings: !flow.leaves_settings, ..RouteOptions::default() },
+            spec: RouteSpec {
+                include: include.clone(),
+                exclude: exclude.clone(),
+                groups: groups.clone(),
+                exclude_groups: exclude_groups.iter().cloned().chain(own_groups).collect(),
+                rename: rename.clone().unwrap_or_default(),
+                start: if *starts_at_end { StartPosition::Latest } else { StartPosition::Earliest },
+                options: RouteOptions { follow_settings: !flow.leaves_settings, ..RouteOptions::default() },
+                ..RouteSpec::default()
+            },
             ..RouteFile::between(source.clone(), target.clone())
         };
         if fleet.routes.insert(flow.name(), route).is_some() {
@@ -221,7 +229,7 @@ fn notes_on<'a>(fleet: &FleetFile, paths: impl Iterator<Item = &'a String>, secr
         notes.push("MirrorMaker 2 copies nothing with this file: no SOURCE->TARGET.enabled is true".to_owned());
     }
     for (name, route) in &fleet.routes {
-        if !route.topics.is_empty() || route.rename.contains("{1}") {
+        if !route.topics.is_empty() || route.spec.rename.contains("{1}") {
             notes.push(format!(
                 "route {name}: topics was rewritten for RegexRouter; a dot within a name now matches only a dot"
             ));
@@ -261,9 +269,9 @@ mod tests {
         assert_eq!(east["sasl.jaas.config"], "${file:/etc/mm2.properties:east.sasl.jaas.config}");
         assert_eq!(east["ssl.truststore.password"], "${file:/etc/mm2.properties:ssl.truststore.password}");
         let route = &fleet.routes["west-east"];
-        assert_eq!((route.rename.as_str(), route.start.as_deref()), ("west.{topic}", Some("latest")));
-        assert!(route.include == ["orders.*"] && route.groups == [".*"], "{route:?}");
-        assert_eq!(route.exclude_groups, ["test", r"mm2\.west-.*"]);
+        assert_eq!((route.spec.rename.as_str(), route.spec.start), ("west.{topic}", StartPosition::Latest));
+        assert!(route.spec.include == ["orders.*"] && route.spec.groups == [".*"], "{route:?}");
+        assert_eq!(route.spec.exclude_groups, ["test", r"mm2\.west-.*"]);
     }
 
     #[test]

@@ -1,5 +1,8 @@
 //! `replisome route …`: which topics are copied between which clusters.
 
+mod flags;
+#[cfg(test)]
+mod flags_test;
 mod neighbours;
 mod plan;
 mod recover;
@@ -7,12 +10,12 @@ mod recover;
 mod row_test;
 mod wait;
 
-use clap::{Subcommand, ValueEnum};
-use common::ids::{ClusterName, PoolName, RouteName};
-use common::route_options::RouteOptions;
+use clap::Subcommand;
+use common::ids::{ClusterName, RouteName};
+use common::route_options::{Heading, RouteSpec};
 use proto::v1::{
     AddRouteRequest, ListRoutesRequest, ListTopicsRequest, PauseRouteRequest, RemoveRouteRequest, ResumeRouteRequest,
-    Route, StartPosition, UpdateRouteRequest,
+    Route, UpdateRouteRequest,
 };
 use serde::Serialize;
 
@@ -20,14 +23,13 @@ use super::apply;
 use super::switch::{SwitchArgs, switch};
 use super::topic::{TopicRow, topics};
 use crate::client::{Admin, Fleet, FleetArgs, check_leader, check_options, routes};
-use crate::input::route_options::{self, OptionArgs};
-use crate::input::start;
-use crate::input::values::{EngineArg, Switch};
+use crate::input::route_options;
 use crate::output::failover::{LossFields, SwitchRow};
 use crate::output::failure::Failure;
 use crate::output::lag::LagFields;
 use crate::output::print::{self, Row};
 use crate::output::{reason, units};
+use flags::{AddFlags, UpdateFlags};
 use neighbours::NeighbourRow;
 use plan::plan;
 use recover::RecoverArgs;
@@ -130,60 +132,13 @@ struct AddArgs {
     #[arg(long, value_name = "CLUSTER")]
     target: ClusterName,
 
-    /// Topics to copy: a regular expression that must match the whole name. Repeatable
-    #[arg(long, value_name = "REGEX")]
-    include: Vec<String>,
-
-    /// Topics to exclude from --include: a regular expression that must match the whole name. Repeatable
-    #[arg(long, value_name = "REGEX")]
-    exclude: Vec<String>,
-
-    /// How records are copied: in whole batches (no duplicates after a crash, less CPU time), or one by one. auto: whole batches
-    /// if both clusters and all workers support them
-    #[arg(long, value_enum, value_name = "auto|records|batches", default_value = "auto", hide_possible_values = true)]
-    engine: EngineArg,
-
-    /// Delivery guarantee. at-least-once: nothing is lost. exactly-once: records also arrive only once; rejected if the
-    /// clusters do not allow it
-    #[arg(long, value_enum, value_name = "PROMISE", default_value = "at-least-once", hide_possible_values = true)]
-    delivery: Delivery,
-
-    /// Start of existing partitions: earliest, latest, or a time such as 2026-01-31T08:00:00Z. Partitions that appear
-    /// later are copied from their first record [default: earliest]
-    #[arg(long, value_name = "START", value_parser = start::parse)]
-    start: Option<StartPosition>,
-
-    /// Create missing target topics, and add partitions to copied topics when the source grows [default: on]
-    #[arg(long, value_name = "on|off", hide_possible_values = true)]
-    manage_topics: Option<Switch>,
-
-    /// Worker pool that copies the route [default: default]
-    #[arg(long, value_name = "POOL")]
-    pool: Option<PoolName>,
-
-    /// Accept stored offsets even if the topic was recreated after they were stored, or if another fleet stored them
-    #[arg(long = "continue")]
-    accept_foreign_offsets: bool,
-
-    /// Consumer groups whose offsets are kept at the target: a regular expression that must match the whole name. Repeatable
-    #[arg(long, value_name = "REGEX")]
-    groups: Vec<String>,
-
-    /// Groups to exclude from --groups: a regular expression that must match the whole name. Repeatable
-    #[arg(long, value_name = "REGEX")]
-    exclude_groups: Vec<String>,
-
-    /// Names of topics at the target, such as 'west.{topic}'; {1} to {9} are the captures of --include. Without it, topics
-    /// keep their names
-    #[arg(long, value_name = "TEMPLATE", default_value = "", hide_default_value = true)]
-    rename: String,
-
-    /// Continue where this consumer group of the source stands, such as that of MirrorMaker 1
-    #[arg(long, value_name = "GROUP", default_value = "", hide_default_value = true)]
-    take_over_group: String,
-
     #[command(flatten)]
-    options: OptionArgs,
+    options: AddFlags,
+
+    // This is a step of adding the route and not one of its options: the fleet neither stores nor shows it.
+    /// Start at the committed offsets of this consumer group of the source, such as that of MirrorMaker 1
+    #[arg(long, value_name = "GROUP", help_heading = Heading::Start.title())]
+    take_over_group: Option<String>,
 }
 
 #[derive(clap::Args)]
@@ -199,100 +154,8 @@ struct UpdateArgs {
     #[arg(long, value_name = "CLUSTER")]
     target: Option<ClusterName>,
 
-    /// Topics to copy; replaces all current --include patterns. Repeatable
-    #[arg(long, value_name = "REGEX")]
-    include: Vec<String>,
-
-    /// Remove all --include patterns
-    #[arg(long, conflicts_with = "include")]
-    no_include: bool,
-
-    /// Topics to exclude; replaces all current --exclude patterns. Repeatable
-    #[arg(long, value_name = "REGEX")]
-    exclude: Vec<String>,
-
-    /// Remove all --exclude patterns
-    #[arg(long, conflicts_with = "exclude")]
-    no_exclude: bool,
-
-    /// How records are copied, as for `route add`
-    #[arg(long, value_enum, value_name = "auto|records|batches", hide_possible_values = true)]
-    engine: Option<EngineArg>,
-
-    /// Delivery guarantee, as for `route add`
-    #[arg(long, value_enum, value_name = "PROMISE", hide_possible_values = true)]
-    delivery: Option<Delivery>,
-
-    /// Start of existing partitions, as for `route add`; has no effect after the first inspection of the source
-    #[arg(long, value_name = "START", value_parser = start::parse)]
-    start: Option<StartPosition>,
-
-    /// Create missing target topics, and add partitions to copied topics when the source grows
-    #[arg(long, value_name = "on|off", hide_possible_values = true)]
-    manage_topics: Option<Switch>,
-
-    /// Worker pool that copies the route; its partitions move to the workers of this pool
-    #[arg(long, value_name = "POOL")]
-    pool: Option<PoolName>,
-
-    /// Accept stored offsets of recreated topics or other fleets
-    #[arg(long = "continue")]
-    accept_foreign_offsets: bool,
-
-    /// Accept only the route's own stored offsets again
-    #[arg(long = "no-continue", conflicts_with = "accept_foreign_offsets")]
-    refuse_foreign_offsets: bool,
-
-    /// Consumer groups whose offsets are kept at the target; replaces all current --groups patterns. Repeatable
-    #[arg(long, value_name = "REGEX")]
-    groups: Vec<String>,
-
-    /// Keep no consumer groups at the target
-    #[arg(long, conflicts_with_all = ["groups", "exclude_groups"])]
-    no_groups: bool,
-
-    /// Groups to exclude; replaces all current --exclude-groups patterns. Repeatable
-    #[arg(long, value_name = "REGEX")]
-    exclude_groups: Vec<String>,
-
-    /// Remove all --exclude-groups patterns
-    #[arg(long, conflicts_with = "exclude_groups")]
-    no_exclude_groups: bool,
-
-    /// Names at the target of topics that are not copied yet, such as 'west.{topic}'. '{topic}' keeps the names
-    #[arg(long, value_name = "TEMPLATE")]
-    rename: Option<String>,
-
     #[command(flatten)]
-    options: OptionArgs,
-}
-
-/// The delivery guarantee of a route.
-#[derive(Clone, Copy, ValueEnum)]
-enum Delivery {
-    /// Nothing is lost. With the engine `records`, records of the last second can arrive twice after a crash.
-    AtLeastOnce,
-    /// Nothing is lost, and each record arrives once.
-    ExactlyOnce,
-}
-
-impl From<Delivery> for i32 {
-    fn from(delivery: Delivery) -> Self {
-        match delivery {
-            Delivery::AtLeastOnce => proto::v1::Delivery::AtLeastOnce.into(),
-            Delivery::ExactlyOnce => proto::v1::Delivery::ExactlyOnce.into(),
-        }
-    }
-}
-
-impl From<EngineArg> for i32 {
-    fn from(engine: EngineArg) -> Self {
-        match engine {
-            EngineArg::Auto => proto::v1::Engine::Unspecified.into(),
-            EngineArg::Records => proto::v1::Engine::Records.into(),
-            EngineArg::Batches => proto::v1::Engine::Batches.into(),
-        }
-    }
+    options: UpdateFlags,
 }
 
 impl RouteCommand {
@@ -300,8 +163,8 @@ impl RouteCommand {
     pub fn run(self) -> Result<(), Failure> {
         match self.verb {
             Verb::Add(args) => self.fleet.run(async |fleet| add(fleet, args).await),
-            Verb::Update(args) => self.fleet.run(async |fleet| update(fleet, request(args)).await),
-            Verb::Plan(args) => self.fleet.run(async |fleet| plan(fleet, request(args)).await),
+            Verb::Update(args) => self.fleet.run(async |fleet| update(fleet, update_request(args)).await),
+            Verb::Plan(args) => self.fleet.run(async |fleet| plan(fleet, update_request(args)).await),
             Verb::List => self.fleet.run(list),
             Verb::Export => self.fleet.run(apply::export),
             Verb::Describe { name } => self.fleet.run(async |fleet| describe(fleet, &name).await),
@@ -323,8 +186,6 @@ pub struct RouteRow {
     name: String,
     source: String,
     target: String,
-    delivery: &'static str,
-    engine: &'static str,
     state: String,
     switched: bool,
     switches: Vec<SwitchRow>,
@@ -339,39 +200,21 @@ pub struct RouteRow {
     bytes_per_second: Option<u64>,
     trouble: Option<String>,
     pause_reason: Option<String>,
-    pool: String,
     group: String,
-    include: Vec<String>,
-    exclude: Vec<String>,
-    start: String,
-    manage_topics: bool,
     incarnation: u64,
-    groups: Vec<String>,
-    exclude_groups: Vec<String>,
-    rename: Option<String>,
     #[serde(flatten, serialize_with = "route_options::json_fields")]
-    options: RouteOptions,
+    spec: RouteSpec,
 }
 
 impl From<Route> for RouteRow {
     fn from(route: Route) -> Self {
-        let delivery = match route.delivery() {
-            proto::v1::Delivery::AtLeastOnce | proto::v1::Delivery::Unspecified => "at-least-once",
-            proto::v1::Delivery::ExactlyOnce => "exactly-once",
-        };
-        let engine = match route.engine() {
-            proto::v1::Engine::Records | proto::v1::Engine::Unspecified => "records",
-            proto::v1::Engine::Batches => "batches",
-        };
         Self {
             failover_loss: route.failover_loss().map(LossFields::from),
             source_seen_at: route.source_seen_ms.map(units::time),
-            options: route.options.unwrap_or_default().into(),
+            spec: route.spec(),
             name: route.name,
             source: route.source,
             target: route.target,
-            delivery,
-            engine,
             state: route.state,
             switched: route.switched,
             switches: route.switches.into_iter().map(SwitchRow::from).collect(),
@@ -383,16 +226,8 @@ impl From<Route> for RouteRow {
             bytes_per_second: route.bytes_per_second,
             trouble: units::given(route.trouble),
             pause_reason: units::given(route.pause_reason),
-            pool: route.pool,
             group: route.group,
-            include: route.include,
-            exclude: route.exclude,
-            start: start::shown(route.start.as_ref()),
-            manage_topics: !route.leave_topics,
             incarnation: route.incarnation,
-            groups: route.groups,
-            exclude_groups: route.exclude_groups,
-            rename: units::given(route.rename),
         }
     }
 }
@@ -420,7 +255,7 @@ impl Row for RouteRow {
             self.name.clone(),
             self.source.clone(),
             self.target.clone(),
-            self.pool.clone(),
+            self.spec.pool.to_string(),
             self.state.clone(),
             self.topics.to_string(),
             self.partitions.to_string(),
@@ -444,30 +279,16 @@ struct RouteDetails {
 async fn add(fleet: Fleet, args: AddArgs) -> Result<(), Failure> {
     let name = args.name.to_string();
     let request = AddRouteRequest {
-        context: None,
         name: name.clone(),
         source: args.source.into(),
         target: args.target.into(),
-        include: args.include,
-        exclude: args.exclude,
-        delivery: args.delivery.into(),
-        engine: args.engine.into(),
-        start: args.start,
-        leave_topics: args.manage_topics == Some(Switch::Off),
-        manage_topics: args.manage_topics == Some(Switch::On),
-        accept_foreign_offsets: args.accept_foreign_offsets,
-        pool: args.pool.map(String::from).unwrap_or_default(),
-        groups: args.groups,
-        exclude_groups: args.exclude_groups,
-        rename: args.rename,
-        take_over_group: args.take_over_group,
-        options: args.options.given(),
-        way_back_of: String::new(),
+        take_over_group: args.take_over_group.unwrap_or_default(),
+        ..AddRouteRequest::from(args.options.given)
     };
     if !(request.groups.is_empty() && request.rename.is_empty() && request.take_over_group.is_empty()) {
         check_leader(&fleet).await?;
     }
-    check_options(&fleet, request.options).await?;
+    check_options(&fleet, request.options.as_ref()).await?;
     let call = async |mut admin: Admin, context| {
         admin.add_route(AddRouteRequest { context: Some(context), ..request.clone() }).await
     };
@@ -475,28 +296,12 @@ async fn add(fleet: Fleet, args: AddArgs) -> Result<(), Failure> {
     fleet.change(&format!("replisome route describe {name}"), &format!("route {name} added"), &exists, call).await
 }
 
-fn request(args: UpdateArgs) -> UpdateRouteRequest {
-    let patterns = |patterns: Vec<String>, none: bool| {
-        (none || !patterns.is_empty()).then_some(proto::v1::TopicPatterns { patterns })
-    };
-    let accepts = args.accept_foreign_offsets || args.refuse_foreign_offsets;
+fn update_request(args: UpdateArgs) -> UpdateRouteRequest {
     UpdateRouteRequest {
-        context: None,
         name: args.name.into(),
         source: args.source.map(String::from).unwrap_or_default(),
         target: args.target.map(String::from).unwrap_or_default(),
-        include: patterns(args.include, args.no_include),
-        exclude: patterns(args.exclude, args.no_exclude),
-        delivery: args.delivery.map(Into::into),
-        engine: args.engine.map(Into::into),
-        start: args.start,
-        leave_topics: args.manage_topics.map(|manages| manages == Switch::Off),
-        accept_foreign_offsets: accepts.then_some(args.accept_foreign_offsets),
-        pool: args.pool.map(String::from).unwrap_or_default(),
-        groups: patterns(args.groups, args.no_groups),
-        exclude_groups: patterns(args.exclude_groups, args.no_exclude_groups || args.no_groups),
-        rename: args.rename,
-        options: args.options.given(),
+        ..UpdateRouteRequest::from(args.options.given)
     }
 }
 
@@ -505,7 +310,7 @@ async fn update(fleet: Fleet, request: UpdateRouteRequest) -> Result<(), Failure
     if request.groups.is_some() || request.exclude_groups.is_some() || request.rename.is_some() {
         check_leader(&fleet).await?;
     }
-    check_options(&fleet, request.options).await?;
+    check_options(&fleet, request.options.as_ref()).await?;
     let call = async |mut admin: Admin, context| {
         admin.update_route(UpdateRouteRequest { context: Some(context), ..request.clone() }).await
     };
@@ -533,26 +338,16 @@ async fn describe(fleet: Fleet, name: &RouteName) -> Result<(), Failure> {
     };
     print::object(fleet.format, &details, || {
         let RouteDetails { route, engine_reason, topic_list, neighbours } = &details;
-        let settings = [
+        let overview = [
             ("Name", route.name.clone()),
             ("Source", route.source.clone()),
             ("Target", route.target.clone()),
             ("State", format!("{}{}", route.state, if route.switched { ", after a switch" } else { "" })),
             ("Pause reason", route.pause_reason.clone().unwrap_or_default()),
             ("Trouble", route.trouble.clone().unwrap_or_default()),
-            ("Delivery", route.delivery.to_owned()),
-            ("Engine", route.engine.to_owned()),
-            ("Engine reason", engine_reason.clone()),
-            ("Start", route.start.clone()),
-            ("Pool", route.pool.clone()),
             ("Group", route.group.clone()),
-            ("Include", units::names(&route.include)),
-            ("Exclude", units::names(&route.exclude)),
-            ("Rename", route.rename.clone().unwrap_or_default()),
-            ("Groups", units::names(&route.groups)),
-            ("Exclude groups", units::names(&route.exclude_groups)),
-            ("Manage topics", if route.manage_topics { "on" } else { "off" }.to_owned()),
         ];
+        let options = route_options::lines(&route.spec, engine_reason);
         let progress = [
             ("Lag", route.lag_cell()),
             ("Behind", units::behind(route.lag_seconds)),
@@ -564,10 +359,7 @@ async fn describe(fleet: Fleet, name: &RouteName) -> Result<(), Failure> {
         ];
         let switches = Vec::from_iter(route.switches.iter().map(|switch| ("Switch", switch.to_string())));
         let others = Vec::from_iter(neighbours.iter().flatten().map(NeighbourRow::line));
-        print::page_above(
-            print::page(&[&settings[..], &route_options::lines(route.options), &progress, &switches, &others].concat()),
-            topic_list,
-        )
+        print::page_above(print::page(&[&overview[..], &options, &progress, &switches, &others].concat()), topic_list)
     })
 }
 

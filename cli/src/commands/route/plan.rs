@@ -25,7 +25,7 @@ impl Row for ChangeRow {
 }
 
 pub async fn plan(fleet: Fleet, route: UpdateRouteRequest) -> Result<(), Failure> {
-    check_options(&fleet, route.options).await?;
+    check_options(&fleet, route.options.as_ref()).await?;
     let request = PlanRouteRequest { route: Some(route) };
     let reply = fleet.client.read(async |mut admin| admin.plan_route(request.clone()).await).await?;
     let row = |TopicChange { topic, target_topic, action, detail }| ChangeRow { topic, target_topic, action, detail };

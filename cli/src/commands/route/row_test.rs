@@ -37,3 +37,15 @@ fn a_switch_in_progress_is_in_the_table_and_in_json() {
     assert_eq!(RouteRow::from(route.clone()).cells().last().unwrap(), "switching topic orders: draining");
     assert_eq!(json_of(route)["switches"][0]["state"], "draining");
 }
+
+#[test]
+fn options_keep_their_json_types() {
+    let row = json_of(Route { include: vec!["orders".into()], leave_topics: true, ..Route::default() });
+    let expected = json!({
+        "include": ["orders"], "groups": [], "engine": "records", "delivery": "at-least-once", "start": "earliest",
+        "manage_topics": false, "rename": null, "rate_limit": "none",
+    });
+    for (field, value) in expected.as_object().unwrap() {
+        assert_eq!(row.get(field), Some(value), "{field}");
+    }
+}

@@ -103,7 +103,7 @@ impl Wait<'_> {
         self.unanswered_since = None;
         let mut lag = Lag::read(route.lag_records, &route.lag_state).unwrap_or(Lag::UNKNOWN);
         let mut trouble = route.trouble.clone();
-        let keeps_offsets = route.options.is_some_and(|options| options.identical_offsets());
+        let keeps_offsets = route.options.as_ref().is_some_and(|options| options.identical_offsets());
         if lag == Lag::ZERO && keeps_offsets && observe_route(fleet, &route).await?.is_preparing {
             lag = Lag::UNKNOWN;
             trouble = "the target is still prepared for identical offsets".to_owned();

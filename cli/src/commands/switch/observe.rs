@@ -48,7 +48,7 @@ pub async fn dry_run(fleet: &Fleet, route: &Route, may_ask_clusters: bool) -> Re
 /// What a switch of the whole route would find now.
 pub async fn observe_route(fleet: &Fleet, route: &Route) -> Result<Observation, Failure> {
     // Only partitions tell whether their offsets are identical. Otherwise the sums of the topics suffice.
-    let needs_partitions = route.options.is_some_and(|options| options.identical_offsets());
+    let needs_partitions = route.options.as_ref().is_some_and(|options| options.identical_offsets());
     let partitions = if needs_partitions { partitions(fleet, &route.name).await? } else { Vec::new() };
     let listing = listing_with(fleet, route.clone(), partitions).await?;
     Ok(Observation::of(&listing, &whole_route(route)?))

@@ -81,12 +81,13 @@ impl Plan {
                 text: format!("route {name} copies {what}: see `replisome topic list`"),
             });
         }
-        let provenance = route.options.is_some_and(|options| options.provenance_header()).then(|| Provenance {
-            source: source.name.clone(),
-            target: target.name.clone(),
-            left_out: route.left_out.iter().filter_map(|cluster| cluster.parse().ok()).collect(),
-        });
-        let keeps_offsets = route.options.is_some_and(|options| options.identical_offsets());
+        let provenance =
+            route.options.as_ref().is_some_and(|options| options.provenance_header()).then(|| Provenance {
+                source: source.name.clone(),
+                target: target.name.clone(),
+                left_out: route.left_out.iter().filter_map(|cluster| cluster.parse().ok()).collect(),
+            });
+        let keeps_offsets = route.options.as_ref().is_some_and(|options| options.identical_offsets());
         let mut other_sources = BTreeMap::<String, Vec<OtherSource>>::new();
         let GetTopologyReply { mut neighbours, formerly_shared_topics, .. } = topology(fleet, &name).await?;
         neighbours.retain(|neighbour| Relation::parse(&neighbour.relation) == Some(Relation::WritesTarget));

@@ -6,7 +6,6 @@ use common::assignment::Progress;
 use common::command;
 use common::ids::{ClusterName, RouteName};
 use common::reason::Side;
-use common::route_options::RouteOptions;
 use proto::v1::{Problem, Route};
 
 use crate::state::State;
@@ -53,7 +52,7 @@ impl Quotas {
 pub fn of_rate_limits(routes: &[Route], limited: &BTreeSet<RouteName>) -> Vec<Problem> {
     let describe = |name: &RouteName| {
         let route = routes.iter().find(|route| route.name == name.as_str() && route.lag_records > 0)?;
-        let limit = RouteOptions::from(route.options?).rate_limit?;
+        let limit = route.spec().options.rate_limit?;
         Some(
             Problem::info(
                 format!("route {name} lags because of its rate limit of {limit} per second"),

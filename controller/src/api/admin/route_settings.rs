@@ -5,7 +5,7 @@ use std::time::Duration;
 use common::config::{Engine, NameFilter, RouteSettings, TOPIC};
 use common::ids::{FleetId, RouteName};
 use common::offsets::StartPosition;
-use common::route_options::{GivenOptions, OnDelete, RouteOptions, Value};
+use common::route_options::{GivenOptions, OnDelete, Value};
 use common::{command, shell};
 use kafka::engines::Wanted;
 use proto::{Malformed, v1};
@@ -179,13 +179,15 @@ pub fn matcher(filter: &NameFilter) -> Result<NameMatcher, ApiError> {
 
 /// Sets the options that a request contains.
 fn with_options(mut to: RouteSettings, asked: v1::RouteOptions) -> Result<RouteSettings, ApiError> {
+    let has_on_delete = asked.on_delete.is_some();
     let given = GivenOptions::from(asked);
-    if asked.on_delete.is_some() && given.on_delete.is_none() {
+    if has_on_delete && given.on_delete.is_none() {
         return Err(ApiError::Invalid("--on-delete: must be stop, keep or delete".into()));
     }
     // Removing the groups also ends the options for groups.
     if to.groups.is_none() {
-        to.options = RouteOptions { rewind_groups: false, mm2_checkpoints: false, ..to.options };
+        to.options.rewind_groups = false;
+        to.options.mm2_checkpoints = false;
     }
     to.options = to.options.with(given);
     Ok(to)
@@ -193,6 +195,11 @@ fn with_options(mut to: RouteSettings, asked: v1::RouteOptions) -> Result<RouteS
 
 /// Refuses settings that contradict each other.
 fn checked(settings: RouteSettings) -> Result<RouteSettings, ApiError> {
+    for (_, value) in settings.options.values() {
+        if let Value::Patterns(include) = value {
+            matcher(&NameFilter { include, exclude: Vec::new() })?;
+        }
+    }
     let matcher = matcher(&settings.filter)?;
     if let Some(template) = &settings.rename {
         matcher.check_template(template).map_err(|why| ApiError::Invalid(format!("--rename {template:?}: {why}")))?;

@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use common::config::RouteSettings;
-use common::route_options::{GivenOptions, Kind, OPTIONS, Rate, RouteOption, RouteOptions, Value};
+use common::offsets::StartPosition;
+use common::route_options::{EXTENDED_OPTIONS, GivenSpec, Kind, Rate, RouteOption, RouteOptions, Value};
 
 use crate::state::state_test::{done, fleet, route, settings};
 use crate::state::stored::{OLDEST, format_of};
@@ -11,24 +12,28 @@ use crate::state::{Command, RequestId, State};
 
 /// Adds a route on which these options do not have their defaults.
 fn add_route(changed: &[RouteOption]) -> Command {
-    let mut given = GivenOptions::default();
+    let mut given = GivenSpec::default();
     for option in changed {
         let values = match option.kind {
             Kind::Switch => vec![Value::Switch(true), Value::Switch(false)],
             Kind::Choice(names) => names.iter().copied().map(Value::Choice).collect(),
             Kind::Time => vec![Value::Time(Duration::from_secs(90))],
             Kind::Rate => vec![Value::Rate(Rate::new(1_024))],
+            Kind::Text => vec![Value::Text("text".to_owned())],
+            Kind::Patterns => vec![Value::Patterns(vec!["orders.*".to_owned()])],
+            Kind::Pool => vec![Value::Pool("other".parse().unwrap())],
+            Kind::Start => vec![Value::Start(StartPosition::Earliest), Value::Start(StartPosition::Latest)],
         };
         (option.set)(&mut given, values.into_iter().find(|value| *value != option.default_value()).unwrap());
     }
-    let options = RouteOptions::default().with(given);
+    let options = RouteOptions::default().with(given.options);
     Command::AddRoute { route: route(1), settings: RouteSettings { group: "other".into(), options, ..settings() } }
 }
 
 #[test]
 fn each_option_is_stored_in_its_format_and_reaches_workers() {
     assert_eq!(format_of(&add_route(&[]), false), OLDEST);
-    for option in OPTIONS {
+    for option in EXTENDED_OPTIONS {
         let (mut state, command) = (fleet(), add_route(std::slice::from_ref(option)));
         assert_eq!(format_of(&command, false), option.format, "{}", option.name);
         done(&mut state, command);
@@ -44,8 +49,8 @@ fn each_option_is_stored_in_its_format_and_reaches_workers() {
 fn the_audit_event_has_the_options_that_are_set() {
     let audited =
         |changed| fleet().audit(&add_route(changed), String::new(), RequestId(ulid::Ulid::nil())).change.unwrap().new;
-    let (none, all) = (audited(&[]), audited(OPTIONS));
-    assert!(OPTIONS.iter().all(|option| !none.contains(option.name)), "{none}");
+    let (none, all) = (audited(&[]), audited(EXTENDED_OPTIONS));
+    assert!(EXTENDED_OPTIONS.iter().all(|option| !none.contains(option.name)), "{none}");
     for field in [
         r#""provenance":"header""#,
         r#""on_delete":"keep""#,
@@ -63,7 +68,7 @@ fn the_audit_event_has_the_options_that_are_set() {
 
 #[test]
 fn only_a_new_rate_limit_restarts_no_partition() {
-    for option in OPTIONS {
+    for option in EXTENDED_OPTIONS {
         let (mut state, route) = (fleet(), route(1));
         let Command::AddRoute { settings: from, .. } = add_route(&[]) else { unreachable!() };
         let Command::AddRoute { settings: to, .. } = add_route(std::slice::from_ref(option)) else { unreachable!() };

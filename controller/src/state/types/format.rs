@@ -2,7 +2,7 @@
 
 use std::io;
 
-use common::route_options::OPTIONS;
+use common::route_options::EXTENDED_OPTIONS;
 
 /// The format of release 7017ef2.
 pub const OLDEST: u8 = 7;
@@ -24,8 +24,8 @@ pub const NEWEST: u8 = TOPOLOGIES;
 
 const _: () = {
     let mut index = 0;
-    while index < OPTIONS.len() {
-        assert!(OPTIONS[index].format <= NEWEST, "a route option needs a newer format: raise NEWEST");
+    while index < EXTENDED_OPTIONS.len() {
+        assert!(EXTENDED_OPTIONS[index].format <= NEWEST, "a route option needs a newer format: raise NEWEST");
         index += 1;
     }
 };

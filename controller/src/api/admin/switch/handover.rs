@@ -161,7 +161,7 @@ fn add_needs(
         route_settings::matcher(&groups)?;
         known.groups = Some(groups);
     }
-    if proposed.options.is_some_and(|options| options.identical_offsets()) && !known.options.keeps_offsets() {
+    if proposed.options.as_ref().is_some_and(|options| options.identical_offsets()) && !known.options.keeps_offsets() {
         known.options.offsets = Offsets::Identical;
         notes.push(format!("route {back} gets --offsets identical"));
     }

@@ -77,7 +77,7 @@ impl Stored<Option<m::Settings>> for RouteSettings {
             offsets,
             rate_limit,
             follow_settings,
-        } = *options;
+        } = options.clone();
         Some(m::Settings {
             source: source.store(),
             target: target.store(),
