@@ -19,6 +19,7 @@ mod daemon;
 mod demo;
 #[cfg(feature = "fuzz")]
 pub mod fuzz;
+mod help;
 mod input;
 mod mirror;
 mod output;
@@ -40,7 +41,7 @@ use crate::output::failure::Failure;
 #[command(
     name = "replisome",
     version = common::version::full(),
-    max_term_width = 110,
+    max_term_width = help::WIDTH_MAX,
     arg_required_else_help = true,
     after_help = "\
 To start a fleet:\n  \
@@ -186,7 +187,7 @@ fn command() -> Command {
         let hidden = hidden.clone();
         command = command.mut_subcommand(noun, |noun| noun.mut_subcommand(verb, |verb| verb.args(hidden)));
     }
-    command
+    help::with_sections(command)
 }
 
 /// Prints the completion script.
