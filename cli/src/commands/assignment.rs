@@ -13,7 +13,7 @@ use crate::input::values::partition;
 use crate::output::failure::Failure;
 use crate::output::lag::LagFields;
 use crate::output::offsets::OffsetFields;
-use crate::output::print::{self, Row};
+use crate::output::print::{self, Column, Row};
 use crate::output::reason::{self, ReasonRow};
 use crate::output::units;
 
@@ -170,18 +170,18 @@ impl AssignmentRow {
 }
 
 impl Row for AssignmentRow {
-    const COLUMNS: &'static [&'static str] = &[
-        "ROUTE",
-        "TOPIC",
-        "PARTITION>",
-        "STATE",
-        "WORKER",
-        "EPOCH>?",
-        "NEXT>",
-        "STORED>?",
-        "LAG>",
-        "BEHIND>?",
-        "REASON~",
+    const COLUMNS: &'static [Column] = &[
+        Column::text("ROUTE"),
+        Column::text("TOPIC"),
+        Column::number("PARTITION"),
+        Column::text("STATE"),
+        Column::text("WORKER"),
+        Column::number("EPOCH").optional(),
+        Column::number("NEXT"),
+        Column::number("STORED").optional(),
+        Column::number("LAG"),
+        Column::number("BEHIND").optional(),
+        Column::prose("REASON"),
     ];
 
     fn cells(&self) -> Vec<String> {

@@ -17,7 +17,7 @@ use super::cluster_check::CheckArgs;
 use crate::client::{Admin, Fleet, FleetArgs, routes};
 use crate::input::properties::PropertyArgs;
 use crate::output::failure::{Exit, Failure};
-use crate::output::print::{self, Row};
+use crate::output::print::{self, Column, Row};
 use crate::output::units;
 
 /// How long `cluster remove` waits for removed routes. They take about a second if their source answers.
@@ -135,7 +135,13 @@ impl From<ClusterStatus> for ClusterRow {
 }
 
 impl Row for ClusterRow {
-    const COLUMNS: &'static [&'static str] = &["NAME", "BOOTSTRAP", "REACHABLE", "ROUTES", "ERROR~"];
+    const COLUMNS: &'static [Column] = &[
+        Column::text("NAME"),
+        Column::text("BOOTSTRAP"),
+        Column::text("REACHABLE"),
+        Column::text("ROUTES"),
+        Column::prose("ERROR"),
+    ];
 
     fn cells(&self) -> Vec<String> {
         vec![

@@ -22,7 +22,7 @@ use crate::client::{Fleet, FleetArgs};
 use crate::daemon::signals::{Signals, ignore_hangup, unless_signal};
 use crate::input::properties::PropertyArgs;
 use crate::output::failure::{Exit, Failure};
-use crate::output::print::{self, Format, Row};
+use crate::output::print::{self, Column, Format, Row};
 use crate::output::{self, units};
 
 /// A check takes seconds, and up to this time if the cluster stops responding.
@@ -195,7 +195,7 @@ impl FindingRow {
 }
 
 impl Row for FindingRow {
-    const COLUMNS: &'static [&'static str] = &["CHECK", "RESULT", "DETAIL~"];
+    const COLUMNS: &'static [Column] = &[Column::text("CHECK"), Column::text("RESULT"), Column::prose("DETAIL")];
 
     fn cells(&self) -> Vec<String> {
         vec![self.name.clone(), self.result.clone(), self.detail.clone().unwrap_or_default()]
@@ -203,7 +203,8 @@ impl Row for FindingRow {
 }
 
 impl Row for FeatureRow {
-    const COLUMNS: &'static [&'static str] = &["GUARANTEE OR OPTION", "HOLDS", "DETAIL~"];
+    const COLUMNS: &'static [Column] =
+        &[Column::text("GUARANTEE OR OPTION"), Column::text("HOLDS"), Column::prose("DETAIL")];
 
     fn cells(&self) -> Vec<String> {
         self.0.cells()

@@ -15,7 +15,7 @@ use crate::client::{Admin, Fleet, FleetArgs};
 use crate::input::values::host_and_port;
 use crate::output;
 use crate::output::failure::Failure;
-use crate::output::print::{self, Row};
+use crate::output::print::{self, Column, Row};
 use crate::output::units;
 use crate::run::controller::{RepairArgs, RestoreArgs, RunArgs};
 
@@ -140,7 +140,14 @@ impl From<Controller> for ControllerRow {
 }
 
 impl Row for ControllerRow {
-    const COLUMNS: &'static [&'static str] = &["ID>", "ADDRESS", "ROLE", "TERM>?", "APPLIED>?", "VERSION?"];
+    const COLUMNS: &'static [Column] = &[
+        Column::number("ID"),
+        Column::text("ADDRESS"),
+        Column::text("ROLE"),
+        Column::number("TERM").optional(),
+        Column::number("APPLIED").optional(),
+        Column::text("VERSION").optional(),
+    ];
 
     fn cells(&self) -> Vec<String> {
         let told = |number: Option<u64>| units::text(&number.map(|number| number.to_string()).unwrap_or_default());

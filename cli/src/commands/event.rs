@@ -15,7 +15,7 @@ use crate::client::{Fleet, FleetArgs};
 use crate::input::values::long_duration;
 use crate::output;
 use crate::output::failure::{Exit, Failure};
-use crate::output::print::{self, Format, Row};
+use crate::output::print::{self, Column, Format, Row};
 use crate::output::reason::ReasonRow;
 use crate::output::{prose, units};
 
@@ -142,7 +142,14 @@ impl From<Event> for EventRow {
 }
 
 impl Row for EventRow {
-    const COLUMNS: &'static [&'static str] = &["REVISION>", "TIME", "KIND?", "WHERE", "ACTOR", "WHAT~"];
+    const COLUMNS: &'static [Column] = &[
+        Column::number("REVISION"),
+        Column::text("TIME"),
+        Column::text("KIND").optional(),
+        Column::text("WHERE"),
+        Column::text("ACTOR"),
+        Column::prose("WHAT"),
+    ];
 
     fn cells(&self) -> Vec<String> {
         vec![

@@ -10,7 +10,7 @@ use tokio::time::sleep;
 
 use crate::client::{Fleet, FleetArgs};
 use crate::output::failure::Failure;
-use crate::output::print::{self, Row};
+use crate::output::print::{self, Column, Row};
 use crate::output::units;
 
 /// How long a command waits for the first sync of a new route or leader.
@@ -124,7 +124,13 @@ impl From<GroupOffset> for OffsetRow {
 }
 
 impl Row for GroupRow {
-    const COLUMNS: &'static [&'static str] = &["ROUTE", "GROUP", "STATE", "PARTITIONS>", "TROUBLE~"];
+    const COLUMNS: &'static [Column] = &[
+        Column::text("ROUTE"),
+        Column::text("GROUP"),
+        Column::text("STATE"),
+        Column::number("PARTITIONS"),
+        Column::prose("TROUBLE"),
+    ];
 
     fn cells(&self) -> Vec<String> {
         vec![
@@ -138,8 +144,15 @@ impl Row for GroupRow {
 }
 
 impl Row for OffsetRow {
-    const COLUMNS: &'static [&'static str] =
-        &["TOPIC", "PARTITION>", "SOURCE OFFSET>", "TARGET OFFSET>", "STORED>?", "MISSING>", "TARGET TOPIC?"];
+    const COLUMNS: &'static [Column] = &[
+        Column::text("TOPIC"),
+        Column::number("PARTITION"),
+        Column::number("SOURCE OFFSET"),
+        Column::number("TARGET OFFSET"),
+        Column::number("STORED").optional(),
+        Column::number("MISSING"),
+        Column::text("TARGET TOPIC").optional(),
+    ];
 
     fn cells(&self) -> Vec<String> {
         vec![

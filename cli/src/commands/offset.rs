@@ -16,7 +16,7 @@ use tokio::time::sleep;
 use crate::client::{Fleet, FleetArgs};
 use crate::input::{unique_keys, values};
 use crate::output::failure::Failure;
-use crate::output::print::{self, Row};
+use crate::output::print::{self, Column, Row};
 use crate::output::{self, units};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
@@ -80,8 +80,15 @@ struct OffsetRow {
 }
 
 impl Row for OffsetRow {
-    const COLUMNS: &'static [&'static str] =
-        &["TOPIC", "PARTITION>", "SOURCE OFFSET>", "TARGET TOPIC?", "TARGET OFFSET>", "EXACT", "REASON~"];
+    const COLUMNS: &'static [Column] = &[
+        Column::text("TOPIC"),
+        Column::number("PARTITION"),
+        Column::number("SOURCE OFFSET"),
+        Column::text("TARGET TOPIC").optional(),
+        Column::number("TARGET OFFSET"),
+        Column::text("EXACT"),
+        Column::prose("REASON"),
+    ];
 
     fn cells(&self) -> Vec<String> {
         vec![

@@ -10,7 +10,7 @@ use serde::Serialize;
 use crate::client::{Admin, Fleet, FleetArgs};
 use crate::output;
 use crate::output::failure::Failure;
-use crate::output::print::{self, Row};
+use crate::output::print::{self, Column, Row};
 
 /// Preview or run a rebalance, or freeze optional moves
 #[derive(clap::Args)]
@@ -77,7 +77,14 @@ impl From<PlannedMove> for PlannedMoveRow {
 }
 
 impl Row for PlannedMoveRow {
-    const COLUMNS: &'static [&'static str] = &["ROUTE", "TOPIC", "PARTITION>", "FROM", "TO", "REASON~"];
+    const COLUMNS: &'static [Column] = &[
+        Column::text("ROUTE"),
+        Column::text("TOPIC"),
+        Column::number("PARTITION"),
+        Column::text("FROM"),
+        Column::text("TO"),
+        Column::prose("REASON"),
+    ];
 
     fn cells(&self) -> Vec<String> {
         let Self { route, topic, partition, from, to, cause: _, text } = self;

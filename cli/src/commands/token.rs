@@ -12,7 +12,7 @@ use crate::client::{Admin, Fleet, FleetArgs};
 use crate::input::values::long_duration;
 use crate::output;
 use crate::output::failure::Failure;
-use crate::output::print::{self, Format, Row};
+use crate::output::print::{self, Column, Format, Row};
 use crate::output::units;
 
 /// Manage tokens, which replace certificates for people and scripts
@@ -78,7 +78,14 @@ impl From<Token> for TokenRow {
 }
 
 impl Row for TokenRow {
-    const COLUMNS: &'static [&'static str] = &["NAME", "ROLE", "EXPIRES", "CREATED?", "CREATED BY?", "STATE"];
+    const COLUMNS: &'static [Column] = &[
+        Column::text("NAME"),
+        Column::text("ROLE"),
+        Column::text("EXPIRES"),
+        Column::text("CREATED").optional(),
+        Column::text("CREATED BY").optional(),
+        Column::text("STATE"),
+    ];
 
     fn cells(&self) -> Vec<String> {
         let Self { name, role, created, created_by, expires, expired } = self;

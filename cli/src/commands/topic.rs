@@ -14,7 +14,7 @@ use crate::input::start;
 use crate::input::values::partition;
 use crate::output::failure::Failure;
 use crate::output::lag::LagFields;
-use crate::output::print::{self, Row};
+use crate::output::print::{self, Column, Row};
 use crate::output::reason::{self, ReasonRow};
 use crate::output::units;
 
@@ -146,8 +146,15 @@ impl From<Topic> for TopicRow {
 }
 
 impl Row for TopicRow {
-    const COLUMNS: &'static [&'static str] =
-        &["ROUTE", "TOPIC", "TARGET TOPIC?", "PARTITIONS>?", "STATE", "LAG>", "REASON~"];
+    const COLUMNS: &'static [Column] = &[
+        Column::text("ROUTE"),
+        Column::text("TOPIC"),
+        Column::text("TARGET TOPIC").optional(),
+        Column::number("PARTITIONS").optional(),
+        Column::text("STATE"),
+        Column::number("LAG"),
+        Column::prose("REASON"),
+    ];
 
     fn cells(&self) -> Vec<String> {
         vec![

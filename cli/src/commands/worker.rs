@@ -11,7 +11,7 @@ use serde::Serialize;
 use super::assignment::{AssignmentRow, assignments};
 use crate::client::{Admin, Fleet, FleetArgs};
 use crate::output::failure::Failure;
-use crate::output::print::{self, Row};
+use crate::output::print::{self, Column, Row};
 use crate::output::units;
 use crate::run::worker::RunArgs;
 
@@ -110,7 +110,15 @@ impl From<Worker> for WorkerRow {
 }
 
 impl Row for WorkerRow {
-    const COLUMNS: &'static [&'static str] = &["ID", "STATE", "POOL?", "PARTITIONS>", "LOAD>", "MEMORY>?", "ADDRESS"];
+    const COLUMNS: &'static [Column] = &[
+        Column::text("ID"),
+        Column::text("STATE"),
+        Column::text("POOL").optional(),
+        Column::number("PARTITIONS"),
+        Column::number("LOAD"),
+        Column::number("MEMORY").optional(),
+        Column::text("ADDRESS"),
+    ];
 
     fn cells(&self) -> Vec<String> {
         let known = |text: &Option<String>| units::text(text.as_deref().unwrap_or_default());

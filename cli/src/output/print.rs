@@ -21,9 +21,8 @@ pub enum Format {
 
 /// An item of a list: a row of a table, or an object in JSON.
 pub trait Row: Serialize {
-    /// The column names. The suffix `>` marks numbers, `~` marks long text in the last column, and `?` marks columns that
-    /// a narrow terminal omits. A table omits the last column if it is empty.
-    const COLUMNS: &'static [&'static str];
+    /// A table omits the last column if it is empty.
+    const COLUMNS: &'static [Column];
 
     /// The cells in the order of the columns.
     fn cells(&self) -> Vec<String>;
@@ -89,13 +88,14 @@ pub fn json(value: &impl Serialize) -> Result<(), Failure> {
 /// Formats rows as a table with a header. An empty last column is omitted. On a terminal, the text of the last column
 /// is wrapped: beside the other columns if there is room, otherwise below the row. `indent` is the left margin.
 pub fn table<R: Row>(rows: &[R], indent: u16) -> String {
-    let columns = R::COLUMNS.iter().copied().map(Column::of).collect();
+    let columns = R::COLUMNS.to_vec();
     let rows = rows.iter().map(Row::cells).collect();
     arrange(columns, rows, prose::terminal_width().map(|width| width.saturating_sub(indent.into())))
 }
 
-/// A column by its declaration in [`Row::COLUMNS`].
-struct Column {
+/// The name and the layout of a column.
+#[derive(Clone, Copy)]
+pub struct Column {
     name: &'static str,
     is_number: bool,
     is_prose: bool,
@@ -103,10 +103,24 @@ struct Column {
 }
 
 impl Column {
-    fn of(declared: &'static str) -> Self {
-        let name = declared.trim_end_matches(['>', '~', '?']);
-        let has = |suffix| declared[name.len()..].contains(suffix);
-        Self { name, is_number: has('>'), is_prose: has('~'), is_optional: has('?') }
+    /// A column of short text, aligned to the left.
+    pub const fn text(name: &'static str) -> Self {
+        Self { name, is_number: false, is_prose: false, is_optional: false }
+    }
+
+    /// A column that is aligned to the right.
+    pub const fn number(name: &'static str) -> Self {
+        Self { is_number: true, ..Self::text(name) }
+    }
+
+    /// A column of long text, which is wrapped on a terminal. It must be the last column.
+    pub const fn prose(name: &'static str) -> Self {
+        Self { is_prose: true, ..Self::text(name) }
+    }
+
+    /// Omits the column if the terminal is too narrow for the table.
+    pub const fn optional(self) -> Self {
+        Self { is_optional: true, ..self }
     }
 }
 
@@ -219,7 +233,7 @@ mod tests {
         let rows = [["orders", "7", "the target cluster does not answer"], ["a", "0", ""]];
         let arrange = |width| {
             let rows = rows.map(|row| row.map(String::from).to_vec());
-            arrange(["NAME", "LAG>", "REASON~"].map(Column::of).into(), rows.into(), width)
+            arrange(vec![Column::text("NAME"), Column::number("LAG"), Column::prose("REASON")], rows.into(), width)
         };
         let beside = "NAME    LAG  REASON\norders    7  the target cluster does not\n             answer\na         0";
         assert_eq!(arrange(Some(43)), beside);
@@ -232,7 +246,7 @@ mod tests {
     #[test]
     fn a_cell_or_a_value_stays_on_its_line_except_for_a_command() {
         let rows = vec![vec!["a\nb".to_owned(), "\x1b[2J; see `replisome status`".to_owned()]];
-        let table = arrange(["GROUP", "TROUBLE~"].map(Column::of).into(), rows, None);
+        let table = arrange(vec![Column::text("GROUP"), Column::prose("TROUBLE")], rows, None);
         assert_eq!(table, "GROUP  TROUBLE\na\\nb   \\u{1b}[2J; see\n         replisome status");
         assert_eq!(arrange_page(&[("Key", "a\nb".to_owned()), ("", "c".to_owned())], None), "Key:  a\\nb\n      c\n");
     }
@@ -258,7 +272,7 @@ mod tests {
         ] {
             let arrange = |width| {
                 let cells = cells.iter().copied().map(String::from).collect();
-                arrange(declared.iter().copied().map(Column::of).collect(), vec![cells], width)
+                arrange(declared.to_vec(), vec![cells], width)
             };
             let (narrow, piped) = (arrange(Some(80)), arrange(None));
             assert!(narrow.lines().all(|line| line.len() <= 80), "{narrow}");

@@ -27,7 +27,7 @@ use crate::input::route_options;
 use crate::output::failover::{LossFields, SwitchRow};
 use crate::output::failure::Failure;
 use crate::output::lag::LagFields;
-use crate::output::print::{self, Row};
+use crate::output::print::{self, Column, Row};
 use crate::output::{reason, units};
 use flags::{AddFlags, UpdateFlags};
 use neighbours::NeighbourRow;
@@ -247,8 +247,18 @@ impl RouteRow {
 }
 
 impl Row for RouteRow {
-    const COLUMNS: &'static [&'static str] =
-        &["NAME", "SOURCE?", "TARGET?", "POOL?", "STATE", "TOPICS>?", "PARTITIONS>", "LAG>", "RECORDS/S>", "TROUBLE~"];
+    const COLUMNS: &'static [Column] = &[
+        Column::text("NAME"),
+        Column::text("SOURCE").optional(),
+        Column::text("TARGET").optional(),
+        Column::text("POOL").optional(),
+        Column::text("STATE"),
+        Column::number("TOPICS").optional(),
+        Column::number("PARTITIONS"),
+        Column::number("LAG"),
+        Column::number("RECORDS/S"),
+        Column::prose("TROUBLE"),
+    ];
 
     fn cells(&self) -> Vec<String> {
         vec![

@@ -5,7 +5,7 @@ use serde::Serialize;
 
 use crate::client::{Fleet, check_options};
 use crate::output::failure::Failure;
-use crate::output::print::{self, Row};
+use crate::output::print::{self, Column, Row};
 
 /// A change in JSON output.
 #[derive(Serialize)]
@@ -17,7 +17,8 @@ struct ChangeRow {
 }
 
 impl Row for ChangeRow {
-    const COLUMNS: &'static [&'static str] = &["TOPIC", "TARGET TOPIC", "ACTION", "DETAIL~"];
+    const COLUMNS: &'static [Column] =
+        &[Column::text("TOPIC"), Column::text("TARGET TOPIC"), Column::text("ACTION"), Column::prose("DETAIL")];
 
     fn cells(&self) -> Vec<String> {
         vec![self.topic.clone(), self.target_topic.clone(), self.action.clone(), self.detail.clone()]

@@ -16,7 +16,7 @@ use tokio::time::{sleep, timeout};
 
 use crate::client::{Admin, Fleet, FleetArgs};
 use crate::output::failure::{Exit, Failure};
-use crate::output::print::{self, Row};
+use crate::output::print::{self, Column, Row};
 use crate::output::{self, grouped, units};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(300);
@@ -308,7 +308,7 @@ impl From<StrandedTopic> for TopicRow {
 }
 
 impl Row for TopicRow {
-    const COLUMNS: &'static [&'static str] = &["TOPIC", "RECORDS>", "DETAIL~"];
+    const COLUMNS: &'static [Column] = &[Column::text("TOPIC"), Column::number("RECORDS"), Column::prose("DETAIL")];
 
     fn cells(&self) -> Vec<String> {
         let records = match (self.records, self.recoverable_records) {

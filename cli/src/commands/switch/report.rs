@@ -12,7 +12,7 @@ use serde::Serialize;
 use super::args::SwitchArgs;
 use super::select::Selected;
 use crate::output::failure::Failure;
-use crate::output::print::{self, Format, Row};
+use crate::output::print::{self, Column, Format, Row};
 use crate::output::{self, grouped, prose, units};
 
 pub struct Report {
@@ -220,7 +220,7 @@ struct CheckRow {
 }
 
 impl Row for CheckRow {
-    const COLUMNS: &'static [&'static str] = &["CHECK", "RESULT", "DETAIL~"];
+    const COLUMNS: &'static [Column] = &[Column::text("CHECK"), Column::text("RESULT"), Column::prose("DETAIL")];
 
     fn cells(&self) -> Vec<String> {
         vec![self.check.clone(), self.result.to_owned(), self.text.clone()]

@@ -10,7 +10,7 @@ use serde::Serialize;
 
 use super::compare::{Compared, Difference, Kind};
 use crate::output::failure::Failure;
-use crate::output::print::{self, Format, Row};
+use crate::output::print::{self, Column, Format, Row};
 use crate::output::{self, grouped, units};
 
 #[derive(Default, Serialize)]
@@ -150,8 +150,16 @@ impl DifferenceRow {
 }
 
 impl Row for DifferenceRow {
-    const COLUMNS: &'static [&'static str] =
-        &["TOPIC", "PARTITION>", "DIFFERENCE", "RECORDS>", "SOURCE OFFSET>", "TARGET OFFSET>", "TARGET TOPIC?", "KEY"];
+    const COLUMNS: &'static [Column] = &[
+        Column::text("TOPIC"),
+        Column::number("PARTITION"),
+        Column::text("DIFFERENCE"),
+        Column::number("RECORDS"),
+        Column::number("SOURCE OFFSET"),
+        Column::number("TARGET OFFSET"),
+        Column::text("TARGET TOPIC").optional(),
+        Column::text("KEY"),
+    ];
 
     fn cells(&self) -> Vec<String> {
         let Difference { kind, source_offset, target_offset, records } = &self.difference;
