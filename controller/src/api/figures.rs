@@ -138,13 +138,13 @@ impl Metrics {
 
     fn write_groups(&self, scrape: &mut Scrape) {
         let mut all = Vec::new();
-        for (route, SyncResult { groups, begun, failure, .. }) in &self.groups {
-            let age = begun.map_or(f64::NAN, |begun| begun.elapsed().as_secs_f64());
+        for (route, SyncResult { groups, started_at, failure, .. }) in &self.groups {
+            let age = started_at.map_or(f64::NAN, |started_at| started_at.elapsed().as_secs_f64());
             scrape.add(ROUTE_GROUPS_AGE, &[("route", route)], age);
             let states = groups.iter().map(|group| (route, &group.name, groups::state(group, failure.as_ref())));
             for state in states::GroupState::ALL.iter().map(|state| state.name()) {
                 let count = states.clone().filter(|(.., other)| *other == state).count();
-                let count = begun.map_or(f64::NAN, |_| count as f64);
+                let count = started_at.map_or(f64::NAN, |_| count as f64);
                 scrape.add(ROUTE_GROUPS, &[("route", route), ("state", &state)], count);
             }
             all.extend(states);
@@ -261,11 +261,11 @@ mod tests {
             group_type: Default::default(),
             state: if number == 2 * GROUPS_MAX { GroupState::Copying } else { GroupState::Synced },
             positions: Vec::new(),
-            left_out: BTreeSet::new(),
+            uncopied_topics: BTreeSet::new(),
         };
         let read = SyncResult {
             groups: (0..=2 * GROUPS_MAX).map(group).collect(),
-            begun: Some(Instant::now()),
+            started_at: Some(Instant::now()),
             ..SyncResult::default()
         };
         let groups = [("read", read), ("unread", SyncResult::default())];

@@ -24,7 +24,7 @@ pub fn rpo(lag: Lag, lag_time: Option<Duration>, seen: Option<SourceSeen>) -> Op
 /// How many groups are not `synced`. Unknown while their sync fails although the source responds, because they move on
 /// there.
 pub fn groups_not_current(lag: Lag, sync: &SyncResult) -> Option<u32> {
-    let is_complete = sync.begun.is_some() && sync.unlisted.is_none();
+    let is_complete = sync.started_at.is_some() && sync.list_error.is_none();
     let is_outdated = sync.failure.is_some() && lag.current().is_some();
     let not_current = sync.groups.iter().filter(|group| group.state != GroupState::Synced);
     (is_complete && !is_outdated).then(|| not_current.count() as u32)
@@ -64,10 +64,10 @@ mod tests {
             group_type: Default::default(),
             state,
             positions: Vec::new(),
-            left_out: BTreeSet::new(),
+            uncopied_topics: BTreeSet::new(),
         };
         let groups = [GroupState::Synced, GroupState::Copying].map(group).into();
-        let mut sync = SyncResult { groups, begun: Some(Instant::now()), ..SyncResult::default() };
+        let mut sync = SyncResult { groups, started_at: Some(Instant::now()), ..SyncResult::default() };
         assert_eq!(groups_not_current(Lag::ZERO, &sync), Some(1));
         sync.failure = Some(Error::new(ErrorKind::Unreachable, "timeout"));
         assert_eq!(groups_not_current(Lag::ZERO, &sync), None);

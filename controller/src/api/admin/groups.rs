@@ -12,7 +12,7 @@ use super::routes;
 use crate::api::base::errors::ApiError;
 use crate::api::base::page::Page;
 use crate::api::base::{Api, parse};
-use crate::leader::groups::{GroupState, GroupStatus, Position, Repeats, SyncResult, other_copies};
+use crate::leader::groups::{GroupState, GroupStatus, Position, RereadReason, SyncResult, other_copies};
 use crate::state::State;
 
 pub async fn list(api: &Api, asked: v1::ListGroupsRequest) -> Result<v1::ListGroupsReply, ApiError> {
@@ -28,15 +28,16 @@ pub async fn list(api: &Api, asked: v1::ListGroupsRequest) -> Result<v1::ListGro
     let (mut all, mut reply) = (leading.handle.groups(), v1::ListGroupsReply::default());
     let mut page = Page::new(asked.skip, asked.limit);
     for route in keeping {
-        let SyncResult { groups, begun, unlisted, failure } = all.remove(&route).unwrap_or_default();
+        let SyncResult { groups, started_at, list_error, failure } = all.remove(&route).unwrap_or_default();
         let groups = groups.iter().filter(|group| asked.group.is_empty() || group.name == asked.group);
         let groups = groups.filter(|_| page.takes_next());
         reply.groups.extend(groups.map(|group| row(&route, group, failure.as_ref(), asked.without_offsets)));
-        reply.age_ms = begun.filter(|_| wanted.is_some()).map(|begun| begun.elapsed().as_millis() as u64);
-        reply.is_starting |= begun.is_none() && failure.is_none();
-        let not_yet = || begun.is_none().then(|| "the leader has not read them yet".to_owned());
+        reply.age_ms =
+            started_at.filter(|_| wanted.is_some()).map(|started_at| started_at.elapsed().as_millis() as u64);
+        reply.is_starting |= started_at.is_none() && failure.is_none();
+        let not_yet = || started_at.is_none().then(|| "the leader has not read them yet".to_owned());
         reply.unread.extend(
-            failure.or(unlisted).map(|error| error.to_string()).or_else(not_yet).map(|why| (route.to_string(), why)),
+            failure.or(list_error).map(|error| error.to_string()).or_else(not_yet).map(|why| (route.to_string(), why)),
         );
     }
     Ok(v1::ListGroupsReply { total: page.total, ..reply })
@@ -52,7 +53,7 @@ pub async fn note_on_removal(
         let mut links = other_copies(&leading.handle.state(), &route);
         links.retain(|link| topic.as_ref().is_none_or(|topic| *topic == link.own.source.topic));
         let shared: BTreeSet<_> = links.iter().map(|link| (&link.other.route, &link.other.source.topic)).collect();
-        let held = Some(Repeats::HeldBy(route.clone()));
+        let held = Some(RereadReason::HeldBy(route.clone()));
         let mut offsets = BTreeSet::new();
         for (other, result) in &leading.handle.groups() {
             for group in result.groups.iter() {
@@ -60,7 +61,7 @@ pub async fn note_on_removal(
                     if (position.repeats == held || position.waits_for.as_ref() == Some(&route))
                         && shared.contains(&(other, &position.source.topic))
                     {
-                        let offset = position.stored_at_target.unwrap_or(position.target_start);
+                        let offset = position.committed_at_target.unwrap_or(position.target_start);
                         offsets.insert(format!("{} at offset {offset} of {}", group.name, position.target));
                     }
                 }
@@ -100,7 +101,7 @@ pub fn state(group: &GroupStatus, failure: Option<&Error>) -> &'static str {
 }
 
 fn row(route: &RouteName, group: &GroupStatus, failure: Option<&Error>, without_offsets: bool) -> v1::Group {
-    let left_out: Vec<String> = group.left_out.iter().map(ToString::to_string).collect();
+    let left_out: Vec<String> = group.uncopied_topics.iter().map(ToString::to_string).collect();
     let trouble = match (failure, &group.state) {
         (Some(error), _) | (None, GroupState::Failing(error)) => error.to_string(),
         (None, GroupState::Incomplete) => lacking(group.missing(), &left_out),
@@ -117,7 +118,7 @@ fn row(route: &RouteName, group: &GroupStatus, failure: Option<&Error>, without_
         target_topic: position.target.topic.to_string(),
         source_offset: position.next_at_source,
         target_offset: position.next_at_target,
-        stored_offset: position.stored_at_target,
+        stored_offset: position.committed_at_target,
         missing_records: position.missing,
         repeats: position.repeats.as_ref().map(ToString::to_string).unwrap_or_default(),
     };

@@ -10,7 +10,7 @@ use proto::v1;
 use super::{clusters, routes};
 use crate::api::base::errors::ApiError;
 use crate::api::base::{Api, Leadership, parse};
-use crate::leader::groups::lookup::{Answer, Inexact, Lookup};
+use crate::leader::groups::lookup::{InexactReason, Lookup, TargetOffset};
 use crate::leader::groups::other_copies;
 
 const OFFSETS_MAX: usize = 100_000;
@@ -45,11 +45,11 @@ pub async fn translate(api: &Api, asked: v1::TranslateOffsetsRequest) -> Result<
         Ok(answers) => (answers, None),
         Err(error) => (estimated?, Some(error)),
     };
-    let may_improve = |inexact: &Inexact| match &trouble {
+    let may_improve = |inexact: &InexactReason| match &trouble {
         Some(error) => error.is_retryable(),
-        None => *inexact == Inexact::Searching || is_running && *inexact == Inexact::NotCopied,
+        None => *inexact == InexactReason::Searching || is_running && *inexact == InexactReason::NotCopied,
     };
-    let row = |Answer { target, offset, inexact }| v1::TargetOffset {
+    let row = |TargetOffset { target, offset, inexact }| v1::TargetOffset {
         shared_with: other_writers.get(&target).cloned().unwrap_or_default(),
         topic: target.into(),
         offset,

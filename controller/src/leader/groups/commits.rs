@@ -12,10 +12,10 @@ use super::status::{GroupState, Position};
 pub(super) type Offsets = BTreeMap<TopicPartition, GroupOffset>;
 
 /// What is known of a group at the target.
-pub(super) struct AtTarget<'a> {
+pub(super) struct TargetState<'a> {
     pub current: &'a Offsets,
     /// What this leader has committed last.
-    pub ours: &'a Offsets,
+    pub last_committed: &'a Offsets,
     /// Whether offsets may go back, and replace what others have committed.
     pub rewinds: bool,
     /// Whether unchanged offsets are committed, too.
@@ -23,29 +23,39 @@ pub(super) struct AtTarget<'a> {
 }
 
 /// The offsets to commit, and the state of the group after that.
-pub(super) fn plan(positions: &[Position], target: &AtTarget<'_>) -> (Vec<(TopicPartition, GroupOffset)>, GroupState) {
+pub(super) fn plan(
+    positions: &[Position],
+    target: &TargetState<'_>,
+) -> (Vec<(TopicPartition, GroupOffset)>, GroupState) {
     let (mut commits, mut is_ahead, mut is_in_use) = (Vec::new(), false, false);
     for position in positions {
         let Some(next_offset) = position.next_at_target else { continue };
         let next_offset = NextOffset(next_offset + i64::from(bug::is(Bug::GroupAhead)));
-        let (current, ours) = (target.current.get(&position.target), target.ours.get(&position.target));
+        let (current, last_committed) =
+            (target.current.get(&position.target), target.last_committed.get(&position.target));
         // Metadata describes all records before the offset. With an earlier offset, Kafka Streams would drop records as late.
         let metadata = match current {
             _ if position.is_exact => position.metadata.clone(),
             Some(current) => current.metadata.clone(),
             None => String::new(),
         };
-        let wanted = GroupOffset { next_offset, leader_epoch: None, metadata };
-        let is_changed = |current: &GroupOffset, ours: &GroupOffset| {
-            current.next_offset < ours.next_offset || *ours == wanted && current.next_offset == next_offset
+        let new_offset = GroupOffset { next_offset, leader_epoch: None, metadata };
+        let was_changed_by_others = |current: &GroupOffset, last_committed: &GroupOffset| {
+            current.next_offset < last_committed.next_offset
+                || *last_committed == new_offset && current.next_offset == next_offset
         };
         match current {
-            Some(current) if (current.next_offset, &current.metadata) == (next_offset, &wanted.metadata) => {
-                commits.extend(target.renews.then(|| (position.target.clone(), wanted)));
+            Some(current) if (current.next_offset, &current.metadata) == (next_offset, &new_offset.metadata) => {
+                commits.extend(target.renews.then(|| (position.target.clone(), new_offset)));
             }
             Some(current) if !target.rewinds && current.next_offset > next_offset => is_ahead = true,
-            Some(current) if !target.rewinds && ours.is_some_and(|ours| is_changed(current, ours)) => is_in_use = true,
-            _ => commits.push((position.target.clone(), wanted)),
+            Some(current)
+                if !target.rewinds
+                    && last_committed.is_some_and(|last_committed| was_changed_by_others(current, last_committed)) =>
+            {
+                is_in_use = true
+            }
+            _ => commits.push((position.target.clone(), new_offset)),
         }
     }
     let state = match (is_ahead, is_in_use) {
@@ -65,31 +75,41 @@ mod tests {
     type Commit = Option<(i64, &'static str)>;
 
     /// The plan for a group that belongs at offset 50, with the metadata `new`.
-    fn planned(is_exact: bool, current: Commit, ours: Commit, rewinds: bool) -> (Option<(i64, String)>, GroupState) {
-        let place = TopicPartition::new(TopicName::new("t").unwrap(), Partition(0));
+    fn planned(
+        is_exact: bool,
+        current: Commit,
+        last_committed: Commit,
+        rewinds: bool,
+    ) -> (Option<(i64, String)>, GroupState) {
+        let partition = TopicPartition::new(TopicName::new("t").unwrap(), Partition(0));
         let offsets = |commit: Commit| {
             let offset = |(next, metadata): (i64, &str)| GroupOffset {
                 next_offset: NextOffset(next),
                 leader_epoch: None,
                 metadata: metadata.to_owned(),
             };
-            Offsets::from_iter(commit.map(|commit| (place.clone(), offset(commit))))
+            Offsets::from_iter(commit.map(|commit| (partition.clone(), offset(commit))))
         };
         let position = Position {
-            source: place.clone(),
-            target: place.clone(),
+            source: partition.clone(),
+            target: partition.clone(),
             next_at_source: 70,
             metadata: "new".to_owned(),
             next_at_target: Some(50),
             is_copied: true,
             is_exact,
-            stored_at_target: None,
+            committed_at_target: None,
             missing: 0,
             target_start: 0,
             waits_for: None,
             repeats: None,
         };
-        let target = AtTarget { current: &offsets(current), ours: &offsets(ours), rewinds, renews: false };
+        let target = TargetState {
+            current: &offsets(current),
+            last_committed: &offsets(last_committed),
+            rewinds,
+            renews: false,
+        };
         let (mut commits, state) = plan(&[position], &target);
         (commits.pop().map(|(_, offset)| (offset.next_offset.0, offset.metadata)), state)
     }

@@ -14,7 +14,7 @@ use super::status::GroupStatus;
 use crate::leader::clusters::Cluster;
 
 /// The offsets of a group in one cluster.
-pub(super) struct Committed {
+pub(super) struct CommittedOffsets {
     pub offsets: Arc<GroupOffsets>,
     /// The partitions in which it may have processed records after its offset.
     pub inexact: BTreeSet<TopicPartition>,
@@ -25,22 +25,22 @@ pub(super) fn read(
     cluster: &Cluster,
     side: Side,
     groups: &[(&String, &GroupType)],
-) -> Result<Vec<Result<Committed, Error>>, Error> {
+) -> Result<Vec<Result<CommittedOffsets, Error>>, Error> {
     let names_of = |wanted: GroupType| -> Vec<String> {
         groups.iter().filter(|(_, group_type)| **group_type == wanted).map(|(name, _)| (*name).clone()).collect()
     };
-    let mut found = BTreeMap::new();
+    let mut results = BTreeMap::new();
     let consumer_groups = names_of(GroupType::Consumer);
     for (name, offsets) in consumer_groups.iter().zip(cluster.offsets_of_groups(&consumer_groups)?) {
-        found.insert(name, offsets.map(|offsets| Committed { offsets, inexact: BTreeSet::new() }));
+        results.insert(name, offsets.map(|offsets| CommittedOffsets { offsets, inexact: BTreeSet::new() }));
     }
     let share_groups = names_of(GroupType::Share);
     for (name, offsets) in share_groups.iter().zip(cluster.admin().start_offsets(&share_groups)?) {
-        found.insert(name, offsets.map(|offsets| of_share_group(offsets, side)));
+        results.insert(name, offsets.map(|offsets| of_share_group(offsets, side)));
     }
     Ok(groups
         .iter()
-        .map(|&(name, group_type)| found.remove(name).unwrap_or_else(|| Err(unknown(group_type))))
+        .map(|&(name, group_type)| results.remove(name).unwrap_or_else(|| Err(unknown_type(group_type))))
         .collect())
 }
 
@@ -63,10 +63,12 @@ pub(super) fn commit(
     let names = share_groups.iter().map(|(name, _)| name);
     outcomes.extend(names.zip(target.admin().set_start_offsets(&share_groups)?));
     let groups = commits.iter().map(|(group, _)| group);
-    Ok(groups.map(|group| outcomes.remove(&group.name).unwrap_or_else(|| Err(unknown(&group.group_type)))).collect())
+    Ok(groups
+        .map(|group| outcomes.remove(&group.name).unwrap_or_else(|| Err(unknown_type(&group.group_type))))
+        .collect())
 }
 
-fn of_share_group(starts: StartOffsets, side: Side) -> Committed {
+fn of_share_group(starts: StartOffsets, side: Side) -> CommittedOffsets {
     let mut offsets = GroupOffsets::new();
     let mut inexact = BTreeSet::new();
     for (partition, start) in starts {
@@ -78,10 +80,10 @@ fn of_share_group(starts: StartOffsets, side: Side) -> Committed {
         }
         offsets.push((partition, GroupOffset { next_offset, leader_epoch: None, metadata: String::new() }));
     }
-    Committed { offsets: Arc::new(offsets), inexact }
+    CommittedOffsets { offsets: Arc::new(offsets), inexact }
 }
 
-fn unknown(group_type: &GroupType) -> Error {
+fn unknown_type(group_type: &GroupType) -> Error {
     Error::new(
         ErrorKind::Unsupported,
         format_args!("this release does not know the group type {:?}", group_type.name()),
@@ -99,8 +101,8 @@ mod tests {
         let names = ["a", "b", "c"].map(str::to_owned);
         let types = [GroupType::Unknown("queue".to_owned()), GroupType::Consumer, GroupType::Share];
         let groups = Vec::from_iter(names.iter().zip(&types));
-        let found = read(&Cluster::from(&FakeCluster::new("west")), Side::Source, &groups).unwrap();
-        let errors = Vec::from_iter(found.into_iter().map(|result| result.err().map(|error| error.kind)));
+        let results = read(&Cluster::from(&FakeCluster::new("west")), Side::Source, &groups).unwrap();
+        let errors = Vec::from_iter(results.into_iter().map(|result| result.err().map(|error| error.kind)));
         assert_eq!(errors, [Some(ErrorKind::Unsupported), None, Some(ErrorKind::Unsupported)]);
     }
 }

@@ -23,21 +23,21 @@ pub(super) struct Limit {
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
-pub(super) struct Combined<'a> {
+pub(super) struct CombinedLimit<'a> {
     pub offset: i64,
     /// The route whose limit keeps the group before records that it may have read.
     pub held_by: Option<&'a RouteName>,
 }
 
 /// The offset by the limits of all routes. `current` is the one that the group has at the target.
-pub(super) fn combine<'a>(limits: &[(&'a RouteName, Limit)], current: Option<i64>) -> Option<Combined<'a>> {
-    let (route, least) = *limits.iter().min_by_key(|(_, limit)| limit.offset)?;
+pub(super) fn combine<'a>(limits: &[(&'a RouteName, Limit)], current: Option<i64>) -> Option<CombinedLimit<'a>> {
+    let (route, lowest) = *limits.iter().min_by_key(|(_, limit)| limit.offset)?;
     // The records after the last copy are from producers at the target.
     let read_until = limits.iter().map(|(_, limit)| limit.read_until).max()?;
     let skips = |current: &i64| limits.iter().any(|(_, limit)| limit.is_unread && limit.offset < *current);
-    let kept = current.filter(|current| !skips(current)).unwrap_or(0);
-    let offset = least.offset.min(read_until).max(kept);
-    Some(Combined { offset, held_by: (offset < read_until).then_some(route) })
+    let safe_current = current.filter(|current| !skips(current)).unwrap_or(0);
+    let offset = lowest.offset.min(read_until).max(safe_current);
+    Some(CombinedLimit { offset, held_by: (offset < read_until).then_some(route) })
 }
 
 #[cfg(test)]
@@ -65,9 +65,9 @@ mod tests {
             ("a source has stopped responding", read(100, 200), read(300, 300), Some(200), 200, Some(&west)),
         ] {
             let mut limits = [(&west, of_west), (&north, of_north)];
-            assert_eq!(combine(&limits, current), Some(Combined { offset, held_by }), "{case}");
+            assert_eq!(combine(&limits, current), Some(CombinedLimit { offset, held_by }), "{case}");
             limits.reverse();
-            assert_eq!(combine(&limits, current), Some(Combined { offset, held_by }), "{case}");
+            assert_eq!(combine(&limits, current), Some(CombinedLimit { offset, held_by }), "{case}");
         }
     }
 }

@@ -43,13 +43,13 @@ use shared::SharedTopics;
 use sync::Syncer;
 use view::View;
 
-pub use status::{GroupState, GroupStatus, Position, Repeats, SyncResult};
+pub use status::{GroupState, GroupStatus, Position, RereadReason, SyncResult};
 pub(crate) use view::other_copies;
 
 /// The interval of syncs.
 const INTERVAL: Duration = Duration::from_secs(2);
 /// After a sync, a route rests at least twice as long as the sync took, up to this limit.
-const REST_MAX: Duration = Duration::from_secs(1);
+const PAUSE_MAX: Duration = Duration::from_secs(1);
 
 /// The results of all routes.
 #[derive(Debug, Default)]
@@ -64,9 +64,9 @@ impl Results {
         self.routes.lock().clone()
     }
 
-    fn set(&self, route: &RouteName, begun: Instant, result: Result<SyncResult, Error>) {
+    fn set(&self, route: &RouteName, started_at: Instant, result: Result<SyncResult, Error>) {
         let failure = match &result {
-            Ok(result) => result.unlisted.as_ref().or_else(|| result.groups.iter().find_map(GroupStatus::failure)),
+            Ok(result) => result.list_error.as_ref().or_else(|| result.groups.iter().find_map(GroupStatus::failure)),
             Err(error) => Some(error),
         };
         match failure {
@@ -76,7 +76,7 @@ impl Results {
         let mut routes = self.routes.lock();
         let known = routes.entry(route.clone()).or_default();
         match result {
-            Ok(result) => *known = SyncResult { begun: Some(begun), ..result },
+            Ok(result) => *known = SyncResult { started_at: Some(started_at), ..result },
             Err(error) => known.failure = Some(error),
         }
     }
@@ -112,7 +112,7 @@ async fn watch(context: Context, mut pools: Pools<2>, results: Arc<Results>, inc
             sleep_until(pools.next_tick(INTERVAL, Duration::ZERO)).await;
             continue;
         };
-        let (clusters, begun) = ([view.source.clone(), view.target.clone()], Instant::now());
+        let (clusters, started_at) = ([view.source.clone(), view.target.clone()], Instant::now());
         let syncer = match known.take() {
             Some((before, syncer)) if before == clusters => syncer,
             _ => Arc::new(OffRuntime::new(
@@ -120,17 +120,17 @@ async fn watch(context: Context, mut pools: Pools<2>, results: Arc<Results>, inc
                 Mutex::new(Syncer::new(access.clone(), results.shared.clone())),
             )),
         };
-        let (to_expect, to_sync) = (syncer.clone(), syncer.clone());
-        let (own_group, log, id) = (view.own_group.clone(), context.log.clone(), incarnation.clone());
+        let (announcing_syncer, running_syncer) = (syncer.clone(), syncer.clone());
+        let (route_group, log, id) = (view.route_group.clone(), context.log.clone(), incarnation.clone());
         let result = pools.run(
             clusters.each_ref(),
-            move |expected| to_expect.lock().expect(own_group, expected),
+            move |expected| announcing_syncer.lock().announce_requests(route_group, expected),
             move |clusters| {
                 // The route may have been paused or switched while it waited for a thread.
-                let is_current = begun.elapsed() < REUSE_MAX
+                let is_current = started_at.elapsed() < REUSE_MAX
                     || View::of(&log.read(), &id)
                         .is_some_and(|now| now.rewinds == view.rewinds && now.shared == view.shared);
-                is_current.then(|| to_sync.lock().sync(&view, clusters)).transpose()
+                is_current.then(|| running_syncer.lock().sync(&view, clusters)).transpose()
             },
         );
         let Some(result) = result.await.transpose() else {
@@ -142,8 +142,8 @@ async fn watch(context: Context, mut pools: Pools<2>, results: Arc<Results>, inc
             known = Some((clusters, syncer));
         }
         if keeps_groups {
-            results.set(route, begun, result);
+            results.set(route, started_at, result);
         }
-        sleep_until(pools.next_tick(INTERVAL, (begun.elapsed() * 2).min(REST_MAX))).await;
+        sleep_until(pools.next_tick(INTERVAL, (started_at.elapsed() * 2).min(PAUSE_MAX))).await;
     }
 }

@@ -7,7 +7,7 @@
 use common::offset_syncs::{OffsetSync, OffsetSyncs};
 
 /// How many marks are kept for a partition.
-const MARKS_MAX: usize = 256;
+const SYNCS_MAX: usize = 256;
 
 /// The known marks of a partition, the oldest one first.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
@@ -17,8 +17,8 @@ pub struct OffsetMap {
     /// See `OffsetSyncs::hides_sequences`.
     pub hides_sequences: bool,
     /// The source offset up to which everything is copied.
-    copied: i64,
-    marks: Vec<OffsetSync>,
+    committed_offset: i64,
+    syncs: Vec<OffsetSync>,
     /// The last trail, if it keeps offsets identical.
     identical: Option<OffsetSyncs>,
 }
@@ -37,60 +37,61 @@ pub enum Mapping {
 
 impl OffsetMap {
     /// Learns from the stored offset of a route. Returns whether the places that were known before are still true.
-    pub fn learn(&mut self, next_offset: i64, offset_syncs: &OffsetSyncs) -> bool {
-        let is_same_count = self.producer == offset_syncs.producer;
-        if !is_same_count {
+    pub fn update(&mut self, next_offset: i64, offset_syncs: &OffsetSyncs) -> bool {
+        let is_same_producer = self.producer == offset_syncs.producer;
+        if !is_same_producer {
             *self = Self { producer: offset_syncs.producer, ..Self::default() };
         }
-        (self.copied, self.identical) = (next_offset, offset_syncs.diverged.map(|_| *offset_syncs));
+        (self.committed_offset, self.identical) = (next_offset, offset_syncs.diverged.map(|_| *offset_syncs));
         self.hides_sequences = offset_syncs.hides_sequences;
         // If the target has lost records, they were copied again to other places.
         let newest = offset_syncs.newest();
-        let is_true = |known: &OffsetSync| {
-            known.sequence <= newest.sequence
-                && offset_syncs.entries().iter().all(|mark| can_both_be_true(*known, *mark))
+        let is_valid = |existing: &OffsetSync| {
+            existing.sequence <= newest.sequence
+                && offset_syncs.entries().iter().all(|sync| are_consistent(*existing, *sync))
         };
-        let are_true = self.marks.iter().all(is_true);
-        self.marks.retain(|known| known.sequence < newest.sequence && is_true(known));
-        offset_syncs.entries().iter().for_each(|mark| self.add(*mark));
-        is_same_count && are_true
+        let all_were_valid = self.syncs.iter().all(is_valid);
+        self.syncs.retain(|existing| existing.sequence < newest.sequence && is_valid(existing));
+        offset_syncs.entries().iter().for_each(|sync| self.add(*sync));
+        is_same_producer && all_were_valid
     }
 
     /// Adds a mark. Keeps none between two others that already tell everything between them.
-    pub fn add(&mut self, mark: OffsetSync) {
-        let at = self.marks.partition_point(|known| (known.source, known.sequence) < (mark.source, mark.sequence));
-        if self.marks.get(at) == Some(&mark) {
+    pub fn add(&mut self, sync: OffsetSync) {
+        let at =
+            self.syncs.partition_point(|existing| (existing.source, existing.sequence) < (sync.source, sync.sequence));
+        if self.syncs.get(at) == Some(&sync) {
             return;
         }
-        self.marks.insert(at, mark);
-        let mut kept: Vec<OffsetSync> = Vec::with_capacity(self.marks.len());
-        for mark in self.marks.drain(..) {
+        self.syncs.insert(at, sync);
+        let mut kept: Vec<OffsetSync> = Vec::with_capacity(self.syncs.len());
+        for sync in self.syncs.drain(..) {
             if let [.., before, between] = kept[..]
                 && before.is_gapless_to(between)
-                && between.is_gapless_to(mark)
+                && between.is_gapless_to(sync)
             {
                 kept.pop();
             }
-            kept.push(mark);
+            kept.push(sync);
         }
-        if kept.len() > MARKS_MAX {
+        if kept.len() > SYNCS_MAX {
             let last = kept.len() - 1;
             let mut number = 0..;
             kept.retain(|_| number.next().is_some_and(|number| number % 2 == 0 || number == last));
         }
-        self.marks = kept;
+        self.syncs = kept;
     }
 
     /// Where the first record from this source offset on is.
-    pub fn of(&self, source: i64) -> Mapping {
-        if self.identical.is_some_and(|offset_syncs| offset_syncs.is_identical_at(source, self.copied)) {
+    pub fn locate(&self, source: i64) -> Mapping {
+        if self.identical.is_some_and(|offset_syncs| offset_syncs.is_identical_at(source, self.committed_offset)) {
             return Mapping::At(source);
         }
-        let after = self.marks.partition_point(|mark| mark.source <= source);
-        let Some(before) = after.checked_sub(1).map(|at| self.marks[at]) else {
-            return self.marks.first().map_or(Mapping::Unknown, |first| Mapping::Before(*first));
+        let after = self.syncs.partition_point(|sync| sync.source <= source);
+        let Some(before) = after.checked_sub(1).map(|at| self.syncs[at]) else {
+            return self.syncs.first().map_or(Mapping::Unknown, |first| Mapping::Before(*first));
         };
-        match self.marks.get(after) {
+        match self.syncs.get(after) {
             _ if before.source == source => Mapping::At(before.target),
             Some(after) if before.is_gapless_to(*after) => Mapping::At(before.target + (source - before.source)),
             Some(after) => Mapping::Between(before, *after),
@@ -99,28 +100,28 @@ impl OffsetMap {
         }
     }
 
-    /// Like `of`, but never before records of other routes, which can be between a mark and the next copy.
-    pub fn of_next_copy(&self, source: i64) -> Mapping {
-        let mark = self.marks.iter().rfind(|mark| mark.source == source).filter(|_| self.identical.is_none());
-        match mark.and_then(|mark| Some((*mark, self.mark_after(mark.sequence)?))) {
-            Some((mark, after)) if !mark.is_gapless_to(after) => Mapping::Between(mark, after),
-            _ => self.of(source),
+    /// Like `locate`, but never before records of other routes, which can be between a mark and the next copy.
+    pub fn locate_next_copy(&self, source: i64) -> Mapping {
+        let sync = self.syncs.iter().rfind(|sync| sync.source == source).filter(|_| self.identical.is_none());
+        match sync.and_then(|sync| Some((*sync, self.sync_after(sync.sequence)?))) {
+            Some((sync, after)) if !sync.is_gapless_to(after) => Mapping::Between(sync, after),
+            _ => self.locate(source),
         }
     }
 
     /// The first mark after the copy with this sequence.
-    pub fn mark_after(&self, sequence: u64) -> Option<OffsetSync> {
-        self.marks.iter().find(|mark| mark.sequence > sequence).copied()
+    pub fn sync_after(&self, sequence: u64) -> Option<OffsetSync> {
+        self.syncs.iter().find(|sync| sync.sequence > sequence).copied()
     }
 
     /// The first and the newest mark.
-    pub fn ends(&self) -> Option<(OffsetSync, OffsetSync)> {
-        Some((*self.marks.first()?, *self.marks.last()?))
+    pub fn first_and_newest(&self) -> Option<(OffsetSync, OffsetSync)> {
+        Some((*self.syncs.first()?, *self.syncs.last()?))
     }
 
     /// A target offset that is not after that record, without a look at any records. `None` if the marks tell nothing.
-    pub fn at_least(&self, source: i64) -> Option<i64> {
-        match self.of(source) {
+    pub fn lower_bound(&self, source: i64) -> Option<i64> {
+        match self.locate(source) {
             Mapping::At(offset) => Some(offset),
             Mapping::Between(before, after) => {
                 // At most each of the offsets up to the next mark had a record.
@@ -133,12 +134,12 @@ impl OffsetMap {
 
     /// Whether everything before this source offset is copied.
     pub fn has_copied(&self, source: i64) -> bool {
-        source <= self.copied
+        source <= self.committed_offset
     }
 }
 
 /// Whether there are at least as many offsets between two marks as records.
-fn can_both_be_true(one: OffsetSync, other: OffsetSync) -> bool {
+fn are_consistent(one: OffsetSync, other: OffsetSync) -> bool {
     let (from, to) = if one.sequence <= other.sequence { (one, other) } else { (other, one) };
     let records = (to.sequence - from.sequence).cast_signed();
     records == 0 || to.source - from.source >= records && to.target - from.target >= records
@@ -148,92 +149,95 @@ fn can_both_be_true(one: OffsetSync, other: OffsetSync) -> bool {
 mod tests {
     use super::*;
 
-    fn mark(source: i64, sequence: u64, target: i64) -> OffsetSync {
+    fn sync(source: i64, sequence: u64, target: i64) -> OffsetSync {
         OffsetSync { source, sequence, target }
     }
 
-    fn places(marks: &[OffsetSync]) -> OffsetMap {
-        let mut places = OffsetMap::default();
-        marks.iter().for_each(|mark| places.add(*mark));
-        places
+    fn offset_map(syncs: &[OffsetSync]) -> OffsetMap {
+        let mut offset_map = OffsetMap::default();
+        syncs.iter().for_each(|sync| offset_map.add(*sync));
+        offset_map
     }
 
     #[test]
-    fn between_marks_without_gaps_every_place_is_known() {
-        let places = places(&[mark(10, 0, 100), mark(500, 490, 590), mark(1_000, 990, 1_090)]);
-        assert_eq!(places.marks.len(), 2, "the one in the middle tells nothing new");
+    fn between_syncs_without_gaps_every_offset_is_computed() {
+        let offset_map = offset_map(&[sync(10, 0, 100), sync(500, 490, 590), sync(1_000, 990, 1_090)]);
+        assert_eq!(offset_map.syncs.len(), 2, "the one in the middle tells nothing new");
         for (source, expected) in [(10, 100), (11, 101), (500, 590), (999, 1_089), (1_000, 1_090), (2_000, 1_090)] {
-            assert_eq!(places.of(source), Mapping::At(expected), "{source}");
+            assert_eq!(offset_map.locate(source), Mapping::At(expected), "{source}");
         }
-        assert_eq!(places.of(9), Mapping::Before(mark(10, 0, 100)));
-        assert_eq!(OffsetMap::default().of(0), Mapping::Unknown);
+        assert_eq!(offset_map.locate(9), Mapping::Before(sync(10, 0, 100)));
+        assert_eq!(OffsetMap::default().locate(0), Mapping::Unknown);
     }
 
     #[test]
-    fn between_marks_with_gaps_records_must_be_counted() {
+    fn between_syncs_with_gaps_records_must_be_counted() {
         // Each of them hides something: control records at the source, other records at the target, both.
         for (source, target) in [(120, 100), (100, 120), (120, 120)] {
-            let (from, to) = (mark(0, 0, 0), mark(source, 100, target));
-            let places = places(&[from, to]);
-            assert_eq!(places.of(50), Mapping::Between(from, to));
-            assert_eq!((places.of(0), places.of(source)), (Mapping::At(0), Mapping::At(target)));
+            let (from, to) = (sync(0, 0, 0), sync(source, 100, target));
+            let offset_map = offset_map(&[from, to]);
+            assert_eq!(offset_map.locate(50), Mapping::Between(from, to));
+            assert_eq!((offset_map.locate(0), offset_map.locate(source)), (Mapping::At(0), Mapping::At(target)));
         }
     }
 
     #[test]
-    fn a_trail_that_starts_again_or_goes_back_replaces_what_was_known() {
+    fn syncs_that_restart_or_go_back_replace_the_collected_ones() {
         let mut offset_syncs = OffsetSyncs::begin("a", 0, 0);
-        let mut places = OffsetMap::default();
+        let mut offset_map = OffsetMap::default();
         for second in 1..=100 {
-            offset_syncs.reach(mark(second * 11, second.cast_unsigned() * 10, second * 10));
+            offset_syncs.reach(sync(second * 11, second.cast_unsigned() * 10, second * 10));
             offset_syncs.keep();
-            places.learn(second * 11 + 1, &offset_syncs);
+            offset_map.update(second * 11 + 1, &offset_syncs);
         }
-        assert!(places.marks.len() > 90, "{places:?}");
-        assert!(places.has_copied(1_101) && !places.has_copied(1_102));
-        assert!(places.learn(1_101, &offset_syncs));
+        assert!(offset_map.syncs.len() > 90, "{offset_map:?}");
+        assert!(offset_map.has_copied(1_101) && !offset_map.has_copied(1_102));
+        assert!(offset_map.update(1_101, &offset_syncs));
         offset_syncs.go_back_to(offset_syncs.entries()[2]);
-        assert!(!places.learn(0, &offset_syncs));
-        assert_eq!(places.marks.last(), Some(&offset_syncs.newest()));
+        assert!(!offset_map.update(0, &offset_syncs));
+        assert_eq!(offset_map.syncs.last(), Some(&offset_syncs.newest()));
         let other = OffsetSyncs::begin("b", 7, 9);
-        assert!(!places.learn(0, &other));
-        assert_eq!(places.marks, [mark(7, 0, 9)]);
+        assert!(!offset_map.update(0, &other));
+        assert_eq!(offset_map.syncs, [sync(7, 0, 9)]);
     }
 
     #[test]
-    fn places_from_before_a_loss_are_forgotten_when_the_copy_has_passed_them() {
+    fn syncs_from_before_a_loss_are_dropped_when_the_copy_has_passed_them() {
         let mut offset_syncs = OffsetSyncs::begin("a", 0, 0);
-        let mut places = OffsetMap::default();
+        let mut offset_map = OffsetMap::default();
         // Fifty records of another producer precede this mark.
-        offset_syncs.reach(mark(1_000, 1_000, 1_050));
-        places.learn(1_000, &offset_syncs);
+        offset_syncs.reach(sync(1_000, 1_000, 1_050));
+        offset_map.update(1_000, &offset_syncs);
         // The target has lost all of them, and has other records there now.
-        offset_syncs.reach(mark(1_200, 1_200, 1_200));
-        assert!(!places.learn(1_200, &offset_syncs));
-        assert_eq!(places.of(1_000), Mapping::At(1_000));
+        offset_syncs.reach(sync(1_200, 1_200, 1_200));
+        assert!(!offset_map.update(1_200, &offset_syncs));
+        assert_eq!(offset_map.locate(1_000), Mapping::At(1_000));
     }
 
     #[test]
     fn without_the_source_each_gap_counts_as_if_it_were_ahead() {
-        let places = places(&[mark(10, 0, 100), mark(130, 100, 200)]);
-        let found = [5, 10, 20, 70, 129, 130].map(|source| places.at_least(source));
+        let offset_map = offset_map(&[sync(10, 0, 100), sync(130, 100, 200)]);
+        let found = [5, 10, 20, 70, 129, 130].map(|source| offset_map.lower_bound(source));
         assert_eq!(found, [None, Some(100), Some(100), Some(140), Some(199), Some(200)]);
     }
 
     #[test]
-    fn the_copy_after_a_mark_is_searched_if_others_have_written_in_between() {
-        let marks = [mark(0, 0, 0), mark(100, 100, 100), mark(150, 150, 250)];
-        let found = [0, 100, 150].map(|source| places(&marks).of_next_copy(source));
-        assert_eq!(found, [Mapping::At(0), Mapping::Between(marks[1], marks[2]), Mapping::At(250)]);
+    fn the_copy_after_a_sync_is_searched_if_others_have_written_in_between() {
+        let syncs = [sync(0, 0, 0), sync(100, 100, 100), sync(150, 150, 250)];
+        let found = [0, 100, 150].map(|source| offset_map(&syncs).locate_next_copy(source));
+        assert_eq!(found, [Mapping::At(0), Mapping::Between(syncs[1], syncs[2]), Mapping::At(250)]);
     }
 
     #[test]
     fn memory_is_bounded() {
-        let mut places = OffsetMap::default();
+        let mut offset_map = OffsetMap::default();
         for second in 0..10_000 {
-            places.add(mark(second * 11, second.cast_unsigned() * 10, second * 10));
-            assert!(places.marks.len() <= MARKS_MAX + 1);
+            offset_map.add(sync(second * 11, second.cast_unsigned() * 10, second * 10));
+            assert!(offset_map.syncs.len() <= SYNCS_MAX + 1);
         }
-        assert_eq!((places.marks[0].source, places.marks.last().map(|mark| mark.source)), (0, Some(9_999 * 11)));
+        assert_eq!(
+            (offset_map.syncs[0].source, offset_map.syncs.last().map(|sync| sync.source)),
+            (0, Some(9_999 * 11))
+        );
     }
 }

@@ -8,21 +8,21 @@ use kafka::error::Error;
 use super::limits::Limit;
 use super::shared::Limits;
 use super::status::GroupStatus;
-use super::translate::{Question, Translator};
+use super::translate::{TranslationRequest, Translator};
 use super::view::View;
 use crate::leader::clusters::Cluster;
 
 /// The shared partitions of a route whose offsets could be read, by source partition.
-pub(super) struct Logs(BTreeMap<TopicPartition, Log>);
+pub(super) struct SharedLogs(BTreeMap<TopicPartition, SharedLog>);
 
-struct Log {
+struct SharedLog {
     /// The first available offset of the source.
-    start: Question,
+    start: TranslationRequest,
     source_end: i64,
     target_end: i64,
 }
 
-impl Logs {
+impl SharedLogs {
     pub fn read(view: &View, [source, target]: &[Cluster; 2]) -> Result<Self, Error> {
         let sources = view.shared_sources();
         let targets: Vec<_> = sources.iter().map(|source| view.at_target(source)).collect();
@@ -32,21 +32,28 @@ impl Logs {
         let mut logs = BTreeMap::new();
         for ((source, target), offsets) in sources.into_iter().zip(targets).zip(at_source.zip(at_target)) {
             let ((Ok(source_start), Ok(source_end)), (Ok(target_start), Ok(target_end))) = offsets else { continue };
-            let start =
-                Question { source, next: source_start.0, target, target_start: target_start.0, is_shared: true };
-            logs.insert(start.source.clone(), Log { start, source_end: source_end.0, target_end: target_end.0 });
+            let start = TranslationRequest {
+                source,
+                source_offset: source_start.0,
+                target,
+                target_start: target_start.0,
+                is_shared: true,
+            };
+            logs.insert(start.source.clone(), SharedLog { start, source_end: source_end.0, target_end: target_end.0 });
         }
         Ok(Self(logs))
     }
 
     /// What `limits` needs translated besides the offsets of the groups.
-    pub fn questions(&self, translator: &Translator) -> Vec<Question> {
-        let mut questions = Vec::new();
+    pub fn requests(&self, translator: &Translator) -> Vec<TranslationRequest> {
+        let mut requests = Vec::new();
         for log in self.0.values() {
-            questions.push(log.question(log.first_offset(translator)));
-            questions.extend(translator.marks(&log.start.source).map(|(first, _)| log.question(first.source)));
+            requests.push(log.request(log.first_offset(translator)));
+            requests.extend(
+                translator.first_and_newest_sync(&log.start.source).map(|(first, _)| log.request(first.source)),
+            );
         }
-        questions
+        requests
     }
 
     /// By target partition. `is_complete` tells whether the source has listed all its groups.
@@ -77,36 +84,38 @@ impl Logs {
     }
 }
 
-impl Log {
-    fn question(&self, next: i64) -> Question {
-        Question { next, ..self.start.clone() }
+impl SharedLog {
+    fn request(&self, source_offset: i64) -> TranslationRequest {
+        TranslationRequest { source_offset, ..self.start.clone() }
     }
 
     /// The source offset of a group that has read nothing. The target can have records that the source has deleted.
     fn first_offset(&self, translator: &Translator) -> i64 {
-        translator.marks(&self.start.source).map_or(0, |(first, _)| first.source.min(self.start.next))
+        translator
+            .first_and_newest_sync(&self.start.source)
+            .map_or(0, |(first, _)| first.source.min(self.start.source_offset))
     }
 
     /// The limit for a group with this source offset.
-    fn limit(&self, view: &View, translator: &Translator, next: i64) -> Option<Limit> {
+    fn limit(&self, view: &View, translator: &Translator, source_offset: i64) -> Option<Limit> {
         let source = &self.start.source;
-        let has_read_source = next >= self.source_end;
-        let Some((first, newest)) = translator.marks(source) else {
+        let has_read_source = source_offset >= self.source_end;
+        let Some((first, newest)) = translator.first_and_newest_sync(source) else {
             if has_read_source {
                 return Some(Limit { offset: self.target_end, ..Limit::default() });
             }
-            return (!view.has_marks).then(Limit::default);
+            return (!view.has_offset_syncs).then(Limit::default);
         };
-        let translate = |next| Some(translator.get(&self.question(next)).ok()??.offset);
-        let mut found = translate(next)?;
-        if next < first.source && found == first.target {
+        let translate = |source_offset| Some(translator.get(&self.request(source_offset)).ok()??.offset);
+        let mut translated = translate(source_offset)?;
+        if source_offset < first.source && translated == first.target {
             // Records of other routes can be between that mark and the first copy.
-            found = translate(first.source)?;
+            translated = translate(first.source)?;
         }
-        let found = found.max(self.start.target_start);
-        let is_unread = found < newest.target;
+        let translated = translated.max(self.start.target_start);
+        let is_unread = translated < newest.target;
         let has_read_all = !is_unread && (has_read_source || translator.has_copied(source, self.source_end));
-        let offset = if has_read_all { found.max(self.target_end) } else { found };
-        Some(Limit { offset, is_unread, read_until: found })
+        let offset = if has_read_all { translated.max(self.target_end) } else { translated };
+        Some(Limit { offset, is_unread, read_until: translated })
     }
 }

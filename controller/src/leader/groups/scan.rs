@@ -16,7 +16,7 @@ use kafka::error::{Error, ErrorKind};
 /// How much is read for one position in bytes. A greater distance is counted in several syncs.
 const BYTES_MAX: u64 = 64 << 20;
 /// How many records of the source are searched for at the target at a time. Compaction may have removed the first ones there.
-const WANTED_MAX: usize = 10_000;
+const CANDIDATES_MAX: usize = 10_000;
 
 pub(crate) type Filters = BTreeMap<TopicPartition, BatchFilter>;
 
@@ -42,7 +42,7 @@ pub(super) enum Match {
 
 /// The result of a count.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) struct Counted {
+pub(super) struct RecordCount {
     /// The number of records that consumers see.
     pub records: u64,
     /// Where the count ended: at the requested offset, or before it if there is too much to read at once.
@@ -57,7 +57,7 @@ impl Scanner {
     }
 
     /// Drops the last answers. The logs can change before the next sync.
-    pub fn forget(&mut self) {
+    pub fn clear_cache(&mut self) {
         self.last = [None, None];
     }
 
@@ -68,44 +68,44 @@ impl Scanner {
         partition: &TopicPartition,
         Range { start: from, end: to }: Range<i64>,
         deadline: Option<Instant>,
-    ) -> Result<Counted, Error> {
+    ) -> Result<RecordCount, Error> {
         self.reader.bytes = 0;
-        let mut counted = Counted { records: 0, until: from, has_gaps: false };
-        while counted.until < to && self.reader.bytes < BYTES_MAX {
-            let fetched = match self.read(Side::Source, partition, counted.until) {
-                Err(_) if deadline.is_some() && !counted.has_gaps && counted.until > from => break,
+        let mut count = RecordCount { records: 0, until: from, has_gaps: false };
+        while count.until < to && self.reader.bytes < BYTES_MAX {
+            let fetched = match self.read(Side::Source, partition, count.until) {
+                Err(_) if deadline.is_some() && !count.has_gaps && count.until > from => break,
                 fetched => fetched?,
             };
-            if fetched.log_start_offset > counted.until {
-                (counted.has_gaps, counted.until) = (true, fetched.log_start_offset);
+            if fetched.log_start_offset > count.until {
+                (count.has_gaps, count.until) = (true, fetched.log_start_offset);
                 continue;
             }
-            count_in(fetched, self.filters.get(partition), to, &mut counted).map_err(damaged)?;
-            if !counted.has_gaps && deadline.is_some_and(|deadline| Instant::now() > deadline) {
+            count_in(fetched, self.filters.get(partition), to, &mut count).map_err(damaged)?;
+            if !count.has_gaps && deadline.is_some_and(|deadline| Instant::now() > deadline) {
                 break;
             }
         }
-        counted.until = counted.until.min(to);
-        Ok(counted)
+        count.until = count.until.min(to);
+        Ok(count)
     }
 
     /// The offset at the target of the record with this number. If it is gone, the last offset that it can have had.
-    pub fn find_number(
+    pub fn find_sequence(
         &mut self,
         partition: &TopicPartition,
-        number: ProducerSequence,
+        wanted: ProducerSequence,
         (from, to): (OffsetSync, OffsetSync),
     ) -> Result<i64, Error> {
-        let place_by = |mark: OffsetSync| mark.target + number.sequence.cast_signed() - mark.sequence.cast_signed();
+        let offset_by = |sync: OffsetSync| sync.target + wanted.sequence.cast_signed() - sync.sequence.cast_signed();
         // The first one is the place unless others write to the topic, too.
-        let (first, last) = (place_by(from), place_by(to));
+        let (first, last) = (offset_by(from), offset_by(to));
         let mut next = first;
         while next < to.target {
             let mut fetched = self.read(Side::Target, partition, next)?;
             next = next.max(fetched.log_start_offset);
             while let Some(batch) = Batch::take(&mut fetched.batches) {
                 let batch = batch.map_err(damaged)?;
-                if let Some(offset) = place_by_batch(&batch, number).filter(|offset| *offset >= first) {
+                if let Some(offset) = offset_of_sequence(&batch, wanted).filter(|offset| *offset >= first) {
                     return Ok(offset);
                 }
                 next = next.max(batch.header.next_offset());
@@ -116,68 +116,68 @@ impl Scanner {
 
     /// The same for a record before the second mark. Tries the last possible offset first: while the route had nothing
     /// to copy, others can have written any number of records.
-    pub fn find_number_among_others(
+    pub fn find_sequence_in_shared(
         &mut self,
         partition: &TopicPartition,
-        number: ProducerSequence,
+        wanted: ProducerSequence,
         (from, to): (OffsetSync, OffsetSync),
     ) -> Result<i64, Error> {
-        let last = to.target - to.sequence.abs_diff(number.sequence).cast_signed();
+        let last = to.target - to.sequence.abs_diff(wanted.sequence).cast_signed();
         let mut fetched = self.read(Side::Target, partition, last)?;
         while let Some(batch) = Batch::take(&mut fetched.batches) {
             let batch = batch.map_err(damaged)?;
-            if batch.header.base_offset <= last && place_by_batch(&batch, number) == Some(last) {
+            if batch.header.base_offset <= last && offset_of_sequence(&batch, wanted) == Some(last) {
                 return Ok(last);
             }
         }
-        self.find_number(partition, number, (from, to))
+        self.find_sequence(partition, wanted, (from, to))
     }
 
     /// Finds the first of some records of the source that the target also has. Both sides have them in the same order.
     pub fn find_record(
         &mut self,
-        (source, mut here): (&TopicPartition, Range<i64>),
-        (target, there): (&TopicPartition, Range<i64>),
+        (source, mut source_offsets): (&TopicPartition, Range<i64>),
+        (target, target_offsets): (&TopicPartition, Range<i64>),
     ) -> Result<Match, Error> {
-        if there.is_empty() {
+        if target_offsets.is_empty() {
             return Ok(Match::None);
         }
         self.reader.bytes = 0;
-        let without_time = self.has_append_time(target, there.clone())?;
+        let ignores_timestamps = self.has_append_time(target, target_offsets.clone())?;
         loop {
-            let mut wanted = BTreeMap::new();
-            let is_read = self.each_record(Side::Source, source, here.clone(), |record| {
-                wanted.entry(record.fingerprint(without_time)).or_insert(record.offset);
-                here.start = record.offset + 1;
-                wanted.len() < WANTED_MAX
+            let mut candidates = BTreeMap::new();
+            let is_read = self.each_record(Side::Source, source, source_offsets.clone(), |record| {
+                candidates.entry(record.fingerprint(ignores_timestamps)).or_insert(record.offset);
+                source_offsets.start = record.offset + 1;
+                candidates.len() < CANDIDATES_MAX
             })?;
-            if is_read && wanted.is_empty() {
+            if is_read && candidates.is_empty() {
                 return Ok(Match::None);
             }
             let mut found = None;
-            let is_searched = self.each_record(Side::Target, target, there.clone(), |record| {
+            let is_searched = self.each_record(Side::Target, target, target_offsets.clone(), |record| {
                 let at = |source: &i64| Match::At { source: *source, target: record.offset };
-                found = wanted.get(&record.fingerprint(without_time)).map(at);
+                found = candidates.get(&record.fingerprint(ignores_timestamps)).map(at);
                 found.is_none()
             })?;
             match found {
                 Some(found) => return Ok(found),
                 None if !is_read || !is_searched => return Ok(Match::Unknown),
-                None if wanted.len() < WANTED_MAX => return Ok(Match::None),
+                None if candidates.len() < CANDIDATES_MAX => return Ok(Match::None),
                 None => {}
             }
         }
     }
 
     /// The least timestamp of the first of these records of the source. `None` if it has found none.
-    pub fn least_time(&mut self, source: &TopicPartition, offsets: Range<i64>) -> Result<Option<i64>, Error> {
+    pub fn min_timestamp(&mut self, source: &TopicPartition, offsets: Range<i64>) -> Result<Option<i64>, Error> {
         self.reader.bytes = 0;
-        let mut times = Vec::new();
+        let mut timestamps = Vec::new();
         self.each_record(Side::Source, source, offsets, |record| {
-            times.push(record.timestamp_ms);
-            times.len() < WANTED_MAX
+            timestamps.push(record.timestamp_ms);
+            timestamps.len() < CANDIDATES_MAX
         })?;
-        Ok(times.into_iter().min())
+        Ok(timestamps.into_iter().min())
     }
 
     /// Whether the target has set the timestamps of these records.
@@ -244,45 +244,45 @@ impl Scanner {
 }
 
 /// Counts the records of an answer below the offset `to`.
-fn count_in(fetched: Fetched, filter: Option<&BatchFilter>, to: i64, counted: &mut Counted) -> Result<(), Damaged> {
+fn count_in(fetched: Fetched, filter: Option<&BatchFilter>, to: i64, count: &mut RecordCount) -> Result<(), Damaged> {
     let Fetched { mut batches, aborted, .. } = fetched;
     let mut transactions = Transactions::new(aborted);
     while let Some(batch) = Batch::take(&mut batches) {
         let batch = batch?;
         let header = &batch.header;
         let is_left_out = filter.is_some_and(|filter| filter.leaves_out(header.producer, header.base_offset));
-        let is_shown = transactions.shows(&batch) && !is_left_out;
-        let (from, end) = (header.base_offset.max(counted.until), header.next_offset().min(to));
+        let is_visible = transactions.shows(&batch) && !is_left_out;
+        let (from, end) = (header.base_offset.max(count.until), header.next_offset().min(to));
         if end <= from {
             if header.base_offset >= to {
-                (counted.has_gaps, counted.until) = (counted.has_gaps || counted.until < to, to);
+                (count.has_gaps, count.until) = (count.has_gaps || count.until < to, to);
                 break;
             }
             continue;
         }
-        counted.has_gaps |= header.base_offset > counted.until;
-        if is_shown && header.is_gapless() {
-            counted.records += (end - from).unsigned_abs();
-        } else if is_shown {
-            counted.has_gaps = true;
+        count.has_gaps |= header.base_offset > count.until;
+        if is_visible && header.is_gapless() {
+            count.records += (end - from).unsigned_abs();
+        } else if is_visible {
+            count.has_gaps = true;
             let offsets = batch.records()?;
             let offsets = offsets.iter().map(|record| record.map(|record| record.offset));
             for offset in offsets {
-                counted.records += u64::from((from..end).contains(&offset?));
+                count.records += u64::from((from..end).contains(&offset?));
             }
         }
-        counted.until = header.next_offset();
+        count.until = header.next_offset();
     }
     Ok(())
 }
 
 /// The offset of a numbered record by a batch that contains it or follows it.
-fn place_by_batch(batch: &Batch, number: ProducerSequence) -> Option<i64> {
+fn offset_of_sequence(batch: &Batch, wanted: ProducerSequence) -> Option<i64> {
     let header = &batch.header;
-    if header.producer != number.producer || header.is_control() {
+    if header.producer != wanted.producer || header.is_control() {
         return None;
     }
-    let distance = number.distance_from(header.base_sequence);
+    let distance = wanted.distance_from(header.base_sequence);
     (distance <= header.last_offset_delta).then(|| header.base_offset + i64::from(distance))
 }
 

@@ -18,8 +18,8 @@ struct Logs {
     target: Vec<Batch>,
     aborted: Vec<Aborted>,
     /// How many of the next answers have no records, as if they were in a slow tiered storage.
-    empty_answers: usize,
-    answers: VecDeque<Event>,
+    empty_responses: usize,
+    responses: VecDeque<Event>,
 }
 
 impl BatchClient for Logs {
@@ -30,8 +30,8 @@ impl BatchClient for Logs {
             log.last().map_or(0, |batch| batch.header.next_offset()),
         );
         let mut batches = BytesMut::new();
-        if self.empty_answers > 0 {
-            self.empty_answers -= 1;
+        if self.empty_responses > 0 {
+            self.empty_responses -= 1;
         } else if (start..=end).contains(&from.offset) {
             let found = log.iter().filter(|batch| batch.header.next_offset() > from.offset);
             found.take(2).for_each(|batch| batches.extend_from_slice(batch.bytes()));
@@ -42,7 +42,7 @@ impl BatchClient for Logs {
             log_start_offset: start,
             last_stable_offset: end,
         };
-        self.answers.push_back(Event::Fetched { request_id, outcome: Ok(fetched) });
+        self.responses.push_back(Event::Fetched { request_id, outcome: Ok(fetched) });
     }
 
     fn cancel(&mut self, _: RequestId) {}
@@ -56,7 +56,7 @@ impl BatchClient for Logs {
     }
 
     fn poll(&mut self, _: Duration) -> Option<Event> {
-        self.answers.pop_front()
+        self.responses.pop_front()
     }
 
     fn limit_source(&mut self, _: Option<usize>) {}
@@ -75,16 +75,16 @@ fn batch(offset: i64, values: &str, change: impl FnOnce(&mut kafka::batch::Heade
     builder.finish_as(offset, 0, change).expect("there is no codec")
 }
 
-fn numbered(offset: i64, values: &str, producer: i64, sequence: i32) -> Batch {
+fn sequenced(offset: i64, values: &str, producer: i64, sequence: i32) -> Batch {
     batch(offset, values, |header| (header.producer, header.base_sequence) = (producer, sequence))
 }
 
 /// Each of its first answers is empty, which must change no result.
 fn scanner(source: Vec<Batch>, target: Vec<Batch>) -> Scanner {
-    Scanner::new(Box::new(Logs { source, target, empty_answers: 3, ..Logs::default() }), TIMEOUT)
+    Scanner::new(Box::new(Logs { source, target, empty_responses: 3, ..Logs::default() }), TIMEOUT)
 }
 
-fn place() -> TopicPartition {
+fn partition() -> TopicPartition {
     TopicPartition::new(TopicName::new("t").unwrap(), Partition(0))
 }
 
@@ -103,9 +103,9 @@ fn only_records_that_consumers_see_are_counted() {
         batch(12, "i", |_| ()),
     ];
     let count = |aborted: &[Aborted], from, to| {
-        let logs = Logs { source: source.clone(), aborted: aborted.to_vec(), empty_answers: 3, ..Logs::default() };
-        let Counted { records, until, has_gaps } =
-            Scanner::new(Box::new(logs), TIMEOUT).count(&place(), from..to, None).unwrap();
+        let logs = Logs { source: source.clone(), aborted: aborted.to_vec(), empty_responses: 3, ..Logs::default() };
+        let RecordCount { records, until, has_gaps } =
+            Scanner::new(Box::new(logs), TIMEOUT).count(&partition(), from..to, None).unwrap();
         assert_eq!(until, to);
         (records, has_gaps)
     };
@@ -119,23 +119,23 @@ fn only_records_that_consumers_see_are_counted() {
 }
 
 #[test]
-fn a_number_is_found_between_records_of_others_and_after_compaction() {
+fn a_sequence_is_found_between_records_of_others_and_after_compaction() {
     let target = vec![
-        numbered(10, "abc", OURS, 0),
-        numbered(13, "xy", OTHER, 9),
-        numbered(15, "de", OURS, 3),
-        numbered(20, "h", OURS, 7),
+        sequenced(10, "abc", OURS, 0),
+        sequenced(13, "xy", OTHER, 9),
+        sequenced(15, "de", OURS, 3),
+        sequenced(20, "h", OURS, 7),
     ];
-    let ends = (OffsetSync { source: 0, sequence: 0, target: 10 }, OffsetSync { source: 8, sequence: 8, target: 21 });
+    let syncs = (OffsetSync { source: 0, sequence: 0, target: 10 }, OffsetSync { source: 8, sequence: 8, target: 21 });
     let find = |sequence| {
-        let number = ProducerSequence { producer: OURS, sequence };
-        scanner(Vec::new(), target.clone()).find_number(&place(), number, ends).unwrap()
+        let wanted = ProducerSequence { producer: OURS, sequence };
+        scanner(Vec::new(), target.clone()).find_sequence(&partition(), wanted, syncs).unwrap()
     };
     let found: Vec<i64> = (0..9).map(find).collect();
     assert_eq!(found, [10, 11, 12, 15, 16, 18, 19, 20, 21], "the records 5 and 6 are gone");
     for (sequence, expected) in (0..8).zip(found) {
-        let number = ProducerSequence { producer: OURS, sequence };
-        let found = scanner(Vec::new(), target.clone()).find_number_among_others(&place(), number, ends);
+        let wanted = ProducerSequence { producer: OURS, sequence };
+        let found = scanner(Vec::new(), target.clone()).find_sequence_in_shared(&partition(), wanted, syncs);
         assert_eq!(found, Ok(expected));
     }
 }
@@ -146,29 +146,29 @@ fn the_next_record_that_both_sides_have_is_found() {
     let target = vec![batch(100, "xab", |_| ()), batch(103, "de", |_| ())];
     let find = |from| {
         let mut scanner = scanner(source.clone(), target.clone());
-        scanner.find_record((&place(), from..5), (&place(), 100..105)).unwrap()
+        scanner.find_record((&partition(), from..5), (&partition(), 100..105)).unwrap()
     };
     let at = |source, target| Match::At { source, target };
     assert_eq!([0, 1, 2, 3, 4, 5].map(find), [at(0, 101), at(1, 102), at(3, 103), at(3, 103), at(4, 104), Match::None]);
     let target = vec![batch(100, "bcd", |header| (header.attributes, header.max_timestamp) = (1 << 3, 99))];
-    let found = scanner(source.clone(), target).find_record((&place(), 2..5), (&place(), 100..103));
+    let found = scanner(source.clone(), target).find_record((&partition(), 2..5), (&partition(), 100..103));
     assert_eq!(found, Ok(at(2, 101)), "the target has set other timestamps");
-    assert_eq!(scanner(source, Vec::new()).least_time(&place(), 2..5), Ok(Some(7)));
+    assert_eq!(scanner(source, Vec::new()).min_timestamp(&partition(), 2..5), Ok(Some(7)));
 }
 
 #[test]
 fn what_cannot_be_read_is_an_error_and_not_the_end() {
-    let log = vec![numbered(0, "abcde", OURS, 0)];
-    let ends = (OffsetSync { source: 0, sequence: 0, target: 0 }, OffsetSync { source: 9, sequence: 9, target: 9 });
-    for (empty_answers, why) in [(usize::MAX, "remote.fetch.max.wait.ms"), (0, "it now ends at offset 5")] {
-        let logs = Logs { source: log.clone(), target: log.clone(), empty_answers, ..Logs::default() };
+    let log = vec![sequenced(0, "abcde", OURS, 0)];
+    let syncs = (OffsetSync { source: 0, sequence: 0, target: 0 }, OffsetSync { source: 9, sequence: 9, target: 9 });
+    for (empty_responses, why) in [(usize::MAX, "remote.fetch.max.wait.ms"), (0, "it now ends at offset 5")] {
+        let logs = Logs { source: log.clone(), target: log.clone(), empty_responses, ..Logs::default() };
         let mut scanner = Scanner::new(Box::new(logs), Duration::from_millis(200));
-        let number = ProducerSequence { producer: OURS, sequence: if empty_answers > 0 { 2 } else { 7 } };
+        let wanted = ProducerSequence { producer: OURS, sequence: if empty_responses > 0 { 2 } else { 7 } };
         let errors = [
-            scanner.count(&place(), 0..9, None).unwrap_err(),
-            scanner.find_number(&place(), number, ends).unwrap_err(),
-            scanner.find_record((&place(), 0..9), (&place(), 0..9)).unwrap_err(),
-            scanner.least_time(&place(), 0..9).unwrap_err(),
+            scanner.count(&partition(), 0..9, None).unwrap_err(),
+            scanner.find_sequence(&partition(), wanted, syncs).unwrap_err(),
+            scanner.find_record((&partition(), 0..9), (&partition(), 0..9)).unwrap_err(),
+            scanner.min_timestamp(&partition(), 0..9).unwrap_err(),
         ];
         assert!(errors.iter().all(|error| error.text.contains(why)), "{errors:?}");
     }

@@ -12,7 +12,7 @@ use parking_lot::{Mutex, MutexGuard};
 
 use super::commits::Offsets;
 use super::limits::{self, Limit};
-use super::status::{GroupStatus, Position, Repeats};
+use super::status::{GroupStatus, Position, RereadReason};
 use super::view::{OtherWriter, View};
 use crate::topology::ClusterTopic;
 
@@ -41,9 +41,9 @@ pub(super) struct Limits {
 
 /// The shared topics of one route.
 #[derive(Clone, Default)]
-pub(super) struct Open(BTreeMap<TopicName, Arc<Mutex<SharedTopic>>>);
+pub(super) struct OpenTopics(BTreeMap<TopicName, Arc<Mutex<SharedTopic>>>);
 
-pub(super) struct Locked<'a> {
+pub(super) struct LockedTopics<'a> {
     view: &'a View,
     topics: BTreeMap<&'a TopicName, MutexGuard<'a, SharedTopic>>,
 }
@@ -53,10 +53,10 @@ impl SharedTopics {
         self.0.lock().values().all(|topic| topic.strong_count() == 0)
     }
 
-    pub fn open(&self, view: &View) -> Open {
+    pub fn open(&self, view: &View) -> OpenTopics {
         let mut all = self.0.lock();
         all.retain(|_, topic| topic.strong_count() > 0);
-        let mut open = Open::default();
+        let mut open = OpenTopics::default();
         for shared in view.shared.values() {
             let ClusterTopic { cluster, topic, id } = shared.target.clone();
             let entry = all.entry((topic.clone(), id, (id == TopicId::NONE).then_some(cluster))).or_default();
@@ -68,14 +68,14 @@ impl SharedTopics {
     }
 }
 
-impl Open {
+impl OpenTopics {
     /// All routes lock in the order of the topic names, so they cannot deadlock.
-    pub fn lock<'a>(&'a self, view: &'a View) -> Locked<'a> {
-        Locked { view, topics: self.0.iter().map(|(name, topic)| (name, topic.lock())).collect() }
+    pub fn lock<'a>(&'a self, view: &'a View) -> LockedTopics<'a> {
+        LockedTopics { view, topics: self.0.iter().map(|(name, topic)| (name, topic.lock())).collect() }
     }
 }
 
-impl Locked<'_> {
+impl LockedTopics<'_> {
     /// Replaces the limits of the route, by target partition.
     pub fn publish(&mut self, limits: BTreeMap<TopicPartition, Limits>) {
         let view = self.view;
@@ -87,8 +87,8 @@ impl Locked<'_> {
     }
 
     /// Moves the positions of a group in shared partitions to the offsets that all routes allow. Adds the commits of
-    /// the other routes to `ours`.
-    pub fn restrict(&mut self, group: &mut GroupStatus, current: &Offsets, ours: &mut Offsets) {
+    /// the other routes to `last_committed`.
+    pub fn restrict(&mut self, group: &mut GroupStatus, current: &Offsets, last_committed: &mut Offsets) {
         let view = self.view;
         for position in &mut group.positions {
             let target = position.target.clone();
@@ -105,12 +105,12 @@ impl Locked<'_> {
                 }
             }
             if let Some(committed) = partition.committed.get(&group.name) {
-                ours.insert(target, committed.clone());
+                last_committed.insert(target, committed.clone());
             }
         }
     }
 
-    pub fn note_commit(&mut self, group: &str, offsets: &Offsets) {
+    pub fn record_commit(&mut self, group: &str, offsets: &Offsets) {
         for (target, offset) in offsets {
             if let Some(partition) = self.partition(target) {
                 partition.committed.insert(group.to_owned(), offset.clone());
@@ -173,7 +173,7 @@ fn apply(limits: &[(&RouteName, Limit)], current: Option<&GroupOffset>, position
     let kept = current.filter(|current| current.next_offset.0 <= offset);
     position.metadata = kept.map(|current| current.metadata.clone()).unwrap_or_default();
     if let Some(route) = combined.held_by {
-        position.repeats = Some(Repeats::HeldBy(route.clone()));
+        position.repeats = Some(RereadReason::HeldBy(route.clone()));
     }
 }
 

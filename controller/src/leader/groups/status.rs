@@ -13,9 +13,9 @@ use tokio::time::Instant;
 pub struct SyncResult {
     /// The result of the last successful sync, and when that began.
     pub groups: Arc<[GroupStatus]>,
-    pub begun: Option<Instant>,
+    pub started_at: Option<Instant>,
     /// Why that sync may have missed new groups.
-    pub unlisted: Option<Error>,
+    pub list_error: Option<Error>,
     /// Why the syncs since then have failed.
     pub failure: Option<Error>,
 }
@@ -28,7 +28,7 @@ pub struct GroupStatus {
     pub state: GroupState,
     pub positions: Vec<Position>,
     /// The topics in which it has offsets, and which the route does not copy.
-    pub left_out: BTreeSet<TopicName>,
+    pub uncopied_topics: BTreeSet<TopicName>,
 }
 
 #[derive(Clone, PartialEq, Eq, Debug)]
@@ -64,17 +64,17 @@ pub struct Position {
     /// Whether it is this very record, and not an earlier one.
     pub is_exact: bool,
     /// The offset that the group has at the target.
-    pub stored_at_target: Option<i64>,
+    pub committed_at_target: Option<i64>,
     /// How many unread records the target lacks and will not get.
     pub missing: u64,
     /// Another route into the partition that has not found its first unread copy yet.
     pub waits_for: Option<RouteName>,
-    pub repeats: Option<Repeats>,
+    pub repeats: Option<RereadReason>,
 }
 
 /// Why a group can get records at the target that it has processed.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
-pub enum Repeats {
+pub enum RereadReason {
     #[error("several routes write one topic, and the group must not skip the unread records of route {0}")]
     HeldBy(RouteName),
     #[error("the share group may have processed records after its start offset")]

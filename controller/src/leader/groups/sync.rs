@@ -14,13 +14,13 @@ use kafka::client::admin::{GroupOffsets, GroupType, ListedGroup};
 use kafka::client::offsets::GroupOffset;
 use kafka::error::{Error, ErrorKind};
 
-use super::commits::{self, AtTarget, Offsets};
-use super::group_types::{self, Committed};
-use super::route_limits::Logs;
+use super::commits::{self, Offsets, TargetState};
+use super::group_types::{self, CommittedOffsets};
+use super::route_limits::SharedLogs;
 use super::scan::Scanner;
-use super::shared::{Locked, Open, SharedTopics};
-use super::status::{GroupState, GroupStatus, Position, Repeats, SyncResult};
-use super::translate::{Question, Translator};
+use super::shared::{LockedTopics, OpenTopics, SharedTopics};
+use super::status::{GroupState, GroupStatus, Position, RereadReason, SyncResult};
+use super::translate::{TranslationRequest, Translator};
 use super::view::View;
 use crate::leader::base::context::now_ms;
 use crate::leader::clusters::{Cluster, ClusterAccess, Expected};
@@ -28,18 +28,18 @@ use crate::leader::topics::NameMatcher;
 
 /// How often unchanged offsets are stored again. Kafka deletes the offsets of a group without members after a week
 /// (`offsets.retention.minutes`).
-const RENEW_EVERY: Duration = Duration::from_secs(3_600);
+const RENEW_INTERVAL: Duration = Duration::from_secs(3_600);
 /// How long one read of a search may take. All groups of the route wait meanwhile.
-const READ_MAX: Duration = Duration::from_secs(6);
+const FETCH_TIMEOUT: Duration = Duration::from_secs(6);
 
 /// The start of the names of the groups in which routes store their offsets. A copy that came back would move a route.
-const OWN_GROUPS: &str = "replisome.";
+const ROUTE_GROUP_PREFIX: &str = "replisome.";
 
 /// What is known of one route.
 pub(super) struct Syncer {
     access: Arc<dyn ClusterAccess>,
     all_shared: Arc<SharedTopics>,
-    shared: Open,
+    shared: OpenTopics,
     /// Kept, so that their patterns are compiled only once.
     matchers: Vec<NameMatcher>,
     /// The groups and partitions that the last sync has asked for, at the source and at the target.
@@ -47,35 +47,38 @@ pub(super) struct Syncer {
     partitions: (Vec<TopicPartition>, Vec<TopicPartition>),
     translator: Translator,
     /// The groups of the last sync.
-    known: BTreeMap<String, Stored>,
+    tracked_groups: BTreeMap<String, TrackedGroup>,
     /// The writer for the topics of MirrorMaker 2, and the current checkpoints in them.
     checkpoints: Option<(CheckpointWriter, BTreeSet<Checkpoint>)>,
 }
 
 /// What was last stored at the target for a group.
 #[derive(Default)]
-struct Stored {
+struct TrackedGroup {
     group_type: GroupType,
     /// False if only another route keeps it.
     is_kept: bool,
     offsets: Offsets,
-    renewed: Option<Instant>,
+    renewed_at: Option<Instant>,
 }
 
 /// The first available offsets of a partition at the source and at the target.
-type Starts = BTreeMap<TopicPartition, Result<(i64, i64), Error>>;
+type LogStarts = BTreeMap<TopicPartition, Result<(i64, i64), Error>>;
 
 impl Syncer {
     pub fn new(access: Arc<dyn ClusterAccess>, all_shared: Arc<SharedTopics>) -> Self {
-        let (shared, matchers, selected, partitions, translator, known, checkpoints) = Default::default();
-        Self { access, all_shared, shared, matchers, selected, partitions, translator, known, checkpoints }
+        let (shared, matchers, selected, partitions, translator, tracked_groups, checkpoints) = Default::default();
+        Self { access, all_shared, shared, matchers, selected, partitions, translator, tracked_groups, checkpoints }
     }
 
     /// What the next sync will probably ask.
-    pub fn expect(&self, own_group: String, [source, target]: &mut [Expected; 2]) {
-        source.route_groups.insert(own_group);
+    pub fn announce_requests(&self, route_group: String, [source, target]: &mut [Expected; 2]) {
+        source.route_groups.insert(route_group);
         source.groups.extend(self.selected.iter().cloned());
-        let kept = self.known.iter().filter(|(_, known)| known.is_kept && known.group_type == GroupType::Consumer);
+        let kept = self
+            .tracked_groups
+            .iter()
+            .filter(|(_, tracked)| tracked.is_kept && tracked.group_type == GroupType::Consumer);
         target.groups.extend(kept.map(|(name, _)| name.clone()));
         source.partitions.extend(self.partitions.0.iter().cloned());
         target.partitions.extend(self.partitions.1.iter().cloned());
@@ -86,26 +89,28 @@ impl Syncer {
         let [source, target] = clusters;
         self.shared = self.all_shared.open(view);
         // The known groups do not wait for a broker that fails to list its own.
-        let (listed, unlisted) = match source.list_groups() {
+        let (listed, list_error) = match source.list_groups() {
             Ok(listed) => (listed, None),
-            Err(error) if self.known.is_empty() || error.kind == ErrorKind::Authentication => return Err(error),
+            Err(error) if self.tracked_groups.is_empty() || error.kind == ErrorKind::Authentication => {
+                return Err(error);
+            }
             Err(error) => (&[][..], Some(error)),
         };
         let mut groups = self.read(view, source, listed)?;
         // Read after the offsets of the groups, so that it covers more of them.
-        self.learn(&*source.offsets_of_route(&view.own_group)?);
-        let logs = Logs::read(view, clusters)?;
+        self.update(&*source.offsets_of_route(&view.route_group)?);
+        let logs = SharedLogs::read(view, clusters)?;
         self.translate(view, clusters, &logs, &mut groups)?;
-        let limits = logs.limits(view, &self.translator, &groups, unlisted.is_none());
-        groups.retain(|group| self.known[&group.name].is_kept);
+        let limits = logs.limits(view, &self.translator, &groups, list_error.is_none());
+        groups.retain(|group| self.tracked_groups[&group.name].is_kept);
         let open = self.shared.clone();
         let mut shared = open.lock(view);
         shared.publish(limits);
-        self.store(view, target, shared, &mut groups)?;
+        self.commit(view, target, shared, &mut groups)?;
         if view.mm2_checkpoints {
             self.write_checkpoints(view, target, &groups)?;
         }
-        Ok(SyncResult { groups: groups.into(), unlisted, ..SyncResult::default() })
+        Ok(SyncResult { groups: groups.into(), list_error, ..SyncResult::default() })
     }
 
     /// The groups that read topics of the route and that a route keeps there, with their offsets at the source.
@@ -115,9 +120,10 @@ impl Syncer {
         // `import mm2` keeps the positions of MirrorMaker in such groups.
         let imported = format!("mm2.{}-", view.source.name);
         // No broker lists a group while its coordinator is replaced.
-        let mut types: BTreeMap<_, _> = self.known.iter().map(|(name, known)| (name, &known.group_type)).collect();
+        let mut types: BTreeMap<_, _> =
+            self.tracked_groups.iter().map(|(name, tracked)| (name, &tracked.group_type)).collect();
         types.extend(listed.iter().map(|group| (&group.name, &group.group_type)));
-        types.retain(|name, _| !name.starts_with(OWN_GROUPS) && !name.starts_with(&imported));
+        types.retain(|name, _| !name.starts_with(ROUTE_GROUP_PREFIX) && !name.starts_with(&imported));
         types.retain(|name, _| self.matchers.iter().any(|matcher| matcher.selects(name) != Ok(false)));
         let selected = Vec::from_iter(types);
         let consumer_groups = selected.iter().filter(|(_, group_type)| **group_type == GroupType::Consumer);
@@ -126,13 +132,13 @@ impl Syncer {
         let groups = committed.filter_map(|(&(name, group_type), found)| status_of(view, name, group_type, found));
         let mut groups: Vec<GroupStatus> = groups.collect();
         let own_matcher = self.matchers.first().filter(|_| view.filter.is_some());
-        let mut before = std::mem::take(&mut self.known);
+        let mut before = std::mem::take(&mut self.tracked_groups);
         for group in &mut groups {
             let selection = own_matcher.map_or(Ok(false), |matcher| matcher.selects(&group.name));
-            let mut known = before.remove(&group.name).unwrap_or_default();
-            known.group_type = group.group_type.clone();
-            known.is_kept = selection != Ok(false);
-            self.known.insert(group.name.clone(), known);
+            let mut tracked = before.remove(&group.name).unwrap_or_default();
+            tracked.group_type = group.group_type.clone();
+            tracked.is_kept = selection != Ok(false);
+            self.tracked_groups.insert(group.name.clone(), tracked);
             match selection {
                 Ok(true) => {}
                 Ok(false) => group.positions.retain(|position| view.is_shared(&position.target)),
@@ -146,11 +152,11 @@ impl Syncer {
     }
 
     /// Learns from the offsets of the route how far each partition is copied.
-    fn learn(&mut self, own: &GroupOffsets) {
-        let trails = own
-            .iter()
-            .filter_map(|(place, offset)| Some((place.clone(), (offset.next_offset.0, parsed(offset).offset_syncs?))));
-        self.translator.learn(&trails.collect());
+    fn update(&mut self, own: &GroupOffsets) {
+        let trails = own.iter().filter_map(|(partition, offset)| {
+            Some((partition.clone(), (offset.next_offset.0, parse_metadata(offset).offset_syncs?)))
+        });
+        self.translator.update(&trails.collect());
     }
 
     /// Finds the target offset of each position, and how many unread records the target lacks.
@@ -158,40 +164,51 @@ impl Syncer {
         &mut self,
         view: &View,
         clusters: &[Cluster; 2],
-        logs: &Logs,
+        logs: &SharedLogs,
         groups: &mut [GroupStatus],
     ) -> Result<(), Error> {
         let starts = self.starts(view, clusters, groups)?;
         // The offset of a group, and the first record that it can still read at the source.
-        let questions = |Position { source, target, next_at_source, .. }: &Position| {
+        let requests = |Position { source, target, next_at_source, .. }: &Position| {
             let (source_start, target_start) = starts[source].clone()?;
             let is_shared = view.is_shared(target);
-            let question =
-                |next| Question { source: source.clone(), next, target: target.clone(), target_start, is_shared };
-            Ok::<_, Error>([*next_at_source, source_start.max(*next_at_source)].map(question))
+            let request = |source_offset| TranslationRequest {
+                source: source.clone(),
+                source_offset,
+                target: target.clone(),
+                target_start,
+                is_shared,
+            };
+            Ok::<_, Error>([*next_at_source, source_start.max(*next_at_source)].map(request))
         };
-        let all = groups.iter().flat_map(|group| &group.positions).flat_map(questions).flatten();
-        let all = all.chain(logs.questions(&self.translator));
-        let connect = || Ok(Scanner::new(self.access.batch_client(&view.source, &view.target)?, READ_MAX));
+        let all = groups.iter().flat_map(|group| &group.positions).flat_map(requests).flatten();
+        let all = all.chain(logs.requests(&self.translator));
+        let connect = || Ok(Scanner::new(self.access.batch_client(&view.source, &view.target)?, FETCH_TIMEOUT));
         self.translator.search(&all.collect(), clusters[1].admin(), &view.filters, connect)?;
         let translate = |position: &mut Position| {
-            let [next, readable] = questions(position)?;
-            let (Some(found), Some(unread)) = (self.translator.get(&next)?, self.translator.get(&readable)?) else {
+            let [committed_request, readable_request] = requests(position)?;
+            let (Some(found), Some(unread)) =
+                (self.translator.get(&committed_request)?, self.translator.get(&readable_request)?)
+            else {
                 return Ok(());
             };
             // The target may have deleted more than the source.
-            position.next_at_target = Some(found.offset.max(next.target_start));
-            position.target_start = next.target_start;
-            let deleted_until = match self.translator.marks(&next.source) {
-                Some((_, newest)) if next.is_shared => next.target_start.min(newest.target),
-                _ => next.target_start,
+            position.next_at_target = Some(found.offset.max(committed_request.target_start));
+            position.target_start = committed_request.target_start;
+            let deleted_until = match self.translator.first_and_newest_sync(&committed_request.source) {
+                Some((_, newest)) if committed_request.is_shared => committed_request.target_start.min(newest.target),
+                _ => committed_request.target_start,
             };
             position.missing = unread.missing + u64::try_from(deleted_until - unread.offset).unwrap_or(0);
-            if self.translator.marks(&next.source).is_some_and(|(_, newest)| newest.target <= found.offset) {
+            if self
+                .translator
+                .first_and_newest_sync(&committed_request.source)
+                .is_some_and(|(_, newest)| newest.target <= found.offset)
+            {
                 // The target has no further copy that it could read again.
                 position.repeats = None;
             }
-            position.is_copied = self.translator.has_copied(&next.source, next.next);
+            position.is_copied = self.translator.has_copied(&committed_request.source, committed_request.source_offset);
             position.is_exact = position.is_copied && found.is_exact;
             Ok(())
         };
@@ -209,14 +226,15 @@ impl Syncer {
         view: &View,
         [source, target]: &[Cluster; 2],
         groups: &[GroupStatus],
-    ) -> Result<Starts, Error> {
+    ) -> Result<LogStarts, Error> {
         let positions = groups.iter().flat_map(|group| &group.positions);
-        let places: BTreeSet<&TopicPartition> = positions.map(|position| &position.source).collect();
-        self.partitions.1 = places.iter().map(|place| view.at_target(place)).collect();
-        let there = places.into_iter().zip(target.starts(&self.partitions.1)?);
-        let mut starts: Starts = there.map(|(place, start)| (place.clone(), start.map(|start| (0, start.0)))).collect();
+        let partitions: BTreeSet<&TopicPartition> = positions.map(|position| &position.source).collect();
+        self.partitions.1 = partitions.iter().map(|partition| view.at_target(partition)).collect();
+        let there = partitions.into_iter().zip(target.starts(&self.partitions.1)?);
+        let mut starts: LogStarts =
+            there.map(|(partition, start)| (partition.clone(), start.map(|start| (0, start.0)))).collect();
         let shortened: Vec<_> = starts.iter_mut().filter(|(_, starts)| matches!(starts, Ok((_, 1..)))).collect();
-        self.partitions.0 = shortened.iter().map(|(place, _)| (*place).clone()).collect();
+        self.partitions.0 = shortened.iter().map(|(partition, _)| (*partition).clone()).collect();
         for ((_, starts), here) in shortened.into_iter().zip(source.starts(&self.partitions.0)?) {
             *starts = starts.clone().and_then(|(_, there)| Ok((here?.0, there)));
         }
@@ -233,8 +251,8 @@ impl Syncer {
     ) -> Result<Vec<Result<Offsets, Error>>, Error> {
         let read = |target: &Cluster, groups: Vec<&GroupStatus>| {
             let names: Vec<_> = groups.iter().map(|group| (&group.name, &group.group_type)).collect();
-            let answers = groups.iter().zip(group_types::read(target, Side::Target, &names)?);
-            Ok::<Vec<_>, Error>(answers.map(|(group, all)| Ok(of_positions(group, &all?.offsets))).collect())
+            let responses = groups.iter().zip(group_types::read(target, Side::Target, &names)?);
+            Ok::<Vec<_>, Error>(responses.map(|(group, all)| Ok(offsets_of_positions(group, &all?.offsets))).collect())
         };
         if !view.shared.is_empty() {
             // Another route may have committed during this round.
@@ -263,29 +281,31 @@ impl Syncer {
         now: Instant,
     ) -> (GroupOffsets, GroupState, bool) {
         let rewinds = view.rewinds && group.positions.iter().all(|position| position.is_exact);
-        let known = &self.known[&group.name];
+        let tracked = &self.tracked_groups[&group.name];
         // Start offsets do not expire, and setting one drops the acknowledgements after it.
         let expires = group.group_type == GroupType::Consumer;
-        let renews = expires && known.renewed.is_none_or(|renewed| now - renewed >= RENEW_EVERY);
-        let (offsets, state) =
-            commits::plan(&group.positions, &AtTarget { current, ours: &known.offsets, rewinds, renews });
+        let renews = expires && tracked.renewed_at.is_none_or(|renewed_at| now - renewed_at >= RENEW_INTERVAL);
+        let (offsets, state) = commits::plan(
+            &group.positions,
+            &TargetState { current, last_committed: &tracked.offsets, rewinds, renews },
+        );
         (offsets, state, renews)
     }
 
     /// Stores the offsets at the target, and decides the state of each group.
-    fn store(
+    fn commit(
         &mut self,
         view: &View,
         target: &Cluster,
-        mut shared: Locked<'_>,
+        mut shared: LockedTopics<'_>,
         groups: &mut [GroupStatus],
     ) -> Result<(), Error> {
         let mut committing = Vec::new();
         let now = Instant::now();
         let current = self.current(view, target, groups, now)?;
         for (group, current) in groups.iter_mut().zip(current) {
-            let ours = &mut self.known.entry(group.name.clone()).or_default().offsets;
-            shared.restrict(group, current.as_ref().unwrap_or(&Offsets::new()), ours);
+            let last_committed = &mut self.tracked_groups.entry(group.name.clone()).or_default().offsets;
+            shared.restrict(group, current.as_ref().unwrap_or(&Offsets::new()), last_committed);
             let current = match current {
                 Ok(current) => current,
                 Err(error) => {
@@ -294,7 +314,7 @@ impl Syncer {
                 }
             };
             for position in &mut group.positions {
-                position.stored_at_target = current.get(&position.target).map(|offset| offset.next_offset.0);
+                position.committed_at_target = current.get(&position.target).map(|offset| offset.next_offset.0);
             }
             let (offsets, state, renews) = self.plan(view, group, &current, now);
             group.worsen(state);
@@ -317,24 +337,24 @@ impl Syncer {
                     let offsets: Offsets = offsets.into_iter().collect();
                     for position in &mut group.positions {
                         let committed = offsets.get(&position.target).map(|offset| offset.next_offset.0);
-                        position.stored_at_target = committed.or(position.stored_at_target);
+                        position.committed_at_target = committed.or(position.committed_at_target);
                     }
-                    shared.note_commit(&group.name, &offsets);
-                    let known = self.known.entry(group.name.clone()).or_default();
-                    known.offsets.extend(offsets);
-                    known.renewed = renews.then(Instant::now).or(known.renewed);
+                    shared.record_commit(&group.name, &offsets);
+                    let tracked = self.tracked_groups.entry(group.name.clone()).or_default();
+                    tracked.offsets.extend(offsets);
+                    tracked.renewed_at = renews.then(Instant::now).or(tracked.renewed_at);
                 }
             }
         }
         drop(shared);
-        find_moved(target, groups);
+        detect_moved_groups(target, groups);
         Ok(())
     }
 
     /// Writes the positions that have changed to the topics of MirrorMaker 2.
     fn write_checkpoints(&mut self, view: &View, target: &Cluster, groups: &[GroupStatus]) -> Result<(), Error> {
         let (mut writer, written) = match self.checkpoints.take() {
-            Some(known) => known,
+            Some(tracked) => tracked,
             None => {
                 let client = self.access.batch_client(&view.source, &view.target)?;
                 (CheckpointWriter::new(&view.source.name, target.admin(), client)?, BTreeSet::new())
@@ -355,20 +375,21 @@ impl Syncer {
 }
 
 /// A group that is ahead and has members at the target has moved there. While that is unknown, it stays ahead.
-fn find_moved(target: &Cluster, groups: &mut [GroupStatus]) {
+fn detect_moved_groups(target: &Cluster, groups: &mut [GroupStatus]) {
     let mut ahead = groups.iter_mut().filter(|group| group.state == GroupState::Ahead).peekable();
     if ahead.peek().is_some()
         && let Ok(all) = target.list_groups()
     {
-        let busy: BTreeSet<_> = all.iter().filter(|group| group.has_members).map(|group| &group.name).collect();
-        ahead.filter(|group| busy.contains(&group.name)).for_each(|group| group.state = GroupState::InUse);
+        let active_groups: BTreeSet<_> =
+            all.iter().filter(|group| group.has_members).map(|group| &group.name).collect();
+        ahead.filter(|group| active_groups.contains(&group.name)).for_each(|group| group.state = GroupState::InUse);
     }
 }
 
 /// The offsets at the target that belong to the positions of a group.
-fn of_positions(group: &GroupStatus, all: &GroupOffsets) -> Offsets {
+fn offsets_of_positions(group: &GroupStatus, all: &GroupOffsets) -> Offsets {
     let targets: BTreeSet<&TopicPartition> = group.positions.iter().map(|position| &position.target).collect();
-    all.iter().filter(|(place, _)| targets.contains(place)).cloned().collect()
+    all.iter().filter(|(partition, _)| targets.contains(partition)).cloned().collect()
 }
 
 /// A group with its offsets at the source. `None` if it does not concern the route.
@@ -376,27 +397,28 @@ fn status_of(
     view: &View,
     name: &str,
     group_type: &GroupType,
-    committed: Result<Committed, Error>,
+    committed: Result<CommittedOffsets, Error>,
 ) -> Option<GroupStatus> {
     let concerns = |topic| view.topics.contains_key(topic) || view.copies_of_target.contains(topic);
     let (mut state, offsets) = match committed.as_ref().map(|committed| &committed.offsets) {
-        Ok(offsets) if !offsets.iter().any(|(place, _)| concerns(&place.topic)) => return None,
+        Ok(offsets) if !offsets.iter().any(|(partition, _)| concerns(&partition.topic)) => return None,
         // The group of a mirror.
-        Ok(offsets) if offsets.iter().any(|(_, offset)| parsed(offset).owner().is_some()) => return None,
+        Ok(offsets) if offsets.iter().any(|(_, offset)| parse_metadata(offset).owner().is_some()) => return None,
         Ok(offsets) => (GroupState::Synced, offsets.as_slice()),
         Err(error) => (GroupState::Failing(error.clone()), &[][..]),
     };
     let (mut copied, others): (Vec<_>, Vec<_>) =
-        offsets.iter().partition(|(place, _)| view.topics.contains_key(&place.topic));
-    let left_out: BTreeSet<TopicName> = others.into_iter().map(|(place, _)| place.topic.clone()).collect();
-    if !left_out.is_disjoint(&view.copies_of_target) {
+        offsets.iter().partition(|(partition, _)| view.topics.contains_key(&partition.topic));
+    let uncopied_topics: BTreeSet<TopicName> =
+        others.into_iter().map(|(partition, _)| partition.topic.clone()).collect();
+    if !uncopied_topics.is_disjoint(&view.copies_of_target) {
         state = GroupState::Incomplete;
     }
     copied.sort_by(|(one, _), (other, _)| one.cmp(other));
     let is_inexact = |source: &TopicPartition| committed.as_ref().is_ok_and(|found| found.inexact.contains(source));
     let position = |(source, offset): (TopicPartition, GroupOffset)| Position {
         target: view.at_target(&source),
-        repeats: is_inexact(&source).then_some(Repeats::StartOffset),
+        repeats: is_inexact(&source).then_some(RereadReason::StartOffset),
         source,
         next_at_source: offset.next_offset.0,
         metadata: offset.metadata,
@@ -404,7 +426,7 @@ fn status_of(
         next_at_target: None,
         is_copied: false,
         is_exact: false,
-        stored_at_target: None,
+        committed_at_target: None,
         missing: 0,
         waits_for: None,
     };
@@ -413,10 +435,10 @@ fn status_of(
         group_type: group_type.clone(),
         state,
         positions: copied.into_iter().cloned().map(position).collect(),
-        left_out,
+        uncopied_topics,
     })
 }
 
-fn parsed(offset: &GroupOffset) -> CommittedOffset {
+fn parse_metadata(offset: &GroupOffset) -> CommittedOffset {
     CommittedOffset::parse(offset.next_offset, offset.leader_epoch, &offset.metadata)
 }

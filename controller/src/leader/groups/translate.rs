@@ -17,21 +17,21 @@ use super::scan::{Filters, Match, Scanner};
 use crate::leader::topics::configs::is_compacted;
 
 /// For how long searches begin in one sync: first ones, and repeated ones.
-const SEARCHING_MAX: Duration = Duration::from_secs(3);
-const REPEATING_MAX: Duration = Duration::from_millis(500);
+const SEARCH_TIME_MAX: Duration = Duration::from_secs(3);
+const REFRESH_TIME_MAX: Duration = Duration::from_millis(500);
 /// When a comparison is repeated. Compaction can change its result.
-const COMPARE_EVERY: Duration = Duration::from_secs(30);
+const REFRESH_INTERVAL: Duration = Duration::from_secs(30);
 /// For how long a partition is left alone after a failed search.
-const RETRY_AFTER: Duration = Duration::from_secs(10);
+const RETRY_BACKOFF: Duration = Duration::from_secs(10);
 
 /// An offset of a source partition.
 type Key = (TopicPartition, i64);
 
 /// An offset to translate.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
-pub(super) struct Question {
+pub(super) struct TranslationRequest {
     pub source: TopicPartition,
-    pub next: i64,
+    pub source_offset: i64,
     pub target: TopicPartition,
     /// The first available offset of the target partition.
     pub target_start: i64,
@@ -54,23 +54,23 @@ pub(super) struct Translation {
 pub(super) struct Translator {
     /// Has its own connections, so it exists only while a translation needs a search.
     scanner: Option<Scanner>,
-    places: BTreeMap<TopicPartition, OffsetMap>,
-    searched: BTreeMap<Key, Searched>,
+    offset_maps: BTreeMap<TopicPartition, OffsetMap>,
+    results: BTreeMap<Key, SearchResult>,
     /// The partitions whose last search has failed, and when.
-    failed: BTreeMap<TopicPartition, (Error, Instant)>,
+    failures: BTreeMap<TopicPartition, (Error, Instant)>,
     /// The partition at which the time of the last sync ran out. The next sync begins after it.
-    turn: Option<TopicPartition>,
+    interrupted_at: Option<TopicPartition>,
 }
 
-struct Searched {
+struct SearchResult {
     found: Translation,
     /// When to search again. A count never changes.
     due: Option<Instant>,
 }
 
-impl Question {
+impl TranslationRequest {
     fn key(&self) -> Key {
-        (self.source.clone(), self.next)
+        (self.source.clone(), self.source_offset)
     }
 }
 
@@ -80,139 +80,144 @@ impl Translation {
     }
 }
 
-impl Searched {
+impl SearchResult {
     fn compared(found: Translation) -> Self {
-        Self { found, due: Some(Instant::now() + COMPARE_EVERY) }
+        Self { found, due: Some(Instant::now() + REFRESH_INTERVAL) }
     }
 }
 
 impl Translator {
     /// Learns from the stored offsets of the route.
-    pub fn learn(&mut self, stored: &BTreeMap<TopicPartition, (i64, OffsetSyncs)>) {
-        self.places.retain(|place, _| stored.contains_key(place));
+    pub fn update(&mut self, progress: &BTreeMap<TopicPartition, (i64, OffsetSyncs)>) {
+        self.offset_maps.retain(|partition, _| progress.contains_key(partition));
         let mut unchanged = BTreeSet::new();
-        for (place, (next_offset, offset_syncs)) in stored {
-            if self.places.entry(place.clone()).or_default().learn(*next_offset, offset_syncs) {
-                unchanged.insert(place);
+        for (partition, (next_offset, offset_syncs)) in progress {
+            if self.offset_maps.entry(partition.clone()).or_default().update(*next_offset, offset_syncs) {
+                unchanged.insert(partition);
             }
         }
-        self.searched.retain(|(place, _), _| unchanged.contains(place));
+        self.results.retain(|(partition, _), _| unchanged.contains(partition));
     }
 
     /// Whether everything before this source offset is copied.
-    pub fn has_copied(&self, source: &TopicPartition, next: i64) -> bool {
-        self.places.get(source).is_some_and(|places| places.has_copied(next))
+    pub fn has_copied(&self, source: &TopicPartition, source_offset: i64) -> bool {
+        self.offset_maps.get(source).is_some_and(|offset_map| offset_map.has_copied(source_offset))
     }
 
     /// The first and the newest mark of a partition.
-    pub fn marks(&self, source: &TopicPartition) -> Option<(OffsetSync, OffsetSync)> {
-        self.places.get(source)?.ends()
+    pub fn first_and_newest_sync(&self, source: &TopicPartition) -> Option<(OffsetSync, OffsetSync)> {
+        self.offset_maps.get(source)?.first_and_newest()
     }
 
     /// The translation of an offset. `None` if it is not known yet.
-    pub fn get(&self, question: &Question) -> Result<Option<Translation>, Error> {
-        match (self.place(question), self.searched.get(&question.key())) {
+    pub fn get(&self, request: &TranslationRequest) -> Result<Option<Translation>, Error> {
+        match (self.locate(request), self.results.get(&request.key())) {
             (Mapping::At(offset), _) => Ok(Some(Translation::at(offset))),
-            (_, Some(searched)) => Ok(Some(searched.found)),
-            (_, None) => self.failed.get(&question.source).map_or(Ok(None), |(error, _)| Err(error.clone())),
+            (_, Some(result)) => Ok(Some(result.found)),
+            (_, None) => self.failures.get(&request.source).map_or(Ok(None), |(error, _)| Err(error.clone())),
         }
     }
 
     /// Searches for as many of these offsets as there is time for, and forgets all others.
     pub fn search(
         &mut self,
-        questions: &BTreeSet<Question>,
+        requests: &BTreeSet<TranslationRequest>,
         admin: &dyn ClusterAdmin,
         filters: &Filters,
         connect: impl FnOnce() -> Result<Scanner, Error>,
     ) -> Result<(), Error> {
-        let open: BTreeMap<Key, &Question> = questions
+        let unresolved: BTreeMap<Key, &TranslationRequest> = requests
             .iter()
-            .filter(|question| matches!(self.place(question), Mapping::Between(..) | Mapping::Before(_)))
-            .map(|question| (question.key(), question))
+            .filter(|request| matches!(self.locate(request), Mapping::Between(..) | Mapping::Before(_)))
+            .map(|request| (request.key(), request))
             .collect();
-        self.searched.retain(|key, _| open.contains_key(key));
-        self.failed.retain(|place, _| open.keys().any(|(source, _)| source == place));
+        self.results.retain(|key, _| unresolved.contains_key(key));
+        self.failures.retain(|partition, _| unresolved.keys().any(|(source, _)| source == partition));
         let scanner = self.scanner.take();
-        if open.is_empty() {
+        if unresolved.is_empty() {
             return Ok(());
         }
         let mut search = Search { scanner: scanner.map_or_else(connect, Ok)?, admin };
         search.scanner.filters.clone_from(filters);
         let now = Instant::now();
         let (mut new, mut due) = (Vec::new(), Vec::new());
-        for (key, question) in open {
-            match self.searched.get(&key) {
-                None => new.push(question),
-                Some(searched) => due.extend(searched.due.filter(|due| *due <= now).map(|due| (due, question))),
+        for (key, request) in unresolved {
+            match self.results.get(&key) {
+                None => new.push(request),
+                Some(result) => due.extend(result.due.filter(|due| *due <= now).map(|due| (due, request))),
             }
         }
-        let served = new.partition_point(|question| Some(&question.source) <= self.turn.as_ref());
+        let served = new.partition_point(|request| Some(&request.source) <= self.interrupted_at.as_ref());
         new.rotate_left(served);
         due.sort();
-        self.turn = self.search_for(SEARCHING_MAX, new, &mut search);
-        self.search_for(REPEATING_MAX, due.into_iter().map(|(_, question)| question).collect(), &mut search);
-        self.scanner.insert(search.scanner).forget();
+        self.interrupted_at = self.search_for(SEARCH_TIME_MAX, new, &mut search);
+        self.search_for(REFRESH_TIME_MAX, due.into_iter().map(|(_, request)| request).collect(), &mut search);
+        self.scanner.insert(search.scanner).clear_cache();
         Ok(())
     }
 
     /// Finds the offsets for which too many records had to be counted, by their timestamps and their content. Call it after `search`.
-    pub fn compare_rest(&mut self, questions: &BTreeSet<Question>, admin: &dyn ClusterAdmin, deadline: Instant) {
+    pub fn compare_remaining(
+        &mut self,
+        requests: &BTreeSet<TranslationRequest>,
+        admin: &dyn ClusterAdmin,
+        deadline: Instant,
+    ) {
         let Some(scanner) = self.scanner.take() else { return };
         let mut search = Search { scanner, admin };
-        for question in questions.iter().take_while(|_| Instant::now() < deadline) {
-            let (Mapping::Between(_, after), Ok(None)) = (self.place(question), self.get(question)) else { continue };
-            let from = self.at_least(question).unwrap_or(question.target_start);
-            match search.compare_between(question, from, after) {
-                Ok(found) => drop(self.searched.insert(question.key(), Searched::compared(found))),
-                Err(error) => drop(self.failed.insert(question.source.clone(), (error, Instant::now()))),
+        for request in requests.iter().take_while(|_| Instant::now() < deadline) {
+            let (Mapping::Between(_, after), Ok(None)) = (self.locate(request), self.get(request)) else { continue };
+            let from = self.lower_bound(request).unwrap_or(request.target_start);
+            match search.compare_between(request, from, after) {
+                Ok(found) => drop(self.results.insert(request.key(), SearchResult::compared(found))),
+                Err(error) => drop(self.failures.insert(request.source.clone(), (error, Instant::now()))),
             }
         }
     }
 
-    /// See `OffsetMap::at_least`.
-    pub fn at_least(&self, question: &Question) -> Option<i64> {
-        self.places.get(&question.source)?.at_least(question.next)
+    /// See `OffsetMap::lower_bound`.
+    pub fn lower_bound(&self, request: &TranslationRequest) -> Option<i64> {
+        self.offset_maps.get(&request.source)?.lower_bound(request.source_offset)
     }
 
     /// Searches in this order until the time is up. Returns the partition at which that happened.
     fn search_for(
         &mut self,
         time: Duration,
-        questions: Vec<&Question>,
+        requests: Vec<&TranslationRequest>,
         search: &mut Search<'_>,
     ) -> Option<TopicPartition> {
         let deadline = Instant::now() + time;
-        for question in questions {
-            if self.failed.get(&question.source).is_some_and(|(_, at)| at.elapsed() < RETRY_AFTER) {
+        for request in requests {
+            if self.failures.get(&request.source).is_some_and(|(_, at)| at.elapsed() < RETRY_BACKOFF) {
                 continue;
             }
-            let found = match self.place(question) {
+            let found = match self.locate(request) {
                 Mapping::Between(before, after) => {
-                    let places = self.places.get_mut(&question.source).expect("the marks are from there");
-                    search.count(question, places, (before, after), deadline)
+                    let offset_map = self.offset_maps.get_mut(&request.source).expect("the marks are from there");
+                    search.count(request, offset_map, (before, after), deadline)
                 }
-                Mapping::Before(first) => search.compare_before(question, first).map(Searched::compared).map(Some),
+                Mapping::Before(first) => search.compare_before(request, first).map(SearchResult::compared).map(Some),
                 Mapping::At(_) | Mapping::Unknown => Ok(None),
             };
             match found {
-                Ok(searched) => {
-                    self.failed.remove(&question.source);
-                    self.searched.extend(searched.map(|searched| (question.key(), searched)));
+                Ok(result) => {
+                    self.failures.remove(&request.source);
+                    self.results.extend(result.map(|result| (request.key(), result)));
                 }
-                Err(error) => drop(self.failed.insert(question.source.clone(), (error, Instant::now()))),
+                Err(error) => drop(self.failures.insert(request.source.clone(), (error, Instant::now()))),
             }
             if Instant::now() > deadline {
-                return Some(question.source.clone());
+                return Some(request.source.clone());
             }
         }
         None
     }
 
-    fn place(&self, question: &Question) -> Mapping {
-        match self.places.get(&question.source) {
-            Some(places) if question.is_shared => places.of_next_copy(question.next),
-            Some(places) => places.of(question.next),
+    fn locate(&self, request: &TranslationRequest) -> Mapping {
+        match self.offset_maps.get(&request.source) {
+            Some(offset_map) if request.is_shared => offset_map.locate_next_copy(request.source_offset),
+            Some(offset_map) => offset_map.locate(request.source_offset),
             None => Mapping::Unknown,
         }
     }
@@ -229,70 +234,75 @@ impl Search<'_> {
     /// Counts the records from a mark on. `None` if there is too much to count at once; the next count continues.
     fn count(
         &mut self,
-        question: &Question,
-        places: &mut OffsetMap,
+        request: &TranslationRequest,
+        offset_map: &mut OffsetMap,
         (before, after): (OffsetSync, OffsetSync),
         deadline: Instant,
-    ) -> Result<Option<Searched>, Error> {
-        let Question { source, next, target, .. } = question;
-        let counted = self.scanner.count(source, before.source..*next, Some(deadline))?;
-        if counted.has_gaps || places.hides_sequences {
+    ) -> Result<Option<SearchResult>, Error> {
+        let TranslationRequest { source, source_offset, target, .. } = request;
+        let count = self.scanner.count(source, before.source..*source_offset, Some(deadline))?;
+        if count.has_gaps || offset_map.hides_sequences {
             // The source had more records when they were copied, or the target does not show which are ours. The next
             // one is behind those that were counted.
-            let first = before.target + counted.records.cast_signed();
-            return self.compare_between(question, first, after).map(Searched::compared).map(Some);
+            let first = before.target + count.records.cast_signed();
+            return self.compare_between(request, first, after).map(SearchResult::compared).map(Some);
         }
-        let sequence = before.sequence + counted.records;
-        let number = ProducerSequence { producer: places.producer, sequence };
-        let offset = match places.mark_after(sequence) {
-            _ if !question.is_shared => self.scanner.find_number(target, number, (before, after))?,
-            Some(after) => self.scanner.find_number_among_others(target, number, (before, after))?,
+        let sequence = before.sequence + count.records;
+        let producer_sequence = ProducerSequence { producer: offset_map.producer, sequence };
+        let offset = match offset_map.sync_after(sequence) {
+            _ if !request.is_shared => self.scanner.find_sequence(target, producer_sequence, (before, after))?,
+            Some(after) => self.scanner.find_sequence_in_shared(target, producer_sequence, (before, after))?,
             None => {
                 // The next copy does not exist yet. Until then, this mark is the result.
-                places.add(OffsetSync { source: counted.until, sequence, target: after.target });
+                offset_map.add(OffsetSync { source: count.until, sequence, target: after.target });
                 return Ok(None);
             }
         };
-        if counted.until > before.source {
-            places.add(OffsetSync { source: counted.until, sequence, target: offset });
+        if count.until > before.source {
+            offset_map.add(OffsetSync { source: count.until, sequence, target: offset });
         }
-        Ok((counted.until == *next).then_some(Searched { found: Translation::at(offset), due: None }))
+        Ok((count.until == *source_offset).then_some(SearchResult { found: Translation::at(offset), due: None }))
     }
 
     /// Searches for a record that this route has copied, from a target offset up to a mark.
-    fn compare_between(&mut self, question: &Question, from: i64, after: OffsetSync) -> Result<Translation, Error> {
-        let from = from.max(question.target_start);
-        let (matched, offset) = match self.find(question, from, after)? {
+    fn compare_between(
+        &mut self,
+        request: &TranslationRequest,
+        from: i64,
+        after: OffsetSync,
+    ) -> Result<Translation, Error> {
+        let from = from.max(request.target_start);
+        let (matched, offset) = match self.find(request, from, after)? {
             Match::At { source, target } => (source, target),
             Match::None => (after.source, after.target),
             Match::Unknown => return Ok(Translation { is_exact: false, ..Translation::at(from) }),
         };
-        let unread = first_needed(question, (matched, offset), self.admin)?;
-        let missing = self.scanner.count(&question.source, unread..matched, None)?.records;
+        let unread = first_needed(request, (matched, offset), self.admin)?;
+        let missing = self.scanner.count(&request.source, unread..matched, None)?.records;
         Ok(Translation { missing, ..Translation::at(offset) })
     }
 
     /// Searches for a record before the first known mark. Another engine or tool may have copied it, or nobody.
-    fn compare_before(&mut self, question: &Question, first: OffsetSync) -> Result<Translation, Error> {
-        let found = self.find(question, question.target_start, first)?;
+    fn compare_before(&mut self, request: &TranslationRequest, first: OffsetSync) -> Result<Translation, Error> {
+        let found = self.find(request, request.target_start, first)?;
         let (unread, offset) = match found {
-            Match::At { source, target } => (first_needed(question, (source, target), self.admin)?, target),
-            Match::None => (question.next, first.target),
-            Match::Unknown => (question.next, question.target_start),
+            Match::At { source, target } => (first_needed(request, (source, target), self.admin)?, target),
+            Match::None => (request.source_offset, first.target),
+            Match::Unknown => (request.source_offset, request.target_start),
         };
-        let counted = self.scanner.count(&question.source, unread..first.source, None)?;
+        let count = self.scanner.count(&request.source, unread..first.source, None)?;
         // If there is too much to count and no sign of a copy, each further offset counts as a record.
-        let rest = if matches!(found, Match::At { .. }) { 0 } else { first.source.abs_diff(counted.until) };
-        let missing = (counted.records + rest).saturating_sub(first.target.abs_diff(offset));
+        let uncounted = if matches!(found, Match::At { .. }) { 0 } else { first.source.abs_diff(count.until) };
+        let missing = (count.records + uncounted).saturating_sub(first.target.abs_diff(offset));
         Ok(Translation { offset, is_exact: found != Match::Unknown, missing })
     }
 
     /// Finds the first unread record at the target, from an offset up to a mark. Its timestamp tells where to begin.
-    fn find(&mut self, question: &Question, from: i64, end: OffsetSync) -> Result<Match, Error> {
-        let Question { source, next, target, .. } = question;
-        let unread = (source, *next..end.source);
+    fn find(&mut self, request: &TranslationRequest, from: i64, end: OffsetSync) -> Result<Match, Error> {
+        let TranslationRequest { source, source_offset, target, .. } = request;
+        let unread = (source, *source_offset..end.source);
         if from < end.target
-            && let Some(time @ 0..) = self.scanner.least_time(source, *next..end.source)?
+            && let Some(time @ 0..) = self.scanner.min_timestamp(source, *source_offset..end.source)?
             && let Some(since) = self.admin.offsets(&[(target.clone(), OffsetQuery::Time(time))])?.pop().transpose()?
             && since.0 > from
         {
@@ -300,7 +310,7 @@ impl Search<'_> {
             // If the target sets the timestamps, earlier records can be before that time.
             if let Match::At { source: matched, .. } = found
                 && (!self.scanner.has_append_time(target, since.0..end.target)?
-                    || self.scanner.count(source, *next..matched, None)?.records == 0)
+                    || self.scanner.count(source, *source_offset..matched, None)?.records == 0)
             {
                 return Ok(found);
             }
@@ -311,9 +321,13 @@ impl Search<'_> {
 
 /// The first source offset that a group needs. `source` and `target` are the offsets of its first unread record that the target has.
 /// The group does not need the records before that one if compaction has replaced them.
-fn first_needed(question: &Question, (source, target): (i64, i64), admin: &dyn ClusterAdmin) -> Result<i64, Error> {
-    let is_replaced = source > question.next
-        && target > question.target_start
-        && is_compacted(&admin.topic_configs(std::slice::from_ref(&question.target.topic))?.remove(0)?);
-    Ok(if is_replaced { source } else { question.next })
+fn first_needed(
+    request: &TranslationRequest,
+    (source, target): (i64, i64),
+    admin: &dyn ClusterAdmin,
+) -> Result<i64, Error> {
+    let is_replaced = source > request.source_offset
+        && target > request.target_start
+        && is_compacted(&admin.topic_configs(std::slice::from_ref(&request.target.topic))?.remove(0)?);
+    Ok(if is_replaced { source } else { request.source_offset })
 }

@@ -15,7 +15,7 @@ pub(super) struct View {
     pub source: ClusterConfig,
     pub target: ClusterConfig,
     /// The group with the route's own offsets.
-    pub own_group: String,
+    pub route_group: String,
     /// The groups that the route keeps.
     pub filter: Option<NameFilter>,
     /// The groups that other routes keep in its target topics. It reads them only for their limits.
@@ -25,7 +25,7 @@ pub(super) struct View {
     pub rewinds: bool,
     pub mm2_checkpoints: bool,
     /// Whether its engine commits where the copies are.
-    pub has_marks: bool,
+    pub has_offset_syncs: bool,
     /// The copied topics, and their names at the target.
     pub topics: BTreeMap<TopicName, TopicName>,
     /// The target topics that other routes write, too.
@@ -88,12 +88,12 @@ impl View {
             route: name.clone(),
             source: cluster(&settings.source)?,
             target: cluster(&settings.target)?,
-            own_group: settings.group.clone(),
+            route_group: settings.group.clone(),
             filter: settings.groups.clone(),
             other_filters,
             rewinds: settings.options.rewind_groups && !may_have_moved,
             mm2_checkpoints: settings.options.mm2_checkpoints,
-            has_marks: settings.engine == Engine::Batches,
+            has_offset_syncs: settings.engine == Engine::Batches,
             topics: copied.map(|(name, topic)| (name.clone(), topic.target.clone())).collect(),
             shared: shared_targets(state, links),
             filters: state.late_copies_of(name),
