@@ -1,7 +1,7 @@
 //! What several crates use: ids, offsets, their identity and their trail, lag, the messages between leader and worker and their
 //! connection, blocking calls, metrics, logging, reading files, and the form of messages.
 //!
-//! Makes no decisions and copies no records; `controller` and `worker` do. Depends on no library for Kafka, Raft or
+//! Contains only the rules on which `controller` and `worker` must agree. Depends on no library for Kafka, Raft or
 //! gRPC. Data is validated when it is created (`TopicName::new`) and trusted afterwards.
 
 pub mod allocator;
@@ -11,6 +11,7 @@ pub mod batch_filter;
 pub mod blocking;
 pub mod bug;
 pub mod config;
+pub mod continuation;
 pub mod failover;
 pub mod file;
 pub mod identity;

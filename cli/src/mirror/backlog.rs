@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
+use common::continuation::{Continuation, StartPolicy, continuation};
 use common::identity::CommittedOffset;
 use common::ids::{Partition, TopicName, TopicPartition};
 use common::offsets::{NextOffset, StartPosition};
@@ -25,15 +26,20 @@ impl Backlog {
         stored: &BTreeMap<TopicPartition, CommittedOffset>,
         start: StartPosition,
     ) -> Self {
-        let starts_late = start == StartPosition::Latest && is_first_start(stored.values());
+        // A partition that has appeared after the first start of the mirror is copied from its first record.
+        let start = if is_first_start(stored.values()) { start } else { StartPosition::Earliest };
         let mut backlog = Self::default();
         for (partition, range) in ranges {
-            let next = stored.get(partition).map(|stored| stored.position.next_offset);
-            let records = next.unwrap_or(range.start).max(range.start).lag_to(range.end);
-            if next.is_none() && starts_late && records > 0 {
-                backlog.skipped.insert(partition.clone(), records);
-            } else {
-                backlog.to_copy += records;
+            let records = range.start.lag_to(range.end);
+            // The topic ids are not known yet, so only the claim of the worker can reject a foreign offset.
+            match continuation(stored.get(partition), None, StartPolicy::starting_at(start)) {
+                Ok(Continuation::At(position)) => {
+                    backlog.to_copy += position.next_offset.max(range.start).lag_to(range.end)
+                }
+                Ok(Continuation::Latest) if records > 0 => {
+                    backlog.skipped.insert(partition.clone(), records);
+                }
+                _ => backlog.to_copy += records,
             }
         }
         backlog

@@ -7,7 +7,7 @@ use std::time::Duration;
 use common::config::Engine;
 use common::identity::{CommittedOffset, Identity, Owner};
 use common::ids::{SessionId, TopicName, TopicPartition};
-use common::offsets::{NextOffset, Position, StartPosition};
+use common::offsets::{NextOffset, Position};
 use common::reason::{Reason, Side};
 use kafka::client::admin::{ClusterAdmin, OffsetQuery, TopicDescription};
 use kafka::error::{Error, ErrorKind};
@@ -27,8 +27,8 @@ pub(super) struct Job {
     /// Whether the stored offset was read, and the result.
     pub was_read: bool,
     pub stored: Option<CommittedOffset>,
-    /// The start of a claim that must be looked up.
-    pub start: Option<StartPosition>,
+    /// The ListOffsets query that finds the start of a claim, if the start is not a known offset.
+    pub start_query: Option<OffsetQuery>,
     /// The position to store.
     pub position: Option<Position>,
     pub range: Option<SourceRange>,
@@ -50,18 +50,17 @@ impl Job {
             owner: Owner { epoch: grant.epoch, session },
         };
         let source = grant.partition.source();
-        let (was_read, stored, start, position, range, target_end, outcome) = Default::default();
         Self {
             request,
             identity,
             source,
-            was_read,
-            stored,
-            start,
-            position,
-            range,
-            target_end,
-            outcome,
+            was_read: false,
+            stored: None,
+            start_query: None,
+            position: None,
+            range: None,
+            target_end: None,
+            outcome: None,
             was_delayed: false,
         }
     }
@@ -183,13 +182,13 @@ pub(super) fn target_ends(target: &dyn ClusterAdmin, jobs: &mut [Job]) {
 /// Looks up the start of claims without a stored offset, and checks that the source has the next records of all claims.
 pub(super) fn starts(source: &dyn ClusterAdmin, jobs: &mut [Job]) {
     let queries = open(jobs).filter(|job| job.is_claim()).flat_map(|job| {
-        let start = job.start.map(|start| (job.source.clone(), query_of(start)));
+        let start = job.start_query.map(|query| (job.source.clone(), query));
         range_queries(job).into_iter().chain(start)
     });
     let mut answers = offsets(source, queries.collect());
     for job in open(jobs).filter(|job| job.is_claim()) {
         let range = next_range(&mut answers);
-        let start = job.start.and_then(|_| answers.next()).transpose();
+        let start = job.start_query.and_then(|_| answers.next()).transpose();
         job.outcome = match range.and_then(|range| Ok((range, start?))) {
             Ok((range, start)) => {
                 job.position = job.position.or(start.map(Position::at));
@@ -234,15 +233,6 @@ fn range_queries(job: &Job) -> [(TopicPartition, OffsetQuery); 2] {
 fn next_range(answers: &mut impl Iterator<Item = Result<NextOffset, Error>>) -> Result<SourceRange, Error> {
     let [start, high_watermark] = [(); 2].map(|()| answers.next().expect("one answer for each query"));
     Ok(SourceRange { start: start?, high_watermark: high_watermark? })
-}
-
-fn query_of(start: StartPosition) -> OffsetQuery {
-    match start {
-        StartPosition::Earliest => OffsetQuery::Earliest,
-        StartPosition::Offset(_) => unreachable!("a known offset is not looked up"),
-        StartPosition::Latest => OffsetQuery::LastStable,
-        StartPosition::Time(ms) => OffsetQuery::Time(ms),
-    }
 }
 
 fn offsets(

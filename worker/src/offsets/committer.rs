@@ -17,12 +17,13 @@ use std::time::Duration;
 
 use common::assignment::Grant;
 use common::bug::{self, Bug};
+use common::continuation::{Continuation, StartPolicy};
 use common::identity::{CommittedBy, CommittedOffset};
 use common::ids::SessionId;
 use common::offset_syncs::{DivergedRange, OffsetSync, OffsetSyncs};
 use common::offsets::{Position, StartPosition};
 use common::reason::{Reason, Side};
-use kafka::client::admin::ClusterAdmin;
+use kafka::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka::client::offsets::OffsetStore;
 use kafka::error::ErrorKind;
 use tokio::time::Instant;
@@ -35,7 +36,7 @@ use crate::offsets::checks::{self, Job, open, unreachable};
 use crate::offsets::cut_off::CutOff;
 use crate::offsets::producer_expiry::ProducerExpiry;
 use crate::offsets::request::{Assignment, Kind, Outcome, Request, Response};
-use crate::offsets::rules::{self, Keep, Start, Terms};
+use crate::offsets::rules::{self, Keep};
 
 /// How long an offset stays readable for earlier releases after a takeover. They look once a second.
 const PLAIN_FOR: Duration = Duration::from_secs(3);
@@ -198,18 +199,20 @@ fn decide(job: &mut Job, is_detached: bool, now: Instant) -> Result<(), Reason> 
             (position, false)
         }
         Kind::Claim => {
-            let terms = Terms {
+            let policy = StartPolicy {
                 start: grant.start,
-                noted: grant.noted_offset,
+                noted_offset: grant.noted_offset,
                 offsets_since: route.offsets_since,
                 accept_foreign: route.accept_foreign_offsets || grant.accept_foreign_offset,
             };
-            match rules::claim(&job.identity, stored, terms, is_detached)? {
-                Start::At(position) => job.position = Some(position),
-                Start::LookUp(start) => job.start = Some(start),
+            match rules::claim(&job.identity, stored, policy, is_detached)? {
+                Continuation::At(position) => job.position = Some(position),
+                Continuation::Earliest => job.start_query = Some(OffsetQuery::Earliest),
+                Continuation::Latest => job.start_query = Some(OffsetQuery::LastStable),
+                Continuation::Time(timestamp_ms) => job.start_query = Some(OffsetQuery::Time(timestamp_ms)),
             }
             let continues =
-                |stored: &&CommittedOffset| job.identity.mismatch(&stored.committed_by, terms.offsets_since).is_none();
+                |stored: &&CommittedOffset| job.identity.mismatch(&stored.committed_by, policy.offsets_since).is_none();
             *offset_syncs = stored.filter(continues).and_then(|stored| stored.offset_syncs);
             // The previous owner may be an earlier release, which cannot read trails. It must see that it was replaced. Under
             // epoch 0, a mirror has only announced the partition.

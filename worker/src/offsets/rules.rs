@@ -2,58 +2,26 @@
 //! offsets.
 
 use common::bug::{self, Bug};
+use common::continuation::{Continuation, StartPolicy, continuation};
 use common::identity::{CommittedBy, CommittedOffset, Identity};
-use common::ids::Revision;
-use common::offsets::{NextOffset, Position, StartPosition};
-use common::reason::{Reason, Side};
-
-/// Where a claimed partition starts.
-#[derive(Clone, PartialEq, Debug)]
-pub(super) enum Start {
-    At(Position),
-    /// The start offset must be requested from the source.
-    LookUp(StartPosition),
-}
-
-/// The start conditions of a grant.
-#[derive(Clone, Copy, PartialEq, Debug)]
-pub(super) struct Terms {
-    /// The start if no offset was ever stored.
-    pub start: StartPosition,
-    /// The start if the stored offset has expired.
-    pub noted: Option<NextOffset>,
-    /// The first incarnation whose offsets belong to this route.
-    pub offsets_since: Revision,
-    /// Whether an offset of another identity is accepted.
-    pub accept_foreign: bool,
-}
+use common::offsets::{NextOffset, Position};
+use common::reason::Reason;
 
 /// Decides where a claim by `mine` starts, or why it is refused. A detached worker claims no partition that it did not
 /// copy before: it may have lost the partition, and without another owner's claim it could not detect that.
 pub(super) fn claim(
     mine: &Identity,
     stored: Option<&CommittedOffset>,
-    terms: Terms,
+    policy: StartPolicy,
     detached: bool,
-) -> Result<Start, Reason> {
-    let Terms { start, noted, offsets_since, accept_foreign } = terms;
+) -> Result<Continuation, Reason> {
     if detached && !restarts(mine, stored) {
         return Err(claims_nothing());
     }
-    let Some(stored) = stored else {
-        return Ok(match noted.map_or(start, StartPosition::Offset) {
-            StartPosition::Offset(offset) => Start::At(Position::at(offset)),
-            start => Start::LookUp(start),
-        });
-    };
-    superseded(mine, stored)?;
-    match mine.mismatch(&stored.committed_by, offsets_since) {
-        None => Ok(Start::At(stored.position)),
-        Some(reason) if !accept_foreign => Err(reason),
-        // Offsets of a deleted topic do not apply to a new topic with the same name.
-        Some(Reason::TopicRecreated { side: Side::Source, .. }) => Ok(Start::LookUp(StartPosition::Earliest)),
-        Some(_) => Ok(Start::At(stored.position)),
+    if let Some(stored) = stored {
+        superseded(mine, stored)?;
     }
+    continuation(stored, Some(mine), policy)
 }
 
 /// Whether the same owner stored the offset, perhaps before its route was updated. Then nobody has taken over since, and
@@ -138,6 +106,8 @@ fn is_mine(mine: &Identity, committed_by: &CommittedBy) -> bool {
 mod tests {
     use common::identity::Owner;
     use common::ids::{Epoch, FleetId, Revision, SessionId, TopicId};
+    use common::offsets::StartPosition;
+    use common::reason::Side;
 
     use super::*;
 
@@ -164,36 +134,38 @@ mod tests {
     }
 
     const EARLIEST: StartPosition = StartPosition::Earliest;
-    const TERMS: Terms = Terms { start: EARLIEST, noted: None, offsets_since: Revision(1), accept_foreign: false };
-    const ACCEPTING: Terms = Terms { accept_foreign: true, ..TERMS };
+    const POLICY: StartPolicy =
+        StartPolicy { start: EARLIEST, noted_offset: None, offsets_since: Revision(1), accept_foreign: false };
+    const ACCEPTING: StartPolicy = StartPolicy { accept_foreign: true, ..POLICY };
 
     #[test]
     fn a_claim_continues_from_the_last_owners_offset() {
-        let start = claim(&identity(2, 1), Some(&stored(40, identity(1, 9))), TERMS, false);
-        assert_eq!(start, Ok(Start::At(Position::at(NextOffset(40)))));
+        let start = claim(&identity(2, 1), Some(&stored(40, identity(1, 9))), POLICY, false);
+        assert_eq!(start, Ok(Continuation::At(Position::at(NextOffset(40)))));
     }
 
     #[test]
     fn a_restored_route_continues_from_any_epoch_of_earlier_incarnations() {
         let stored = stored(40, Identity { route_incarnation: Revision(5), ..identity(9, 9) });
         let mine = Identity { route_incarnation: Revision(7), ..identity(2, 1) };
-        let claim = |since| claim(&mine, Some(&stored), Terms { offsets_since: Revision(since), ..TERMS }, false);
-        assert_eq!(claim(4), Ok(Start::At(Position::at(NextOffset(40)))));
+        let claim =
+            |since| claim(&mine, Some(&stored), StartPolicy { offsets_since: Revision(since), ..POLICY }, false);
+        assert_eq!(claim(4), Ok(Continuation::At(Position::at(NextOffset(40)))));
         assert!(matches!(claim(7), Err(Reason::ForeignOffset { .. })), "of a route that was removed before");
     }
 
     #[test]
     fn a_claim_without_a_stored_offset_requests_its_start() {
         assert_eq!(
-            claim(&identity(1, 1), None, Terms { start: StartPosition::Latest, ..TERMS }, false),
-            Ok(Start::LookUp(StartPosition::Latest))
+            claim(&identity(1, 1), None, StartPolicy { start: StartPosition::Latest, ..POLICY }, false),
+            Ok(Continuation::Latest)
         );
     }
 
     #[test]
     fn a_detached_worker_claims_no_further_partition_until_it_is_attached_again() {
         for found in [None, Some(stored(40, identity(1, 9))), Some(stored(40, identity(2, 0)))] {
-            let waits = claim(&identity(2, 1), found.as_ref(), TERMS, true).unwrap_err();
+            let waits = claim(&identity(2, 1), found.as_ref(), POLICY, true).unwrap_err();
             assert!(waits.heals(), "{waits}");
         }
     }
@@ -201,9 +173,9 @@ mod tests {
     #[test]
     fn a_detached_worker_restarts_its_own_partition_after_an_update_of_the_route() {
         let updated = Identity { route_incarnation: Revision(2), ..identity(2, 1) };
-        let start = claim(&updated, Some(&stored(40, identity(2, 1))), TERMS, true);
-        assert_eq!(start, Ok(Start::At(Position::at(NextOffset(40)))));
-        let outdated = claim(&identity(2, 1), Some(&stored(40, updated)), TERMS, true);
+        let start = claim(&updated, Some(&stored(40, identity(2, 1))), POLICY, true);
+        assert_eq!(start, Ok(Continuation::At(Position::at(NextOffset(40)))));
+        let outdated = claim(&identity(2, 1), Some(&stored(40, updated)), POLICY, true);
         assert!(outdated.is_err(), "it has not seen the update");
     }
 
@@ -219,21 +191,21 @@ mod tests {
     fn a_recreated_source_is_claimed_only_on_request_and_then_from_its_start() {
         let mut before = identity(1, 1);
         before.source_topic_id = id(7);
-        let refused = claim(&identity(2, 1), Some(&stored(40, before.clone())), TERMS, false);
+        let refused = claim(&identity(2, 1), Some(&stored(40, before.clone())), POLICY, false);
         assert!(matches!(refused, Err(Reason::TopicRecreated { side: Side::Source, .. })));
-        let terms = Terms { start: StartPosition::Latest, ..ACCEPTING };
-        let accepted = claim(&identity(2, 1), Some(&stored(40, before)), terms, false);
-        assert_eq!(accepted, Ok(Start::LookUp(EARLIEST)));
+        let policy = StartPolicy { start: StartPosition::Latest, ..ACCEPTING };
+        let accepted = claim(&identity(2, 1), Some(&stored(40, before)), policy, false);
+        assert_eq!(accepted, Ok(Continuation::Earliest));
     }
 
     #[test]
     fn a_recreated_target_is_claimed_only_on_request_and_then_continues() {
         let mut before = identity(1, 1);
         before.target_topic_id = id(7);
-        let refused = claim(&identity(2, 1), Some(&stored(40, before.clone())), TERMS, false);
+        let refused = claim(&identity(2, 1), Some(&stored(40, before.clone())), POLICY, false);
         assert!(matches!(refused, Err(Reason::TopicRecreated { side: Side::Target, .. })));
         let accepted = claim(&identity(2, 1), Some(&stored(40, before)), ACCEPTING, false);
-        assert_eq!(accepted, Ok(Start::At(Position::at(NextOffset(40)))));
+        assert_eq!(accepted, Ok(Continuation::At(Position::at(NextOffset(40)))));
     }
 
     #[test]

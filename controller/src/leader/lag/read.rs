@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
+use common::continuation::{Continuation, StartPolicy, continuation};
 use common::identity::CommittedOffset;
 use common::ids::{Partition, TopicName, TopicPartition};
 use common::lag::{Basis, Lag};
@@ -128,22 +129,21 @@ enum Next {
     Unknown,
 }
 
-/// Where a worker would continue. Decides as a claim does, except for cases that need an operator.
+/// Where a worker would continue.
 fn next(unreported: &Unreported, query: &LagQuery, stored: Option<CommittedOffset>) -> Next {
-    let Unreported { identity, noted, start, .. } = unreported;
-    let Some(CommittedOffset { position, committed_by, offset_syncs }) = stored else {
-        return match noted.map(StartPosition::Offset).or(*start) {
-            Some(StartPosition::Offset(offset)) => Next::At(offset, None),
-            Some(StartPosition::Earliest) => Next::Ask(OffsetQuery::Earliest),
-            Some(StartPosition::Time(ms)) => Next::Ask(OffsetQuery::Time(ms)),
-            // The end of the partition when a worker claims it.
-            Some(StartPosition::Latest) | None => Next::Unknown,
-        };
+    let policy = StartPolicy {
+        // An unknown start and `Latest` both result in an unknown offset.
+        start: unreported.start.unwrap_or(StartPosition::Latest),
+        noted_offset: unreported.noted,
+        offsets_since: query.offsets_since,
+        accept_foreign: query.accept_foreign,
     };
-    match identity.mismatch(&committed_by, query.offsets_since) {
-        // Nothing of the topic that has the name now was copied.
-        Some(Reason::TopicRecreated { side: Side::Source, .. }) => Next::Ask(OffsetQuery::Earliest),
-        Some(_) if !query.accept_foreign => Next::Unknown,
-        _ => Next::At(position.next_offset, offset_syncs),
+    match continuation(stored.as_ref(), Some(&*unreported.identity), policy) {
+        Ok(Continuation::At(position)) => Next::At(position.next_offset, stored.and_then(|offset| offset.offset_syncs)),
+        Ok(Continuation::Earliest) => Next::Ask(OffsetQuery::Earliest),
+        Ok(Continuation::Time(timestamp_ms)) => Next::Ask(OffsetQuery::Time(timestamp_ms)),
+        // The partition waits for an operator, but its lag is known: no record of the new topic was copied.
+        Err(Reason::TopicRecreated { side: Side::Source, .. }) => Next::Ask(OffsetQuery::Earliest),
+        Ok(Continuation::Latest) | Err(_) => Next::Unknown,
     }
 }
