@@ -4,7 +4,7 @@ use common::ids::{RouteName, RoutePartition, TopicName, WorkerId};
 use proto::{Malformed, v1};
 
 use super::pauses::Pauses;
-use super::{identical, routes};
+use super::{identical, lookup};
 use crate::api::base::errors::ApiError;
 use crate::api::base::page::Page;
 use crate::api::base::view::{Observed, Row};
@@ -52,7 +52,7 @@ pub async fn list(api: &Api, asked: v1::ListAssignmentsRequest) -> Result<v1::Li
         let observed = Observed::of(&leading.handle);
         let state = leading.handle.state();
         if let Some(route) = &route {
-            routes::find(&state, route)?;
+            lookup::route(&state, route)?;
         }
         if let Some(worker) = worker.as_ref().filter(|worker| !state.workers().contains_key(worker)) {
             return Err(ApiError::NotFound(format!("there is no worker {worker}")));

@@ -11,7 +11,7 @@ use kafka::client::admin::ClusterAdmin;
 use kafka::error::Error;
 use proto::v1;
 
-use super::clusters;
+use super::lookup;
 use crate::api::base::errors::ApiError;
 use crate::api::base::{Api, parse};
 use crate::leader::clusters::ClusterAccess;
@@ -25,7 +25,7 @@ pub async fn check(api: &Api, request: v1::CheckClusterRequest) -> Result<v1::Ch
     if !topic.is_scratch() {
         return Err(ApiError::Invalid(format!("scratch_topic: {topic} must end with {SCRATCH_TOPIC}- and a ULID")));
     }
-    let cluster = api.look(move |leading| clusters::find(&leading.handle.state(), &name)).await??;
+    let cluster = api.look(move |leading| lookup::cluster(&leading.handle.state(), &name)).await??;
     tracing::info!(cluster = %cluster.name, %topic, "checking a cluster on a scratch topic");
     let access = api.probes.access();
     let checking = api.probes.ask(cluster.clone(), TIMEOUT, move |admin| {

@@ -11,6 +11,7 @@ use kafka::error::{Error, ErrorKind};
 use kafka::properties;
 use proto::{Malformed, v1};
 
+use super::lookup;
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::{BRIEFLY, TIMEOUT};
 use crate::api::base::{Api, parse};
@@ -43,7 +44,7 @@ pub async fn update(api: &Api, asked: v1::UpdateClusterRequest) -> Result<v1::Ch
         let in_batches = state.routes().iter().filter(|(_, route)| route.settings.engine == Engine::Batches);
         let in_batches: Vec<_> =
             in_batches.map(|(name, _)| name.to_string()).filter(|name| routes.contains(name)).collect();
-        (find(&state, &name)?, routes, in_batches)
+        (lookup::cluster(&state, &name)?, routes, in_batches)
     };
     let mut to = from.clone();
     for key in asked.unset {
@@ -91,7 +92,7 @@ pub async fn list(api: &Api, asked: v1::ListClustersRequest) -> Result<v1::ListC
     let (clusters, mut users) = {
         let state = leading.handle.state();
         let known = match &only {
-            Some(name) => BTreeMap::from([(name.clone(), find(&state, name)?)]),
+            Some(name) => BTreeMap::from([(name.clone(), lookup::cluster(&state, name)?)]),
             None => state.clusters().clone(),
         };
         (known, users(&state))
@@ -101,12 +102,6 @@ pub async fn list(api: &Api, asked: v1::ListClustersRequest) -> Result<v1::ListC
         describe(api, cluster, routes)
     });
     Ok(v1::ListClustersReply { clusters: join_all(statuses).await })
-}
-
-/// A cluster of the table.
-pub fn find(state: &State, name: &ClusterName) -> Result<ClusterConfig, ApiError> {
-    let missing = || ApiError::NotFound(format!("there is no cluster {name}"));
-    state.clusters().get(name).cloned().ok_or_else(missing)
 }
 
 async fn describe(api: &Api, cluster: ClusterConfig, routes: Vec<String>) -> v1::ClusterStatus {

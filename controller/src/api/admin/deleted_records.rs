@@ -24,7 +24,7 @@ use kafka::client::reader::Reader;
 use kafka::error::{Error, ErrorKind};
 use proto::v1::{CheckOutcome, RouteCheck};
 
-use super::route_check::{failed, passed};
+use super::check_result::{failed, passed};
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::TIMEOUT;
 use crate::api::base::{Api, Leadership};

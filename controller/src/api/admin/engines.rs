@@ -13,7 +13,7 @@ use kafka::engines::{Wanted, choose, obstacle};
 use kafka::error::{Error, ErrorKind};
 use proto::v1;
 
-use super::{clusters, route_settings, routes};
+use super::lookup;
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::{BRIEFLY, TIMEOUT};
 use crate::api::base::{Api, parse};
@@ -50,7 +50,7 @@ pub struct TargetTopics {
 
 impl TargetTopics {
     pub fn new(settings: &RouteSettings, known: BTreeSet<TopicName>) -> Result<Self, ApiError> {
-        let matcher = route_settings::matcher(&settings.filter)?;
+        let matcher = parse::matcher(&settings.filter)?;
         Ok(Self { settings: settings.clone(), matcher, known })
     }
 
@@ -111,10 +111,10 @@ pub async fn explain(api: &Api, route: &mut v1::Route) -> Result<(), ApiError> {
     let (source, target, written) = {
         let leading = api.leading().await?;
         let state = leading.handle.state();
-        let settings = &routes::find(&state, &name)?.settings;
+        let settings = &lookup::route(&state, &name)?.settings;
         let written =
             TargetTopics::new(settings, state.topics_of(&name).map(|(_, topic)| topic.target.clone()).collect())?;
-        (clusters::find(&state, &settings.source)?, clusters::find(&state, &settings.target)?, written)
+        (lookup::cluster(&state, &settings.source)?, lookup::cluster(&state, &settings.target)?, written)
     };
     if route.engine() != v1::Engine::Batches {
         let Obstacles { mut known, unknown } = obstacles(api, &source, &target, BRIEFLY).await?;

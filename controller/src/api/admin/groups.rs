@@ -8,7 +8,7 @@ use common::states;
 use kafka::error::{Error, ErrorKind};
 use proto::v1;
 
-use super::routes;
+use super::lookup;
 use crate::api::base::errors::ApiError;
 use crate::api::base::page::Page;
 use crate::api::base::{Api, parse};
@@ -21,7 +21,7 @@ pub async fn list(api: &Api, asked: v1::ListGroupsRequest) -> Result<v1::ListGro
     let keeping: Vec<RouteName> = {
         let state = leading.handle.state();
         if let Some(route) = &wanted {
-            routes::find(&state, route)?;
+            lookup::route(&state, route)?;
         }
         keepers(&state).filter(|name| wanted.as_ref().is_none_or(|wanted| wanted == *name)).cloned().collect()
     };

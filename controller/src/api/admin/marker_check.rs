@@ -11,7 +11,7 @@ use kafka::error::{Error, ErrorKind};
 use proto::v1::RouteCheck;
 use tokio::time::{Instant, timeout_at};
 
-use super::route_check::{failed, passed, unknown};
+use super::check_result::{failed, passed, unknown};
 use crate::api::base::Api;
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::{BRIEFLY, TIMEOUT};

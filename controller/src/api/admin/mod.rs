@@ -2,6 +2,7 @@
 
 mod assignments;
 mod backup;
+mod check_result;
 mod cluster_check;
 pub(super) mod clusters;
 mod controller_lag;
@@ -13,6 +14,7 @@ mod failover_loss;
 mod format;
 pub(super) mod groups;
 mod identical;
+mod lookup;
 mod marker_check;
 mod offsets;
 mod outages;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use common::ids::{Partition, RouteName, RoutePartition, TopicName};
 use proto::v1;
 
-use super::{clusters, routes};
+use super::lookup;
 use crate::api::base::errors::ApiError;
 use crate::api::base::{Api, Leadership, parse};
 use crate::leader::groups::lookup::{InexactReason, Lookup, TargetOffset};
@@ -72,7 +72,7 @@ fn other_writers(leading: &Leadership, route: &RouteName) -> BTreeMap<TopicName,
 /// Also returns whether all the topics are still being copied.
 fn lookup(leading: &Leadership, asked: &v1::TranslateOffsetsRequest) -> Result<(Lookup, bool), ApiError> {
     let (name, state): (RouteName, _) = (parse::name(&asked.route)?, leading.handle.state());
-    let route = routes::find(&state, &name)?;
+    let route = lookup::route(&state, &name)?;
     if route.settings.has_provenance() {
         return Err(ApiError::Conflict(format!(
             "route {name} has --provenance header, so the clusters have the records in different orders, and no offset corresponds"
@@ -99,7 +99,7 @@ fn lookup(leading: &Leadership, asked: &v1::TranslateOffsetsRequest) -> Result<(
         offsets.push((id.source(), offset));
         topics.insert(id.topic, (row.target.clone(), facts));
     }
-    let clusters = (clusters::find(&state, &route.settings.source)?, clusters::find(&state, &route.settings.target)?);
+    let clusters = (lookup::cluster(&state, &route.settings.source)?, lookup::cluster(&state, &route.settings.target)?);
     let filters = state.late_copies_of(&name);
     Ok((Lookup { clusters, group: route.settings.group.clone(), offsets, topics, reached, filters }, is_running))
 }

@@ -19,8 +19,7 @@ use common::states::Severity;
 use kafka::error::{ADVERTISED_REMEDY, BOOTSTRAP_REMEDY, Error, ErrorKind};
 use proto::v1::{Problem, Route};
 
-use super::problems::Stall;
-use super::routes::Troubles;
+use super::problems::{RouteErrors, Stall};
 use crate::api::base::reachability::Reachability;
 use crate::api::base::view::{Condition, Row};
 
@@ -83,7 +82,7 @@ impl<'a> Outages<'a> {
     }
 
     /// The errors of the leader's requests that no outage explains.
-    pub fn unexplained(&self, mut troubles: Troubles) -> Troubles {
+    pub fn unexplained(&self, mut troubles: RouteErrors) -> RouteErrors {
         let has_outage = |route: &RouteName| self.outages.values().any(|outage| outage.side_of(route).is_some());
         troubles.retain(|route, error| !(error.is_retryable() && has_outage(route)));
         troubles

@@ -11,17 +11,19 @@ use common::ids::{
 use common::plural::{counted, counted_with};
 use common::reason::{Reason, Side};
 use common::states::Severity;
-use kafka::error::ErrorKind;
+use kafka::error::{Error, ErrorKind};
 use proto::v1;
 use proto::v1::Problem;
 
-use super::routes::Troubles;
 use crate::api::base::releases;
 use crate::leader::observed::incidents::{Kind, Subject};
 use crate::leader::topics::decide::choices;
 use crate::leader::topics::notes::Notes;
 use crate::raft::RaftStatus;
 use crate::state::{Balance, ReassignmentDelay, Retired, State};
+
+/// The last error of each route whose inspection, claims or group sync failed.
+pub type RouteErrors = BTreeMap<RouteName, Error>;
 
 /// A topic or partition that is not copied.
 pub struct Stall {
@@ -269,7 +271,7 @@ fn named<'a>(workers: &'a [v1::Worker], state: &'static str) -> impl Iterator<It
 }
 
 /// Clusters whose client properties are wrong. The errors name them.
-pub fn of_clusters(errors: Vec<kafka::error::Error>) -> impl Iterator<Item = Problem> {
+pub fn of_clusters(errors: Vec<Error>) -> impl Iterator<Item = Problem> {
     errors.into_iter().map(|error| {
         Problem::warning(
             error.text,
@@ -280,8 +282,8 @@ pub fn of_clusters(errors: Vec<kafka::error::Error>) -> impl Iterator<Item = Pro
 }
 
 /// Routes whose topics cannot be inspected.
-pub fn of_routes(state: &State, troubles: &Troubles) -> Vec<Problem> {
-    let describe = |(route, error): (&RouteName, &kafka::error::Error)| {
+pub fn of_routes(state: &State, troubles: &RouteErrors) -> Vec<Problem> {
+    let describe = |(route, error): (&RouteName, &Error)| {
         let settings = &state.routes().get(route)?.settings;
         let (source, target) = (&settings.source, &settings.target);
         let remedy = match error.kind {
@@ -414,8 +416,8 @@ pub fn of_acls(notes: &BTreeMap<RouteName, Notes>) -> impl Iterator<Item = Probl
 }
 
 /// Routes with partitions that lost their worker and cannot be claimed.
-pub fn of_claims(state: &State, troubles: &Troubles) -> Vec<Problem> {
-    let describe = |(route, error): (&RouteName, &kafka::error::Error)| {
+pub fn of_claims(state: &State, troubles: &RouteErrors) -> Vec<Problem> {
+    let describe = |(route, error): (&RouteName, &Error)| {
         let claimed = state.slots().iter().filter(|(id, slot)| id.route == *route && slot.owes_claim());
         let source = &state.routes().get(route)?.settings.source;
         let what = format!(
@@ -437,7 +439,7 @@ pub fn of_claims(state: &State, troubles: &Troubles) -> Vec<Problem> {
 }
 
 /// Routes that cannot keep consumer groups at the target.
-pub fn of_groups(troubles: &Troubles) -> impl Iterator<Item = Problem> {
+pub fn of_groups(troubles: &RouteErrors) -> impl Iterator<Item = Problem> {
     troubles.iter().map(|(route, error)| {
         Problem::warning(
             format!("route {route}: the offsets of consumer groups do not reach the target: {error}"),
@@ -448,7 +450,7 @@ pub fn of_groups(troubles: &Troubles) -> impl Iterator<Item = Problem> {
 }
 
 /// Removed routes whose offsets cannot be deleted.
-pub fn of_retired(state: &State, troubles: &Troubles) -> Vec<Problem> {
+pub fn of_retired(state: &State, troubles: &RouteErrors) -> Vec<Problem> {
     let describe = |(route, Retired { source, group, .. }): (&RouteName, &Retired)| {
         let error = troubles.get(route)?;
         let what = format!("removed route {route}: its offsets (group {group} on cluster {source}) cannot be deleted");

@@ -2,7 +2,6 @@
 //! permissions and users of the source? A question without an answer has the outcome "unknown".
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Display;
 
 use common::command;
 use common::config::{ClusterConfig, RouteSettings};
@@ -13,7 +12,8 @@ use kafka::client::admin::ClusterAdmin;
 use kafka::error::Error;
 use proto::v1::{self, CheckOutcome, RouteCheck};
 
-use super::{clusters, deleted_records, marker_check, routes, settings_check, stranded, tombstones};
+use super::check_result::{failed, passed, unknown};
+use super::{deleted_records, lookup, marker_check, settings_check, stranded, tombstones};
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::TIMEOUT;
 use crate::api::base::{Api, parse};
@@ -23,9 +23,6 @@ use crate::leader::topics::view::originals;
 use crate::state::State;
 use crate::switch::Neighbours;
 use crate::topology::Topology;
-
-/// How many findings one check returns.
-const FINDINGS_MAX: usize = 1_000;
 
 /// What the table knows of a route.
 struct RouteView {
@@ -84,8 +81,8 @@ pub async fn neighbours(api: &Api, route: &RouteName, topics: &BTreeSet<TopicNam
 
 impl RouteView {
     fn of(state: &State, route: &RouteName) -> Result<Self, ApiError> {
-        let settings = routes::find(state, route)?.settings.clone();
-        let clusters = (clusters::find(state, &settings.source)?, clusters::find(state, &settings.target)?);
+        let settings = lookup::route(state, route)?.settings.clone();
+        let clusters = (lookup::cluster(state, &settings.source)?, lookup::cluster(state, &settings.target)?);
         let originals = originals(state, &settings);
         let (mut topics, mut source_ids, mut target_ids) = (BTreeMap::new(), BTreeMap::new(), BTreeMap::new());
         for (name, topic) in state.topics_of(route).filter(|(_, topic)| !topic.leaving && !topic.switched) {
@@ -95,7 +92,7 @@ impl RouteView {
             target_ids.extend(id.map(|id| (topic.target.clone(), id)));
         }
         // A way back has no topics in the table before both clusters have answered.
-        if !routes::find(state, route)?.surveyed && settings.rename.is_none() && !settings.filter.include.is_empty() {
+        if !lookup::route(state, route)?.surveyed && settings.rename.is_none() && !settings.filter.include.is_empty() {
             target_ids.extend(originals.into_iter().filter(|(name, _)| !topics.contains_key(name)));
         }
         Ok(Self { settings, clusters, topics, source_ids, target_ids })
@@ -263,26 +260,4 @@ fn users(names: &Names, acls: &BTreeSet<Acl>, source: &Access, target: &Access) 
     }
     let summary = format!("cluster {to} lacks {} of cluster {from}", counted(lacking.len(), "SCRAM user"));
     Ok(failed(subject, summary, lacking, "create them with kafka-configs: Kafka does not tell their passwords"))
-}
-
-pub fn passed(subject: &str, summary: impl Display) -> RouteCheck {
-    RouteCheck { outcome: CheckOutcome::Passed.into(), ..unknown(subject, summary) }
-}
-
-pub fn unknown(subject: &str, summary: impl Display) -> RouteCheck {
-    RouteCheck { subject: subject.to_owned(), summary: summary.to_string(), ..RouteCheck::default() }
-}
-
-pub fn failed(
-    subject: &str,
-    summary: String,
-    findings: impl IntoIterator<Item = impl Display>,
-    remedy: impl Display,
-) -> RouteCheck {
-    RouteCheck {
-        outcome: CheckOutcome::Failed.into(),
-        findings: findings.into_iter().take(FINDINGS_MAX).map(|finding| finding.to_string()).collect(),
-        remedy: remedy.to_string(),
-        ..unknown(subject, summary)
-    }
 }

@@ -11,9 +11,9 @@ use common::plural::counted;
 use futures_util::future::join_all;
 use kafka::client::admin::ClusterAdmin;
 
-use super::route_settings::matcher;
 use crate::api::base::Api;
 use crate::api::base::errors::ApiError;
+use crate::api::base::parse::matcher;
 use crate::state::State;
 use crate::switch::reverse;
 use crate::topology::{Flow, FlowState, Topology};

@@ -9,7 +9,7 @@ use kafka::client::admin::ClusterAdmin;
 use kafka::error::ErrorKind;
 use proto::v1;
 
-use super::{clusters, engines, routes, stranded};
+use super::{engines, lookup, stranded};
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::TIMEOUT;
 use crate::api::base::{Api, parse};
@@ -35,7 +35,7 @@ pub async fn recover(api: &Api, request: v1::RecoverStrandedRequest) -> Result<v
     if let Some(older) = engines::older_workers(api, |worker| worker.batch_filters).await? {
         return Err(ApiError::Conflict(format!("--to: {older}")));
     }
-    let cluster = clusters::find(&handle.state(), &active)?;
+    let cluster = lookup::cluster(&handle.state(), &active)?;
     let targets: Vec<TopicName> = sources.keys().cloned().collect();
     let lossy = api.probes.ask(cluster, TIMEOUT, move |admin| first_lossy(admin, &targets)).await;
     if let Some(topic) =
@@ -59,7 +59,7 @@ pub async fn dismiss(api: &Api, request: v1::DismissStrandedRequest) -> Result<v
     let handle = api.confirmed().await?.handle;
     let with_unknown = {
         let state = handle.state();
-        let row = routes::find(&state, &route)?;
+        let row = lookup::route(&state, &route)?;
         let account = stranded::account(&state, &route, row, handle.stranded().last(&route));
         if row.handovers.is_empty() || account.records == Some(0) {
             return Ok(v1::ChangeReply { revision: state.revision().0, existed: true, notes: Vec::new() });
@@ -105,7 +105,7 @@ fn to_recover(
     active: &ClusterName,
     template: &str,
 ) -> Result<BTreeMap<TopicName, TopicName>, ApiError> {
-    let row = routes::find(state, route)?;
+    let row = lookup::route(state, route)?;
     let renamed = |topic: &TopicName| template.replace(TOPIC, topic.as_str());
     let mut sources = BTreeMap::new();
     if let Some((name, recovery)) = state.recovery_of(route) {

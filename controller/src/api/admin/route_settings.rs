@@ -13,7 +13,6 @@ use proto::{Malformed, v1};
 use super::engines;
 use crate::api::base::errors::ApiError;
 use crate::api::base::parse;
-use crate::leader::topics::NameMatcher;
 
 /// The longest grace period for deleted topics. It starts again with each leader, so a longer one would never end.
 const ON_DELETE_AFTER_MAX: Duration = Duration::from_secs(365 * 86_400);
@@ -152,7 +151,7 @@ pub fn updated(
 /// The consumer groups to keep at the target.
 fn groups(include: Vec<String>, exclude: Vec<String>) -> Result<Option<NameFilter>, ApiError> {
     let filter = NameFilter { include, exclude };
-    matcher(&filter)?;
+    parse::matcher(&filter)?;
     match (filter.include.is_empty(), filter.exclude.is_empty()) {
         (false, _) => Ok(Some(filter)),
         (true, true) => Ok(None),
@@ -171,10 +170,6 @@ fn check_delivery(asked: i32) -> Result<(), ApiError> {
 /// The template for names at the target.
 fn rename(template: String) -> Option<String> {
     Some(template).filter(|template| !template.is_empty() && template != TOPIC)
-}
-
-pub fn matcher(filter: &NameFilter) -> Result<NameMatcher, ApiError> {
-    NameMatcher::new(filter).map_err(|error| ApiError::Invalid(error.to_string()))
 }
 
 /// Sets the options that a request contains.
@@ -197,10 +192,10 @@ fn with_options(mut to: RouteSettings, asked: v1::RouteOptions) -> Result<RouteS
 fn checked(settings: RouteSettings) -> Result<RouteSettings, ApiError> {
     for (_, value) in settings.options.values() {
         if let Value::Patterns(include) = value {
-            matcher(&NameFilter { include, exclude: Vec::new() })?;
+            parse::matcher(&NameFilter { include, exclude: Vec::new() })?;
         }
     }
-    let matcher = matcher(&settings.filter)?;
+    let matcher = parse::matcher(&settings.filter)?;
     if let Some(template) = &settings.rename {
         matcher.check_template(template).map_err(|why| ApiError::Invalid(format!("--rename {template:?}: {why}")))?;
     }

@@ -11,7 +11,7 @@ use kafka::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka::error::Error;
 use tokio::time::{Instant, sleep};
 
-use super::{clusters, routes};
+use super::lookup;
 use crate::api::base::Api;
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::TIMEOUT;
@@ -70,7 +70,7 @@ pub async fn after_copies(
     let written: BTreeSet<TopicName> = {
         let leading = api.leading().await?;
         let state = leading.handle.state();
-        let other = routes::find(&state, paused)?;
+        let other = lookup::route(&state, paused)?;
         if !other.paused || other.settings.target != settings.source {
             return Err(ApiError::Conflict(format!("route {paused} is not a paused route to cluster {}", source.name)));
         }
@@ -98,10 +98,10 @@ pub async fn from_start(api: &Api, route: &RouteName, topic: &TopicName) -> Resu
     let (row, settings, original, source, target) = {
         let leading = api.leading().await?;
         let state = leading.handle.state();
-        let settings = routes::find(&state, route)?.settings.clone();
+        let settings = lookup::route(&state, route)?.settings.clone();
         let unknown = || ApiError::NotFound(format!("there is no topic {topic} on route {route}"));
         let row = state.topics().get(&(route.clone(), topic.clone())).ok_or_else(unknown)?.clone();
-        let (source, target) = (clusters::find(&state, &settings.source)?, clusters::find(&state, &settings.target)?);
+        let (source, target) = (lookup::cluster(&state, &settings.source)?, lookup::cluster(&state, &settings.target)?);
         let original = originals(&state, &settings).remove(topic);
         (row, settings, original, source, target)
     };

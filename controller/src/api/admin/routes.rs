@@ -14,17 +14,16 @@ use tokio::time::Instant;
 use super::engines::{self, TargetTopics};
 use super::outages::without_address_advice;
 use super::pauses::Pauses;
+use super::problems::RouteErrors;
 use super::route_conflicts::{self, Topics};
-use super::route_settings::{self, matcher};
 use super::same_cluster::{self, Comparison};
-use super::{clusters, failover_loss, groups, marker_check, path_change, route_recover, route_start, stranded};
+use super::{
+    failover_loss, groups, lookup, marker_check, path_change, route_recover, route_settings, route_start, stranded,
+};
 use crate::api::base::errors::ApiError;
 use crate::api::base::view::{Observed, Sum};
 use crate::api::base::{Api, parse};
 use crate::state::{Command, Route, State, Switch, Topic};
-
-/// Why the last inspection of each route failed.
-pub type Troubles = BTreeMap<RouteName, Error>;
 
 /// Adds a route. Clusters that do not answer are accepted. Two names of one cluster are refused, because the route
 /// would copy its own copies.
@@ -56,7 +55,7 @@ pub async fn add(api: &Api, asked: v1::AddRouteRequest) -> Result<v1::ChangeRepl
     let (source, exists) = {
         let leading = api.leading().await?;
         let state = leading.handle.state();
-        (clusters::find(&state, &settings.source)?, state.routes().contains_key(&route))
+        (lookup::cluster(&state, &settings.source)?, state.routes().contains_key(&route))
     };
     if !exists && !group.is_empty() {
         route_start::wait_for_deletion(api, &route).await?;
@@ -87,7 +86,7 @@ pub async fn check_new(
     let (mut settings, source, target, is_served) = {
         let state = leading.handle.state();
         let settings = route_settings::added(route, state.fleet(), asked)?;
-        let clusters = (clusters::find(&state, &settings.source)?, clusters::find(&state, &settings.target)?);
+        let clusters = (lookup::cluster(&state, &settings.source)?, lookup::cluster(&state, &settings.target)?);
         // No note for the default pool: its workers often start after the first route is added.
         let is_served = settings.pool == PoolName::default() || state.served_pools().contains(&settings.pool);
         (settings, clusters.0, clusters.1, is_served)
@@ -152,11 +151,11 @@ pub async fn check_update(api: &Api, asked: v1::UpdateRouteRequest) -> Result<(C
     let (from, mut to, unmatched, unseen, targets, clusters, mut notes) = {
         let leading = api.leading().await?;
         let state = leading.handle.state();
-        let known = find(&state, &route)?;
+        let known = lookup::route(&state, &route)?;
         route_recover::check_not_recovery(&state, &route)?;
         let from = known.settings.clone();
         let to = route_settings::updated(&route, &from, asked)?;
-        let clusters = (clusters::find(&state, &from.source)?, clusters::find(&state, &from.target)?);
+        let clusters = (lookup::cluster(&state, &from.source)?, lookup::cluster(&state, &from.target)?);
         let mut notes = Vec::new();
         if has_start && known.surveyed {
             notes.push(
@@ -184,7 +183,7 @@ pub async fn check_update(api: &Api, asked: v1::UpdateRouteRequest) -> Result<(C
         let (more, mut topics) = compare(api, &route, &to, clusters.0, clusters.1).await?;
         notes.extend(more);
         // Topics that are copied already were checked when they were added.
-        let known = matcher(&from.filter)?;
+        let known = parse::matcher(&from.filter)?;
         topics.retain(|topic, _| !known.matches(topic) || from.has_provenance() != to.has_provenance());
         notes.extend(route_conflicts::check_route(api, &route, &to, topics).await?);
     }
@@ -232,7 +231,7 @@ fn unmatched(
     if from.filter == to.filter {
         return Ok(BTreeSet::new());
     }
-    let matcher = matcher(&to.filter)?;
+    let matcher = parse::matcher(&to.filter)?;
     let topics =
         state.topics_of(route).filter(|(name, topic)| !topic.by_name && !topic.leaving && !matcher.matches(name));
     Ok(topics.map(|(name, _)| name.clone()).collect())
@@ -249,7 +248,7 @@ async fn compare(
     let names = (source.name.clone(), target.name.clone());
     match same_cluster::compare(&api.probes, source, target).await {
         Comparison::Two(source, target) => {
-            let matcher = matcher(&settings.filter)?;
+            let matcher = parse::matcher(&settings.filter)?;
             let at_target = |topic: &TopicName| {
                 let id = matcher
                     .renamed(settings.rename.as_deref(), topic)
@@ -304,7 +303,7 @@ pub async fn list(api: &Api, asked: v1::ListRoutesRequest) -> Result<v1::ListRou
         let (observed, troubles) = (Observed::of(&leading.handle), leading.handle.topic_errors());
         let state = leading.handle.state();
         if let Some(only) = &only {
-            find(&state, only)?;
+            lookup::route(&state, only)?;
         }
         let mut routes = all(&state, &observed, &observed.sums(&state, |_| ()), &troubles);
         routes.retain(|route| only.as_ref().is_none_or(|only| route.name == only.as_str()));
@@ -323,7 +322,7 @@ pub async fn history(api: &Api, asked: v1::GetHistoryRequest) -> Result<v1::GetH
     api.look(move |leading| {
         let state = leading.handle.state();
         if let Some(only) = &only {
-            find(&state, only)?;
+            lookup::route(&state, only)?;
         }
         let routes = state.routes().keys().filter(|route| only.as_ref().is_none_or(|only| only == *route));
         Ok(v1::GetHistoryReply { routes: routes.map(|route| leading.history.of(route.as_str())).collect() })
@@ -331,17 +330,12 @@ pub async fn history(api: &Api, asked: v1::GetHistoryRequest) -> Result<v1::GetH
     .await?
 }
 
-/// A route of the table.
-pub fn find<'a>(state: &'a State, name: &RouteName) -> Result<&'a Route, ApiError> {
-    state.routes().get(name).ok_or_else(|| ApiError::NotFound(format!("there is no route {name}")))
-}
-
 /// All routes, by name.
 pub fn all(
     state: &State,
     observed: &Observed,
     sums: &BTreeMap<(RouteName, TopicName), Sum>,
-    troubles: &Troubles,
+    troubles: &RouteErrors,
 ) -> Vec<v1::Route> {
     let mut by_route = BTreeMap::<&RouteName, (u32, Sum)>::new();
     for ((route, _), sum) in sums {

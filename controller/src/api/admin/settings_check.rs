@@ -12,8 +12,8 @@ use kafka::client::admin::{ClusterAdmin, TopicConfigs};
 use kafka::error::Error;
 use proto::v1::{Problem, RouteCheck};
 
-use super::route_check::{failed, unknown};
-use super::{clusters, routes};
+use super::check_result::{failed, unknown};
+use super::lookup;
 use crate::api::base::Api;
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::TIMEOUT;
@@ -44,9 +44,9 @@ pub async fn check(api: &Api, route: &RouteName, moving: &BTreeSet<TopicName>) -
     let route = route.clone();
     let moving = moving.clone();
     let read = move |state: &State| {
-        let row = routes::find(state, &route)?;
-        let source = clusters::find(state, &row.settings.source)?;
-        let target = clusters::find(state, &row.settings.target)?;
+        let row = lookup::route(state, &route)?;
+        let source = lookup::cluster(state, &row.settings.source)?;
+        let target = lookup::cluster(state, &row.settings.target)?;
         Ok::<_, ApiError>((source, target, topics(state, &route, row, &moving)))
     };
     let (source, target, topics) = api.look(move |leading| read(&leading.handle.state())).await??;

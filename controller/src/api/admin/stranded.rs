@@ -9,8 +9,8 @@ use common::plural::{counted, listed};
 use proto::v1::{self, CheckOutcome, ListStrandedReply, Problem, RouteCheck, StrandedTopic};
 use tokio::time::{Instant, timeout};
 
+use super::lookup;
 use super::outages::without_address_advice;
-use super::routes;
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::{BRIEFLY, TIMEOUT};
 use crate::api::base::{Api, parse};
@@ -25,7 +25,7 @@ pub async fn list(api: &Api, request: v1::ListStrandedRequest) -> Result<ListStr
 
 async fn counted_since(api: &Api, route: RouteName, since: Instant) -> Result<ListStrandedReply, ApiError> {
     let handle = api.leading().await?.handle;
-    let is_scanned = routes::find(&handle.state(), &route)?.handovers_changed().is_some();
+    let is_scanned = lookup::route(&handle.state(), &route)?.handovers_changed().is_some();
     if is_scanned {
         let limit = if api.probes.has_lost_cluster() { BRIEFLY } else { TIMEOUT };
         let _ = timeout(limit, handle.stranded().wait_for_scan(&route, since)).await;
@@ -34,7 +34,7 @@ async fn counted_since(api: &Api, route: RouteName, since: Instant) -> Result<Li
     let report = handle.stranded().last(&route).filter(|report| report.begun >= since || report.findings.is_err());
     api.look(move |leading| {
         let state = leading.handle.state();
-        Ok(account(&state, &route, routes::find(&state, &route)?, report))
+        Ok(account(&state, &route, lookup::route(&state, &route)?, report))
     })
     .await?
 }

@@ -8,7 +8,7 @@ use common::plural::{counted, listed};
 use proto::v1::{Problem, RouteCheck};
 use tokio::time::timeout;
 
-use super::route_check::{failed, unknown};
+use super::check_result::{failed, unknown};
 use crate::api::base::Api;
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::{BRIEFLY, TIMEOUT};

@@ -8,7 +8,7 @@ use kafka::error::ErrorKind;
 use proto::v1;
 
 use super::pauses::Pauses;
-use super::{clusters, groups, route_conflicts, route_settings, route_start, routes};
+use super::{groups, lookup, route_conflicts, route_settings, route_start};
 use crate::api::base::errors::ApiError;
 use crate::api::base::page::Page;
 use crate::api::base::probes::BRIEFLY;
@@ -47,9 +47,7 @@ async fn default_target(api: &Api, route: &RouteName, topic: &TopicName) -> Resu
     let Some(route) = state.routes().get(route) else { return Ok(topic.clone()) };
     let invalid =
         || ApiError::Invalid(format!("topic {topic}: --rename gives it no valid name at the target: add --target"));
-    route_settings::matcher(&route.settings.filter)?
-        .renamed(route.settings.rename.as_deref(), topic)
-        .ok_or_else(invalid)
+    parse::matcher(&route.settings.filter)?.renamed(route.settings.rename.as_deref(), topic).ok_or_else(invalid)
 }
 
 /// A topic's name; Kafka's own topics are nobody's to copy.
@@ -68,7 +66,7 @@ async fn look_for(api: &Api, route: RouteName, topic: TopicName) -> Option<Strin
         let leading = api.current_leader.leading()?;
         let state = leading.handle.state();
         let settings = &state.routes().get(&route)?.settings;
-        clusters::find(&state, &settings.source).ok()?
+        lookup::cluster(&state, &settings.source).ok()?
     };
     let asked = topic.clone();
     let question = move |admin: &dyn ClusterAdmin| match admin.describe_topics(std::slice::from_ref(&asked))?.pop() {
@@ -155,7 +153,7 @@ fn found(
     let observed = Observed::of(&leading.handle);
     let state = leading.handle.state();
     if let Some(route) = route {
-        routes::find(&state, route)?;
+        lookup::route(&state, route)?;
     }
     let is_wanted = |(its_route, its_name): &(RouteName, TopicName)| {
         route.is_none_or(|route| route == its_route) && topic.is_none_or(|topic| topic == its_name)

@@ -3,7 +3,7 @@
 use common::ids::RouteName;
 use proto::v1;
 
-use super::routes;
+use super::lookup;
 use crate::api::base::errors::ApiError;
 use crate::api::base::{Api, parse};
 use crate::state::State;
@@ -15,7 +15,7 @@ pub async fn get(api: &Api, request: v1::GetTopologyRequest) -> Result<v1::GetTo
         let state = leading.handle.state();
         let mut reply = graph(&state);
         if let Some(route) = &route {
-            routes::find(&state, route)?;
+            lookup::route(&state, route)?;
             reply.neighbours = neighbours(&state, route);
             let shared = state.topics_of(route).filter(|(_, row)| !row.former_writers.is_empty());
             reply.formerly_shared_topics = shared.map(|(topic, _)| topic.to_string()).collect();

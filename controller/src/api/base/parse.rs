@@ -3,11 +3,13 @@
 use std::collections::BTreeSet;
 use std::str::FromStr;
 
+use common::config::NameFilter;
 use common::ids::InvalidName;
 use proto::v1;
 
 use super::errors::ApiError;
 use crate::leader::Asked;
+use crate::leader::topics::NameMatcher;
 use crate::state::RequestId;
 
 /// The maximum length of free texts in the table, such as an actor or the reason for a pause.
@@ -54,4 +56,9 @@ pub fn names<T: FromStr<Err = InvalidName> + Ord>(values: &[String]) -> Result<B
 /// Validates an optional name. An empty one means `None`.
 pub fn filter<T: FromStr<Err = InvalidName>>(value: &str) -> Result<Option<T>, ApiError> {
     if value.is_empty() { Ok(None) } else { name(value).map(Some) }
+}
+
+/// Validates and compiles the patterns of a filter.
+pub fn matcher(filter: &NameFilter) -> Result<NameMatcher, ApiError> {
+    NameMatcher::new(filter).map_err(|error| ApiError::Invalid(error.to_string()))
 }

@@ -19,7 +19,7 @@ use kafka::client::admin::{ClusterAdmin, OffsetQuery};
 use kafka::error::Error;
 
 use super::handover::Handover;
-use crate::api::admin::{clusters, route_start, routes};
+use crate::api::admin::{lookup, route_start};
 use crate::api::base::Api;
 use crate::api::base::errors::ApiError;
 use crate::api::base::probes::TIMEOUT;
@@ -124,7 +124,7 @@ struct QueriedTopic {
 impl Query {
     fn of(handle: &LeaderHandle, route: &RouteName, switch: &Switch) -> Result<Self, ApiError> {
         let state = handle.state();
-        let row = routes::find(&state, route)?;
+        let row = lookup::route(&state, route)?;
         let mut topics = BTreeMap::new();
         for (name, topic) in state.switchable_topics(route).filter(|(name, _)| switch.plan.covers(name)) {
             let mut checkpoints = BTreeMap::new();
@@ -144,7 +144,7 @@ impl Query {
             topics.insert(topic.target.clone(), queried);
         }
         let known = switch.pause.iter().flat_map(|pause| pause.start_offsets.keys().cloned()).collect();
-        Ok(Self { route: route.clone(), target: clusters::find(&state, &row.settings.target)?, topics, known })
+        Ok(Self { route: route.clone(), target: lookup::cluster(&state, &row.settings.target)?, topics, known })
     }
 
     /// Blocks.

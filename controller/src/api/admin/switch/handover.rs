@@ -9,7 +9,7 @@ use common::plural::listed;
 use common::route_options::Offsets;
 use proto::{Malformed, v1};
 
-use crate::api::admin::{clusters, route_settings, route_start, routes};
+use crate::api::admin::{lookup, route_settings, route_start, routes};
 use crate::api::base::errors::ApiError;
 use crate::api::base::{Api, parse};
 use crate::state::{Command, State};
@@ -86,9 +86,9 @@ pub async fn prepare(
             (settings, note.into_iter().chain(notes).collect())
         }
     };
-    let matcher = route_settings::matcher(&settings.filter)?;
+    let matcher = parse::matcher(&settings.filter)?;
     let state = leading.handle.state();
-    if routes::find(&state, route)?.settings.target != settings.source {
+    if lookup::route(&state, route)?.settings.target != settings.source {
         return Err(ApiError::Conflict(format!(
             "route {back} does not copy in the opposite direction of route {route}"
         )));
@@ -108,7 +108,7 @@ pub async fn prepare(
         is_whole,
         paused: BTreeSet::new(),
     };
-    Ok(Handover { command, notes, source: clusters::find(&state, &settings.source)?, settings, topics })
+    Ok(Handover { command, notes, source: lookup::cluster(&state, &settings.source)?, settings, topics })
 }
 
 fn check_released(state: &State, route: &RouteName, handover: &Handover) -> Result<(), ApiError> {
@@ -158,7 +158,7 @@ fn add_needs(
     let mut groups = known.groups.clone().unwrap_or_default();
     if add("--groups", &mut groups.include, &proposed.groups) {
         add("--exclude-groups", &mut groups.exclude, &proposed.exclude_groups);
-        route_settings::matcher(&groups)?;
+        parse::matcher(&groups)?;
         known.groups = Some(groups);
     }
     if proposed.options.as_ref().is_some_and(|options| options.identical_offsets()) && !known.options.keeps_offsets() {
@@ -175,7 +175,7 @@ fn paused_topics(
     route: &RouteName,
     named: &BTreeSet<TopicName>,
 ) -> Result<BTreeMap<TopicName, TopicName>, ApiError> {
-    let row = routes::find(state, route)?;
+    let row = lookup::route(state, route)?;
     if row.switched || named.is_empty() && !row.paused {
         return Err(ApiError::Conflict(format!("route {route} is not paused, or was switched before")));
     }

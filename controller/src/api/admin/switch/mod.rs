@@ -21,7 +21,7 @@ use common::plural::listed;
 use common::states::SwitchState;
 use proto::v1;
 
-use super::{route_check, routes};
+use super::{lookup, route_check};
 use crate::api::base::errors::ApiError;
 use crate::api::base::{Api, parse};
 use crate::state::stored::FAILOVER;
@@ -60,7 +60,7 @@ pub async fn start(api: &Api, request: v1::StartSwitchRequest) -> Result<v1::Sta
     }
     api.change(context, Command::StartSwitch { route: route.clone(), plan }, Vec::new()).await?;
     let state = leading.handle.state();
-    let Some(switch) = routes::find(&state, &route)?.switch_of(&topics) else {
+    let Some(switch) = lookup::route(&state, &route)?.switch_of(&topics) else {
         return Err(Rejection::RouteChanged(route).into());
     };
     leading.switches.of(&state, switch.id).end_step(None);
@@ -90,7 +90,7 @@ pub async fn cancel(api: &Api, request: v1::CancelSwitchRequest) -> Result<v1::C
                  has paused: `replisome route resume {route}`, or `replisome topic resume --route {route} TOPIC`"
             )));
         }
-        let switches = routes::find(&state, &route)?.switches.iter().filter(|switch| switch.plan.overlaps(&topics));
+        let switches = lookup::route(&state, &route)?.switches.iter().filter(|switch| switch.plan.overlaps(&topics));
         switches.map(|switch| leading.switches.of(&state, switch.id)).collect()
     };
     let mut locks = Vec::new();

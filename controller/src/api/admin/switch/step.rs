@@ -10,7 +10,7 @@ use proto::v1::advance_switch_reply::Obstacle;
 use tokio::time::Instant;
 
 use super::{cutover, handover};
-use crate::api::admin::{assignments, groups, route_check, routes, topics};
+use crate::api::admin::{assignments, groups, lookup, route_check, routes, topics};
 use crate::api::base::errors::ApiError;
 use crate::api::base::switches::SwitchWork;
 use crate::api::base::{Api, Leadership};
@@ -34,7 +34,7 @@ pub async fn run(api: &Api, request: StepRequest) -> Result<v1::AdvanceSwitchRep
     let leading = api.confirmed().await?;
     let handle = &leading.handle;
     let in_table =
-        || Ok::<_, ApiError>(routes::find(&handle.state(), &request.route)?.switch_of(&request.topics).cloned());
+        || Ok::<_, ApiError>(lookup::route(&handle.state(), &request.route)?.switch_of(&request.topics).cloned());
     let Some(Switch { id, .. }) = in_table()? else { return ended(handle, &request) };
     let run = leading.switches.of(&handle.state(), id);
     let mut work = run.work.lock().await;
@@ -42,7 +42,7 @@ pub async fn run(api: &Api, request: StepRequest) -> Result<v1::AdvanceSwitchRep
     let Some(switch) = in_table()?.filter(|switch| switch.id == id) else { return ended(handle, &request) };
     if switch.plan.now {
         api.probes =
-            api.probes.without_waiting_for(routes::find(&handle.state(), &request.route)?.settings.source.clone());
+            api.probes.without_waiting_for(lookup::route(&handle.state(), &request.route)?.settings.source.clone());
     }
     let result = Execution { api: &api, leading: &leading, request: &request, switch, work: &mut work }.step().await;
     run.end_step(match result.as_ref().map(|reply| &reply.obstacle) {
@@ -211,7 +211,7 @@ impl Outcome {
 /// The response for a switch that has left the table.
 fn ended(handle: &LeaderHandle, request: &StepRequest) -> Result<v1::AdvanceSwitchReply, ApiError> {
     let state = handle.state();
-    routes::find(&state, &request.route)?;
+    lookup::route(&state, &request.route)?;
     if !is_switched(&state, &request.route, &request.topics) {
         return Ok(v1::AdvanceSwitchReply { state: SwitchState::Cancelled.to_string(), ..Default::default() });
     }
