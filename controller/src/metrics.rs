@@ -50,7 +50,10 @@ pub fn describe() {
     describe_gauge!(PARTITIONS, "Partitions by state, on the leader; 0 elsewhere");
     describe_counter!(MOVES_TOTAL, "Applied moves by reason");
     describe_counter!(QUICK_RETURNS_TOTAL, "Restarted workers, by whether they got their own partitions back");
-    describe_counter!(UNCLEAN_RELEASES_TOTAL, "Partitions released with unacknowledged records or an unstored offset");
+    describe_counter!(
+        UNCLEAN_RELEASES_TOTAL,
+        "Partitions released with unacknowledged records or an uncommitted offset"
+    );
     describe_histogram!(PLAN_SECONDS, Unit::Seconds, "Duration of planning");
     describe_counter!(LOG_BYTES_TOTAL, Unit::Bytes, "Bytes that this controller has appended to its log");
     describe_gauge!(DISK_FREE, Unit::Bytes, "Free space on the data directory's disk");

@@ -36,7 +36,7 @@ pub struct FleetArgs {
           help_heading = HEADING, display_order = 1001)]
     output: Option<Format>,
 
-    /// How long to search for the leader and wait for its answer [default: 10s]
+    /// How long to search for the leader and wait for its response [default: 10s]
     #[arg(long, global = true, value_name = "TIME", value_parser = duration, help_heading = HEADING,
           display_order = 1002)]
     timeout: Option<Duration>,

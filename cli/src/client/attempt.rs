@@ -20,7 +20,7 @@ use tonic::{Code, Request, Response, Status};
 
 use crate::output::failure::{Exit, Failure};
 
-/// Pings detect a controller or a host that no longer responds, however long an answer may take.
+/// Pings detect a controller or a host that no longer responds, however long a response may take.
 const PING_EVERY: Duration = Duration::from_secs(1);
 const PING_TIMEOUT: Duration = Duration::from_secs(2);
 
@@ -65,7 +65,7 @@ pub enum AttemptError {
     Unreachable(String),
     /// One side does not accept the certificate of the other. No request was sent.
     Refused(String),
-    /// The controller received the request but did not answer, or does not know the outcome.
+    /// The controller received the request but did not respond, or does not know the outcome.
     Unanswered(String),
 }
 
@@ -86,11 +86,11 @@ pub async fn connect(access: &Access, address: &str, deadline: Instant) -> Resul
             Some(refused) => AttemptError::Refused(refused.to_string()),
             None => unreachable(broken(&error)),
         }),
-        Err(_) => Err(unreachable("no connection in time".to_owned())),
+        Err(_) => Err(unreachable("the connection attempt timed out".to_owned())),
     }
 }
 
-/// Waits for the answer to a request.
+/// Waits for the response to a request.
 pub async fn answer<R>(
     address: &str,
     deadline: Instant,
@@ -99,7 +99,7 @@ pub async fn answer<R>(
     match timeout_at(deadline, call).await {
         Ok(Ok(response)) => Ok(response.into_inner()),
         Ok(Err(status)) => Err(trouble(address, &status)),
-        Err(_) => Err(AttemptError::Unanswered("no answer in time".to_owned())),
+        Err(_) => Err(AttemptError::Unanswered("the request timed out".to_owned())),
     }
 }
 
@@ -147,7 +147,7 @@ fn broken(error: &(dyn Error + 'static)) -> String {
                 io::ErrorKind::ConnectionRefused => {
                     return "connection refused: nothing listens on this address".to_owned();
                 }
-                io::ErrorKind::TimedOut => return "no connection in time".to_owned(),
+                io::ErrorKind::TimedOut => return "the connection attempt timed out".to_owned(),
                 io::ErrorKind::UnexpectedEof => return CLOSED.to_owned(),
                 _ => {}
             }
@@ -160,10 +160,10 @@ fn broken(error: &(dyn Error + 'static)) -> String {
         return "the host name cannot be resolved".to_owned();
     }
     if text.contains("deadline has elapsed") {
-        return "no connection in time".to_owned();
+        return "the connection attempt timed out".to_owned();
     }
     if text.contains("keep-alive timed out") {
-        return "it accepts connections but does not answer".to_owned();
+        return "it accepts connections but does not respond".to_owned();
     }
     if text.contains("frame") || text.contains("protocol") {
         return "it does not use gRPC: check that this is the controller's listen port".to_owned();

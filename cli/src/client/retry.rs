@@ -36,7 +36,7 @@ pub struct Client {
     leader: RefCell<Option<String>>,
 }
 
-/// Why a request has no answer.
+/// Why a request has no response.
 enum NoAnswer {
     /// The leader gave a final answer.
     Rejected(Failure),
@@ -106,14 +106,14 @@ impl Client {
         }
     }
 
-    /// The failure of a change without an answer.
+    /// The failure of a change without a response.
     fn unchanged(&self, lost: NoAnswer, find_out: &str) -> Failure {
         match lost {
             NoAnswer::Rejected(failure) => failure,
             NoAnswer::Nobody(search) => match &search.unanswered {
                 Some(address) => {
                     let text = format!(
-                        "outcome unknown: {address} received the change but did not answer within {:?}, so it may or \
+                        "outcome unknown: {address} received the change but did not respond within {:?}, so it may or \
                          may not be applied",
                         self.timeout
                     );
@@ -125,8 +125,8 @@ impl Client {
         }
     }
 
-    /// Sends a request that every controller can answer to each of them, until an answer `is_best`. Otherwise returns
-    /// the first answer with the greatest `worth`. `leader` returns the address of a leader that an answer contains.
+    /// Sends a request that every controller can answer to each of them, until a response `is_best`. Otherwise returns
+    /// the first response with the greatest `worth`. `leader` returns the address of a leader that a response contains.
     pub async fn survey<R>(
         &self,
         call: impl AsyncFn(Admin) -> Result<Response<R>, Status>,

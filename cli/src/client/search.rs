@@ -13,7 +13,7 @@ enum Response {
     Unreachable(String),
     /// One side does not accept the certificate of the other.
     Refused(String),
-    /// It received the request but did not answer.
+    /// It received the request but did not respond.
     Unanswered(String),
 }
 
@@ -23,7 +23,7 @@ pub struct Search {
     left: VecDeque<String>,
     asked: Vec<String>,
     seen: BTreeMap<String, Response>,
-    /// A controller that received the request but did not answer. A change may have been applied.
+    /// A controller that received the request but did not respond. A change may have been applied.
     pub unanswered: Option<String>,
 }
 
@@ -70,7 +70,7 @@ impl Search {
         self.seen.insert(address.to_owned(), seen);
     }
 
-    /// Whether another round can help: a controller is reachable, or a request has no answer yet.
+    /// Whether another round can help: a controller is reachable, or a request has no response yet.
     pub fn is_worth_another_round(&self) -> bool {
         self.unanswered.is_some()
             || self.seen.values().any(|seen| !matches!(seen, Response::Unreachable(_) | Response::Refused(_)))

@@ -178,7 +178,7 @@ impl Row for AssignmentRow {
         Column::text("WORKER"),
         Column::number("EPOCH").optional(),
         Column::number("NEXT"),
-        Column::number("STORED").optional(),
+        Column::number("COMMITTED").optional(),
         Column::number("LAG"),
         Column::number("BEHIND").optional(),
         Column::prose("REASON"),

@@ -15,7 +15,7 @@ use kafka::client::source::SourceBounds;
 use kafka::clients::KafkaClients;
 use kafka::error::{Error, ErrorKind};
 
-/// The size of an answer with batches.
+/// The size of a response with batches.
 const READ_BYTES: usize = 4 << 20;
 /// How long one read may take. A quota can hold it back for many seconds.
 const READ_MAX: Duration = Duration::from_secs(30);

@@ -84,7 +84,7 @@ fn a_table_has_one_line_per_row_and_hides_an_empty_last_column() {
     assert_eq!(lines.len(), 3, "{fine}");
     assert!(lines[0].starts_with("NAME       SOURCE") && lines[0].ends_with("LAG  RECORDS/S"), "{fine}");
     assert!(lines[1].ends_with("  12,345          -"), "{fine}");
-    let long = "no answer ".repeat(50);
+    let long = "no response ".repeat(50);
     let troubled = table(&[row("west-east", &long)], 0);
     assert!(troubled.contains("TROUBLE") && troubled.contains(long.trim()), "{troubled}");
     assert_eq!(RouteRow::COLUMNS.len(), row("a", "").cells().len());

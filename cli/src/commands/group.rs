@@ -149,7 +149,7 @@ impl Row for OffsetRow {
         Column::number("PARTITION"),
         Column::number("SOURCE OFFSET"),
         Column::number("TARGET OFFSET"),
-        Column::number("STORED").optional(),
+        Column::number("COMMITTED").optional(),
         Column::number("MISSING"),
         Column::text("TARGET TOPIC").optional(),
     ];

@@ -1,5 +1,5 @@
-//! The nouns and verbs of the command line, with their flags, JSON output, messages and exit codes. Most send a request to
-//! the leading controller and print its answer. They make no decisions about a fleet, and keep no state of it.
+//! The nouns and verbs of the command line, with their flags, JSON output, messages and exit codes. Most send a request
+//! to the leading controller and print its response. They make no decisions about a fleet, and keep no state of it.
 //!
 //! Commands import each other in one direction: `status` and `console`, then `route`, `switch`, `apply`, and last the single files.
 

@@ -52,7 +52,7 @@ struct TranslateArgs {
     /// JSON with offsets: [{"topic": "orders", "partition": 0, "offset": 600}] or {"orders": {"0": 600}}; - reads standard input
     #[arg(long, short, value_name = "FILE")]
     file: Option<PathBuf>,
-    /// How long to wait for exact results, while records are copied or searched, or the source does not answer
+    /// How long to wait for exact results, while records are copied or searched, or the source does not respond
     #[arg(long, value_name = "TIME", default_value = "30s", value_parser = values::duration)]
     wait: Duration,
 }
@@ -163,7 +163,7 @@ async fn ask(fleet: &Fleet, args: &TranslateArgs) -> Result<TranslateOffsetsRepl
         let reply = fleet.client.read(async |mut admin| admin.translate_offsets(request.clone()).await).await?;
         if reply.offsets.len() != open.len() {
             return Err(Failure::failed(format!(
-                "the leader has answered {} of {} offsets",
+                "the leader has returned {} of {} offsets",
                 reply.offsets.len(),
                 open.len()
             )));

@@ -26,7 +26,7 @@ pub struct TlsCommand {
 
 #[derive(Subcommand)]
 enum Verb {
-    /// Create a certificate authority, and certificates for these members
+    /// Create a certificate authority (CA), and certificates for these members
     #[command(after_help = "Example:\n  replisome tls init fleet controller/{1,2,3} worker/{w1,w2,w3} operator/anna")]
     Init(Request),
     /// Issue further certificates, or renew existing ones
@@ -35,7 +35,7 @@ enum Verb {
 
 #[derive(clap::Args)]
 struct Request {
-    /// Folder of the authority
+    /// Folder of the CA
     #[arg(value_name = "DIR")]
     dir: PathBuf,
     /// Members, such as controller/1, worker/w1 (with the worker's id), operator/anna or viewer/grafana.

@@ -74,14 +74,14 @@ enum Verb {
         #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
         reason: String,
     },
-    /// Resume a paused topic or partition at the stored offset
+    /// Resume a paused topic or partition at the committed offset
     Resume {
         #[command(flatten)]
         named: TopicArgs,
         /// Only this partition
         #[arg(short, long, value_name = "N", value_parser = partition, allow_negative_numbers = true)]
         partition: Option<u32>,
-        /// Accept, once, stored offsets of a topic that was recreated since, or offsets that another fleet stored
+        /// Accept, once, committed offsets of a topic that was recreated since, or offsets that another fleet committed
         #[arg(long = "continue")]
         accept_foreign_offsets: bool,
         /// Copy the topic again from its first records, after its target topic was deleted or recreated
@@ -280,7 +280,7 @@ async fn resume(
             route: named.route.to_string(),
             topic: named.topic.to_string(),
             partition,
-            // A leader that does not know `from_start` must not continue at the stored offsets.
+            // A leader that does not know `from_start` must not continue at the committed offsets.
             accept_foreign_offsets: accept_foreign_offsets && !from_start,
             from_start,
         };

@@ -11,7 +11,7 @@ use rustix::time::{ClockId, clock_gettime};
 common::families! {
     /// Always 1; the labels have the version and the commit
     BUILD_INFO = gauge("replisome_build_info");
-    /// 1 while /readyz answers 200, else 0
+    /// 1 while /readyz returns 200, else 0
     READY = gauge("replisome_ready");
     /// CPU time of the process, in user and system mode
     CPU = counter("process_cpu_seconds_total");

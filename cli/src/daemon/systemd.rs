@@ -1,8 +1,8 @@
 //! Tells systemd the state of the process, with the protocol of sd_notify(3). Does nothing without `NOTIFY_SOCKET`.
 //!
-//! `READY=1` means that the process has started, and not that `/readyz` answers 200. A start that waited for a quorum or
-//! for Kafka would time out during an outage, and would block an operator who starts three controllers one after the
-//! other. `STATUS=` contains the answer of `/readyz`, which `systemctl status` shows.
+//! `READY=1` means that the process has started, and not that `/readyz` answers 200. A start that waited for a quorum
+//! or for Kafka would time out during an outage, and would block an operator who starts three controllers one after the
+//! other. `STATUS=` contains the response of `/readyz`, which `systemctl status` shows.
 
 use std::ffi::OsStr;
 use std::os::unix::ffi::OsStrExt;

@@ -125,7 +125,7 @@ async fn kill_leader(runner: &Runner) -> Result<LeaderKilled, Failure> {
     let elected = async || leader(runner).await.filter(|new| *new != old).map(|new| (new, killed.elapsed()));
     let (new, after) = runner.until("electing another leader", elected).await?;
     let answering = async || runner.fleet.owners().await.ok().map(drop);
-    runner.until("the new leader's first answer", answering).await?;
+    runner.until("the new leader's first response", answering).await?;
     sleep_until(killed + WATCHED).await;
     copied(runner, "copying under the new leader", |_| true).await?;
     let silences = runner.silences(killed);

@@ -15,7 +15,7 @@ type RateLimit = Option<Rate>;
 /// Copies topics from one cluster to another, with the flags, files and consumer group of MirrorMaker 1.
 #[derive(clap::Args, Clone, Debug)]
 #[command(after_help = "\
-Replisome reads and stores offsets in the consumer group of the consumer file (group.id). It therefore continues where \
+Replisome reads and commits offsets in the consumer group of the consumer file (group.id). It therefore continues where \
 MirrorMaker 1 stopped.\n\nExit codes:\n  0  done\n  1  failed\n  2  wrong command line or file\n  \
 4  conflict: the group has members, both sides are the same cluster,\n     \
 all target topics have too few partitions, or a newer mirror took over")]
@@ -85,7 +85,7 @@ pub struct MirrorArgs {
     #[arg(long, value_name = "SIZE|none", default_value = "none", value_parser = rate)]
     pub rate_limit: RateLimit,
 
-    /// Accept stored offsets even if the topic was recreated after they were stored, or if another fleet stored
+    /// Accept committed offsets even if the topic was recreated after the commit, or if another fleet committed
     /// them; start at auto.offset.reset if the offsets have expired
     #[arg(long = "continue")]
     pub accept_foreign_offsets: bool,

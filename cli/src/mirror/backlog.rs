@@ -14,7 +14,7 @@ use controller::leader::topics::decide::is_first_start;
 pub struct Backlog {
     /// Records to copy.
     pub to_copy: u64,
-    /// Skipped records of partitions that have no stored offset and start at the latest record.
+    /// Skipped records of partitions that have no committed offset and start at the latest record.
     pub skipped: BTreeMap<TopicPartition, u64>,
 }
 

@@ -85,7 +85,7 @@ impl Cluster {
                 return Err(error);
             }
             if last.as_ref() != Some(&error) {
-                tracing::info!(cluster = %self.side, %error, "no answer yet, retrying");
+                tracing::info!(cluster = %self.side, %error, "no response yet, retrying");
                 last = Some(error);
             }
             sleep(RETRY_INTERVAL).await;
@@ -97,7 +97,7 @@ impl Cluster {
         let Self { side, bootstrap, file, .. } = self;
         match error.kind {
             ErrorKind::Unreachable => {
-                Failure::failed(format!("{file}: the {side} cluster at {bootstrap} does not answer: {error}"))
+                Failure::failed(format!("{file}: the {side} cluster at {bootstrap} does not respond: {error}"))
             }
             ErrorKind::Protocol => {
                 Failure::failed(format!("{file}: cannot connect to the {side} cluster at {bootstrap}: {error}"))

@@ -19,7 +19,7 @@ use crate::output::failure::Failure;
 /// The configuration of a mirror.
 #[derive(Clone, Debug)]
 pub struct MirrorConfig {
-    /// The fleet in the stored offsets. It is the same for all mirrors, so that the next one continues.
+    /// The fleet in the committed offsets. It is the same for all mirrors, so that the next one continues.
     pub fleet: FleetId,
     /// The name of the route.
     pub route: RouteName,
@@ -31,7 +31,7 @@ pub struct MirrorConfig {
     pub settings: RouteSettings,
     /// The topics to copy.
     pub topics: NameMatcher,
-    /// Whether a stored offset is required (`auto.offset.reset=none`).
+    /// Whether a committed offset is required (`auto.offset.reset=none`).
     pub needs_stored_offset: bool,
     /// Notes on flags and properties without effect.
     pub notes: Vec<String>,
@@ -103,7 +103,7 @@ impl Client {
         let mut refusals = checked.as_ref().err().map_or(Vec::new(), |Refusals(refusals)| refusals.clone());
         if role == Role::Consumer && properties::value(&file.properties, "group.id") == Ok(None) {
             let text =
-                "property group.id is missing: add group.id=NAME, the consumer group that the offsets are stored in";
+                "property group.id is missing: add group.id=NAME, the consumer group that the offsets are committed to";
             refusals.push(Refusal { key: "group.id".to_owned(), text: text.to_owned() });
         }
         match checked {

@@ -139,7 +139,8 @@ async fn choose_engine(
     }
 }
 
-/// One of the topics that already have records at the target. With `must_know`, a partition without an answer is an error.
+/// One of the topics that already have records at the target. With `must_know`, a partition without a response is an
+/// error.
 async fn filled(
     target: &Cluster,
     topics: &BTreeMap<TopicName, u32>,
@@ -330,7 +331,7 @@ async fn check_room(
     Ok(())
 }
 
-/// Whether a mirror stored offsets for exactly this target topic.
+/// Whether a mirror committed offsets for exactly this target topic.
 async fn was_mirrored(
     target: &Cluster,
     topic: &TopicName,
@@ -372,7 +373,7 @@ async fn ranges(
         let Some(answers) = answers else { return Ok(None) };
         let mut answers = answers.into_iter();
         for partition in std::mem::take(&mut missing) {
-            let [first, end] = [(); 2].map(|()| answers.next().expect("one answer for each question"));
+            let [first, end] = [(); 2].map(|()| answers.next().expect("one response for each request"));
             match first.and_then(|first| Ok(first..end?)) {
                 Ok(range) => drop(ranges.insert(partition, Some(range))),
                 Err(error) if error.is_retryable() && start.elapsed() < timeout => missing.push(partition),

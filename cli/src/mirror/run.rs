@@ -47,7 +47,7 @@ pub fn run(args: &MirrorArgs) -> Result<(), Failure> {
         .build()
         .map_err(|error| Failure::failed(format!("can't start: {error}")))?;
     let outcome = runtime.block_on(mirror(&config, args));
-    // Do not wait for requests to a cluster that does not answer.
+    // Do not wait for requests to a cluster that does not respond.
     runtime.shutdown_background();
     outcome
 }
@@ -203,7 +203,7 @@ impl Mirror<'_> {
                 drained = self.process.drained() => break drained,
                 name = signals.next() => {
                     return Err(Failure::failed(format!(
-                        "second {name}: stopped at once; the next run copies the records since the last stored offsets again"
+                        "second {name}: stopped at once; the next run copies the records since the last committed offsets again"
                     )));
                 }
                 // The summary includes records that are copied until then.

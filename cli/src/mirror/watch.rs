@@ -69,7 +69,7 @@ impl PartitionView {
         }
     }
 
-    /// Its stored offset, if known.
+    /// Its committed offset, if known.
     pub fn stored_offset(&self) -> Option<NextOffset> {
         self.progress.as_ref()?.stored_offset
     }
@@ -141,7 +141,7 @@ pub enum NextStep {
     Stop(Failure),
 }
 
-/// The stored offset of a partition, and how many offsets its target must still pass.
+/// The committed offset of a partition, and how many offsets its target must still pass.
 type Reached = (Option<NextOffset>, u64);
 
 /// The state between decisions, and the flags of the user.
@@ -213,7 +213,7 @@ impl Watch {
         let since = *self.members_since.get_or_insert(now);
         (now - since >= MEMBERS_TIMEOUT).then(|| {
             Failure::conflict(format!(
-                "group {} has had members for {} s, so offsets cannot be stored; stop these consumers, or give the \
+                "group {} has had members for {} s, so offsets cannot be committed; stop these consumers, or give the \
                  mirror a group.id of its own",
                 self.group,
                 MEMBERS_TIMEOUT.as_secs()

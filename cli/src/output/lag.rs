@@ -15,7 +15,7 @@ pub struct LagFields {
 }
 
 impl LagFields {
-    /// Creates the fields from the answer of a controller.
+    /// Creates the fields from the response of a controller.
     pub fn new(lag: Option<u64>, lag_records: u64, lag_state: String) -> Self {
         Self { lag, lag_records, lag_state: units::given(lag_state) }
     }

@@ -268,7 +268,7 @@ mod tests {
         for (declared, cells, omitted) in [
             (WorkerRow::COLUMNS, &worker[..], &[][..]),
             (TopicRow::COLUMNS, &["west-east", topic, topic, "12", "replicating", "0", ""], &["PARTITIONS"]),
-            (AssignmentRow::COLUMNS, &assignment, &["EPOCH", "STORED", "BEHIND"]),
+            (AssignmentRow::COLUMNS, &assignment, &["EPOCH", "COMMITTED", "BEHIND"]),
         ] {
             let arrange = |width| {
                 let cells = cells.iter().copied().map(String::from).collect();

@@ -25,7 +25,7 @@ fn input_that_names_nothing_removes_nothing_without_a_flag() {
     for empty in ["-".to_owned(), write(&fleet, "empty", "# nothing\n[clusters]\n[routes]\n")] {
         fleet.says(&["apply", "-f", &empty, "--prune"], 2, "", "--allow-empty");
     }
-    let plan = "remove route r\n  its stored offsets are deleted\nremove cluster a\n";
+    let plan = "remove route r\n  its committed offsets are deleted\nremove cluster a\n";
     fleet.says(&["apply", "-f", "-", "--prune", "--allow-empty", "--dry-run"], 0, plan, "nothing was changed");
 }
 

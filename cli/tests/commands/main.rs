@@ -228,14 +228,14 @@ fn a_controller_can_be_added_and_removed() {
     let fleet = Fleet::start();
     let (address, directory) = (free_address(), tempfile::tempdir().expect("a directory"));
     let add = ["controller", "add", "2", "--address", &address];
-    fleet.says(&add, 4, "", "no controller answers at");
+    fleet.says(&add, 4, "", "no controller responds at");
     let mut joining = configured(&["controller", "run"], 2, &address, &directory);
     let _joining = Process(joining.stderr(Stdio::null()).spawn().expect("runs"));
     // Ask the new controller itself: it answers before it belongs to a fleet.
     let answers = || fleet.run(&["controller", "list", "--controllers", &address]).status.success();
     wait_for("its port", answers);
     fleet.says(&["controller", "list", "--controllers", &address], 0, "", "no controllers are known yet");
-    fleet.says(&["controller", "add", "3", "--address", &address], 4, "", "controller 2 answers");
+    fleet.says(&["controller", "add", "3", "--address", &address], 4, "", "controller 2 responds");
     fleet.says(&add, 0, "controller 2 at", "controller 2 is a learner");
     fleet.says(&add, 0, "", "is already in the fleet");
     assert_eq!(fleet.json(&["controller", "list"])[1]["votes"], true);

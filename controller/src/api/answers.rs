@@ -21,7 +21,7 @@ use crate::leader::clusters::{ClusterAccess, KafkaThreads, Pools};
 /// The pause between two rounds of requests.
 const INTERVAL: Duration = Duration::from_secs(5);
 
-/// Keeps the answers current. A cluster that does not answer does not delay the news about controllers.
+/// Keeps the answers current. A cluster that does not respond does not delay the news about controllers.
 pub async fn ask(api: &Api, Leadership { handle, answers, .. }: &Leadership) -> Infallible {
     tokio::select! {
         never = ask_controllers(api, answers), if scrape::is_served() => never,

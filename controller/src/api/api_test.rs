@@ -414,7 +414,7 @@ async fn a_worker_that_is_refused_while_it_talks_on_hears_why() {
                 }
             }
         });
-        let heard = timeout(Duration::from_secs(20), down.message()).await.expect("an answer");
+        let heard = timeout(Duration::from_secs(20), down.message()).await.expect("a response");
         let message = heard.expect("no error").expect("a message").message;
         let Some(v1::leader_message::Message::Refused(refused)) = message else { panic!("{message:?}") };
         assert!(refused.text.contains("999"), "{refused:?}");
@@ -471,7 +471,7 @@ async fn without_a_quorum_a_controller_says_what_is_wrong() {
     let status = admin.get_status(v1::GetStatusRequest {}).await.unwrap().into_inner();
     assert!(!status.led && !status.problems.is_empty(), "{status:?}");
     assert!(status.problems[0].what.contains("does not exist yet"), "{status:?}");
-    let unreachable = status.problems.iter().filter(|problem| problem.what.contains("does not answer")).count();
+    let unreachable = status.problems.iter().filter(|problem| problem.what.contains("does not respond")).count();
     assert_eq!(unreachable, 2, "{status:?}");
     let listed = admin.list_controllers(v1::ListControllersRequest {}).await.unwrap().into_inner().controllers;
     let roles: BTreeMap<u64, String> = listed.into_iter().map(|one| (one.id, one.role)).collect();

@@ -105,7 +105,7 @@ async fn an_impossible_change_is_refused_and_leaves_no_trace() {
         assert_eq!(status.code(), code, "{status}");
         assert!(status.message().contains(text), "{status}");
     };
-    refused(add(&[&served], 2, "127.0.0.1:1").await.unwrap_err(), Code::FailedPrecondition, "no controller answers");
+    refused(add(&[&served], 2, "127.0.0.1:1").await.unwrap_err(), Code::FailedPrecondition, "no controller responds");
     refused(add(&[&served], 2, &served.address).await.unwrap_err(), Code::FailedPrecondition, "controller 1 is at");
     refused(add(&[&served], 0, "127.0.0.1:1").await.unwrap_err(), Code::InvalidArgument, "use ids from 1");
     refused(remove(&[&served], 1).await.unwrap_err(), Code::FailedPrecondition, "the only one with a vote");

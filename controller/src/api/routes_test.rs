@@ -1,4 +1,4 @@
-//! Routes that are added again, and the way back of a switch to a cluster that has changed.
+//! Routes that are added again, and the reverse route of a switch to a cluster that has changed.
 
 use kafka::fake::FakeCluster;
 use proto::v1::{self, CheckOutcome};
@@ -57,7 +57,7 @@ async fn switched(topics: &[&str]) -> Served {
     served
 }
 
-/// Where the way back continues with a topic.
+/// Where the reverse route continues with a topic.
 async fn stored(served: &Served, topic: &str) -> i64 {
     let request = v1::ListRoutesRequest { name: "back".into(), ..Default::default() };
     let group = served.admin().await.list_routes(request).await.unwrap().into_inner().routes.remove(0).group;

@@ -175,7 +175,7 @@ impl<I: Incoming> Node<I> {
 /// Waits for running requests, but not forever, because clients can keep connections open.
 async fn finish(mut serving: JoinHandle<Result<(), tonic::transport::Error>>) {
     if !serving.is_finished() && timeout(STOP_TIMEOUT, &mut serving).await.is_err() {
-        warn!(after = ?STOP_TIMEOUT, "closing connections that did not end in time");
+        warn!(after = ?STOP_TIMEOUT, "closing connections that did not end before the timeout");
         serving.abort();
     }
 }

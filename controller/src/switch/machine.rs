@@ -134,7 +134,10 @@ impl Machine {
             .iter()
             .all(|groups| groups.unread.is_none() && groups.age.is_some_and(|age| age < quiet_for));
         (observed.may_lack_topics || !are_groups_read).then(|| {
-            Obstacle::WaitingFor(format!("the topics or groups of route {} were not read in time", observed.route))
+            Obstacle::WaitingFor(format!(
+                "the topics or groups of route {} were not read before the timeout",
+                observed.route
+            ))
         })
     }
 

@@ -57,10 +57,10 @@ fn each_record_and_each_commit_starts_the_quiet_time_again() {
     listing.partitions[0].next_offset = Some(51);
     assert_waits(switch.at(6, Stage::Draining, &listing), "still receive records or are being copied: a");
     listing.groups.groups[0].offsets[0].source_offset = 51;
-    assert_waits(switch.at(12, Stage::Draining, &listing), "consumer groups still store offsets");
+    assert_waits(switch.at(12, Stage::Draining, &listing), "consumer groups still commit offsets");
     assert_eq!(switch.at(13, Stage::Draining, &listing), Step::Stay(Obstacle::QuietLeftMs(6_000)));
     listing.groups.age_ms = Some(7_000);
-    assert_waits(switch.at(19, Stage::Draining, &listing), "were not read in time");
+    assert_waits(switch.at(19, Stage::Draining, &listing), "were not read before the timeout");
     listing.groups.age_ms = Some(100);
     assert_eq!(switch.at(20, Stage::Draining, &listing), Step::Pause);
 }

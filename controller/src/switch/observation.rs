@@ -185,7 +185,7 @@ impl Observation {
         if !behind.is_empty() {
             texts.push(format!("the offsets of these groups are not at the target yet: {}", listed(behind)));
         } else if self.committed_offsets().ne(before.committed_offsets()) {
-            texts.push("consumer groups still store offsets".to_owned());
+            texts.push("consumer groups still commit offsets".to_owned());
         }
         texts
     }

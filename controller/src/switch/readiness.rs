@@ -266,7 +266,7 @@ fn writers(observed: &Observation) -> Check {
     if observed.topics.shared.is_empty() {
         return Check::new("writers", Verdict::Ok, "no other producer was seen at the target");
     }
-    let detail = "other producers have written to the target; the way back may not copy those records";
+    let detail = "other producers have written to the target; the reverse route may not copy those records";
     Check::new("writers", Verdict::Warning, detail).about(&observed.topics.shared)
 }
 

@@ -47,7 +47,7 @@ pub fn check(plan: &SwitchPlan, forward: &RouteRows, reverse: Option<&RouteRows>
     let is_done = route.switched || !plan.is_whole() && !forward.topics.iter().any(|topic| moves(plan, topic));
     let Some(reverse) = reverse else {
         if is_done {
-            return conflict(format!("route {name} was switched before, and its way back is not route {back}"));
+            return conflict(format!("route {name} was switched before, and its reverse route is not route {back}"));
         }
         return Ok(Validity::Open);
     };
@@ -63,7 +63,7 @@ pub fn check(plan: &SwitchPlan, forward: &RouteRows, reverse: Option<&RouteRows>
         return conflict(format!("route {back} copies in the opposite direction already"));
     }
     if is_reverse_paused && !reverse.route.switched && !plan.is_whole() {
-        return conflict(format!("route {back} is paused: resume it, or choose another way back with --back"));
+        return conflict(format!("route {back} is paused: resume it, or choose another reverse route with --back"));
     }
     Ok(Validity::Open)
 }

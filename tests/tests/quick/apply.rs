@@ -48,7 +48,7 @@ fn a_fleet_becomes_what_a_file_says_and_its_own_file_describes_it() {
     let clusters = write("clusters.toml", &exported[..exported.find("[routes").expect("routes come last")]);
     let pruned = fleet.json(&["apply", "-f", &clusters, "--prune"]);
     assert_eq!(pruned["changes"], serde_json::json!(["remove route idle", "remove route there"]));
-    assert_eq!(pruned["details"][1], serde_json::json!(["its stored offsets are deleted"]));
+    assert_eq!(pruned["details"][1], serde_json::json!(["its committed offsets are deleted"]));
 
     let nothing = other.ok(&["apply", "-f", &write("empty.toml", ""), "--prune", "--allow-empty"]);
     assert!(

@@ -52,7 +52,7 @@ pub struct ApplyCommand {
     /// Show the changes without making them
     #[arg(long)]
     dry_run: bool,
-    /// Remove clusters, routes and topics that the file does not name, and the stored offsets of these routes
+    /// Remove clusters, routes and topics that the file does not name, and the committed offsets of these routes
     #[arg(long)]
     prune: bool,
     /// Let --prune remove everything if the file names nothing
@@ -79,7 +79,7 @@ impl ApplyCommand {
         // An empty file is usually the output of a failed command.
         if self.prune && !self.allow_empty && FleetFile::names_nothing(&text) {
             return Err(Failure::usage(format!(
-                "--file {}: it names no cluster and no route, so --prune would remove everything, with the stored offsets; \
+                "--file {}: it names no cluster and no route, so --prune would remove everything, with the committed offsets; \
                  nothing was changed; if you want that, add --allow-empty",
                 self.file.display()
             )));

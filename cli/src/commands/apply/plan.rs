@@ -51,7 +51,7 @@ impl Change {
     /// What the step does to this fleet, beyond its name: old and new values, and what is deleted.
     pub fn details(&self, fleet: &FleetFile) -> Vec<String> {
         match self {
-            Self::RemoveRoute(_) => vec!["its stored offsets are deleted".to_owned()],
+            Self::RemoveRoute(_) => vec!["its committed offsets are deleted".to_owned()],
             Self::AddCluster(_, Properties(properties)) => {
                 properties.iter().map(|(key, value)| format!("{key}: {value:?}")).collect()
             }
@@ -258,7 +258,7 @@ mod tests {
         let (steps, _) = plan(&file(FLEET), &file(wanted), true).unwrap();
         let details: Vec<String> = steps.iter().flat_map(|step| step.details(&file(FLEET))).collect();
         let expected = [
-            "its stored offsets are deleted",
+            "its committed offsets are deleted",
             r#"bootstrap.servers: "a:1" -> "a:2""#,
             r#"client.rack: "r1" -> not set"#,
             r#"include: ["x", "y"] -> ["x"]"#,

@@ -42,8 +42,8 @@ pub struct ImportCommand {
 enum Tool {
     /// Turn the configuration of MirrorMaker 2 into a file for `replisome apply`
     ///
-    /// The routes of the file continue where MirrorMaker 2 has stopped. For this, its positions are stored as offsets of a
-    /// consumer group on each source cluster. Notes name the keys that are not taken over.
+    /// The routes of the file continue where MirrorMaker 2 has stopped. For this, its positions are committed as
+    /// offsets of a consumer group on each source cluster. Notes name the keys that are not taken over.
     #[command(after_help = "\
 Example:\n  1. Stop MirrorMaker 2.\n  2. replisome import mm2 mm2.properties > fleet.toml\n  3. replisome apply -f fleet.toml")]
     Mm2 {

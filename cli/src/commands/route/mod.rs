@@ -53,7 +53,7 @@ enum Verb {
         --include 'orders.*' --exclude 'orders-test'"
     )]
     Add(AddArgs),
-    /// Change settings of a route; its partitions restart at their stored offsets
+    /// Change settings of a route; its partitions restart at their committed offsets
     #[command(
         after_help = "Settings that you do not give stay as they are. The clusters of a route cannot be changed.\n\n\
         Example:\n  replisome route update west-east --include 'orders.*' --include 'payments'"
@@ -75,7 +75,7 @@ enum Verb {
     },
     /// Write all clusters and routes as a file for `replisome apply`
     Export,
-    /// Pause a route; its stored offsets remain
+    /// Pause a route; its committed offsets remain
     Pause {
         /// Name of the route
         name: RouteName,
@@ -83,7 +83,7 @@ enum Verb {
         #[arg(long, value_name = "TEXT", default_value = "", hide_default_value = true)]
         reason: String,
     },
-    /// Resume a paused route at the stored offsets
+    /// Resume a paused route at the committed offsets
     Resume {
         /// Name of the route
         name: RouteName,
@@ -91,11 +91,12 @@ enum Verb {
     /// Wait until a route has no lag
     #[command(
         after_help = "It succeeds when the lag is 0 and the target has all records that were written before the command began. The \
-        exit code is 7 if the time is up, and 6 if no controller leads then.\n\n\
+        exit code is 7 after the timeout, and 6 if no controller leads then.\n\n\
         Example:\n  replisome route wait west-east --timeout 1h"
     )]
     Wait(WaitArgs),
-    /// Move the work to the target cluster: wait until everything is copied, pause the route, and prepare the way back
+    /// Move the work to the target cluster: wait until everything is copied, pause the route, and prepare the reverse
+    /// route
     #[command(
         after_help = "Stop the producers and consumers at the source first, and start them at the target afterwards. The \
         command can be repeated after an interruption.\n\nExamples:\n  replisome route switch west-east\n  \
@@ -108,12 +109,12 @@ enum Verb {
         replisome route recover west-east\n  replisome route recover west-east --to '{topic}.recovered'"
     )]
     Recover(RecoverArgs),
-    /// Remove a route, its topics and its stored offsets; target topics remain
+    /// Remove a route, its topics and its committed offsets; target topics remain
     #[command(visible_alias = "rm")]
     Remove {
         /// Name of the route
         name: RouteName,
-        /// Keep the stored offsets on the source cluster
+        /// Keep the committed offsets on the source cluster
         #[arg(long)]
         keep_offsets: bool,
     },

@@ -5,8 +5,8 @@
 //!   └── no: wait                         └── no: wait
 //! ```
 //!
-//! Workers measure the lag at intervals, so a lag of 0 can be older than the last record. Therefore the leader reads the ends of the
-//! source's partitions anew, and the stored offsets must reach them.
+//! Workers measure the lag at intervals, so a lag of 0 can be older than the last record. Therefore the leader reads
+//! the ends of the source's partitions anew, and the committed offsets must reach them.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -160,7 +160,7 @@ impl Wait<'_> {
             Some(why) if self.unanswered_since.is_none_or(|since| since.elapsed() < SILENCE_MAX) => {
                 (Exit::TimedOut, why.as_str())
             }
-            _ => (Exit::NoController, "no controller that leads has answered"),
+            _ => (Exit::NoController, "no controller that leads has responded"),
         };
         let text = format!(
             "route {route} did not reach lag 0 within {limit:#}: {why}; wait longer with --timeout, or see `replisome status`"
@@ -174,8 +174,8 @@ enum Poll {
     Pause(Duration),
 }
 
-/// The first end of each partition that was read during the wait. Later records do not move it: stored offsets follow a producer that
-/// keeps writing, and would never be level with it.
+/// The first end of each partition that was read during the wait. Later records do not move it: committed offsets
+/// follow a producer that keeps writing, and would never be level with it.
 #[derive(Default)]
 struct Goal(BTreeMap<(String, u32), i64>);
 

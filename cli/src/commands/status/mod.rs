@@ -19,7 +19,7 @@ use crate::output::{prose, units};
 /// Show the fleet on one page: controllers, workers, routes, lag, and problems with their fixes
 #[derive(clap::Args)]
 #[command(
-    after_help = "The exit code is 0 if a controller answered, even if there are problems. Scripts read `problems` in \
+    after_help = "The exit code is 0 if a controller responded, even if there are problems. Scripts read `problems` in \
         the JSON."
 )]
 pub struct StatusCommand {
@@ -122,7 +122,7 @@ async fn status(fleet: Fleet) -> Result<(), Failure> {
     print::object(fleet.format, &status, || status.page(String::new()))
 }
 
-/// The answer of the leader, or else that of the controller with the newest table.
+/// The response of the leader, or else that of the controller with the newest table.
 pub async fn ask(fleet: &Fleet) -> Result<GetStatusReply, Failure> {
     let call = async |mut admin: Admin| admin.get_status(GetStatusRequest {}).await;
     fleet.client.survey(call, |reply| reply.led, |reply| reply.revision, |reply| leader(&reply.controllers)).await

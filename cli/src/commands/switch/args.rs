@@ -20,7 +20,7 @@ pub struct SwitchArgs {
     /// Switch only these source topics and their groups; the others are still copied. Repeatable
     #[arg(long, short, value_name = "TOPIC", value_delimiter = ',')]
     pub topic: Vec<TopicName>,
-    /// Name of the route back [default: NAME-back, or NAME without -back]
+    /// Name of the reverse route [default: NAME-back, or NAME without -back]
     #[arg(long, value_name = "ROUTE")]
     pub back: Option<RouteName>,
     /// How long to wait until the producers have stopped and everything is copied

@@ -70,7 +70,7 @@ impl Plan {
             fleet.client.read(async |mut admin| admin.list_assignments(request.clone()).await).await?.assignments;
         let chosen = topics.into_iter().filter(|row| topic.is_empty() || row.topic == topic);
         let left_out = chosen.filter_map(|row| match row.switched {
-            true => Some((row.topic, "it was switched; verify its way back".to_owned())),
+            true => Some((row.topic, "it was switched; verify its reverse route".to_owned())),
             false => (row.partitions == 0).then(|| (row.topic, row.reason.unwrap_or_default().text)),
         });
         let left_out = left_out.collect();

@@ -186,7 +186,7 @@ impl Flow<'_> {
         let groups = if is_on { self.patterns(keys, &["groups"], &[".*"]) } else { Vec::new() };
         if groups.is_empty() {
             for name in ["groups", EXCLUDE[0], EXCLUDE[1]] {
-                let why = "MirrorMaker 2 stores the offsets of no group at the target (sync.group.offsets.enabled); for that, set \
+                let why = "MirrorMaker 2 commits the offsets of no group at the target (sync.group.offsets.enabled); for that, set \
                            groups of a route";
                 keys.pass(&(self.keys_of)(name), why);
             }
@@ -194,7 +194,7 @@ impl Flow<'_> {
         }
         let checkpoints = (self.keys_of)("emit.checkpoints.enabled");
         if let Some(entry) = keys.peek(&checkpoints).filter(|entry| entry.value.trim().eq_ignore_ascii_case("false")) {
-            let why = "with it, MirrorMaker 2 stores no offsets of groups in spite of sync.group.offsets.enabled; the route does, unless \
+            let why = "with it, MirrorMaker 2 commits no offsets of groups in spite of sync.group.offsets.enabled; the route does, unless \
                        you remove its groups and exclude-groups";
             keys.pass(&[entry.key], why);
         }

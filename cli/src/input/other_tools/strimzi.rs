@@ -215,8 +215,10 @@ impl Resource<'_> {
                 ("sasl.password", self.secret(&format!("{login}.passwordSecret"), "password")),
             ]),
             Some((_, entry)) => {
-                let why =
-                    format!("use --ignore {} of import mm2, and add the login to the cluster in the file", entry.key);
+                let why = format!(
+                    "use --ignore {} of import mm2, and add the SASL mechanism and credentials to the cluster in the file",
+                    entry.key
+                );
                 self.keys.refuse(entry, &why);
             }
         }

@@ -17,7 +17,7 @@ use crate::api::base::probes::{BRIEFLY, TIMEOUT};
 use crate::api::base::{Api, parse};
 use crate::state::{Command, State};
 
-/// Names a cluster. One that does not answer is named all the same: brokers may come later.
+/// Names a cluster. One that does not respond is named all the same: brokers may come later.
 pub async fn add(api: &Api, asked: v1::AddClusterRequest) -> Result<v1::ChangeReply, ApiError> {
     let context = parse::asked(asked.context)?;
     let cluster: ClusterConfig = asked.cluster.ok_or_else(|| Malformed::missing("cluster"))?.try_into()?;
@@ -64,7 +64,7 @@ pub async fn update(api: &Api, asked: v1::UpdateClusterRequest) -> Result<v1::Ch
     }
     notes.extend(trouble(api, &to, "updated").await);
     if from != to && !routes.is_empty() {
-        notes.push(format!("the partitions of these routes restart at their stored offsets: {}", routes.join(", ")));
+        notes.push(format!("the partitions of these routes restart at their committed offsets: {}", routes.join(", ")));
     }
     api.change(context, Command::UpdateCluster { from, to }, notes).await
 }

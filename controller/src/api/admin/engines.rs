@@ -68,8 +68,8 @@ struct Obstacles {
     unknown: Vec<String>,
 }
 
-/// The engine for a route between these clusters, and notes on it. Only an answer of a cluster rules whole batches out. `exact`
-/// contains the route's topics if exactly-once delivery was requested.
+/// The engine for a route between these clusters, and notes on it. Only a response of a cluster rules whole batches
+/// out. `exact` contains the route's topics if exactly-once delivery was requested.
 pub async fn find(
     api: &Api,
     wanted: Wanted,

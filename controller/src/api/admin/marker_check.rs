@@ -105,7 +105,7 @@ pub async fn notes(api: &Api, route: &RouteName, received_at: Instant) -> Vec<St
     let Ok(Some(view)) = view(api, route).await else { return Vec::new() };
     let Ok(markers) = timeout_at(received_at + RESPONSE_TIME_MAX, Markers::of(api, view)).await else {
         let plan = command!("replisome route plan {}", route);
-        return vec![format!("the clusters did not tell in time which topics get markers: {plan}")];
+        return vec![format!("timeout while checking which topics get markers: {plan}")];
     };
     markers.map(|markers| markers.notes(route)).unwrap_or_default()
 }

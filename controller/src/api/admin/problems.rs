@@ -80,8 +80,8 @@ pub fn of_controllers(controllers: &[v1::Controller], standing: &RaftStatus, nod
     for controller in controllers.iter().filter(|controller| controller.role == "unreachable") {
         let v1::Controller { id, address, .. } = controller;
         problems.push(Problem::warning(
-            format!("controller {id} at {address} does not answer"),
-            format!("start it, or check the network; the fleet works while {majority} of {all} answer"),
+            format!("controller {id} at {address} does not respond"),
+            format!("start it, or check the network; the fleet works while {majority} of {all} respond"),
         ));
     }
     for v1::Controller { id, address, trouble, .. } in controllers.iter().filter(|one| !one.trouble.is_empty()) {
@@ -183,7 +183,7 @@ fn routes_of_pool<'a>(state: &'a State, pool: &'a PoolName) -> impl Iterator<Ite
         .map(|(name, _)| name)
 }
 
-/// Lost workers, and workers that do not answer.
+/// Lost workers, and workers that do not respond.
 pub fn of_workers(workers: &[v1::Worker], holds: &BTreeMap<PoolName, ReassignmentDelay>) -> Vec<Problem> {
     let mut problems = Vec::new();
     for v1::Worker { id, address, pool, .. } in named(workers, "lost") {
@@ -202,7 +202,7 @@ pub fn of_workers(workers: &[v1::Worker], holds: &BTreeMap<PoolName, Reassignmen
             }
         };
         problems.push(Problem::warning(
-            format!("worker {id} at {address} does not answer, and has {}", counted(partitions, "partition")),
+            format!("worker {id} at {address} does not respond, and has {}", counted(partitions, "partition")),
             remedy,
         ));
     }
@@ -232,7 +232,7 @@ pub fn of_releases(
                 counted(count, "partition")
             ),
             "find the cause in its log; if the worker hangs, end its process: then other workers get the partitions, and copy \
-             the records since its last stored offsets again",
+             the records since its last committed offsets again",
         )
     };
     of_worker.into_iter().map(describe).collect()

@@ -1,5 +1,5 @@
-//! Asks both clusters of a route whether applications can move: are they the clusters that the route knew, and does the target have the
-//! permissions and users of the source? A question without an answer has the outcome "unknown".
+//! Asks both clusters of a route whether applications can move: are they the clusters that the route knew, and does the
+//! target have the permissions and users of the source? A question without a response has the outcome "unknown".
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -91,7 +91,7 @@ impl RouteView {
             let id = topic.facts.map(|facts| facts.target_topic_id).or_else(|| originals.get(name).copied());
             target_ids.extend(id.map(|id| (topic.target.clone(), id)));
         }
-        // A way back has no topics in the table before both clusters have answered.
+        // A reverse route has no topics in the table before both clusters have answered.
         if !lookup::route(state, route)?.surveyed && settings.rename.is_none() && !settings.filter.include.is_empty() {
             target_ids.extend(originals.into_iter().filter(|(name, _)| !topics.contains_key(name)));
         }

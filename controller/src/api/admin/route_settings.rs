@@ -127,7 +127,7 @@ pub fn updated(
     for (side, asked, known) in [("source", &asked.source, &from.source), ("target", &asked.target, &from.target)] {
         if !asked.is_empty() && asked != known.as_str() {
             return Err(ApiError::Conflict(format!(
-                "route {route}: its {side} cluster is {known} and cannot be changed, because the stored offsets belong to \
+                "route {route}: its {side} cluster is {known} and cannot be changed, because the committed offsets belong to \
                  its clusters; if only the address has changed: `replisome cluster update {known}`; otherwise add another \
                  route"
             )));

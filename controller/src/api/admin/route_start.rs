@@ -54,13 +54,15 @@ pub async fn take_over(api: &Api, group: String, own: String, source: ClusterCon
             "{} at the offsets of group {group}",
             counted_with(count, "partition", ["continues", "continue"])
         )),
-        Ok(None) => Err(failed("it has members: stop the other tool first, so that it stores its last offsets".into())),
+        Ok(None) => {
+            Err(failed("it has members: stop the other tool first, so that it commits its last offsets".into()))
+        }
         Err(error) => Err(failed(format!("{error}; some offsets may be taken over, so repeat it with this flag"))),
     }
 }
 
-/// Lets a new route start after the records that a paused route has brought to its source. Needs no answer of the new route's target,
-/// which may be lost.
+/// Lets a new route start after the records that a paused route has brought to its source. Needs no response of the new
+/// route's target, which may be lost.
 pub async fn after_copies(
     api: &Api,
     paused: &RouteName,
@@ -89,7 +91,7 @@ pub async fn at_ends(
     let own = settings.group.clone();
     let question = move |admin: &dyn ClusterAdmin| store(admin, &own, &written, OffsetQuery::HighWatermark);
     let failed =
-        |error| ApiError::Conflict(format!("storing its first offsets on cluster {}: {error}", settings.source));
+        |error| ApiError::Conflict(format!("committing its first offsets on cluster {}: {error}", settings.source));
     api.probes.ask(source, TIMEOUT, question).await.map_err(failed)
 }
 
@@ -105,7 +107,8 @@ pub async fn from_start(api: &Api, route: &RouteName, topic: &TopicName) -> Resu
         let original = originals(&state, &settings).remove(topic);
         (row, settings, original, source, target)
     };
-    // The topic that has the records before the stored offsets. A way back can have forgotten it, and leaves that to the operator.
+    // The topic that has the records before the committed offsets. A reverse route can have forgotten it, and leaves
+    // that to the operator.
     let known = row.facts.map(|facts| facts.target_topic_id).or(original);
     let is_way_back = settings.way_back_of.is_some();
     let has_records = move |id| known.map_or(!is_way_back, |known| !known.contradicts(id));

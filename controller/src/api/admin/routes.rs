@@ -25,12 +25,12 @@ use crate::api::base::view::{Observed, Sum};
 use crate::api::base::{Api, parse};
 use crate::state::{Command, Route, State, Switch, Topic};
 
-/// Adds a route. Clusters that do not answer are accepted. Two names of one cluster are refused, because the route
+/// Adds a route. Clusters that do not respond are accepted. Two names of one cluster are refused, because the route
 /// would copy its own copies.
 pub async fn add(api: &Api, asked: v1::AddRouteRequest) -> Result<v1::ChangeReply, ApiError> {
     let received_at = Instant::now();
     let context = parse::asked(asked.context.clone())?;
-    // A repeated request could select another engine, so it gets the first answer.
+    // A repeated request could select another engine, so it gets the first response.
     if let Some(reply) = api.repeated(&context).await? {
         return Ok(reply);
     }
@@ -92,7 +92,7 @@ pub async fn check_new(
         (settings, clusters.0, clusters.1, is_served)
     };
     let exact = is_exact.then(|| TargetTopics::new(&settings, BTreeSet::new())).transpose()?;
-    // At the same time, because each waits for a cluster that does not answer.
+    // At the same time, because each waits for a cluster that does not respond.
     let (compared, engine) = tokio::join!(
         compare(api, route, &settings, source.clone(), target.clone()),
         engines::find(api, wanted, &settings, (&source, &target), exact)
@@ -211,7 +211,7 @@ pub async fn check_update(api: &Api, asked: v1::UpdateRouteRequest) -> Result<(C
         ));
     }
     if from.restarts_for(&to) {
-        notes.push("its partitions restart at their stored offsets".to_owned());
+        notes.push("its partitions restart at their committed offsets".to_owned());
     }
     let unmatched = unmatched.into_iter().chain(renamed).collect();
     Ok((Command::UpdateRoute { route, from, to, unmatched }, notes))

@@ -14,7 +14,7 @@ pub enum Comparison {
     Two(ClusterIdentity, ClusterIdentity),
     /// They are one.
     One,
-    /// These did not answer.
+    /// These did not respond.
     NoAnswer(Vec<(ClusterName, Error)>),
 }
 

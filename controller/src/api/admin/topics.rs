@@ -59,7 +59,7 @@ fn copyable(name: &str) -> Result<TopicName, ApiError> {
     Ok(topic)
 }
 
-/// What the source says of a topic, where that is worth a note. A source that does not answer at once says nothing:
+/// What the source says of a topic, where that is worth a note. A source that does not respond at once says nothing:
 /// whether it answers is another question.
 async fn look_for(api: &Api, route: RouteName, topic: TopicName) -> Option<String> {
     let source = {

@@ -15,7 +15,7 @@ use tokio::time::timeout;
 
 use crate::leader::clusters::ClusterAccess;
 
-/// How long an operator waits for a cluster. If a cluster does not answer, the search for the cause ends after 3 s.
+/// How long an operator waits for a cluster. If a cluster does not respond, the search for the cause ends after 3 s.
 pub const TIMEOUT: Duration = Duration::from_secs(4);
 
 /// The timeout for optional information.
@@ -93,11 +93,11 @@ impl Probes {
             });
             let failed = |error| Err(Error::new(ErrorKind::Other, format_args!("asking: {error}")));
             let (answer, admin, permit) = asking.await.unwrap_or_else(failed)?;
-            // The end of a client can take seconds, for example while a name server does not answer.
+            // The end of a client can take seconds, for example while a name server does not respond.
             drop(clusters.run(Box::new(move || drop((admin, permit)))));
             answer
         };
-        let no_answer = || Error::new(ErrorKind::Unreachable, format_args!("no answer within {max_wait:?}"));
+        let no_answer = || Error::new(ErrorKind::Unreachable, format_args!("no response within {max_wait:?}"));
         timeout(max_wait, answer).await.unwrap_or_else(|_| Err(no_answer()))
     }
 }

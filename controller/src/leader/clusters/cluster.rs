@@ -225,7 +225,7 @@ impl<K: Ord + Clone, T: Clone> Batched<K, T> {
             batch = self.0.lock();
             batch.answers.extend(found);
         }
-        let missing = || Error::new(ErrorKind::Other, "the answer is incomplete");
+        let missing = || Error::new(ErrorKind::Other, "the response is incomplete");
         keys.iter().map(|key| batch.answers.get(key).cloned().ok_or_else(missing)).collect()
     }
 }

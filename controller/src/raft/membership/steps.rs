@@ -99,7 +99,7 @@ impl Members {
             Ok(reply) => reply,
             Err(why) => {
                 return refused(format!(
-                    "no controller answers at {address} ({why}): start controller {id} there, with an empty data \
+                    "no controller responds at {address} ({why}): start controller {id} there, with an empty data \
                      directory"
                 ));
             }
@@ -174,7 +174,7 @@ fn check_newcomer(
 ) -> Result<(), Refused> {
     let refused = |text: String| Err(Refused(text));
     if reply.node != id {
-        return refused(format!("controller {} answers at {address}: correct the id or the address", reply.node));
+        return refused(format!("controller {} responds at {address}: correct the id or the address", reply.node));
     }
     let supported = newest_format(reply);
     if supported < u32::from(format) {
@@ -193,7 +193,7 @@ fn check_newcomer(
     }
     match known {
         Some(member) if member.store != reply.store => refused(format!(
-            "controller {id} answers with another data directory than the one that was added: remove it first: \
+            "controller {id} responds with another data directory than the one that was added: remove it first: \
              `replisome controller remove {id}`"
         )),
         None if !reply.empty => refused(format!(
@@ -253,7 +253,7 @@ mod tests {
             add(&three, Err("connection refused".into())),
             &["host:4", "connection refused", "an empty data directory"],
         );
-        refused(add(&three, Ok(empty(5))), &["controller 5 answers at host:4"]);
+        refused(add(&three, Ok(empty(5))), &["controller 5 responds at host:4"]);
         refused(add(&three, Ok(reply(4))), &["already has a log", "empty its data directory"]);
         let newer = |reply| three.next_to_add(4, "host:4", &Ok(reply), 8);
         refused(newer(empty(4)), &["formats up to 7", "has format 8", "upgrade controller 4"]);

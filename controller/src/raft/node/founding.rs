@@ -95,7 +95,9 @@ async fn attempt(node: &Inner, is_late: bool, knows_a_fleet: &mut bool) -> Optio
             format!("{waits}; it has heard of an existing fleet, so it creates no new one until it restarts")
         }
         FoundingCheck::Silent(silent) => {
-            return awaits(format!("the fleet is created when all initial members answer; no answer from: {silent}"));
+            return awaits(format!(
+                "the fleet is created when all initial members respond; no response from: {silent}"
+            ));
         }
         FoundingCheck::Found(_) if own != founder => {
             return awaits(format!("controller {founder} creates the fleet when it reaches all initial members"));
@@ -118,7 +120,7 @@ fn decide(initial: &BTreeMap<u64, String>, answers: &BTreeMap<u64, Result<ProbeR
         match answers.get(id) {
             Some(Ok(reply)) if reply.node != *id => {
                 return FoundingCheck::Crossed(format!(
-                    "{address} answers as controller {}, but initial-members lists it as {id}: correct initial-members",
+                    "{address} responds as controller {}, but initial-members lists it as {id}: correct initial-members",
                     reply.node
                 ));
             }
@@ -172,6 +174,6 @@ mod tests {
     #[test]
     fn a_wrong_address_of_an_initial_member_is_reported() {
         let crossed = check([(1, Ok(empty(1))), (2, Ok(empty(3))), (3, Ok(empty(3)))]);
-        assert!(matches!(crossed, FoundingCheck::Crossed(text) if text.contains("host:2 answers as controller 3")));
+        assert!(matches!(crossed, FoundingCheck::Crossed(text) if text.contains("host:2 responds as controller 3")));
     }
 }

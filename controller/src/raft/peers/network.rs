@@ -138,14 +138,14 @@ impl Network {
         let mut failing = self.failing.lock();
         let Some(error) = failure else {
             if failing.remove(&id).is_some_and(|failing| failing.said) {
-                info!(controller = id, address, "controller answers again");
+                info!(controller = id, address, "controller responds again");
             }
             return;
         };
         let entry = failing.entry(id).or_insert(Failing { since: sent_at, said: false });
         if !entry.said && entry.since.elapsed() >= SILENT_AFTER {
             entry.said = true;
-            warn!(controller = id, address, error, "controller does not answer");
+            warn!(controller = id, address, error, "controller does not respond");
         }
     }
 }
@@ -272,7 +272,7 @@ impl Target {
 }
 
 fn timed_out(limit: Duration) -> Status {
-    Status::unavailable(format!("no answer within {} s", limit.as_secs()))
+    Status::unavailable(format!("no response within {} s", limit.as_secs()))
 }
 
 fn payload(request: &impl Serialize) -> Vec<u8> {

@@ -96,8 +96,8 @@ const MEANINGS: &[Meaning] = &[
         .may(&[Lost, Skipped(Group)]),
     says(&["the target may have deleted records"], |choices, _| choices.has(CutTarget)).may(&[Lost]),
     says(&[": unknown:"], is_failover),
-    says(&["no answer within"], always),
-    says(&["did not tell in time"], always),
+    says(&["no response within"], always),
+    says(&["timeout while checking"], always),
     says(&["could not be read: the time was up"], always),
 ];
 

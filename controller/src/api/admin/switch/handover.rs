@@ -120,7 +120,7 @@ fn still_copied(route: &RouteName, topic: &TopicName) -> ApiError {
     ApiError::Conflict(format!("route {route} still copies topic {topic}: pause it first"))
 }
 
-/// The settings of a way back that exists. It keeps them, except for what a whole switch needs.
+/// The settings of a reverse route that exists. It keeps them, except for what a whole switch needs.
 fn continued(
     route: &RouteName,
     mut known: RouteSettings,
@@ -137,8 +137,8 @@ fn continued(
     known
 }
 
-/// Gives a running way back the groups and the identical offsets that the route has got since the last switch. The applications of the
-/// next topics need them to return. Returns notes about the changes.
+/// Gives a running reverse route the groups and the identical offsets that the route has got since the last switch. The
+/// applications of the next topics need them to return. Returns notes about the changes.
 fn add_needs(
     back: &RouteName,
     known: &mut RouteSettings,
