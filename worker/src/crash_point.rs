@@ -14,20 +14,20 @@
 
 /// Kills the process at this place if `REPLISOME_CRASH_AT` selects it.
 #[cfg(feature = "crash-points")]
-pub fn pass(place: &str) {
+pub fn pass(point: &str) {
     use std::sync::OnceLock;
     use std::sync::atomic::{AtomicI64, Ordering};
 
     static PLAN: OnceLock<Option<(String, AtomicI64)>> = OnceLock::new();
     let plan = PLAN.get_or_init(|| {
         let text = std::env::var("REPLISOME_CRASH_AT").ok()?;
-        let (place, passages) = text.split_once(':').unwrap_or((&text, "1"));
-        let passages = passages.parse().expect("REPLISOME_CRASH_AT is PLACE:PASSAGES");
-        Some((place.to_owned(), AtomicI64::new(passages)))
+        let (point, hits) = text.split_once(':').unwrap_or((&text, "1"));
+        let hits = hits.parse().expect("REPLISOME_CRASH_AT is PLACE:PASSAGES");
+        Some((point.to_owned(), AtomicI64::new(hits)))
     });
-    if let Some((wanted, left)) = plan
-        && wanted == place
-        && left.fetch_sub(1, Ordering::Relaxed) == 1
+    if let Some((selected_point, hits_left)) = plan
+        && selected_point == point
+        && hits_left.fetch_sub(1, Ordering::Relaxed) == 1
     {
         std::process::abort();
     }
@@ -36,4 +36,4 @@ pub fn pass(place: &str) {
 /// Does nothing: the feature `crash-points` is off.
 #[cfg(not(feature = "crash-points"))]
 #[inline(always)]
-pub fn pass(_place: &str) {}
+pub fn pass(_point: &str) {}

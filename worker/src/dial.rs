@@ -29,26 +29,26 @@ use tonic::transport::Endpoint;
 use tonic::{Status, Streaming};
 
 /// The timeout for the answer of one controller. A running one needs four round trips with TLS.
-const ANSWER_MAX: Duration = Duration::from_secs(2);
+const ATTACH_TIMEOUT: Duration = Duration::from_secs(2);
 
 pub trait Dial: Send {
     /// Makes one attempt.
     fn dial(&mut self) -> impl Future<Output = Result<LeaderLink, Closed>> + Send;
 
     /// Receives the current addresses of the fleet's controllers.
-    fn learn(&mut self, _controllers: &[String]) {}
+    fn update_addresses(&mut self, _controllers: &[String]) {}
 }
 
 /// The controllers of a fleet, by address (`host:port`).
 #[derive(Clone, Debug)]
 pub struct Controllers {
     /// The configured addresses.
-    given: Vec<String>,
+    configured_addresses: Vec<String>,
     /// The addresses from the last renewal, and leaders that controllers have named since.
-    learned: Vec<String>,
+    discovered_addresses: Vec<String>,
     wire: Arc<dyn Wire>,
     /// The refusals that were last logged. They are logged again only when they change.
-    told: BTreeSet<String>,
+    logged_refusals: BTreeSet<String>,
 }
 
 impl Controllers {
@@ -59,40 +59,45 @@ impl Controllers {
 
     /// Like `new`, with another transport.
     pub fn over(wire: Arc<dyn Wire>, addresses: Vec<String>) -> Self {
-        Self { given: addresses, learned: Vec::new(), wire, told: BTreeSet::new() }
+        Self {
+            configured_addresses: addresses,
+            discovered_addresses: Vec::new(),
+            wire,
+            logged_refusals: BTreeSet::new(),
+        }
     }
 
-    fn known(&self) -> BTreeSet<String> {
-        self.given.iter().chain(&self.learned).cloned().collect()
+    fn all_addresses(&self) -> BTreeSet<String> {
+        self.configured_addresses.iter().chain(&self.discovered_addresses).cloned().collect()
     }
 
-    async fn find(&mut self) -> Option<(LeaderLink, String)> {
+    async fn find_leader(&mut self) -> Option<(LeaderLink, String)> {
         let mut attempts = JoinSet::new();
-        let mut asked = self.known();
-        for address in &asked {
-            attempts.spawn(ask(self.wire.clone(), address.clone()));
+        let mut contacted_addresses = self.all_addresses();
+        for address in &contacted_addresses {
+            attempts.spawn(attach_to(self.wire.clone(), address.clone()));
         }
         let mut refusals = BTreeSet::new();
         while let Some(attempt) = attempts.join_next().await {
             match attempt.ok()? {
                 Ok(found) => {
-                    self.told.clear();
+                    self.logged_refusals.clear();
                     return Some(found);
                 }
-                Err(NotServed { address, why, leader }) => {
+                Err(AttachError { address, why, leader }) => {
                     refusals.insert(format!("{address}: {why}"));
-                    if let Some(leader) = leader.filter(|leader| asked.insert(leader.clone())) {
+                    if let Some(leader) = leader.filter(|leader| contacted_addresses.insert(leader.clone())) {
                         // The controller that named the leader may have stopped by the next attempt.
-                        self.learned.push(leader.clone());
-                        attempts.spawn(ask(self.wire.clone(), leader));
+                        self.discovered_addresses.push(leader.clone());
+                        attempts.spawn(attach_to(self.wire.clone(), leader));
                     }
                 }
             }
         }
-        if refusals != self.told {
+        if refusals != self.logged_refusals {
             let controllers = refusals.iter().cloned().collect::<Vec<_>>().join("; ");
             tracing::warn!(controllers, "no controller serves this worker; assigned partitions continue");
-            self.told = refusals;
+            self.logged_refusals = refusals;
         }
         None
     }
@@ -100,20 +105,20 @@ impl Controllers {
 
 impl Dial for Controllers {
     async fn dial(&mut self) -> Result<LeaderLink, Closed> {
-        let (link, address) = self.find().await.ok_or(Closed)?;
+        let (link, address) = self.find_leader().await.ok_or(Closed)?;
         tracing::debug!(controller = %address, "connected");
         Ok(link)
     }
 
-    fn learn(&mut self, controllers: &[String]) {
-        if self.learned != controllers {
+    fn update_addresses(&mut self, controllers: &[String]) {
+        if self.discovered_addresses != controllers {
             tracing::info!(controllers = controllers.join(", "), "the leader named the fleet's controllers");
-            self.learned = controllers.to_vec();
+            self.discovered_addresses = controllers.to_vec();
         }
     }
 }
 
-struct NotServed {
+struct AttachError {
     address: String,
     why: String,
     /// The leader's address, if the controller named one.
@@ -121,10 +126,10 @@ struct NotServed {
 }
 
 /// Asks one controller to serve this worker.
-async fn ask(wire: Arc<dyn Wire>, address: String) -> Result<(LeaderLink, String), NotServed> {
-    let not_served = |why: String, leader| NotServed { address: address.clone(), why, leader };
+async fn attach_to(wire: Arc<dyn Wire>, address: String) -> Result<(LeaderLink, String), AttachError> {
+    let attach_error = |why: String, leader| AttachError { address: address.clone(), why, leader };
     let endpoint = Endpoint::from_shared(format!("http://{address}"))
-        .map_err(|_| not_served("not an address of the form host:port".to_owned(), None))?
+        .map_err(|_| attach_error("not an address of the form host:port".to_owned(), None))?
         .tcp_nodelay(true)
         .connect_timeout(wire::CONNECT_TIMEOUT);
     let (link, leader_end) = in_process();
@@ -134,21 +139,21 @@ async fn ask(wire: Arc<dyn Wire>, address: String) -> Result<(LeaderLink, String
         let mut client = FleetClient::new(wire::channel(&wire, &endpoint))
             .max_decoding_message_size(MESSAGE_BYTES_MAX)
             .max_encoding_message_size(MESSAGE_BYTES_MAX);
-        let refused = |status: Status| not_served(reason(&status), leader_of(status.metadata()));
+        let refused = |status: Status| attach_error(reason(&status), leader_of(status.metadata()));
         client.attach(outgoing).await.map_err(refused)
     };
-    match timeout(ANSWER_MAX, attach).await {
+    match timeout(ATTACH_TIMEOUT, attach).await {
         Ok(Ok(response)) => {
-            tokio::spawn(hear(response.into_inner(), down, wire.renewed()));
+            tokio::spawn(forward_messages(response.into_inner(), down, wire.renewed()));
             Ok((link, address))
         }
         Ok(Err(refusal)) => Err(refusal),
-        Err(_) => Err(not_served("no answer".to_owned(), None)),
+        Err(_) => Err(attach_error("no answer".to_owned(), None)),
     }
 }
 
 /// Passes messages of the leader on, until either side closes.
-async fn hear(mut incoming: Streaming<LeaderMessage>, link: ToWorker, mut renewed: Renewed) {
+async fn forward_messages(mut incoming: Streaming<LeaderMessage>, link: ToWorker, mut renewed: Renewed) {
     let mut snapshot = Parts::<Snapshot>::default();
     loop {
         let message = tokio::select! {
@@ -181,12 +186,12 @@ mod tests {
     use super::*;
 
     #[test]
-    fn learned_and_configured_controllers_are_contacted() {
+    fn discovered_and_configured_controllers_are_contacted() {
         let addresses = |names: &[&str]| names.iter().map(|name| (*name).to_owned()).collect::<Vec<_>>();
         let mut controllers = Controllers::new(addresses(&["a:1"]));
-        controllers.learn(&addresses(&["a:1", "b:1"]));
-        assert!(controllers.known().into_iter().eq(addresses(&["a:1", "b:1"])));
-        controllers.learn(&addresses(&["c:1"]));
-        assert!(controllers.known().into_iter().eq(addresses(&["a:1", "c:1"])));
+        controllers.update_addresses(&addresses(&["a:1", "b:1"]));
+        assert!(controllers.all_addresses().into_iter().eq(addresses(&["a:1", "b:1"])));
+        controllers.update_addresses(&addresses(&["c:1"]));
+        assert!(controllers.all_addresses().into_iter().eq(addresses(&["a:1", "c:1"])));
     }
 }

@@ -52,7 +52,7 @@ impl Host for ThisHost {
             let mut timeout = Duration::ZERO;
             loop {
                 match work.turn(std::mem::take(&mut timeout)) {
-                    Turn::Next(longest) => timeout = longest,
+                    Turn::Next(next_timeout) => timeout = next_timeout,
                     Turn::Pause(time) => std::thread::sleep(time),
                     Turn::End => return,
                 }

@@ -9,7 +9,7 @@ with_both_engines!(
     copying_passes_gaps_and_control_records,
     a_predicted_rejection_holds_only_its_partition_until_fixed,
     a_denied_topic_resumes_when_the_permission_is_granted,
-    a_recreated_topic_is_held_before_anything_is_stored_for_it,
+    a_recreated_topic_is_held_before_anything_is_committed_for_it,
     a_deleted_range_is_reported_with_its_offsets,
     control_records_of_a_later_leader_do_not_count_as_truncation,
     a_truncated_source_is_reported_whether_its_log_is_shorter_or_holds_other_records,
@@ -17,18 +17,18 @@ with_both_engines!(
     a_suspended_lane_writes_nothing_after_another_owner_has_taken_over,
     a_paused_lane_continues_if_it_is_still_the_owner,
     a_lane_that_is_suspended_during_each_check_says_so,
-    a_release_completes_and_stores_in_flight_records,
-    an_answer_for_an_older_floor_completes_no_release,
+    a_release_completes_and_commits_in_flight_records,
+    a_response_for_an_older_acked_offset_completes_no_release,
     a_stalled_target_partition_stops_neither_its_neighbours_nor_a_release,
-    records_on_their_way_are_lag_before_the_source_is_asked_for_its_end_again,
-    a_release_stores_records_acknowledged_after_the_last_request,
-    an_out_of_range_claim_keeps_the_stored_offset,
+    in_flight_records_are_lag_before_the_end_offset_is_polled_again,
+    a_release_commits_records_acknowledged_after_the_last_request,
+    an_out_of_range_claim_keeps_the_committed_offset,
     an_offset_that_an_operator_sets_for_a_deleted_range_is_kept,
     an_unresponsive_target_is_reported,
     a_long_commit_interval_does_not_delay_detection,
     a_held_back_partition_resumes_when_the_target_accepts_records,
     group_members_hold_partitions_with_any_commit_interval,
-    a_release_times_out_without_an_answer_of_the_committer,
+    a_release_times_out_without_a_response_of_the_committer,
 );
 
 fn copying_passes_gaps_and_control_records<L: Tested>() {
@@ -76,7 +76,7 @@ fn a_denied_topic_resumes_when_the_permission_is_granted<L: Tested>() {
     assert_eq!(world.target.records("t", 0).len(), 10);
 }
 
-fn a_recreated_topic_is_held_before_anything_is_stored_for_it<L: Tested>() {
+fn a_recreated_topic_is_held_before_anything_is_committed_for_it<L: Tested>() {
     for side in [Side::Source, Side::Target] {
         let mut world = WorldOf::<L>::new(1);
         fill(&world, 0, 0..10);
@@ -198,7 +198,7 @@ fn a_lane_that_is_suspended_during_each_check_says_so<L: Tested>() {
     world.run_until("it is reported no longer", |world| world.held(0).is_none());
 }
 
-fn a_release_completes_and_stores_in_flight_records<L: Tested>() {
+fn a_release_completes_and_commits_in_flight_records<L: Tested>() {
     let mut world = WorldOf::<L>::new(2);
     fill(&world, 0, 0..500);
     world.start(2);
@@ -212,7 +212,7 @@ fn a_release_completes_and_stores_in_flight_records<L: Tested>() {
     assert_eq!(world.target.records("t", 0).len(), 500, "nothing came twice");
 }
 
-fn an_answer_for_an_older_floor_completes_no_release<L: Tested>() {
+fn a_response_for_an_older_acked_offset_completes_no_release<L: Tested>() {
     let mut world = WorldOf::<L>::new(1);
     world.start(1);
     fill(&world, 0, 0..100);
@@ -240,7 +240,7 @@ fn a_stalled_target_partition_stops_neither_its_neighbours_nor_a_release<L: Test
     world.check_stored(0);
 }
 
-fn records_on_their_way_are_lag_before_the_source_is_asked_for_its_end_again<L: Tested>() {
+fn in_flight_records_are_lag_before_the_end_offset_is_polled_again<L: Tested>() {
     let mut world = WorldOf::<L>::new(1);
     fill(&world, 0, 0..10);
     world.start(1);
@@ -252,7 +252,7 @@ fn records_on_their_way_are_lag_before_the_source_is_asked_for_its_end_again<L: 
     assert_eq!(statuses[0].progress.lag().records(), 10);
 }
 
-fn a_release_stores_records_acknowledged_after_the_last_request<L: Tested>() {
+fn a_release_commits_records_acknowledged_after_the_last_request<L: Tested>() {
     let mut world = WorldOf::<L>::new(1);
     fill(&world, 0, 0..10);
     world.start(1);
@@ -285,7 +285,7 @@ fn with_a_lost_range<L: Tested>() -> WorldOf<L> {
     world
 }
 
-fn an_out_of_range_claim_keeps_the_stored_offset<L: Tested>() {
+fn an_out_of_range_claim_keeps_the_committed_offset<L: Tested>() {
     let mut world = with_a_lost_range::<L>();
     world.run_for(MINUTE);
     assert!(matches!(world.held(0), Some(Reason::OutOfRange { .. })), "{:?}", world.held(0));
@@ -398,7 +398,7 @@ fn group_members_hold_partitions_with_any_commit_interval<L: Tested>() {
     world.run_until("it is copied", |world| world.is_copied(0));
 }
 
-fn a_release_times_out_without_an_answer_of_the_committer<L: Tested>() {
+fn a_release_times_out_without_a_response_of_the_committer<L: Tested>() {
     for claimed in [true, false] {
         let mut world = WorldOf::<L>::new(1);
         fill(&world, 0, 0..10);

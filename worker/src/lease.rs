@@ -8,9 +8,9 @@ use parking_lot::Mutex;
 use crate::clock::Moment;
 
 /// The heartbeat interval until the leader sends one.
-const HEARTBEAT_EVERY: Duration = Duration::from_secs(1);
+const DEFAULT_HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 /// The lease until the leader sends one.
-const LEASE: Duration = Duration::from_secs(5);
+const DEFAULT_LEASE: Duration = Duration::from_secs(5);
 
 /// The state of the connection to the leader. The session updates it, and the copying threads read it, because they are
 /// more careful while they are detached. A lease is not a permission to write: its end stops no partition.
@@ -20,44 +20,49 @@ pub struct Lease(Mutex<State>);
 #[derive(Clone, Copy, Debug)]
 struct State {
     /// Whether the connection has stayed open since the last renewal.
-    connected: bool,
-    renewed: Moment,
-    every: Duration,
+    is_connected: bool,
+    renewed_at: Moment,
+    heartbeat_interval: Duration,
     lease: Duration,
 }
 
 impl Lease {
     /// Starts as if the lease was just renewed.
     pub fn new(now: Moment) -> Self {
-        Self(Mutex::new(State { connected: true, renewed: now, every: HEARTBEAT_EVERY, lease: LEASE }))
+        Self(Mutex::new(State {
+            is_connected: true,
+            renewed_at: now,
+            heartbeat_interval: DEFAULT_HEARTBEAT_INTERVAL,
+            lease: DEFAULT_LEASE,
+        }))
     }
 
     fn state(&self) -> State {
         *self.0.lock()
     }
 
-    /// Records a renewal. `sent` is the time when the answered heartbeat was sent.
-    pub fn renew(&self, renewal: &Renewal, sent: Moment) {
+    /// Records a renewal. `sent_at` is the time when the answered heartbeat was sent.
+    pub fn renew(&self, renewal: &Renewal, sent_at: Moment) {
         let mut state = self.0.lock();
-        let renewed = state.renewed.max(sent);
-        *state = State { connected: true, renewed, every: renewal.every, lease: renewal.lease };
+        let renewed_at = state.renewed_at.max(sent_at);
+        *state = State { is_connected: true, renewed_at, heartbeat_interval: renewal.every, lease: renewal.lease };
     }
 
     /// Records that the connection is closed.
     pub fn disconnect(&self) {
-        self.0.lock().connected = false;
+        self.0.lock().is_connected = false;
     }
 
     /// Whether no leader currently serves the session: the connection is closed, or the last renewal is more than two
     /// heartbeats ago.
     pub fn is_detached(&self, now: Moment) -> bool {
         let state = self.state();
-        !state.connected || now.since(state.renewed) > state.every * 2
+        !state.is_connected || now.since(state.renewed_at) > state.heartbeat_interval * 2
     }
 
     /// The heartbeat interval that the leader requests.
-    pub fn every(&self) -> Duration {
-        self.state().every
+    pub fn heartbeat_interval(&self) -> Duration {
+        self.state().heartbeat_interval
     }
 
     /// How long the leader keeps the partitions of a silent session.

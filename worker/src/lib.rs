@@ -54,7 +54,7 @@ use crate::host::Host;
 use crate::lease::Lease;
 use crate::rates::Rates;
 pub use crate::session::RunError;
-use crate::session::{End, Session};
+use crate::session::{Session, SessionEnd};
 use crate::supervisor::Supervisor;
 
 #[derive(Clone, Debug)]
@@ -119,12 +119,12 @@ pub async fn run<C: Clients>(
             shutdown: shutdown.clone(),
         };
         let end = tokio::select! {
-            end = session.keep(&mut dial) => end?,
+            end = session.run(&mut dial) => end?,
             never = metrics::publish(&config.id, &config.pool, engine.as_ref()) => match never {},
         };
         match end {
-            End::Shutdown => return Ok(()),
-            End::Expired => {}
+            SessionEnd::Shutdown => return Ok(()),
+            SessionEnd::Expired => {}
         }
     }
 }

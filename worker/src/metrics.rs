@@ -20,7 +20,7 @@ common::families! {
     /// First source offset that is not yet at the target
     NEXT_OFFSET = gauge("replisome_partition_next_offset");
     /// First source offset that is not yet at the target, as stored in the consumer group
-    STORED_OFFSET = gauge("replisome_partition_stored_offset");
+    COMMITTED_OFFSET = gauge("replisome_partition_stored_offset");
     /// Source records that are not yet at the target; NaN while unknown
     LAG_RECORDS = gauge("replisome_partition_lag_records");
     /// Age of the last copied record while there is lag, else 0; NaN while unknown
@@ -55,20 +55,20 @@ common::families! {
 const STATES: [&str; 4] = ["claiming", "copying", "held", "draining"];
 
 /// How often the engine is read. For many partitions, lanes report less often.
-const PUBLISH_EVERY: Duration = Duration::from_millis(500);
+const PUBLISH_INTERVAL: Duration = Duration::from_millis(500);
 
 /// How long the counters of incidents outlast their partition, so that a scrape sees one just before a move.
-const INCIDENTS_KEPT_FOR: Duration = Duration::from_secs(300);
+const INCIDENT_RETENTION: Duration = Duration::from_secs(300);
 
 /// Publishes the state and the progress of all running partitions, even without a leader. Never returns.
 pub(crate) async fn publish(id: &WorkerId, pool: &PoolName, engine: &impl Engine) -> Infallible {
     let (id, pool) = (id.clone(), pool.clone());
     let _info = Collector::new(move |scrape| scrape.add(INFO, &[("worker", &id), ("pool", &pool)], 1));
-    let (collector, mut figures) = (Collector::default(), Arc::new(Metrics::default()));
+    let (collector, mut metrics) = (Collector::default(), Arc::new(Metrics::default()));
     loop {
-        tokio::time::sleep(PUBLISH_EVERY.max(display_interval(figures.partitions.len()))).await;
-        figures = Arc::new(figures.next(engine.statuses(), Instant::now()));
-        let published = figures.clone();
+        tokio::time::sleep(PUBLISH_INTERVAL.max(display_interval(metrics.partitions.len()))).await;
+        metrics = Arc::new(metrics.next(engine.statuses(), Instant::now()));
+        let published = metrics.clone();
         collector.set(move |scrape| published.write(scrape));
     }
 }
@@ -102,14 +102,15 @@ struct Counter {
 impl Metrics {
     fn next(&self, statuses: Vec<Status>, now: Instant) -> Self {
         let mut next = Self { incidents: self.incidents.clone(), ..Self::default() };
-        next.incidents.retain(|_, (_, ran)| now < *ran + INCIDENTS_KEPT_FOR);
+        next.incidents.retain(|_, (_, ran)| now < *ran + INCIDENT_RETENTION);
         for status in statuses {
             let id = status.running.partition.clone();
             let before = self.partitions.get(&id).map(|(_, counters)| *counters);
             let before = before.or_else(|| Some(next.incidents.get(&id)?.0)).unwrap_or_default();
             let counters = status.progress.as_ref().map_or(before, |progress| before.after(progress));
-            let known = self.repeated.get(&id.route).copied().unwrap_or_default();
-            *next.repeated.entry(id.route.clone()).or_insert(known) += counters.repeated.total - before.repeated.total;
+            let previous_total = self.repeated.get(&id.route).copied().unwrap_or_default();
+            *next.repeated.entry(id.route.clone()).or_insert(previous_total) +=
+                counters.repeated.total - before.repeated.total;
             if counters.foreign.total > 0 || counters.lost.total > 0 {
                 next.incidents.insert(id.clone(), (counters, now));
             }
@@ -186,7 +187,7 @@ fn write_partition(scrape: &mut Scrape, Status { running, progress, .. }: &Statu
         (OFFSETS_DIFFER_FROM, diverged.filter(|it| !it.is_empty()).map(|diverged| diverged.from as f64)),
         (OFFSETS_TO_FILL, diverged.map(|_| progress.offsets_to_fill as f64)),
         (NEXT_OFFSET, progress.next_offset.map(|offset| offset.0 as f64)),
-        (STORED_OFFSET, progress.stored_offset.map(|offset| offset.0 as f64)),
+        (COMMITTED_OFFSET, progress.stored_offset.map(|offset| offset.0 as f64)),
         (LAG_RECORDS, Some(lag.gauge())),
         (LAG_SECONDS, Some(lag.certain().map_or(f64::NAN, |_| progress.lag_time.as_secs_f64()))),
         (OPEN_TRANSACTION_RECORDS, behind_transaction.map(|(end, high)| end.lag_to(high) as f64)),
@@ -214,9 +215,9 @@ mod tests {
         Status { running: Running { partition, epoch, phase: Phase::Copying }, stopping: false, progress }
     }
 
-    fn text(figures: &Metrics) -> String {
+    fn text(metrics: &Metrics) -> String {
         let mut scrape = Scrape::default();
-        figures.write(&mut scrape);
+        metrics.write(&mut scrape);
         scrape.to_string()
     }
 
@@ -236,8 +237,8 @@ mod tests {
     fn a_loss_is_shown_for_a_while_after_its_partition_has_left() {
         let (mut status, now) = (status(0, 1, 10, 0), Instant::now());
         status.progress.as_mut().unwrap().lost = Some(Incident { records: 3, at_ms: 0 });
-        let left = Metrics::default().next(vec![status], now).next(Vec::new(), now + INCIDENTS_KEPT_FOR / 2);
+        let left = Metrics::default().next(vec![status], now).next(Vec::new(), now + INCIDENT_RETENTION / 2);
         assert!(text(&left).contains("lost_records_total{route=\"r\",topic=\"t\",partition=\"0\"} 3\n"));
-        assert_eq!(text(&left.next(Vec::new(), now + INCIDENTS_KEPT_FOR)), "");
+        assert_eq!(text(&left.next(Vec::new(), now + INCIDENT_RETENTION)), "");
     }
 }

@@ -39,7 +39,7 @@ proptest! {
     /// and releases, each record arrives first in the source's order, no stored offset is ahead of the target, and
     /// finally all records arrive.
     #[test]
-    fn nothing_is_lost_reordered_or_stored_too_early(seed in any::<u64>(), events in prop::collection::vec(event(), 1..40)) {
+    fn nothing_is_lost_reordered_or_committed_too_early(seed in any::<u64>(), events in prop::collection::vec(event(), 1..40)) {
         run(&mut RecordWorld::new(3), seed, events, |world, _| assert!(world.process().lane.in_flight_bytes() <= world.memory_bytes / 4));
     }
 

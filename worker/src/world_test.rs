@@ -124,7 +124,7 @@ pub(super) struct WorldOf<K: Tested> {
     pub(super) rates: Arc<Rates>,
     pub(super) now: Instant,
     /// When the end offsets of source partitions are requested next.
-    ends_due: Instant,
+    next_ends_poll_at: Instant,
     pub(super) session: u128,
     pub(super) epoch: u64,
     pub(super) process: Option<Process<K>>,
@@ -196,7 +196,7 @@ impl<K: Tested> WorldOf<K> {
             start_position: StartPosition::Earliest,
             rates: Arc::default(),
             now,
-            ends_due: now,
+            next_ends_poll_at: now,
             session: 0,
             epoch: 0,
             process: None,
@@ -250,16 +250,16 @@ impl<K: Tested> WorldOf<K> {
 
     /// Runs one step, then advances the time by the wait that the step requested.
     pub(super) fn step(&mut self) {
-        if self.now >= self.ends_due {
+        if self.now >= self.next_ends_poll_at {
             self.read_ends();
         }
         let now = self.clock();
         let Process { lane, committer, responses, is_committer_slow, requests } = self.process();
         let arrived = if *is_committer_slow { Vec::new() } else { std::mem::take(responses) };
-        let due = lane.check(arrived.into_iter(), now);
-        *requests += due.len();
-        if !due.is_empty() {
-            responses.extend(committer.serve(due, now.instant));
+        let new_requests = lane.check(arrived.into_iter(), now);
+        *requests += new_requests.len();
+        if !new_requests.is_empty() {
+            responses.extend(committer.serve(new_requests, now.instant));
         }
         lane.partitions().take_changed();
         let (Turn::Next(wait) | Turn::Pause(wait)) = lane.copy(now, Duration::ZERO) else {
@@ -282,8 +282,8 @@ impl<K: Tested> WorldOf<K> {
         };
         let clock = self.clock();
         let lane = &mut self.process.as_mut().expect("a process runs").lane;
-        lane.see_ends(|partition, _| ends_of("source")(partition), ends_of("target"), clock);
-        self.ends_due = self.now + Duration::from_secs(1);
+        lane.update_end_offsets(|partition, _| ends_of("source")(partition), ends_of("target"), clock);
+        self.next_ends_poll_at = self.now + Duration::from_secs(1);
     }
 
     pub(super) fn run_for(&mut self, time: Duration) {
@@ -316,8 +316,8 @@ impl<K: Tested> WorldOf<K> {
 
     pub(super) fn statuses(&mut self) -> Vec<PartitionStatus> {
         let (now, lane) = (self.clock(), &mut self.process().lane);
-        let slots = lane.partitions().slots();
-        lane.statuses(slots, now)
+        let indexes = lane.partitions().indexes();
+        lane.statuses(indexes, now)
     }
 
     pub(super) fn phases(&mut self) -> Vec<Phase> {

@@ -12,15 +12,15 @@ use parking_lot::{Mutex, MutexGuard};
 use tokio::time::Instant;
 
 use super::Engine;
-use super::board::{Board, Status};
 use super::lane_set::{Environment, LaneSet};
 use super::layout::{Bounds, Layout, layouts};
+use super::status_map::{Status, StatusMap};
 use crate::offsets::request::Assignment;
 
 pub struct LaneEngine<C> {
     env: Environment<C>,
     bounds: Bounds,
-    board: Arc<Board>,
+    status_map: Arc<StatusMap>,
     state: Mutex<State>,
 }
 
@@ -30,19 +30,19 @@ struct State {
     layouts: Vec<Layout>,
     sets: Vec<LaneSet>,
     /// Threads of closed sets that may not have ended yet. Closing a client can take a second.
-    ending: Vec<JoinHandle<()>>,
+    closing_threads: Vec<JoinHandle<()>>,
 }
 
 impl<C> LaneEngine<C> {
     pub fn new(env: Environment<C>, bounds: Bounds) -> Self {
-        Self { env, bounds, board: Arc::default(), state: Mutex::default() }
+        Self { env, bounds, status_map: Arc::default(), state: Mutex::default() }
     }
 
     /// The state, without the partitions that were released.
     fn state(&self) -> MutexGuard<'_, State> {
         // A panic here ends the worker.
         let mut state = self.state.lock();
-        for partition in self.board.take_released() {
+        for partition in self.status_map.take_released() {
             state.sets.iter_mut().for_each(|set| set.forget(&partition));
         }
         state
@@ -51,7 +51,7 @@ impl<C> LaneEngine<C> {
 
 impl<C> Drop for LaneEngine<C> {
     fn drop(&mut self) {
-        for thread in std::mem::take(&mut self.state().ending) {
+        for thread in std::mem::take(&mut self.state().closing_threads) {
             let name = thread.thread().name().unwrap_or_default().to_owned();
             if thread.join().is_err() {
                 tracing::error!(name, "a thread panicked");
@@ -61,17 +61,17 @@ impl<C> Drop for LaneEngine<C> {
 }
 
 impl<C: Clients> Engine for LaneEngine<C> {
-    fn prepare(&self, wanted: &[(&RouteConfig, &Grant)], by: Instant) {
-        let State { layouts: needed, sets, ending } = &mut *self.state();
+    fn prepare(&self, wanted: &[(&RouteConfig, &Grant)], deadline: Instant) {
+        let State { layouts: needed, sets, closing_threads } = &mut *self.state();
         self.env.rates.set_routes(wanted.iter().map(|(route, _)| *route), Instant::now());
         *needed = layouts(wanted, self.bounds);
         for set in
             sets.iter().filter(|set| set.is_retired() || !needed.iter().any(|layout| set.layout.satisfies(layout)))
         {
-            set.retire(by);
+            set.retire(deadline);
         }
-        ending.retain(|thread| !thread.is_finished());
-        ending.extend(sets.extract_if(.., |set| set.is_retired() && set.is_empty()).flat_map(LaneSet::close));
+        closing_threads.retain(|thread| !thread.is_finished());
+        closing_threads.extend(sets.extract_if(.., |set| set.is_retired() && set.is_empty()).flat_map(LaneSet::close));
     }
 
     fn start(&self, route: &Arc<RouteConfig>, grant: Grant) -> Result<(), Error> {
@@ -80,34 +80,34 @@ impl<C: Clients> Engine for LaneEngine<C> {
             Some(index) => index,
             None => {
                 let layout = layouts.iter().find(|layout| layout.serves(route)).expect("the partition is wanted");
-                sets.push(LaneSet::open(layout.clone(), &self.env, self.board.clone())?);
+                sets.push(LaneSet::open(layout.clone(), &self.env, self.status_map.clone())?);
                 sets.len() - 1
             }
         };
         sets[index].start(Assignment { route: route.clone(), grant }, &self.env)
     }
 
-    fn stop(&self, partition: &RoutePartition, by: Instant) {
-        self.state().sets.iter().for_each(|set| set.stop(partition, by));
+    fn stop(&self, partition: &RoutePartition, deadline: Instant) {
+        self.state().sets.iter().for_each(|set| set.stop(partition, deadline));
     }
 
     fn statuses(&self) -> Vec<Status> {
-        self.board.statuses()
+        self.status_map.statuses()
     }
 
     fn take_progress_change(&self) -> bool {
-        self.board.take_progress_change()
+        self.status_map.take_progress_change()
     }
 
     fn unclean(&self) -> Vec<UncleanRelease> {
-        self.board.unclean()
+        self.status_map.unclean()
     }
 
     async fn changed(&self) {
-        self.board.changed().await;
+        self.status_map.changed().await;
     }
 
-    async fn broken(&self) -> String {
-        self.board.broken().await
+    async fn panicked_thread(&self) -> String {
+        self.status_map.panicked_thread().await
     }
 }

@@ -14,17 +14,17 @@ use kafka::client::source::SourceBounds;
 use kafka::error::{Error, ErrorKind};
 use tokio::time::Instant;
 
-use super::board::Board;
 use super::lane_thread::{Command, LaneLinks, LaneThread};
 use super::layout::Layout;
 use super::secrets::SecretsWatch;
+use super::status_map::StatusMap;
 use crate::batches::BatchLane;
 use crate::clock::Now;
 use crate::host::{Host, Work};
 use crate::lane::partitions::PARTITIONS_MAX;
 use crate::lease::Lease;
 use crate::offsets::committer::Committer;
-use crate::offsets::ends::Ends;
+use crate::offsets::ends::EndOffsetCache;
 use crate::offsets::queue::CommitQueue;
 use crate::offsets::request::Assignment;
 use crate::rates::Rates;
@@ -44,9 +44,9 @@ pub(super) struct LaneSet {
     pub layout: Layout,
     /// Set if its clients must be replaced. It then gets no further partition.
     is_retired: Arc<AtomicBool>,
-    board: Arc<Board>,
+    status_map: Arc<StatusMap>,
     commits: CommitQueue,
-    ends: [Arc<Ends>; 2],
+    ends: [Arc<EndOffsetCache>; 2],
     lanes: Vec<LaneLoad>,
     /// The lane of each partition.
     lane_of: BTreeMap<RoutePartition, usize>,
@@ -65,9 +65,13 @@ struct LaneLoad {
 
 impl LaneSet {
     /// Starts all threads but the lanes.
-    pub(super) fn open<C: Clients>(layout: Layout, env: &Environment<C>, board: Arc<Board>) -> Result<Self, Error> {
+    pub(super) fn open<C: Clients>(
+        layout: Layout,
+        env: &Environment<C>,
+        status_map: Arc<StatusMap>,
+    ) -> Result<Self, Error> {
         let (clients, is_retired) = (&env.clients, Arc::default());
-        let (_secrets, secrets_watch) = SecretsWatch::new(clients, &layout, &is_retired, &board).unzip();
+        let (_secrets, secrets_watch) = SecretsWatch::new(clients, &layout, &is_retired, &status_map).unzip();
         let (source, target) = (clients.admin(&layout.source)?, clients.admin(&layout.target)?);
         let committer = || -> Result<Committer, Error> {
             let (offsets, lease) = (clients.offset_store(&layout.source)?, env.lease.clone());
@@ -82,12 +86,12 @@ impl LaneSet {
         };
         let (commits, [regular, slow]) = CommitQueue::new(committer()?, committer()?);
         let ((source_ends, source_poll), (target_ends, target_poll)) =
-            (Ends::new(source, Side::Source), Ends::new(target, Side::Target));
+            (EndOffsetCache::new(source, Side::Source), EndOffsetCache::new(target, Side::Target));
         let (lanes, lane_of, threads) = Default::default();
         let mut set = Self {
             layout,
             is_retired,
-            board,
+            status_map,
             commits,
             ends: [source_ends, target_ends],
             lanes,
@@ -123,15 +127,15 @@ impl LaneSet {
         *lane.by_route.entry(id.route.clone()).or_default() += 1;
         lane.sources.extend((self.layout.engine == Engine::Records).then_some(source));
         self.lane_of.insert(id, index);
-        self.board.started(&assignment.grant);
+        self.status_map.insert(&assignment.grant);
         lane.send(Command::Start(Arc::new(assignment)));
         Ok(())
     }
 
     /// Releases a partition, if it is here.
-    pub(super) fn stop(&self, partition: &RoutePartition, by: Instant) {
-        if let Some(index) = self.lane_of.get(partition).filter(|_| self.board.mark_stopping(partition)) {
-            self.lanes[*index].send(Command::Stop(partition.clone(), by));
+    pub(super) fn stop(&self, partition: &RoutePartition, deadline: Instant) {
+        if let Some(index) = self.lane_of.get(partition).filter(|_| self.status_map.mark_stopping(partition)) {
+            self.lanes[*index].send(Command::Stop(partition.clone(), deadline));
         }
     }
 
@@ -146,9 +150,9 @@ impl LaneSet {
     }
 
     /// Stops all partitions, and takes no further one.
-    pub(super) fn retire(&self, by: Instant) {
+    pub(super) fn retire(&self, deadline: Instant) {
         self.is_retired.store(true, Ordering::Relaxed);
-        self.lane_of.keys().for_each(|partition| self.stop(partition, by));
+        self.lane_of.keys().for_each(|partition| self.stop(partition, deadline));
     }
 
     pub(super) fn is_retired(&self) -> bool {
@@ -171,8 +175,8 @@ impl LaneSet {
     ) -> Result<(), Error> {
         // The queue needs no limit: it gets one start and one stop for each partition.
         let (commands, receiver) = unbounded();
-        let (commits, ends, board) = (self.commits.sibling(), self.ends.clone(), self.board.clone());
-        let links = LaneLinks { commands: receiver, commits, ends, board, lease: env.lease.clone() };
+        let (commits, ends, status_map) = (self.commits.sibling(), self.ends.clone(), self.status_map.clone());
+        let links = LaneLinks { commands: receiver, commits, ends, status_map, lease: env.lease.clone() };
         let (name, bytes, now) = (format!("lane-{}", self.lanes.len()), self.layout.lane_bytes(), Now::read());
         match self.layout.engine {
             Engine::Batches => {
@@ -195,7 +199,7 @@ impl LaneSet {
 
     fn spawn<C>(&mut self, job: &str, work: impl Work, env: &Environment<C>) {
         let name = format!("{job}-{}-{}", self.layout.source.name, self.layout.target.name);
-        self.threads.extend(env.host.start(name.clone(), Box::new(self.board.watch(name, work))));
+        self.threads.extend(env.host.start(name.clone(), Box::new(self.status_map.guard(name, work))));
     }
 }
 

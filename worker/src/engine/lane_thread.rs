@@ -8,12 +8,12 @@ use common::pace::report_interval;
 use crossbeam_channel::{Receiver, TryRecvError};
 use tokio::time::Instant;
 
-use super::board::Board;
+use super::status_map::StatusMap;
 use crate::clock::Now;
 use crate::host::{Turn, Work};
 use crate::lane::Lane;
 use crate::lease::Lease;
-use crate::offsets::ends::Ends;
+use crate::offsets::ends::EndOffsetCache;
 use crate::offsets::queue::CommitQueue;
 use crate::offsets::request::Assignment;
 
@@ -27,8 +27,8 @@ pub(super) struct LaneLinks {
     pub commands: Receiver<Command>,
     pub commits: CommitQueue,
     /// Of the source and of the target.
-    pub ends: [Arc<Ends>; 2],
-    pub board: Arc<Board>,
+    pub ends: [Arc<EndOffsetCache>; 2],
+    pub status_map: Arc<StatusMap>,
     pub lease: Arc<Lease>,
 }
 
@@ -36,29 +36,29 @@ pub(super) struct LaneLinks {
 pub(super) struct LaneThread<L> {
     lane: L,
     links: LaneLinks,
-    reported: Instant,
+    reported_at: Instant,
 }
 
 impl<L: Lane> LaneThread<L> {
     pub(super) fn new(lane: L, links: LaneLinks, now: Now) -> Self {
-        Self { lane, links, reported: now.instant }
+        Self { lane, links, reported_at: now.instant }
     }
 
     /// Reports changes at once, and the progress of all partitions regularly.
     fn report(&mut self, now: Now) {
         let partitions = self.lane.partitions();
-        let (mut slots, released) = (partitions.take_changed(), partitions.take_released());
-        if now.instant - self.reported >= report_interval(partitions.len()) {
+        let (mut indexes, released) = (partitions.take_changed(), partitions.take_released());
+        if now.instant - self.reported_at >= report_interval(partitions.len()) {
             let [source, target] = &self.links.ends;
-            (slots, self.reported) = (partitions.slots(), now.instant);
-            self.lane.see_ends(
-                |partition, fetched| source.of(partition, fetched),
-                |partition| target.of(partition, None),
+            (indexes, self.reported_at) = (partitions.indexes(), now.instant);
+            self.lane.update_end_offsets(
+                |partition, fetched| source.lookup(partition, fetched),
+                |partition| target.lookup(partition, None),
                 now,
             );
         }
-        if !slots.is_empty() || !released.is_empty() {
-            self.links.board.update(self.lane.statuses(slots, now), released);
+        if !indexes.is_empty() || !released.is_empty() {
+            self.links.status_map.update(self.lane.statuses(indexes, now), released);
         }
     }
 }
@@ -67,14 +67,14 @@ impl<L: Lane> Work for LaneThread<L> {
     fn turn(&mut self, timeout: Duration) -> Turn {
         let now = Now::read();
         if self.links.lease.is_detached(now.moment) {
-            self.lane.partitions().idle_checks.suspect(now.instant);
+            self.lane.partitions().idle_checks.expedite(now.instant);
         }
         let requests = self.lane.check(self.links.commits.responses(), now);
         self.links.commits.send(requests);
         loop {
             match self.links.commands.try_recv() {
                 Ok(Command::Start(assignment)) => self.lane.start(assignment, now),
-                Ok(Command::Stop(partition, by)) => self.lane.stop(&partition, by, now),
+                Ok(Command::Stop(partition, deadline)) => self.lane.stop(&partition, deadline, now),
                 Err(TryRecvError::Disconnected) if self.lane.partitions().is_empty() => return Turn::End,
                 Err(_) => break,
             }

@@ -54,10 +54,10 @@ impl Layout {
 /// A layout cannot change while its lanes run. So shares are halved and lanes are doubled, and most new routes change nothing.
 pub(super) fn layouts(wanted: &[(&RouteConfig, &Grant)], bounds: Bounds) -> Vec<Layout> {
     let mut layouts: Vec<Layout> = Vec::new();
-    let mut of_route: BTreeMap<&RouteName, usize> = BTreeMap::new();
-    let mut readers: BTreeMap<(usize, TopicPartition), usize> = BTreeMap::new();
+    let mut layout_by_route: BTreeMap<&RouteName, usize> = BTreeMap::new();
+    let mut reader_counts: BTreeMap<(usize, TopicPartition), usize> = BTreeMap::new();
     for (route, grant) in wanted {
-        let index = *of_route.entry(&route.name).or_insert_with(|| {
+        let index = *layout_by_route.entry(&route.name).or_insert_with(|| {
             layouts.iter().position(|layout| layout.serves(route)).unwrap_or_else(|| {
                 let (source, target) = (route.source.clone(), route.target.clone());
                 layouts.push(Layout { source, target, engine: route.engine, lanes: 1, bytes: 0 });
@@ -66,7 +66,8 @@ pub(super) fn layouts(wanted: &[(&RouteConfig, &Grant)], bounds: Bounds) -> Vec<
         });
         // One consumer reads a partition only once.
         if route.engine == Engine::Records {
-            let count = readers.entry((index, grant.partition.source())).and_modify(|count| *count += 1).or_insert(1);
+            let count =
+                reader_counts.entry((index, grant.partition.source())).and_modify(|count| *count += 1).or_insert(1);
             layouts[index].lanes = layouts[index].lanes.max(*count);
         }
     }

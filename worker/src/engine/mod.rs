@@ -6,12 +6,12 @@
 //!        └──────────────── board: statuses <──────────────┘
 //! ```
 
-mod board;
 mod lane_engine;
 mod lane_set;
 mod lane_thread;
 mod layout;
 mod secrets;
+mod status_map;
 
 use std::sync::Arc;
 
@@ -21,10 +21,10 @@ use common::ids::RoutePartition;
 use kafka::error::Error;
 use tokio::time::Instant;
 
-pub use board::Status;
 pub use lane_engine::LaneEngine;
 pub use lane_set::Environment;
 pub use layout::Bounds;
+pub use status_map::Status;
 
 /// Copies partitions. Calls return immediately; `statuses` shows the results.
 pub trait Engine: Send + Sync + 'static {
@@ -32,7 +32,7 @@ pub trait Engine: Send + Sync + 'static {
     ///
     /// Closes clients that are no longer needed. Stops partitions whose clients must be replaced, with this deadline: their secrets
     /// have changed, or their share of the memory has shrunk.
-    fn prepare(&self, wanted: &[(&RouteConfig, &Grant)], by: Instant);
+    fn prepare(&self, wanted: &[(&RouteConfig, &Grant)], deadline: Instant);
 
     /// Claims a wanted partition, then copies it. The partition must not be running.
     ///
@@ -42,7 +42,7 @@ pub trait Engine: Send + Sync + 'static {
 
     /// Releases a partition, by the deadline at the latest. The partition is released when `statuses` no longer contains it. This
     /// process can then neither write it nor store its offset.
-    fn stop(&self, partition: &RoutePartition, by: Instant);
+    fn stop(&self, partition: &RoutePartition, deadline: Instant);
 
     /// All partitions that this process may still write.
     fn statuses(&self) -> Vec<Status>;
@@ -59,5 +59,5 @@ pub trait Engine: Send + Sync + 'static {
     fn changed(&self) -> impl Future<Output = ()> + Send;
 
     /// Waits until a thread has panicked, and returns its name. The state of its partitions is then unknown. Cancel-safe.
-    fn broken(&self) -> impl Future<Output = String> + Send;
+    fn panicked_thread(&self) -> impl Future<Output = String> + Send;
 }

@@ -9,12 +9,12 @@ use common::config::ClusterConfig;
 use crossbeam_channel::{Receiver, RecvTimeoutError, Sender, bounded};
 use kafka::client::Clients;
 
-use super::board::Board;
 use super::layout::Layout;
+use super::status_map::StatusMap;
 use crate::host::{Turn, Work, receive};
 
 /// How often the files are read.
-const READ_EVERY: Duration = Duration::from_secs(5);
+const READ_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Compares the secrets of two clusters with those that their clients use.
 pub(super) struct SecretsWatch<C> {
@@ -22,7 +22,7 @@ pub(super) struct SecretsWatch<C> {
     /// Each cluster with the fingerprint of its secrets.
     known: [(ClusterConfig, Option<u64>); 2],
     is_replaced: Arc<AtomicBool>,
-    board: Arc<Board>,
+    status_map: Arc<StatusMap>,
     stop: Receiver<()>,
 }
 
@@ -32,14 +32,20 @@ impl<C: Clients> SecretsWatch<C> {
         clients: &Arc<C>,
         layout: &Layout,
         is_replaced: &Arc<AtomicBool>,
-        board: &Arc<Board>,
+        status_map: &Arc<StatusMap>,
     ) -> Option<(Sender<()>, Self)> {
         let known = [&layout.source, &layout.target].map(|cluster| (cluster.clone(), clients.secrets(cluster)));
         known.iter().any(|(_, secrets)| secrets.is_some()).then(|| {
             let (sender, stop) = bounded(0);
             (
                 sender,
-                Self { clients: clients.clone(), known, is_replaced: is_replaced.clone(), board: board.clone(), stop },
+                Self {
+                    clients: clients.clone(),
+                    known,
+                    is_replaced: is_replaced.clone(),
+                    status_map: status_map.clone(),
+                    stop,
+                },
             )
         })
     }
@@ -52,13 +58,13 @@ impl<C: Clients> Work for SecretsWatch<C> {
         }
         for (cluster, known) in &self.known {
             // A file that cannot be read may just be replaced.
-            let is_other = self.clients.secrets(cluster).is_some_and(|found| Some(found) != *known);
-            if is_other && !self.is_replaced.swap(true, Ordering::Relaxed) {
+            let has_changed = self.clients.secrets(cluster).is_some_and(|found| Some(found) != *known);
+            if has_changed && !self.is_replaced.swap(true, Ordering::Relaxed) {
                 tracing::info!(cluster = %cluster.name, "secrets or certificates were replaced: its partitions restart");
-                self.board.notify();
+                self.status_map.notify();
             }
         }
-        Turn::Next(READ_EVERY)
+        Turn::Next(READ_INTERVAL)
     }
 }
 
@@ -70,12 +76,12 @@ mod tests {
     #[test]
     fn replaced_secrets_are_noticed_once_and_unreadable_ones_are_ignored() {
         let Clusters { source, clients, .. } = Clusters::new(1);
-        let (engine, board, is_replaced) = Default::default();
+        let (engine, status_map, is_replaced) = Default::default();
         let layout = Layout { source: cluster("source"), target: cluster("target"), engine, lanes: 1, bytes: 1 };
-        assert!(SecretsWatch::new(&clients, &layout, &is_replaced, &board).is_none(), "there are no secrets");
+        assert!(SecretsWatch::new(&clients, &layout, &is_replaced, &status_map).is_none(), "there are no secrets");
         source.set_secrets(Some(1));
         let (sender, mut watch) =
-            SecretsWatch::new(&clients, &layout, &is_replaced, &board).expect("there are secrets");
+            SecretsWatch::new(&clients, &layout, &is_replaced, &status_map).expect("there are secrets");
         for (found, are_replaced) in [(Some(1), false), (None, false), (Some(2), true)] {
             source.set_secrets(found);
             watch.turn(Duration::ZERO);

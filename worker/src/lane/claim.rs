@@ -34,16 +34,16 @@ use crate::crash_point;
 use crate::lane::hold::Hold;
 use crate::lane::report::{CopyState, Delays, PartitionStatus, Released, Report};
 use crate::offsets::limits::{Limits, RecordShape};
-use crate::offsets::request::{Assignment, History, Kind, Outcome, Request, Response, SourceRange};
+use crate::offsets::request::{Assignment, History, Outcome, Request, RequestKind, Response, SourceRange};
 
 /// How often an active partition is checked, even if its offset is stored less often. This limits how long re-created topics, other
 /// owners and fixed causes stay undetected.
-pub const CHECK_EVERY: Duration = Duration::from_secs(1);
+pub const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 /// The delay before an urgent request is repeated.
-const RETRY_AFTER: Duration = Duration::from_millis(500);
+const RETRY_BACKOFF: Duration = Duration::from_millis(500);
 /// How long to wait for the committer after the deadline of a release. The next owner overwrites a commit that arrives even later.
-const LAST_COMMIT_MAX: Duration = Duration::from_secs(5);
-const STARVED: &str =
+const FINAL_COMMIT_TIMEOUT: Duration = Duration::from_secs(5);
+const REPEATED_SUSPENSIONS: &str =
     "its process is stopped again and again, for longer than it may copy without a check; give it more CPU time";
 
 #[derive(Debug)]
@@ -54,26 +54,26 @@ pub struct Claim {
     /// Whether the state has changed since `take_change`.
     has_changed: bool,
     /// The stored offset; `None` until the claim has succeeded.
-    stored: Option<NextOffset>,
+    committed_offset: Option<NextOffset>,
     history: History,
     /// The deadline of the release. Then, what is in flight is given up.
-    stop_by: Option<Instant>,
+    release_deadline: Option<Instant>,
     has_open_request: bool,
     /// Whether the next check may find something to store, although the floor has not moved.
-    has_news: bool,
+    needs_check: bool,
     /// When the next regular check, the next commit and the next urgent request are due.
-    check_due: Instant,
-    commit_due: Instant,
+    next_check_at: Instant,
+    next_commit_at: Instant,
     retry_at: Instant,
     /// Since when checks have had no result, and why.
-    unanswered: Option<(Instant, Reason)>,
+    check_failure: Option<(Instant, Reason)>,
     /// The end of the last suspension. Responses to earlier requests are outdated.
-    woke: Option<Instant>,
+    suspension_ended_at: Option<Instant>,
     /// Only a request from after this time completes a release.
     offset_syncs_changed_at: Option<Instant>,
     /// How often the partition was held since the last acknowledgement, and the last reason.
-    holds: u32,
-    last_reason: Option<Reason>,
+    hold_count: u32,
+    last_hold_reason: Option<Reason>,
 }
 
 #[derive(Debug)]
@@ -81,7 +81,7 @@ enum State {
     /// The reason explains a delay.
     Claiming(Option<Reason>),
     Owned,
-    Checking(Doubt),
+    Checking(CheckCause),
     Held(Hold),
     Released {
         clean: bool,
@@ -90,7 +90,7 @@ enum State {
 
 /// Why a partition must be checked before it is read again.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Doubt {
+pub enum CheckCause {
     /// The source reports that the offset does not exist.
     OutOfRange,
     /// The source reports that the log before the offset has changed.
@@ -98,7 +98,7 @@ pub enum Doubt {
     /// The process was suspended, and another owner may have taken over.
     Suspended,
     /// The next record fits into the target only if it is compressed. It is unknown whether the source stored it compressed.
-    Packing,
+    SourceLimitUnknown,
 }
 
 #[derive(Debug)]
@@ -125,43 +125,43 @@ impl Claim {
             report: Report::new(now.instant),
             state: State::Claiming(None),
             has_changed: true,
-            stored: None,
+            committed_offset: None,
             history: History::default(),
-            stop_by: None,
+            release_deadline: None,
             has_open_request: false,
-            has_news: false,
-            check_due: lane_started,
-            commit_due: lane_started,
+            needs_check: false,
+            next_check_at: lane_started,
+            next_commit_at: lane_started,
             retry_at: now.instant,
-            unanswered: None,
-            woke: None,
+            check_failure: None,
+            suspension_ended_at: None,
             offset_syncs_changed_at: None,
-            holds: 0,
-            last_reason: None,
+            hold_count: 0,
+            last_hold_reason: None,
         }
     }
 
     pub fn may_copy(&self) -> bool {
-        matches!(self.state, State::Owned) && self.stop_by.is_none()
+        matches!(self.state, State::Owned) && self.release_deadline.is_none()
     }
 
     pub fn is_claimed(&self) -> bool {
-        self.stored.is_some()
+        self.committed_offset.is_some()
     }
 
     pub fn is_stopping(&self) -> bool {
-        self.stop_by.is_some()
+        self.release_deadline.is_some()
     }
 
     /// Whether the release has reached its deadline. The engine must then give up what is in flight.
     pub fn is_overdue(&self, now: Now) -> bool {
-        self.stop_by.is_some_and(|by| now.instant >= by)
+        self.release_deadline.is_some_and(|deadline| now.instant >= deadline)
     }
 
     /// When `advance` must be called again, even if nothing happens.
     pub fn deadline(&self, now: Now) -> Option<Instant> {
-        let by = self.stop_by?;
-        [by, by + LAST_COMMIT_MAX].into_iter().find(|at| now.instant < *at)
+        let deadline = self.release_deadline?;
+        [deadline, deadline + FINAL_COMMIT_TIMEOUT].into_iter().find(|at| now.instant < *at)
     }
 
     /// The limits of the target topic, as far as they are known.
@@ -176,15 +176,15 @@ impl Claim {
 
     pub fn handle(&mut self, event: ClaimEvent, copy: CopyState, now: Now) -> Option<Start> {
         match event {
-            ClaimEvent::Stop(by) => {
-                self.stop_by = Some(self.stop_by.map_or(by, |earlier| earlier.min(by)));
+            ClaimEvent::Stop(deadline) => {
+                self.release_deadline = Some(self.release_deadline.map_or(deadline, |earlier| earlier.min(deadline)));
                 self.has_changed = true;
             }
             ClaimEvent::Suspended => {
-                self.woke = Some(now.instant);
-                self.doubt(Doubt::Suspended);
+                self.suspension_ended_at = Some(now.instant);
+                self.require_check(CheckCause::Suspended);
             }
-            ClaimEvent::Checked(response) => return self.checked(*response, copy, now),
+            ClaimEvent::Checked(response) => return self.on_response(*response, copy, now),
         }
         None
     }
@@ -192,7 +192,7 @@ impl Claim {
     /// Called when the target has acknowledged records.
     #[inline]
     pub fn acknowledged(&mut self, records: u32, bytes: usize, now: Now) {
-        (self.holds, self.last_reason) = (0, None);
+        (self.hold_count, self.last_hold_reason) = (0, None);
         self.report.acknowledged(records, bytes, now);
     }
 
@@ -203,27 +203,27 @@ impl Claim {
 
     /// Called when the trail may have changed. The partition then counts as idle only after another check.
     pub fn note_activity(&mut self) {
-        self.has_news = true;
+        self.needs_check = true;
     }
 
     pub fn commit_with_next_check(&mut self) {
-        self.commit_due = self.commit_due.min(self.check_due);
+        self.next_commit_at = self.next_commit_at.min(self.next_check_at);
     }
 
-    pub fn doubt(&mut self, doubt: Doubt) {
+    pub fn require_check(&mut self, cause: CheckCause) {
         if let State::Owned = self.state {
-            self.state = State::Checking(doubt);
+            self.state = State::Checking(cause);
         }
     }
 
     /// Called when the source cannot be read any further.
     pub fn source_failed(&mut self, error: &Error, copy: CopyState, now: Now) {
         let reason = match error.kind {
-            ErrorKind::OffsetOutOfRange => return self.doubt(Doubt::OutOfRange),
-            ErrorKind::Truncated => return self.doubt(Doubt::Truncated),
+            ErrorKind::OffsetOutOfRange => return self.require_check(CheckCause::OutOfRange),
+            ErrorKind::Truncated => return self.require_check(CheckCause::Truncated),
             ErrorKind::UnknownTopic => Reason::TopicMissing { side: Side::Source },
             ErrorKind::TopicDenied => Reason::Denied { side: Side::Source },
-            ErrorKind::Corrupt => Reason::Waiting { text: damaged(&error.text) },
+            ErrorKind::Corrupt => Reason::Waiting { text: corrupt_batch_message(&error.text) },
             _ => Reason::Unreachable { side: Side::Source, error: error.text.clone() },
         };
         self.hold(reason, None, copy, now);
@@ -236,7 +236,7 @@ impl Claim {
             State::Released { .. } => return,
             _ => {}
         }
-        match self.last_reason.replace(reason.clone()) {
+        match self.last_hold_reason.replace(reason.clone()) {
             Some(last) if last == reason => self.report.log(Level::DEBUG, "partition is still held", Some(&reason)),
             _ if self.is_claimed() => self.report.log(Level::WARN, "partition is held", Some(&reason)),
             _ => {}
@@ -247,16 +247,16 @@ impl Claim {
             since: now.instant,
             record,
             limits,
-            attempts: self.holds,
+            attempts: self.hold_count,
             is_committed,
         }));
-        self.holds += 1;
+        self.hold_count += 1;
     }
 
     /// Completes a release that does not have to wait any longer.
     pub fn advance(&mut self, copy: CopyState, now: Now) {
-        let Some(by) = self.stop_by.filter(|_| !copy.is_writing) else { return };
-        let is_late = now.instant >= by + LAST_COMMIT_MAX;
+        let Some(deadline) = self.release_deadline.filter(|_| !copy.is_writing) else { return };
+        let is_late = now.instant >= deadline + FINAL_COMMIT_TIMEOUT;
         if !self.is_claimed() {
             // The committer may still be storing the claim.
             if !self.has_open_request || is_late {
@@ -266,9 +266,9 @@ impl Claim {
         }
         match &self.state {
             State::Released { .. } => {}
-            State::Held(hold) if !hold.may_store() || hold.awaits_an_offset() => self.release(copy),
+            State::Held(hold) if !hold.may_commit() || hold.awaits_an_offset() => self.release(copy),
             // Try at least once to store the last floor.
-            _ if is_late || now.instant >= by && self.unanswered.is_some() => {
+            _ if is_late || now.instant >= deadline && self.check_failure.is_some() => {
                 self.report.log(Level::WARN, "released without storing its last offset", None);
                 self.release(copy);
             }
@@ -281,110 +281,113 @@ impl Claim {
 /// Requests to the committer, and their responses.
 impl Claim {
     /// When the next request is due.
-    pub(super) fn request_due(&self, copy: CopyState) -> Option<Instant> {
+    pub(super) fn next_request_at(&self, copy: CopyState) -> Option<Instant> {
         let is_urgent = match &self.state {
             _ if self.has_open_request => return None,
             State::Released { .. } => return None,
-            State::Claiming(_) if self.stop_by.is_some() => return None,
-            State::Held(hold) if !hold.may_store() || !self.is_claimed() => return None,
+            State::Claiming(_) if self.release_deadline.is_some() => return None,
+            State::Held(hold) if !hold.may_commit() || !self.is_claimed() => return None,
             State::Checking(_) if copy.is_writing => return None,
             State::Claiming(_) | State::Checking(_) => true,
             State::Owned | State::Held(_) => self.is_drained(copy),
         };
-        let regular = self.check_due.min(self.commit_due);
-        Some(if is_urgent { regular.min(self.retry_at) } else { regular })
+        let regular_at = self.next_check_at.min(self.next_commit_at);
+        Some(if is_urgent { regular_at.min(self.retry_at) } else { regular_at })
     }
 
-    /// The next request, if it is due. Without `with_idle`, a partition with nothing to store skips this check.
+    /// The next request, if it is due. Without `include_idle`, a partition with nothing to store skips this check.
     pub(super) fn request(
         &mut self,
-        slot: PartitionIndex,
+        index: PartitionIndex,
         copy: CopyState,
-        with_idle: bool,
+        include_idle: bool,
         now: Now,
     ) -> Option<Request> {
-        self.request_due(copy).filter(|due| *due <= now.instant)?;
-        let has_news = self.has_news || self.report.foreign_writes.awaits_review(copy.acked_offset.next_offset);
-        let checks_idle = (with_idle || has_news) && self.check_due <= now.instant;
-        let commits = self.commit_due <= now.instant || self.is_drained(copy);
-        self.check_due = next_due(self.check_due, CHECK_EVERY, now.instant);
-        self.commit_due = next_due(self.commit_due, self.assignment.route.commit_interval, now.instant);
-        let is_idle = self.may_copy() && !copy.is_writing && self.is_committed(copy) && self.unanswered.is_none();
+        self.next_request_at(copy).filter(|due_at| *due_at <= now.instant)?;
+        let needs_check = self.needs_check || self.report.foreign_writes.awaits_review(copy.acked_offset.next_offset);
+        let checks_idle = (include_idle || needs_check) && self.next_check_at <= now.instant;
+        let commits = self.next_commit_at <= now.instant || self.is_drained(copy);
+        self.next_check_at = next_tick(self.next_check_at, CHECK_INTERVAL, now.instant);
+        self.next_commit_at = next_tick(self.next_commit_at, self.assignment.route.commit_interval, now.instant);
+        let is_idle = self.may_copy() && !copy.is_writing && self.is_committed(copy) && self.check_failure.is_none();
         let acked_offset = copy.acked_offset;
-        let (kind, wants_current) = match &self.state {
+        let (kind, refresh) = match &self.state {
             _ if is_idle && !checks_idle => return None,
-            State::Claiming(_) => (Kind::Claim, false),
-            State::Held(hold) if hold.awaits_an_offset() => (Kind::Watch { acked_offset }, false),
+            State::Claiming(_) => (RequestKind::Claim, false),
+            State::Held(hold) if hold.awaits_an_offset() => (RequestKind::Watch { acked_offset }, false),
             // After a refused commit, only another commit can show that the cause is fixed.
-            State::Held(hold) => (Kind::Check { acked_offset, commits: true }, hold.needs_fresh_limits()),
-            state => (Kind::Check { acked_offset, commits }, matches!(state, State::Checking(_))),
+            State::Held(hold) => (RequestKind::Check { acked_offset, commits: true }, hold.needs_fresh_limits()),
+            state => (RequestKind::Check { acked_offset, commits }, matches!(state, State::Checking(_))),
         };
         self.has_open_request = true;
         // The trail is stored only after that time.
-        self.has_news = self.history.plain_until.is_some_and(|until| now.instant < until);
+        self.needs_check = self.history.omit_syncs_until.is_some_and(|until| now.instant < until);
         Some(Request {
-            slot,
+            index,
             assignment: self.assignment.clone(),
             kind,
-            sent: now.instant,
+            sent_at: now.instant,
             offset_syncs: None,
-            wants_current,
+            refresh,
             is_stalled: self.report.is_stalled(copy, now),
             history: self.history,
         })
     }
 
-    fn checked(&mut self, response: Response, copy: CopyState, now: Now) -> Option<Start> {
-        let Response { request, outcome, has_rival, range, target_error } = response;
+    fn on_response(&mut self, response: Response, copy: CopyState, now: Now) -> Option<Start> {
+        let Response { request, outcome, follows_other_producer, range, target_error } = response;
         (self.has_open_request, self.history) = (false, request.history);
         if target_error.is_some() && copy.is_writing {
             self.report.target_error = target_error;
         }
-        let is_outdated = self.woke.is_some_and(|woke| request.sent < woke);
-        let unanswered = self.unanswered.take();
+        let is_outdated =
+            self.suspension_ended_at.is_some_and(|suspension_ended_at| request.sent_at < suspension_ended_at);
+        let check_failure = self.check_failure.take();
         match outcome {
             Outcome::Claimed(position) => {
                 crash_point::pass("after-claim");
-                self.stored = Some(position.next_offset);
-                self.report.claimed(position, request.offset_syncs, has_rival, now);
-                self.enter(if is_outdated { State::Checking(Doubt::Suspended) } else { State::Owned });
+                self.committed_offset = Some(position.next_offset);
+                self.report.on_claimed(position, request.offset_syncs, follows_other_producer, now);
+                self.enter(if is_outdated { State::Checking(CheckCause::Suspended) } else { State::Owned });
                 return Some(Start { position, offset_syncs: request.offset_syncs });
             }
-            Outcome::Stored(offset) => {
-                self.stored = Some(offset);
-                self.report.foreign_writes.confirm(request.sent);
+            Outcome::Committed(offset) => {
+                self.committed_offset = Some(offset);
+                self.report.foreign_writes.confirm_ownership(request.sent_at);
                 let is_committed = self.is_committed(copy);
                 if let State::Held(hold) = &mut self.state {
                     hold.is_committed = is_committed;
                 }
                 match self.is_drained(copy) {
-                    true if is_committed && Some(request.sent) > self.offset_syncs_changed_at => self.release(copy),
+                    true if is_committed && Some(request.sent_at) > self.offset_syncs_changed_at => self.release(copy),
                     true => {}
                     false if is_outdated => {
-                        self.unanswered =
-                            unanswered.or_else(|| Some((now.instant, Reason::Waiting { text: STARVED.to_owned() })));
+                        self.check_failure = check_failure
+                            .or_else(|| Some((now.instant, Reason::Waiting { text: REPEATED_SUSPENSIONS.to_owned() })));
                     }
-                    false => self.resume(request.sent, range, copy, now),
+                    false => self.try_resume(request.sent_at, range, copy, now),
                 }
             }
-            Outcome::Blocked(reason) | Outcome::Unknown(reason) if !self.is_claimed() => self.wait(reason, copy, now),
+            Outcome::Blocked(reason) | Outcome::Unknown(reason) if !self.is_claimed() => {
+                self.on_claim_failed(reason, copy, now)
+            }
             Outcome::Blocked(_) if self.is_drained(copy) => self.release(copy),
             Outcome::Blocked(reason) => self.hold(reason, None, copy, now),
             Outcome::Unknown(reason) => {
-                if unanswered.is_none() {
+                if check_failure.is_none() {
                     self.report.log_shared(Level::WARN, "offset not stored; will retry", Some(&reason));
                 }
-                self.unanswered = unanswered.or(Some((now.instant, reason)));
-                self.retry_at = now.instant + RETRY_AFTER;
+                self.check_failure = check_failure.or(Some((now.instant, reason)));
+                self.retry_at = now.instant + RETRY_BACKOFF;
             }
         }
         None
     }
 
     /// Handles a claim that is not possible now. It is repeated if the cause can pass by itself.
-    fn wait(&mut self, reason: Reason, copy: CopyState, now: Now) {
-        self.retry_at = now.instant + RETRY_AFTER;
-        if matches!(&self.state, State::Claiming(Some(known)) if *known == reason) {
+    fn on_claim_failed(&mut self, reason: Reason, copy: CopyState, now: Now) {
+        self.retry_at = now.instant + RETRY_BACKOFF;
+        if matches!(&self.state, State::Claiming(Some(previous)) if *previous == reason) {
             return;
         }
         self.report.log_shared(Level::WARN, "partition cannot be claimed yet", Some(&reason));
@@ -394,26 +397,28 @@ impl Claim {
         }
     }
 
-    /// Ends a hold or a doubt, if a successful check allows it. The check began at `sent`, and has found `range`.
-    fn resume(&mut self, sent: Instant, range: Option<SourceRange>, copy: CopyState, now: Now) {
+    /// Ends a hold or a doubt, if a successful check allows it. The check began at `sent_at`, and has found `range`.
+    fn try_resume(&mut self, sent_at: Instant, range: Option<SourceRange>, copy: CopyState, now: Now) {
         match &self.state {
-            State::Held(hold) if sent >= hold.since && hold.can_resume(self.limits(), now.instant, now.wall_ms) => {
-                match self.holds {
+            State::Held(hold) if sent_at >= hold.since && hold.can_resume(self.limits(), now.instant, now.wall_ms) => {
+                match self.hold_count {
                     0 | 1 => self.report.log(Level::INFO, "partition resumes", Some(&hold.reason)),
                     _ => self.report.log(Level::DEBUG, "retrying the partition", Some(&hold.reason)),
                 }
                 self.enter(State::Owned);
             }
-            State::Checking(doubt) => match (*doubt, range) {
-                (Doubt::Suspended, _) => self.state = State::Owned,
-                (Doubt::Packing, _) if self.limits().source_batch_bytes_max.is_some() => self.state = State::Owned,
-                (doubt @ (Doubt::OutOfRange | Doubt::Truncated), Some(range)) => {
-                    match loss(doubt, copy.acked_offset, range) {
+            State::Checking(cause) => match (*cause, range) {
+                (CheckCause::Suspended, _) => self.state = State::Owned,
+                (CheckCause::SourceLimitUnknown, _) if self.limits().source_batch_bytes_max.is_some() => {
+                    self.state = State::Owned
+                }
+                (cause @ (CheckCause::OutOfRange | CheckCause::Truncated), Some(range)) => {
+                    match source_loss(cause, copy.acked_offset, range) {
                         Some(reason) => self.hold(reason, None, copy, now),
                         None => self.state = State::Owned,
                     }
                 }
-                _ => self.retry_at = now.instant + RETRY_AFTER,
+                _ => self.retry_at = now.instant + RETRY_BACKOFF,
             },
             _ => {}
         }
@@ -430,12 +435,12 @@ impl Claim {
     /// Whether the floor is stored, as far as known.
     pub fn is_committed(&self, copy: CopyState) -> bool {
         matches!(&self.state, State::Held(hold) if hold.awaits_an_offset())
-            || self.stored == Some(copy.acked_offset.next_offset)
+            || self.committed_offset == Some(copy.acked_offset.next_offset)
     }
 
     /// Whether only the last floor must be stored to complete the release.
     fn is_drained(&self, copy: CopyState) -> bool {
-        self.stop_by.is_some() && !copy.is_writing
+        self.release_deadline.is_some() && !copy.is_writing
     }
 }
 
@@ -454,36 +459,36 @@ impl Claim {
     pub(super) fn status(&mut self, copy: CopyState, delays: &Delays, now: Now) -> PartitionStatus {
         let phase = match &self.state {
             State::Released { .. } => Phase::Draining,
-            _ if self.stop_by.is_some() => Phase::Draining,
+            _ if self.release_deadline.is_some() => Phase::Draining,
             State::Held(Hold { reason, .. }) | State::Claiming(Some(reason)) => Phase::held(reason.clone()),
             State::Claiming(None) => Phase::Claiming,
-            State::Owned | State::Checking(_) => self.report.phase(copy, delays, self.unanswered.as_ref(), now),
+            State::Owned | State::Checking(_) => self.report.phase(copy, delays, self.check_failure.as_ref(), now),
         };
         let grant = &self.assignment.grant;
         let progress = Progress {
             next_offset: self.is_claimed().then_some(copy.acked_offset.next_offset),
-            stored_offset: self.stored,
+            stored_offset: self.committed_offset,
             ..Progress::unknown(grant.partition.clone(), grant.epoch)
         };
         PartitionStatus { phase, progress: self.report.progress(progress, copy, delays, now) }
     }
 }
 
-/// The first time after `now` that is whole intervals from `due`.
-fn next_due(due: Instant, interval: Duration, now: Instant) -> Instant {
-    let Some(late) = now.checked_duration_since(due) else { return due };
-    let past = late.as_nanos().checked_rem(interval.as_nanos()).unwrap_or(0);
-    now + interval - Duration::from_nanos(past as u64)
+/// The first time after `now` that is whole intervals from `due_at`.
+fn next_tick(due_at: Instant, interval: Duration, now: Instant) -> Instant {
+    let Some(overdue_by) = now.checked_duration_since(due_at) else { return due_at };
+    let nanos_since_tick = overdue_by.as_nanos().checked_rem(interval.as_nanos()).unwrap_or(0);
+    now + interval - Duration::from_nanos(nanos_since_tick as u64)
 }
 
 /// What the source has lost, if it has refused to be read at `acked_offset` and has the offsets of `range`.
-fn loss(doubt: Doubt, acked_offset: Position, range: SourceRange) -> Option<Reason> {
+fn source_loss(cause: CheckCause, acked_offset: Position, range: SourceRange) -> Option<Reason> {
     let (next, log_end) = (acked_offset.next_offset, range.high_watermark);
     // With a leader epoch, records before `next` were read.
-    if doubt == Doubt::Truncated || next > log_end && acked_offset.leader_epoch.is_some() {
+    if cause == CheckCause::Truncated || next > log_end && acked_offset.leader_epoch.is_some() {
         return Some(Reason::Truncated { next, log_end });
     }
-    range.lacks(next)
+    range.out_of_range(next)
 }
 
 /// The reason for a record that the target has refused. A broker returns only the kind of error.
@@ -500,7 +505,7 @@ pub fn refusal(kind: ErrorKind, offset: i64, text: &str) -> Reason {
 }
 
 /// The remedy for a damaged batch at the source. `error` contains its offset.
-fn damaged(error: &str) -> String {
+fn corrupt_batch_message(error: &str) -> String {
     format!(
         "the source contains a damaged batch: {error}; if another replica is intact, make it the leader; to skip the batch, \
          stop copying the partition, and set the group's offset after the last offset that kafka-dump-log shows for it"

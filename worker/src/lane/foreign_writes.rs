@@ -27,34 +27,34 @@ use crate::clock::Now;
 use crate::offsets::ends::EndOffsets;
 
 /// An earlier owner reads for at most this long after our claim: it checks the stored offset once a second.
-const RIVAL_READS_FOR: Duration = Duration::from_secs(5);
+const PREVIOUS_OWNER_READS_FOR: Duration = Duration::from_secs(5);
 /// How long strays are expected. A suspended process sends its queued records when it continues.
-const STRAYS_FOR: Duration = Duration::from_secs(600);
+const DUPLICATES_EXPECTED_FOR: Duration = Duration::from_secs(600);
 
 #[derive(Debug)]
 pub struct ForeignWrites {
     /// Of the trail, if whole batches are copied.
     producer: Option<i64>,
     /// How many records were acknowledged, or are in the trail's count. With identical offsets, gaps count too.
-    written: i64,
+    own_count: i64,
     keeps_offsets: bool,
     /// Where the last of them ends at the target, and how many offsets before it are not theirs.
-    acknowledged: Option<(i64, i64)>,
-    /// The end of the target partition, if it was requested after `since`.
+    last_ack: Option<(i64, i64)>,
+    /// The end of the target partition, if it was requested after `valid_since`.
     target_end: Option<i64>,
-    since: Instant,
+    valid_since: Instant,
     /// How many offsets of others are explained or reported.
-    settled: Option<i64>,
+    accounted_surplus: Option<i64>,
     /// The target offset up to which that is so.
-    settled_until: i64,
+    accounted_until: i64,
     unexplained: Option<UnexplainedRange>,
     sample: Option<Sample>,
     /// When the last check began that found the partition still ours.
-    owned: Option<Instant>,
+    ownership_confirmed_at: Option<Instant>,
     /// How many strays can still arrive, and when that last grew.
-    strays: (i64, Instant),
-    /// The source offset up to which the reads of an earlier owner are in `strays`, and when it stops reading.
-    rival: Option<(i64, Instant)>,
+    duplicates: (i64, Instant),
+    /// The source offset up to which the reads of an earlier owner are in `duplicates`, and when it stops reading.
+    previous_owner: Option<(i64, Instant)>,
     /// The strays that have arrived, and the records that were copied again.
     pub repeated: u64,
     pub foreign: Option<Incident>,
@@ -71,9 +71,9 @@ pub struct UnexplainedRange {
 /// What was known of the target at one time.
 #[derive(Debug)]
 struct Sample {
-    at: Instant,
-    others: Option<i64>,
-    acknowledged_end: i64,
+    taken_at: Instant,
+    surplus: Option<i64>,
+    acked_end: i64,
     target_end: Option<i64>,
 }
 
@@ -81,18 +81,18 @@ impl ForeignWrites {
     pub fn new(now: Instant) -> Self {
         Self {
             producer: None,
-            written: 0,
+            own_count: 0,
             keeps_offsets: false,
-            acknowledged: None,
+            last_ack: None,
             target_end: None,
-            since: now,
-            settled: None,
-            settled_until: 0,
+            valid_since: now,
+            accounted_surplus: None,
+            accounted_until: 0,
             unexplained: None,
             sample: None,
-            owned: None,
-            strays: (0, now),
-            rival: None,
+            ownership_confirmed_at: None,
+            duplicates: (0, now),
+            previous_owner: None,
             repeated: 0,
             foreign: None,
             lost: None,
@@ -100,26 +100,28 @@ impl ForeignWrites {
     }
 
     /// An earlier owner may still copy the records from this source offset on.
-    pub fn expect_rival(&mut self, from: i64, now: Instant) {
-        self.rival = Some((self.rival.map_or(from, |(known, _)| known.min(from)), now + RIVAL_READS_FOR));
+    pub fn expect_previous_owner(&mut self, from: i64, now: Instant) {
+        self.previous_owner =
+            Some((self.previous_owner.map_or(from, |(known, _)| known.min(from)), now + PREVIOUS_OWNER_READS_FOR));
     }
 
     /// So many more records can be at the target without an acknowledgement.
-    pub fn expect_strays(&mut self, records: i64, now: Instant) {
+    pub fn expect_duplicates(&mut self, records: i64, now: Instant) {
         if records > 0 {
-            self.strays = (self.strays.0 + records, now);
+            self.duplicates = (self.duplicates.0 + records, now);
         }
     }
 
     /// Counts a single record. Returns the target offsets of earlier records that are lost, if it has one of them.
     pub fn acknowledge(&mut self, target_offset: Option<i64>, now: Now) -> Option<Range<i64>> {
-        self.written += 1;
+        self.own_count += 1;
         let offset = target_offset?;
-        let others = offset + 1 - self.written;
-        let before = self.acknowledged.replace((offset + 1, others));
-        self.settled.get_or_insert(others);
-        let lost = before.map(|(end, _)| offset..end).filter(|lost| !lost.is_empty())?;
-        (self.settled, self.sample, self.target_end, self.since) = (Some(others), None, None, now.instant);
+        let surplus = offset + 1 - self.own_count;
+        let previous = self.last_ack.replace((offset + 1, surplus));
+        self.accounted_surplus.get_or_insert(surplus);
+        let lost = previous.map(|(end, _)| offset..end).filter(|lost| !lost.is_empty())?;
+        (self.accounted_surplus, self.sample, self.target_end, self.valid_since) =
+            (Some(surplus), None, None, now.instant);
         self.count_lost((lost.end - lost.start).unsigned_abs(), now);
         Some(lost)
     }
@@ -132,67 +134,71 @@ impl ForeignWrites {
     }
 
     /// Takes the count from a trail.
-    pub fn follow(&mut self, offset_syncs: &OffsetSyncs, now: Instant) {
+    pub fn update_from_offset_syncs(&mut self, offset_syncs: &OffsetSyncs, now: Instant) {
         let newest = offset_syncs.newest();
         self.keeps_offsets = offset_syncs.diverged.is_some();
-        self.written =
+        self.own_count =
             if self.keeps_offsets { newest.source.min(newest.target) } else { newest.sequence.cast_signed() };
-        self.acknowledged = Some((newest.target, newest.target - self.written));
-        let before = self.producer.replace(offset_syncs.producer);
-        if before != self.producer {
-            (self.settled, self.sample) = (Some(newest.target - self.written), None);
-            self.settled_until = newest.target;
-            if let Some(first) = offset_syncs.entries().last().filter(|_| before.is_some()) {
-                self.expect_rival(first.source, now);
+        self.last_ack = Some((newest.target, newest.target - self.own_count));
+        let previous = self.producer.replace(offset_syncs.producer);
+        if previous != self.producer {
+            (self.accounted_surplus, self.sample) = (Some(newest.target - self.own_count), None);
+            self.accounted_until = newest.target;
+            if let Some(first) = offset_syncs.entries().last().filter(|_| previous.is_some()) {
+                self.expect_previous_owner(first.source, now);
             }
         }
     }
 
-    pub fn see_target(&mut self, end: &EndOffsets) {
-        if end.asked >= self.since {
+    pub fn update_target_end(&mut self, end: &EndOffsets) {
+        if end.requested_at >= self.valid_since {
             self.target_end = Some(end.high_watermark.0);
         }
     }
 
     /// A check that began at this time has found the partition still ours.
-    pub fn confirm(&mut self, asked: Instant) {
-        self.owned = Some(asked);
+    pub fn confirm_ownership(&mut self, requested_at: Instant) {
+        self.ownership_confirmed_at = Some(requested_at);
     }
 
     /// Counts the foreign records that the last sample has shown, if that is certain by now, and takes the next sample. All records
     /// below `acked_offset` must be counted.
     pub fn review(&mut self, acked_offset: NextOffset, source: Option<EndOffsets>, now: Now) {
         let Some(source) = source else { return };
-        if let Some((from, until)) = self.rival {
-            self.expect_strays(source.high_watermark.0 - from, now.instant);
-            self.rival = (source.asked < until).then_some((from.max(source.high_watermark.0), until));
+        if let Some((from, until)) = self.previous_owner {
+            self.expect_duplicates(source.high_watermark.0 - from, now.instant);
+            self.previous_owner = (source.requested_at < until).then_some((from.max(source.high_watermark.0), until));
         }
-        if now.instant.saturating_duration_since(self.strays.1) > STRAYS_FOR {
-            self.strays.0 = 0;
+        if now.instant.saturating_duration_since(self.duplicates.1) > DUPLICATES_EXPECTED_FOR {
+            self.duplicates.0 = 0;
         }
         if self.unexplained.is_some() {
             return;
         }
-        if let Some(sample) = self.sample.take_if(|sample| Some(sample.at) <= self.owned && sample.at <= source.asked) {
+        if let Some(sample) = self.sample.take_if(|sample| {
+            Some(sample.taken_at) <= self.ownership_confirmed_at && sample.taken_at <= source.requested_at
+        }) {
             // If the source had nothing more even later, each copy that the target had then is counted.
-            let is_counted = acked_offset >= source.last_stable && (self.settled.is_some() || self.written == 0);
-            let written = if self.keeps_offsets { acked_offset.0 } else { self.written };
+            let is_counted =
+                acked_offset >= source.last_stable && (self.accounted_surplus.is_some() || self.own_count == 0);
+            let own_count = if self.keeps_offsets { acked_offset.0 } else { self.own_count };
             let counted_end = sample.target_end.filter(|_| is_counted);
-            let at_end = counted_end.map(|end| end - written);
-            if let Some(others) = sample.others.max(at_end) {
-                self.settle(others, sample.acknowledged_end.max(counted_end.unwrap_or(0)), now.wall_ms);
+            let surplus_at_end = counted_end.map(|end| end - own_count);
+            if let Some(surplus) = sample.surplus.max(surplus_at_end) {
+                self.account_for(surplus, sample.acked_end.max(counted_end.unwrap_or(0)), now.wall_ms);
             }
         }
-        let others = self.acknowledged.map(|(_, others)| others);
-        let acknowledged_end = self.acknowledged.map_or(0, |(end, _)| end);
-        self.sample.get_or_insert(Sample { at: now.instant, others, acknowledged_end, target_end: self.target_end });
+        let surplus = self.last_ack.map(|(_, surplus)| surplus);
+        let acked_end = self.last_ack.map_or(0, |(end, _)| end);
+        self.sample.get_or_insert(Sample { taken_at: now.instant, surplus, acked_end, target_end: self.target_end });
     }
 
     /// Whether further checks and reviews may find records of others.
     pub fn awaits_review(&self, acked_offset: NextOffset) -> bool {
-        let written = if self.keeps_offsets { acked_offset.0 } else { self.written };
-        let at_end = self.target_end.map(|end| end - written);
-        self.rival.is_some() || self.acknowledged.map(|(_, others)| others).max(at_end) > self.settled
+        let own_count = if self.keeps_offsets { acked_offset.0 } else { self.own_count };
+        let surplus_at_end = self.target_end.map(|end| end - own_count);
+        self.previous_owner.is_some()
+            || self.last_ack.map(|(_, surplus)| surplus).max(surplus_at_end) > self.accounted_surplus
     }
 
     /// The offsets that the engine must read before they are reported.
@@ -209,16 +215,16 @@ impl ForeignWrites {
         }
     }
 
-    fn settle(&mut self, others: i64, until: i64, wall_ms: i64) {
-        let settled = self.settled.get_or_insert(others);
-        let new = (others - *settled).max(0);
-        let strays = new.min(self.strays.0);
-        *settled += new;
-        self.strays.0 -= strays;
-        self.repeated += strays.unsigned_abs();
-        let offsets = self.settled_until..until;
-        self.settled_until = self.settled_until.max(until);
-        let count = (new - strays).unsigned_abs();
+    fn account_for(&mut self, surplus: i64, until: i64, wall_ms: i64) {
+        let accounted_surplus = self.accounted_surplus.get_or_insert(surplus);
+        let new = (surplus - *accounted_surplus).max(0);
+        let duplicates = new.min(self.duplicates.0);
+        *accounted_surplus += new;
+        self.duplicates.0 -= duplicates;
+        self.repeated += duplicates.unsigned_abs();
+        let offsets = self.accounted_until..until;
+        self.accounted_until = self.accounted_until.max(until);
+        let count = (new - duplicates).unsigned_abs();
         if count > 0 && self.producer.is_some() && self.foreign.is_none() {
             self.unexplained = Some(UnexplainedRange { offsets, count });
         } else if count > 0 {

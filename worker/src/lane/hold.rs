@@ -12,7 +12,7 @@ use crate::offsets::limits::{Limits, RecordShape};
 /// The least time for which a partition is held.
 const BACKOFF: Backoff = Backoff::from_millis(500, 30_000);
 /// An unexplained refusal is retried after this time. With the engine `records`, an attempt interrupts the other partitions of the lane.
-const UNEXPLAINED: Backoff = Backoff::from_millis(60_000, 3_600_000);
+const UNEXPLAINED_REFUSAL_BACKOFF: Backoff = Backoff::from_millis(60_000, 3_600_000);
 
 /// The state of a held partition.
 #[derive(Clone, PartialEq, Debug)]
@@ -42,7 +42,7 @@ impl Hold {
                 self.record.is_none_or(|record| limits.refusal(&record, now_ms).is_none())
             }
             Reason::RecordRefused { .. } => {
-                limits.has_changed_since(&self.limits) || held_for >= UNEXPLAINED.delay(self.attempts)
+                limits.has_changed_since(&self.limits) || held_for >= UNEXPLAINED_REFUSAL_BACKOFF.delay(self.attempts)
             }
             reason => reason.heals(),
         }
@@ -60,7 +60,7 @@ impl Hold {
     }
 
     /// Whether the lane may still store the floor: not if another owner or another topic has taken its place.
-    pub(super) fn may_store(&self) -> bool {
+    pub(super) fn may_commit(&self) -> bool {
         !matches!(self.reason, Reason::Superseded { .. } | Reason::TopicRecreated { .. } | Reason::ForeignOffset { .. })
     }
 
@@ -99,7 +99,7 @@ mod tests {
         let soon = held.since + Duration::from_secs(5);
         assert!(!held.can_resume(&Limits::NONE, soon, 0));
         assert!(held.can_resume(&Limits { compacted: true, ..Limits::NONE }, soon, 0));
-        assert!(held.can_resume(&Limits::NONE, held.since + UNEXPLAINED.first, 0));
+        assert!(held.can_resume(&Limits::NONE, held.since + UNEXPLAINED_REFUSAL_BACKOFF.first, 0));
     }
 
     #[test]

@@ -8,61 +8,61 @@
 
 use tokio::time::Instant;
 
-use crate::lane::claim::CHECK_EVERY;
+use crate::lane::claim::CHECK_INTERVAL;
 
 const PARTITIONS_PER_ROUND: usize = 100;
 const ROUNDS_MAX: usize = 60;
 /// The same under suspicion.
-const SUSPECTED_PER_ROUND: usize = 500;
-const SUSPECTED_ROUNDS_MAX: usize = 2;
+const EXPEDITED_PARTITIONS_PER_ROUND: usize = 500;
+const EXPEDITED_ROUNDS_MAX: usize = 2;
 
-/// A *round* is one `CHECK_EVERY`, counted from the start of the lane.
+/// A *round* is one `CHECK_INTERVAL`, counted from the start of the lane.
 #[derive(Debug)]
 pub struct IdleChecks {
-    started: Instant,
-    checked_round: usize,
+    lane_started_at: Instant,
+    last_checked_round: usize,
     /// The last round with any request.
-    requested_round: usize,
+    last_request_round: usize,
     /// The round in which the last suspicion arose.
-    suspected_round: Option<usize>,
+    expedited_round: Option<usize>,
 }
 
 impl IdleChecks {
-    pub(super) fn new(started: Instant) -> Self {
-        Self { started, checked_round: 0, requested_round: 0, suspected_round: None }
+    pub(super) fn new(lane_started_at: Instant) -> Self {
+        Self { lane_started_at, last_checked_round: 0, last_request_round: 0, expedited_round: None }
     }
 
     /// Brings the next check forward: the worker has no leader, or a check has found what may concern all partitions.
-    pub fn suspect(&mut self, now: Instant) {
-        self.suspected_round = Some(self.round(now));
+    pub fn expedite(&mut self, now: Instant) {
+        self.expedited_round = Some(self.round(now));
     }
 
     /// Whether the idle ones of so many partitions are checked in this round.
-    pub(super) fn take_turn(&mut self, partitions: usize, now: Instant) -> bool {
-        let rounds = if self.suspected_round >= Some(self.checked_round) {
-            partitions.div_ceil(SUSPECTED_PER_ROUND).min(SUSPECTED_ROUNDS_MAX)
+    pub(super) fn select_round(&mut self, partitions: usize, now: Instant) -> bool {
+        let rounds = if self.expedited_round >= Some(self.last_checked_round) {
+            partitions.div_ceil(EXPEDITED_PARTITIONS_PER_ROUND).min(EXPEDITED_ROUNDS_MAX)
         } else {
             (partitions / PARTITIONS_PER_ROUND).min(ROUNDS_MAX)
         };
         let round = self.round(now);
-        if round >= self.checked_round + rounds {
-            self.checked_round = round;
+        if round >= self.last_checked_round + rounds {
+            self.last_checked_round = round;
         }
-        round == self.checked_round
+        round == self.last_checked_round
     }
 
     /// The number of the sample to check, if the last round had no request.
     pub(super) fn sample(&self, now: Instant) -> Option<usize> {
         let round = self.round(now);
-        (round >= self.requested_round + 2).then_some(round / 2)
+        (round >= self.last_request_round + 2).then_some(round / 2)
     }
 
     pub(super) fn note_request(&mut self, now: Instant) {
-        self.requested_round = self.round(now);
+        self.last_request_round = self.round(now);
     }
 
     fn round(&self, now: Instant) -> usize {
-        ((now - self.started).as_nanos() / CHECK_EVERY.as_nanos()) as usize
+        ((now - self.lane_started_at).as_nanos() / CHECK_INTERVAL.as_nanos()) as usize
     }
 }
 
@@ -71,14 +71,14 @@ mod tests {
     use super::*;
 
     /// The seconds of the first three checks.
-    fn checks(partitions: usize, is_suspected: fn(u32) -> bool) -> Vec<u32> {
-        let started = Instant::now();
-        let mut checks = IdleChecks::new(started);
+    fn checks(partitions: usize, is_expedited: fn(u32) -> bool) -> Vec<u32> {
+        let lane_started_at = Instant::now();
+        let mut checks = IdleChecks::new(lane_started_at);
         let is_checked = |second: &u32| {
-            let now = started + CHECK_EVERY * *second;
-            let is_checked = checks.take_turn(partitions, now);
-            if is_suspected(*second) {
-                checks.suspect(now);
+            let now = lane_started_at + CHECK_INTERVAL * *second;
+            let is_checked = checks.select_round(partitions, now);
+            if is_expedited(*second) {
+                checks.expedite(now);
             }
             is_checked
         };
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn many_partitions_wait_longer_unless_something_is_suspected() {
+    fn many_partitions_wait_longer_unless_the_check_is_expedited() {
         assert_eq!(
             [199, 2_000, 9_000].map(|count| checks(count, |_| false)),
             [[1, 2, 3], [20, 40, 60], [60, 120, 180]]

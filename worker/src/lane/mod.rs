@@ -59,13 +59,13 @@ pub trait Lane: Send + 'static {
     /// Adds a partition. It is claimed first, and then copied.
     fn start(&mut self, assignment: Arc<Assignment>, now: Now);
 
-    fn handle(&mut self, slot: PartitionIndex, event: ClaimEvent, now: Now);
+    fn handle(&mut self, index: PartitionIndex, event: ClaimEvent, now: Now);
 
     /// Copies what it can. Waits for its clients for up to `timeout`.
     fn copy(&mut self, now: Now, timeout: Duration) -> Turn;
 
     /// What the engine knows about a lack of progress.
-    fn delays(&self, slot: PartitionIndex, now: Now) -> Delays;
+    fn delays(&self, index: PartitionIndex, now: Now) -> Delays;
 
     /// The end of the source partition, if the responses to its Fetch requests show it.
     fn fetched_end(&self, _slot: PartitionIndex, _now: Now) -> Option<EndOffsets> {
@@ -73,51 +73,51 @@ pub trait Lane: Send + 'static {
     }
 
     /// Updates the end offsets of all partitions, as far as the functions know them. The first one gets `fetched_end`.
-    fn see_ends(
+    fn update_end_offsets(
         &mut self,
         source: impl Fn(&TopicPartition, Option<EndOffsets>) -> Option<EndOffsets>,
         target: impl Fn(&TopicPartition) -> Option<EndOffsets>,
         now: Now,
     ) {
-        for slot in self.partitions().slots() {
-            let fetched = self.fetched_end(slot, now);
-            let claim = self.partitions()[slot].claim();
+        for index in self.partitions().indexes() {
+            let fetched = self.fetched_end(index, now);
+            let claim = self.partitions()[index].claim();
             let grant = &claim.assignment.grant;
-            claim.report.see_ends(source(&grant.partition.source(), fetched), target(&grant.target()));
+            claim.report.update_end_offsets(source(&grant.partition.source(), fetched), target(&grant.target()));
         }
     }
 
     /// Releases a partition: completes what is in flight, and stores the floor. At the deadline, the rest is left to the next owner.
     fn stop(&mut self, partition: &RoutePartition, by: Instant, now: Now) {
-        if let Some(slot) = self.partitions().find(partition) {
-            self.handle(slot, ClaimEvent::Stop(by), now);
+        if let Some(index) = self.partitions().find(partition) {
+            self.handle(index, ClaimEvent::Stop(by), now);
         }
     }
 
     /// Handles the responses of the committer, and returns the requests that are due. Call this before each `copy`, because it
     /// also detects that the process was suspended.
     fn check(&mut self, responses: impl Iterator<Item = Response>, now: Now) -> Vec<Request> {
-        for slot in self.partitions().begin_turn(now) {
-            self.handle(slot, ClaimEvent::Suspended, now);
+        for index in self.partitions().begin_turn(now) {
+            self.handle(index, ClaimEvent::Suspended, now);
         }
         for response in responses {
-            if let Some(slot) = self.partitions().receiver_of(&response) {
+            if let Some(index) = self.partitions().route_response(&response) {
                 let has_failed = matches!(response.outcome, Outcome::Blocked(_) | Outcome::Unknown(_));
-                if has_failed && self.partitions()[slot].claim().may_copy() {
-                    self.partitions().idle_checks.suspect(now.instant);
+                if has_failed && self.partitions()[index].claim().may_copy() {
+                    self.partitions().idle_checks.expedite(now.instant);
                 }
-                self.handle(slot, ClaimEvent::Checked(Box::new(response)), now);
+                self.handle(index, ClaimEvent::Checked(Box::new(response)), now);
             }
         }
         self.partitions().requests(now)
     }
 
     /// The status of these partitions.
-    fn statuses(&mut self, slots: Vec<PartitionIndex>, now: Now) -> Vec<PartitionStatus> {
-        let status = |slot| {
-            let delays = self.delays(slot, now);
-            self.partitions().status(slot, &delays, now)
+    fn statuses(&mut self, indexes: Vec<PartitionIndex>, now: Now) -> Vec<PartitionStatus> {
+        let status = |index| {
+            let delays = self.delays(index, now);
+            self.partitions().status(index, &delays, now)
         };
-        slots.into_iter().map(status).collect()
+        indexes.into_iter().map(status).collect()
     }
 }

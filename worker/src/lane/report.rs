@@ -16,13 +16,13 @@ use crate::lane::foreign_writes::ForeignWrites;
 use crate::offsets::ends::EndOffsets;
 
 /// After this time without progress, a partition is reported as held.
-const SILENCE_MAX: Duration = Duration::from_secs(15);
+const PROGRESS_TIMEOUT: Duration = Duration::from_secs(15);
 /// If the target acknowledges nothing for this long, the committer looks for the cause.
 const STALLED_AFTER: Duration = Duration::from_secs(5);
 /// How long it is reported that records were copied again. The next leader may not know it yet.
-const COPIED_AGAIN_FOR: Duration = Duration::from_secs(600);
+const EVENT_RETENTION: Duration = Duration::from_secs(600);
 /// How long a quota is reported after its last pause. Brokers average over eleven seconds, so pauses can be that far apart.
-const THROTTLED_FOR: Duration = Duration::from_secs(15);
+const THROTTLE_RETENTION: Duration = Duration::from_secs(15);
 
 /// How far an engine has copied a partition.
 #[derive(Clone, Copy, PartialEq, Debug)]
@@ -77,7 +77,7 @@ pub struct Released {
 
 /// A log line about a partition.
 #[derive(Debug)]
-pub struct Notice {
+pub struct LogLine {
     pub level: Level,
     pub text: Cow<'static, str>,
     pub reason: Option<Reason>,
@@ -88,7 +88,7 @@ pub struct Notice {
 #[derive(Debug)]
 pub struct Report {
     pub foreign_writes: ForeignWrites,
-    pub notices: Vec<Notice>,
+    pub log_lines: Vec<LogLine>,
     /// The end offsets of the source partition.
     pub source_end: Option<EndOffsets>,
     /// When the target last acknowledged a record, or when the wait for the next acknowledgement began.
@@ -110,7 +110,7 @@ impl Report {
     pub(super) fn new(now: Instant) -> Self {
         Self {
             foreign_writes: ForeignWrites::new(now),
-            notices: Vec::new(),
+            log_lines: Vec::new(),
             source_end: None,
             progressed_at: now,
             target_error: None,
@@ -124,11 +124,11 @@ impl Report {
     }
 
     pub fn log(&mut self, level: Level, text: impl Into<Cow<'static, str>>, reason: Option<&Reason>) {
-        self.notices.push(Notice { level, text: text.into(), reason: reason.cloned(), is_shared: false });
+        self.log_lines.push(LogLine { level, text: text.into(), reason: reason.cloned(), is_shared: false });
     }
 
     pub fn log_shared(&mut self, level: Level, text: impl Into<Cow<'static, str>>, reason: Option<&Reason>) {
-        self.notices.push(Notice { level, text: text.into(), reason: reason.cloned(), is_shared: true });
+        self.log_lines.push(LogLine { level, text: text.into(), reason: reason.cloned(), is_shared: true });
     }
 
     /// Called when records were read for the target. `is_first` tells that no others wait for an acknowledgement.
@@ -148,8 +148,8 @@ impl Report {
     }
 
     /// Called when copying goes back from `acked_offset` to `from`.
-    pub fn on_rewind(&mut self, why: &str, from: NextOffset, acked_offset: NextOffset, now: Now) {
-        let text = format!("{why}; copying again from source offset {from}");
+    pub fn on_rewind(&mut self, cause: &str, from: NextOffset, acked_offset: NextOffset, now: Now) {
+        let text = format!("{cause}; copying again from source offset {from}");
         self.log(Level::WARN, text.clone(), None);
         self.copied_again = Some((now.instant, text));
         self.foreign_writes.repeated += from.lag_to(acked_offset);
@@ -162,22 +162,28 @@ impl Report {
         self.offsets_event = Some((now.instant, cause.map_or(text.clone(), |(_, cause)| format!("{text}: {cause}"))));
     }
 
-    pub(super) fn claimed(&mut self, position: Position, offset_syncs: Option<OffsetSyncs>, has_rival: bool, now: Now) {
+    pub(super) fn on_claimed(
+        &mut self,
+        position: Position,
+        offset_syncs: Option<OffsetSyncs>,
+        follows_other_producer: bool,
+        now: Now,
+    ) {
         self.foreign_writes = ForeignWrites::new(now.instant);
-        offset_syncs.inspect(|offset_syncs| self.foreign_writes.follow(offset_syncs, now.instant));
-        if has_rival {
-            self.foreign_writes.expect_rival(position.next_offset.0, now.instant);
+        offset_syncs.inspect(|offset_syncs| self.foreign_writes.update_from_offset_syncs(offset_syncs, now.instant));
+        if follows_other_producer {
+            self.foreign_writes.expect_previous_owner(position.next_offset.0, now.instant);
         }
     }
 
-    pub(super) fn see_ends(&mut self, source: Option<EndOffsets>, target: Option<EndOffsets>) {
+    pub(super) fn update_end_offsets(&mut self, source: Option<EndOffsets>, target: Option<EndOffsets>) {
         self.source_end = source.or(self.source_end);
-        target.inspect(|end| self.foreign_writes.see_target(end));
+        target.inspect(|end| self.foreign_writes.update_target_end(end));
     }
 
     /// Looks for records of other producers. Call this with each check.
     pub(super) fn review(&mut self, copy: CopyState, offset_syncs: Option<OffsetSyncs>, now: Now) {
-        offset_syncs.inspect(|offset_syncs| self.foreign_writes.follow(offset_syncs, now.instant));
+        offset_syncs.inspect(|offset_syncs| self.foreign_writes.update_from_offset_syncs(offset_syncs, now.instant));
         if copy.is_counted {
             self.foreign_writes.review(copy.acked_offset.next_offset, self.source_end, now);
         }
@@ -193,31 +199,31 @@ impl Report {
         copy.is_writing && self.target_error.is_none() && self.time_since_progress(now) >= STALLED_AFTER
     }
 
-    /// The phase of a partition that is not held. `unanswered` tells since when its checks have had no result.
+    /// The phase of a partition that is not held. `check_failure` tells since when its checks have had no result.
     pub(super) fn phase(
         &mut self,
         copy: CopyState,
         delays: &Delays,
-        unanswered: Option<&(Instant, Reason)>,
+        check_failure: Option<&(Instant, Reason)>,
         now: Now,
     ) -> Phase {
-        let lasts = |since: &Instant| now.instant.saturating_duration_since(*since) >= SILENCE_MAX;
+        let has_timed_out = |since: &Instant| now.instant.saturating_duration_since(*since) >= PROGRESS_TIMEOUT;
         let unreachable = |side, error| Reason::Unreachable { side, error };
-        let lasting = |stall: &Option<Stall>| stall.clone().filter(|stall| lasts(&stall.since));
-        let reason = if copy.is_writing && lasts(&self.progressed_at) {
-            let silence = format!("no record was acknowledged for more than {} s", SILENCE_MAX.as_secs());
+        let timed_out_stall = |stall: &Option<Stall>| stall.clone().filter(|stall| has_timed_out(&stall.since));
+        let reason = if copy.is_writing && has_timed_out(&self.progressed_at) {
+            let message = format!("no record was acknowledged for more than {} s", PROGRESS_TIMEOUT.as_secs());
             let cause = self.target_error.as_ref().or(delays.target_error.as_ref());
-            Some(unreachable(Side::Target, cause.map_or(silence.clone(), |cause| format!("{silence}: {cause}"))))
-        } else if let Some(stall) = lasting(&delays.target) {
+            Some(unreachable(Side::Target, cause.map_or(message.clone(), |cause| format!("{message}: {cause}"))))
+        } else if let Some(stall) = timed_out_stall(&delays.target) {
             Some(unreachable(Side::Target, stall.cause))
         } else if delays.is_target_failing {
-            let why =
+            let cause =
                 delays.target_error.as_deref().unwrap_or("the producer fails repeatedly without an error message");
-            Some(unreachable(Side::Target, why.to_owned()))
-        } else if let Some((since, reason)) = unanswered {
-            lasts(since).then(|| reason.clone())
+            Some(unreachable(Side::Target, cause.to_owned()))
+        } else if let Some((since, reason)) = check_failure {
+            has_timed_out(since).then(|| reason.clone())
         } else {
-            lasting(&delays.source).map(|stall| unreachable(Side::Source, stall.cause))
+            timed_out_stall(&delays.source).map(|stall| unreachable(Side::Source, stall.cause))
         };
         if !std::mem::replace(&mut self.was_stalled, reason.is_some()) && reason.is_some() {
             self.log_shared(Level::WARN, "partition makes no progress", reason.as_ref());
@@ -225,27 +231,27 @@ impl Report {
         reason.map_or(Phase::Copying, Phase::held)
     }
 
-    /// Adds all that it knows to the offsets in `known`.
-    pub(super) fn progress(&self, known: Progress, copy: CopyState, delays: &Delays, now: Now) -> Progress {
-        let is_recent = |(at, _): &&(Instant, String)| now.instant.saturating_duration_since(*at) < COPIED_AGAIN_FOR;
-        let is_throttled = |until: std::time::Instant| now.instant.into_std() < until + THROTTLED_FOR;
+    /// Adds all that it knows to the offsets in `offsets`.
+    pub(super) fn progress(&self, offsets: Progress, copy: CopyState, delays: &Delays, now: Now) -> Progress {
+        let is_recent = |(at, _): &&(Instant, String)| now.instant.saturating_duration_since(*at) < EVENT_RETENTION;
+        let is_throttled = |until: std::time::Instant| now.instant.into_std() < until + THROTTLE_RETENTION;
         let end = self.source_end;
         let mut progress = Progress {
             // The end offsets can be older than the last records that were read.
             source_end: end.map(|end| end.last_stable.max(copy.read_offset)),
             source_high_watermark: end.map(|end| end.high_watermark.max(copy.read_offset)),
-            source_silent: end.is_some_and(|end| end.silent),
+            source_silent: end.is_some_and(|end| end.is_stale),
             source_throttled: delays.source_throttled_until.is_some_and(is_throttled),
             target_throttled: delays.target_throttled_until.is_some_and(is_throttled),
             transaction_since_ms: end.and_then(|end| end.transaction_since_ms),
             records: self.records,
             bytes: self.bytes,
-            copied_again: self.copied_again.as_ref().filter(is_recent).map(|(_, why)| why.clone()),
+            copied_again: self.copied_again.as_ref().filter(is_recent).map(|(_, cause)| cause.clone()),
             offsets_event: self.offsets_event.as_ref().filter(is_recent).map(|(_, text)| text.clone()),
             repeated: self.foreign_writes.repeated,
             foreign: self.foreign_writes.foreign,
             lost: self.foreign_writes.lost,
-            ..known
+            ..offsets
         };
         if progress.lag().records() > 0 {
             let age_ms = self.last_timestamp_ms.map_or(0, |last| now.wall_ms.saturating_sub(last).max(0));

@@ -14,10 +14,10 @@ use kafka::error::{Error, ErrorKind};
 use tokio::time::Instant;
 
 use crate::offsets::limits::{Limits, batch_bytes_max};
-use crate::offsets::request::{Assignment, Kind, Outcome, Request, SourceRange};
+use crate::offsets::request::{Assignment, Outcome, Request, RequestKind, SourceRange};
 
 /// How long the settings of a target topic are used, unless a lane requests current ones.
-const LIMITS_GOOD_FOR: Duration = Duration::from_secs(10);
+const LIMITS_MAX_AGE: Duration = Duration::from_secs(10);
 
 /// A request, and what was found out for it so far. A job is *open* until it has an outcome.
 pub(super) struct Job {
@@ -26,7 +26,7 @@ pub(super) struct Job {
     pub source: TopicPartition,
     /// Whether the stored offset was read, and the result.
     pub was_read: bool,
-    pub stored: Option<CommittedOffset>,
+    pub committed: Option<CommittedOffset>,
     /// The ListOffsets query that finds the start of a claim, if the start is not a known offset.
     pub start_query: Option<OffsetQuery>,
     /// The position to store.
@@ -55,7 +55,7 @@ impl Job {
             identity,
             source,
             was_read: false,
-            stored: None,
+            committed: None,
             start_query: None,
             position: None,
             range: None,
@@ -66,7 +66,7 @@ impl Job {
     }
 
     pub(super) fn is_claim(&self) -> bool {
-        self.request.kind == Kind::Claim
+        self.request.kind == RequestKind::Claim
     }
 
     pub(super) fn group(&self) -> &str {
@@ -81,25 +81,25 @@ impl Job {
     }
 }
 
-pub(super) fn open(jobs: &mut [Job]) -> impl Iterator<Item = &mut Job> {
+pub(super) fn pending(jobs: &mut [Job]) -> impl Iterator<Item = &mut Job> {
     jobs.iter_mut().filter(|job| job.outcome.is_none())
 }
 
 /// Blocks each job whose topic is missing, denied, too small, or not the one of its grant. If the cluster cannot describe topics,
 /// all are assumed to exist.
-pub(super) fn topics(admin: &dyn ClusterAdmin, side: Side, jobs: &mut [Job]) {
-    let found = by_topic(open(jobs).map(|job| job.topic(side).clone()), |topics| admin.describe_topics(topics));
-    for job in open(jobs) {
+pub(super) fn check_topics(admin: &dyn ClusterAdmin, side: Side, jobs: &mut [Job]) {
+    let found = by_topic(pending(jobs).map(|job| job.topic(side).clone()), |topics| admin.describe_topics(topics));
+    for job in pending(jobs) {
         job.outcome = match &found[job.topic(side)] {
-            Ok(topic) => obstacle(side, topic, job).map(Outcome::Blocked),
+            Ok(topic) => topic_problem(side, topic, job).map(Outcome::Blocked),
             Err(error) if error.kind == ErrorKind::Unsupported => None,
-            Err(error) => Some(failed(side, error)),
+            Err(error) => Some(topic_error_outcome(side, error)),
         };
     }
 }
 
 /// Why an existing topic cannot be used. The target partition has the same number as the source partition.
-fn obstacle(side: Side, found: &TopicDescription, job: &Job) -> Option<Reason> {
+fn topic_problem(side: Side, found: &TopicDescription, job: &Job) -> Option<Reason> {
     let (expected, is_allowed) = match side {
         Side::Source => (job.identity.source_topic_id, found.may_read),
         Side::Target => (job.identity.target_topic_id, found.may_write),
@@ -107,12 +107,12 @@ fn obstacle(side: Side, found: &TopicDescription, job: &Job) -> Option<Reason> {
     if expected.contradicts(found.id) {
         return Some(Reason::TopicRecreated { side, expected, found: found.id });
     }
-    let needed = job.source.partition.0 + 1;
-    if needed > found.partitions {
+    let partitions_needed = job.source.partition.0 + 1;
+    if partitions_needed > found.partitions {
         let topic = job.topic(side).clone();
         return Some(match side {
             Side::Source => Reason::TopicMissing { side },
-            Side::Target => Reason::TooFewPartitions { topic, source: needed, target: found.partitions },
+            Side::Target => Reason::TooFewPartitions { topic, source: partitions_needed, target: found.partitions },
         });
     }
     (!is_allowed).then_some(Reason::Denied { side })
@@ -121,19 +121,19 @@ fn obstacle(side: Side, found: &TopicDescription, job: &Job) -> Option<Reason> {
 /// Renews the limits of the target topics. If they cannot be read, the last known ones apply.
 ///
 /// `max.message.bytes` of the source topic is read only once, because a later value need not apply to existing records.
-pub(super) fn limits(source: &dyn ClusterAdmin, target: &dyn ClusterAdmin, jobs: &mut [Job], now: Instant) {
+pub(super) fn refresh_limits(source: &dyn ClusterAdmin, target: &dyn ClusterAdmin, jobs: &mut [Job], now: Instant) {
     let is_stale = |job: &&mut Job| {
-        let is_good = |(at, _)| now.saturating_duration_since(at) < LIMITS_GOOD_FOR;
-        job.request.wants_current || !job.request.history.limits.is_some_and(is_good)
+        let is_fresh = |(at, _)| now.saturating_duration_since(at) < LIMITS_MAX_AGE;
+        job.request.refresh || !job.request.history.limits.is_some_and(is_fresh)
     };
-    let stale = open(jobs).filter(is_stale).map(|job| job.topic(Side::Target).clone());
-    let found = by_topic(stale, |topics| target.topic_configs(topics));
+    let stale_topics = pending(jobs).filter(is_stale).map(|job| job.topic(Side::Target).clone());
+    let found = by_topic(stale_topics, |topics| target.topic_configs(topics));
     let read = |configs: Result<_, Error>| match configs {
         Err(error) if error.kind == ErrorKind::Unsupported => Ok(Limits::NONE),
         configs => configs.map(|configs| Limits::read(&configs)),
     };
     let found = BTreeMap::from_iter(found.into_iter().map(|(topic, configs)| (topic, read(configs))));
-    for job in open(jobs) {
+    for job in pending(jobs) {
         let found = found.get(job.topic(Side::Target));
         if let Some(Err(error)) = found
             && error.is_retryable()
@@ -146,17 +146,17 @@ pub(super) fn limits(source: &dyn ClusterAdmin, target: &dyn ClusterAdmin, jobs:
             }
         }
         let Some(Ok(limits)) = found else { continue };
-        let known = &mut job.request.history.limits;
-        let source_batch_bytes_max = known.and_then(|(_, known)| known.source_batch_bytes_max);
-        *known = Some((now, Limits { source_batch_bytes_max, ..*limits }));
+        let cached = &mut job.request.history.limits;
+        let source_batch_bytes_max = cached.and_then(|(_, cached)| cached.source_batch_bytes_max);
+        *cached = Some((now, Limits { source_batch_bytes_max, ..*limits }));
     }
-    let lacks_source = |job: &&mut Job| {
+    let lacks_source_limit = |job: &&mut Job| {
         let limits = job.request.history.limits;
-        job.request.wants_current && limits.is_some_and(|(_, limits)| limits.source_batch_bytes_max.is_none())
+        job.request.refresh && limits.is_some_and(|(_, limits)| limits.source_batch_bytes_max.is_none())
     };
-    let unknown = open(jobs).filter(lacks_source).map(|job| job.source.topic.clone());
-    let found = by_topic(unknown, |topics| source.topic_configs(topics));
-    for job in open(jobs).filter(lacks_source) {
+    let source_topics = pending(jobs).filter(lacks_source_limit).map(|job| job.source.topic.clone());
+    let found = by_topic(source_topics, |topics| source.topic_configs(topics));
+    for job in pending(jobs).filter(lacks_source_limit) {
         let Some((_, limits)) = &mut job.request.history.limits else { continue };
         limits.source_batch_bytes_max = match &found[&job.source.topic] {
             Ok(configs) => Some(batch_bytes_max(configs)),
@@ -167,11 +167,11 @@ pub(super) fn limits(source: &dyn ClusterAdmin, target: &dyn ClusterAdmin, jobs:
 
 /// Adds the end of the target partition to claims that copy whole batches. A new trail needs it from before the stored offset is
 /// read: an earlier owner that had not stored its own claim by then writes only later.
-pub(super) fn target_ends(target: &dyn ClusterAdmin, jobs: &mut [Job]) {
-    let wants = |job: &&mut Job| job.is_claim() && job.request.assignment.route.engine == Engine::Batches;
+pub(super) fn read_target_ends(target: &dyn ClusterAdmin, jobs: &mut [Job]) {
+    let applies = |job: &&mut Job| job.is_claim() && job.request.assignment.route.engine == Engine::Batches;
     let query = |job: &mut Job| (job.request.assignment.grant.target(), OffsetQuery::HighWatermark);
-    let ends = offsets(target, open(jobs).filter(wants).map(query).collect());
-    for (job, end) in open(jobs).filter(wants).zip(ends) {
+    let ends = list_offsets(target, pending(jobs).filter(applies).map(query).collect());
+    for (job, end) in pending(jobs).filter(applies).zip(ends) {
         match end {
             Ok(end) => job.target_end = Some(end),
             Err(error) => job.outcome = Some(unreachable(Side::Target, &error)),
@@ -180,23 +180,24 @@ pub(super) fn target_ends(target: &dyn ClusterAdmin, jobs: &mut [Job]) {
 }
 
 /// Looks up the start of claims without a stored offset, and checks that the source has the next records of all claims.
-pub(super) fn starts(source: &dyn ClusterAdmin, jobs: &mut [Job]) {
-    let queries = open(jobs).filter(|job| job.is_claim()).flat_map(|job| {
+pub(super) fn resolve_starts(source: &dyn ClusterAdmin, jobs: &mut [Job]) {
+    let queries = pending(jobs).filter(|job| job.is_claim()).flat_map(|job| {
         let start = job.start_query.map(|query| (job.source.clone(), query));
         range_queries(job).into_iter().chain(start)
     });
-    let mut answers = offsets(source, queries.collect());
-    for job in open(jobs).filter(|job| job.is_claim()) {
-        let range = next_range(&mut answers);
-        let start = job.start_query.and_then(|_| answers.next()).transpose();
+    let mut results = list_offsets(source, queries.collect());
+    for job in pending(jobs).filter(|job| job.is_claim()) {
+        let range = next_range(&mut results);
+        let start = job.start_query.and_then(|_| results.next()).transpose();
         job.outcome = match range.and_then(|range| Ok((range, start?))) {
             Ok((range, start)) => {
                 job.position = job.position.or(start.map(Position::at));
                 // Before the first copy, the source may have deleted only fillers. The lane finds out.
                 let has_no_copy =
                     job.target_end.and(job.request.offset_syncs).is_some_and(|it| it.newest().sequence == 0);
-                let checked = job.position.filter(|position| !has_no_copy || position.next_offset >= range.start);
-                checked.and_then(|position| range.lacks(position.next_offset)).map(Outcome::Blocked)
+                let checked =
+                    job.position.filter(|position| !has_no_copy || position.next_offset >= range.log_start_offset);
+                checked.and_then(|position| range.out_of_range(position.next_offset)).map(Outcome::Blocked)
             }
             Err(error) => Some(unreachable(Side::Source, &error)),
         };
@@ -204,17 +205,18 @@ pub(super) fn starts(source: &dyn ClusterAdmin, jobs: &mut [Job]) {
 }
 
 /// Adds the available source offsets to successful checks that request current values.
-pub(super) fn ranges(source: &dyn ClusterAdmin, jobs: &mut [Job]) {
-    let wants = |job: &&mut Job| job.request.wants_current && matches!(job.outcome, Some(Outcome::Stored(_)));
-    let mut answers = offsets(source, jobs.iter_mut().filter(wants).flat_map(|job| range_queries(job)).collect());
-    for job in jobs.iter_mut().filter(wants) {
-        job.range = next_range(&mut answers).ok();
+pub(super) fn read_source_ranges(source: &dyn ClusterAdmin, jobs: &mut [Job]) {
+    let applies = |job: &&mut Job| job.request.refresh && matches!(job.outcome, Some(Outcome::Committed(_)));
+    let mut results =
+        list_offsets(source, jobs.iter_mut().filter(applies).flat_map(|job| range_queries(job)).collect());
+    for job in jobs.iter_mut().filter(applies) {
+        job.range = next_range(&mut results).ok();
         job.was_delayed |= job.range.is_none();
     }
 }
 
 /// The outcome after an error about a topic.
-pub(super) fn failed(side: Side, error: &Error) -> Outcome {
+pub(super) fn topic_error_outcome(side: Side, error: &Error) -> Outcome {
     match error.kind {
         ErrorKind::UnknownTopic => Outcome::Blocked(Reason::TopicMissing { side }),
         ErrorKind::TopicDenied => Outcome::Blocked(Reason::Denied { side }),
@@ -230,32 +232,35 @@ fn range_queries(job: &Job) -> [(TopicPartition, OffsetQuery); 2] {
     [OffsetQuery::Earliest, OffsetQuery::HighWatermark].map(|query| (job.source.clone(), query))
 }
 
-fn next_range(answers: &mut impl Iterator<Item = Result<NextOffset, Error>>) -> Result<SourceRange, Error> {
-    let [start, high_watermark] = [(); 2].map(|()| answers.next().expect("one answer for each query"));
-    Ok(SourceRange { start: start?, high_watermark: high_watermark? })
+fn next_range(results: &mut impl Iterator<Item = Result<NextOffset, Error>>) -> Result<SourceRange, Error> {
+    let [start, high_watermark] = [(); 2].map(|()| results.next().expect("one answer for each query"));
+    Ok(SourceRange { log_start_offset: start?, high_watermark: high_watermark? })
 }
 
-fn offsets(
+fn list_offsets(
     admin: &dyn ClusterAdmin,
     queries: Vec<(TopicPartition, OffsetQuery)>,
 ) -> impl Iterator<Item = Result<NextOffset, Error>> + use<> {
-    each(&queries, |queries| admin.offsets(queries)).into_iter()
+    result_per_query(&queries, |queries| admin.offsets(queries)).into_iter()
 }
 
 /// Asks about each topic once.
 fn by_topic<T>(
     topics: impl Iterator<Item = TopicName>,
-    ask: impl FnOnce(&[TopicName]) -> Result<Vec<Result<T, Error>>, Error>,
+    send: impl FnOnce(&[TopicName]) -> Result<Vec<Result<T, Error>>, Error>,
 ) -> BTreeMap<TopicName, Result<T, Error>> {
     let topics = Vec::from_iter(BTreeSet::from_iter(topics));
-    let answers = each(&topics, ask);
-    topics.into_iter().zip(answers).collect()
+    let results = result_per_query(&topics, send);
+    topics.into_iter().zip(results).collect()
 }
 
 /// One result for each query. An error of the whole request is repeated.
-fn each<Q, T>(queries: &[Q], ask: impl FnOnce(&[Q]) -> Result<Vec<Result<T, Error>>, Error>) -> Vec<Result<T, Error>> {
+fn result_per_query<Q, T>(
+    queries: &[Q],
+    send: impl FnOnce(&[Q]) -> Result<Vec<Result<T, Error>>, Error>,
+) -> Vec<Result<T, Error>> {
     if queries.is_empty() {
         return Vec::new();
     }
-    ask(queries).unwrap_or_else(|error| queries.iter().map(|_| Err(error.clone())).collect())
+    send(queries).unwrap_or_else(|error| queries.iter().map(|_| Err(error.clone())).collect())
 }

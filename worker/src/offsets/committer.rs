@@ -32,17 +32,17 @@ use crate::clock::Moment;
 use crate::crash_point;
 use crate::lease::Lease;
 use crate::log::log;
-use crate::offsets::checks::{self, Job, open, unreachable};
+use crate::offsets::checks::{self, Job, pending, unreachable};
 use crate::offsets::cut_off::CutOff;
 use crate::offsets::producer_expiry::ProducerExpiry;
-use crate::offsets::request::{Assignment, Kind, Outcome, Request, Response};
-use crate::offsets::rules::{self, Keep};
+use crate::offsets::request::{Assignment, Outcome, Request, RequestKind, Response};
+use crate::offsets::rules::{self, CommitDecision};
 
 /// How long an offset stays readable for earlier releases after a takeover. They look once a second.
-const PLAIN_FOR: Duration = Duration::from_secs(3);
+const OMIT_SYNCS_FOR: Duration = Duration::from_secs(3);
 /// An unchanged offset is stored again after this time, because brokers delete offsets that nobody stores again
 /// (`offsets.retention.minutes`, a week by default).
-const STORE_AGAIN_AFTER: Duration = Duration::from_secs(600);
+const RECOMMIT_INTERVAL: Duration = Duration::from_secs(600);
 
 /// Serves the partitions of any routes between two clusters.
 pub struct Committer {
@@ -59,28 +59,30 @@ impl Committer {
     pub fn serve(&mut self, requests: Vec<Request>, now: Instant) -> Vec<Response> {
         let mut jobs: Vec<Job> = requests.into_iter().map(|request| Job::new(request, self.session)).collect();
         let (source, target) = (self.source.clone(), self.target.clone());
-        checks::topics(&*source, Side::Source, &mut jobs);
-        checks::topics(&*target, Side::Target, &mut jobs);
-        checks::limits(&*source, &*target, &mut jobs, now);
+        checks::check_topics(&*source, Side::Source, &mut jobs);
+        checks::check_topics(&*target, Side::Target, &mut jobs);
+        checks::refresh_limits(&*source, &*target, &mut jobs, now);
         self.producer_expiry.add_to(&*target, &mut jobs, now);
-        checks::target_ends(&*target, &mut jobs);
-        let began = Moment::now();
+        checks::read_target_ends(&*target, &mut jobs);
+        let read_started_at = Moment::now();
         let is_detached = self.lease.is_detached(Moment::at(now));
-        for (job, stored) in self.read(open(&mut jobs).collect()) {
-            (job.was_read, job.stored) = (true, stored);
+        for (job, committed) in self.read(pending(&mut jobs).collect()) {
+            (job.was_read, job.committed) = (true, committed);
             if let Err(reason) = decide(job, is_detached, now) {
                 job.outcome = Some(Outcome::Blocked(reason));
             }
         }
-        checks::starts(&*source, &mut jobs);
-        if Moment::now().since(began) > self.lease.every() {
-            for (job, _) in self.read(open(&mut jobs).collect()).filter(|(job, stored)| job.stored != *stored) {
-                job.outcome = Some(interfered("the stored offset has changed since it was read"));
+        checks::resolve_starts(&*source, &mut jobs);
+        if Moment::now().since(read_started_at) > self.lease.heartbeat_interval() {
+            for (job, _) in
+                self.read(pending(&mut jobs).collect()).filter(|(job, committed)| job.committed != *committed)
+            {
+                job.outcome = Some(concurrent_commit("the stored offset has changed since it was read"));
             }
         }
         self.commit(&mut jobs, now);
         self.read_claims_back(&mut jobs);
-        checks::ranges(&*source, &mut jobs);
+        checks::read_source_ranges(&*source, &mut jobs);
         let is_stalled = jobs.iter().any(|job| job.request.is_stalled);
         let target_error = if is_stalled { target.check_brokers().unwrap_or_else(Some) } else { None };
         let target_error = target_error.as_ref().map(|error| error.text.as_str());
@@ -92,8 +94,8 @@ impl Committer {
         &mut self,
         jobs: Vec<&'a mut Job>,
     ) -> impl Iterator<Item = (&'a mut Job, Option<CommittedOffset>)> + use<'a> {
-        let places: Vec<_> = jobs.iter().map(|job| (job.group(), &job.source)).collect();
-        let offsets = if places.is_empty() { Vec::new() } else { self.offsets.read(&places) };
+        let partitions: Vec<_> = jobs.iter().map(|job| (job.group(), &job.source)).collect();
+        let offsets = if partitions.is_empty() { Vec::new() } else { self.offsets.read(&partitions) };
         jobs.into_iter().zip(offsets).filter_map(|(job, offset)| match offset {
             Ok(offset) => {
                 Some((job, offset.map(|it| CommittedOffset::parse(it.next_offset, it.leader_epoch, &it.metadata))))
@@ -107,17 +109,18 @@ impl Committer {
 
     /// Stores the positions of all open jobs, and gives them their outcome.
     fn commit(&mut self, jobs: &mut [Job], now: Instant) {
-        for job in open(jobs).filter(|job| job.is_claim()) {
+        for job in pending(jobs).filter(|job| job.is_claim()) {
             begin_offset_syncs(job);
             if bug::is(Bug::NoClaim) {
                 job.outcome = job.position.map(Outcome::Claimed);
             }
         }
-        let jobs: Vec<&mut Job> = open(jobs).collect();
+        let jobs: Vec<&mut Job> = pending(jobs).collect();
         if jobs.is_empty() {
             return;
         }
-        let offsets: Vec<_> = jobs.iter().map(|job| (job.group(), &job.source, to_store(job, now).into())).collect();
+        let offsets: Vec<_> =
+            jobs.iter().map(|job| (job.group(), &job.source, offset_to_commit(job, now).into())).collect();
         crash_point::pass("before-checkpoint");
         let results = self.offsets.commit(&offsets);
         crash_point::pass("after-checkpoint");
@@ -130,10 +133,10 @@ impl Committer {
                     log_if_expired(job);
                     Outcome::Claimed(position(job))
                 }
-                Ok(()) => Outcome::Stored(position(job).next_offset),
+                Ok(()) => Outcome::Committed(position(job).next_offset),
                 Err(error) => match error.kind {
                     ErrorKind::GroupHasMembers => Outcome::Blocked(Reason::GroupHasMembers),
-                    _ => checks::failed(Side::Source, &error),
+                    _ => checks::topic_error_outcome(Side::Source, &error),
                 },
             });
         }
@@ -145,26 +148,29 @@ impl Committer {
         let found = self.read(jobs.iter_mut().filter(is_claimed).collect());
         // The worker may have lost its leader during the commit, and then also the partition.
         let is_detached = self.lease.is_detached(Moment::now());
-        for (job, stored) in found {
-            job.outcome =
-                Some(match rules::keep(&job.identity, stored.as_ref(), position(job), (true, false), false) {
-                    _ if is_detached && !rules::restarts(&job.identity, job.stored.as_ref()) => {
-                        Outcome::Blocked(rules::claims_nothing())
+        for (job, committed) in found {
+            job.outcome = Some(
+                match rules::decide_commit(&job.identity, committed.as_ref(), position(job), (true, false), false) {
+                    _ if is_detached && !rules::is_restart(&job.identity, job.committed.as_ref()) => {
+                        Outcome::Blocked(rules::detached_reason())
                     }
-                    Ok(Keep::Leave(_)) => continue,
-                    Ok(Keep::Store) => interfered("the claim was overwritten before it could be read back"),
+                    Ok(CommitDecision::Skip(_)) => continue,
+                    Ok(CommitDecision::Commit) => {
+                        concurrent_commit("the claim was overwritten before it could be read back")
+                    }
                     Err(reason) => Outcome::Blocked(reason),
-                });
+                },
+            );
         }
     }
 
     fn respond(&self, job: Job, target_error: Option<&str>, now: Instant) -> Response {
-        let Job { mut request, outcome, was_read, stored, range, was_delayed, .. } = job;
+        let Job { mut request, outcome, was_read, committed, range, was_delayed, .. } = job;
         let mut outcome = outcome.expect("the commit has answered all open jobs");
         let history = &mut request.history;
         history.was_unreachable = was_delayed || matches!(outcome, Outcome::Unknown(_));
         let is_detached = self.lease.is_detached(Moment::at(now));
-        if was_read || request.kind == Kind::Claim {
+        if was_read || request.kind == RequestKind::Claim {
             history.unreadable_since = None;
         } else if let Outcome::Unknown(reason) = &outcome {
             // A detached worker may have lost the partition long ago, and only the stored offset can show that.
@@ -173,66 +179,82 @@ impl Committer {
                 outcome = Outcome::Blocked(reason.clone());
             }
         }
-        if request.kind != Kind::Claim {
-            history.cut_off = if is_detached { history.cut_off.after(&outcome, now) } else { CutOff::No };
+        if request.kind != RequestKind::Claim {
+            history.cut_off = if is_detached { history.cut_off.after(&outcome, now) } else { CutOff::Connected };
             outcome = history.cut_off.restrict(outcome);
         }
-        let is_rival = |stored: CommittedOffset| {
-            stored.epoch().0 > 0 && (stored.offset_syncs.is_none() || stored.offset_syncs != request.offset_syncs)
+        let is_of_other_producer = |committed: CommittedOffset| {
+            committed.epoch().0 > 0
+                && (committed.offset_syncs.is_none() || committed.offset_syncs != request.offset_syncs)
         };
         let target_error = target_error.filter(|_| request.is_stalled).map(str::to_owned);
-        Response { has_rival: stored.is_some_and(is_rival), request, outcome, range, target_error }
+        Response {
+            follows_other_producer: committed.is_some_and(is_of_other_producer),
+            request,
+            outcome,
+            range,
+            target_error,
+        }
     }
 }
 
 /// Applies the rules to the stored offset. Sets what to store, or the outcome.
 fn decide(job: &mut Job, is_detached: bool, now: Instant) -> Result<(), Reason> {
     let Request { assignment, kind, offset_syncs, history, .. } = &mut job.request;
-    let (Assignment { route, grant }, stored) = (&**assignment, job.stored.as_ref());
+    let (Assignment { route, grant }, committed) = (&**assignment, job.committed.as_ref());
     let (position, commits) = match *kind {
-        Kind::Check { acked_offset, commits } => (acked_offset, commits),
-        Kind::Watch { acked_offset } => {
-            let position = rules::watched(&job.identity, stored, acked_offset);
+        RequestKind::Check { acked_offset, commits } => (acked_offset, commits),
+        RequestKind::Watch { acked_offset } => {
+            let position = rules::watched_position(&job.identity, committed, acked_offset);
             if position.next_offset != acked_offset.next_offset {
-                *offset_syncs = stored.and_then(|stored| stored.offset_syncs);
+                *offset_syncs = committed.and_then(|committed| committed.offset_syncs);
             }
             (position, false)
         }
-        Kind::Claim => {
+        RequestKind::Claim => {
             let policy = StartPolicy {
                 start: grant.start,
                 noted_offset: grant.noted_offset,
                 offsets_since: route.offsets_since,
                 accept_foreign: route.accept_foreign_offsets || grant.accept_foreign_offset,
             };
-            match rules::claim(&job.identity, stored, policy, is_detached)? {
+            match rules::decide_claim(&job.identity, committed, policy, is_detached)? {
                 Continuation::At(position) => job.position = Some(position),
                 Continuation::Earliest => job.start_query = Some(OffsetQuery::Earliest),
                 Continuation::Latest => job.start_query = Some(OffsetQuery::LastStable),
                 Continuation::Time(timestamp_ms) => job.start_query = Some(OffsetQuery::Time(timestamp_ms)),
             }
-            let continues =
-                |stored: &&CommittedOffset| job.identity.mismatch(&stored.committed_by, policy.offsets_since).is_none();
-            *offset_syncs = stored.filter(continues).and_then(|stored| stored.offset_syncs);
+            let continues = |committed: &&CommittedOffset| {
+                job.identity.mismatch(&committed.committed_by, policy.offsets_since).is_none()
+            };
+            *offset_syncs = committed.filter(continues).and_then(|committed| committed.offset_syncs);
             // The previous owner may be an earlier release, which cannot read trails. It must see that it was replaced. Under
             // epoch 0, a mirror has only announced the partition.
             let is_of_other = |by: &CommittedBy| matches!(by, CommittedBy::Us(by) if by.owner != job.identity.owner);
-            if stored.is_some_and(|it| it.offset_syncs.is_none() && it.epoch().0 > 0 && is_of_other(&it.committed_by)) {
-                history.plain_until = Some(now + PLAIN_FOR);
+            if committed
+                .is_some_and(|it| it.offset_syncs.is_none() && it.epoch().0 > 0 && is_of_other(&it.committed_by))
+            {
+                history.omit_syncs_until = Some(now + OMIT_SYNCS_FOR);
             }
             return Ok(());
         }
     };
-    let expires = history.committed_at.is_none_or(|at| now.saturating_duration_since(at) >= STORE_AGAIN_AFTER);
+    let is_recommit_due = history.committed_at.is_none_or(|at| now.saturating_duration_since(at) >= RECOMMIT_INTERVAL);
     // The floor of an idle partition does not move, and the offsets of groups cannot be translated without its current trail.
     let is_outdated =
-        stored.zip(history.offset_syncs_to_store(*offset_syncs, now)).is_some_and(|(stored, offset_syncs)| {
-            stored.position.next_offset == position.next_offset
-                && !stored.offset_syncs.is_some_and(|it| it.ends_like(&offset_syncs))
+        committed.zip(history.offset_syncs_to_commit(*offset_syncs, now)).is_some_and(|(committed, offset_syncs)| {
+            committed.position.next_offset == position.next_offset
+                && !committed.offset_syncs.is_some_and(|it| it.ends_like(&offset_syncs))
         });
-    match rules::keep(&job.identity, stored, position, (commits, expires || is_outdated), is_detached)? {
-        Keep::Store => job.position = Some(position),
-        Keep::Leave(offset) => job.outcome = Some(Outcome::Stored(offset)),
+    match rules::decide_commit(
+        &job.identity,
+        committed,
+        position,
+        (commits, is_recommit_due || is_outdated),
+        is_detached,
+    )? {
+        CommitDecision::Commit => job.position = Some(position),
+        CommitDecision::Skip(offset) => job.outcome = Some(Outcome::Committed(offset)),
     }
     Ok(())
 }
@@ -263,8 +285,8 @@ fn with_earlier_records(job: &Job, mut offset_syncs: OffsetSyncs) -> OffsetSyncs
         return offset_syncs;
     }
     // Under epoch 0, a mirror has only announced the partition.
-    let is_announcement = |stored: &CommittedOffset| stored.owner().is_some() && stored.epoch().0 == 0;
-    let is_first_claim = grant.noted_offset.is_none() && job.stored.as_ref().is_none_or(is_announcement);
+    let is_announcement = |committed: &CommittedOffset| committed.owner().is_some() && committed.epoch().0 == 0;
+    let is_first_claim = grant.noted_offset.is_none() && job.committed.as_ref().is_none_or(is_announcement);
     match grant.start {
         // Behind the start of a reverse route, the old source has records that were never copied.
         StartPosition::Offset(start) if start.0 == source => {
@@ -281,36 +303,36 @@ fn with_earlier_records(job: &Job, mut offset_syncs: OffsetSyncs) -> OffsetSyncs
 /// Up to where nothing can tell whether copies have their source offsets.
 fn unknown_offsets_until(job: &Job) -> Option<i64> {
     let Request { assignment, offset_syncs, history, .. } = &job.request;
-    if job.stored.is_none() && assignment.grant.noted_offset.is_some() {
+    if job.committed.is_none() && assignment.grant.noted_offset.is_some() {
         // Only the stored offset knew.
         return Some(position(job).next_offset.0);
     }
     // An owner without the option has written beyond its trail, and compacted records cannot be compared.
-    let (mark, end) =
+    let (newest_sync, end) =
         (offset_syncs.filter(|offset_syncs| offset_syncs.diverged.is_none())?.newest(), job.target_end?.0);
-    (history.limits?.1.compacted && end > mark.target).then_some(end.max(mark.source + 1))
+    (history.limits?.1.compacted && end > newest_sync.target).then_some(end.max(newest_sync.source + 1))
 }
 
 fn position(job: &Job) -> Position {
     job.position.expect("a job without an outcome has something to store")
 }
 
-fn to_store(job: &Job, now: Instant) -> CommittedOffset {
-    let offset_syncs = job.request.history.offset_syncs_to_store(job.request.offset_syncs, now);
+fn offset_to_commit(job: &Job, now: Instant) -> CommittedOffset {
+    let offset_syncs = job.request.history.offset_syncs_to_commit(job.request.offset_syncs, now);
     CommittedOffset { position: position(job), offset_syncs, committed_by: CommittedBy::Us(job.identity.clone()) }
 }
 
 /// After an offset has expired, the records since the last noted offset are copied again.
 fn log_if_expired(job: &Job) {
     let Grant { partition, epoch, noted_offset, .. } = &job.request.assignment.grant;
-    if job.stored.is_none() && noted_offset.is_some() {
+    if job.committed.is_none() && noted_offset.is_some() {
         let offset = position(job).next_offset;
         log!(warn, partition, epoch, %offset, "its stored offset is gone; copying continues from the last noted offset");
     }
 }
 
 /// The outcome if somebody else has stored an offset at the same time.
-fn interfered(error: &str) -> Outcome {
+fn concurrent_commit(error: &str) -> Outcome {
     Outcome::Unknown(Reason::Unreachable { side: Side::Source, error: error.to_owned() })
 }
 

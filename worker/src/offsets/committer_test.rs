@@ -46,7 +46,7 @@ impl Rig {
         Owner { committer: committer(&self.clients, session, Lease::new(Moment::now())), histories: Default::default() }
     }
 
-    fn request(&self, epoch: u64, start: StartPosition, kind: Kind) -> Request {
+    fn request(&self, epoch: u64, start: StartPosition, kind: RequestKind) -> Request {
         let grant = Grant {
             source_topic_id: self.source.topic_id("t").unwrap_or_default(),
             target_topic_id: self.target.topic_id("t").unwrap_or_default(),
@@ -54,33 +54,33 @@ impl Rig {
             ..grant(0, epoch)
         };
         let assignment = Arc::new(Assignment { route: Arc::new(route()), grant });
-        let (offset_syncs, wants_current, is_stalled, history) = Default::default();
+        let (offset_syncs, refresh, is_stalled, history) = Default::default();
         Request {
-            slot: PartitionIndex(0),
+            index: PartitionIndex(0),
             assignment,
             kind,
-            sent: Instant::now(),
+            sent_at: Instant::now(),
             offset_syncs,
-            wants_current,
+            refresh,
             is_stalled,
             history,
         }
     }
 
     fn claim(&self, session: u128, epoch: u64, start: StartPosition) -> Outcome {
-        self.ask(&mut self.committer(session), self.request(epoch, start, Kind::Claim))
+        self.send(&mut self.committer(session), self.request(epoch, start, RequestKind::Claim))
     }
 
-    fn keep(&self, owner: &mut Owner, epoch: u64, acked_offset: i64) -> Outcome {
-        let kind = Kind::Check { acked_offset: Position::at(NextOffset(acked_offset)), commits: true };
-        self.ask(owner, self.request(epoch, StartPosition::Earliest, kind))
+    fn check(&self, owner: &mut Owner, epoch: u64, acked_offset: i64) -> Outcome {
+        let kind = RequestKind::Check { acked_offset: Position::at(NextOffset(acked_offset)), commits: true };
+        self.send(owner, self.request(epoch, StartPosition::Earliest, kind))
     }
 
-    fn ask(&self, owner: &mut Owner, request: Request) -> Outcome {
+    fn send(&self, owner: &mut Owner, request: Request) -> Outcome {
         owner.serve(request, Instant::now())
     }
 
-    fn stored(&self) -> Option<i64> {
+    fn committed(&self) -> Option<i64> {
         Some(self.source.group_offset("g", "t", 0)?.next_offset.0)
     }
 }
@@ -93,11 +93,11 @@ struct Interrupted<F> {
 
 impl<F: FnOnce() + Send> OffsetStore for Interrupted<F> {
     fn read(&mut self, partitions: &[(&str, &TopicPartition)]) -> Vec<Result<Option<GroupOffset>, Error>> {
-        let stored = self.offsets.read(partitions);
+        let committed = self.offsets.read(partitions);
         if let Some(then) = self.then.take() {
             then();
         }
-        stored
+        committed
     }
 
     fn commit(&mut self, offsets: &[(&str, &TopicPartition, GroupOffset)]) -> Vec<Result<(), Error>> {
@@ -118,22 +118,22 @@ fn claimed(at: i64) -> Outcome {
 }
 
 #[test]
-fn a_first_claim_stores_its_start_before_anything_is_read() {
+fn a_first_claim_commits_its_start_before_anything_is_read() {
     for (start, offset) in [(StartPosition::Earliest, 0), (StartPosition::Latest, 10), (StartPosition::Time(1_004), 4)]
     {
         let rig = rig();
         assert_eq!(rig.claim(1, 1, start), claimed(offset), "{start}");
-        assert_eq!(rig.stored(), Some(offset), "{start}");
+        assert_eq!(rig.committed(), Some(offset), "{start}");
     }
 }
 
 #[test]
-fn a_claim_starts_at_the_stored_offset_or_at_the_noted_one_if_it_has_expired() {
+fn a_claim_starts_at_the_committed_offset_or_at_the_noted_one_if_it_has_expired() {
     let rig = rig();
     let claim = |epoch, noted| {
-        let mut request = rig.request(epoch, StartPosition::Latest, Kind::Claim);
+        let mut request = rig.request(epoch, StartPosition::Latest, RequestKind::Claim);
         Arc::make_mut(&mut request.assignment).grant.noted_offset = Some(NextOffset(noted));
-        rig.ask(&mut rig.committer(1), request)
+        rig.send(&mut rig.committer(1), request)
     };
     assert_eq!(claim(1, 4), claimed(4));
     assert_eq!(claim(2, 2), claimed(4), "it is stored");
@@ -149,8 +149,8 @@ fn a_claim_starts_at_the_stored_offset_or_at_the_noted_one_if_it_has_expired() {
 #[test]
 fn a_claim_continues_from_the_offset_of_another_tool() {
     let rig = rig();
-    let theirs = GroupOffset { next_offset: NextOffset(6), leader_epoch: None, metadata: String::new() };
-    rig.source.set_group_offset("g", "t", 0, theirs);
+    let foreign_offset = GroupOffset { next_offset: NextOffset(6), leader_epoch: None, metadata: String::new() };
+    rig.source.set_group_offset("g", "t", 0, foreign_offset);
     assert_eq!(rig.claim(1, 1, StartPosition::Latest), claimed(6));
 }
 
@@ -166,58 +166,61 @@ fn of_two_sessions_with_the_same_epoch_the_newer_one_wins() {
 fn a_late_commit_of_a_lost_owner_is_overwritten() {
     let rig = rig();
     let (mut older, mut newer) = (rig.committer(1), rig.committer(2));
-    assert_eq!(rig.ask(&mut older, rig.request(1, StartPosition::Earliest, Kind::Claim)), claimed(0));
+    assert_eq!(rig.send(&mut older, rig.request(1, StartPosition::Earliest, RequestKind::Claim)), claimed(0));
     let zombie = rig.source.group_offset("g", "t", 0).expect("claimed");
-    assert_eq!(rig.ask(&mut newer, rig.request(2, StartPosition::Earliest, Kind::Claim)), claimed(0));
-    assert_eq!(rig.keep(&mut newer, 2, 8), Outcome::Stored(NextOffset(8)));
+    assert_eq!(rig.send(&mut newer, rig.request(2, StartPosition::Earliest, RequestKind::Claim)), claimed(0));
+    assert_eq!(rig.check(&mut newer, 2, 8), Outcome::Committed(NextOffset(8)));
     rig.source.set_group_offset("g", "t", 0, GroupOffset { next_offset: NextOffset(3), ..zombie });
-    assert_eq!(rig.keep(&mut newer, 2, 8), Outcome::Stored(NextOffset(8)));
-    assert_eq!(rig.stored(), Some(8));
-    assert!(matches!(rig.keep(&mut older, 1, 9), Outcome::Blocked(Reason::Superseded { .. })));
-    assert_eq!(rig.stored(), Some(8));
+    assert_eq!(rig.check(&mut newer, 2, 8), Outcome::Committed(NextOffset(8)));
+    assert_eq!(rig.committed(), Some(8));
+    assert!(matches!(rig.check(&mut older, 1, 9), Outcome::Blocked(Reason::Superseded { .. })));
+    assert_eq!(rig.committed(), Some(8));
 }
 
 #[test]
-fn a_worker_that_was_suspended_before_a_commit_reads_the_stored_offset_again() {
+fn a_worker_that_was_suspended_before_a_commit_reads_the_committed_offset_again() {
     for somebody_claims in [true, false] {
         let rig = rig();
         let mut older = rig.committer(1);
-        assert_eq!(rig.ask(&mut older, rig.request(1, StartPosition::Earliest, Kind::Claim)), claimed(0));
+        assert_eq!(rig.send(&mut older, rig.request(1, StartPosition::Earliest, RequestKind::Claim)), claimed(0));
         let every = Duration::from_millis(20);
         older
             .committer
             .lease
             .renew(&Renewal { heartbeat: 1, every, lease: every * 5, ..Renewal::default() }, Moment::now());
-        let (source, stored) = (rig.source.clone(), rig.source.group_offset("g", "t", 0).expect("claimed"));
-        let theirs =
-            GroupOffset { next_offset: NextOffset(8), metadata: stored.metadata.replace(" e=1 ", " e=2 "), ..stored };
-        let stand_still = move || {
+        let (source, committed) = (rig.source.clone(), rig.source.group_offset("g", "t", 0).expect("claimed"));
+        let foreign_offset = GroupOffset {
+            next_offset: NextOffset(8),
+            metadata: committed.metadata.replace(" e=1 ", " e=2 "),
+            ..committed
+        };
+        let suspend = move || {
             std::thread::sleep(every * 2);
             if somebody_claims {
-                source.set_group_offset("g", "t", 0, theirs);
+                source.set_group_offset("g", "t", 0, foreign_offset);
             }
         };
         let offsets = rig.clients.offset_store(&cluster("source")).expect("known");
-        older.committer.offsets = Box::new(Interrupted { offsets, then: Some(stand_still) });
-        let outcome = rig.keep(&mut older, 1, 5);
+        older.committer.offsets = Box::new(Interrupted { offsets, then: Some(suspend) });
+        let outcome = rig.check(&mut older, 1, 5);
         if somebody_claims {
             assert!(matches!(outcome, Outcome::Unknown(_)), "{outcome:?}");
-            assert_eq!(rig.stored(), Some(8));
-            assert!(matches!(rig.keep(&mut older, 1, 5), Outcome::Blocked(Reason::Superseded { .. })));
+            assert_eq!(rig.committed(), Some(8));
+            assert!(matches!(rig.check(&mut older, 1, 5), Outcome::Blocked(Reason::Superseded { .. })));
         } else {
-            assert_eq!((outcome, rig.stored()), (Outcome::Stored(NextOffset(5)), Some(5)));
+            assert_eq!((outcome, rig.committed()), (Outcome::Committed(NextOffset(5)), Some(5)));
         }
     }
 }
 
 #[test]
-fn nothing_is_stored_in_a_group_with_members() {
+fn nothing_is_committed_in_a_group_with_members() {
     let rig = rig();
     let member = GroupMember { member_id: "m".into(), client_id: "mirrormaker".into(), host: "/127.0.0.1".into() };
     rig.source.set_members("g", vec![member]);
     let outcome = rig.claim(1, 1, StartPosition::Earliest);
     assert_eq!(outcome, Outcome::Blocked(Reason::GroupHasMembers));
-    assert_eq!(rig.stored(), None);
+    assert_eq!(rig.committed(), None);
 }
 
 #[test]
@@ -226,101 +229,101 @@ fn a_failed_commit_has_an_unknown_result() {
         let rig = rig();
         let mut committer = rig.committer(1);
         rig.source.fail_commit(fault);
-        let claim = || rig.request(1, StartPosition::Earliest, Kind::Claim);
-        assert!(matches!(rig.ask(&mut committer, claim()), Outcome::Unknown(_)), "{fault:?}");
-        assert_eq!(rig.ask(&mut committer, claim()), claimed(0), "{fault:?}: asking again is harmless");
+        let claim = || rig.request(1, StartPosition::Earliest, RequestKind::Claim);
+        assert!(matches!(rig.send(&mut committer, claim()), Outcome::Unknown(_)), "{fault:?}");
+        assert_eq!(rig.send(&mut committer, claim()), claimed(0), "{fault:?}: asking again is harmless");
     }
 }
 
 #[test]
-fn nothing_is_stored_after_the_target_was_recreated() {
+fn nothing_is_committed_after_the_target_was_recreated() {
     let rig = rig();
     let mut committer = rig.committer(1);
-    let claim = rig.request(1, StartPosition::Earliest, Kind::Claim);
+    let claim = rig.request(1, StartPosition::Earliest, RequestKind::Claim);
     let earlier = claim.clone();
-    assert_eq!(rig.ask(&mut committer, claim), claimed(0));
+    assert_eq!(rig.send(&mut committer, claim), claimed(0));
     rig.target.delete_topic("t");
     rig.target.create_topic("t", 2);
-    let kind = Kind::Check { acked_offset: Position::at(NextOffset(5)), commits: true };
-    let outcome = rig.ask(&mut committer, Request { kind, ..earlier });
+    let kind = RequestKind::Check { acked_offset: Position::at(NextOffset(5)), commits: true };
+    let outcome = rig.send(&mut committer, Request { kind, ..earlier });
     assert!(matches!(outcome, Outcome::Blocked(Reason::TopicRecreated { side: Side::Target, .. })), "{outcome:?}");
-    assert_eq!(rig.stored(), Some(0));
+    assert_eq!(rig.committed(), Some(0));
 }
 
 #[test]
-fn an_unchanged_floor_is_stored_again_before_it_expires() {
+fn an_unchanged_acked_offset_is_committed_again_before_it_expires() {
     let rig = rig();
     let mut committer = rig.committer(1);
-    assert_eq!(rig.ask(&mut committer, rig.request(1, StartPosition::Earliest, Kind::Claim)), claimed(0));
-    let stored = rig.source.group_offset("g", "t", 0).expect("claimed");
-    let kind = Kind::Check { acked_offset: Position::at(NextOffset(0)), commits: true };
-    let keep = rig.request(1, StartPosition::Earliest, kind);
+    assert_eq!(rig.send(&mut committer, rig.request(1, StartPosition::Earliest, RequestKind::Claim)), claimed(0));
+    let committed = rig.source.group_offset("g", "t", 0).expect("claimed");
+    let kind = RequestKind::Check { acked_offset: Position::at(NextOffset(0)), commits: true };
+    let check = rig.request(1, StartPosition::Earliest, kind);
     // This leader epoch disappears when the offset is written again.
-    let marked = GroupOffset { leader_epoch: Some(common::offsets::LeaderEpoch(77)), ..stored };
+    let marked = GroupOffset { leader_epoch: Some(common::offsets::LeaderEpoch(77)), ..committed };
     rig.source.set_group_offset("g", "t", 0, marked);
     let epoch = || rig.source.group_offset("g", "t", 0).expect("stored").leader_epoch;
-    committer.serve(keep.clone(), Instant::now() + STORE_AGAIN_AFTER / 2);
+    committer.serve(check.clone(), Instant::now() + RECOMMIT_INTERVAL / 2);
     assert_eq!(epoch(), Some(common::offsets::LeaderEpoch(77)));
-    committer.serve(keep, Instant::now() + STORE_AGAIN_AFTER * 2);
+    committer.serve(check, Instant::now() + RECOMMIT_INTERVAL * 2);
     assert_ne!(epoch(), Some(common::offsets::LeaderEpoch(77)));
 }
 
 #[test]
-fn an_unreachable_cluster_leaves_everything_unanswered() {
+fn an_unreachable_cluster_leaves_the_outcome_unknown() {
     let rig = rig();
     rig.target.set_unreachable(true);
     let outcome = rig.claim(1, 1, StartPosition::Earliest);
     assert!(matches!(outcome, Outcome::Unknown(Reason::Unreachable { side: Side::Target, .. })), "{outcome:?}");
-    assert_eq!(rig.stored(), None);
+    assert_eq!(rig.committed(), None);
 }
 
 #[test]
-fn a_worker_that_reaches_neither_a_leader_nor_the_stored_offsets_stops_after_a_lease() {
+fn a_worker_that_reaches_neither_a_leader_nor_the_committed_offsets_stops_after_a_lease() {
     let rig = rig();
     let mut committer = rig.committer(1);
-    assert_eq!(rig.ask(&mut committer, rig.request(1, StartPosition::Earliest, Kind::Claim)), claimed(0));
+    assert_eq!(rig.send(&mut committer, rig.request(1, StartPosition::Earliest, RequestKind::Claim)), claimed(0));
     rig.source.set_unreachable(true);
-    let kind = Kind::Check { acked_offset: Position::at(NextOffset(0)), commits: true };
-    let keep = rig.request(1, StartPosition::Earliest, kind);
+    let kind = RequestKind::Check { acked_offset: Position::at(NextOffset(0)), commits: true };
+    let check = rig.request(1, StartPosition::Earliest, kind);
     let began = Instant::now();
-    let look = |owner: &mut Owner, second| owner.serve(keep.clone(), began + Duration::from_secs(second));
+    let check_at = |owner: &mut Owner, second| owner.serve(check.clone(), began + Duration::from_secs(second));
     for second in [0, 4] {
-        let outcome = look(&mut committer, second);
+        let outcome = check_at(&mut committer, second);
         assert!(matches!(outcome, Outcome::Unknown(_)), "after {second} s: {outcome:?}");
     }
-    let outcome = look(&mut committer, 6);
+    let outcome = check_at(&mut committer, 6);
     assert!(matches!(outcome, Outcome::Blocked(Reason::Unreachable { side: Side::Source, .. })), "{outcome:?}");
     rig.source.set_unreachable(false);
-    let outcome = look(&mut committer, 7);
+    let outcome = check_at(&mut committer, 7);
     assert!(matches!(outcome, Outcome::Blocked(Reason::Waiting { .. })), "it may have missed a switch: {outcome:?}");
-    assert_eq!(look(&mut committer, 17), Outcome::Stored(NextOffset(0)));
+    assert_eq!(check_at(&mut committer, 17), Outcome::Committed(NextOffset(0)));
 }
 
 #[test]
-fn a_partition_with_an_unreadable_offset_stops_although_others_are_answered() {
+fn a_partition_with_an_unreadable_offset_stops_although_others_get_responses() {
     let rig = rig();
     let mut committer = rig.committer(1);
-    assert_eq!(rig.ask(&mut committer, rig.request(1, StartPosition::Earliest, Kind::Claim)), claimed(0));
+    assert_eq!(rig.send(&mut committer, rig.request(1, StartPosition::Earliest, RequestKind::Claim)), claimed(0));
     let cut_off = Clusters::new(2);
     cut_off.source.set_unreachable(true);
     committer.committer.offsets = cut_off.clients.offset_store(&cluster("source")).expect("known");
-    let kind = Kind::Check { acked_offset: Position::at(NextOffset(0)), commits: true };
-    let (keep, mut other) =
+    let kind = RequestKind::Check { acked_offset: Position::at(NextOffset(0)), commits: true };
+    let (check, mut other) =
         (rig.request(1, StartPosition::Earliest, kind), rig.request(1, StartPosition::Earliest, kind));
     Arc::make_mut(&mut other.assignment).grant.partition.partition = Partition(7);
     let began = Instant::now();
     let mut outcomes = |second| {
         let now = began + Duration::from_secs(second);
         let mut outcome = |request: &Request| committer.serve(request.clone(), now);
-        [outcome(&keep), outcome(&other)]
+        [outcome(&check), outcome(&other)]
     };
     for second in 0..5 {
-        let [kept, missing] = outcomes(second);
-        assert!(matches!(kept, Outcome::Unknown(_)), "after {second} s: {kept:?}");
+        let [checked, missing] = outcomes(second);
+        assert!(matches!(checked, Outcome::Unknown(_)), "after {second} s: {checked:?}");
         assert!(matches!(missing, Outcome::Blocked(Reason::TopicMissing { .. })), "{missing:?}");
     }
-    let [kept, _] = outcomes(6);
-    assert!(matches!(kept, Outcome::Blocked(Reason::Unreachable { .. })), "{kept:?}");
+    let [checked, _] = outcomes(6);
+    assert!(matches!(checked, Outcome::Blocked(Reason::Unreachable { .. })), "{checked:?}");
 }
 
 #[test]
@@ -329,7 +332,7 @@ fn one_call_serves_several_routes_and_a_group_with_members_blocks_only_its_own()
     rig.source
         .set_members("busy", vec![GroupMember { member_id: "m".into(), client_id: "c".into(), host: "h".into() }]);
     let claim = |(group, start): (&str, StartPosition)| {
-        let mut request = rig.request(1, start, Kind::Claim);
+        let mut request = rig.request(1, start, RequestKind::Claim);
         Arc::make_mut(&mut request.assignment).route = Arc::new(RouteConfig { group: group.to_owned(), ..route() });
         request
     };
@@ -341,11 +344,11 @@ fn one_call_serves_several_routes_and_a_group_with_members_blocks_only_its_own()
 }
 
 #[test]
-fn a_partition_whose_broker_did_not_answer_delays_no_other() {
+fn a_partition_whose_broker_did_not_respond_delays_no_other() {
     let (rig, cut_off) = (rig(), Clusters::new(2));
     cut_off.source.set_unreachable(true);
     let (queue, [mut regular, mut slow]) = CommitQueue::new(cut_off.committer(1).committer, rig.committer(1).committer);
-    queue.send(vec![rig.request(1, StartPosition::Earliest, Kind::Claim)]);
+    queue.send(vec![rig.request(1, StartPosition::Earliest, RequestKind::Claim)]);
     regular.turn(Duration::ZERO);
     queue.send(queue.responses().map(|response| response.request).collect());
     regular.turn(Duration::ZERO);

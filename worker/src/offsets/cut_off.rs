@@ -25,21 +25,21 @@ const CONTROLLERS_TIMEOUT: Duration = Duration::from_secs(10);
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum CutOff {
     #[default]
-    No,
-    Yes,
+    Connected,
+    Isolated,
     /// Both clusters have responded since this time.
-    Returned(Instant),
+    Reconnected(Instant),
 }
 
 impl CutOff {
     /// The state of a detached worker after a check.
     pub(super) fn after(self, outcome: &Outcome, now: Instant) -> Self {
         match (self, outcome) {
-            (_, Outcome::Unknown(Reason::Unreachable { side: Side::Target, .. })) => Self::Yes,
+            (_, Outcome::Unknown(Reason::Unreachable { side: Side::Target, .. })) => Self::Isolated,
             // While the source is unreachable, checks do not get as far as the target.
-            (_, Outcome::Blocked(Reason::Unreachable { .. })) => Self::Yes,
-            (Self::Yes, Outcome::Stored(_)) => Self::Returned(now),
-            (Self::Returned(since), _) if now >= since + CONTROLLERS_TIMEOUT => Self::No,
+            (_, Outcome::Blocked(Reason::Unreachable { .. })) => Self::Isolated,
+            (Self::Isolated, Outcome::Committed(_)) => Self::Reconnected(now),
+            (Self::Reconnected(since), _) if now >= since + CONTROLLERS_TIMEOUT => Self::Connected,
             _ => self,
         }
     }
@@ -47,8 +47,8 @@ impl CutOff {
     /// The outcome of a check for the lane.
     pub(super) fn restrict(self, outcome: Outcome) -> Outcome {
         match (self, outcome) {
-            (Self::Yes, Outcome::Unknown(reason)) => Outcome::Blocked(reason),
-            (Self::Returned(_), Outcome::Stored(_)) => Outcome::Blocked(Reason::Waiting {
+            (Self::Isolated, Outcome::Unknown(reason)) => Outcome::Blocked(reason),
+            (Self::Reconnected(_), Outcome::Committed(_)) => Outcome::Blocked(Reason::Waiting {
                 text: format!(
                     "this worker was cut off, and its route may have been switched; it waits up to \
                      {CONTROLLERS_TIMEOUT:?} for a controller"
@@ -68,18 +68,18 @@ mod tests {
     #[test]
     fn a_detached_worker_waits_a_bounded_time_after_each_return_of_the_target() {
         let lost = |side| Outcome::Unknown(Reason::Unreachable { side, error: String::new() });
-        let stored = || Outcome::Stored(NextOffset(7));
+        let committed = || Outcome::Committed(NextOffset(7));
         let start = Instant::now();
-        let mut state = CutOff::No;
+        let mut state = CutOff::Connected;
         for (second, outcome, is_blocked) in [
             (0, lost(Side::Source), false),
-            (1, stored(), false),
+            (1, committed(), false),
             (2, lost(Side::Target), true),
-            (100, stored(), true),
+            (100, committed(), true),
             (105, lost(Side::Target), true),
-            (106, stored(), true),
-            (115, stored(), true),
-            (116, stored(), false),
+            (106, committed(), true),
+            (115, committed(), true),
+            (116, committed(), false),
         ] {
             state = state.after(&outcome, start + Duration::from_secs(second));
             assert_eq!(matches!(state.restrict(outcome), Outcome::Blocked(_)), is_blocked, "second {second}");

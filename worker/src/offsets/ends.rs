@@ -23,15 +23,15 @@ use crate::clock::Now;
 use crate::host::{Turn, Work, receive};
 
 /// How often the end offsets are requested.
-const POLL_EVERY: Duration = Duration::from_secs(1);
-/// For more partitions they are requested less often, down to every `POLL_EVERY_MAX`.
+const SOURCE_POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// For more partitions they are requested less often, down to every `SOURCE_POLL_INTERVAL_MAX`.
 const PARTITIONS_PER_SECOND: u32 = 200;
-const POLL_EVERY_MAX: Duration = Duration::from_secs(5);
+const SOURCE_POLL_INTERVAL_MAX: Duration = Duration::from_secs(5);
 /// The same for the target. Acknowledgements show other writers earlier, unless the partition is idle.
-const TARGET_POLL_EVERY: Duration = Duration::from_secs(2);
-const TARGET_POLL_EVERY_MAX: Duration = Duration::from_secs(30);
+const TARGET_POLL_INTERVAL: Duration = Duration::from_secs(2);
+const TARGET_POLL_INTERVAL_MAX: Duration = Duration::from_secs(30);
 /// An end from a Fetch response is replaced within this time, unless its lane has stopped reading.
-const FETCHED_FOR: Duration = Duration::from_secs(8);
+const FETCHED_MAX_AGE: Duration = Duration::from_secs(8);
 /// A partition is dropped after this many requests without a question of a lane.
 const IDLE_POLLS_MAX: u32 = 30;
 
@@ -43,33 +43,33 @@ pub struct EndOffsets {
     /// One past the last offset.
     pub high_watermark: NextOffset,
     /// When they were requested.
-    pub asked: Instant,
+    pub requested_at: Instant,
     /// Whether the cluster did not answer the last request.
-    pub silent: bool,
+    pub is_stale: bool,
     /// When the open transaction at `last_stable` was first seen, if there is one. In milliseconds since the Unix
     /// epoch.
     pub transaction_since_ms: Option<i64>,
 }
 
 impl EndOffsets {
-    /// The end offsets from a new answer. `before` contains the previous ones.
+    /// The end offsets from a new answer. `previous` contains the previous ones.
     pub fn new(
         last_stable: NextOffset,
         high_watermark: NextOffset,
-        before: Option<Self>,
-        asked: Instant,
+        previous: Option<Self>,
+        requested_at: Instant,
         now_ms: i64,
     ) -> Self {
         // Each completed transaction advances the last stable offset, so several short ones do not count as a long one.
-        let same = before.filter(|before| before.last_stable == last_stable);
-        let since = same.and_then(|before| before.transaction_since_ms).unwrap_or(now_ms);
+        let same = previous.filter(|previous| previous.last_stable == last_stable);
+        let since = same.and_then(|previous| previous.transaction_since_ms).unwrap_or(now_ms);
         let transaction_since_ms = (last_stable < high_watermark).then_some(since);
-        Self { last_stable, high_watermark, asked, silent: false, transaction_since_ms }
+        Self { last_stable, high_watermark, requested_at, is_stale: false, transaction_since_ms }
     }
 }
 
 /// The latest end offsets of partitions at one cluster.
-pub struct Ends {
+pub struct EndOffsetCache {
     entries: Mutex<BTreeMap<TopicPartition, Entry>>,
     /// Ends the thread when it is dropped.
     _stop: Sender<()>,
@@ -85,32 +85,32 @@ struct Entry {
 }
 
 /// Requests the end offsets periodically.
-pub struct EndsPoll {
+pub struct EndOffsetPoller {
     cluster: Arc<dyn ClusterAdmin>,
     side: Side,
-    ends: Weak<Ends>,
+    ends: Weak<EndOffsetCache>,
     stop: Receiver<()>,
-    due: Instant,
+    next_poll_at: Instant,
 }
 
-impl Ends {
+impl EndOffsetCache {
     /// An empty collection, and the loop that updates it.
-    pub fn new(cluster: Arc<dyn ClusterAdmin>, side: Side) -> (Arc<Self>, EndsPoll) {
+    pub fn new(cluster: Arc<dyn ClusterAdmin>, side: Side) -> (Arc<Self>, EndOffsetPoller) {
         let (_stop, stop) = bounded(0);
         let ends = Arc::new(Self { entries: Mutex::default(), _stop });
-        let poll = EndsPoll { cluster, side, ends: Arc::downgrade(&ends), stop, due: Instant::now() };
+        let poll = EndOffsetPoller { cluster, side, ends: Arc::downgrade(&ends), stop, next_poll_at: Instant::now() };
         (ends, poll)
     }
 
     /// The end offsets of a partition; `None` until the cluster has answered. Includes the partition in further
     /// requests, unless the lane knows them from its own Fetch requests.
-    pub fn of(&self, partition: &TopicPartition, fetched: Option<EndOffsets>) -> Option<EndOffsets> {
+    pub fn lookup(&self, partition: &TopicPartition, fetched: Option<EndOffsets>) -> Option<EndOffsets> {
         let mut entries = self.entries();
         let entry = entries.entry(partition.clone()).or_default();
         entry.idle_polls = 0;
         entry.is_fetched = fetched.is_some();
         if let Some(fetched) = fetched
-            && entry.end.is_none_or(|known| known.asked < fetched.asked)
+            && entry.end.is_none_or(|cached| cached.requested_at < fetched.requested_at)
         {
             entry.end = Some(fetched);
         }
@@ -118,29 +118,30 @@ impl Ends {
     }
 
     /// The partitions for the next request.
-    fn wanted(&self, now: Instant) -> Vec<TopicPartition> {
+    fn begin_poll(&self, now: Instant) -> Vec<TopicPartition> {
         let mut entries = self.entries();
         entries.retain(|_, entry| entry.idle_polls < IDLE_POLLS_MAX);
         entries.values_mut().for_each(|entry| entry.idle_polls += 1);
-        let is_current = |entry: &Entry| entry.is_fetched && entry.end.is_some_and(|end| now < end.asked + FETCHED_FOR);
+        let is_current =
+            |entry: &Entry| entry.is_fetched && entry.end.is_some_and(|end| now < end.requested_at + FETCHED_MAX_AGE);
         entries.iter().filter(|(_, entry)| !is_current(entry)).map(|(partition, _)| partition.clone()).collect()
     }
 
     /// Stores the answer about a partition: both offsets, or none.
-    fn answered(
+    fn update(
         &self,
         partition: &TopicPartition,
         ends: Option<(NextOffset, NextOffset)>,
-        asked: Instant,
+        requested_at: Instant,
         now_ms: i64,
     ) {
         let mut entries = self.entries();
         let Some(entry) = entries.get_mut(partition) else { return };
         entry.end = match ends {
             Some((last_stable, high_watermark)) => {
-                Some(EndOffsets::new(last_stable, high_watermark, entry.end, asked, now_ms))
+                Some(EndOffsets::new(last_stable, high_watermark, entry.end, requested_at, now_ms))
             }
-            None => entry.end.map(|end| EndOffsets { silent: true, ..end }),
+            None => entry.end.map(|end| EndOffsets { is_stale: true, ..end }),
         };
     }
 
@@ -150,31 +151,31 @@ impl Ends {
     }
 }
 
-impl Work for EndsPoll {
+impl Work for EndOffsetPoller {
     /// Sends a request if it is due.
     fn turn(&mut self, timeout: Duration) -> Turn {
         if receive(&self.stop, timeout) == Err(RecvTimeoutError::Disconnected) {
             return Turn::End;
         }
         let now = Instant::now();
-        if now >= self.due
+        if now >= self.next_poll_at
             && let Some(ends) = self.ends.upgrade()
         {
             let partitions = u32::try_from(poll(&*self.cluster, self.side, &ends, now)).unwrap_or(u32::MAX);
-            let pause = POLL_EVERY.saturating_mul(partitions / PARTITIONS_PER_SECOND);
-            self.due = Instant::now()
+            let interval = SOURCE_POLL_INTERVAL.saturating_mul(partitions / PARTITIONS_PER_SECOND);
+            self.next_poll_at = Instant::now()
                 + match self.side {
-                    Side::Source => pause.clamp(POLL_EVERY, POLL_EVERY_MAX),
-                    Side::Target => pause.clamp(TARGET_POLL_EVERY, TARGET_POLL_EVERY_MAX),
+                    Side::Source => interval.clamp(SOURCE_POLL_INTERVAL, SOURCE_POLL_INTERVAL_MAX),
+                    Side::Target => interval.clamp(TARGET_POLL_INTERVAL, TARGET_POLL_INTERVAL_MAX),
                 };
         }
-        Turn::Next(self.due.saturating_duration_since(now))
+        Turn::Next(self.next_poll_at.saturating_duration_since(now))
     }
 }
 
 /// Requests the end offsets of all partitions once. Returns the number of partitions.
-fn poll(cluster: &dyn ClusterAdmin, side: Side, ends: &Ends, asked: Instant) -> usize {
-    let partitions = ends.wanted(asked);
+fn poll(cluster: &dyn ClusterAdmin, side: Side, ends: &EndOffsetCache, requested_at: Instant) -> usize {
+    let partitions = ends.begin_poll(requested_at);
     if partitions.is_empty() {
         return 0;
     }
@@ -184,19 +185,19 @@ fn poll(cluster: &dyn ClusterAdmin, side: Side, ends: &Ends, asked: Instant) -> 
     };
     let queries = partitions.iter().flat_map(|partition| kinds.iter().map(|kind| (partition.clone(), *kind)));
     let queries = Vec::from_iter(queries);
-    let answers = cluster.offsets(&queries).unwrap_or_else(|error| {
+    let results = cluster.offsets(&queries).unwrap_or_else(|error| {
         tracing::debug!(%error, "cannot read the end offsets of partitions");
         Vec::new()
     });
     let now_ms = Now::read().wall_ms;
-    let mut answers = answers.chunks(kinds.len());
+    let mut results = results.chunks(kinds.len());
     for partition in &partitions {
-        let found = match answers.next() {
+        let found = match results.next() {
             Some([Ok(last_stable), Ok(high_watermark)]) => Some((*last_stable, *high_watermark)),
             Some([Ok(high_watermark)]) => Some((*high_watermark, *high_watermark)),
             _ => None,
         };
-        ends.answered(partition, found, asked, now_ms);
+        ends.update(partition, found, requested_at, now_ms);
     }
     partitions.len()
 }
@@ -211,26 +212,29 @@ mod tests {
     use super::*;
 
     #[test]
-    fn end_offsets_stay_known_while_the_source_does_not_answer() {
+    fn end_offsets_stay_known_while_the_source_does_not_respond() {
         let source = FakeCluster::new("source");
         source.create_topic("t", 1);
         let name = ClusterName::new("source").expect("legal");
         let clients = FakeClients::new([(name.clone(), source.clone())]);
         let admin = clients.admin(&ClusterConfig { name, properties: ClientProperties::default() }).expect("known");
-        let (ends, mut work) = Ends::new(admin, Side::Source);
+        let (ends, mut work) = EndOffsetCache::new(admin, Side::Source);
         let partition = TopicPartition::new(TopicName::new("t").expect("legal"), Partition(0));
-        assert_eq!(ends.of(&partition, None), None);
+        assert_eq!(ends.lookup(&partition, None), None);
         source.append_text("t", 0, "k", "v", 0);
         work.turn(Duration::ZERO);
-        let found = ends.of(&partition, None).expect("the source answers");
-        assert_eq!((found.high_watermark, found.silent), (NextOffset(1), false));
+        let found = ends.lookup(&partition, None).expect("the source answers");
+        assert_eq!((found.high_watermark, found.is_stale), (NextOffset(1), false));
         source.set_unreachable(true);
-        work.due = Instant::now();
+        work.next_poll_at = Instant::now();
         work.turn(Duration::ZERO);
-        assert_eq!(ends.of(&partition, None), Some(EndOffsets { silent: true, ..found }));
-        let fetched = EndOffsets { asked: Instant::now(), ..found };
-        assert_eq!((ends.of(&partition, Some(fetched)), ends.wanted(fetched.asked).len()), (Some(fetched), 0));
-        assert_eq!((ends.of(&partition, None), ends.wanted(fetched.asked).len()), (Some(fetched), 1));
+        assert_eq!(ends.lookup(&partition, None), Some(EndOffsets { is_stale: true, ..found }));
+        let fetched = EndOffsets { requested_at: Instant::now(), ..found };
+        assert_eq!(
+            (ends.lookup(&partition, Some(fetched)), ends.begin_poll(fetched.requested_at).len()),
+            (Some(fetched), 0)
+        );
+        assert_eq!((ends.lookup(&partition, None), ends.begin_poll(fetched.requested_at).len()), (Some(fetched), 1));
         drop(ends);
         assert_eq!(work.turn(Duration::ZERO), Turn::End);
     }

@@ -5,9 +5,9 @@ use kafka::client::admin::TopicConfigs;
 use kafka::client::record::Record;
 use kafka::client::sink::Sink;
 
-const BEFORE: &str = "message.timestamp.before.max.ms";
-const AFTER: &str = "message.timestamp.after.max.ms";
-const DIFFERENCE: &str = "message.timestamp.difference.max.ms";
+const TIMESTAMP_BEFORE_MAX: &str = "message.timestamp.before.max.ms";
+const TIMESTAMP_AFTER_MAX: &str = "message.timestamp.after.max.ms";
+const TIMESTAMP_DIFFERENCE_MAX: &str = "message.timestamp.difference.max.ms";
 
 /// The settings of a target topic that can make a broker refuse records
 /// (`org.apache.kafka.storage.internals.log.LogValidator`).
@@ -22,12 +22,12 @@ pub struct Limits {
     /// `retention.bytes`, if it applies. Markers count towards it.
     pub retention_bytes: Option<u64>,
     /// Whether `compression.type` is `uncompressed`. The broker then checks the size of the uncompressed batch.
-    pub unpacks: bool,
+    pub decompresses: bool,
     /// `max.message.bytes` of the source topic, if it is known. The source stored a larger record in a compressed
     /// batch.
     pub source_batch_bytes_max: Option<u64>,
     /// Whether one setting limits timestamps in both directions, as before Kafka 3.6 (KIP-937).
-    pub has_one_window: bool,
+    pub uses_timestamp_difference: bool,
     /// The maximum age of a timestamp in milliseconds.
     pub timestamp_before_ms_max: i64,
     /// How far a timestamp may be in the future, in milliseconds.
@@ -41,9 +41,9 @@ impl Limits {
         compacted: false,
         delete_retention_ms: i64::MAX,
         retention_bytes: None,
-        unpacks: false,
+        decompresses: false,
         source_batch_bytes_max: None,
-        has_one_window: false,
+        uses_timestamp_difference: false,
         timestamp_before_ms_max: i64::MAX,
         timestamp_after_ms_max: i64::MAX,
     };
@@ -51,19 +51,20 @@ impl Limits {
     /// Reads the limits from the topic's settings. A missing setting is no limit.
     pub fn read(configs: &TopicConfigs) -> Self {
         let number = |key| configs.value(key).and_then(|value| value.parse::<i64>().ok());
-        let stamped_by_broker = configs.value("message.timestamp.type") == Some("LogAppendTime");
-        let difference = number(DIFFERENCE).unwrap_or(i64::MAX);
-        let window = |key| if stamped_by_broker { i64::MAX } else { number(key).unwrap_or(difference) };
+        let is_log_append_time = configs.value("message.timestamp.type") == Some("LogAppendTime");
+        let difference = number(TIMESTAMP_DIFFERENCE_MAX).unwrap_or(i64::MAX);
+        let window = |key| if is_log_append_time { i64::MAX } else { number(key).unwrap_or(difference) };
         Self {
             batch_bytes_max: batch_bytes_max(configs),
             compacted: configs.value("cleanup.policy").is_some_and(|policy| policy.contains("compact")),
             retention_bytes: configs.retention_bytes(),
             source_batch_bytes_max: None,
             delete_retention_ms: number("delete.retention.ms").unwrap_or(i64::MAX),
-            unpacks: configs.value("compression.type") == Some("uncompressed"),
-            has_one_window: number(BEFORE).is_none() && number(DIFFERENCE).is_some(),
-            timestamp_before_ms_max: window(BEFORE),
-            timestamp_after_ms_max: window(AFTER),
+            decompresses: configs.value("compression.type") == Some("uncompressed"),
+            uses_timestamp_difference: number(TIMESTAMP_BEFORE_MAX).is_none()
+                && number(TIMESTAMP_DIFFERENCE_MAX).is_some(),
+            timestamp_before_ms_max: window(TIMESTAMP_BEFORE_MAX),
+            timestamp_after_ms_max: window(TIMESTAMP_AFTER_MAX),
         }
     }
 
@@ -83,14 +84,15 @@ impl Limits {
         }
         let timestamp_ms = record.timestamp_ms?;
         let refused = |key: &str, max| {
-            let setting = format!("{}={max}", if self.has_one_window { DIFFERENCE } else { key });
+            let setting =
+                format!("{}={max}", if self.uses_timestamp_difference { TIMESTAMP_DIFFERENCE_MAX } else { key });
             Some(Reason::TimestampRefused { offset, timestamp_ms, setting })
         };
         if now_ms.saturating_sub(timestamp_ms) > self.timestamp_before_ms_max {
-            return refused(BEFORE, self.timestamp_before_ms_max);
+            return refused(TIMESTAMP_BEFORE_MAX, self.timestamp_before_ms_max);
         }
         if timestamp_ms.saturating_sub(now_ms) > self.timestamp_after_ms_max {
-            return refused(AFTER, self.timestamp_after_ms_max);
+            return refused(TIMESTAMP_AFTER_MAX, self.timestamp_after_ms_max);
         }
         None
     }
@@ -121,11 +123,11 @@ impl RecordShape {
 
 /// Whether a record can be copied although its uncompressed batch is too large for the target.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub enum Packing {
+pub enum OversizePolicy {
     /// It cannot be copied.
-    None,
+    Reject,
     /// It can be copied by a sink that compresses.
-    Compressed,
+    Compress,
     /// It can be copied if the source stored it compressed, which is unknown.
     Unknown,
 }
@@ -134,14 +136,15 @@ impl Limits {
     /// How to copy a record whose uncompressed batch is too large. It is compressed if it then fits, and if the sink
     /// compresses anyway or the source also stored it compressed.
     #[cold]
-    pub fn packing(&self, record: &Record<'_>, sink: &impl Sink) -> Packing {
-        let fits = !self.unpacks && sink.compressed_bytes(record).is_some_and(|bytes| bytes <= self.batch_bytes_max);
+    pub fn oversize_policy(&self, record: &Record<'_>, sink: &impl Sink) -> OversizePolicy {
+        let fits =
+            !self.decompresses && sink.compressed_bytes(record).is_some_and(|bytes| bytes <= self.batch_bytes_max);
         match self.source_batch_bytes_max {
-            _ if !fits => Packing::None,
-            _ if sink.compresses() => Packing::Compressed,
-            None => Packing::Unknown,
-            Some(max) if record.batch_bytes() > max => Packing::Compressed,
-            Some(_) => Packing::None,
+            _ if !fits => OversizePolicy::Reject,
+            _ if sink.compresses() => OversizePolicy::Compress,
+            None => OversizePolicy::Unknown,
+            Some(max) if record.batch_bytes() > max => OversizePolicy::Compress,
+            Some(_) => OversizePolicy::Reject,
         }
     }
 }
@@ -193,7 +196,9 @@ mod tests {
 
     #[test]
     fn a_refused_timestamp_names_the_setting_that_the_topic_has() {
-        for (set, after) in [(AFTER, AFTER), (DIFFERENCE, DIFFERENCE)] {
+        for (set, after) in
+            [(TIMESTAMP_AFTER_MAX, TIMESTAMP_AFTER_MAX), (TIMESTAMP_DIFFERENCE_MAX, TIMESTAMP_DIFFERENCE_MAX)]
+        {
             let refusal = Limits::read(&configs([(set, "500")])).refusal(&PLAIN, 0);
             let expected =
                 Reason::TimestampRefused { offset: 7, timestamp_ms: 10_000, setting: format!("{after}=500") };
@@ -207,11 +212,11 @@ mod tests {
     }
 
     /// A sink whose compressed batches have 50 bytes.
-    struct Packer {
+    struct TestSink {
         compresses: bool,
     }
 
-    impl Sink for Packer {
+    impl Sink for TestSink {
         fn open(&mut self, _: PartitionIndex, _: &TopicPartition) -> Result<(), Error> {
             Ok(())
         }
@@ -236,14 +241,18 @@ mod tests {
     fn a_large_record_is_compressed_if_the_source_stored_it_compressed() {
         let value = Some(&[0; 1_000][..]);
         let record = Record { offset: 7, leader_epoch: None, timestamp_ms: None, key: None, value, headers: &[] };
-        let packing = |batch_bytes_max, source_batch_bytes_max, compresses| {
+        let oversize_policy = |batch_bytes_max, source_batch_bytes_max, compresses| {
             let limits = Limits { batch_bytes_max, source_batch_bytes_max, ..Limits::NONE };
-            limits.packing(&record, &Packer { compresses })
+            limits.oversize_policy(&record, &TestSink { compresses })
         };
-        assert_eq!(packing(100, None, false), Packing::Unknown);
-        assert_eq!(packing(100, Some(999), false), Packing::Compressed);
-        assert_eq!(packing(100, Some(2_000), false), Packing::None, "the source stored it uncompressed");
-        assert_eq!(packing(100, None, true), Packing::Compressed);
-        assert_eq!(packing(49, Some(999), true), Packing::None, "too large even if it is compressed");
+        assert_eq!(oversize_policy(100, None, false), OversizePolicy::Unknown);
+        assert_eq!(oversize_policy(100, Some(999), false), OversizePolicy::Compress);
+        assert_eq!(
+            oversize_policy(100, Some(2_000), false),
+            OversizePolicy::Reject,
+            "the source stored it uncompressed"
+        );
+        assert_eq!(oversize_policy(100, None, true), OversizePolicy::Compress);
+        assert_eq!(oversize_policy(49, Some(999), true), OversizePolicy::Reject, "too large even if it is compressed");
     }
 }

@@ -24,21 +24,21 @@ pub struct Assignment {
 /// A request about one partition.
 #[derive(Clone, PartialEq, Debug)]
 pub struct Request {
-    pub slot: PartitionIndex,
+    pub index: PartitionIndex,
     pub assignment: Arc<Assignment>,
-    pub kind: Kind,
-    pub sent: Instant,
+    pub kind: RequestKind,
+    pub sent_at: Instant,
     /// What to store with the floor, if the partition is copied in whole batches. A claim sets it.
     pub offset_syncs: Option<OffsetSyncs>,
     /// Whether to read the settings of both topics and the available source offsets now.
-    pub wants_current: bool,
+    pub refresh: bool,
     /// Whether the target has not acknowledged records for some time. The committer then looks for the cause.
     pub is_stalled: bool,
     pub history: History,
 }
 
 #[derive(Clone, Copy, PartialEq, Debug)]
-pub enum Kind {
+pub enum RequestKind {
     /// Find the start offset, and store it under the grant's epoch.
     Claim,
     /// Check that both topics are unchanged and that no other owner has taken over. With `commits`, store the floor if it has
@@ -57,7 +57,7 @@ pub struct History {
     pub producer_expiry: Option<Duration>,
     pub committed_at: Option<Instant>,
     /// Until when offsets are stored without a trail.
-    pub plain_until: Option<Instant>,
+    pub omit_syncs_until: Option<Instant>,
     /// Since when the stored offset cannot be read.
     pub unreadable_since: Option<Instant>,
     /// Whether a broker did not answer during the last request.
@@ -66,8 +66,8 @@ pub struct History {
 }
 
 impl History {
-    pub fn offset_syncs_to_store(&self, offset_syncs: Option<OffsetSyncs>, now: Instant) -> Option<OffsetSyncs> {
-        offset_syncs.filter(|_| self.plain_until.is_none_or(|until| now >= until))
+    pub fn offset_syncs_to_commit(&self, offset_syncs: Option<OffsetSyncs>, now: Instant) -> Option<OffsetSyncs> {
+        offset_syncs.filter(|_| self.omit_syncs_until.is_none_or(|until| now >= until))
     }
 }
 
@@ -77,7 +77,7 @@ pub struct Response {
     pub request: Request,
     pub outcome: Outcome,
     /// Whether a claim follows an owner that wrote under another producer id.
-    pub has_rival: bool,
+    pub follows_other_producer: bool,
     /// The available source offsets, if they were requested.
     pub range: Option<SourceRange>,
     /// Why the target may not acknowledge records, if the committer found a cause.
@@ -89,7 +89,7 @@ pub enum Outcome {
     /// The claim succeeded. Copying starts at this position.
     Claimed(Position),
     /// The check succeeded, and this offset is stored.
-    Stored(NextOffset),
+    Committed(NextOffset),
     /// The partition cannot be copied now. Nothing was stored.
     Blocked(Reason),
     /// The offset may have been stored. It is safe to repeat the request.
@@ -99,14 +99,18 @@ pub enum Outcome {
 /// The available offsets of a source partition.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct SourceRange {
-    pub start: NextOffset,
+    pub log_start_offset: NextOffset,
     pub high_watermark: NextOffset,
 }
 
 impl SourceRange {
     /// Why the source cannot be read from `next`; `None` if it can.
-    pub fn lacks(self, next: NextOffset) -> Option<Reason> {
-        let is_outside = next < self.start || next > self.high_watermark;
-        is_outside.then_some(Reason::OutOfRange { next, log_start: self.start, log_end: self.high_watermark })
+    pub fn out_of_range(self, next: NextOffset) -> Option<Reason> {
+        let is_outside = next < self.log_start_offset || next > self.high_watermark;
+        is_outside.then_some(Reason::OutOfRange {
+            next,
+            log_start: self.log_start_offset,
+            log_end: self.high_watermark,
+        })
     }
 }

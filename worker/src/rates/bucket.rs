@@ -9,7 +9,7 @@ use common::assignment::Demand;
 use tokio::time::Instant;
 
 /// An unused share is saved for this long.
-const SAVED: Duration = Duration::from_millis(100);
+const BURST_MAX: Duration = Duration::from_millis(100);
 /// The debt of live partitions, as a time at the share's rate.
 const DEBT_MAX: Duration = Duration::from_millis(500);
 
@@ -19,15 +19,15 @@ pub struct Bucket {
     share: u64,
     /// In bytes, at that time.
     balance: f64,
-    at: Instant,
+    refilled_at: Instant,
     /// In bytes since that time, instead of per second.
     demand: Demand,
-    since: Instant,
+    demand_since: Instant,
 }
 
 impl Bucket {
     pub(super) fn new(now: Instant) -> Self {
-        Self { share: 0, balance: 0.0, at: now, demand: Demand::default(), since: now }
+        Self { share: 0, balance: 0.0, refilled_at: now, demand: Demand::default(), demand_since: now }
     }
 
     /// The share in bytes per second, if a partition may read now. `None` if it must wait.
@@ -64,17 +64,18 @@ impl Bucket {
     }
 
     pub(super) fn take_demand(&mut self, now: Instant) -> Demand {
-        let seconds = now.saturating_duration_since(std::mem::replace(&mut self.since, now)).max(SAVED).as_secs_f64();
+        let seconds =
+            now.saturating_duration_since(std::mem::replace(&mut self.demand_since, now)).max(BURST_MAX).as_secs_f64();
         let demand = std::mem::take(&mut self.demand);
         Demand { used: (demand.used as f64 / seconds) as u64, live: (demand.live as f64 / seconds) as u64, ..demand }
     }
 
     fn refill(&mut self, now: Instant) {
         // Each lane has read the clock on its own.
-        let passed = now.saturating_duration_since(self.at);
-        self.at += passed;
-        let full = self.bytes_in(SAVED).max(self.balance.min(self.bytes_in(DEBT_MAX)));
-        self.balance = (self.balance + self.bytes_in(passed)).min(full);
+        let elapsed = now.saturating_duration_since(self.refilled_at);
+        self.refilled_at += elapsed;
+        let capacity = self.bytes_in(BURST_MAX).max(self.balance.min(self.bytes_in(DEBT_MAX)));
+        self.balance = (self.balance + self.bytes_in(elapsed)).min(capacity);
     }
 
     fn bytes_in(&self, time: Duration) -> f64 {

@@ -35,7 +35,7 @@ struct Entry {
     offset: i64,
     leader_epoch: Option<LeaderEpoch>,
     weight: u32,
-    done: bool,
+    is_acked: bool,
 }
 
 impl InFlight {
@@ -50,7 +50,7 @@ impl InFlight {
     /// If the offset is not greater than all previous ones: the source must deliver each offset once, in order.
     pub fn begin(&mut self, offset: i64, leader_epoch: Option<LeaderEpoch>, weight: u32) {
         assert!(offset >= self.read_offset.0, "offset {offset} begun after everything below {}", self.read_offset);
-        self.entries.push_back(Entry { offset, leader_epoch, weight, done: false });
+        self.entries.push_back(Entry { offset, leader_epoch, weight, is_acked: false });
         self.read_offset = NextOffset::after(offset);
         self.bytes += weight as usize;
         self.outstanding += 1;
@@ -61,7 +61,7 @@ impl InFlight {
     /// # Panics
     /// If the record is not in flight, because a delivery was counted twice or for the wrong partition.
     pub fn ack(&mut self, offset: i64) {
-        self.settle(offset).done = true;
+        self.settle(offset).is_acked = true;
         self.advance_acked_offset();
     }
 
@@ -75,13 +75,13 @@ impl InFlight {
 
     /// The source has no more records below this offset. The floor passes this gap when all records before it are
     /// acknowledged.
-    pub fn pass(&mut self, next_offset: NextOffset) {
+    pub fn skip_to(&mut self, next_offset: NextOffset) {
         let leader_epoch = self.entries.back().map_or(self.acked_offset.leader_epoch, |last| last.leader_epoch);
         if next_offset <= self.read_offset {
             return;
         }
         self.read_offset = next_offset;
-        let gap = Entry { offset: next_offset.0 - 1, leader_epoch, weight: 0, done: true };
+        let gap = Entry { offset: next_offset.0 - 1, leader_epoch, weight: 0, is_acked: true };
         match self.entries.is_empty() {
             true => self.acked_offset = Position { next_offset, leader_epoch },
             false => self.entries.push_back(gap),
@@ -142,7 +142,7 @@ impl InFlight {
             },
         };
         let entry = &mut self.entries[index];
-        assert!(!entry.done, "offset {offset} settled twice");
+        assert!(!entry.is_acked, "offset {offset} settled twice");
         self.bytes -= entry.weight as usize;
         self.outstanding -= 1;
         entry.weight = 0;
@@ -151,7 +151,7 @@ impl InFlight {
 
     fn advance_acked_offset(&mut self) {
         while let Some(entry) = self.entries.front()
-            && entry.done
+            && entry.is_acked
         {
             let leader_epoch = entry.leader_epoch.or(self.acked_offset.leader_epoch);
             self.acked_offset = Position { next_offset: NextOffset::after(entry.offset), leader_epoch };

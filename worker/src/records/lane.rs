@@ -30,12 +30,12 @@ use super::producer::Producer;
 use crate::clock::Now;
 use crate::crash_point;
 use crate::host::Turn;
-use crate::lane::claim::{Claim, ClaimEvent, Doubt, refusal};
+use crate::lane::claim::{CheckCause, Claim, ClaimEvent, refusal};
 use crate::lane::partitions::Partitions;
 use crate::lane::report::{Delays, Stall};
 use crate::lane::{Lane, Partition as _, WAIT_FOR_COMMITTER};
 use crate::offsets::cut_off::CutOff;
-use crate::offsets::limits::{Packing, RecordShape};
+use crate::offsets::limits::{OversizePolicy, RecordShape};
 use crate::offsets::request::{Assignment, Outcome};
 
 /// The records that a turn copies before deliveries are served again.
@@ -45,14 +45,14 @@ const ASSIGNMENTS_PER_TURN: usize = 250;
 /// How long to wait for the source while deliveries are expected. They cannot end the wait.
 const WAIT_FOR_DELIVERIES: Duration = Duration::from_millis(2);
 /// The same while nothing may be read.
-const WAIT_FOR_ROOM: Duration = Duration::from_millis(1);
+const WAIT_FOR_MEMORY: Duration = Duration::from_millis(1);
 
 pub struct RecordLane<C: Clients> {
     pub(super) source: C::Source,
     pub(super) producer: Producer<C>,
     partitions: Partitions<Partition>,
     /// The partitions that may be able to start or to complete their release.
-    dirty: BTreeSet<PartitionIndex>,
+    to_advance: BTreeSet<PartitionIndex>,
     paused: BTreeSet<PartitionIndex>,
     /// The memory of all in-flight records, and the part of paused partitions.
     in_flight_bytes: usize,
@@ -68,7 +68,7 @@ pub struct RecordLane<C: Clients> {
 /// Why a record was not produced, or why no further one may follow.
 enum Interruption {
     Hold(Reason, Option<RecordShape>),
-    Doubt(Doubt),
+    Check(CheckCause),
     SourceFailed(Error),
     ReadAgain,
     /// The first record through a sink must be acknowledged first.
@@ -86,7 +86,7 @@ impl<C: Clients> RecordLane<C> {
             source: clients.source(&route.source, SourceBounds { queued_bytes: memory_bytes / 3 })?,
             producer: Producer::new(clients, route.target.clone(), memory_bytes / 4)?,
             partitions: Partitions::new(now),
-            dirty: BTreeSet::new(),
+            to_advance: BTreeSet::new(),
             paused: BTreeSet::new(),
             in_flight_bytes: 0,
             paused_bytes: 0,
@@ -103,15 +103,15 @@ impl<C: Clients> RecordLane<C> {
     }
 
     /// Handles all available deliveries. Acknowledgements advance the floor, and the first failure breaks the sink.
-    fn serve(&mut self, now: Now) {
+    fn handle_deliveries(&mut self, now: Now) {
         self.producer.sink.serve(&mut self.deliveries);
         if self.producer.sink.outstanding() == 0 || !self.deliveries.is_empty() {
             self.delivered_at = now.instant;
         }
-        let mut refused: Vec<(PartitionIndex, Reason)> = Vec::new();
-        for Delivery { slot, offset, target_offset, outcome } in self.deliveries.drain(..) {
-            let partition = &mut self.partitions[slot];
-            let before = partition.flight.bytes();
+        let mut refusals: Vec<(PartitionIndex, Reason)> = Vec::new();
+        for Delivery { slot: index, offset, target_offset, outcome } in self.deliveries.drain(..) {
+            let partition = &mut self.partitions[index];
+            let bytes_before = partition.in_flight.bytes();
             match outcome {
                 Ok(()) => {
                     partition.acknowledged(offset, target_offset, now);
@@ -121,34 +121,36 @@ impl<C: Clients> RecordLane<C> {
                     partition.failed(offset, now);
                     self.producer.fail(now);
                     let is_cause = !matches!(kind, ErrorKind::ProducerFatal | ErrorKind::Purged);
-                    if is_cause && refused.iter().all(|(other, _)| *other != slot) {
-                        refused.push((slot, refusal(kind, offset, "refused when it was written")));
+                    if is_cause && refusals.iter().all(|(other, _)| *other != index) {
+                        refusals.push((index, refusal(kind, offset, "refused when it was written")));
                     }
                 }
             }
-            let freed = before - partition.flight.bytes();
-            self.in_flight_bytes -= freed;
-            self.paused_bytes -= if partition.is_paused { freed } else { 0 };
-            if !partition.is_assigned && partition.flight.outstanding() == 0
-                || !partition.claim.report.notices.is_empty()
+            let freed_bytes = bytes_before - partition.in_flight.bytes();
+            self.in_flight_bytes -= freed_bytes;
+            self.paused_bytes -= if partition.is_paused { freed_bytes } else { 0 };
+            if !partition.is_assigned && partition.in_flight.outstanding() == 0
+                || !partition.claim.report.log_lines.is_empty()
             {
-                self.dirty.insert(slot);
+                self.to_advance.insert(index);
             }
         }
         self.producer.note_error();
-        for (slot, reason) in refused {
-            self.blame(slot, &reason, now);
+        for (index, reason) in refusals {
+            self.hold_after_refusal(index, &reason, now);
         }
     }
 
     /// Holds the partition of a refused record. If the cause concerns the whole topic, holds all its partitions, because each of
     /// them would break another sink.
-    fn blame(&mut self, slot: PartitionIndex, reason: &Reason, now: Now) {
-        let is_of_topic = matches!(reason, Reason::Denied { .. } | Reason::TopicMissing { .. });
-        let topic = self.partitions[slot].claim.assignment.grant.target_topic.clone();
-        for other in self.partitions.slots() {
+    fn hold_after_refusal(&mut self, index: PartitionIndex, reason: &Reason, now: Now) {
+        let affects_whole_topic = matches!(reason, Reason::Denied { .. } | Reason::TopicMissing { .. });
+        let topic = self.partitions[index].claim.assignment.grant.target_topic.clone();
+        for other in self.partitions.indexes() {
             let claim = &self.partitions[other].claim;
-            if other == slot || is_of_topic && claim.is_claimed() && claim.assignment.grant.target_topic == topic {
+            if other == index
+                || affects_whole_topic && claim.is_claimed() && claim.assignment.grant.target_topic == topic
+            {
                 self.interrupt(other, Interruption::Hold(reason.clone(), None), now);
             }
         }
@@ -157,8 +159,8 @@ impl<C: Clients> RecordLane<C> {
     /// Completes releases, and starts to read the partitions that may be read.
     fn advance(&mut self, now: Now) {
         let mut starts = Vec::new();
-        for slot in std::mem::take(&mut self.dirty) {
-            let Some(partition) = self.partitions.get_mut(slot) else { continue };
+        for index in std::mem::take(&mut self.to_advance) {
+            let Some(partition) = self.partitions.get_mut(index) else { continue };
             let state = partition.copy_state();
             partition.claim.advance(state, now);
             if state.is_writing && partition.claim.is_overdue(now) {
@@ -172,101 +174,103 @@ impl<C: Clients> RecordLane<C> {
             let starts_now =
                 partition.claim.may_copy() && !partition.is_assigned && !state.is_writing && self.producer.is_working();
             if starts_now && starts.len() < ASSIGNMENTS_PER_TURN {
-                starts.push(slot);
+                starts.push(index);
             } else if starts_now || partition.claim.is_stopping() {
-                self.dirty.insert(slot);
+                self.to_advance.insert(index);
             }
-            self.review(slot);
+            self.review(index);
         }
         self.assign(starts, now);
     }
 
     /// Reads partitions from their floors, in one call to the source.
-    fn assign(&mut self, slots: Vec<PartitionIndex>, now: Now) {
+    fn assign(&mut self, indexes: Vec<PartitionIndex>, now: Now) {
         let mut assignments = Vec::new();
-        for slot in slots {
-            let partition = &mut self.partitions[slot];
+        for index in indexes {
+            let partition = &mut self.partitions[index];
             let grant = &partition.claim.assignment.grant;
             let (source, target) = (grant.partition.source(), grant.target());
-            match if partition.is_open { Ok(()) } else { self.producer.sink.open(slot, &target) } {
+            match if partition.is_open { Ok(()) } else { self.producer.sink.open(index, &target) } {
                 Ok(()) => {
                     (partition.is_open, partition.is_assigned) = (true, true);
                     partition.claim.report.progressed_at = now.instant;
-                    assignments.push((slot, source, partition.flight.rewind()));
+                    assignments.push((index, source, partition.in_flight.rewind()));
                 }
-                Err(error) => self.interrupt(slot, unreachable(Side::Target, &error), now),
+                Err(error) => self.interrupt(index, unreachable(Side::Target, &error), now),
             }
         }
         if !assignments.is_empty()
             && let Err(error) = self.source.assign(&assignments)
         {
-            assignments.iter().for_each(|(slot, ..)| self.interrupt(*slot, unreachable(Side::Source, &error), now));
+            assignments.iter().for_each(|(index, ..)| self.interrupt(*index, unreachable(Side::Source, &error), now));
         }
     }
 
     /// Stops reading a partition. It is read again from its floor, if its claim allows that.
-    fn unassign(&mut self, slot: PartitionIndex) {
-        self.dirty.insert(slot);
-        let partition = &mut self.partitions[slot];
+    fn unassign(&mut self, index: PartitionIndex) {
+        self.to_advance.insert(index);
+        let partition = &mut self.partitions[index];
         if std::mem::take(&mut partition.is_paused) {
-            self.paused.remove(&slot);
-            self.paused_bytes -= partition.flight.bytes();
+            self.paused.remove(&index);
+            self.paused_bytes -= partition.in_flight.bytes();
         }
         if std::mem::take(&mut partition.is_assigned)
-            && let Err(error) = self.source.unassign(&[slot])
+            && let Err(error) = self.source.unassign(&[index])
         {
             tracing::warn!(%error, "cannot unassign a partition; its records are ignored");
         }
     }
 
     /// Acts on a change of a partition's claim.
-    fn review(&mut self, slot: PartitionIndex) {
-        let partition = &self.partitions[slot];
+    fn review(&mut self, index: PartitionIndex) {
+        let partition = &self.partitions[index];
         if partition.is_assigned && !partition.claim.may_copy() {
-            self.unassign(slot);
+            self.unassign(index);
         }
-        if self.partitions.review(slot).is_some_and(|released| released.is_open) {
-            self.producer.sink.close(slot);
+        if self.partitions.review(index).is_some_and(|released| released.is_open) {
+            self.producer.sink.close(index);
         }
     }
 
     /// Pauses partitions that fill the memory without acknowledgements, and resumes them after one. While no broker of the target
     /// can be reached, all are paused. A pause discards the records that the source has fetched.
-    fn make_room(&mut self, now: Now) {
-        let is_cut_off = self.is_silent(now) && self.producer.sink.is_cut_off();
+    fn pause_or_resume(&mut self, now: Now) {
+        let is_cut_off = self.is_target_stalled(now) && self.producer.sink.is_cut_off();
         let may_resume = |partition: &Partition| !is_cut_off && !partition.is_stalled(now) && partition.may_send();
-        for slot in Vec::from_iter(self.paused.iter().copied().filter(|slot| may_resume(&self.partitions[*slot]))) {
-            self.set_paused(slot, false);
+        for index in Vec::from_iter(self.paused.iter().copied().filter(|index| may_resume(&self.partitions[*index]))) {
+            self.set_paused(index, false);
         }
-        if self.has_room() && !is_cut_off {
+        if self.has_free_memory() && !is_cut_off {
             return;
         }
-        let read = || self.partitions.iter().filter(|(_, partition)| partition.is_assigned && !partition.is_paused);
-        let others_move = read().any(|(_, partition)| !partition.is_stalled(now));
-        let stalled = read().filter(|(_, partition)| is_cut_off || others_move && partition.is_stalled(now));
-        for slot in Vec::from_iter(stalled.map(|(slot, _)| slot)) {
-            self.set_paused(slot, true);
+        let active_partitions =
+            || self.partitions.iter().filter(|(_, partition)| partition.is_assigned && !partition.is_paused);
+        let others_progress = active_partitions().any(|(_, partition)| !partition.is_stalled(now));
+        let stalled =
+            active_partitions().filter(|(_, partition)| is_cut_off || others_progress && partition.is_stalled(now));
+        for index in Vec::from_iter(stalled.map(|(index, _)| index)) {
+            self.set_paused(index, true);
             if !is_cut_off {
                 let text = "reading is paused, because the target acknowledges none of the partition's records";
-                self.partitions[slot].claim.report.log_shared(Level::INFO, text, None);
-                self.review(slot);
+                self.partitions[index].claim.report.log_shared(Level::INFO, text, None);
+                self.review(index);
             }
         }
     }
 
-    fn set_paused(&mut self, slot: PartitionIndex, is_paused: bool) {
-        let partition = &mut self.partitions[slot];
+    fn set_paused(&mut self, index: PartitionIndex, is_paused: bool) {
+        let partition = &mut self.partitions[index];
         if std::mem::replace(&mut partition.is_paused, is_paused) == is_paused {
             return;
         }
         let result = if is_paused {
-            self.paused.insert(slot);
-            self.paused_bytes += partition.flight.bytes();
-            self.source.pause(slot)
+            self.paused.insert(index);
+            self.paused_bytes += partition.in_flight.bytes();
+            self.source.pause(index)
         } else {
-            self.paused.remove(&slot);
-            self.paused_bytes -= partition.flight.bytes();
-            self.source.resume(slot)
+            self.paused.remove(&index);
+            self.paused_bytes -= partition.in_flight.bytes();
+            self.source.resume(index)
         };
         if let Err(error) = result {
             tracing::warn!(%error, "cannot pause or resume reading a partition");
@@ -276,15 +280,19 @@ impl<C: Clients> RecordLane<C> {
     /// Waits for the last results of a sink that is no longer used, and then reads all partitions again through a new one.
     fn replace_sink(&mut self, now: Now) -> Turn {
         let assigned = self.partitions.iter().filter(|(_, partition)| partition.is_assigned);
-        Vec::from_iter(assigned.map(|(slot, _)| slot)).into_iter().for_each(|slot| self.unassign(slot));
+        Vec::from_iter(assigned.map(|(index, _)| index)).into_iter().for_each(|index| self.unassign(index));
         let limits = self.partitions.iter().map(|(_, partition)| partition.claim.limits().batch_bytes_max);
         if !self.producer.replace(|| limits.min().unwrap_or(u64::MAX), now) {
-            return Turn::Pause(if self.producer.sink.outstanding() > 0 { WAIT_FOR_ROOM } else { WAIT_FOR_COMMITTER });
+            return Turn::Pause(if self.producer.sink.outstanding() > 0 {
+                WAIT_FOR_MEMORY
+            } else {
+                WAIT_FOR_COMMITTER
+            });
         }
-        for slot in self.partitions.slots() {
-            let partition = &mut self.partitions[slot];
-            (partition.is_open, partition.is_proven) = (false, false);
-            self.dirty.insert(slot);
+        for index in self.partitions.indexes() {
+            let partition = &mut self.partitions[index];
+            (partition.is_open, partition.has_first_ack) = (false, false);
+            self.to_advance.insert(index);
         }
         Turn::Next(Duration::ZERO)
     }
@@ -294,34 +302,34 @@ impl<C: Clients> RecordLane<C> {
         let records = if timeout.is_zero() { RECORDS_PER_TURN } else { 1 };
         let mut wait = timeout.min(self.wait_max(now));
         for _ in 0..records {
-            // Partitions are paused after their first record, so these can fill the sink although `has_room` holds.
-            if !self.has_room() || self.producer.sink.is_full() {
+            // Partitions are paused after their first record, so these can fill the sink although `has_free_memory` holds.
+            if !self.has_free_memory() || self.producer.sink.is_full() {
                 self.busy_at = now.instant;
-                return Turn::Pause(if self.is_silent(now) { WAIT_FOR_COMMITTER } else { WAIT_FOR_ROOM });
+                return Turn::Pause(if self.is_target_stalled(now) { WAIT_FOR_COMMITTER } else { WAIT_FOR_MEMORY });
             }
             let Some(polled) = self.source.poll(std::mem::take(&mut wait)) else {
                 self.drained_at = now.instant;
                 return Turn::Next(self.wait_max(now));
             };
-            let slot = match &polled {
-                Polled::Record { slot, .. } | Polled::End { slot, .. } | Polled::Failed { slot: Some(slot), .. } => {
-                    *slot
-                }
+            let index = match &polled {
+                Polled::Record { slot: index, .. }
+                | Polled::End { slot: index, .. }
+                | Polled::Failed { slot: Some(index), .. } => *index,
                 Polled::Failed { slot: None, error } => {
                     tracing::debug!(%error, "the source cluster reports an error; the client reconnects by itself");
                     continue;
                 }
             };
-            let Some(partition) = self.partitions.get_mut(slot).filter(|partition| partition.is_assigned) else {
+            let Some(partition) = self.partitions.get_mut(index).filter(|partition| partition.is_assigned) else {
                 continue;
             };
             let interruption = match polled {
                 Polled::Record { record, .. } if partition.claim.assignment.grant.ends_before(record.offset) => {
-                    partition.flight.pass(NextOffset(record.offset));
+                    partition.in_flight.skip_to(NextOffset(record.offset));
                     None
                 }
                 Polled::Record { record, .. } => {
-                    match produce(partition, slot, &record, &mut self.producer.sink, now) {
+                    match produce(partition, index, &record, &mut self.producer.sink, now) {
                         Ok(bytes) => {
                             self.in_flight_bytes += bytes;
                             (!partition.may_send()).then_some(Interruption::Pause)
@@ -330,13 +338,13 @@ impl<C: Clients> RecordLane<C> {
                     }
                 }
                 Polled::End { position, .. } => {
-                    partition.flight.pass(position);
+                    partition.in_flight.skip_to(position);
                     None
                 }
                 Polled::Failed { error, .. } => Some(Interruption::SourceFailed(error)),
             };
             if let Some(interruption) = interruption {
-                self.interrupt(slot, interruption, now);
+                self.interrupt(index, interruption, now);
                 if !self.producer.is_working() {
                     break;
                 }
@@ -348,40 +356,40 @@ impl<C: Clients> RecordLane<C> {
         Turn::Next(Duration::ZERO)
     }
 
-    fn interrupt(&mut self, slot: PartitionIndex, interruption: Interruption, now: Now) {
-        let state = self.partitions[slot].copy_state();
-        let claim = &mut self.partitions[slot].claim;
+    fn interrupt(&mut self, index: PartitionIndex, interruption: Interruption, now: Now) {
+        let state = self.partitions[index].copy_state();
+        let claim = &mut self.partitions[index].claim;
         match interruption {
             Interruption::Hold(reason, record) => claim.hold(reason, record, state, now),
-            Interruption::Doubt(doubt) => claim.doubt(doubt),
+            Interruption::Check(cause) => claim.require_check(cause),
             Interruption::SourceFailed(error) => claim.source_failed(&error, state, now),
-            Interruption::ReadAgain => self.unassign(slot),
-            Interruption::Pause => self.set_paused(slot, true),
+            Interruption::ReadAgain => self.unassign(index),
+            Interruption::Pause => self.set_paused(index, true),
             Interruption::SinkFailed => self.producer.fail(now),
             Interruption::Compress => self.producer.compress(now),
         }
-        self.review(slot);
+        self.review(index);
     }
 
     /// How long the lane may wait for the source.
     fn wait_max(&self, now: Now) -> Duration {
         let is_writing = self.producer.sink.outstanding() > 0;
-        let own = match is_writing && !self.is_silent(now) {
+        let own = match is_writing && !self.is_target_stalled(now) {
             true => WAIT_FOR_DELIVERIES,
-            false if is_writing || !self.dirty.is_empty() => WAIT_FOR_COMMITTER,
+            false if is_writing || !self.to_advance.is_empty() => WAIT_FOR_COMMITTER,
             false => Duration::MAX,
         };
         own.min(self.partitions.wait_max(now))
     }
 
     /// Whether the target has acknowledged none of the in-flight records for a while.
-    fn is_silent(&self, now: Now) -> bool {
+    fn is_target_stalled(&self, now: Now) -> bool {
         now.instant - self.delivered_at > STALLED_AFTER
     }
 
     /// Whether another record may be read. The others can always use half of what paused partitions leave, and one record.
     #[inline]
-    fn has_room(&self) -> bool {
+    fn has_free_memory(&self) -> bool {
         let active = self.in_flight_bytes - self.paused_bytes;
         active == 0 || active < self.producer.bounds.queued_bytes.saturating_sub(self.paused_bytes) / 2
     }
@@ -398,43 +406,43 @@ impl<C: Clients> Lane for RecordLane<C> {
         self.partitions.insert(Partition::new(Claim::new(assignment, self.partitions.started, now)));
     }
 
-    fn handle(&mut self, slot: PartitionIndex, event: ClaimEvent, now: Now) {
+    fn handle(&mut self, index: PartitionIndex, event: ClaimEvent, now: Now) {
         // Reading restarts only if the consumer's queue was empty since a successful check. Otherwise the records can be there.
         let was_drained = matches!(&event, ClaimEvent::Checked(response)
-            if matches!(response.outcome, Outcome::Stored(_)) && self.drained_at >= response.request.sent);
-        let partition = &mut self.partitions[slot];
+            if matches!(response.outcome, Outcome::Committed(_)) && self.drained_at >= response.request.sent_at);
+        let partition = &mut self.partitions[index];
         let state = partition.copy_state();
         let is_cut_off =
-            matches!(&event, ClaimEvent::Checked(response) if response.request.history.cut_off == CutOff::Yes);
+            matches!(&event, ClaimEvent::Checked(response) if response.request.history.cut_off == CutOff::Isolated);
         if is_cut_off && state.is_writing {
             // librdkafka would send its queue as soon as the target is back.
             self.producer.purge(now);
         }
         if let Some(start) = partition.claim.handle(event, state, now) {
-            partition.flight = InFlight::new(start.position);
+            partition.in_flight = InFlight::new(start.position);
         }
-        self.producer.fit(partition.claim.limits().batch_bytes_max, now);
+        self.producer.limit_batch_size(partition.claim.limits().batch_bytes_max, now);
         if partition.is_assigned && was_drained && partition.needs_restart(now) {
-            self.unassign(slot);
+            self.unassign(index);
         }
-        self.dirty.insert(slot);
-        self.review(slot);
+        self.to_advance.insert(index);
+        self.review(index);
     }
 
     fn copy(&mut self, now: Now, timeout: Duration) -> Turn {
-        self.serve(now);
+        self.handle_deliveries(now);
         self.advance(now);
         if !self.producer.is_working() {
             return self.replace_sink(now);
         }
-        self.make_room(now);
+        self.pause_or_resume(now);
         self.forward(now, timeout)
     }
 
-    fn delays(&self, slot: PartitionIndex, _: Now) -> Delays {
+    fn delays(&self, index: PartitionIndex, _: Now) -> Delays {
         Delays {
             // In a busy lane, a partition can just wait for its turn.
-            source: self.partitions[slot].source_delay().map(|cause| Stall { since: self.busy_at, cause }),
+            source: self.partitions[index].source_delay().map(|cause| Stall { since: self.busy_at, cause }),
             target: None,
             target_error: self.producer.error.clone(),
             is_target_failing: self.producer.is_failing(),
@@ -448,7 +456,7 @@ impl<C: Clients> Lane for RecordLane<C> {
 #[inline]
 fn produce(
     partition: &mut Partition,
-    slot: PartitionIndex,
+    index: PartitionIndex,
     record: &Record<'_>,
     sink: &mut impl Sink,
     now: Now,
@@ -459,14 +467,18 @@ fn produce(
     crash_point::pass("after-poll");
     let (shape, limits) = (RecordShape::of(record), partition.claim.limits());
     if let Some(reason) = limits.refusal(&shape, now.wall_ms) {
-        match if let Reason::RecordTooLarge { .. } = reason { limits.packing(record, sink) } else { Packing::None } {
-            Packing::None => return Err(Interruption::Hold(reason, Some(shape))),
-            Packing::Unknown => return Err(Interruption::Doubt(Doubt::Packing)),
-            Packing::Compressed if !sink.compresses() => return Err(Interruption::Compress),
-            Packing::Compressed => {}
+        match if let Reason::RecordTooLarge { .. } = reason {
+            limits.oversize_policy(record, sink)
+        } else {
+            OversizePolicy::Reject
+        } {
+            OversizePolicy::Reject => return Err(Interruption::Hold(reason, Some(shape))),
+            OversizePolicy::Unknown => return Err(Interruption::Check(CheckCause::SourceLimitUnknown)),
+            OversizePolicy::Compress if !sink.compresses() => return Err(Interruption::Compress),
+            OversizePolicy::Compress => {}
         }
     }
-    sink.produce(slot, record).map_err(|error| match error.kind {
+    sink.produce(index, record).map_err(|error| match error.kind {
         ErrorKind::QueueFull => Interruption::ReadAgain,
         ErrorKind::ProducerFatal => Interruption::SinkFailed,
         kind => Interruption::Hold(refusal(kind, record.offset, &error.text), None),

@@ -28,7 +28,7 @@ pub(super) const STALLED_AFTER: Duration = Duration::from_millis(400);
 #[derive(Debug)]
 pub struct Partition {
     pub(super) claim: Claim,
-    pub(super) flight: InFlight,
+    pub(super) in_flight: InFlight,
     /// Whether it is assigned at the source, and whether it is paused there.
     pub(super) is_assigned: bool,
     pub(super) is_paused: bool,
@@ -37,28 +37,36 @@ pub struct Partition {
     /// Whether the target has acknowledged a record through this sink. Until then, records are sent one by one. A broker accepts any
     /// sequence number from a producer without state (`ProducerAppendInfo.checkSequence`), so it would write the records after a
     /// refused first one.
-    pub(super) is_proven: bool,
+    pub(super) has_first_ack: bool,
     /// How often reading was restarted since the last acknowledgement, because the source delivered nothing.
     restarts: u32,
 }
 
 impl Partition {
     pub(super) fn new(claim: Claim) -> Self {
-        let flight = InFlight::new(Position::at(NextOffset::ZERO));
-        Self { claim, flight, is_assigned: false, is_paused: false, is_open: false, is_proven: false, restarts: 0 }
+        let in_flight = InFlight::new(Position::at(NextOffset::ZERO));
+        Self {
+            claim,
+            in_flight,
+            is_assigned: false,
+            is_paused: false,
+            is_open: false,
+            has_first_ack: false,
+            restarts: 0,
+        }
     }
 
     /// Whether another record may be sent now.
     pub(super) fn may_send(&self) -> bool {
-        self.is_proven || self.flight.outstanding() == 0
+        self.has_first_ack || self.in_flight.outstanding() == 0
     }
 
     /// Called when a record was produced. Returns its memory in bytes.
     #[inline]
     pub(super) fn produced(&mut self, record: &Record<'_>, now: Now) -> usize {
-        self.claim.report.on_read(record.timestamp_ms, self.flight.outstanding() == 0, now);
+        self.claim.report.on_read(record.timestamp_ms, self.in_flight.outstanding() == 0, now);
         let bytes = record.payload_bytes() + RECORD_OVERHEAD_BYTES;
-        self.flight.begin(
+        self.in_flight.begin(
             record.offset,
             record.leader_epoch,
             u32::try_from(bytes).expect("a record is smaller than 4 GiB"),
@@ -68,12 +76,12 @@ impl Partition {
 
     #[inline]
     pub(super) fn acknowledged(&mut self, offset: i64, target_offset: Option<i64>, now: Now) {
-        let before = self.flight.bytes();
-        self.flight.ack(offset);
-        self.claim.acknowledged(1, before - self.flight.bytes() - RECORD_OVERHEAD_BYTES, now);
-        (self.is_proven, self.restarts) = (true, 0);
+        let before = self.in_flight.bytes();
+        self.in_flight.ack(offset);
+        self.claim.acknowledged(1, before - self.in_flight.bytes() - RECORD_OVERHEAD_BYTES, now);
+        (self.has_first_ack, self.restarts) = (true, 0);
         // An acknowledgement that overtakes an earlier one would make that one look like a step back.
-        let is_in_order = self.flight.acked_offset().next_offset.0 > offset;
+        let is_in_order = self.in_flight.acked_offset().next_offset.0 > offset;
         if let Some(lost) = self.claim.report.foreign_writes.acknowledge(target_offset.filter(|_| is_in_order), now) {
             let text = format!(
                 "the target has lost its offsets {} to {}, which it had acknowledged. They had records from before source offset \
@@ -87,17 +95,17 @@ impl Partition {
 
     /// Called when a delivery has failed. The record may still have been written.
     pub(super) fn failed(&mut self, offset: i64, now: Now) {
-        self.flight.fail(offset);
-        self.claim.report.foreign_writes.expect_strays(1, now.instant);
+        self.in_flight.fail(offset);
+        self.claim.report.foreign_writes.expect_duplicates(1, now.instant);
     }
 
     pub(super) fn is_stalled(&self, now: Now) -> bool {
-        self.flight.outstanding() > 0 && self.claim.report.time_since_progress(now) > STALLED_AFTER
+        self.in_flight.outstanding() > 0 && self.claim.report.time_since_progress(now) > STALLED_AFTER
     }
 
     /// Whether reading must be restarted, because the consumer seems to have lost track of the partition. Counts the restart.
     pub(super) fn needs_restart(&mut self, now: Now) -> bool {
-        let is_due = self.awaits_the_source()
+        let is_due = self.is_waiting_for_source()
             && self.claim.report.time_since_progress(now) >= RESTART_AFTER.delay(self.restarts);
         if is_due {
             let text = "the source has more records but delivers none; reading the partition again";
@@ -109,16 +117,16 @@ impl Partition {
 
     /// What to report if restarts have not helped.
     pub(super) fn source_delay(&self) -> Option<String> {
-        let is_lasting = self.restarts > 1 && self.awaits_the_source() && !self.claim.report.source_end?.silent;
+        let is_lasting = self.restarts > 1 && self.is_waiting_for_source() && !self.claim.report.source_end?.is_stale;
         let source = &self.claim.assignment.grant.partition;
-        is_lasting.then(|| only_empty_responses(&source.source(), self.flight.acked_offset().next_offset.0))
+        is_lasting.then(|| only_empty_responses(&source.source(), self.in_flight.acked_offset().next_offset.0))
     }
 
     /// Whether all records that were read are acknowledged, and the source has more.
-    fn awaits_the_source(&self) -> bool {
+    fn is_waiting_for_source(&self) -> bool {
         let has_more =
-            self.claim.report.source_end.is_some_and(|end| self.flight.acked_offset().next_offset < end.last_stable);
-        has_more && !self.is_paused && self.flight.outstanding() == 0
+            self.claim.report.source_end.is_some_and(|end| self.in_flight.acked_offset().next_offset < end.last_stable);
+        has_more && !self.is_paused && self.in_flight.outstanding() == 0
     }
 }
 
@@ -129,10 +137,10 @@ impl crate::lane::Partition for Partition {
 
     fn copy_state(&self) -> CopyState {
         CopyState {
-            acked_offset: self.flight.acked_offset(),
-            read_offset: self.flight.read_offset(),
-            is_writing: self.flight.outstanding() > 0,
-            is_settled: self.flight.is_settled(),
+            acked_offset: self.in_flight.acked_offset(),
+            read_offset: self.in_flight.read_offset(),
+            is_writing: self.in_flight.outstanding() > 0,
+            is_settled: self.in_flight.is_settled(),
             is_counted: self.is_assigned,
         }
     }

@@ -32,7 +32,7 @@ const COMPRESSION: &str = "zstd";
 /// The delay before a new sink, if the last ones broke without an acknowledgement.
 const BACKOFF: Backoff = Backoff::from_millis(50, 5_000);
 /// How long to wait for the last results of a broken sink. Each acknowledgement avoids a duplicate.
-const LAST_RESULTS_MAX: Duration = Duration::from_secs(1);
+const DELIVERY_REPORTS_TIMEOUT: Duration = Duration::from_secs(1);
 /// If the sink breaks more often without an acknowledgement, its partitions are reported as held.
 const FAILURES_MAX: u32 = 5;
 
@@ -92,7 +92,8 @@ impl<C: Clients> Producer<C> {
     /// Gives up the sink.
     pub(super) fn fail(&mut self, now: Now) {
         if !matches!(self.state, State::Broken(_)) {
-            (self.state, self.failures) = (State::Broken(Some(now.instant + LAST_RESULTS_MAX)), self.failures + 1);
+            (self.state, self.failures) =
+                (State::Broken(Some(now.instant + DELIVERY_REPORTS_TIMEOUT)), self.failures + 1);
         }
     }
 
@@ -105,7 +106,7 @@ impl<C: Clients> Producer<C> {
     }
 
     /// Replaces the sink if a topic accepts only smaller batches.
-    pub(super) fn fit(&mut self, batch_bytes_max: u64, now: Now) {
+    pub(super) fn limit_batch_size(&mut self, batch_bytes_max: u64, now: Now) {
         if self.bounds.batch_bytes > batch_bytes(batch_bytes_max) && self.is_working() {
             self.state = State::Draining(now.instant);
         }

@@ -132,28 +132,28 @@ fn records_above_their_share_of_the_memory_are_copied_one_by_one_beside_a_stalle
 }
 
 #[test]
-fn a_release_is_clean_if_all_sent_records_are_acknowledged_and_stored() {
+fn a_release_is_clean_if_all_sent_records_are_acknowledged_and_committed() {
     #[derive(PartialEq, Debug)]
-    enum Trouble {
+    enum Fault {
         None,
         TargetStalls,
-        SourceAway,
+        SourceUnreachable,
     }
-    for trouble in [Trouble::None, Trouble::TargetStalls, Trouble::SourceAway] {
+    for fault in [Fault::None, Fault::TargetStalls, Fault::SourceUnreachable] {
         let mut world = RecordWorld::new(1);
         fill(&world, 0, 0..10);
         world.start(1);
         world.run_until("it is copied", |world| world.is_copied(0));
         fill(&world, 0, 10..20);
-        if trouble == Trouble::TargetStalls {
+        if fault == Fault::TargetStalls {
             world.target.stall_partition("t", 0);
             world.run_for(Duration::from_secs(2));
         } else {
             world.run_until("all has arrived", |world| world.target.records("t", 0).len() == 20);
-            world.source.set_unreachable(trouble == Trouble::SourceAway);
+            world.source.set_unreachable(fault == Fault::SourceUnreachable);
         }
         world.stop_all(1, Duration::from_secs(10));
-        assert_eq!(world.await_release(), [trouble == Trouble::None], "{trouble:?}");
+        assert_eq!(world.await_release(), [fault == Fault::None], "{fault:?}");
     }
 }
 

@@ -12,7 +12,7 @@
 //!       or the controllers belong to another fleet
 //! ```
 
-mod reported;
+mod reporter;
 
 use std::pin::pin;
 use std::time::Duration;
@@ -30,21 +30,21 @@ use crate::engine::Engine;
 use crate::host::Host;
 use crate::lease::Lease;
 use crate::rates::Rates;
-use crate::session::reported::{Reported, send};
+use crate::session::reporter::{Reporter, send};
 use crate::supervisor::Supervisor;
 
 /// The interval of progress reports until the leader sends one.
-const PROGRESS_EVERY: Duration = Duration::from_millis(500);
+const DEFAULT_PROGRESS_INTERVAL: Duration = Duration::from_millis(500);
 /// How often the complete inventory is sent even if nothing has changed.
 pub const INVENTORY_EVERY: Duration = Duration::from_secs(30);
 /// The time limit for releasing all partitions on shutdown: one release, and the client's timeout for a last offset
 /// commit.
-const DRAIN_MAX: Duration = RELEASE_TIMEOUT.saturating_mul(2);
+const DRAIN_TIMEOUT: Duration = RELEASE_TIMEOUT.saturating_mul(2);
 /// How long a worker waits, after it has released everything, until its leader has recorded the releases. Otherwise
 /// other workers get the partitions only when the leader detects that the worker is gone.
-const FAREWELL_MAX: Duration = Duration::from_secs(1);
+const RELEASE_CONFIRMATION_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long to read messages that were received before the connection was lost.
-const LAST_WORD_MAX: Duration = Duration::from_millis(100);
+const PENDING_REFUSAL_TIMEOUT: Duration = Duration::from_millis(100);
 /// The delay before the next connection attempt.
 const BACKOFF: Backoff = Backoff::from_millis(50, 1_000);
 
@@ -57,7 +57,7 @@ pub enum RunError {
     #[error("the controller refused this worker: {0}")]
     Refused(String),
     #[error("thread {0} panicked; records since its last stored offset will be copied again")]
-    Broken(String),
+    ThreadPanicked(String),
     /// Partitions that could not be released in time on shutdown.
     #[error(
         "{0} partitions could not be released in time; records since their last stored offset will be copied again"
@@ -66,7 +66,7 @@ pub enum RunError {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum End {
+pub(crate) enum SessionEnd {
     /// The worker was shut down, and all partitions are released.
     Shutdown,
     /// The leader ended the session, and all partitions are released. The worker must register a new session.
@@ -90,7 +90,7 @@ pub(crate) struct Session<'a, E> {
 }
 
 /// Why a connection ended.
-enum Detached {
+enum Disconnect {
     /// The connection was lost. Connect again.
     Lost,
     /// Another process with this worker id is connected. Retry for one lease.
@@ -103,7 +103,7 @@ enum Detached {
     Ended(RunError),
 }
 
-impl From<Closed> for Detached {
+impl From<Closed> for Disconnect {
     fn from(_: Closed) -> Self {
         Self::Lost
     }
@@ -111,65 +111,67 @@ impl From<Closed> for Detached {
 
 impl<E: Engine> Session<'_, E> {
     /// Runs the session until shutdown or until the leader ends it, then releases all partitions.
-    pub async fn keep(mut self, dial: &mut impl Dial) -> Result<End, RunError> {
+    pub async fn run(mut self, dial: &mut impl Dial) -> Result<SessionEnd, RunError> {
         let mut retries = 0;
         let mut in_use_since: Option<Instant> = None;
-        let mut other_fleet = String::new();
+        let mut last_fleet_warning = String::new();
         loop {
             let dial_started = Instant::now();
-            let Some(dialled) = self.meanwhile(dial.dial()).await? else { break };
+            let Some(dial_result) = self.while_disconnected(dial.dial()).await? else { break };
             let dial_took = dial_started.elapsed();
-            let outcome = match dialled {
-                Ok(mut link) => match self.attached(&mut link, dial).await {
-                    Err(Detached::Lost) => Err(last_word(&mut link).await.map_or(Detached::Lost, refused)),
+            let outcome = match dial_result {
+                Ok(mut link) => match self.run_connection(&mut link, dial).await {
+                    Err(Disconnect::Lost) => {
+                        Err(pending_refusal(&mut link).await.map_or(Disconnect::Lost, disconnect_for))
+                    }
                     outcome => outcome,
                 },
-                Err(Closed) => Err(Detached::Lost),
+                Err(Closed) => Err(Disconnect::Lost),
             };
             self.lease.disconnect();
             if self.readiness.borrow().is_none() {
                 retries = 0;
             }
             self.readiness.send_replace(Some("no controller serves this worker".to_owned()));
-            if !matches!(outcome, Err(Detached::InUse { .. })) {
+            if !matches!(outcome, Err(Disconnect::InUse { .. })) {
                 in_use_since = None;
             }
             match outcome {
-                Ok(()) => return Ok(End::Shutdown),
-                Err(Detached::Lost) => {}
-                Err(Detached::InUse { text, lease }) => {
+                Ok(()) => return Ok(SessionEnd::Shutdown),
+                Err(Disconnect::Lost) => {}
+                Err(Disconnect::InUse { text, lease }) => {
                     let since = *in_use_since.get_or_insert_with(Instant::now);
                     if since.elapsed() >= lease {
                         self.drain().await?;
                         return Err(RunError::InUse(text));
                     }
                 }
-                Err(Detached::Expired(why)) => {
+                Err(Disconnect::Expired(why)) => {
                     tracing::warn!(
                         why,
                         "the leader ended this session; releasing all partitions, then registering a new one"
                     );
                     self.drain().await?;
-                    return Ok(End::Expired);
+                    return Ok(SessionEnd::Expired);
                 }
-                Err(Detached::OtherFleet(why)) if self.supervisor.is_idle() => {
+                Err(Disconnect::OtherFleet(why)) if self.supervisor.is_idle() => {
                     tracing::warn!(why, "this worker copies nothing, so it joins the other fleet");
-                    return Ok(End::Expired);
+                    return Ok(SessionEnd::Expired);
                 }
                 // The worker's own fleet may have been lost and may be restored. Until then the last snapshot stays
                 // valid.
-                Err(Detached::OtherFleet(why)) => {
+                Err(Disconnect::OtherFleet(why)) => {
                     let text = format!(
                         "{why}; it continues to copy. Restore its fleet from a backup, or restart it to join the other \
                          fleet"
                     );
-                    if text != other_fleet {
+                    if text != last_fleet_warning {
                         tracing::warn!("{text}");
-                        other_fleet.clone_from(&text);
+                        last_fleet_warning.clone_from(&text);
                     }
                     self.readiness.send_replace(Some(text));
                 }
-                Err(Detached::Ended(error)) => {
+                Err(Disconnect::Ended(error)) => {
                     if matches!(error, RunError::Refused(_)) {
                         self.drain().await?;
                     }
@@ -178,7 +180,7 @@ impl<E: Engine> Session<'_, E> {
             }
             // A new leader expects an attempt each second, also from a distant worker.
             let backoff = BACKOFF.jittered(retries, self.hello.session).saturating_sub(dial_took);
-            if self.meanwhile(tokio::time::sleep(backoff)).await?.is_none() {
+            if self.while_disconnected(tokio::time::sleep(backoff)).await?.is_none() {
                 break;
             }
             retries = retries.saturating_add(1);
@@ -188,46 +190,49 @@ impl<E: Engine> Session<'_, E> {
             }
         }
         self.drain().await?;
-        Ok(End::Shutdown)
+        Ok(SessionEnd::Shutdown)
     }
 
     /// Runs `work` without a connection, while assigned partitions continue. Returns `None` on shutdown.
-    async fn meanwhile<T>(&mut self, work: impl Future<Output = T>) -> Result<Option<T>, RunError> {
+    async fn while_disconnected<T>(&mut self, work: impl Future<Output = T>) -> Result<Option<T>, RunError> {
         let mut work = pin!(work);
         loop {
             tokio::select! {
                 done = &mut work => return Ok(Some(done)),
                 () = self.engine.changed() => self.supervisor.reconcile(Instant::now()),
-                thread = self.engine.broken() => return Err(RunError::Broken(thread)),
+                thread = self.engine.panicked_thread() => return Err(RunError::ThreadPanicked(thread)),
                 () = self.shutdown.cancelled() => return Ok(None),
             }
         }
     }
 
     /// Handles one connection from the first to the last message.
-    async fn attached(&mut self, link: &mut LeaderLink, dial: &mut impl Dial) -> Result<(), Detached> {
+    async fn run_connection(&mut self, link: &mut LeaderLink, dial: &mut impl Dial) -> Result<(), Disconnect> {
         let Self { hello, engine, supervisor, host, lease, rates, readiness, shutdown } = self;
-        let mut reported = Reported::hello(Moment::now());
+        let mut reporter = Reporter::after_hello(Moment::now());
         send(link, Up::Hello(hello.clone())).await?;
-        reported.inventory(supervisor, link, true).await?;
-        let dialled = Instant::now();
-        let mut every = lease.every();
-        let mut heartbeat = ticks(every);
-        let mut progress_every = PROGRESS_EVERY;
-        let mut progress = ticks(progress_every);
+        reporter.send_inventory(supervisor, link, true).await?;
+        let connected_at = Instant::now();
+        let mut heartbeat_interval = lease.heartbeat_interval();
+        let mut heartbeat = ticks(heartbeat_interval);
+        let mut progress_interval = DEFAULT_PROGRESS_INTERVAL;
+        let mut progress = ticks(progress_interval);
         let mut inventory = ticks(INVENTORY_EVERY);
-        let mut drain_by: Option<Instant> = None;
-        let mut farewell_by: Option<Instant> = None;
+        let mut drain_deadline: Option<Instant> = None;
+        let mut confirmation_deadline: Option<Instant> = None;
         loop {
-            if drain_by.is_some() && supervisor.is_idle() {
-                if farewell_by.is_none() {
+            if drain_deadline.is_some() && supervisor.is_idle() {
+                if confirmation_deadline.is_none() {
                     supervisor.reconcile(Instant::now());
-                    reported.progress(supervisor, link).await?;
-                    reported.inventory(supervisor, link, false).await?;
-                    reported.heartbeat(link, host.rss_bytes(), rates, Moment::now()).await?;
+                    reporter.send_progress(supervisor, link).await?;
+                    reporter.send_inventory(supervisor, link, false).await?;
+                    reporter.send_heartbeat(link, host.rss_bytes(), rates, Moment::now()).await?;
                 }
-                let farewell_by = *farewell_by.get_or_insert(Instant::now() + FAREWELL_MAX);
-                if supervisor.owes_nothing() && reported.is_heard() || Instant::now() >= farewell_by {
+                let confirmation_deadline =
+                    *confirmation_deadline.get_or_insert(Instant::now() + RELEASE_CONFIRMATION_TIMEOUT);
+                if supervisor.has_no_grants() && reporter.is_last_heartbeat_acked()
+                    || Instant::now() >= confirmation_deadline
+                {
                     return Ok(());
                 }
             }
@@ -236,77 +241,77 @@ impl<E: Engine> Session<'_, E> {
                     Down::Snapshot(snapshot) => {
                         let fleet = hello.fleet.get_or_insert_with(|| snapshot.fleet.clone());
                         if *fleet != snapshot.fleet {
-                            let there = &snapshot.fleet;
+                            let leader_fleet = &snapshot.fleet;
                             let text =
-                                format!("the controllers belong to fleet {there}, but this worker belongs to {fleet}");
-                            return Err(Detached::OtherFleet(text));
+                                format!("the controllers belong to fleet {leader_fleet}, but this worker belongs to {fleet}");
+                            return Err(Disconnect::OtherFleet(text));
                         }
                         supervisor.apply(&snapshot, Instant::now());
-                        reported.inventory(supervisor, link, false).await?;
+                        reporter.send_inventory(supervisor, link, false).await?;
                     }
                     Down::Renewed(renewal) => {
-                        if let Some(sent) = reported.sent(&renewal) {
+                        if let Some(sent) = reporter.on_renewal(&renewal) {
                             lease.renew(&renewal, sent);
                         }
                         rates.set_shares(&renewal.shares, Instant::now());
-                        dial.learn(&renewal.controllers);
+                        dial.update_addresses(&renewal.controllers);
                         if readiness.send_replace(None).is_some() {
                             tracing::info!("attached to the leader");
                         }
-                        if every != renewal.every {
-                            every = renewal.every;
-                            heartbeat = ticks(every);
+                        if heartbeat_interval != renewal.every {
+                            heartbeat_interval = renewal.every;
+                            heartbeat = ticks(heartbeat_interval);
                         }
-                        if progress_every != renewal.progress_every {
-                            progress_every = renewal.progress_every;
-                            progress = ticks(progress_every);
+                        if progress_interval != renewal.progress_every {
+                            progress_interval = renewal.progress_every;
+                            progress = ticks(progress_interval);
                         }
                     }
-                    Down::Refused(refusal) => return Err(refused(refusal)),
+                    Down::Refused(refusal) => return Err(disconnect_for(refusal)),
                 },
                 () = engine.changed() => {
                     supervisor.reconcile(Instant::now());
-                    reported.inventory(supervisor, link, false).await?;
-                    reported.progress(supervisor, link).await?;
+                    reporter.send_inventory(supervisor, link, false).await?;
+                    reporter.send_progress(supervisor, link).await?;
                 }
-                thread = engine.broken() => return Err(Detached::Ended(RunError::Broken(thread))),
+                thread = engine.panicked_thread() => return Err(Disconnect::Ended(RunError::ThreadPanicked(thread))),
                 _ = heartbeat.tick() => {
                     // The leader accepts messages but answers none. There may be another leader.
-                    if lease.is_detached(Moment::now()) && dialled.elapsed() > every * 2 {
+                    if lease.is_detached(Moment::now()) && connected_at.elapsed() > heartbeat_interval * 2 {
                         tracing::warn!("the controller no longer renews the lease; looking for another leader");
-                        return Err(Detached::Lost);
+                        return Err(Disconnect::Lost);
                     }
-                    reported.heartbeat(link, host.rss_bytes(), rates, Moment::now()).await?;
+                    reporter.send_heartbeat(link, host.rss_bytes(), rates, Moment::now()).await?;
                     if supervisor.has_failed_starts() {
                         supervisor.reconcile(Instant::now());
                     }
                 }
                 _ = progress.tick() => {
-                    if engine.take_progress_change() || !reported.has_progress() {
-                        reported.progress(supervisor, link).await?;
+                    if engine.take_progress_change() || !reporter.has_progress() {
+                        reporter.send_progress(supervisor, link).await?;
                     }
                 }
-                _ = inventory.tick() => reported.inventory(supervisor, link, true).await?,
-                () = shutdown.cancelled(), if drain_by.is_none() => {
-                    drain_by = Some(Instant::now() + DRAIN_MAX);
+                _ = inventory.tick() => reporter.send_inventory(supervisor, link, true).await?,
+                () = shutdown.cancelled(), if drain_deadline.is_none() => {
+                    drain_deadline = Some(Instant::now() + DRAIN_TIMEOUT);
                     send(link, Up::Draining).await?;
-                    supervisor.want_nothing(Instant::now());
+                    supervisor.release_all(Instant::now());
                 }
-                () = until(farewell_by) => {}
-                () = until(drain_by) => return Err(Detached::Ended(RunError::NotReleased(engine.statuses().len()))),
+                () = until(confirmation_deadline) => {}
+                () = until(drain_deadline) => return Err(Disconnect::Ended(RunError::NotReleased(engine.statuses().len()))),
             }
         }
     }
 
     /// Releases all partitions without a connection, within the time limit.
     async fn drain(&mut self) -> Result<(), RunError> {
-        let drain_by = Some(Instant::now() + DRAIN_MAX);
-        self.supervisor.want_nothing(Instant::now());
+        let drain_deadline = Some(Instant::now() + DRAIN_TIMEOUT);
+        self.supervisor.release_all(Instant::now());
         while !self.supervisor.is_idle() {
             tokio::select! {
                 () = self.engine.changed() => {}
-                thread = self.engine.broken() => return Err(RunError::Broken(thread)),
-                () = until(drain_by) => return Err(RunError::NotReleased(self.engine.statuses().len())),
+                thread = self.engine.panicked_thread() => return Err(RunError::ThreadPanicked(thread)),
+                () = until(drain_deadline) => return Err(RunError::NotReleased(self.engine.statuses().len())),
             }
         }
         self.supervisor.reconcile(Instant::now());
@@ -315,7 +320,7 @@ impl<E: Engine> Session<'_, E> {
 }
 
 /// The refusal that the leader sent before it closed the connection, if any. Sending can fail before it was read.
-async fn last_word(link: &mut LeaderLink) -> Option<Refusal> {
+async fn pending_refusal(link: &mut LeaderLink) -> Option<Refusal> {
     let refusal = async {
         loop {
             match link.receive().await {
@@ -325,15 +330,15 @@ async fn last_word(link: &mut LeaderLink) -> Option<Refusal> {
             }
         }
     };
-    timeout(LAST_WORD_MAX, refusal).await.unwrap_or(None)
+    timeout(PENDING_REFUSAL_TIMEOUT, refusal).await.unwrap_or(None)
 }
 
-fn refused(Refusal { kind, lease, text }: Refusal) -> Detached {
+fn disconnect_for(Refusal { kind, lease, text }: Refusal) -> Disconnect {
     match kind {
-        RefusalKind::InUse => Detached::InUse { text, lease },
-        RefusalKind::SessionEnded => Detached::Expired(text),
-        RefusalKind::Fatal => Detached::Ended(RunError::Refused(text)),
-        RefusalKind::OtherFleet => Detached::OtherFleet(text),
+        RefusalKind::InUse => Disconnect::InUse { text, lease },
+        RefusalKind::SessionEnded => Disconnect::Expired(text),
+        RefusalKind::Fatal => Disconnect::Ended(RunError::Refused(text)),
+        RefusalKind::OtherFleet => Disconnect::OtherFleet(text),
     }
 }
 

@@ -23,20 +23,20 @@ use crate::host::ThisHost;
 
 /// Starts partitions at once. Releases them at once, or when the test requests it.
 #[derive(Default)]
-struct Books {
+struct FakeEngine {
     running: Mutex<BTreeMap<RoutePartition, Status>>,
     changed: Notify,
     slow_release: bool,
 }
 
-impl Books {
+impl FakeEngine {
     fn release(&self, partition: &RoutePartition) {
         self.running.lock().remove(partition);
         self.changed.notify_one();
     }
 }
 
-impl Engine for Books {
+impl Engine for FakeEngine {
     fn start(&self, _route: &Arc<RouteConfig>, grant: Grant) -> Result<(), kafka::error::Error> {
         let running = Running { partition: grant.partition.clone(), epoch: grant.epoch, phase: Phase::Copying };
         let status = Status { running, stopping: false, progress: None };
@@ -46,7 +46,7 @@ impl Engine for Books {
         Ok(())
     }
 
-    fn stop(&self, partition: &RoutePartition, _by: Instant) {
+    fn stop(&self, partition: &RoutePartition, _deadline: Instant) {
         if !self.slow_release {
             self.release(partition);
         } else if let Some(status) = self.running.lock().get_mut(partition) {
@@ -62,7 +62,7 @@ impl Engine for Books {
         self.changed.notified().await;
     }
 
-    async fn broken(&self) -> String {
+    async fn panicked_thread(&self) -> String {
         std::future::pending().await
     }
 
@@ -70,12 +70,12 @@ impl Engine for Books {
         Vec::new()
     }
 
-    fn prepare(&self, _wanted: &[(&RouteConfig, &Grant)], _by: Instant) {}
+    fn prepare(&self, _wanted: &[(&RouteConfig, &Grant)], _deadline: Instant) {}
 }
 
 struct Leader {
     links: mpsc::Sender<WorkerLink>,
-    learned: watch::Sender<Vec<String>>,
+    addresses: watch::Sender<Vec<String>>,
 }
 
 impl Dial for Leader {
@@ -85,8 +85,8 @@ impl Dial for Leader {
         Ok(up)
     }
 
-    fn learn(&mut self, controllers: &[String]) {
-        self.learned.send_replace(controllers.to_vec());
+    fn update_addresses(&mut self, controllers: &[String]) {
+        self.addresses.send_replace(controllers.to_vec());
     }
 }
 
@@ -141,19 +141,19 @@ fn snapshot_of(fleet: &str, revision: u64, session: SessionId, grants: &[(u32, u
 }
 
 struct Rig {
-    engine: Arc<Books>,
+    engine: Arc<FakeEngine>,
     links: mpsc::Receiver<WorkerLink>,
     shutdown: CancellationToken,
     readiness: watch::Sender<Option<String>>,
     lease: Arc<Lease>,
-    learned: watch::Receiver<Vec<String>>,
-    session: tokio::task::JoinHandle<Result<End, RunError>>,
+    addresses: watch::Receiver<Vec<String>>,
+    session: tokio::task::JoinHandle<Result<SessionEnd, RunError>>,
 }
 
-fn rig(engine: Books) -> Rig {
+fn rig(engine: FakeEngine) -> Rig {
     let engine = Arc::new(engine);
     let (sender, links) = mpsc::channel(4);
-    let (learns, learned) = watch::channel(Vec::new());
+    let (address_sender, addresses) = watch::channel(Vec::new());
     let shutdown = CancellationToken::new();
     let hello = Hello {
         protocol: PROTOCOL,
@@ -182,10 +182,10 @@ fn rig(engine: Books) -> Rig {
             shutdown: stop,
             rates: &Default::default(),
         }
-        .keep(&mut Leader { links: sender, learned: learns })
+        .run(&mut Leader { links: sender, addresses: address_sender })
         .await
     });
-    Rig { engine, links, shutdown, readiness, lease, learned, session }
+    Rig { engine, links, shutdown, readiness, lease, addresses, session }
 }
 
 /// A leader that answers each heartbeat until the link closes, then returns the link.
@@ -209,13 +209,13 @@ fn renewal(heartbeat: u64) -> Renewal {
         heartbeat,
         every: Duration::from_secs(1),
         lease: Duration::from_secs(5),
-        progress_every: PROGRESS_EVERY,
+        progress_every: DEFAULT_PROGRESS_INTERVAL,
         controllers,
     }
 }
 
 /// A session that runs one partition under epoch 1, and the leader's end of its connection.
-async fn copying(engine: Books) -> (Rig, WorkerLink) {
+async fn copying(engine: FakeEngine) -> (Rig, WorkerLink) {
     let mut rig = rig(engine);
     let mut link = rig.links.recv().await.expect("dialled");
     link.send(snapshot(5, SESSION, &[(0, 1)]));
@@ -246,7 +246,7 @@ async fn runs(link: &mut WorkerLink, expected: &[(u32, u64)]) -> Inventory {
 
 #[tokio::test(start_paused = true)]
 async fn a_connection_begins_with_hello_and_the_inventory() {
-    let mut rig = rig(Books::default());
+    let mut rig = rig(FakeEngine::default());
     let mut link = rig.links.recv().await.expect("dialled");
     assert!(matches!(link.receive().await, Ok(Up::Hello(hello)) if hello.session == SESSION));
     assert!(matches!(link.receive().await, Ok(Up::Inventory(inventory)) if inventory.running.is_empty()));
@@ -254,15 +254,15 @@ async fn a_connection_begins_with_hello_and_the_inventory() {
 
 #[tokio::test(start_paused = true)]
 async fn a_renewal_contains_the_addresses_of_the_controllers() {
-    let mut rig = rig(Books::default());
+    let mut rig = rig(FakeEngine::default());
     let link = rig.links.recv().await.expect("dialled");
     link.send(Down::Renewed(renewal(0)));
-    rig.learned.wait_for(|learned| learned == &renewal(0).controllers).await.expect("the session goes on");
+    rig.addresses.wait_for(|addresses| addresses == &renewal(0).controllers).await.expect("the session goes on");
 }
 
 #[tokio::test(start_paused = true)]
 async fn only_current_snapshots_of_the_session_are_applied() {
-    let mut rig = rig(Books::default());
+    let mut rig = rig(FakeEngine::default());
     let mut link = rig.links.recv().await.expect("dialled");
     link.send(snapshot(5, SESSION, &[(0, 1), (1, 1)]));
     runs(&mut link, &[(0, 1), (1, 1)]).await;
@@ -275,7 +275,7 @@ async fn only_current_snapshots_of_the_session_are_applied() {
 
 #[tokio::test(start_paused = true)]
 async fn a_new_epoch_starts_only_after_the_old_one_is_released() {
-    let (rig, mut link) = copying(Books { slow_release: true, ..Books::default() }).await;
+    let (rig, mut link) = copying(FakeEngine { slow_release: true, ..FakeEngine::default() }).await;
     link.send(snapshot(6, SESSION, &[(0, 2)]));
     tokio::time::sleep(Duration::from_secs(1)).await;
     assert_eq!(rig.engine.statuses()[0].running.epoch, Epoch(1));
@@ -284,8 +284,8 @@ async fn a_new_epoch_starts_only_after_the_old_one_is_released() {
 }
 
 #[tokio::test(start_paused = true)]
-async fn a_lost_connection_stops_no_partition_and_is_restored() {
-    let (mut rig, link) = copying(Books::default()).await;
+async fn a_lost_connection_stops_no_partition_and_is_recommitted() {
+    let (mut rig, link) = copying(FakeEngine::default()).await;
     drop(link);
     let mut again = rig.links.recv().await.expect("dialled again");
     assert!(matches!(again.receive().await, Ok(Up::Hello(_))));
@@ -295,10 +295,10 @@ async fn a_lost_connection_stops_no_partition_and_is_restored() {
 
 #[tokio::test(start_paused = true)]
 async fn a_shutdown_releases_and_reports_all_partitions() {
-    let (rig, mut link) = copying(Books::default()).await;
+    let (rig, mut link) = copying(FakeEngine::default()).await;
     rig.shutdown.cancel();
     runs(&mut link, &[]).await;
-    assert_eq!(rig.session.await.expect("no panic"), Ok(End::Shutdown));
+    assert_eq!(rig.session.await.expect("no panic"), Ok(SessionEnd::Shutdown));
 }
 
 #[tokio::test(start_paused = true)]
@@ -309,11 +309,11 @@ async fn a_refused_worker_releases_everything_and_ends() {
 
 #[tokio::test(start_paused = true)]
 async fn an_ended_session_releases_everything_before_a_new_one_begins() {
-    assert_eq!(end_by(RefusalKind::SessionEnded).await, Ok(End::Expired));
+    assert_eq!(end_by(RefusalKind::SessionEnded).await, Ok(SessionEnd::Expired));
 }
 
-async fn end_by(kind: RefusalKind) -> Result<End, RunError> {
-    let (rig, link) = copying(Books::default()).await;
+async fn end_by(kind: RefusalKind) -> Result<SessionEnd, RunError> {
+    let (rig, link) = copying(FakeEngine::default()).await;
     link.send(Down::Refused(Refusal { kind, lease: Duration::from_secs(5), text: "why".to_owned() }));
     let ended = rig.session.await.expect("no panic");
     assert!(rig.engine.statuses().is_empty());
@@ -322,7 +322,7 @@ async fn end_by(kind: RefusalKind) -> Result<End, RunError> {
 
 #[tokio::test(start_paused = true)]
 async fn a_worker_with_a_used_id_retries_for_one_lease() {
-    let mut rig = rig(Books::default());
+    let mut rig = rig(FakeEngine::default());
     let began = Instant::now();
     let refuse = async {
         while let Some(link) = rig.links.recv().await {
@@ -341,7 +341,7 @@ async fn a_worker_with_a_used_id_retries_for_one_lease() {
 
 #[tokio::test(start_paused = true)]
 async fn a_worker_leaves_a_leader_without_renewals_and_continues_copying() {
-    let (mut rig, link) = copying(Books::default()).await;
+    let (mut rig, link) = copying(FakeEngine::default()).await;
     let silent = renewing(link, 3).await.expect("no panic");
     assert_eq!(*rig.readiness.borrow(), None);
     let fell_silent = Instant::now();
@@ -355,7 +355,7 @@ async fn a_worker_leaves_a_leader_without_renewals_and_continues_copying() {
 
 #[tokio::test(start_paused = true)]
 async fn a_slow_release_continues_with_heartbeats_and_times_out() {
-    let (rig, mut link) = copying(Books { slow_release: true, ..Books::default() }).await;
+    let (rig, mut link) = copying(FakeEngine { slow_release: true, ..FakeEngine::default() }).await;
     rig.shutdown.cancel();
     let mut heartbeats = 0;
     while let Ok(message) = link.receive().await {
@@ -364,43 +364,43 @@ async fn a_slow_release_continues_with_heartbeats_and_times_out() {
             link.send(Down::Renewed(renewal(heartbeat.number)));
         }
     }
-    assert!(heartbeats >= 15, "{heartbeats} heartbeats in {DRAIN_MAX:?}");
+    assert!(heartbeats >= 15, "{heartbeats} heartbeats in {DRAIN_TIMEOUT:?}");
     assert_eq!(rig.session.await.expect("no panic"), Err(RunError::NotReleased(1)));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_worker_exits_after_the_leader_has_recorded_its_releases() {
-    let (rig, mut link) = copying(Books::default()).await;
+    let (rig, mut link) = copying(FakeEngine::default()).await;
     rig.shutdown.cancel();
     runs(&mut link, &[]).await;
     assert!(!rig.session.is_finished());
-    let told = Instant::now();
+    let sent_at = Instant::now();
     link.send(snapshot(6, SESSION, &[]));
     let inventory = runs(&mut link, &[]).await;
     assert_eq!(inventory.applied.revision, Revision(6), "so that the release is confirmed");
     link.send(Down::Renewed(renewal(u64::MAX)));
-    assert_eq!(rig.session.await.expect("no panic"), Ok(End::Shutdown));
-    assert!(told.elapsed() < FAREWELL_MAX / 2);
+    assert_eq!(rig.session.await.expect("no panic"), Ok(SessionEnd::Shutdown));
+    assert!(sent_at.elapsed() < RELEASE_CONFIRMATION_TIMEOUT / 2);
 }
 
 #[tokio::test(start_paused = true)]
-async fn an_idle_worker_exits_after_the_leader_has_answered() {
-    let mut rig = rig(Books::default());
+async fn an_idle_worker_exits_after_the_leader_has_responded() {
+    let mut rig = rig(FakeEngine::default());
     let mut link = rig.links.recv().await.expect("dialled");
     runs(&mut link, &[]).await;
     rig.shutdown.cancel();
     while !matches!(link.receive().await.expect("connected"), Up::Draining) {}
     assert!(matches!(link.receive().await.expect("connected"), Up::Heartbeat(_)));
-    let told = Instant::now();
+    let sent_at = Instant::now();
     assert!(!rig.session.is_finished());
     link.send(Down::Renewed(renewal(u64::MAX)));
-    assert_eq!(rig.session.await.expect("no panic"), Ok(End::Shutdown));
-    assert!(told.elapsed() < FAREWELL_MAX / 2);
+    assert_eq!(rig.session.await.expect("no panic"), Ok(SessionEnd::Shutdown));
+    assert!(sent_at.elapsed() < RELEASE_CONFIRMATION_TIMEOUT / 2);
 }
 
 #[tokio::test(start_paused = true)]
 async fn another_incarnation_of_a_route_restarts_a_partition_with_the_same_epoch() {
-    let mut rig = rig(Books { slow_release: true, ..Books::default() });
+    let mut rig = rig(FakeEngine { slow_release: true, ..FakeEngine::default() });
     let mut link = rig.links.recv().await.expect("dialled");
     link.send(snapshot(57, SESSION, &[(0, 1)]));
     runs(&mut link, &[(0, 1)]).await;
@@ -419,19 +419,19 @@ async fn another_incarnation_of_a_route_restarts_a_partition_with_the_same_epoch
 
 #[tokio::test(start_paused = true)]
 async fn a_worker_joins_another_fleet_only_when_it_copies_nothing() {
-    let mut rig = rig(Books::default());
+    let mut rig = rig(FakeEngine::default());
     let mut link = rig.links.recv().await.expect("dialled");
     link.send(snapshot(57, SESSION, &[(0, 1)]));
     runs(&mut link, &[(0, 1)]).await;
     drop(link);
-    for answer in [
+    for response in [
         snapshot_of("wiped", 3, SESSION, &[]),
         Down::Refused(Refusal { kind: RefusalKind::OtherFleet, lease: Duration::ZERO, text: "no".to_owned() }),
     ] {
         let mut link = rig.links.recv().await.expect("dialled again");
         let Ok(Up::Hello(Hello { fleet: Some(fleet), .. })) = link.receive().await else { panic!("no hello") };
         assert_eq!(fleet.as_str(), "f");
-        link.send(answer);
+        link.send(response);
         drop(link);
     }
     let mut link = rig.links.recv().await.expect("dialled once more");
@@ -441,12 +441,12 @@ async fn a_worker_joins_another_fleet_only_when_it_copies_nothing() {
     drop(link);
     let link = rig.links.recv().await.expect("dialled again");
     link.send(snapshot_of("wiped", 3, SESSION, &[]));
-    assert_eq!(rig.session.await.expect("no panic"), Ok(End::Expired));
+    assert_eq!(rig.session.await.expect("no panic"), Ok(SessionEnd::Expired));
 }
 
 #[tokio::test(start_paused = true)]
 async fn a_refusal_is_read_from_a_closed_connection() {
-    let mut rig = rig(Books::default());
+    let mut rig = rig(FakeEngine::default());
     let link = rig.links.recv().await.expect("dialled");
     // Both happen before the session runs again, so its hello finds a closed connection.
     link.send(Down::Refused(Refusal { kind: RefusalKind::Fatal, lease: Duration::ZERO, text: "no".to_owned() }));

@@ -26,11 +26,11 @@ pub struct Supervisor<E> {
     routes: BTreeMap<RouteName, Arc<RouteConfig>>,
     wanted: BTreeMap<RoutePartition, Grant>,
     /// The number of grants in the applied snapshot, even if they are no longer wanted.
-    granted: usize,
+    grant_count: usize,
     /// Whether all partitions are being released.
-    leaving: bool,
+    is_draining: bool,
     /// Wanted partitions that the engine cannot start, with the reason.
-    failed: BTreeMap<RoutePartition, Running>,
+    failed_starts: BTreeMap<RoutePartition, Running>,
 }
 
 impl<E: Engine> Supervisor<E> {
@@ -42,9 +42,9 @@ impl<E: Engine> Supervisor<E> {
             applied: Version::default(),
             routes: BTreeMap::new(),
             wanted: BTreeMap::new(),
-            granted: 0,
-            leaving: false,
-            failed: BTreeMap::new(),
+            grant_count: 0,
+            is_draining: false,
+            failed_starts: BTreeMap::new(),
         }
     }
 
@@ -59,8 +59,8 @@ impl<E: Engine> Supervisor<E> {
         self.applied = snapshot.version;
         self.stop_other_incarnations(snapshot, now);
         self.routes = snapshot.routes.iter().map(|route| (route.name.clone(), Arc::new(route.clone()))).collect();
-        self.granted = snapshot.grants.len();
-        let grants = snapshot.grants.iter().filter(|_| !self.leaving);
+        self.grant_count = snapshot.grants.len();
+        let grants = snapshot.grants.iter().filter(|_| !self.is_draining);
         self.wanted = grants.map(|grant| (grant.partition.clone(), grant.clone())).collect();
         self.reconcile(now);
     }
@@ -68,7 +68,7 @@ impl<E: Engine> Supervisor<E> {
     /// Stops partitions of another incarnation of a route. Their epochs cannot be compared with those of the new one.
     fn stop_other_incarnations(&self, snapshot: &Snapshot, now: Instant) {
         let is_other = |route: &&RouteConfig| {
-            self.routes.get(&route.name).is_some_and(|known| known.incarnation != route.incarnation)
+            self.routes.get(&route.name).is_some_and(|current| current.incarnation != route.incarnation)
         };
         let routes: BTreeSet<&RouteName> = snapshot.routes.iter().filter(is_other).map(|route| &route.name).collect();
         if routes.is_empty() {
@@ -83,8 +83,8 @@ impl<E: Engine> Supervisor<E> {
 
     /// Releases all partitions and ignores further grants. Snapshots are still applied, because an inventory must
     /// contain their version to confirm releases.
-    pub fn want_nothing(&mut self, now: Instant) {
-        self.leaving = true;
+    pub fn release_all(&mut self, now: Instant) {
+        self.is_draining = true;
         self.wanted.clear();
         self.reconcile(now);
     }
@@ -104,7 +104,7 @@ impl<E: Engine> Supervisor<E> {
             })
             .collect();
         let plan = WorkPlan::build(&running, &self.wanted);
-        if !plan.is_empty() && self.failed.is_empty() {
+        if !plan.is_empty() && self.failed_starts.is_empty() {
             let (starts, stops, keeps) = (plan.starts.len(), plan.stops.len(), plan.keeps);
             tracing::info!(revision = %self.applied.revision, starts, stops, keeps, "plan");
             tracing::debug!(revision = %self.applied.revision, "{plan}");
@@ -112,26 +112,26 @@ impl<E: Engine> Supervisor<E> {
         for (partition, _) in plan.stops {
             self.engine.stop(&partition, now + RELEASE_TIMEOUT);
         }
-        let known_failures = std::mem::take(&mut self.failed);
+        let previous_failures = std::mem::take(&mut self.failed_starts);
         // After one failure, the other partitions of the route need no attempt.
-        let mut broken: BTreeMap<RouteName, String> = BTreeMap::new();
+        let mut route_errors: BTreeMap<RouteName, String> = BTreeMap::new();
         for grant in plan.starts {
-            let known = broken.get(&grant.partition.route).cloned();
-            if let Some(text) = self.start(&grant, known, &known_failures) {
-                broken.insert(grant.partition.route.clone(), text);
+            let route_error = route_errors.get(&grant.partition.route).cloned();
+            if let Some(text) = self.start(&grant, route_error, &previous_failures) {
+                route_errors.insert(grant.partition.route.clone(), text);
             }
         }
     }
 
     /// Whether a start has failed, so that `reconcile` should be called again after a while.
     pub fn has_failed_starts(&self) -> bool {
-        !self.failed.is_empty()
+        !self.failed_starts.is_empty()
     }
 
     /// The inventory for the leader.
     pub fn inventory(&self) -> Inventory {
         let running = self.engine.statuses().into_iter().map(|status| status.running);
-        let running = running.chain(self.failed.values().cloned()).collect();
+        let running = running.chain(self.failed_starts.values().cloned()).collect();
         // Read this after the running partitions: an inventory that omits a partition must contain its unclean release.
         Inventory { applied: self.applied, running, unclean: self.engine.unclean() }
     }
@@ -142,8 +142,8 @@ impl<E: Engine> Supervisor<E> {
     }
 
     /// Whether the applied snapshot contains no more grants.
-    pub fn owes_nothing(&self) -> bool {
-        self.granted == 0
+    pub fn has_no_grants(&self) -> bool {
+        self.grant_count == 0
     }
 
     /// Whether no partition runs, so this process can write nothing more.
@@ -151,16 +151,16 @@ impl<E: Engine> Supervisor<E> {
         self.engine.statuses().is_empty()
     }
 
-    /// Starts a partition. Returns the error, if any. `known` is an earlier error for the same route in this round.
-    /// `before` contains the failures of the last round, which are not logged again.
+    /// Starts a partition. Returns the error, if any. `route_error` is an earlier error for the same route in this round.
+    /// `previous_failures` contains the failures of the last round, which are not logged again.
     fn start(
         &mut self,
         grant: &Grant,
-        known: Option<String>,
-        before: &BTreeMap<RoutePartition, Running>,
+        route_error: Option<String>,
+        previous_failures: &BTreeMap<RoutePartition, Running>,
     ) -> Option<String> {
         let (partition, epoch) = (grant.partition.clone(), grant.epoch);
-        let outcome = match (known, self.routes.get(&partition.route)) {
+        let outcome = match (route_error, self.routes.get(&partition.route)) {
             (Some(text), _) => Err(text),
             (None, Some(route)) => self.engine.start(route, grant.clone()).map_err(|error| error.text),
             (None, None) => Err("the snapshot does not contain its route".to_owned()),
@@ -168,10 +168,10 @@ impl<E: Engine> Supervisor<E> {
         let text = outcome.err()?;
         let phase = Phase::held(Reason::Waiting { text: text.clone() });
         let failed = Running { partition: partition.clone(), epoch, phase };
-        if before.get(&partition) != Some(&failed) {
+        if previous_failures.get(&partition) != Some(&failed) {
             log!(error, partition, epoch, error = text, "cannot start the partition; will retry");
         }
-        self.failed.insert(partition, failed);
+        self.failed_starts.insert(partition, failed);
         Some(text)
     }
 }

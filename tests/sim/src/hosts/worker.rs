@@ -62,7 +62,7 @@ pub async fn run(site: Arc<Site>, name: String, mut dice: Dice) -> turmoil::Resu
 fn ended_well(site: &Site, process: &Process, ended: Result<(), RunError>) {
     match ended {
         Ok(()) | Err(RunError::InUse(_) | RunError::NotReleased(_)) => {}
-        Err(error @ (RunError::Refused(_) | RunError::Broken(_))) => {
+        Err(error @ (RunError::Refused(_) | RunError::ThreadPanicked(_))) => {
             site.world.violated("PROCESS", "a worker ends only on request", format!("{process}: {error}"));
         }
     }

@@ -24,13 +24,13 @@ pub struct Status {
 }
 
 #[derive(Debug, Default)]
-pub struct Board {
+pub struct StatusMap {
     entries: Mutex<BTreeMap<RoutePartition, Status>>,
     released: Mutex<Releases>,
     changed: Notify,
     has_new_progress: AtomicBool,
     /// The name of the first thread that panicked.
-    broken: watch::Sender<Option<String>>,
+    panicked_thread: watch::Sender<Option<String>>,
 }
 
 #[derive(Debug, Default)]
@@ -46,29 +46,29 @@ struct Releases {
 const UNCLEAN_MAX: usize = 1_000;
 
 /// A loop that reports its panic to the board. Its partitions would otherwise seem to run forever.
-pub struct Watched<W> {
+pub struct PanicGuard<W> {
     work: W,
-    board: Arc<Board>,
+    status_map: Arc<StatusMap>,
     name: String,
 }
 
-impl<W: Work> Work for Watched<W> {
+impl<W: Work> Work for PanicGuard<W> {
     fn turn(&mut self, timeout: Duration) -> Turn {
         self.work.turn(timeout)
     }
 }
 
-impl<W> Drop for Watched<W> {
+impl<W> Drop for PanicGuard<W> {
     fn drop(&mut self) {
         if std::thread::panicking() {
-            self.board.broken.send_replace(Some(self.name.clone()));
+            self.status_map.panicked_thread.send_replace(Some(self.name.clone()));
         }
     }
 }
 
-impl Board {
+impl StatusMap {
     /// Adds a partition that was given to a lane.
-    pub fn started(&self, grant: &Grant) {
+    pub fn insert(&self, grant: &Grant) {
         let running = Running { partition: grant.partition.clone(), epoch: grant.epoch, phase: Phase::Claiming };
         let status = Status { running, stopping: false, progress: None };
         // The leader has recorded the release, because it grants the partition again.
@@ -107,8 +107,8 @@ impl Board {
                 releases.unclean.push_back(UncleanRelease { partition, epoch });
             }
         }
-        let beyond = releases.unclean.len().saturating_sub(UNCLEAN_MAX);
-        releases.unclean.drain(..beyond);
+        let excess = releases.unclean.len().saturating_sub(UNCLEAN_MAX);
+        releases.unclean.drain(..excess);
         drop((releases, entries));
         self.has_new_progress.store(true, Ordering::Release);
         if changed {
@@ -135,14 +135,14 @@ impl Board {
         self.releases().unclean.iter().cloned().collect()
     }
 
-    pub fn watch<W>(self: &Arc<Self>, name: String, work: W) -> Watched<W> {
-        Watched { work, board: self.clone(), name }
+    pub fn guard<W>(self: &Arc<Self>, name: String, work: W) -> PanicGuard<W> {
+        PanicGuard { work, status_map: self.clone(), name }
     }
 
     /// Waits until a thread has panicked, and returns its name. Cancel-safe.
-    pub async fn broken(&self) -> String {
-        let mut broken = self.broken.subscribe();
-        let name = broken.wait_for(Option::is_some).await.map(|name| name.clone());
+    pub async fn panicked_thread(&self) -> String {
+        let mut panicked_thread = self.panicked_thread.subscribe();
+        let name = panicked_thread.wait_for(Option::is_some).await.map(|name| name.clone());
         // The sender belongs to this board, so it cannot be closed.
         name.ok().flatten().unwrap_or_default()
     }
@@ -173,15 +173,15 @@ mod tests {
 
     #[tokio::test]
     async fn only_a_panicked_thread_is_reported() {
-        let board = Arc::new(Board::default());
-        let watched = board.watch("quiet".to_owned(), ());
-        std::thread::spawn(move || drop(watched)).join().expect("ends well");
-        let watched = board.watch("loud".to_owned(), ());
+        let status_map = Arc::new(StatusMap::default());
+        let guard = status_map.guard("quiet".to_owned(), ());
+        std::thread::spawn(move || drop(guard)).join().expect("ends well");
+        let guard = status_map.guard("loud".to_owned(), ());
         let thread = std::thread::spawn(move || {
-            let _watched = watched;
+            let _guard = guard;
             panic!("as the test wants");
         });
         assert!(thread.join().is_err());
-        assert_eq!(board.broken().await, "loud");
+        assert_eq!(status_map.panicked_thread().await, "loud");
     }
 }

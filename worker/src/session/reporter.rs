@@ -14,40 +14,45 @@ use crate::rates::Rates;
 use crate::supervisor::Supervisor;
 
 /// The maximum number of unanswered heartbeats. More than a lease's worth means that the leader is gone.
-const AWAITED_MAX: usize = 64;
+const UNACKED_HEARTBEATS_MAX: usize = 64;
 
 /// If the queue to the leader stays full for this long, the connection is given up.
-const SEND_MAX: Duration = Duration::from_secs(2);
+const SEND_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Sends a message, or reports the connection as closed after a timeout.
 pub(super) async fn send(link: &LeaderLink, message: Up) -> Result<(), Closed> {
-    timeout(SEND_MAX, link.send(message)).await.unwrap_or(Err(Closed))
+    timeout(SEND_TIMEOUT, link.send(message)).await.unwrap_or(Err(Closed))
 }
 
 /// The reports that were sent over one connection.
-pub(super) struct Reported {
+pub(super) struct Reporter {
     inventory: Option<Inventory>,
     progress: BTreeMap<RoutePartition, Progress>,
     /// The number of the last heartbeat, and the send times of unanswered ones. The hello counts as number 0.
-    heartbeat: u64,
-    awaited: VecDeque<(u64, Moment)>,
+    last_heartbeat: u64,
+    unacked_heartbeats: VecDeque<(u64, Moment)>,
 }
 
-impl Reported {
+impl Reporter {
     /// The state after the hello was sent.
-    pub(super) fn hello(now: Moment) -> Self {
-        Self { inventory: None, progress: BTreeMap::new(), heartbeat: 0, awaited: VecDeque::from([(0, now)]) }
+    pub(super) fn after_hello(now: Moment) -> Self {
+        Self {
+            inventory: None,
+            progress: BTreeMap::new(),
+            last_heartbeat: 0,
+            unacked_heartbeats: VecDeque::from([(0, now)]),
+        }
     }
 
-    /// Sends the inventory if it has changed or if `due` is set.
-    pub(super) async fn inventory<E: Engine>(
+    /// Sends the inventory if it has changed or if `force` is set.
+    pub(super) async fn send_inventory<E: Engine>(
         &mut self,
         supervisor: &Supervisor<E>,
         link: &LeaderLink,
-        due: bool,
+        force: bool,
     ) -> Result<(), Closed> {
         let inventory = supervisor.inventory();
-        if due || self.inventory.as_ref() != Some(&inventory) {
+        if force || self.inventory.as_ref() != Some(&inventory) {
             self.inventory = Some(inventory.clone());
             send(link, Up::Inventory(inventory)).await?;
         }
@@ -60,7 +65,7 @@ impl Reported {
     }
 
     /// Sends progress that has changed.
-    pub(super) async fn progress<E: Engine>(
+    pub(super) async fn send_progress<E: Engine>(
         &mut self,
         supervisor: &Supervisor<E>,
         link: &LeaderLink,
@@ -77,33 +82,34 @@ impl Reported {
         send(link, Up::Progress(changed)).await
     }
 
-    pub(super) async fn heartbeat(
+    pub(super) async fn send_heartbeat(
         &mut self,
         link: &LeaderLink,
         rss_bytes: u64,
         rates: &Rates,
         now: Moment,
     ) -> Result<(), Closed> {
-        self.heartbeat += 1;
-        self.awaited.push_back((self.heartbeat, now));
-        if self.awaited.len() > AWAITED_MAX {
-            self.awaited.pop_front();
+        self.last_heartbeat += 1;
+        self.unacked_heartbeats.push_back((self.last_heartbeat, now));
+        if self.unacked_heartbeats.len() > UNACKED_HEARTBEATS_MAX {
+            self.unacked_heartbeats.pop_front();
         }
         let demands = rates.take_demands(Instant::now());
-        send(link, Up::Heartbeat(Heartbeat { number: self.heartbeat, rss_bytes, demands })).await
+        send(link, Up::Heartbeat(Heartbeat { number: self.last_heartbeat, rss_bytes, demands })).await
     }
 
     /// Whether the leader has answered the last heartbeat, so it has received everything before it.
-    pub(super) fn is_heard(&self) -> bool {
-        self.awaited.is_empty()
+    pub(super) fn is_last_heartbeat_acked(&self) -> bool {
+        self.unacked_heartbeats.is_empty()
     }
 
     /// The send time of the heartbeat that a renewal answers.
-    pub(super) fn sent(&mut self, renewal: &Renewal) -> Option<Moment> {
+    pub(super) fn on_renewal(&mut self, renewal: &Renewal) -> Option<Moment> {
         let mut sent = None;
-        while let Some((number, at)) = self.awaited.front().copied().filter(|(number, _)| *number <= renewal.heartbeat)
+        while let Some((number, at)) =
+            self.unacked_heartbeats.front().copied().filter(|(number, _)| *number <= renewal.heartbeat)
         {
-            self.awaited.pop_front();
+            self.unacked_heartbeats.pop_front();
             sent = (number == renewal.heartbeat).then_some(at);
         }
         sent
