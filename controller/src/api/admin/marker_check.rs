@@ -186,7 +186,7 @@ fn unread(reports: &Result<Vec<MarkerReport>, Error>) -> Option<String> {
         Err(error) => error.to_string(),
         Ok(reports) => {
             let unread = Vec::from_iter(reports.iter().filter(|report| !report.is_complete()));
-            let cause = unread.first()?.error.as_ref().map_or("the time was up".to_owned(), ToString::to_string);
+            let cause = unread.first()?.error.as_ref().map_or("the check timed out".to_owned(), ToString::to_string);
             format!("{} could not be read: {cause}", counted(unread.len(), "topic"))
         }
     };

@@ -98,7 +98,7 @@ const MEANINGS: &[Meaning] = &[
     says(&[": unknown:"], is_failover),
     says(&["no response within"], always),
     says(&["timeout while checking"], always),
-    says(&["could not be read: the time was up"], always),
+    says(&["could not be read: the check timed out"], always),
 ];
 
 impl Report {
