@@ -29,17 +29,17 @@ pub struct Grant {
     pub target_topic: TopicName,
     pub source_topic_id: TopicId,
     pub target_topic_id: TopicId,
-    /// Where copying starts if no offset was ever stored.
+    /// Where copying starts if no offset was ever committed.
     pub start: StartPosition,
-    /// Where copying starts if Kafka has expired the stored offset: the last stored offset that the leader noted.
+    /// Where copying starts if Kafka has expired the committed offset: the last committed offset that the leader noted.
     pub noted_offset: Option<NextOffset>,
-    /// Whether this grant accepts a stored offset of another identity.
+    /// Whether this grant accepts a committed offset of another identity.
     pub accept_foreign_offset: bool,
     pub filter: Option<Box<BatchFilter>>,
 }
 
 impl Grant {
-    /// Whether its filter lets nothing pass from this source offset on.
+    /// Whether the grant's filter ends copying at or before this source offset.
     #[inline]
     pub fn ends_before(&self, offset: i64) -> bool {
         self.filter.as_ref().is_some_and(|filter| filter.ends_before(offset))
@@ -78,7 +78,7 @@ pub struct Snapshot {
 /// The phase of a running partition.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub enum Phase {
-    /// The worker finds the start offset and stores it under the grant's epoch. Nothing is copied yet.
+    /// The worker finds the start offset and commits it under the grant's epoch. Nothing is copied yet.
     Claiming,
     Copying,
     /// Copying is stalled. `Reason::heals` shows whether it resumes by itself.
@@ -101,21 +101,21 @@ pub struct Running {
     pub phase: Phase,
 }
 
-/// The progress of a partition. Kept in memory: the replicated table contains only the stored offset, with a delay.
+/// The progress of a partition. Kept in memory: the replicated table contains only the committed offset, with a delay.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Progress {
     pub partition: RoutePartition,
     pub epoch: Epoch,
-    /// The floor: the first source offset that the target has not acknowledged.
+    /// The acked offset: the first source offset that the target has not acknowledged.
     pub next_offset: Option<NextOffset>,
-    /// The last stored floor.
+    /// The last committed offset.
     pub stored_offset: Option<NextOffset>,
     /// The source's last stable offset at the last check.
     pub source_end: Option<NextOffset>,
     /// The source's high watermark at the last check. An open transaction blocks the records between `source_end` and
     /// this offset.
     pub source_high_watermark: Option<NextOffset>,
-    /// Whether the source did not answer the last check. Both offsets are then older.
+    /// Whether the source did not respond to the last check. Both source offsets are then stale.
     pub source_silent: bool,
     /// Whether a broker has recently paused the connections that carry this partition, because of a quota.
     pub source_throttled: bool,
@@ -131,22 +131,23 @@ pub struct Progress {
     pub bytes: u64,
     /// Why records were recently copied again, and from which source offset on.
     pub copied_again: Option<String>,
-    /// How many records this worker has copied again under this epoch, or has found a second time at the target. For its
-    /// metrics: the leader is not told.
+    /// How many records this worker has copied again under this epoch, or has found a second time at the target. Only
+    /// the worker's metrics use it; it is not sent to the leader.
     pub repeated: u64,
     /// Records that other producers have written to the target partition.
     pub foreign: Option<Incident>,
-    /// Records that the target had acknowledged, has lost, and does not get again.
+    /// Records that the target acknowledged and then lost, and that are not copied again.
     pub lost: Option<Incident>,
     /// Where the copies are at the target, if whole batches are copied.
     pub offset_syncs: Option<OffsetSyncs>,
-    /// With identical offsets: how many the target must still pass before the next record. Short gaps are left out.
+    /// With identical offsets: the number of offsets that must be filled at the target before the next record. Short
+    /// gaps are not reported.
     pub offsets_to_fill: u64,
-    /// With identical offsets: what has recently happened to them.
+    /// With identical offsets: a description of the latest event that affected them.
     pub offsets_event: Option<String>,
 }
 
-/// Records that a worker has noticed under one epoch.
+/// The number of foreign or lost records that a worker has detected under one epoch.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct Incident {
     pub records: u64,
@@ -270,7 +271,7 @@ pub struct Abilities {
 }
 
 impl Abilities {
-    /// Those of this release.
+    /// The abilities of this release.
     pub const ALL: Self = Self {
         copies_batches: true,
         provenance: true,
@@ -279,7 +280,7 @@ impl Abilities {
         batch_filters: true,
     };
 
-    /// The flag of an option that such a worker would ignore.
+    /// Returns the flag of a route option that a worker with these abilities would ignore.
     pub fn lack_of(self, options: &RouteOptions) -> Option<&'static str> {
         let flags = [
             (options.provenance == Provenance::Header && !self.provenance, "--provenance header"),
@@ -306,8 +307,8 @@ pub struct Inventory {
 /// discarded, and the next owner reads them again.
 pub const RELEASE_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// An unclean release: discarded records may still have been written, or the last floor could not be stored. The next
-/// owner starts at the stored offset and may copy records again.
+/// An unclean release: discarded records may still have been written, or the last acked offset could not be committed.
+/// The next owner starts at the committed offset and may copy records again.
 #[derive(Clone, PartialEq, Eq, Debug, Serialize, Deserialize)]
 pub struct UncleanRelease {
     pub partition: RoutePartition,
@@ -321,18 +322,20 @@ pub struct Heartbeat {
     pub number: u64,
     /// The resident memory of the worker's process in bytes; 0 if unknown.
     pub rss_bytes: u64,
-    /// For each of its routes with a rate limit.
+    /// The demand of each of the worker's routes that has a rate limit.
     pub demands: BTreeMap<RouteName, Demand>,
 }
 
 /// What a worker has copied for a route with a rate limit since its last heartbeat.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Demand {
-    /// In bytes per second: all partitions, and those without a backlog.
+    /// The rate of all partitions, in bytes per second.
     pub used: u64,
+    /// The rate of the partitions without a backlog, in bytes per second.
     pub live: u64,
-    /// Whether a partition had to wait, and whether one without a backlog had to.
+    /// Whether the limit has delayed any partition.
     pub has_waited: bool,
+    /// Whether the limit has delayed a partition without a backlog.
     pub has_live_waited: bool,
 }
 
@@ -345,7 +348,7 @@ pub enum Down {
     Refused(Refusal),
 }
 
-/// A renewal of the lease. The lease counts from the time when the worker *sent* the answered message.
+/// A renewal of the lease. The lease counts from the time when the worker *sent* the acknowledged heartbeat.
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Renewal {
     /// The number of the last received heartbeat; 0 if only the hello was received.

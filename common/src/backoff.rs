@@ -18,12 +18,13 @@ impl Backoff {
         Self { first: Duration::from_millis(first), max: Duration::from_millis(max) }
     }
 
-    /// The delay after so many earlier retries.
+    /// Returns the delay after `retries` earlier retries.
     pub fn delay(self, retries: u32) -> Duration {
         self.first.saturating_mul(2u32.saturating_pow(retries)).min(self.max)
     }
 
-    /// The same with jitter, so that clients that failed together do not retry together. `client` differs between them.
+    /// Returns the delay with jitter, so that clients that failed together do not retry together. `client` seeds the
+    /// jitter.
     pub fn jittered(self, retries: u32, client: impl Hash) -> Duration {
         let mut hasher = DefaultHasher::new();
         (client, retries).hash(&mut hasher);

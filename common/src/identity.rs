@@ -1,5 +1,5 @@
-//! Identifies the owner of a stored offset. The metadata of each commit names the owner and both topics. Kafka accepts
-//! offset commits without group membership from any client, so owners compare these identities.
+//! Identifies the owner of a committed offset. The metadata of each commit names the owner and both topics. Kafka
+//! accepts offset commits without group membership from any client, so owners compare these identities.
 //!
 //! The text form is ASCII, versioned, and limited by Kafka's `offset.metadata.max.bytes` (4,096 by default):
 //!
@@ -13,7 +13,8 @@
 //!               route incarnation
 //! ```
 //!
-//! The second version, `rpl2`, has one more word: the trail of a partition that is copied in whole batches.
+//! The second version, `rpl2`, has one more field, `p=`: the offset syncs of a partition that is copied in whole
+//! batches.
 
 use std::fmt;
 use std::str::FromStr;
@@ -25,12 +26,12 @@ use crate::reason::{Reason, Side};
 
 /// The first word of the text form: its version.
 const FORMAT: &str = "rpl1";
-/// The version with a trail.
+/// The version with offset syncs.
 const FORMAT_WITH_OFFSET_SYNCS: &str = "rpl2";
 /// The greatest valid epoch or incarnation. No real one ever becomes so large.
 const COUNTED_MAX: u64 = 1 << 62;
 
-/// The owner of a partition. The greater pair wins.
+/// The worker session that copies a partition, and the epoch of its assignment. Of two owners, the greater one wins.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Owner {
     pub epoch: Epoch,
@@ -38,7 +39,7 @@ pub struct Owner {
     pub session: SessionId,
 }
 
-/// The owner that stored an offset, and the topics to which the offset applies.
+/// The owner that committed an offset, and the topics to which the offset applies.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct Identity {
     pub fleet: FleetId,
@@ -50,22 +51,22 @@ pub struct Identity {
     pub owner: Owner,
 }
 
-/// An offset as stored in a consumer group.
+/// An offset that was committed to a route's consumer group, with its parsed metadata.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct CommittedOffset {
     pub position: Position,
-    /// What the target has of the records before the position, if they were copied in whole batches.
+    /// The target offsets of the records before the position, if they were copied in whole batches.
     pub offset_syncs: Option<OffsetSyncs>,
     pub committed_by: CommittedBy,
 }
 
-/// The origin of a stored offset, from its metadata.
+/// The origin of a committed offset, from its metadata.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub enum CommittedBy {
-    /// Replisome stored it.
+    /// Replisome committed the offset.
     Us(Identity),
-    /// The metadata is empty: another tool stored it, such as MirrorMaker or `kafka-consumer-groups`. Counts as epoch
-    /// 0.
+    /// The metadata is empty: another tool committed the offset, such as MirrorMaker or `kafka-consumer-groups`. This
+    /// counts as epoch 0.
     OtherTool,
     /// Unknown metadata.
     Unreadable(String),
@@ -86,12 +87,12 @@ impl CommittedOffset {
         Self { position: Position { next_offset, leader_epoch: leader_epoch.or(ours) }, offset_syncs, committed_by }
     }
 
-    /// The epoch under which the offset was stored; 0 for other tools.
+    /// The epoch under which the offset was committed; 0 for other tools.
     pub fn epoch(&self) -> Epoch {
         self.owner().map_or(Epoch(0), |owner| owner.epoch)
     }
 
-    /// The owner that stored the offset, if it was Replisome.
+    /// The owner that committed the offset, if it was Replisome.
     pub fn owner(&self) -> Option<Owner> {
         match &self.committed_by {
             CommittedBy::Us(identity) => Some(identity.owner),
@@ -103,8 +104,9 @@ impl CommittedOffset {
     pub fn metadata(&self) -> String {
         match &self.committed_by {
             CommittedBy::Us(identity) => {
-                let (identity, leader_epoch, offset_syncs) =
-                    (identity.clone(), self.position.leader_epoch, self.offset_syncs);
+                let identity = identity.clone();
+                let leader_epoch = self.position.leader_epoch;
+                let offset_syncs = self.offset_syncs;
                 Tagged { identity, leader_epoch, offset_syncs }.to_string()
             }
             CommittedBy::OtherTool => String::new(),
@@ -114,7 +116,7 @@ impl CommittedOffset {
 }
 
 impl Identity {
-    /// Why this owner cannot start at an offset stored by `other`; `None` if it can. Incarnations before
+    /// Why this owner cannot start at an offset committed by `other`; `None` if it can. Incarnations before
     /// `offsets_since` do not belong to the route.
     ///
     /// Ignores the epoch and the session of `other`, because a claim continues from any previous owner.
@@ -145,14 +147,14 @@ impl Identity {
     }
 }
 
-/// The text form: an identity, the leader epoch of the last record before the offset, and the trail.
+/// The metadata of a commit: an identity, the leader epoch of the last record before the offset, and the offset syncs.
 struct Tagged {
     identity: Identity,
     leader_epoch: Option<LeaderEpoch>,
     offset_syncs: Option<OffsetSyncs>,
 }
 
-/// The text is not in this form.
+/// The metadata is not in Replisome's format.
 struct NotOurs;
 
 impl fmt::Display for Tagged {

@@ -106,13 +106,13 @@ impl WorkerLink {
 impl ToWorker {
     /// Sends a message. It replaces a pending message of the same kind. Does nothing if the worker's end is closed.
     pub fn send(&self, message: Down) {
-        let mut told = self.down.lock();
+        let mut mailbox = self.down.lock();
         match message {
-            Down::Snapshot(snapshot) => told.snapshot = Some(snapshot),
-            Down::Renewed(renewal) => told.renewed = Some(renewal),
-            Down::Refused(refusal) => told.refused = Some(refusal),
+            Down::Snapshot(snapshot) => mailbox.snapshot = Some(snapshot),
+            Down::Renewed(renewal) => mailbox.renewed = Some(renewal),
+            Down::Refused(refusal) => mailbox.refused = Some(refusal),
         }
-        drop(told);
+        drop(mailbox);
         self.told.send_replace(());
     }
 

@@ -1,54 +1,60 @@
-//! Which source offset and which target offset belong together, for partitions that are copied in whole batches.
+//! Offset syncs: pairs of a source offset and the matching target offset, for partitions that are copied in whole
+//! batches.
 //!
-//! A broker accepts each sequence number of a producer id only once, and in order. Such a partition has one producer id, and the
-//! records are numbered by counting them. So a new owner continues the numbers of the previous one, and the broker rejects
-//! what it already has.
+//! A broker accepts each sequence of a producer id only once, and in order. Each partition is copied with one producer
+//! id, and the sequence of a record is the number of records that were copied before it. A worker that takes over the
+//! partition continues these sequences, so the broker rejects the batches that it already has.
 //!
-//! The producer id is computed from the partition and from the place where counting starts. Two owners that count from
-//! different places therefore never use the same numbers for different records. Brokers allocate ids from 0 on, and these
-//! are above 2^62.
+//! The producer id is a hash of the partition and of the offsets at which sequence 0 starts. Two workers that start at
+//! different offsets therefore never use the same id and sequence for different records. Brokers allocate ids from 0
+//! on, while these *computed* ids are above 2^62.
 //!
-//! If the target refuses an id, or its numbers run out, a *successor* continues from 0. Its id is computed from the previous id and
-//! count. So the next owner recognises its batches at the target, even if no trail with that id was stored.
+//! If the target rejects an id, or its sequences run out, a *successor* id continues at sequence 0. It is computed from
+//! the previous id and its record count. The next worker therefore recognises its batches at the target, even if that
+//! id was never committed.
 
 use std::fmt;
 use std::ops::Range;
 
 use uuid::Uuid;
 
-/// The number of marks: the newest one, older ones in case the target loses its latest records, and the first one.
+/// The number of offset syncs of a partition: the newest, three older ones in case the target loses its latest records,
+/// and the first.
 const MARKS: usize = 5;
-/// Each mark is about so many times older than the one before.
+/// Each of the older offset syncs is about this many times as old as the next newer one.
 const STEP: u32 = 6;
 /// Computed producer ids have this bit.
 const COMPUTED: u64 = 1 << 62;
-/// How many successors in a row the target can refuse, so that the next one is still recognised. That takes centuries.
+/// The maximum number of consecutive rejected successors after which the next one is still recognised. Reaching it
+/// takes centuries.
 const REFUSED_MAX: i64 = 1 << 32;
-/// Of computed producer ids. A random number.
+/// The UUID namespace in which producer ids are hashed. It was chosen at random.
 const NAMESPACE: Uuid = Uuid::from_u128(0x5f1e_8c0e_9d2b_4c63_8f7a_2b64_0d91_c3a5);
 
-/// A place in a partition, at both clusters.
+/// A point between two records of a partition, with its offset in both clusters.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug, Default)]
 pub struct OffsetSync {
     /// The source offset of the next record.
     pub source: i64,
-    /// How many records were copied before it, since counting started.
+    /// The producer sequence of the next record: the number of records that were copied before it with this producer
+    /// id.
     pub sequence: u64,
-    /// Where the next record is at the target, or later.
+    /// A lower bound for the target offset of the next record.
     pub target: i64,
 }
 
 impl OffsetSync {
-    /// Whether each offset between this mark and a later one had a record of this partition, on both sides.
+    /// Whether each offset between this sync and a later one holds a copied record, in both clusters.
     pub fn is_gapless_to(self, later: Self) -> bool {
         let records = later.sequence.cast_signed() - self.sequence.cast_signed();
         later.source - self.source == records && later.target - self.target == records
     }
 }
 
-/// For a partition with identical offsets: outside of this range, both clusters have each copied record at the same offset.
+/// The offsets `from..until` at which a partition that should have identical offsets does not have them. Outside of
+/// this range, each copied record has the same offset in both clusters.
 ///
-/// A reversed range is empty too. It says that the offsets `until..from`, before the first mark, are identical.
+/// A reversed range is empty too. It says that the offsets `until..from`, before the first offset sync, are identical.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct DivergedRange {
     pub from: i64,
@@ -62,13 +68,15 @@ impl DivergedRange {
 
     /// The smallest range that also contains these offsets.
     pub fn with(self, Range { start, end }: Range<i64>) -> Self {
-        match self.is_empty() {
-            true => Self { from: start, until: end },
-            false => Self { from: self.from.min(start), until: self.until.max(end) },
+        if self.is_empty() {
+            Self { from: start, until: end }
+        } else {
+            Self { from: self.from.min(start), until: self.until.max(end) }
         }
     }
 
-    /// Where offsets are identical again, if they are. The source is copied up to `next_offset`.
+    /// Returns the offset from which offsets are identical again, if copying has reached it. The source is copied up to
+    /// `next_offset`.
     pub fn end(self, next_offset: i64) -> Option<i64> {
         (self.until <= next_offset).then_some(self.until)
     }
@@ -80,14 +88,15 @@ impl fmt::Display for DivergedRange {
     }
 }
 
-/// The producer id of a partition, and marks on its way.
+/// The producer id of a partition and a short history of its offset syncs. It is part of the metadata of each offset
+/// commit.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct OffsetSyncs {
     pub producer: i64,
-    /// The newest one first. The last one stays where counting started: if no offsets were left out since, it tells where each
-    /// record is.
+    /// The syncs, newest first. The last entry stays at sequence 0. If there was no offset gap since then, it gives the
+    /// target offset of each record.
     marks: [OffsetSync; MARKS],
-    /// How often the newest mark was kept.
+    /// The number of calls of `keep` that found progress. It decides which of the older entries are replaced.
     kept: u32,
     /// Set if offsets are kept identical.
     pub diverged: Option<DivergedRange>,
@@ -96,43 +105,45 @@ pub struct OffsetSyncs {
 }
 
 impl OffsetSyncs {
-    /// Starts to count. `partition` identifies the source and the target partition.
+    /// Starts at sequence 0 with a new producer id. `partition` identifies the source and the target partition.
     pub fn begin(partition: &str, source: i64, target: i64) -> Self {
         Self::at(computed(&format!("{partition} {source} {target}")), OffsetSync { source, sequence: 0, target })
     }
 
-    /// A trail with only this mark.
+    /// Creates a history with a single offset sync.
     pub fn at(producer: i64, mark: OffsetSync) -> Self {
         Self { producer, marks: [mark; MARKS], kept: 0, diverged: None, hides_sequences: false }
     }
 
-    /// A trail without the marks between its first and its newest one.
+    /// Creates a history with only a first and a newest offset sync.
     pub fn between(producer: i64, first: OffsetSync, newest: OffsetSync, diverged: Option<DivergedRange>) -> Self {
         let mut offset_syncs = Self { diverged, ..Self::at(producer, first) };
         offset_syncs.marks[0] = newest;
         offset_syncs
     }
 
-    /// Starts to count anew at another place.
+    /// Starts again at sequence 0, at other offsets and with a new producer id.
     pub fn begin_again(&self, source: i64, target: i64) -> Self {
         Self::begin(&self.producer.to_string(), source, target)
     }
 
-    /// The marks, the newest one first. The last one is where counting started.
+    /// Returns the offset syncs, newest first.
     pub fn entries(&self) -> &[OffsetSync] {
         &self.marks
     }
 
-    /// The mark at a target offset before the newest one, if no offset was left out since counting started.
+    /// Interpolates the offset sync for a target offset between the first and the newest sync. Returns `None` outside
+    /// of that range, or if it has offset gaps.
     pub fn at_target_offset(&self, target: i64) -> Option<OffsetSync> {
-        let (first, newest) = (self.first(), self.newest());
+        let first = self.first();
+        let newest = self.newest();
         let records = u64::try_from(target - first.target).ok()?;
         let place =
             OffsetSync { source: first.source + (target - first.target), sequence: first.sequence + records, target };
         (first.is_gapless_to(newest) && target <= newest.target).then_some(place)
     }
 
-    /// Where counting started.
+    /// Returns the offset sync at which the producer id started.
     pub fn first(&self) -> OffsetSync {
         self.marks[MARKS - 1]
     }
@@ -141,15 +152,17 @@ impl OffsetSyncs {
         self.marks[0]
     }
 
-    /// Whether both are equal apart from their older marks.
+    /// Whether both are equal apart from their older offset syncs.
     pub fn ends_like(&self, other: &Self) -> bool {
         (self.producer, self.newest(), self.diverged) == (other.producer, other.newest(), other.diverged)
             && self.hides_sequences == other.hides_sequences
     }
 
-    /// The same trail for an owner that keeps offsets identical, or for one that does not.
+    /// Sets or clears `diverged`, depending on whether the route keeps offsets identical. If the route did not do so
+    /// before, the range is derived from what was copied so far.
     pub fn keeping_offsets(self, keeps: bool) -> Self {
-        let (first, OffsetSync { source, sequence, target }) = (self.first(), self.newest());
+        let first = self.first();
+        let OffsetSync { source, sequence, target } = self.newest();
         let so_far = match sequence {
             0 if target <= source => DivergedRange::default(),
             1.. if target == source && first.is_gapless_to(self.newest()) => DivergedRange::default(),
@@ -158,16 +171,17 @@ impl OffsetSyncs {
         Self { diverged: keeps.then(|| self.diverged.unwrap_or(so_far)), ..self }
     }
 
-    /// Whether a consumer continues with the same record at this offset of both clusters. The source is copied up to `next_offset`.
+    /// Whether a consumer continues with the same record at this offset of both clusters. The source is copied up to
+    /// `next_offset`.
     pub fn is_identical_at(&self, offset: i64, next_offset: i64) -> bool {
         let OffsetSync { source, target, .. } = self.newest();
-        // Offsets without records are passed only when the target has them, too.
+        // Copying advances over source offsets without records only after the target has used them up, too.
         let reached = if source == target { next_offset.max(source) } else { source.min(target) };
         (self.identical_from()..=reached).contains(&offset)
             && self.diverged.is_some_and(|diverged| !(diverged.from..diverged.until).contains(&offset))
     }
 
-    /// The first offset that `diverged` speaks for.
+    /// Returns the first offset for which `diverged` is valid. Nothing is known about earlier offsets.
     pub fn identical_from(&self) -> i64 {
         match self.diverged {
             Some(DivergedRange { from, until }) if from > until => until,
@@ -175,32 +189,37 @@ impl OffsetSyncs {
         }
     }
 
-    /// A trail for a target that may have the records of the source at these offsets. Its first mark is at their
-    /// end, and its newest one follows the comparison.
+    /// Creates the state for a target that may already have the source's records at `offsets`, which must be compared
+    /// first. The target offset of the first sync holds the end of the range, and the newest sync advances with the
+    /// comparison.
     pub fn comparing(producer: i64, offsets: Range<i64>) -> Self {
         let newest = OffsetSync { source: offsets.start, sequence: 0, target: offsets.start };
         Self::between(producer, OffsetSync { target: offsets.end, ..newest }, newest, Some(DivergedRange::default()))
     }
 
-    /// The offsets that such a trail has not compared yet.
+    /// Returns the offsets that remain to be compared, for a state that was created by `comparing`.
     pub fn uncompared(&self) -> Option<Range<i64>> {
         let OffsetSync { source, sequence, target } = self.newest();
         let end = self.first().target;
         (sequence == 0 && source == target && target < end).then_some(target..end)
     }
 
-    /// Moves the newest mark forward.
+    /// Replaces the newest offset sync with a later one.
     pub fn reach(&mut self, mark: OffsetSync) {
-        // With identical offsets, the target was filled before the first record, and no longer has the offsets of older marks.
+        // With identical offsets, the log start offset of the target was advanced before the first record was copied.
+        // The target offsets of the older syncs no longer exist, so they move up.
         if let OffsetSync { sequence: 0, target, .. } = self.newest()
             && mark.sequence > 0
         {
-            self.marks.iter_mut().for_each(|older| older.target = older.target.max(target.min(older.source)));
+            for older in self.marks.iter_mut() {
+                older.target = older.target.max(target.min(older.source));
+            }
         }
         self.marks[0] = mark;
     }
 
-    /// Keeps the newest mark as an older one, if it is due. Call this about once a second.
+    /// Shifts offset syncs into the older entries, at intervals that grow by `STEP` for each entry. Call this about
+    /// once a second.
     pub fn keep(&mut self) {
         if self.marks[0] == self.marks[1] {
             return;
@@ -213,15 +232,15 @@ impl OffsetSyncs {
         }
     }
 
-    /// Forgets the marks that are newer than this one.
+    /// Discards the offset syncs that are newer than the given one.
     pub fn go_back_to(&mut self, mark: OffsetSync) {
         for newer in self.marks.iter_mut().take_while(|newer| newer.sequence > mark.sequence) {
             *newer = mark;
         }
     }
 
-    /// The text form: the producer id, the marks without repetitions, and the differing offsets. A plus sign before the
-    /// id stands for `hides_sequences`, because earlier releases read it as a part of the number.
+    /// Encodes the producer id, the distinct offset syncs, and the diverged range. A plus sign before the id stands for
+    /// `hides_sequences`, because earlier releases accept it as a part of the number.
     pub fn to_text(self) -> String {
         let mut marks = self.marks.to_vec();
         marks.dedup();
@@ -245,7 +264,9 @@ impl OffsetSyncs {
         let mark = |text: &str| {
             let mut numbers = text.split(':').map(number);
             let mut next = || numbers.next().flatten();
-            let (source, sequence, target) = (next()?.cast_signed(), next()?, next()?.cast_signed());
+            let source = next()?.cast_signed();
+            let sequence = next()?;
+            let target = next()?.cast_signed();
             numbers.next().is_none().then_some(OffsetSync { source, sequence, target })
         };
         let found = marks.split(',').map(mark).collect::<Option<Vec<OffsetSync>>>()?;
@@ -260,7 +281,7 @@ impl OffsetSyncs {
     }
 }
 
-/// The producer id that continues when `producer` has written so many records.
+/// Returns the producer id that replaces `producer` after it has written `records` records.
 pub fn successor(producer: i64, records: u64) -> i64 {
     match records {
         0 => producer.checked_add(1).unwrap_or(COMPUTED.cast_signed()),
@@ -268,7 +289,7 @@ pub fn successor(producer: i64, records: u64) -> i64 {
     }
 }
 
-/// Whether `other` is that successor, or follows successors that have written nothing.
+/// Whether `other` is `successor(producer, records)`, or a later successor after ids that have written nothing.
 pub fn is_successor(other: i64, producer: i64, records: u64) -> bool {
     other >= COMPUTED.cast_signed() && (0..REFUSED_MAX).contains(&(other - successor(producer, records)))
 }
@@ -278,7 +299,7 @@ pub fn is_computed(producer: i64) -> bool {
     producer >= COMPUTED.cast_signed()
 }
 
-/// The producer id with this name.
+/// Hashes a name to a producer id.
 pub fn computed(name: &str) -> i64 {
     let (high, _) = Uuid::new_v5(&NAMESPACE, name.as_bytes()).as_u64_pair();
     (high & (COMPUTED - 1) | COMPUTED).cast_signed()
@@ -402,7 +423,8 @@ mod tests {
             offset_syncs.reach(mark(second));
             offset_syncs.keep();
         }
-        let (older, oldest) = (offset_syncs.entries()[3], offset_syncs.entries()[4]);
+        let older = offset_syncs.entries()[3];
+        let oldest = offset_syncs.entries()[4];
         offset_syncs.go_back_to(older);
         assert_eq!(offset_syncs.entries(), [older, older, older, older, oldest]);
     }

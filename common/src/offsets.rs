@@ -83,7 +83,7 @@ impl Position {
     }
 }
 
-/// Where a partition without a stored offset starts.
+/// Where a partition without a committed offset starts.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum StartPosition {

@@ -1,11 +1,13 @@
-//! Writes the topics in which MirrorMaker 2 keeps translated offsets, so that its `RemoteClusterUtils` works. Calls block.
+//! Writes the topics in which MirrorMaker 2 keeps translated offsets, so that its `RemoteClusterUtils` works. Calls
+//! block.
 //!
 //! | topic at the target | key | value |
 //! | --- | --- | --- |
 //! | `SOURCE.checkpoints.internal` | group, target topic, partition | version, source offset, target offset, metadata |
 //! | `mm2-offset-syncs.SOURCE.internal` | source topic, partition | source offset, target offset |
 //!
-//! The formats are those of `Checkpoint` and `OffsetSync` in `org.apache.kafka.connect.mirror`. Its readers use partition 0 only.
+//! The formats are those of `Checkpoint` and `OffsetSync` in `org.apache.kafka.connect.mirror`. Its readers use
+//! partition 0 only.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -21,11 +23,11 @@ use crate::error::{Error, ErrorKind};
 
 /// A batch gets no further record once it has this size: half of what topics accept by default.
 const BATCH_BYTES: usize = 512 << 10;
-/// The time limit for an answer.
+/// The timeout of a Produce request.
 const ANSWER_MAX: Duration = Duration::from_secs(10);
 const VERSION: i16 = 0;
 
-/// The next record of a consumer group on both clusters.
+/// The committed offset of a consumer group at the source, and its translation.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct Checkpoint {
     pub source: TopicPartition,
@@ -41,7 +43,8 @@ pub struct CheckpointWriter {
     request_ids: u64,
     checkpoints: TopicName,
     syncs: TopicName,
-    /// The greatest source offset in the topic of offset syncs. Its readers discard what they know if an offset goes back.
+    /// The greatest source offset in the topic of offset syncs. Its readers discard what they know if an offset goes
+    /// back.
     synced: BTreeMap<TopicPartition, i64>,
 }
 
@@ -77,7 +80,8 @@ impl CheckpointWriter {
     }
 
     fn append(&mut self, topic: TopicName, bodies: impl Iterator<Item = Bytes>, now_ms: i64) -> Result<(), Error> {
-        let (partition, mut bodies) = (TopicPartition::new(topic, Partition(0)), bodies.peekable());
+        let partition = TopicPartition::new(topic, Partition(0));
+        let mut bodies = bodies.peekable();
         while bodies.peek().is_some() {
             let mut builder = Builder::new(Codec::None);
             while let Some(body) = bodies.next_if(|_| builder.size() < BATCH_BYTES) {
@@ -105,7 +109,8 @@ impl CheckpointWriter {
 
 impl Checkpoint {
     fn record(&self) -> Bytes {
-        let (mut key, mut value) = (Vec::new(), Vec::new());
+        let mut key = Vec::new();
+        let mut value = Vec::new();
         put_text(&self.group, &mut key);
         put_partition(&self.target, &mut key);
         value.put_i16(VERSION);
@@ -117,7 +122,8 @@ impl Checkpoint {
 
     /// An offset sync names a copied record: the one before the checkpoint.
     fn offset_sync(&self) -> Bytes {
-        let (mut key, mut value) = (Vec::new(), Vec::new());
+        let mut key = Vec::new();
+        let mut value = Vec::new();
         put_partition(&self.source, &mut key);
         value.put_i64(self.source_offset - 1);
         value.put_i64(self.target_offset - 1);

@@ -6,7 +6,8 @@ use rdkafka::types::{RDKafkaErrorCode, RDKafkaRespErr as Known};
 
 use crate::error::ErrorKind;
 
-/// An error code of Kafka's protocol, or of librdkafka (below −1). A plain number, because a newer broker may send others.
+/// An error code of Kafka's protocol, or of librdkafka (below −1). A plain number, because a newer broker may send
+/// others.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub struct Code(pub i32);
 

@@ -7,7 +7,7 @@ use common::route_options::EngineChoice;
 
 use crate::properties;
 
-/// Properties that the client for whole batches lacks, and what holds instead.
+/// Client properties that the engine `batches` ignores, each group with a note on what applies instead.
 const NOT_FOR_BATCHES: [(&[&str], &str); 3] = [
     (
         &[
@@ -40,7 +40,7 @@ const NOT_FOR_BATCHES: [(&[&str], &str); 3] = [
     ),
 ];
 
-/// What the user asked for.
+/// The engine that the user has requested.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub enum Wanted {
     /// Whole batches, if that is possible.
@@ -59,7 +59,7 @@ impl From<EngineChoice> for Wanted {
     }
 }
 
-/// The engine, and why. `obstacles` are the reasons why whole batches cannot be copied.
+/// Returns the engine and the reason for it. `obstacles` are the reasons why whole batches cannot be copied.
 ///
 /// # Errors
 /// If the user asked for whole batches and they cannot be copied.
@@ -88,18 +88,19 @@ pub fn obstacle(target: &ClientProperties) -> Option<String> {
     })
 }
 
-/// The greatest age of a record at which a target with this `producer.id.expiration.ms` certainly remembers its producer.
+/// Returns the greatest record age at which a target with this `producer.id.expiration.ms` certainly still has the
+/// producer's state. Brokers count the expiry from the timestamp of the producer's last record.
 pub fn remembered_for(producer_expiry: Option<Duration>) -> Duration {
-    /// For a target that does not say. Kafka's default is a day, but operators lower it to save memory.
+    /// The expiry of a target that does not report it. Kafka's default is a day, but operators lower it to save memory.
     const ASSUMED: Duration = Duration::from_secs(600);
-    /// A record grows older on its way, and clocks differ.
+    /// The margin allows for the time in transit and for clock skew.
     const MARGIN_MIN: Duration = Duration::from_secs(30);
     const MARGIN_MAX: Duration = Duration::from_mins(30);
     let expiry = producer_expiry.unwrap_or(ASSUMED);
     expiry.saturating_sub((expiry / 2).clamp(MARGIN_MIN, MARGIN_MAX))
 }
 
-/// Notes on those of the properties that do not change how whole batches are read and written.
+/// Returns notes on the properties that are set, but that the engine `batches` ignores.
 pub fn notes_on_unused(is_set: impl Fn(&str) -> bool) -> Vec<String> {
     let note = |(keys, instead): (&[&str], &str)| {
         let unused: Vec<&str> = keys.iter().copied().filter(|key| is_set(key)).collect();

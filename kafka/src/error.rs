@@ -1,38 +1,38 @@
-//! What can go wrong between us and a cluster, sorted by what a caller can do about it.
+//! The errors of Kafka clients, classified by how a caller can react.
 
 use std::fmt;
 
-/// Follows the error of an address that a broker advertises.
+/// The advice that is appended to the error for an unreachable advertised address.
 pub const ADVERTISED_REMEDY: &str =
     "; check that the broker runs; if this host cannot reach that address, change advertised.listeners on the broker";
 
-/// Follows the error if no broker of a cluster can be reached.
+/// The advice that is appended to the error if no broker of a cluster can be reached.
 pub const BOOTSTRAP_REMEDY: &str = "; check that the brokers run, and bootstrap.servers";
 
-/// A failed request, with the client's own words.
+/// A failed request.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("{text}")]
 pub struct Error {
     /// What kind of failure it is.
     pub kind: ErrorKind,
-    /// What was being done and what the client said; no secrets.
+    /// The operation and the client's error message. It contains no secrets.
     pub text: String,
 }
 
-/// Failures by their remedy.
+/// The class of an error. Errors of one class have the same remedy.
 #[derive(Clone, Copy, PartialEq, Eq, Hash, Debug)]
 pub enum ErrorKind {
-    /// No broker could be reached, or none answered in time. Passes by itself.
+    /// No broker could be reached, or the request timed out. This is transient.
     Unreachable,
     /// The brokers refuse our credentials.
     Authentication,
     /// The client's configuration does not fit the brokers: TLS or not, SASL or not, another certificate.
     Protocol,
-    /// We lack a right on a topic.
+    /// Topic authorization failed.
     TopicDenied,
-    /// We lack a right on the group.
+    /// Group authorization failed.
     GroupDenied,
-    /// We lack a right on the cluster.
+    /// Cluster authorization failed.
     ClusterDenied,
     /// The topic or partition does not exist.
     UnknownTopic,
@@ -40,27 +40,27 @@ pub enum ErrorKind {
     TopicExists,
     /// The group has members, so offsets cannot be committed from outside.
     GroupHasMembers,
-    /// The record is larger than the target takes.
+    /// The record exceeds the target's size limit.
     RecordTooLarge,
     /// The record's timestamp is outside the target's window.
     InvalidTimestamp,
     /// The batch that holds the offset is damaged: its checksum or its compression is wrong.
     Corrupt,
-    /// The record is refused for another reason of its own (no key on a compacted topic, a policy).
+    /// The broker rejects the record for another reason, such as a policy or a missing key in a compacted topic.
     InvalidRecord,
     /// The offset to read does not exist (any more).
     OffsetOutOfRange,
     /// The source's log was truncated below what was read, and holds other records there now.
     Truncated,
-    /// The producer cannot go on: it must be thrown away and its unacknowledged records read again.
+    /// The producer has a fatal error. It must be replaced, and its unacknowledged records must be read again.
     ProducerFatal,
-    /// The producer of a marker has written one with a greater coordinator epoch.
+    /// The partition already has a marker of this producer id with a greater coordinator epoch.
     CoordinatorFenced,
-    /// The record was thrown away unsent because its producer was.
+    /// The record was discarded by `Sink::purge`.
     Purged,
     /// The client's own queue is full.
     QueueFull,
-    /// The cluster lacks this request.
+    /// The cluster does not support this request or version.
     Unsupported,
     /// The target refuses the codec of a batch.
     UnsupportedCodec,
@@ -68,7 +68,7 @@ pub enum ErrorKind {
     Config,
     /// The value of a topic setting is refused by the cluster.
     InvalidConfig,
-    /// Anything else that may pass.
+    /// Any other error. It is treated as transient.
     Other,
 }
 
@@ -78,12 +78,12 @@ impl Error {
         Self { kind, text: text.to_string() }
     }
 
-    /// Puts what was being done, or where, before the text.
+    /// Prefixes the text with the operation or the cluster.
     pub fn context(self, context: impl fmt::Display) -> Self {
         Self::new(self.kind, format_args!("{context}: {}", self.text))
     }
 
-    /// Names the missing right, if the request was denied: it needs `operation`, as `kafka-acls` calls it.
+    /// Adds the missing ACL operation, by its name in `kafka-acls`, to an authorization error.
     pub fn needing(mut self, operation: &str) -> Self {
         let resource = match self.kind {
             ErrorKind::TopicDenied => "topic",
@@ -95,7 +95,7 @@ impl Error {
         self
     }
 
-    /// Whether the same request may succeed later without anyone's doing.
+    /// Whether a retry may succeed without an operator's intervention.
     pub fn is_retryable(&self) -> bool {
         match self.kind {
             ErrorKind::Unreachable | ErrorKind::QueueFull | ErrorKind::Other => true,

@@ -1,5 +1,6 @@
-//! TCP keepalive for the sockets of both clients. A load balancer or a firewall forgets an idle connection, and silently drops
-//! what is sent on it later. Hosted services do so after one to ten minutes, but Linux sends its first probe after two hours.
+//! TCP keepalive for the sockets of both clients. A load balancer or a firewall forgets an idle connection, and
+//! silently drops what is sent on it later. Hosted services do so after one to ten minutes, but Linux sends its first
+//! probe after two hours.
 
 use std::os::fd::BorrowedFd;
 use std::time::Duration;

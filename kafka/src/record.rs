@@ -2,7 +2,8 @@
 
 use common::offsets::LeaderEpoch;
 
-/// The index of a partition within a lane. Identifies the partition of a record or a delivery.
+/// The index of a partition within a lane, which is a worker thread with its own clients. Records and delivery reports
+/// carry this index instead of a topic name and a partition number.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Debug)]
 pub struct PartitionIndex(pub u16);
 

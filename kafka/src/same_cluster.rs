@@ -23,7 +23,7 @@ pub struct ClusterIdentity {
     pub topics: BTreeMap<TopicName, TopicId>,
 }
 
-/// The ids of the compared topics. Blocks for some seconds if the cluster does not answer.
+/// The ids of the compared topics. Blocks for some seconds if the cluster does not respond.
 ///
 /// # Errors
 /// Those of `ClusterAdmin`. `Unsupported` if the cluster has no topic ids.
@@ -35,7 +35,7 @@ pub fn topic_ids(admin: &dyn ClusterAdmin) -> Result<BTreeMap<TopicName, TopicId
 }
 
 impl ClusterIdentity {
-    /// Queries a cluster, and omits what it does not support. Blocks for some seconds if the cluster does not answer.
+    /// Queries a cluster, and omits what it does not support. Blocks for some seconds if the cluster does not respond.
     ///
     /// # Errors
     /// Those of `ClusterAdmin`.

@@ -11,19 +11,22 @@ use crate::client::source::SourceBounds;
 use crate::error::{Error, ErrorKind};
 use crate::properties::{Role, client_config, client_tls};
 
-/// The least and the greatest default of `fetch.max.bytes`. A larger record comes alone.
-const FETCH_BYTES: (usize, usize) = (1 << 20, 48 << 20);
+/// The bounds for the default of `fetch.max.bytes`. A broker still returns a single batch that is larger.
+const FETCH_BYTES_MIN: usize = 1 << 20;
+const FETCH_BYTES_MAX: usize = 48 << 20;
 
-/// The one file that librdkafka itself reads when it makes a client.
+/// The property for the certificate revocation list, the only file that librdkafka itself reads when it creates a
+/// client.
 pub const REVOKED: &str = "ssl.crl.location";
 
-/// What a Fetch request of librdkafka reads of one partition. More would make quiet partitions wait longer for busy ones.
+/// The default of `max.partition.fetch.bytes` for librdkafka. With more, quiet partitions would wait longer for busy
+/// ones.
 const PARTITION_FETCH_BYTES: usize = 4 << 20;
 
 /// Settings by librdkafka's names, and the certificates with TLS.
 #[derive(Clone)]
 pub struct Settings {
-    /// What the user gave, defaults for the rest, and what correctness depends on.
+    /// The user's properties, the defaults, and the values that correctness depends on.
     pub values: BTreeMap<String, String>,
     pub parties: Option<Parties>,
 }
@@ -39,7 +42,8 @@ impl Settings {
     pub fn of(cluster: &ClusterConfig, role: Role) -> Result<Self, Error> {
         let mut settings = Self { values: client_config(cluster, role)?, parties: None };
         let uses_tls = settings.values.get("security.protocol").is_some_and(|protocol| protocol.ends_with("ssl"));
-        // OpenSSL reads the first of these files without a limit, and does not say why it cannot.
+        // OpenSSL reads the revocation list without a size limit, and gives no reason if it fails. So check the files
+        // first.
         for key in [REVOKED, "https.ca.location"] {
             let Some(path) = settings.values.get(key).filter(|path| !path.is_empty()) else { continue };
             let why = match file::read(path, VALUE_MIB_MAX) {
@@ -67,13 +71,13 @@ impl Settings {
         Ok(settings)
     }
 
-    /// Sets what correctness depends on. `properties/table.rs` lets no user set it.
+    /// Sets a property that correctness depends on. `properties/table.rs` prevents users from setting it.
     pub fn set(&mut self, name: &str, value: impl ToString) -> &mut Self {
         self.values.insert(name.to_owned(), value.to_string());
         self
     }
 
-    /// Sets what the user did not.
+    /// Sets a property unless the user has set it.
     pub fn default(&mut self, name: &str, value: impl ToString) -> &mut Self {
         self.values.entry(name.to_owned()).or_insert_with(|| value.to_string());
         self
@@ -83,25 +87,27 @@ impl Settings {
         self.values.get(name)?.parse().ok()
     }
 
-    /// Finds a broker that comes back soon. The first pause must not be longer than the last one.
+    /// Sets a short reconnect backoff, so that a restarted broker is found quickly. The initial backoff must not exceed
+    /// the maximum.
     fn reconnect_soon(&mut self) {
-        let (first, last) = (self.number("reconnect.backoff.ms"), self.number("reconnect.backoff.max.ms"));
+        let first = self.number("reconnect.backoff.ms");
+        let last = self.number("reconnect.backoff.max.ms");
         self.default("reconnect.backoff.ms", last.unwrap_or(u64::MAX).min(20));
         self.default("reconnect.backoff.max.ms", first.unwrap_or(0).max(1_000));
     }
 
     /// The upper limits of `budget.rs`: open responses may fill this memory, and one partition a half of it.
     pub fn fetching_batches(&mut self, bounds: SourceBounds) -> &mut Self {
-        let fetch_bytes = bounds.queued_bytes.clamp(FETCH_BYTES.0, FETCH_BYTES.1);
+        let fetch_bytes = bounds.queued_bytes.clamp(FETCH_BYTES_MIN, FETCH_BYTES_MAX);
         self.default("fetch.max.bytes", fetch_bytes);
         self.default("max.partition.fetch.bytes", fetch_bytes / 2)
     }
 
     /// Sizes the Fetch requests of librdkafka for this memory.
     pub fn fetching(&mut self, bounds: SourceBounds) -> &mut Self {
-        let fetch_bytes = (bounds.queued_bytes / 2).clamp(FETCH_BYTES.0, FETCH_BYTES.1);
-        // A client has one Fetch request under way for each broker. On a link with a long delay its size decides how much
-        // is read a second.
+        let fetch_bytes = (bounds.queued_bytes / 2).clamp(FETCH_BYTES_MIN, FETCH_BYTES_MAX);
+        // A client has one Fetch request in flight for each broker. With a high round-trip time, its size limits the
+        // throughput.
         self.default("fetch.max.bytes", fetch_bytes);
         self.default("max.partition.fetch.bytes", PARTITION_FETCH_BYTES.min(fetch_bytes));
         self.default("fetch.wait.max.ms", 100)

@@ -25,7 +25,8 @@ impl Owned {
             .iter()
             .map(|(name, value)| record::Header { name: name.as_bytes(), value: value.as_deref() })
             .collect();
-        let (key, value) = (self.key.as_deref(), self.value.as_deref());
+        let key = self.key.as_deref();
+        let value = self.value.as_deref();
         body(&Record { offset: 0, leader_epoch: None, timestamp_ms: None, key, value, headers: &headers })
     }
 }
@@ -66,7 +67,8 @@ fn decoded(bytes: Bytes) -> Vec<(i64, i32, Owned)> {
     let read = |record: kafka_protocol::records::Record| {
         assert!(!record.transactional && !record.control);
         let headers = record.headers.into_iter().map(|(name, value)| (name.to_string(), value.map(Vec::from)));
-        let (key, value) = (record.key.map(Vec::from), record.value.map(Vec::from));
+        let key = record.key.map(Vec::from);
+        let value = record.value.map(Vec::from);
         let owned = Owned { timestamp_ms: record.timestamp, key, value, headers: headers.collect() };
         (record.offset, record.sequence, owned)
     };
@@ -175,7 +177,8 @@ fn aborted_transactions_and_control_batches_are_not_shown() {
         batch.header.producer = producer;
         batch
     };
-    let (abort, commit) = (&[0, 0, 0, 0][..], &[0, 0, 0, 1][..]);
+    let abort = &[0, 0, 0, 0][..];
+    let commit = &[0, 0, 0, 1][..];
     let log = [
         (batch(10, 1, TRANSACTIONAL, b"k"), false),
         (batch(11, 2, TRANSACTIONAL, b"k"), true),
@@ -200,10 +203,12 @@ fn a_batch_that_is_too_large_to_decompress_at_once_is_read_record_by_record() {
     let mut batch = build(std::slice::from_ref(&record), Codec::Zstd, 0);
     // Frames can follow each other.
     let frames = batch.bytes[HEADER_BYTES..].repeat(300);
-    (batch.header.records, batch.bytes) = (300, [&batch.bytes[..HEADER_BYTES], &frames].concat().into());
+    batch.header.records = 300;
+    batch.bytes = [&batch.bytes[..HEADER_BYTES], &frames].concat().into();
     assert!(batch.records_within(1 << 20).is_err());
     assert_eq!(batch.first_has_key(), Ok(false));
-    let (body, mut count) = (record.body(), 0);
+    let body = record.body();
+    let mut count = 0;
     let read = batch.each_record(|found| {
         count += usize::from(found.body == body);
         Ok::<_, Damaged>(())

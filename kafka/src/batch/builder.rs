@@ -23,12 +23,12 @@ impl Builder {
         Self { codec, records, count: 0, next_delta: 0, base_timestamp: 0, max_timestamp: i64::MIN }
     }
 
-    /// Adds a record at the next offset. Only its timestamp and its body count.
+    /// Appends a record at the next offset. The record's own offset is ignored.
     pub fn push(&mut self, record: &RawRecord<'_>) {
         self.push_at(self.next_delta, record);
     }
 
-    /// The same, at this offset, counted from that of the first record.
+    /// Appends a record at the given distance from the base offset.
     pub(super) fn push_at(&mut self, offset_delta: i32, record: &RawRecord<'_>) {
         let RawRecord { timestamp_ms, body, .. } = *record;
         if self.count == 0 {
@@ -57,7 +57,7 @@ impl Builder {
         self.count.unsigned_abs()
     }
 
-    /// The batch, at this offset. Panics if it has no records.
+    /// Compresses the records and builds the batch. Panics if it has no records.
     ///
     /// # Errors
     /// If the codec fails.
@@ -65,7 +65,7 @@ impl Builder {
         self.finish_as(base_offset, leader_epoch, |_| ())
     }
 
-    /// The same, with changes to its header, as brokers make them.
+    /// Builds the batch like `finish`, but lets `change` edit the header before the checksum is computed.
     ///
     /// # Errors
     /// If the codec fails.

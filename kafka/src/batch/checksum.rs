@@ -1,4 +1,4 @@
-//! CRC-32C, and how it changes when the start of the data changes.
+//! Computes CRC-32C, and updates it when only a prefix of the data changes.
 
 /// The polynomial, with the lowest power in the highest bit.
 const POLYNOMIAL: u32 = 0x82F6_3B78;
@@ -20,21 +20,22 @@ pub(super) fn of(bytes: &[u8]) -> u32 {
     crc_fast::crc32_iscsi(bytes)
 }
 
-/// The checksum of `start + rest` after its start was replaced. `starts` are the checksums of the old and the new start, which
-/// are equally long. A checksum is linear, so the rest need not be read.
-pub(super) fn with_other_start(whole: u32, starts: (u32, u32), rest_bytes: usize) -> u32 {
-    let mut difference = starts.0 ^ starts.1;
+/// Returns the checksum of `prefix + suffix` after the prefix was replaced by another of the same length. The first
+/// three arguments are checksums. A CRC is linear, so only the length of the suffix is needed.
+pub(super) fn replace_prefix(whole: u32, old_prefix: u32, new_prefix: u32, suffix_bytes: usize) -> u32 {
+    let mut difference = old_prefix ^ new_prefix;
     for (n, zeros) in ZEROS.iter().enumerate() {
-        if rest_bytes >> n & 1 == 1 {
+        if suffix_bytes >> n & 1 == 1 {
             difference = product(difference, *zeros);
         }
     }
     whole ^ difference
 }
 
-/// The product of two polynomials modulo the polynomial.
+/// Multiplies two polynomials modulo `POLYNOMIAL`.
 const fn product(a: u32, mut b: u32) -> u32 {
-    let (mut sum, mut bit) = (0, 1 << 31);
+    let mut sum = 0;
+    let mut bit = 1 << 31;
     while bit > 0 {
         if a & bit != 0 {
             sum ^= b;
@@ -54,8 +55,9 @@ mod tests {
         for length in [0, 1, 7, 8, 255, 4_096, 65_537, 1_000_003] {
             let rest: Vec<u8> = (0..length).map(|at: usize| (at * 31 + at / 256) as u8).collect();
             let whole = |start: &[u8]| of(&[start, &rest].concat());
-            let (old, new) = (b"old start", b"new start");
-            assert_eq!(with_other_start(whole(old), (of(old), of(new)), length), whole(new), "{length}");
+            let old = b"old start";
+            let new = b"new start";
+            assert_eq!(replace_prefix(whole(old), of(old), of(new), length), whole(new), "{length}");
         }
     }
 }

@@ -1,4 +1,4 @@
-//! The codecs of batches, with a limit for what is decompressed.
+//! Compresses and decompresses the records of a batch. Decompression has a size limit.
 
 use std::borrow::Cow;
 use std::io::Read;
@@ -81,7 +81,8 @@ impl<'a> Unpacker<'a> {
     pub(super) fn extend(&mut self) -> Result<bool, String> {
         let Some(decoder) = &mut self.decoder else { return Ok(false) };
         let unpacked = self.unpacked.to_mut();
-        unpacked.drain(..std::mem::take(&mut self.consumed));
+        unpacked.drain(..self.consumed);
+        self.consumed = 0;
         if unpacked.len() > self.kept_bytes_max {
             return Err(undecodable(self.codec, too_large(self.kept_bytes_max)));
         }
@@ -98,7 +99,7 @@ fn too_large(bytes_max: usize) -> String {
     format!("they need more than {bytes_max} bytes")
 }
 
-/// The same LZ4 frame with the right checksum of its header. Clients before Kafka 0.10 computed it wrongly (KAFKA-3160).
+/// Repairs the header checksum of an LZ4 frame. Clients before Kafka 0.10 computed it wrongly (KAFKA-3160).
 pub(super) fn with_valid_header(frame: &Bytes) -> Bytes {
     real::with_valid_header(frame).unwrap_or_else(|| frame.clone())
 }
@@ -118,9 +119,10 @@ mod real {
 
     use super::{Codec, too_large, undecodable};
 
-    /// The start of snappy-java's form, which Kafka uses: a magic number, its version and the oldest compatible one.
+    /// The header of snappy-java's stream format, which Kafka uses: a magic number, the version and the oldest
+    /// compatible version.
     const SNAPPY_START: &[u8; 16] = b"\x82SNAPPY\0\0\0\0\x01\0\0\0\x01";
-    /// What snappy-java compresses at a time.
+    /// The block size of snappy-java.
     const SNAPPY_BLOCK_BYTES: usize = 32 * 1024;
 
     pub fn unpack(codec: Codec, packed: &[u8], bytes_max: usize) -> Result<Bytes, String> {
@@ -135,7 +137,8 @@ mod real {
         }
     }
 
-    /// Snappy is decompressed at once, up to `bytes_max`: its data grows less than 22 times.
+    /// Returns a streaming decoder. Snappy alone is decompressed in one piece, up to `bytes_max`; its compression ratio
+    /// is below 22.
     pub fn decoder(codec: Codec, packed: &[u8], bytes_max: usize) -> Result<Box<dyn Read + '_>, String> {
         Ok(match codec {
             Codec::None => Box::new(packed),
@@ -148,7 +151,7 @@ mod real {
 
     fn unpack_snappy(packed: &[u8], bytes_max: usize) -> Result<Bytes, String> {
         let wrong = |why: String| undecodable(Codec::Snappy, why);
-        // Some clients write one block without a start.
+        // Some clients write one raw block without the stream header.
         let Some(mut rest) = packed.strip_prefix(SNAPPY_START) else {
             return unpack_block(packed, bytes_max).map(Bytes::from).map_err(wrong);
         };
@@ -171,7 +174,7 @@ mod real {
     }
 
     pub fn with_valid_header(frame: &[u8]) -> Option<Bytes> {
-        /// What precedes the flags.
+        /// The size of the magic number, which precedes the flags.
         const MAGIC_BYTES: usize = 4;
         const HAS_SIZE: u8 = 1 << 3;
         let flags = frame.get(MAGIC_BYTES)?;
@@ -193,7 +196,8 @@ mod real {
                 let mut encoder = lz4_flex::frame::FrameEncoder::new(Vec::new());
                 encoder.write_all(records).and_then(|()| encoder.finish().map_err(io::Error::from))
             }
-            // Such a frame states its size. Otherwise librdkafka guesses it, and can give up below its limit.
+            // The bulk API writes the decompressed size into the frame. Without it, librdkafka guesses the size, and
+            // can fail for a batch that is within its limit.
             Codec::Zstd => zstd::bulk::compress(records, 0),
             Codec::Snappy => pack_snappy(records),
         };

@@ -1,28 +1,31 @@
-//! What takes up offsets of a log and is no record of an application: fillers and markers.
+//! Fillers and abort markers. Both use up offsets at the target where the source has no record to copy, so that each
+//! copied record gets the same offset as at the source.
 //!
-//! A *filler* is an empty record. Consumers see it, so fillers only move the start of an empty log, and are deleted. A *marker* ends a
-//! transaction that never began. Most consumers hide it, but it costs a broker two hundred times as much.
+//! A *filler* is an empty record. Consumers would see it, so fillers are written only to an empty log and then deleted,
+//! which advances the log start offset. A *marker* is an abort marker for a transaction that never began. Most
+//! consumers hide it, but it costs a broker two hundred times as much as a filler.
 
 use std::ops::Range;
 use std::sync::LazyLock;
 
 use super::{Batch, Builder, Codec, Header, ProducerSequence, RawRecord, SequencedBatch};
 
-/// The most fillers in a batch. They have about 350 KB with zstd.
+/// The maximum number of fillers in a batch. Such a batch has about 350 KB with zstd.
 pub const FILLERS_MAX: u32 = 500_000;
-/// The producer ids of fillers. Brokers allocate lower ones, and those of copies are higher.
+/// The producer ids of fillers. Brokers allocate lower ids, and copied batches have higher ids.
 const PRODUCERS: Range<i64> = 1 << 61..1 << 62;
 /// An empty key, because a compacted topic needs one; no value, and no headers.
 const BODY: [u8; 3] = [0, 1, 0];
-/// Deleted fillers stay in the segment of the first records. A broker searches for a time only in the first segment with a later
-/// timestamp, so a current one would hide the records of all further segments.
+/// Deleted fillers stay in the segment of the first records. A broker searches for a time only in the first segment
+/// with a later timestamp, so a current one would hide the records of all further segments.
 const NO_TIMESTAMP: i64 = -1;
 
-/// Fillers for these offsets, in a log that starts at `log_start` and has only fillers. Their numbers follow from the offsets, so a
-/// broker accepts them once, from whichever process.
+/// Builds a batch of fillers for `offsets`, for a log that starts at `log_start` and contains only fillers. The
+/// producer id and the sequence are derived from the offsets, so a broker accepts the batch only once, whichever worker
+/// sends it.
 ///
 /// # Panics
-/// If there are none, or more than `FILLERS_MAX`.
+/// If `offsets` is empty or longer than `FILLERS_MAX`.
 pub fn fillers(log_start: i64, offsets: Range<i64>, codec: Codec) -> SequencedBatch {
     static FULL: LazyLock<Batch> = LazyLock::new(|| build(FILLERS_MAX, Codec::Zstd));
     let count = u32::try_from(offsets.end - offsets.start).ok().filter(|count| (1..=FILLERS_MAX).contains(count));
@@ -37,32 +40,36 @@ pub fn fillers(log_start: i64, offsets: Range<i64>, codec: Codec) -> SequencedBa
 fn build(count: u32, codec: Codec) -> Batch {
     let with = |codec| {
         let mut builder = Builder::new(codec);
-        (0..count).for_each(|_| builder.push(&RawRecord { offset: 0, timestamp_ms: NO_TIMESTAMP, body: &BODY }));
+        for _ in 0..count {
+            builder.push(&RawRecord { offset: 0, timestamp_ms: NO_TIMESTAMP, body: &BODY });
+        }
         builder.finish(0, -1)
     };
     // A build for tests has no codecs.
     with(codec).or_else(|_| with(Codec::None)).expect("without a codec nothing can fail")
 }
 
-/// The coordinator epoch of the marker for an offset. A broker refuses a lower one than the last of the same producer id.
+/// Returns the coordinator epoch for the marker that is meant for `offset`. A broker rejects a marker with a lower
+/// coordinator epoch than the previous marker of the same producer id.
 pub fn marker_epoch(offset: i64) -> i32 {
     (offset & i64::from(i32::MAX)) as i32
 }
 
 impl Header {
-    /// Some brokers choose producer ids at random, so the id must also fit the offset.
+    /// Whether the batch consists of fillers. Some brokers choose producer ids at random, so the log start offset that
+    /// the id encodes must also be plausible.
     pub fn is_filler(&self) -> bool {
         PRODUCERS.contains(&self.producer)
             && self.producer - PRODUCERS.start <= self.base_offset
             && !self.is_transactional()
     }
 
-    /// Whether it has fillers at the offsets that they were meant for. The log then had nothing else before them.
+    /// Whether the batch has fillers at their intended offsets, which proves that only fillers precede it in the log.
     pub fn follows_only_fillers(&self) -> bool {
         self.is_filler() && self.producer - PRODUCERS.start + i64::from(self.base_sequence) == self.base_offset
     }
 
-    /// Whether it is a marker of a route, of which the log cleaner has kept only the header.
+    /// Whether the batch is a marker that Replisome wrote, and of which the log cleaner has kept only the header.
     pub fn is_emptied_marker(&self) -> bool {
         self.is_control() && self.records == 0 && common::offset_syncs::is_computed(self.producer)
     }
@@ -75,15 +82,17 @@ impl SequencedBatch {
 }
 
 impl Batch {
-    /// Whether it is a marker that was meant for its offset. The value of a marker has a version and the coordinator epoch
-    /// (`EndTransactionMarker`).
+    /// Whether the batch is a marker at its intended offset. The value of a marker consists of a version and the
+    /// coordinator epoch (`EndTransactionMarker`), which encodes that offset.
     pub fn is_marker_in_place(&self) -> bool {
-        let expected = marker_epoch(self.header.base_offset).to_be_bytes();
-        let has_epoch = || {
-            let records = self.records().ok()?;
-            let record = records.iter().next()?.ok()?;
-            record.read(|record| record.value.and_then(|value| value.get(2..6)) == Some(&expected[..]))
-        };
-        self.header.is_control() && has_epoch() == Some(true)
+        if !self.header.is_control() {
+            return false;
+        }
+        let Ok(records) = self.records() else { return false };
+        let Some(Ok(marker)) = records.iter().next() else { return false };
+        let expected_epoch = marker_epoch(self.header.base_offset).to_be_bytes();
+        marker
+            .read(|record| record.value.and_then(|value| value.get(2..6)) == Some(&expected_epoch[..]))
+            .unwrap_or(false)
     }
 }

@@ -1,4 +1,5 @@
-//! What a part of a log takes up in a copy with identical offsets, which has a marker for each offset without a record.
+//! Estimates the disk space that a log needs at the target if offsets are kept identical. The target then gets an abort
+//! marker for each source offset without a committed record, and these markers count towards `retention.bytes`.
 
 use std::ops::Range;
 
@@ -8,27 +9,31 @@ use super::{Aborted, Batch, HEADER_BYTES, Transactions};
 
 /// A batch header and one control record (`EndTransactionMarker`).
 pub const MARKER_BYTES: u64 = 78;
-/// Markers may add up to one part in so many. Brokers delete whole segments, so two partitions at their limit differ by
-/// that much anyway.
+/// Markers are negligible while they add at most 1 / `TOLERATED_PART` of the size. Brokers delete whole segments, so
+/// two partitions at their retention limit differ by that much anyway.
 const TOLERATED_PART: u64 = 10;
 
-/// Sizes count from the first record on: retention deletes earlier markers first.
+/// The counts and sizes for a range of a log. Sizes are counted from the first committed record on, because retention
+/// deletes earlier markers before any record.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct Footprint {
+    /// Whether a committed record was seen.
     pub has_record: bool,
-    /// The control batches of the log.
+    /// The number of control batches in the original log.
     pub own_markers: u64,
-    /// The offsets of aborted and removed records. The copy has markers there, and the log has none.
+    /// The number of offsets of aborted or compacted records. Only the copy has markers at these offsets.
     pub added_markers: u64,
+    /// The size of the committed records in the copy.
     pub record_bytes: u64,
-    /// What the offsets without a record take up in the log.
+    /// The size of the control batches and aborted batches in the original log.
     pub hidden_bytes: u64,
-    /// What they take up in the copy.
+    /// The size of all markers in the copy.
     pub marker_bytes: u64,
 }
 
 impl Footprint {
-    /// Adds the batches of a Fetch response for these offsets, up to a damaged one. Returns the next offset.
+    /// Adds the batches of a Fetch response that lie within `offsets`. Stops at a corrupt batch. Returns the next
+    /// offset to fetch.
     pub fn add_batches(&mut self, mut batches: Bytes, aborted: &[Aborted], offsets: Range<i64>) -> i64 {
         let mut transactions = Transactions::new(aborted.to_vec());
         let mut next = offsets.start;
@@ -97,7 +102,8 @@ impl Footprint {
         self.record_bytes.saturating_add(self.marker_bytes)
     }
 
-    /// The least `retention.bytes` with which markers push no records out of the copy. 0 if they hardly enlarge it.
+    /// Returns the smallest `retention.bytes` with which the markers cause no early deletion of records, or 0 if the
+    /// markers are negligible.
     pub fn retention_bytes_min(&self) -> u64 {
         let added_bytes = self.marker_bytes.saturating_sub(self.hidden_bytes);
         let is_enlarged = self.added_markers > 0 && added_bytes > self.bytes() / TOLERATED_PART;

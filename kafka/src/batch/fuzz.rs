@@ -1,4 +1,5 @@
-//! Handles bytes as an answer of a broker, in all ways in which batches are used. For random tests and the fuzz targets.
+//! Handles bytes as a response of a broker, in all ways in which batches are used. For random tests and the fuzz
+//! targets.
 
 use bytes::{Bytes, BytesMut};
 use common::ids::{ClusterName, TopicName};
@@ -17,7 +18,9 @@ pub fn answer(mut bytes: Bytes) {
         let records = batch.records();
         let found = records.as_ref().map(|records| records.iter().map_while(Result::ok).collect());
         let found: Vec<RawRecord<'_>> = found.unwrap_or_default();
-        found.iter().for_each(|record| _ = (record.has_key(), record.read(|_| ())));
+        for record in found.iter() {
+            _ = (record.has_key(), record.read(|_| ()));
+        }
         found.iter().for_each(mark);
         let mut expected = found.iter();
         let _ = batch.first_has_key();
@@ -33,7 +36,9 @@ pub fn answer(mut bytes: Bytes) {
         }
         if !found.is_empty() {
             let mut builder = Builder::new(Codec::None);
-            found.iter().for_each(|record| builder.push(record));
+            for record in found.iter() {
+                builder.push(record);
+            }
             let built = builder.finish(0, 0).expect("nothing is compressed");
             assert_eq!(built.check(), Ok(()), "a new batch is valid");
             let again = built.records().expect("nothing is compressed");

@@ -12,7 +12,7 @@ pub(super) const CHECKED_FROM: usize = 21;
 
 const CHECKSUM_AT: usize = 17;
 const FORMAT_AT: usize = 16;
-/// What precedes the counted part of a batch: the base offset and the length itself.
+/// The size of the base offset and the length field, which the length of a batch does not include.
 pub(super) const UNCOUNTED_BYTES: usize = 12;
 
 // The attributes.
@@ -28,8 +28,9 @@ pub struct Header {
     pub base_offset: i64,
     /// The size of the whole batch in bytes.
     pub size: u32,
-    /// The leader that appended the batch; -1 if unknown.
+    /// The epoch of the leader that appended the batch; -1 if unknown.
     pub leader_epoch: i32,
+    /// The message format version, which Kafka calls the magic byte.
     pub format: i8,
     pub checksum: u32,
     pub attributes: i16,
@@ -37,6 +38,7 @@ pub struct Header {
     pub last_offset_delta: i32,
     pub base_timestamp: i64,
     pub max_timestamp: i64,
+    /// The producer id; -1 without idempotence.
     pub producer: i64,
     pub producer_epoch: i16,
     pub base_sequence: i32,
@@ -44,12 +46,20 @@ pub struct Header {
     pub records: i32,
 }
 
-/// The base offset, the size in bytes and the format of the first batch. `None` if there is less than that.
-pub(super) fn extent(bytes: &[u8]) -> Option<(i64, i64, i8)> {
-    let offset = i64::from_be_bytes(*bytes.first_chunk()?);
+/// The leading fields that all message formats have at the same positions.
+pub(super) struct Prefix {
+    pub base_offset: i64,
+    /// The size of the whole batch in bytes. It is not validated.
+    pub size: i64,
+    pub format: i8,
+}
+
+/// Reads the prefix of the first batch. Returns `None` if `bytes` is too short.
+pub(super) fn read_prefix(bytes: &[u8]) -> Option<Prefix> {
+    let base_offset = i64::from_be_bytes(*bytes.first_chunk()?);
     let length = i32::from_be_bytes(*bytes.get(8..)?.first_chunk()?);
     let format = *bytes.get(FORMAT_AT)? as i8;
-    Some((offset, i64::from(length) + UNCOUNTED_BYTES as i64, format))
+    Some(Prefix { base_offset, size: i64::from(length) + UNCOUNTED_BYTES as i64, format })
 }
 
 pub(super) fn write_checksum(header: &mut [u8; HEADER_BYTES], checksum: u32) {
@@ -57,19 +67,26 @@ pub(super) fn write_checksum(header: &mut [u8; HEADER_BYTES], checksum: u32) {
 }
 
 impl Header {
-    /// Reads a header, also that of a batch whose end is missing. `None` if it is incomplete or in an older format.
+    /// Reads a header. The records after it may be truncated. Returns `None` if the header is incomplete or in an older
+    /// format.
     pub fn read(bytes: &[u8]) -> Option<Self> {
-        let (base_offset, size, format) = extent(bytes)?;
+        let Prefix { base_offset, size, format } = read_prefix(bytes)?;
         let mut rest = bytes.get(..HEADER_BYTES)?.get(UNCOUNTED_BYTES..)?;
         let mut next = |count: usize| {
             let (field, others) = rest.split_at(count);
             rest = others;
             field.iter().fold(0u64, |value, byte| value << 8 | u64::from(*byte))
         };
-        let (leader_epoch, _, checksum) = (next(4) as i32, next(1), next(4) as u32);
-        let (attributes, last_offset_delta) = (next(2) as i16, next(4) as i32);
-        let (base_timestamp, max_timestamp) = (next(8) as i64, next(8) as i64);
-        let (producer, producer_epoch, base_sequence) = (next(8) as i64, next(2) as i16, next(4) as i32);
+        let leader_epoch = next(4) as i32;
+        let _format = next(1);
+        let checksum = next(4) as u32;
+        let attributes = next(2) as i16;
+        let last_offset_delta = next(4) as i32;
+        let base_timestamp = next(8) as i64;
+        let max_timestamp = next(8) as i64;
+        let producer = next(8) as i64;
+        let producer_epoch = next(2) as i16;
+        let base_sequence = next(4) as i32;
         let records = next(4) as i32;
         (format >= 2).then_some(Self {
             base_offset,
@@ -113,7 +130,7 @@ impl Header {
         header
     }
 
-    /// The header that a producer sends with these records.
+    /// Returns the header for producing these records to the target: idempotent, and outside of any transaction.
     pub(super) fn for_target(&self, number: ProducerSequence) -> Self {
         Self {
             base_offset: 0,
@@ -146,12 +163,13 @@ impl Header {
         Codec::from_number(self.codec_number())
     }
 
-    /// Whether it holds the end of a transaction instead of records.
+    /// Whether this is a control batch, which holds a commit or abort marker.
     pub fn is_control(&self) -> bool {
         self.attributes & CONTROL != 0
     }
 
-    /// Whether it has a producer id of Replisome and a sequence. A broker that drops the sequence returns -1 or 0.
+    /// Whether the batch has one of Replisome's producer ids and a sequence. A broker that does not store sequences
+    /// returns -1 or 0.
     pub fn has_computed_sequence(&self) -> bool {
         is_computed(self.producer) && self.base_sequence > 0
     }
@@ -160,7 +178,7 @@ impl Header {
         self.attributes & TRANSACTIONAL != 0
     }
 
-    /// Whether consumers see `max_timestamp` at each record.
+    /// Whether the timestamp type is `LogAppendTime`. Consumers then see `max_timestamp` for each record.
     pub fn has_append_time(&self) -> bool {
         self.attributes & APPEND_TIME != 0
     }
@@ -170,9 +188,11 @@ impl Header {
         self.records == self.last_offset_delta.saturating_add(1)
     }
 
-    /// Whether a target accepts the records as they are, and consumers see the same there. Brokers refuse gaps from producers
-    /// (`LogValidator.validateBatch`), and only the header says that the broker has set the timestamps, or that
-    /// `base_timestamp` is a time for compaction (KIP-534).
+    /// Whether the record section can be produced to the target unchanged.
+    ///
+    /// A batch with offset gaps must be rebuilt, because brokers reject it (`LogValidator.validateBatch`). So must a
+    /// batch with `LogAppendTime` or a delete horizon (KIP-534): the meaning of its timestamps depends on attributes
+    /// that a producer cannot set.
     pub fn is_forwardable(&self) -> bool {
         self.records > 0 && self.is_gapless() && self.attributes & (APPEND_TIME | CONTROL | DELETE_HORIZON) == 0
     }

@@ -1,9 +1,9 @@
-//! Messages in the formats 0 and 1, from before Kafka 0.11 (`org.apache.kafka.common.record.LegacyRecord`). They become batches
-//! that hold the same records at the same offsets.
+//! Messages in the formats 0 and 1, from before Kafka 0.11 (`org.apache.kafka.common.record.LegacyRecord`). They become
+//! batches that hold the same records at the same offsets.
 
 use bytes::{Buf, Bytes};
 
-use super::header::{UNCOUNTED_BYTES, extent};
+use super::header::{Prefix, UNCOUNTED_BYTES, read_prefix};
 use super::records::UNPACKED_BYTES_MAX;
 use super::{Batch, Builder, Codec, Damaged, RawRecord, body, codec};
 use crate::record::Record;
@@ -12,10 +12,10 @@ const CODEC: i8 = 0b111;
 const APPEND_TIME: i8 = 1 << 3;
 /// Brokers return this for records without a timestamp.
 const NO_TIMESTAMP: i64 = -1;
-/// Uncompressed messages in a row become one batch with up to so much content.
+/// The maximum size of the keys and values when consecutive uncompressed messages are joined into one batch.
 const JOINED_BYTES: usize = 64 << 10;
 
-/// A record, or several that are compressed together.
+/// A single record, or a wrapper whose value contains several compressed records.
 #[derive(Debug)]
 struct Message {
     offset: i64,
@@ -26,7 +26,7 @@ struct Message {
     value: Option<Bytes>,
 }
 
-/// Takes the first messages off. `None` if there is none, or only a part of one.
+/// Splits the first messages off `from`, and converts them to a batch. Returns `None` if no complete message is left.
 pub(super) fn take(from: &mut Bytes) -> Option<Result<Batch, Damaged>> {
     Some(match Message::take(from)? {
         Ok(first) if first.codec() == Some(Codec::None) => join(first, from),
@@ -40,12 +40,14 @@ fn join(first: Message, from: &mut Bytes) -> Result<Batch, Damaged> {
     let mut bytes = first.size();
     let mut messages = vec![first];
     let mut rest = from.clone();
-    while let Some((.., 0 | 1)) = extent(&rest)
-        && let Some(Ok(next)) = Message::take(&mut rest)
-        && next.codec() == Some(Codec::None)
-        && next.offset > messages[messages.len() - 1].offset
-        && bytes + next.size() <= JOINED_BYTES
-    {
+    while let Some(Prefix { format: 0 | 1, .. }) = read_prefix(&rest) {
+        let Some(Ok(next)) = Message::take(&mut rest) else { break };
+        let can_join = next.codec() == Some(Codec::None)
+            && next.offset > messages[messages.len() - 1].offset
+            && bytes + next.size() <= JOINED_BYTES;
+        if !can_join {
+            break;
+        }
         bytes += next.size();
         messages.push(next);
         *from = rest.clone();
@@ -72,7 +74,7 @@ fn unpack(outer: Message) -> Result<Batch, Damaged> {
     build(codec, &messages, shift, outer.has_append_time().then_some(outer.timestamp_ms))
 }
 
-/// `shift` is added to each offset. The broker's time replaces each timestamp.
+/// Builds a batch, and adds `shift` to each offset. If `append_time` is set, it replaces each timestamp.
 fn build(codec: Codec, messages: &[Message], shift: i64, append_time: Option<i64>) -> Result<Batch, Damaged> {
     let base_offset = messages[0].offset.wrapping_add(shift);
     let mut builder = Builder::new(codec);
@@ -95,9 +97,9 @@ fn build(codec: Codec, messages: &[Message], shift: i64, append_time: Option<i64
 }
 
 impl Message {
-    /// Takes a message off. `None` if a part of it is missing.
+    /// Splits one message off `from`. Returns `None` if the message is truncated.
     fn take(from: &mut Bytes) -> Option<Result<Self, Damaged>> {
-        let (offset, size, format) = extent(from)?;
+        let Prefix { base_offset: offset, size, format } = read_prefix(from)?;
         let size = usize::try_from(size).ok().filter(|size| *size > UNCOUNTED_BYTES);
         let Some(size) = size else { return Some(Err(Damaged::new(offset, "it has no content"))) };
         if from.len() < size {
@@ -113,13 +115,15 @@ impl Message {
         if crc32fast::hash(from) != checksum {
             return None;
         }
-        let (format, attributes) = (from.try_get_i8().ok()?, from.try_get_i8().ok()?);
+        let format = from.try_get_i8().ok()?;
+        let attributes = from.try_get_i8().ok()?;
         let timestamp_ms = match format {
             0 => NO_TIMESTAMP,
             1 => from.try_get_i64().ok()?,
             _ => return None,
         };
-        let (key, value) = (field(from)?, field(from)?);
+        let key = field(from)?;
+        let value = field(from)?;
         Some(Self { offset, format, attributes, timestamp_ms, key, value })
     }
 
@@ -137,7 +141,7 @@ impl Message {
     }
 }
 
-/// Takes a field off. The inner `None` is null.
+/// Splits a length-prefixed field off `from`. Returns `None` if it is truncated, and `Some(None)` if it is null.
 #[expect(clippy::option_option, reason = "a field that is null differs from one that is missing")]
 fn field(from: &mut Bytes) -> Option<Option<Bytes>> {
     match from.try_get_i32().ok()? {
@@ -207,7 +211,8 @@ mod tests {
 
     #[test]
     fn a_message_that_is_cut_off_or_damaged_is_left_for_the_next_batch() {
-        let (good, mut bad) = (message(7, 1, 0, 100, Some(b"a")), message(8, 1, 0, 100, Some(b"b")));
+        let good = message(7, 1, 0, 100, Some(b"a"));
+        let mut bad = message(8, 1, 0, 100, Some(b"b"));
         let cut = [&good[..], &bad[..20]].concat();
         assert_eq!(take_one(cut).1, 20);
         *bad.last_mut().expect("it has a value") ^= 1;

@@ -5,11 +5,11 @@
 //!                                       │
 //!                  is_forwardable ──────┼────── otherwise: records ─> Builder ─> Batch
 //!                                       v
-//!                                   stamped(producer, sequence) ──> Produce request
+//!                                 with_sequence ──> SequencedBatch ──> Produce request
 //! ```
 //!
-//! A forwarded batch keeps its record section byte for byte. Only its header changes. The new checksum is derived from the
-//! old one, so damage on the way still shows.
+//! A forwarded batch keeps its record section byte for byte. Only its header changes. The new checksum is derived from
+//! the old one, so the target broker still detects records that were corrupted in transit.
 //!
 //! Owns: the format, its checks, and what consumers see of a batch.
 //! Never does: decide what is copied, or in which order.
@@ -43,7 +43,7 @@ pub use provenance::{Provenance, ProvenanceHeader};
 pub use records::{RawRecord, Records, body};
 pub use transactions::{Aborted, Transactions};
 
-/// A batch that cannot be read.
+/// The error for a corrupt batch.
 #[derive(Clone, PartialEq, Eq, Debug, thiserror::Error)]
 #[error("the batch at offset {offset} is damaged: {why}")]
 pub struct Damaged {
@@ -65,8 +65,8 @@ pub struct Batch {
     bytes: Bytes,
 }
 
-/// The producer and the sequence number of a batch's first record. A broker accepts each sequence number of a producer once,
-/// and only in order.
+/// The producer and the sequence number of a batch's first record. A broker accepts each sequence number of a producer
+/// once, and only in order.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub struct ProducerSequence {
     pub producer: i64,
@@ -80,14 +80,15 @@ impl ProducerSequence {
         (self.sequence & i32::MAX as u64) as i32
     }
 
-    /// How many records it is behind a nearby sequence number of a broker. Negative if it is before that one.
+    /// Returns this sequence minus a nearby sequence from a batch header, allowing for the wrap-around.
     pub fn distance_from(self, wire_sequence: i32) -> i32 {
         // Extends the sign of a difference of 31 bits.
         self.wire_sequence().wrapping_sub(wire_sequence) << 1 >> 1
     }
 }
 
-/// A batch that can be sent.
+/// A batch that is ready for a Produce request. The header is separate, so that it can change without a copy of the
+/// records.
 #[derive(Clone, PartialEq, Debug)]
 pub struct SequencedBatch {
     pub header: [u8; HEADER_BYTES],
@@ -104,10 +105,10 @@ impl SequencedBatch {
 }
 
 impl Batch {
-    /// Takes the first batch off. `None` if there is none, or only a part of one: brokers cut the last batch of an answer.
-    /// Messages in an older format become a batch.
+    /// Splits the first batch off `from`. Returns `None` if no complete batch is left: brokers may truncate the last
+    /// batch of a Fetch response. Messages in the formats 0 and 1 are converted to a batch.
     pub fn take(from: &mut Bytes) -> Option<Result<Self, Damaged>> {
-        let (offset, size, format) = header::extent(from)?;
+        let header::Prefix { base_offset: offset, size, format } = header::read_prefix(from)?;
         if format < 2 {
             return legacy::take(from);
         }
@@ -133,10 +134,10 @@ impl Batch {
         self.bytes.len()
     }
 
-    /// Checks the checksum, and that the numbers in the header can be true.
+    /// Validates the checksum and the record count.
     ///
     /// # Errors
-    /// If they do not fit.
+    /// If the checksum is wrong, or the record count does not fit the offset range.
     pub fn check(&self) -> Result<(), Damaged> {
         let Header { base_offset, records, last_offset_delta, checksum, .. } = self.header;
         let found = checksum::of(&self.bytes[header::CHECKED_FROM..]);
@@ -159,10 +160,10 @@ impl Batch {
         self.records_within(records::UNPACKED_BYTES_MAX)
     }
 
-    /// The same with a smaller limit for decompression.
+    /// Decompresses the records, with a limit for their decompressed size.
     ///
     /// # Errors
-    /// Also if compressed records have more than `bytes_max`.
+    /// If the records cannot be decompressed, or need more than `bytes_max`.
     pub fn records_within(&self, bytes_max: usize) -> Result<Records, Damaged> {
         Records::of(&self.header, self.bytes.slice(HEADER_BYTES..), bytes_max)
     }
@@ -170,7 +171,7 @@ impl Batch {
     /// Calls `see` with each record. Needs the memory of one record, however large the batch is after decompression.
     ///
     /// # Errors
-    /// The first one of `see`, or if a record cannot be read.
+    /// The first error that `see` returns, or an error if a record cannot be read.
     pub fn each_record<E: From<Damaged>>(&self, see: impl FnMut(RawRecord<'_>) -> Result<(), E>) -> Result<(), E> {
         records::each(&self.header, &self.bytes[HEADER_BYTES..], see)
     }
@@ -183,23 +184,24 @@ impl Batch {
         records::first_has_key(&self.header, &self.bytes[HEADER_BYTES..])
     }
 
-    /// Copies the batch out of the answer that it came in, so that it does not keep the rest in memory.
+    /// Copies the batch out of the buffer of its Fetch response, so that the buffer can be freed.
     pub fn detach(&mut self) {
         self.bytes = Bytes::copy_from_slice(&self.bytes);
     }
 
-    /// A batch of a `Builder` as it is sent without a producer id.
+    /// Prepares a batch from a `Builder` for a Produce request without idempotence.
     pub(crate) fn unstamped(&self) -> SequencedBatch {
         SequencedBatch { header: self.header.written(), records: self.bytes.slice(HEADER_BYTES..) }
     }
 
-    /// The batch as the target stores it, under this number. Its records must be as `Header::is_forwardable` requires.
+    /// Prepares the batch for an idempotent Produce request, with the given producer id and base sequence. The batch
+    /// must satisfy `Header::is_forwardable`.
     pub fn with_sequence(&self, number: ProducerSequence) -> SequencedBatch {
         let records = self.bytes.slice(HEADER_BYTES..);
         let before = checksum::of(&self.bytes[header::CHECKED_FROM..HEADER_BYTES]);
         let mut header = self.header.for_target(number).written();
         let after = checksum::of(&header[header::CHECKED_FROM..]);
-        let checksum = checksum::with_other_start(self.header.checksum, (before, after), records.len());
+        let checksum = checksum::replace_prefix(self.header.checksum, before, after, records.len());
         header::write_checksum(&mut header, checksum);
         SequencedBatch { header, records }
     }

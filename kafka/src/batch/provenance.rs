@@ -1,10 +1,11 @@
-//! A record header with the clusters that a record came through. With it, routes in both directions can copy topics with equal
-//! names.
+//! A record header with the clusters that a record came through. With it, routes in both directions can copy topics
+//! with equal names.
 //!
-//! Its value is `west,east/orders`: the record was produced in `west`, was copied to `east`, and from there to the topic `orders`
-//! that contains it now. No record is copied to a cluster that it came through, so every loop ends.
+//! Its value is `west,east/orders`: the record was produced in `west`, was copied to `east`, and from there to the
+//! topic `orders` that contains it now. No record is copied to a cluster that it came through, so every loop ends.
 //!
-//! Applications often pass headers on to the records that they write to other topics. The topic shows that these are new records.
+//! Applications often pass headers on to the records that they write to other topics. The topic shows that these are
+//! new records.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -19,7 +20,7 @@ use super::{Batch, Builder, Codec, Damaged, RawRecord, varint};
 
 const HEADER: &[u8] = b"replisome-provenance";
 
-/// The rules of a route.
+/// The settings of a route that decide which records it skips, and what it writes into the header.
 #[derive(Clone, Debug)]
 pub struct Provenance {
     pub source: ClusterName,
@@ -28,7 +29,7 @@ pub struct Provenance {
     pub left_out: BTreeSet<ClusterName>,
 }
 
-/// Marks the records of one topic.
+/// Adds the provenance header to the records of one topic.
 #[derive(Clone, Debug)]
 pub struct ProvenanceHeader {
     route: Provenance,
@@ -41,12 +42,19 @@ struct Parts<'a> {
     key_and_value: &'a [u8],
     header_count: i64,
     headers: &'a [u8],
-    /// The last provenance header: its place in `headers`, and its value.
-    mark: Option<(Range<usize>, &'a [u8])>,
+    /// The last provenance header of the record.
+    provenance: Option<ExistingHeader<'a>>,
+}
+
+/// A provenance header that a record already has.
+struct ExistingHeader<'a> {
+    /// The position of the whole header in `Parts::headers`.
+    range: Range<usize>,
+    value: &'a [u8],
 }
 
 impl Provenance {
-    /// `None` if the route does not mark records.
+    /// Returns `None` if the route adds no provenance header.
     pub fn of(route: &RouteConfig) -> Option<Self> {
         let left_out = route.left_out.clone()?;
         Some(Self { source: route.source.name.clone(), target: route.target.name.clone(), left_out })
@@ -58,7 +66,8 @@ impl Provenance {
 }
 
 impl ProvenanceHeader {
-    /// The copy of a source record, with its body in `buffer`. `None` if the record is left out.
+    /// Returns the source record with an updated provenance header, or `None` if the route must skip the record. The
+    /// new body is written to `buffer`.
     ///
     /// # Errors
     /// If the record cannot be read.
@@ -68,7 +77,7 @@ impl ProvenanceHeader {
         if path.is_some_and(|path| self.leaves_out(path)) {
             return Ok(None);
         }
-        let replaced = parts.mark.as_ref().map_or(0..0, |(place, _)| place.clone());
+        let replaced = parts.provenance.as_ref().map_or(0..0, |header| header.range.clone());
         let before = path.map_or(["", ""], |path| [path, ","]);
         let value = [before[0], before[1], self.route.source.as_str(), "/", self.target_topic.as_str()];
         buffer.clear();
@@ -78,19 +87,23 @@ impl ProvenanceHeader {
         buffer.put_slice(&parts.headers[replaced.end..]);
         put(Some(HEADER), buffer);
         varint::put(value.iter().map(|part| part.len() as i64).sum(), buffer);
-        value.iter().for_each(|part| buffer.put_slice(part.as_bytes()));
+        for part in value.iter() {
+            buffer.put_slice(part.as_bytes());
+        }
         Ok(Some(RawRecord { offset: record.offset, timestamp_ms: record.timestamp_ms, body: buffer }))
     }
 
-    /// The route's records in a batch of either cluster, as the target must have them and at their own offsets. `None` if there
-    /// are none.
+    /// Extracts the route's records from a batch of either cluster, so that both sides can be compared. Source records
+    /// get the header that their copies must have. All records keep their offsets. Returns `None` if the batch has no
+    /// record of the route.
     ///
     /// # Errors
     /// If the batch cannot be read.
     pub fn copies_in(&self, side: Side, batch: &Batch) -> Result<Option<Batch>, Damaged> {
         batch.check()?;
         let header = &batch.header;
-        let (mut builder, mut buffer) = (Builder::new(Codec::None), BytesMut::new());
+        let mut builder = Builder::new(Codec::None);
+        let mut buffer = BytesMut::new();
         for record in batch.records()?.iter() {
             let record = record?;
             let copy = match side {
@@ -107,6 +120,7 @@ impl ProvenanceHeader {
         built.transpose().map_err(|why| Damaged::new(header.base_offset, why))
     }
 
+    /// Whether a record that came through the clusters in `path` would loop, or reaches the target over another route.
     fn leaves_out(&self, path: &str) -> bool {
         let Provenance { source, target, left_out } = &self.route;
         let origin = path.split(',').next();
@@ -128,23 +142,27 @@ impl<'a> Parts<'a> {
 
     fn read(body: &'a [u8]) -> Option<Self> {
         let mut rest = body;
-        let (_key, _value) = (field(&mut rest)?, field(&mut rest)?);
+        let _key = field(&mut rest)?;
+        let _value = field(&mut rest)?;
         let key_and_value = &body[..body.len() - rest.len()];
         let header_count = varint::take(&mut rest).filter(|count| *count >= 0)?;
-        let (headers, mut mark) = (rest, None);
+        let headers = rest;
+        let mut provenance = None;
         for _ in 0..header_count {
             let start = headers.len() - rest.len();
-            let (name, value) = (field(&mut rest)??, field(&mut rest)?);
+            let name = field(&mut rest)??;
+            let value = field(&mut rest)?;
             if name == HEADER {
-                mark = Some((start..headers.len() - rest.len(), value.unwrap_or_default()));
+                provenance =
+                    Some(ExistingHeader { range: start..headers.len() - rest.len(), value: value.unwrap_or_default() });
             }
         }
-        rest.is_empty().then_some(Self { key_and_value, header_count, headers, mark })
+        rest.is_empty().then_some(Self { key_and_value, header_count, headers, provenance })
     }
 
     /// The clusters that a record of this topic came through. `None` if it was produced there.
     fn path(&self, topic: &TopicName) -> Option<&'a str> {
-        str::from_utf8(self.mark.as_ref()?.1).ok()?.strip_suffix(topic.as_str())?.strip_suffix('/')
+        str::from_utf8(self.provenance.as_ref()?.value).ok()?.strip_suffix(topic.as_str())?.strip_suffix('/')
     }
 }
 
@@ -181,7 +199,8 @@ mod tests {
             (Some("x/t"), None),
         ] {
             let headers: Vec<_> = [Some(first), given.map(mark), Some(last)].into_iter().flatten().collect();
-            let (body, mut buffer) = (body_with(&headers), BytesMut::new());
+            let body = body_with(&headers);
+            let mut buffer = BytesMut::new();
             let copy = marker().mark(&RawRecord { offset: 7, timestamp_ms: 1, body: &body }, &mut buffer).unwrap();
             let expected = expected.map(|value| body_with(&[first, last, mark(value)]));
             assert_eq!(copy, expected.as_ref().map(|body| RawRecord { offset: 7, timestamp_ms: 1, body }), "{given:?}");

@@ -8,7 +8,8 @@ use super::codec::{self, Codec, Unpacker};
 use super::{Damaged, Header, varint};
 use crate::record::{self, Record};
 
-/// How much of a batch is in memory at most after decompression. Kafka's batches have at most 2 GiB, and usually 1 MiB.
+/// The maximum size of the decompressed data of a batch in memory. Kafka's batches have at most 2 GiB, and usually 1
+/// MiB.
 pub(super) const UNPACKED_BYTES_MAX: usize = 256 << 20;
 /// A null key, value or header value.
 const NULL: i64 = -1;
@@ -24,9 +25,9 @@ pub struct Records {
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct RawRecord<'a> {
     pub offset: i64,
-    /// As consumers see it, in milliseconds since the Unix epoch.
+    /// The timestamp that consumers see, in milliseconds since the Unix epoch.
     pub timestamp_ms: i64,
-    /// Key, value and headers. They do not depend on the batch.
+    /// The encoded key, value and headers. These bytes can move to another batch unchanged.
     pub body: &'a [u8],
 }
 
@@ -59,7 +60,10 @@ pub(super) fn each<E: From<Damaged>>(
             see(record)?;
             unpacker.consume(unpacker.bytes().len() - rest.len());
             number += 1;
-        } else if !unpacker.extend().map_err(damaged)? {
+            continue;
+        }
+        let has_more = unpacker.extend().map_err(damaged)?;
+        if !has_more {
             return Err(cut_off(header, number).into());
         }
     }
@@ -84,7 +88,7 @@ fn cut_off(header: &Header, number: i32) -> Damaged {
     Damaged::new(header.base_offset, format_args!("its record {number} is cut off"))
 }
 
-/// Reads a record off the start.
+/// Reads the first record of `from`, and advances `from` past it.
 fn take<'a>(header: &Header, from: &mut &'a [u8]) -> Option<RawRecord<'a>> {
     let size = usize::try_from(varint::take(from)?).ok()?;
     let (record, rest) = from.split_at_checked(size)?;
@@ -96,10 +100,12 @@ fn take<'a>(header: &Header, from: &mut &'a [u8]) -> Option<RawRecord<'a>> {
 fn read<'a>(header: &Header, record: &'a [u8]) -> Option<RawRecord<'a>> {
     // Records have attributes, but none is in use.
     let mut body = record.get(1..)?;
-    let (timestamp_delta, offset_delta) = (varint::take(&mut body)?, varint::take(&mut body)?);
-    let timestamp_ms = match header.has_append_time() {
-        true => header.max_timestamp,
-        false => header.base_timestamp.wrapping_add(timestamp_delta),
+    let timestamp_delta = varint::take(&mut body)?;
+    let offset_delta = varint::take(&mut body)?;
+    let timestamp_ms = if header.has_append_time() {
+        header.max_timestamp
+    } else {
+        header.base_timestamp.wrapping_add(timestamp_delta)
     };
     (!body.is_empty()).then_some(RawRecord {
         offset: header.base_offset.wrapping_add(offset_delta),
@@ -109,7 +115,7 @@ fn read<'a>(header: &Header, record: &'a [u8]) -> Option<RawRecord<'a>> {
 }
 
 impl RawRecord<'_> {
-    /// Equal for equal records. The offset does not count.
+    /// Hashes the body and, unless `without_time` is set, the timestamp. The offset is ignored.
     pub fn fingerprint(&self, without_time: bool) -> u64 {
         let mut hasher = DefaultHasher::new();
         self.body.hash(&mut hasher);
@@ -121,10 +127,11 @@ impl RawRecord<'_> {
         varint::take(&mut &*self.body) != Some(NULL)
     }
 
-    /// Calls `with` with the record. `None` if the body is damaged.
+    /// Decodes the body and calls `with` with the record. Returns `None` if the body is corrupt.
     pub fn read<T>(&self, with: impl FnOnce(&Record<'_>) -> T) -> Option<T> {
         let mut rest = self.body;
-        let (key, value) = (field(&mut rest)?, field(&mut rest)?);
+        let key = field(&mut rest)?;
+        let value = field(&mut rest)?;
         let count = usize::try_from(varint::take(&mut rest)?).ok().filter(|count| *count <= rest.len())?;
         let header = |_| Some(record::Header { name: field(&mut rest)??, value: field(&mut rest)? });
         let headers = (0..count).map(header).collect::<Option<Vec<_>>>()?;
@@ -133,7 +140,7 @@ impl RawRecord<'_> {
     }
 }
 
-/// Reads a field off the start. The inner `None` is null.
+/// Splits a length-prefixed field off `from`. Returns `None` if it is truncated, and `Some(None)` if it is null.
 #[expect(clippy::option_option, reason = "a field that is null differs from one that is missing")]
 pub(super) fn field<'a>(from: &mut &'a [u8]) -> Option<Option<&'a [u8]>> {
     let size = varint::take(from)?;
@@ -145,7 +152,7 @@ pub(super) fn field<'a>(from: &mut &'a [u8]) -> Option<Option<&'a [u8]>> {
     Some(Some(field))
 }
 
-/// The body of a record.
+/// Encodes the key, the value and the headers of a record.
 pub fn body(record: &Record<'_>) -> Bytes {
     let mut body = BytesMut::with_capacity(record.payload_bytes() + 16);
     put(record.key, &mut body);
@@ -158,6 +165,7 @@ pub fn body(record: &Record<'_>) -> Bytes {
     body.freeze()
 }
 
+/// Appends a length-prefixed, nullable field.
 pub(super) fn put(field: Option<&[u8]>, into: &mut BytesMut) {
     varint::put(field.map_or(NULL, |bytes| bytes.len() as i64), into);
     into.put_slice(field.unwrap_or_default());

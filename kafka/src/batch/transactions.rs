@@ -1,4 +1,4 @@
-//! Which batches consumers of committed records see.
+//! Filters batches as a consumer with `isolation.level=read_committed` does.
 
 use std::collections::BTreeSet;
 
@@ -16,7 +16,7 @@ pub struct Aborted {
 /// Follows the transactions through the batches of one Fetch response.
 #[derive(Clone, Debug, Default)]
 pub struct Transactions {
-    /// Those that start later, the last one first.
+    /// The aborted transactions that have not begun yet, by descending first offset.
     ahead: Vec<Aborted>,
     /// The producers whose current transaction is aborted.
     aborted: BTreeSet<i64>,
@@ -29,7 +29,8 @@ impl Transactions {
         Self { ahead: aborted, aborted: BTreeSet::new() }
     }
 
-    /// Whether consumers see the records of the next batch.
+    /// Returns whether the batch has committed records of an application. Call it for each batch in order, because it
+    /// also tracks where aborted transactions begin and end.
     pub fn shows(&mut self, batch: &Batch) -> bool {
         let header = &batch.header;
         while let Some(Aborted { producer, .. }) =
@@ -43,7 +44,7 @@ impl Transactions {
             }
             return false;
         }
-        // The partition is the target of another route, which prepares it.
+        // Fillers are padding from another route that has this partition as its target.
         if header.is_filler() {
             return false;
         }
@@ -51,8 +52,9 @@ impl Transactions {
     }
 }
 
-/// Whether a control batch ends an aborted transaction. The key of its record has a version and a type; type 0 is an abort
-/// (`ControlRecordType`). One that cannot be read counts as an end: otherwise it would hide all later records of its producer.
+/// Whether a control batch is an abort marker. The key of its record has a version and a type; type 0 is an abort
+/// (`ControlRecordType`). An unreadable marker counts as an abort marker: otherwise all later records of its producer
+/// would stay hidden.
 fn ends_in_abort(batch: &Batch) -> bool {
     let is_abort =
         |records: Records| records.iter().next()?.ok()?.read(|record| matches!(record.key, Some([_, _, 0, 0, ..])));

@@ -1,8 +1,8 @@
-//! Numbers of variable length in zigzag form, as records have them.
+//! Zigzag varints, as the record format uses them.
 
 use bytes::{BufMut, BytesMut};
 
-/// Reads a number off the start. `None` if the bytes end, or it has more than 64 bits.
+/// Reads a varint and advances `from` past it. Returns `None` if it is truncated or has more than 64 bits.
 pub(super) fn take(from: &mut &[u8]) -> Option<i64> {
     let mut value = 0u64;
     for shift in (0..64).step_by(7) {
@@ -20,7 +20,7 @@ pub(super) fn put(number: i64, into: &mut BytesMut) {
     put_unsigned(zigzag(number), into);
 }
 
-/// Writes a number as it is, in groups of seven bits.
+/// Writes an unsigned varint, without zigzag encoding.
 pub(crate) fn put_unsigned(number: u64, into: &mut BytesMut) {
     let mut rest = number;
     while rest >= 0x80 {

@@ -1,4 +1,4 @@
-//! The guarantees and options that hold at a target with certain findings. Pure.
+//! Derives from the findings of a check which guarantees and options a target supports. Pure.
 
 use super::findings::Probe::{
     AddPartitions, AlterConfigs, Batches, Brokers, CommitOffsets, CreateTopic, DeleteRecords, DeleteTopic,
@@ -10,10 +10,10 @@ use super::findings::{Finding, Findings, Outcome, Probe};
 /// A guarantee or an option.
 #[derive(Debug)]
 pub struct Feature {
-    /// Scripts compare it.
+    /// A stable name for scripts.
     pub name: &'static str,
     needs: &'static [Probe],
-    /// What holds without it.
+    /// The consequence if the feature is unavailable.
     otherwise: &'static str,
 }
 
@@ -60,7 +60,8 @@ pub const FEATURES: &[Feature] = &[
 ];
 
 impl Feature {
-    /// It holds if all that it needs was observed. One no decides, even if other findings are unknown.
+    /// A feature is available if all probes that it needs have succeeded. One failed probe rules it out, even if others
+    /// are unknown.
     pub fn conclude(&self, findings: &Findings) -> Finding {
         let outcome_of = |probe: &Probe| findings.get(*probe).outcome;
         let worst = self.needs.iter().map(outcome_of).min().unwrap_or(Outcome::Unknown);

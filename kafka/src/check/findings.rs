@@ -7,7 +7,7 @@ use crate::batch::Codec;
 use crate::error::{Error, ErrorKind};
 
 common::named_enums! {
-    /// What is tried, in the order in which it is shown. Apache Kafka says yes to all for a user with all permissions.
+    /// The probes, in display order. With Apache Kafka, all of them succeed for a user with all permissions.
     Probe {
         Brokers = "reach-brokers",
         Batches = "whole-batches",
@@ -47,7 +47,7 @@ common::named_enums! {
 #[derive(Clone, PartialEq, Eq, Debug, Default)]
 pub struct Findings {
     tried: BTreeMap<Probe, Finding>,
-    /// The fastest of a few requests.
+    /// The shortest round-trip time of a few requests.
     pub round_trip: Option<Duration>,
     pub producer_expiry: Option<Duration>,
     /// Whether the scratch topic may still exist.
@@ -93,7 +93,7 @@ impl Finding {
         if holds { Self::yes() } else { Self::no(otherwise) }
     }
 
-    /// Only a refusal is a no.
+    /// Only a rejection by the broker counts as `No`. After other errors, the outcome is unknown.
     pub(super) fn of_error(error: &Error) -> Self {
         match error.kind {
             ErrorKind::Unreachable | ErrorKind::UnknownTopic | ErrorKind::Protocol => Self::unknown(error),

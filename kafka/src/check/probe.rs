@@ -22,9 +22,9 @@ use crate::record::{Header, Record};
 
 const TIMED_REQUESTS: usize = 5;
 const DELETE_ATTEMPTS: usize = 3;
-/// Deletions and the mark of a repeated batch can be observed only with these settings.
+/// DeleteRecords and the detection of a duplicate batch can be observed only with these configs.
 const CONFIGS: [(&str, &str); 2] = [("cleanup.policy", "delete"), ("message.timestamp.type", "CreateTime")];
-/// A change that services allow which limit the retention: a day.
+/// A retention of one day, which even services with a retention limit allow.
 const RETENTION: (&str, &str) = ("retention.ms", "86400000");
 
 /// Checks the cluster of these clients. After an interruption, it only removes the topic.
@@ -46,7 +46,8 @@ pub fn run(
     let now_ms = UNIX_EPOCH.elapsed().unwrap_or_default().as_millis() as i64;
     let mut check = Check { admin, scratch, partition, now_ms, findings: Findings::default() };
     check.brokers(properties)?;
-    if check.create_topic() {
+    let is_created = check.create_topic();
+    if is_created {
         check.records();
         check.administration();
     }
@@ -64,7 +65,7 @@ struct Check<'a> {
     findings: Findings,
 }
 
-/// The cluster and the topic.
+/// The probes that use the admin client.
 impl Check<'_> {
     fn brokers(&mut self, properties: &ClientProperties) -> Result<(), Error> {
         let unreachable = self.admin.check_brokers()?;
@@ -116,12 +117,14 @@ impl Check<'_> {
             .note(Probe::DescribeConfigs, scratch.retry(|_| admin.topic_configs(slice::from_ref(topic))?.remove(0)));
         findings.note(Probe::AlterConfigs, scratch.retry(|_| admin.set_topic_configs(topic, &configs(&[RETENTION]))));
         findings.note(Probe::AddPartitions, scratch.retry(|_| admin.grow_topic(topic, 2)));
-        if findings.note(Probe::DescribeAcls, scratch.retry(|_| admin.acls())) == Some(None) {
+        let acls = findings.note(Probe::DescribeAcls, scratch.retry(|_| admin.acls()));
+        if acls == Some(None) {
             findings.set(Probe::DescribeAcls, Finding::no("the cluster has no authorizer"));
         }
         let offsets = [(TopicPartition::clone(partition), NextOffset::ZERO)];
         let committed = scratch.retry(|_| admin.set_group_offsets(topic.as_str(), &offsets));
-        if findings.note(Probe::CommitOffsets, committed).is_some() {
+        let is_committed = findings.note(Probe::CommitOffsets, committed).is_some();
+        if is_committed {
             // If that is denied, the group loses its only offset with the topic, and the brokers remove it.
             let _ = admin.delete_group(topic.as_str());
         }
@@ -144,7 +147,7 @@ impl Check<'_> {
     }
 }
 
-/// The partition. Each batch has one record.
+/// The probes that produce and fetch. Each batch has one record.
 impl Check<'_> {
     fn records(&mut self) {
         let Some((batch, offset)) = self.codecs() else { return };
@@ -155,7 +158,8 @@ impl Check<'_> {
             self.findings.set(Probe::RecordsUnchanged, Finding::yes_if(is_equal, "another record was returned"));
         }
         // Each probe has its own producer id, so that one refusal does not change the other findings.
-        if self.producer_ids(&batch) {
+        let accepts_producer_ids = self.producer_ids(&batch);
+        if accepts_producer_ids {
             let dropped = self.repeated_batch(&batch).unwrap_or_else(Finding::unknown);
             self.findings.set(Probe::RepeatDropped, dropped);
             let refused = self.skipped_sequence(&batch).unwrap_or_else(Finding::unknown);
@@ -182,7 +186,7 @@ impl Check<'_> {
                 accepted = written.as_ref().ok().map(|written| (batch, written.offset));
             }
             match &written {
-                // The engine `records` has older versions of the request.
+                // The engine `records` may still work, because librdkafka supports older versions of the request.
                 Err(error) if error.kind == ErrorKind::Unsupported && accepted.is_none() => {
                     self.findings.set(Probe::Write, Finding::unknown(error));
                     break;
@@ -215,12 +219,13 @@ impl Check<'_> {
         true
     }
 
-    /// Notes whether a repeated batch is marked, and returns whether it is dropped.
+    /// Produces a batch twice. Records whether the response identifies the duplicate, and returns whether the broker
+    /// drops it.
     fn repeated_batch(&mut self, batch: &Batch) -> Result<Finding, Error> {
         let [first, second] = self.numbers(Probe::RepeatDropped);
         let original = self.scratch.write(batch.with_sequence(first))?;
         let is_marked = match self.scratch.write(batch.with_sequence(first)) {
-            // If the broker sets timestamps, all responses are marked, and routes read each batch back.
+            // With `LogAppendTime`, each response looks like that to a duplicate, and routes read each batch back.
             Ok(repeated) => repeated.is_repeated,
             Err(error) if error.kind == ErrorKind::ProducerFatal => true,
             Err(error) => return Err(error),
@@ -256,7 +261,7 @@ impl Check<'_> {
         }
     }
 
-    /// The first numbers of a new producer id.
+    /// Returns the first `N` sequences of a new producer id.
     fn numbers<const N: usize>(&self, probe: Probe) -> [ProducerSequence; N] {
         let producer = computed(&format!("{} {} {probe}", self.partition, self.now_ms));
         std::array::from_fn(|sequence| ProducerSequence { producer, sequence: sequence as u64 })

@@ -13,7 +13,8 @@ use crate::error::{Error, ErrorKind};
 
 /// No request begins after this time, except to remove the topic.
 const CHECK_TIMEOUT: Duration = Duration::from_secs(45);
-/// For one request with its repetitions. A new topic needs time to get a leader and to become known to all brokers.
+/// The timeout of one request, including retries. A new topic needs time to get a leader and to become known to all
+/// brokers.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 const POLL: Duration = Duration::from_millis(100);
 
@@ -55,14 +56,14 @@ impl<'a> Scratch<'a> {
         self.written().map_err(|error| error.needing("Write"))
     }
 
-    /// Returns the new start or end.
+    /// Returns the new log start offset or log end offset.
     pub(super) fn send_log_operation(&mut self, operation: LogOperation) -> Result<i64, Error> {
         let id = self.next_id()?;
         self.client.send_log_operation(id, self.partition, operation);
         Ok(self.written()?.offset)
     }
 
-    /// The batch with this offset, which was acknowledged.
+    /// Fetches the batch that contains an acknowledged offset.
     pub(super) fn read(&mut self, offset: i64) -> Result<Batch, Error> {
         self.retry(|scratch| scratch.read_once(offset)).map_err(|error| error.needing("Read"))
     }

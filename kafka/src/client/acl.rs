@@ -1,4 +1,4 @@
-//! What a cluster allows to whom: entries of its access control lists, and its SCRAM users.
+//! The ACLs and SCRAM users of a cluster.
 
 use std::fmt;
 
@@ -7,7 +7,7 @@ pub const WILDCARD: &str = "*";
 /// The principal for all users.
 pub const ANYBODY: &str = "User:*";
 
-/// Kafka's `AclOperation`, by number.
+/// The names of Kafka's `AclOperation`, indexed by their code.
 const OPERATIONS: [&str; 16] = [
     "Unknown",
     "Any",
@@ -36,13 +36,13 @@ pub struct Acl {
     pub is_prefix: bool,
     pub principal: String,
     pub host: String,
-    /// Kafka's number of the operation.
+    /// The code of the `AclOperation`.
     pub operation: i8,
     /// Whether it allows or denies the operation.
     pub allows: bool,
 }
 
-/// The kinds of resources that applications use, with Kafka's numbers (`ResourceType`).
+/// The resource types that applications use, with the codes of Kafka's `ResourceType`.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub enum Resource {
     Topic = 2,
@@ -50,11 +50,11 @@ pub enum Resource {
     TransactionalId = 5,
 }
 
-/// A user who can log in with one SCRAM mechanism.
+/// A user with credentials for one SCRAM mechanism.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Debug)]
 pub struct ScramUser {
     pub name: String,
-    /// Kafka's number of the mechanism (`ScramMechanism`).
+    /// The code of Kafka's `ScramMechanism`.
     pub mechanism: i8,
 }
 
@@ -64,7 +64,7 @@ impl Acl {
         if self.is_prefix { name.starts_with(&self.name) } else { self.name == name || self.name == WILDCARD }
     }
 
-    /// Whether it allows or denies everything that the other one does.
+    /// Whether this ACL allows or denies everything that `other` does.
     pub fn covers(&self, other: &Self) -> bool {
         let is_single = |acl: &Self| !acl.is_prefix && acl.name != WILDCARD;
         let has_operation = match (self.operation_name(), other.operation_name()) {
@@ -93,7 +93,8 @@ impl fmt::Display for Acl {
             Resource::Group => "group",
             Resource::TransactionalId => "transactional id",
         };
-        let (verb, prefix) = (if self.allows { "allow" } else { "deny" }, if self.is_prefix { " prefix" } else { "" });
+        let verb = if self.allows { "allow" } else { "deny" };
+        let prefix = if self.is_prefix { " prefix" } else { "" };
         write!(f, "{verb} {principal} {} on {resource}{prefix} {name}", self.operation_name())?;
         if host == WILDCARD { Ok(()) } else { write!(f, " from host {host}") }
     }
@@ -115,7 +116,9 @@ mod tests {
 
     #[test]
     fn an_acl_covers_those_with_a_smaller_effect() {
-        let (name, principal, host) = ("t".to_owned(), "User:a".to_owned(), "h".to_owned());
+        let name = "t".to_owned();
+        let principal = "User:a".to_owned();
+        let host = "h".to_owned();
         let read =
             Acl { resource: Resource::Topic, name, is_prefix: false, principal, host, operation: 3, allows: true };
         assert_eq!(read.to_string(), "allow User:a Read on topic t from host h");

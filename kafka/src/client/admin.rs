@@ -1,5 +1,8 @@
-//! What a cluster says about itself, and the few changes we make to it. Calls wait for the answer, up to the client's
-//! request timeout, and can be made from any thread.
+//! The admin client: topics, offsets, groups and ACLs. Calls block for up to the client's request timeout, and can be
+//! made from any thread.
+//!
+//! A call for several topics, partitions or groups returns one result for each, in the order of its argument. The outer
+//! error means that the whole request has failed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -18,18 +21,18 @@ pub type GroupOffsets = Vec<(TopicPartition, GroupOffset)>;
 /// The start offsets of a share group.
 pub type StartOffsets = Vec<(TopicPartition, StartOffset)>;
 
-/// The administration of one cluster.
+/// The admin client of one cluster.
 pub trait ClusterAdmin: Send + Sync {
-    /// The cluster's id: two clients with the same answer speak to the same cluster. `None` where there is none.
+    /// Returns the cluster id, or `None` if the cluster has none.
     fn cluster_id(&self) -> Result<Option<String>, Error>;
 
-    /// Connects to each broker at the address that it advertises, since requests for a partition go to its leader there.
-    /// `Ok` with an error if only some brokers can be reached.
+    /// Connects to each broker at its advertised address. Returns `Ok(Some(error))` if only some brokers can be
+    /// reached.
     fn check_brokers(&self) -> Result<Option<Error>, Error> {
         self.cluster_id().map(|_| None)
     }
 
-    /// Checks that the brokers have the requests that copy whole batches on this side of a route.
+    /// Checks that the brokers support the API versions that the engine `batches` needs on this side of a route.
     ///
     /// # Errors
     /// `Unsupported` if they lack one.
@@ -37,7 +40,7 @@ pub trait ClusterAdmin: Send + Sync {
         Ok(())
     }
 
-    /// Checks that a broker accepts markers from this client, and writes none.
+    /// Checks that a broker accepts WriteTxnMarkers requests from this client, without writing a marker.
     ///
     /// # Errors
     /// `Unsupported` if it lacks or refuses the request, and `ClusterDenied` without the permission.
@@ -45,27 +48,27 @@ pub trait ClusterAdmin: Send + Sync {
         Ok(())
     }
 
-    /// Every topic we may see, with its partition count.
+    /// Returns each topic that the client may describe, with its partition count.
     fn topics(&self) -> Result<BTreeMap<TopicName, u32>, Error>;
 
-    /// Describes topics, in the order asked. A topic that is missing or denied fails alone.
+    /// Describes topics. A missing or unauthorized topic fails only its own entry.
     fn describe_topics(&self, topics: &[TopicName]) -> Result<Vec<Result<TopicDescription, Error>>, Error>;
 
-    /// The settings of topics, in the order asked. A topic that is missing or denied fails alone.
+    /// Returns the configs of topics. A missing or unauthorized topic fails only its own entry.
     fn topic_configs(&self, topics: &[TopicName]) -> Result<Vec<Result<TopicConfigs, Error>>, Error>;
 
-    /// The settings that a new topic has unless they are set, by the names of topic settings, as far as they are known.
+    /// Returns the known broker defaults for new topics, under the names of the topic configs.
     fn topic_defaults(&self) -> Result<BTreeMap<String, String>, Error>;
 
-    /// How long after the timestamp of its last record the first broker forgets a producer. `None` if one does not say.
+    /// Returns the smallest `producer.id.expiration.ms` of the brokers, or `None` if a broker does not report it.
     fn producer_expiry(&self) -> Result<Option<Duration>, Error> {
         Ok(None)
     }
 
-    /// Creates a topic with the cluster's own replication factor.
+    /// Creates a topic with the cluster's default replication factor.
     fn create_topic(&self, topic: &NewTopic) -> Result<(), Error>;
 
-    /// Creates topics with different names in one request. The outcomes are in the order asked.
+    /// Creates topics with distinct names in one request.
     fn create_topics(&self, topics: &[NewTopic]) -> Result<Vec<Result<(), Error>>, Error> {
         Ok(topics.iter().map(|topic| self.create_topic(topic)).collect())
     }
@@ -73,13 +76,14 @@ pub trait ClusterAdmin: Send + Sync {
     /// Checks whether the cluster would create the topic, and creates nothing.
     fn check_new_topic(&self, topic: &NewTopic) -> Result<(), Error>;
 
-    /// Grows a topic to `partitions` in all.
+    /// Raises the partition count of a topic to `partitions`.
     fn grow_topic(&self, topic: &TopicName, partitions: u32) -> Result<(), Error>;
 
     /// Deletes a topic with its records.
     fn delete_topic(&self, topic: &TopicName) -> Result<(), Error>;
 
-    /// The ACLs of all topics, groups and transactional ids. `None` if the cluster has no authorizer, and allows everything.
+    /// The ACLs of all topics, groups and transactional ids. `None` if the cluster has no authorizer, and allows
+    /// everything.
     fn acls(&self) -> Result<Option<BTreeSet<Acl>>, Error> {
         Ok(None)
     }
@@ -94,7 +98,7 @@ pub trait ClusterAdmin: Send + Sync {
         Err(no_acls())
     }
 
-    /// The users that can log in with SCRAM (KIP-554).
+    /// Returns the users that have SCRAM credentials (KIP-554).
     fn scram_users(&self) -> Result<BTreeSet<ScramUser>, Error> {
         Ok(BTreeSet::new())
     }
@@ -102,22 +106,23 @@ pub trait ClusterAdmin: Send + Sync {
     /// Sets single settings of a topic and leaves all others (KIP-339).
     fn set_topic_configs(&self, topic: &TopicName, configs: &BTreeMap<String, String>) -> Result<(), Error>;
 
-    /// Looks offsets up, in the order asked, within about five seconds in all. A partition that is missing or denied, or
-    /// whose leader does not answer (`Unreachable`), fails alone: what is returned as an offset was told by the leader.
+    /// Lists offsets, within about five seconds in total. Each returned offset comes from the partition's leader. A
+    /// partition that is missing or unauthorized, or whose leader does not respond (`Unreachable`), fails only its own
+    /// entry.
     fn offsets(&self, queries: &[(TopicPartition, OffsetQuery)]) -> Result<Vec<Result<NextOffset, Error>>, Error>;
 
     /// The live members of a consumer group; empty when there are none or the group is unknown.
     fn group_members(&self, group: &str) -> Result<Vec<GroupMember>, Error>;
 
-    /// The groups of all types that we may see.
+    /// Returns the groups of all types that the client may describe.
     fn list_groups(&self) -> Result<Vec<ListedGroup>, Error>;
 
-    /// Their names.
+    /// Returns the names of the groups of `list_groups`.
     fn groups(&self) -> Result<Vec<String>, Error> {
         Ok(self.list_groups()?.into_iter().map(|group| group.name).collect())
     }
 
-    /// The start offsets of different share groups, in the order asked. A group that does not exist has none.
+    /// Returns the start offsets of distinct share groups. A group that does not exist has none.
     fn start_offsets(&self, groups: &[String]) -> Result<Vec<Result<StartOffsets, Error>>, Error> {
         Ok(groups.iter().map(|_| Err(no_share_groups())).collect())
     }
@@ -127,20 +132,20 @@ pub trait ClusterAdmin: Send + Sync {
         Ok(groups.iter().map(|_| Err(no_share_groups())).collect())
     }
 
-    /// Every offset that a consumer group holds.
+    /// Returns all committed offsets of a consumer group.
     fn group_offsets(&self, group: &str) -> Result<GroupOffsets, Error>;
 
-    /// The same for many different groups, in the order asked. A group that is denied, or whose coordinator does not answer, fails
-    /// alone.
+    /// Returns the committed offsets of distinct groups. A group that is unauthorized, or whose coordinator does not
+    /// respond, fails only its own entry.
     fn offsets_of_groups(&self, groups: &[String]) -> Result<Vec<Result<GroupOffsets, Error>>, Error> {
         Ok(groups.iter().map(|group| self.group_offsets(group)).collect())
     }
 
-    /// Sets offsets of consumer groups with their metadata. A group is created if it does not exist. One with members fails with
-    /// `GroupHasMembers`. Some offsets of a group may be set if a partition is missing or denied.
+    /// Sets offsets of consumer groups with their metadata. A group is created if it does not exist. One with members
+    /// fails with `GroupHasMembers`. Some offsets of a group may be set if a partition is missing or denied.
     fn set_offsets_of_groups(&self, commits: &[(String, GroupOffsets)]) -> Result<Vec<Result<(), Error>>, Error>;
 
-    /// The same for one group, without metadata.
+    /// Commits offsets of one group, without metadata.
     fn set_group_offsets(&self, group: &str, offsets: &[(TopicPartition, NextOffset)]) -> Result<(), Error> {
         let offset = |(place, next): &(TopicPartition, NextOffset)| {
             (place.clone(), GroupOffset { next_offset: *next, leader_epoch: None, metadata: String::new() })
@@ -148,8 +153,8 @@ pub trait ClusterAdmin: Send + Sync {
         self.set_offsets_of_groups(&[(group.to_owned(), offsets.iter().map(offset).collect())])?.remove(0)
     }
 
-    /// Deletes a consumer group with its offsets (KIP-229). One that does not exist is deleted already; one with members
-    /// is refused (`GroupHasMembers`).
+    /// Deletes a consumer group with its offsets (KIP-229). Succeeds if the group does not exist, and fails with
+    /// `GroupHasMembers` if it has members.
     fn delete_group(&self, group: &str) -> Result<(), Error>;
 }
 
@@ -164,15 +169,14 @@ fn no_acls() -> Error {
 /// A topic as its cluster describes it.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct TopicDescription {
-    /// Its id; nil where the cluster has none.
+    /// The topic id; nil if the cluster has no topic ids.
     pub id: TopicId,
-    /// How many partitions it has.
     pub partitions: u32,
-    /// Whether we may read it; true where the cluster does not tell.
+    /// Whether the client may read the topic; true if that is unknown.
     pub may_read: bool,
-    /// Whether we may write it; true where the cluster does not tell.
+    /// Whether the client may write to the topic; true if that is unknown.
     pub may_write: bool,
-    /// Whether the cluster tells these rights.
+    /// Whether the cluster has reported the authorized operations.
     pub tells_rights: bool,
 }
 
@@ -183,14 +187,14 @@ pub struct TopicConfigs(pub BTreeMap<String, TopicConfig>);
 /// One setting of a topic.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct TopicConfig {
-    /// The value in force; `None` where it is hidden.
+    /// The effective value; `None` if the broker hides it.
     pub value: Option<String>,
     /// Whether it was set on this very topic, not inherited from the cluster or a default.
     pub is_override: bool,
 }
 
 impl TopicConfigs {
-    /// The value in force.
+    /// Returns the effective value of a config.
     pub fn value(&self, key: &str) -> Option<&str> {
         self.0.get(key)?.value.as_deref()
     }
@@ -219,18 +223,16 @@ impl TopicConfigs {
 /// A topic to create.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct NewTopic {
-    /// Its name.
     pub name: TopicName,
-    /// How many partitions.
     pub partitions: u32,
-    /// Settings of its own.
+    /// The configs that override the broker defaults.
     pub configs: BTreeMap<String, String>,
 }
 
-/// Which offset of a partition is asked for.
+/// The offset that a ListOffsets request looks up.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum OffsetQuery {
-    /// The first one the cluster still has.
+    /// The log start offset.
     Earliest,
     /// One past the last record that a reader of committed records can see.
     LastStable,
@@ -245,7 +247,7 @@ pub enum OffsetQuery {
 pub struct ListedGroup {
     pub name: String,
     pub group_type: GroupType,
-    /// False if the broker does not tell, as before Kafka 2.6.
+    /// False if the broker does not report group states, as before Kafka 2.6.
     pub has_members: bool,
 }
 
@@ -273,19 +275,17 @@ impl GroupType {
 /// Where a share group continues in a partition.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct StartOffset {
-    /// It has processed all records before this one. `None` until its first acknowledgement.
+    /// The group has processed all records before this offset. `None` until its first acknowledgement.
     pub offset: Option<NextOffset>,
-    /// Whether it has certainly processed no later record.
+    /// Whether the group has certainly processed no later record.
     pub is_exact: bool,
 }
 
 /// A live member of a consumer group.
 #[derive(Clone, PartialEq, Eq, Debug)]
 pub struct GroupMember {
-    /// The id the broker gave it.
     pub member_id: String,
-    /// Its own name.
     pub client_id: String,
-    /// Where it connects from.
+    /// The host from which the member connects.
     pub host: String,
 }

@@ -21,8 +21,8 @@ use crate::client::source::{Source, SourceBounds};
 use crate::error::Error;
 pub use crate::record;
 
-/// Creates clients. Creation validates the properties, and connects in the background: only the first call fails if a
-/// cluster is unreachable. Calls of administrators and offset stores block.
+/// Creates clients. Creation validates the properties and connects in the background, so an unreachable cluster causes
+/// no error before the first call. Calls of admin clients and offset stores block.
 pub trait Clients: Blocking + 'static {
     type Source: Source + 'static;
     type Sink: Sink + 'static;
@@ -44,15 +44,15 @@ pub trait Clients: Blocking + 'static {
 
     fn admin(&self, cluster: &ClusterConfig) -> Result<Arc<dyn ClusterAdmin>, Error>;
 
-    /// The stored offsets of all groups on the cluster.
+    /// The committed offsets of all groups on the cluster.
     fn offset_store(&self, cluster: &ClusterConfig) -> Result<Box<dyn OffsetStore>, Error>;
 
-    /// The same for one group.
+    /// The committed offsets of one group.
     fn offsets(&self, cluster: &ClusterConfig, group: &str) -> Result<GroupStore, Error> {
         Ok(GroupStore::new(self.offset_store(cluster)?, group))
     }
 
-    /// A fingerprint of the secrets, certificates and keys that the cluster's properties refer to. `None` if there are none,
-    /// or one cannot be read. Blocks.
+    /// A fingerprint of the secrets, certificates and keys that the cluster's properties refer to. `None` if there are
+    /// none, or one cannot be read. Blocks.
     fn secrets(&self, cluster: &ClusterConfig) -> Option<u64>;
 }

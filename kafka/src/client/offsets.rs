@@ -11,16 +11,16 @@ use crate::error::{Error, ErrorKind};
 pub struct GroupOffset {
     /// The first offset not yet consumed.
     pub next_offset: NextOffset,
-    /// The leader epoch stored beside it. Kafka means that of whatever stands right before the offset, control records
-    /// included.
+    /// The committed leader epoch. Kafka expects the epoch of the entry directly before the offset, even if that is a
+    /// control record.
     pub leader_epoch: Option<LeaderEpoch>,
     /// The commit metadata.
     pub metadata: String,
 }
 
 impl From<CommittedOffset> for GroupOffset {
-    /// Stores no leader epoch beside the offset: which one Kafka would expect there is not known. That of the last record is in
-    /// the metadata.
+    /// Commits no leader epoch, because the epoch of a control record before the offset is unknown. The metadata has
+    /// the epoch of the last copied record.
     fn from(stored: CommittedOffset) -> Self {
         Self { next_offset: stored.position.next_offset, leader_epoch: None, metadata: stored.metadata() }
     }
@@ -28,22 +28,22 @@ impl From<CommittedOffset> for GroupOffset {
 
 /// The offsets of any number of groups on one cluster. Calls block, for up to about eight seconds.
 ///
-/// Nothing is fenced: the last commit wins. The caller compares.
+/// Kafka does not fence these commits: the last one wins. The caller must check the owner in the metadata.
 pub trait OffsetStore: Send {
-    /// One result for each (group, partition), in order; `None` where the group has no offset. A failure of a group or of the
-    /// cluster is repeated for each of its entries.
+    /// One result for each (group, partition), in order; `None` where the group has no offset. A failure of a group or
+    /// of the cluster is repeated for each of its entries.
     fn read(&mut self, places: &[(&str, &TopicPartition)]) -> Vec<Result<Option<GroupOffset>, Error>>;
 
-    /// One result for each offset, in order. A missing or denied topic fails alone, and a group with members fails with
-    /// `GroupHasMembers`. After `Unreachable`, an offset may be stored or not.
+    /// Returns one result for each offset, in order. A missing or unauthorized topic fails only its own entries, and a
+    /// group with members fails with `GroupHasMembers`. After `Unreachable`, an offset may or may not be committed.
     fn commit(&mut self, offsets: &[(&str, &TopicPartition, GroupOffset)]) -> Vec<Result<(), Error>>;
 
     /// Every offset of a group.
     fn read_all(&mut self, group: &str) -> Result<Vec<(TopicPartition, GroupOffset)>, Error>;
 
-    /// Restarts the retention time of a group's offsets. If a group once had members, its offsets expire together, counted from
-    /// when the last member left, and later commits do not change that. Commits fail during this call. `topic` is any topic that
-    /// exists.
+    /// Restarts the retention time of a group's offsets. If a group once had members, its offsets expire together,
+    /// counted from when the last member left, and later commits do not change that. Commits fail during this call.
+    /// `topic` is any topic that exists.
     fn renew(&mut self, group: &str, topic: &TopicName) -> Result<(), Error>;
 }
 
@@ -71,7 +71,7 @@ impl GroupStore {
     /// One result for each offset, in order.
     ///
     /// # Errors
-    /// A failure of the group or of the cluster. Some offsets may be stored.
+    /// A failure of the group or of the cluster. Some offsets may still be committed.
     pub fn commit(&mut self, offsets: &[(TopicPartition, GroupOffset)]) -> Result<Vec<Result<(), Error>>, Error> {
         let offsets: Vec<_> = offsets.iter().map(|(place, offset)| (&*self.group, place, offset.clone())).collect();
         let of_one_partition = [ErrorKind::UnknownTopic, ErrorKind::TopicDenied, ErrorKind::Other];

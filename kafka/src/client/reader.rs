@@ -1,7 +1,7 @@
 //! Reads batches of single partitions, one request at a time. Calls block.
 //!
-//! A broker can answer without records although it has some: its tiered storage is slow, or a quota is used up. No caller ever gets
-//! such an answer. It is asked for again, and becomes an error in the end.
+//! A broker can respond without records although it has some, because its tiered storage is slow or a quota is
+//! exceeded. The reader retries such a fetch, and returns an error after its timeout.
 
 use std::time::{Duration, Instant};
 
@@ -12,7 +12,7 @@ use crate::batch::Batch;
 use crate::client::batches::{BatchClient, Event, FetchPosition, Fetched, RequestId, only_empty_responses};
 use crate::error::{Error, ErrorKind};
 
-/// How long to wait for an event at a time, and after an empty answer.
+/// How long to wait for an event at a time, and after an empty response.
 const POLL: Duration = Duration::from_millis(100);
 
 /// Reads from both clusters of a route.
@@ -21,7 +21,7 @@ pub struct Reader {
     /// The time limit for one read.
     timeout: Duration,
     request_ids: u64,
-    /// How much was read in bytes.
+    /// The total size of the fetched batches.
     pub bytes: u64,
 }
 
@@ -30,11 +30,11 @@ impl Reader {
         Self { client, timeout, request_ids: 0, bytes: 0 }
     }
 
-    /// The batches from an offset on, which the caller knows to be before the end. The answer has a batch that ends after the offset,
-    /// unless the partition now starts after it. So each call makes progress.
+    /// The batches from an offset on, which the caller knows to be before the end. The response has a batch that ends
+    /// after the offset, unless the partition now starts after it. So each call makes progress.
     ///
     /// # Errors
-    /// `Unreachable` if no such answer comes in time, and `OffsetOutOfRange` if the partition has become shorter.
+    /// `Unreachable` if no such response comes in time, and `OffsetOutOfRange` if the partition has become shorter.
     pub fn read(&mut self, side: Side, partition: &TopicPartition, offset: i64) -> Result<Fetched, Error> {
         let deadline = Instant::now() + self.timeout;
         let failed = |kind, why: &str| Error::new(kind, format_args!("reading {partition} at offset {offset}: {why}"));
@@ -43,7 +43,7 @@ impl Reader {
             if fetched.log_start_offset > offset || reaches_past(&fetched, offset) {
                 return Ok(fetched);
             }
-            // A new leader can state an earlier end for a moment.
+            // A new leader can briefly report an earlier end offset.
             error = match fetched.last_stable_offset {
                 end if end <= offset => failed(ErrorKind::OffsetOutOfRange, &format!("it now ends at offset {end}")),
                 _ => Error::new(ErrorKind::Unreachable, only_empty_responses(partition, offset)),
@@ -57,7 +57,7 @@ impl Reader {
         Err(error)
     }
 
-    /// Sends one request. `None` if no answer comes before the deadline; then the request is still open.
+    /// Sends one request. `None` if no response comes before the deadline; then the request is still open.
     fn ask(
         &mut self,
         side: Side,
@@ -85,7 +85,7 @@ impl Reader {
     }
 }
 
-/// Whether an answer has a whole batch that ends after an offset. A damaged one counts, so that the caller reports it.
+/// Whether a response has a whole batch that ends after an offset. A damaged one counts, so that the caller reports it.
 fn reaches_past(fetched: &Fetched, offset: i64) -> bool {
     let mut rest = fetched.batches.clone();
     std::iter::from_fn(|| Batch::take(&mut rest))

@@ -1,4 +1,5 @@
-//! Writing: records to explicit partitions, each acknowledged or failed exactly once.
+//! The producer of the engine `records`. It writes to explicit partitions, and returns exactly one delivery report for
+//! each record.
 
 use std::time::Instant;
 
@@ -9,36 +10,35 @@ use crate::error::{Error, ErrorKind};
 
 /// An idempotent producer that waits for all replicas. One thread uses it.
 ///
-/// Keeps the order of each partition, also over retries. A record that fails for good makes the producer fatal
-/// (`enable.gapless.guarantee`): no later record of any partition is written before a failed one. After that every
-/// outstanding record fails, and the sink must be dropped.
+/// It keeps the order of each partition across retries. If a record fails permanently, the producer has a fatal error
+/// (`enable.gapless.guarantee`), so that no later record overtakes it. All outstanding records then fail, and the sink
+/// must be dropped.
 pub trait Sink: Send {
-    /// Prepares a slot for records to `target`. The slot is free again once `close` was called and nothing of it is
-    /// outstanding.
+    /// Binds an index to a target partition. The index can be reused after `close`, once it has no outstanding records.
     fn open(&mut self, slot: PartitionIndex, target: &TopicPartition) -> Result<(), Error>;
 
-    /// Forgets a slot's target. Its outstanding records are still delivered.
+    /// Unbinds an index. Its outstanding records are still delivered.
     fn close(&mut self, slot: PartitionIndex);
 
-    /// Queues a copy of the record for the slot's partition: same key, value, headers and timestamp. Never waits.
+    /// Queues a record with the same key, value, headers and timestamp for the partition. Never blocks.
     ///
     /// # Errors
-    /// `QueueFull` when no more fits; a kind of its own record for a record that can't be sent; `ProducerFatal` when
-    /// the sink is of no more use. Nothing was queued then.
+    /// `QueueFull` if the queue is full, `ProducerFatal` if the sink must be dropped, or an error such as
+    /// `RecordTooLarge` for this record. The record is then not queued.
     fn produce(&mut self, slot: PartitionIndex, record: &Record<'_>) -> Result<(), Error>;
 
-    /// Appends to `deliveries` what became of records since the last call. Never waits.
+    /// Appends the delivery reports that have arrived since the last call. Never blocks.
     fn serve(&mut self, deliveries: &mut Vec<Delivery>);
 
-    /// Records queued or sent, whose delivery has not been served.
+    /// Returns the number of produced records whose delivery report `serve` has not returned yet.
     fn outstanding(&self) -> usize;
 
-    /// Why the target takes no records, as far as the client knows; `None` once a record has arrived.
+    /// Returns why the target accepts no records, if that is known. The next successful delivery clears it.
     fn last_error(&self) -> Option<&str> {
         None
     }
 
-    /// Whether no broker of the target can be reached. Ends at the latest when a record has arrived.
+    /// Whether no broker of the target can be reached. The next successful delivery clears this at the latest.
     fn is_cut_off(&self) -> bool {
         false
     }
@@ -48,7 +48,7 @@ pub trait Sink: Send {
         false
     }
 
-    /// The end of the last pause that a broker has announced because of a quota.
+    /// Returns when the latest quota throttle of a broker ends.
     fn throttled_until(&self) -> Option<Instant> {
         None
     }
@@ -58,35 +58,35 @@ pub trait Sink: Send {
         false
     }
 
-    /// Bytes of a compressed batch that holds the record alone, by a good codec. `None` if compression is switched off.
-    /// Compresses the record: not for each one.
+    /// Returns the size of a compressed batch with only this record, or `None` if compression is off. This compresses
+    /// the record, so it is too slow to call for each record.
     fn compressed_bytes(&self, _record: &Record<'_>) -> Option<u64> {
         None
     }
 
-    /// Throws away everything queued or in flight: each such record is served as `Purged`, though it may have been
-    /// written. The sink is of no more use for new records.
+    /// Discards all queued and in-flight records. Each is reported as `Purged`, though it may have been written. The
+    /// sink accepts no records afterwards.
     fn purge(&mut self);
 }
 
-/// What became of one record.
+/// The delivery report of one record.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct Delivery {
-    /// The slot it was produced for.
+    /// The partition of the record.
     pub slot: PartitionIndex,
     /// Its source offset.
     pub offset: i64,
-    /// Its offset at the target, if the target has named it.
+    /// Its offset at the target, if the broker has returned it.
     pub target_offset: Option<i64>,
     /// `Ok` once all in-sync replicas of the target have it.
     pub outcome: Result<(), ErrorKind>,
 }
 
-/// How much a sink may hold.
+/// The size limits of a sink.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub struct SinkBounds {
-    /// Bytes of records queued or in flight, overshot by up to one record.
+    /// The maximum size of the queued and in-flight records. It can be exceeded by one record.
     pub queued_bytes: usize,
-    /// Bytes of one batch, so that none is larger than the smallest `max.message.bytes` among its topics.
+    /// The maximum size of a batch, which must fit the smallest `max.message.bytes` of the sink's topics.
     pub batch_bytes: usize,
 }

@@ -13,12 +13,12 @@ use crate::error::Error;
 /// Reads only committed records. Never resets an offset by itself: an invalid position is an error of its partition.
 /// After an error, a partition returns nothing more until it is assigned again.
 pub trait Source: Send {
-    /// Starts to read partitions, each from its position. Their slots are open in the sink. If a slot is already
+    /// Starts to read partitions, each from its position. Their indexes are open in the sink. If an index is already
     /// assigned, it continues from the new position, and prefetched records are discarded. Returns within milliseconds
     /// for a known topic, and never waits for an unresponsive broker: `poll` reports errors of partitions.
     fn assign(&mut self, assignments: &[(PartitionIndex, TopicPartition, Position)]) -> Result<(), Error>;
 
-    /// Stops reading partitions and discards prefetched records. Ignores unknown slots.
+    /// Stops reading partitions and discards prefetched records. Ignores unknown indexes.
     fn unassign(&mut self, slots: &[PartitionIndex]) -> Result<(), Error>;
 
     /// Returns no more records of a partition until `resume`. Prefetched records are fetched again.
@@ -30,7 +30,7 @@ pub trait Source: Send {
     /// The next event. Waits up to `wait` for it.
     fn poll(&mut self, wait: Duration) -> Option<Polled<'_>>;
 
-    /// The end of the last pause that a broker has announced because of a quota.
+    /// Returns when the latest quota throttle of a broker ends.
     fn throttled_until(&self) -> Option<Instant> {
         None
     }
@@ -50,7 +50,7 @@ pub enum Polled<'a> {
         /// The position of the reader, after control records, aborted transactions and compacted records.
         position: NextOffset,
     },
-    /// A partition cannot be read any more (see `ErrorKind`). Without a slot, the cluster has a problem.
+    /// A partition cannot be read any more (see `ErrorKind`), or the whole client has an error.
     Failed {
         /// The affected partition. `None` if the whole client is affected; it continues to retry.
         slot: Option<PartitionIndex>,
