@@ -29,7 +29,7 @@ const FORMAT: &str = "rpl1";
 /// The version with offset syncs.
 const FORMAT_WITH_OFFSET_SYNCS: &str = "rpl2";
 /// The greatest valid epoch or incarnation. No real one ever becomes so large.
-const COUNTED_MAX: u64 = 1 << 62;
+const COUNTER_MAX: u64 = 1 << 62;
 
 /// The worker session that copies a partition, and the epoch of its assignment. Of two owners, the greater one wins.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
@@ -77,8 +77,8 @@ impl CommittedOffset {
     pub fn parse(next_offset: NextOffset, leader_epoch: Option<LeaderEpoch>, metadata: &str) -> Self {
         let (committed_by, ours, offset_syncs) = match metadata {
             "" => (CommittedBy::OtherTool, None, None),
-            text => match text.parse::<Tagged>() {
-                Ok(Tagged { identity, leader_epoch, offset_syncs }) => {
+            text => match text.parse::<CommitMetadata>() {
+                Ok(CommitMetadata { identity, leader_epoch, offset_syncs }) => {
                     (CommittedBy::Us(identity), leader_epoch, offset_syncs)
                 }
                 Err(_) => (CommittedBy::Unreadable(text.to_owned()), None, None),
@@ -107,7 +107,7 @@ impl CommittedOffset {
                 let identity = identity.clone();
                 let leader_epoch = self.position.leader_epoch;
                 let offset_syncs = self.offset_syncs;
-                Tagged { identity, leader_epoch, offset_syncs }.to_string()
+                CommitMetadata { identity, leader_epoch, offset_syncs }.to_string()
             }
             CommittedBy::OtherTool => String::new(),
             CommittedBy::Unreadable(text) => text.clone(),
@@ -148,16 +148,16 @@ impl Identity {
 }
 
 /// The metadata of a commit: an identity, the leader epoch of the last record before the offset, and the offset syncs.
-struct Tagged {
+struct CommitMetadata {
     identity: Identity,
     leader_epoch: Option<LeaderEpoch>,
     offset_syncs: Option<OffsetSyncs>,
 }
 
 /// The metadata is not in Replisome's format.
-struct NotOurs;
+struct UnknownFormat;
 
-impl fmt::Display for Tagged {
+impl fmt::Display for CommitMetadata {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Identity { fleet, route_incarnation, source_topic_id, target_topic_id, owner } = &self.identity;
         let format = if self.offset_syncs.is_some() { FORMAT_WITH_OFFSET_SYNCS } else { FORMAT };
@@ -178,30 +178,31 @@ impl fmt::Display for Tagged {
     }
 }
 
-impl FromStr for Tagged {
-    type Err = NotOurs;
+impl FromStr for CommitMetadata {
+    type Err = UnknownFormat;
 
-    fn from_str(text: &str) -> Result<Self, NotOurs> {
+    fn from_str(text: &str) -> Result<Self, UnknownFormat> {
         let mut words = text.split(' ');
         let has_offset_syncs = match words.next() {
             Some(FORMAT) => false,
             Some(FORMAT_WITH_OFFSET_SYNCS) => true,
-            _ => return Err(NotOurs),
+            _ => return Err(UnknownFormat),
         };
-        let mut field = |key: &str| words.next().and_then(|word| word.strip_prefix(key)).ok_or(NotOurs);
-        let fleet = FleetId::new(field("f=")?).map_err(|_| NotOurs)?;
-        let route_incarnation = Revision(counted(field("i=")?)?);
+        let mut field = |key: &str| words.next().and_then(|word| word.strip_prefix(key)).ok_or(UnknownFormat);
+        let fleet = FleetId::new(field("f=")?).map_err(|_| UnknownFormat)?;
+        let route_incarnation = Revision(parse_counter(field("i=")?)?);
         let source_topic_id = topic_id(field("s=")?)?;
         let target_topic_id = topic_id(field("t=")?)?;
-        let epoch = Epoch(counted(field("e=")?)?);
+        let epoch = Epoch(parse_counter(field("e=")?)?);
         let leader_epoch = match field("l=")? {
             "-" => None,
             epoch => Some(LeaderEpoch(number(epoch)?)),
         };
-        let session = field("n=")?.parse().map_err(|_| NotOurs)?;
-        let offset_syncs = if has_offset_syncs { Some(OffsetSyncs::parse(field("p=")?).ok_or(NotOurs)?) } else { None };
+        let session = field("n=")?.parse().map_err(|_| UnknownFormat)?;
+        let offset_syncs =
+            if has_offset_syncs { Some(OffsetSyncs::parse(field("p=")?).ok_or(UnknownFormat)?) } else { None };
         if words.next().is_some() {
-            return Err(NotOurs);
+            return Err(UnknownFormat);
         }
         let owner = Owner { epoch, session };
         Ok(Self {
@@ -212,20 +213,20 @@ impl FromStr for Tagged {
     }
 }
 
-fn number<T: FromStr>(text: &str) -> Result<T, NotOurs> {
-    text.parse().map_err(|_| NotOurs)
+fn number<T: FromStr>(text: &str) -> Result<T, UnknownFormat> {
+    text.parse().map_err(|_| UnknownFormat)
 }
 
 /// Parses a number that is later incremented. It needs a limit, because any client that may commit to the group can
 /// write any value.
-fn counted(text: &str) -> Result<u64, NotOurs> {
-    number(text).and_then(|number| if number <= COUNTED_MAX { Ok(number) } else { Err(NotOurs) })
+fn parse_counter(text: &str) -> Result<u64, UnknownFormat> {
+    number(text).and_then(|number| if number <= COUNTER_MAX { Ok(number) } else { Err(UnknownFormat) })
 }
 
-fn topic_id(text: &str) -> Result<TopicId, NotOurs> {
+fn topic_id(text: &str) -> Result<TopicId, UnknownFormat> {
     match text {
         "-" => Ok(TopicId::NONE),
-        text => uuid::Uuid::try_parse(text).map(TopicId).map_err(|_| NotOurs),
+        text => uuid::Uuid::try_parse(text).map(TopicId).map_err(|_| UnknownFormat),
     }
 }
 

@@ -24,8 +24,8 @@ pub struct Closed;
 #[derive(Debug)]
 pub struct LeaderLink {
     up: mpsc::Sender<Up>,
-    down: Arc<Mutex<Told>>,
-    told: watch::Receiver<()>,
+    down: Arc<Mutex<Mailbox>>,
+    wakeup: watch::Receiver<()>,
 }
 
 /// The leader's end of a connection.
@@ -38,13 +38,13 @@ pub struct WorkerLink {
 /// The sending half of the leader's end.
 #[derive(Debug)]
 pub struct ToWorker {
-    down: Arc<Mutex<Told>>,
-    told: watch::Sender<()>,
+    down: Arc<Mutex<Mailbox>>,
+    wakeup: watch::Sender<()>,
 }
 
 /// The latest message of each kind that the worker has not received yet.
 #[derive(Debug, Default)]
-struct Told {
+struct Mailbox {
     refused: Option<Refusal>,
     snapshot: Option<Arc<Snapshot>>,
     renewed: Option<Renewal>,
@@ -53,10 +53,10 @@ struct Told {
 /// Creates both ends of a connection within one process.
 pub fn in_process() -> (LeaderLink, WorkerLink) {
     let (up_sender, up_receiver) = mpsc::channel(UP_QUEUE_MAX);
-    let (told, hears) = watch::channel(());
+    let (wakeup, wakeup_receiver) = watch::channel(());
     let down = Arc::new(Mutex::default());
-    let worker_end = LeaderLink { up: up_sender, down: down.clone(), told: hears };
-    (worker_end, WorkerLink { up: up_receiver, down: ToWorker { down, told } })
+    let worker_end = LeaderLink { up: up_sender, down: down.clone(), wakeup: wakeup_receiver };
+    (worker_end, WorkerLink { up: up_receiver, down: ToWorker { down, wakeup } })
 }
 
 impl LeaderLink {
@@ -72,12 +72,12 @@ impl LeaderLink {
             if let Some(message) = self.down.lock().take() {
                 return Ok(message);
             }
-            self.told.changed().await.map_err(|_| Closed)?;
+            self.wakeup.changed().await.map_err(|_| Closed)?;
         }
     }
 }
 
-impl Told {
+impl Mailbox {
     /// The most urgent pending message.
     fn take(&mut self) -> Option<Down> {
         let refused = self.refused.take().map(Down::Refused);
@@ -113,11 +113,11 @@ impl ToWorker {
             Down::Refused(refusal) => mailbox.refused = Some(refusal),
         }
         drop(mailbox);
-        self.told.send_replace(());
+        self.wakeup.send_replace(());
     }
 
     /// Waits until the worker's end is closed.
     pub async fn closed(&self) {
-        self.told.closed().await;
+        self.wakeup.closed().await;
     }
 }

@@ -20,14 +20,14 @@ use uuid::Uuid;
 
 /// The number of offset syncs of a partition: the newest, three older ones in case the target loses its latest records,
 /// and the first.
-const MARKS: usize = 5;
+const ENTRY_COUNT: usize = 5;
 /// Each of the older offset syncs is about this many times as old as the next newer one.
-const STEP: u32 = 6;
+const AGE_FACTOR: u32 = 6;
 /// Computed producer ids have this bit.
-const COMPUTED: u64 = 1 << 62;
+const COMPUTED_ID_BIT: u64 = 1 << 62;
 /// The maximum number of consecutive rejected successors after which the next one is still recognised. Reaching it
 /// takes centuries.
-const REFUSED_MAX: i64 = 1 << 32;
+const REJECTED_IDS_MAX: i64 = 1 << 32;
 /// The UUID namespace in which producer ids are hashed. It was chosen at random.
 const NAMESPACE: Uuid = Uuid::from_u128(0x5f1e_8c0e_9d2b_4c63_8f7a_2b64_0d91_c3a5);
 
@@ -95,9 +95,9 @@ pub struct OffsetSyncs {
     pub producer: i64,
     /// The syncs, newest first. The last entry stays at sequence 0. If there was no offset gap since then, it gives the
     /// target offset of each record.
-    marks: [OffsetSync; MARKS],
+    entries: [OffsetSync; ENTRY_COUNT],
     /// The number of calls of `keep` that found progress. It decides which of the older entries are replaced.
-    kept: u32,
+    rotations: u32,
     /// Set if offsets are kept identical.
     pub diverged: Option<DivergedRange>,
     /// Whether the target returns batches without the producer id or the sequence with which they were written.
@@ -111,14 +111,14 @@ impl OffsetSyncs {
     }
 
     /// Creates a history with a single offset sync.
-    pub fn at(producer: i64, mark: OffsetSync) -> Self {
-        Self { producer, marks: [mark; MARKS], kept: 0, diverged: None, hides_sequences: false }
+    pub fn at(producer: i64, sync: OffsetSync) -> Self {
+        Self { producer, entries: [sync; ENTRY_COUNT], rotations: 0, diverged: None, hides_sequences: false }
     }
 
     /// Creates a history with only a first and a newest offset sync.
     pub fn between(producer: i64, first: OffsetSync, newest: OffsetSync, diverged: Option<DivergedRange>) -> Self {
         let mut offset_syncs = Self { diverged, ..Self::at(producer, first) };
-        offset_syncs.marks[0] = newest;
+        offset_syncs.entries[0] = newest;
         offset_syncs
     }
 
@@ -129,7 +129,7 @@ impl OffsetSyncs {
 
     /// Returns the offset syncs, newest first.
     pub fn entries(&self) -> &[OffsetSync] {
-        &self.marks
+        &self.entries
     }
 
     /// Interpolates the offset sync for a target offset between the first and the newest sync. Returns `None` outside
@@ -138,18 +138,18 @@ impl OffsetSyncs {
         let first = self.first();
         let newest = self.newest();
         let records = u64::try_from(target - first.target).ok()?;
-        let place =
+        let interpolated =
             OffsetSync { source: first.source + (target - first.target), sequence: first.sequence + records, target };
-        (first.is_gapless_to(newest) && target <= newest.target).then_some(place)
+        (first.is_gapless_to(newest) && target <= newest.target).then_some(interpolated)
     }
 
     /// Returns the offset sync at which the producer id started.
     pub fn first(&self) -> OffsetSync {
-        self.marks[MARKS - 1]
+        self.entries[ENTRY_COUNT - 1]
     }
 
     pub fn newest(&self) -> OffsetSync {
-        self.marks[0]
+        self.entries[0]
     }
 
     /// Whether both are equal apart from their older offset syncs.
@@ -160,15 +160,15 @@ impl OffsetSyncs {
 
     /// Sets or clears `diverged`, depending on whether the route keeps offsets identical. If the route did not do so
     /// before, the range is derived from what was copied so far.
-    pub fn keeping_offsets(self, keeps: bool) -> Self {
+    pub fn keeping_offsets(self, identical_offsets: bool) -> Self {
         let first = self.first();
         let OffsetSync { source, sequence, target } = self.newest();
-        let so_far = match sequence {
+        let initial_range = match sequence {
             0 if target <= source => DivergedRange::default(),
             1.. if target == source && first.is_gapless_to(self.newest()) => DivergedRange::default(),
             _ => DivergedRange { from: 0, until: target.max(source + 1) },
         };
-        Self { diverged: keeps.then(|| self.diverged.unwrap_or(so_far)), ..self }
+        Self { diverged: identical_offsets.then(|| self.diverged.unwrap_or(initial_range)), ..self }
     }
 
     /// Whether a consumer continues with the same record at this offset of both clusters. The source is copied up to
@@ -176,8 +176,8 @@ impl OffsetSyncs {
     pub fn is_identical_at(&self, offset: i64, next_offset: i64) -> bool {
         let OffsetSync { source, target, .. } = self.newest();
         // Copying advances over source offsets without records only after the target has used them up, too.
-        let reached = if source == target { next_offset.max(source) } else { source.min(target) };
-        (self.identical_from()..=reached).contains(&offset)
+        let copied_until = if source == target { next_offset.max(source) } else { source.min(target) };
+        (self.identical_from()..=copied_until).contains(&offset)
             && self.diverged.is_some_and(|diverged| !(diverged.from..diverged.until).contains(&offset))
     }
 
@@ -205,63 +205,66 @@ impl OffsetSyncs {
     }
 
     /// Replaces the newest offset sync with a later one.
-    pub fn reach(&mut self, mark: OffsetSync) {
+    pub fn reach(&mut self, sync: OffsetSync) {
         // With identical offsets, the log start offset of the target was advanced before the first record was copied.
         // The target offsets of the older syncs no longer exist, so they move up.
         if let OffsetSync { sequence: 0, target, .. } = self.newest()
-            && mark.sequence > 0
+            && sync.sequence > 0
         {
-            for older in self.marks.iter_mut() {
+            for older in self.entries.iter_mut() {
                 older.target = older.target.max(target.min(older.source));
             }
         }
-        self.marks[0] = mark;
+        self.entries[0] = sync;
     }
 
-    /// Shifts offset syncs into the older entries, at intervals that grow by `STEP` for each entry. Call this about
-    /// once a second.
+    /// Shifts offset syncs into the older entries, at intervals that grow by `AGE_FACTOR` for each entry. Call this
+    /// about once a second.
     pub fn keep(&mut self) {
-        if self.marks[0] == self.marks[1] {
+        if self.entries[0] == self.entries[1] {
             return;
         }
-        self.kept = self.kept.wrapping_add(1);
-        for at in (1..MARKS - 1).rev() {
-            if self.kept.is_multiple_of(STEP.pow(at as u32)) {
-                self.marks[at] = self.marks[at - 1];
+        self.rotations = self.rotations.wrapping_add(1);
+        for at in (1..ENTRY_COUNT - 1).rev() {
+            if self.rotations.is_multiple_of(AGE_FACTOR.pow(at as u32)) {
+                self.entries[at] = self.entries[at - 1];
             }
         }
     }
 
     /// Discards the offset syncs that are newer than the given one.
-    pub fn go_back_to(&mut self, mark: OffsetSync) {
-        for newer in self.marks.iter_mut().take_while(|newer| newer.sequence > mark.sequence) {
-            *newer = mark;
+    pub fn go_back_to(&mut self, sync: OffsetSync) {
+        for newer in self.entries.iter_mut().take_while(|newer| newer.sequence > sync.sequence) {
+            *newer = sync;
         }
     }
 
     /// Encodes the producer id, the distinct offset syncs, and the diverged range. A plus sign before the id stands for
     /// `hides_sequences`, because earlier releases accept it as a part of the number.
     pub fn to_text(self) -> String {
-        let mut marks = self.marks.to_vec();
-        marks.dedup();
-        let mark = |OffsetSync { source, sequence, target }: OffsetSync| format!("{source}:{sequence}:{target}");
+        let mut entries = self.entries.to_vec();
+        entries.dedup();
+        let sync = |OffsetSync { source, sequence, target }: OffsetSync| format!("{source}:{sequence}:{target}");
         let diverged = self.diverged.map(|diverged| format!("/{diverged}")).unwrap_or_default();
         let sign = if self.hides_sequences { "+" } else { "" };
-        format!("{sign}{:x}/{}{diverged}", self.producer, marks.into_iter().map(mark).collect::<Vec<_>>().join(","))
+        format!("{sign}{:x}/{}{diverged}", self.producer, entries.into_iter().map(sync).collect::<Vec<_>>().join(","))
     }
 
     pub fn parse(text: &str) -> Option<Self> {
         let number = |text: &str| text.parse::<u64>().ok().filter(|number| number >> 62 == 0);
-        let (producer, marks) = text.split_once('/')?;
-        let (marks, diverged) = match marks.split_once('/') {
-            Some((marks, diverged)) => {
+        let (producer, entries) = text.split_once('/')?;
+        let (entries, diverged) = match entries.split_once('/') {
+            Some((entries, diverged)) => {
                 let (from, until) = diverged.split_once('-')?;
-                (marks, Some(DivergedRange { from: number(from)?.cast_signed(), until: number(until)?.cast_signed() }))
+                (
+                    entries,
+                    Some(DivergedRange { from: number(from)?.cast_signed(), until: number(until)?.cast_signed() }),
+                )
             }
-            None => (marks, None),
+            None => (entries, None),
         };
-        let producer = i64::from_str_radix(producer, 16).ok().filter(|id| *id >= COMPUTED.cast_signed())?;
-        let mark = |text: &str| {
+        let producer = i64::from_str_radix(producer, 16).ok().filter(|id| *id >= COMPUTED_ID_BIT.cast_signed())?;
+        let sync = |text: &str| {
             let mut numbers = text.split(':').map(number);
             let mut next = || numbers.next().flatten();
             let source = next()?.cast_signed();
@@ -269,64 +272,64 @@ impl OffsetSyncs {
             let target = next()?.cast_signed();
             numbers.next().is_none().then_some(OffsetSync { source, sequence, target })
         };
-        let found = marks.split(',').map(mark).collect::<Option<Vec<OffsetSync>>>()?;
+        let found = entries.split(',').map(sync).collect::<Option<Vec<OffsetSync>>>()?;
         let oldest = *found.last()?;
         let is_ordered = found.is_sorted_by(|newer, older| newer.sequence >= older.sequence);
-        if found.len() > MARKS || !is_ordered {
+        if found.len() > ENTRY_COUNT || !is_ordered {
             return None;
         }
-        let mut marks = [oldest; MARKS];
-        marks[..found.len()].copy_from_slice(&found);
-        Some(Self { producer, marks, kept: 0, diverged, hides_sequences: text.starts_with('+') })
+        let mut entries = [oldest; ENTRY_COUNT];
+        entries[..found.len()].copy_from_slice(&found);
+        Some(Self { producer, entries, rotations: 0, diverged, hides_sequences: text.starts_with('+') })
     }
 }
 
 /// Returns the producer id that replaces `producer` after it has written `records` records.
 pub fn successor(producer: i64, records: u64) -> i64 {
     match records {
-        0 => producer.checked_add(1).unwrap_or(COMPUTED.cast_signed()),
+        0 => producer.checked_add(1).unwrap_or(COMPUTED_ID_BIT.cast_signed()),
         _ => computed(&format!("{producer} {records}")),
     }
 }
 
 /// Whether `other` is `successor(producer, records)`, or a later successor after ids that have written nothing.
 pub fn is_successor(other: i64, producer: i64, records: u64) -> bool {
-    other >= COMPUTED.cast_signed() && (0..REFUSED_MAX).contains(&(other - successor(producer, records)))
+    other >= COMPUTED_ID_BIT.cast_signed() && (0..REJECTED_IDS_MAX).contains(&(other - successor(producer, records)))
 }
 
 /// Whether a producer id is one of Replisome's, and not one that Kafka has allocated.
 pub fn is_computed(producer: i64) -> bool {
-    producer >= COMPUTED.cast_signed()
+    producer >= COMPUTED_ID_BIT.cast_signed()
 }
 
 /// Hashes a name to a producer id.
 pub fn computed(name: &str) -> i64 {
     let (high, _) = Uuid::new_v5(&NAMESPACE, name.as_bytes()).as_u64_pair();
-    (high & (COMPUTED - 1) | COMPUTED).cast_signed()
+    (high & (COMPUTED_ID_BIT - 1) | COMPUTED_ID_BIT).cast_signed()
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn mark(second: u64) -> OffsetSync {
+    fn sync(second: u64) -> OffsetSync {
         OffsetSync { source: second as i64 * 10, sequence: second * 10, target: second as i64 * 11 }
     }
 
     #[test]
-    fn marks_reach_back_over_minutes() {
+    fn offset_syncs_reach_back_over_minutes() {
         let mut offset_syncs = OffsetSyncs::begin("a", 0, 0);
         for second in 1..=1_000 {
-            offset_syncs.reach(mark(second));
+            offset_syncs.reach(sync(second));
             offset_syncs.keep();
-            let ages: Vec<u64> = offset_syncs.entries().iter().map(|mark| second - mark.sequence / 10).collect();
+            let ages: Vec<u64> = offset_syncs.entries().iter().map(|sync| second - sync.sequence / 10).collect();
             if second > 400 {
                 let bounds = [(0, 0), (0, 5), (6, 41), (42, 257), (second, second)];
                 assert!(ages.iter().zip(bounds).all(|(age, (least, most))| (least..=most).contains(age)), "{ages:?}");
             }
             let read = OffsetSyncs::parse(&offset_syncs.to_text()).expect("just written");
             let distinct =
-                |offset_syncs: OffsetSyncs| offset_syncs.marks.into_iter().collect::<std::collections::BTreeSet<_>>();
+                |offset_syncs: OffsetSyncs| offset_syncs.entries.into_iter().collect::<std::collections::BTreeSet<_>>();
             assert_eq!((read.newest(), distinct(read)), (offset_syncs.newest(), distinct(offset_syncs)));
         }
     }
@@ -365,9 +368,9 @@ mod tests {
     }
 
     #[test]
-    fn damaged_text_is_no_trail() {
+    fn damaged_text_is_rejected() {
         let mut offset_syncs = OffsetSyncs::begin("a", 5, 7);
-        offset_syncs.reach(mark(1_000));
+        offset_syncs.reach(sync(1_000));
         let text = offset_syncs.to_text();
         let wrong = [
             String::new(),
@@ -420,7 +423,7 @@ mod tests {
     fn going_back_forgets_newer_marks_only() {
         let mut offset_syncs = OffsetSyncs::begin("a", 0, 0);
         for second in 1..=100 {
-            offset_syncs.reach(mark(second));
+            offset_syncs.reach(sync(second));
             offset_syncs.keep();
         }
         let older = offset_syncs.entries()[3];

@@ -24,7 +24,7 @@ use crate::error::{Error, ErrorKind};
 /// A batch gets no further record once it has this size: half of what topics accept by default.
 const BATCH_BYTES: usize = 512 << 10;
 /// The timeout of a Produce request.
-const ANSWER_MAX: Duration = Duration::from_secs(10);
+const PRODUCE_TIMEOUT: Duration = Duration::from_secs(10);
 const VERSION: i16 = 0;
 
 /// The committed offset of a consumer group at the source, and its translation.
@@ -40,12 +40,12 @@ pub struct Checkpoint {
 /// Writes to the target of one route.
 pub struct CheckpointWriter {
     client: Box<dyn BatchClient>,
-    request_ids: u64,
+    last_request_id: u64,
     checkpoints: TopicName,
     syncs: TopicName,
     /// The greatest source offset in the topic of offset syncs. Its readers discard what they know if an offset goes
     /// back.
-    synced: BTreeMap<TopicPartition, i64>,
+    last_synced_offset: BTreeMap<TopicPartition, i64>,
 }
 
 impl CheckpointWriter {
@@ -62,16 +62,16 @@ impl CheckpointWriter {
         };
         let checkpoints = topic(format!("{source}.checkpoints.internal"))?;
         let syncs = topic(format!("mm2-offset-syncs.{source}.internal"))?;
-        Ok(Self { client, request_ids: 0, checkpoints, syncs, synced: BTreeMap::new() })
+        Ok(Self { client, last_request_id: 0, checkpoints, syncs, last_synced_offset: BTreeMap::new() })
     }
 
     /// Writes checkpoints, which must be sorted. After an error, use a new writer.
     pub fn write(&mut self, checkpoints: &[&Checkpoint], now_ms: i64) -> Result<(), Error> {
         let mut syncs = Vec::new();
         for checkpoint in checkpoints {
-            let synced = self.synced.entry(checkpoint.source.clone()).or_default();
-            if checkpoint.source_offset > *synced && checkpoint.target_offset > 0 {
-                *synced = checkpoint.source_offset;
+            let last_synced_offset = self.last_synced_offset.entry(checkpoint.source.clone()).or_default();
+            if checkpoint.source_offset > *last_synced_offset && checkpoint.target_offset > 0 {
+                *last_synced_offset = checkpoint.source_offset;
                 syncs.push(checkpoint.offset_sync());
             }
         }
@@ -95,11 +95,11 @@ impl CheckpointWriter {
     }
 
     fn send(&mut self, partition: &TopicPartition, batch: SequencedBatch) -> Result<(), Error> {
-        self.request_ids += 1;
-        self.client.write(RequestId(self.request_ids), partition, batch);
-        let deadline = Instant::now() + ANSWER_MAX;
-        while let Some(left) = deadline.checked_duration_since(Instant::now()) {
-            if let Some(Event::Written { outcome, .. }) = self.client.poll(left) {
+        self.last_request_id += 1;
+        self.client.write(RequestId(self.last_request_id), partition, batch);
+        let deadline = Instant::now() + PRODUCE_TIMEOUT;
+        while let Some(remaining) = deadline.checked_duration_since(Instant::now()) {
+            if let Some(Event::Written { outcome, .. }) = self.client.poll(remaining) {
                 return outcome.map(drop);
             }
         }
@@ -111,12 +111,12 @@ impl Checkpoint {
     fn record(&self) -> Bytes {
         let mut key = Vec::new();
         let mut value = Vec::new();
-        put_text(&self.group, &mut key);
+        put_string(&self.group, &mut key);
         put_partition(&self.target, &mut key);
         value.put_i16(VERSION);
         value.put_i64(self.source_offset);
         value.put_i64(self.target_offset);
-        put_text("", &mut value);
+        put_string("", &mut value);
         record(&key, &value)
     }
 
@@ -143,12 +143,12 @@ fn record(key: &[u8], value: &[u8]) -> Bytes {
 }
 
 fn put_partition(partition: &TopicPartition, into: &mut Vec<u8>) {
-    put_text(partition.topic.as_str(), into);
+    put_string(partition.topic.as_str(), into);
     into.put_u32(partition.partition.0);
 }
 
 /// Kafka accepts no names of more than 32,767 bytes.
-fn put_text(text: &str, into: &mut Vec<u8>) {
+fn put_string(text: &str, into: &mut Vec<u8>) {
     into.put_u16(text.len() as u16);
     into.put_slice(text.as_bytes());
 }

@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use rdkafka::types::{RDKafkaErrorCode, RDKafkaRespErr as Known};
+use rdkafka::types::{RDKafkaErrorCode, RDKafkaRespErr as RdKafkaCode};
 
 use crate::error::ErrorKind;
 
@@ -15,7 +15,7 @@ macro_rules! codes {
     ($($name:ident = $known:ident),* $(,)?) => {
         #[allow(missing_docs)]
         impl Code {
-            $(pub const $name: Self = Self(Known::$known as i32);)*
+            $(pub const $name: Self = Self(RdKafkaCode::$known as i32);)*
         }
     };
 }
@@ -173,7 +173,8 @@ impl Code {
 impl fmt::Display for Code {
     /// librdkafka's description, which `rdkafka` writes as `Name (description)`.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let text = Known::try_from(self.0).map(|known| RDKafkaErrorCode::from(known).to_string()).unwrap_or_default();
+        let text =
+            RdKafkaCode::try_from(self.0).map(|known| RDKafkaErrorCode::from(known).to_string()).unwrap_or_default();
         match text.split_once(" (").and_then(|(_, rest)| rest.strip_suffix(')')) {
             Some(description) => f.write_str(description),
             None => write!(f, "error code {}", self.0),

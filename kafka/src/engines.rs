@@ -92,11 +92,11 @@ pub fn obstacle(target: &ClientProperties) -> Option<String> {
 /// producer's state. Brokers count the expiry from the timestamp of the producer's last record.
 pub fn remembered_for(producer_expiry: Option<Duration>) -> Duration {
     /// The expiry of a target that does not report it. Kafka's default is a day, but operators lower it to save memory.
-    const ASSUMED: Duration = Duration::from_secs(600);
+    const ASSUMED_EXPIRY: Duration = Duration::from_secs(600);
     /// The margin allows for the time in transit and for clock skew.
     const MARGIN_MIN: Duration = Duration::from_secs(30);
     const MARGIN_MAX: Duration = Duration::from_mins(30);
-    let expiry = producer_expiry.unwrap_or(ASSUMED);
+    let expiry = producer_expiry.unwrap_or(ASSUMED_EXPIRY);
     expiry.saturating_sub((expiry / 2).clamp(MARGIN_MIN, MARGIN_MAX))
 }
 

@@ -62,10 +62,10 @@ impl ClusterIdentity {
     }
 }
 
-fn if_supported<T: Default>(answer: Result<T, Error>) -> Result<T, Error> {
-    match answer {
+fn if_supported<T: Default>(result: Result<T, Error>) -> Result<T, Error> {
+    match result {
         Err(error) if error.kind == ErrorKind::Unsupported => Ok(T::default()),
-        answer => answer,
+        result => result,
     }
 }
 

@@ -57,13 +57,13 @@ impl Settings {
             ));
         }
         if uses_tls {
-            let wrong = |text| Error::new(ErrorKind::Config, format_args!("cluster {}: {text}", cluster.name));
-            let (config, parties) = tls::load(&client_tls(cluster)?).map_err(wrong)?;
+            let config_error = |text| Error::new(ErrorKind::Config, format_args!("cluster {}: {text}", cluster.name));
+            let (config, parties) = tls::load(&client_tls(cluster)?).map_err(config_error)?;
             settings.values.extend(config);
             settings.parties = Some(parties);
         }
         settings.default("client.id", "replisome");
-        settings.reconnect_soon();
+        settings.default_reconnect_backoff();
         settings.default("socket.nagle.disable", true).default("log.connection.close", false);
         // Hosted services end idle connections after four minutes or later. See also `keepalive.rs`.
         settings.default("socket.keepalive.enable", true).default("connections.max.idle.ms", 180_000);
@@ -89,11 +89,11 @@ impl Settings {
 
     /// Sets a short reconnect backoff, so that a restarted broker is found quickly. The initial backoff must not exceed
     /// the maximum.
-    fn reconnect_soon(&mut self) {
-        let first = self.number("reconnect.backoff.ms");
-        let last = self.number("reconnect.backoff.max.ms");
-        self.default("reconnect.backoff.ms", last.unwrap_or(u64::MAX).min(20));
-        self.default("reconnect.backoff.max.ms", first.unwrap_or(0).max(1_000));
+    fn default_reconnect_backoff(&mut self) {
+        let initial_ms = self.number("reconnect.backoff.ms");
+        let max_ms = self.number("reconnect.backoff.max.ms");
+        self.default("reconnect.backoff.ms", max_ms.unwrap_or(u64::MAX).min(20));
+        self.default("reconnect.backoff.max.ms", initial_ms.unwrap_or(0).max(1_000));
     }
 
     /// The upper limits of `budget.rs`: open responses may fill this memory, and one partition a half of it.

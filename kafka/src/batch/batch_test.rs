@@ -53,7 +53,7 @@ fn build(records: &[Owned], codec: Codec, base_offset: i64) -> Batch {
 
 /// What another client reads: offsets, sequence numbers and records.
 fn decoded(bytes: Bytes) -> Vec<(i64, i32, Owned)> {
-    let unpack = |packed: &mut Bytes, compression| {
+    let decompress = |compressed: &mut Bytes, compression| {
         let codec = match compression {
             Compression::None => Codec::None,
             Compression::Gzip => Codec::Gzip,
@@ -61,9 +61,9 @@ fn decoded(bytes: Bytes) -> Vec<(i64, i32, Owned)> {
             Compression::Lz4 => Codec::Lz4,
             Compression::Zstd => Codec::Zstd,
         };
-        Ok(codec::unpack(codec, packed.split_off(0), 1 << 20).expect("packed by us"))
+        Ok(codec::decompress(codec, compressed.split_off(0), 1 << 20).expect("packed by us"))
     };
-    let set = RecordBatchDecoder::decode_with_custom_compression(&mut bytes.clone(), Some(unpack));
+    let set = RecordBatchDecoder::decode_with_custom_compression(&mut bytes.clone(), Some(decompress));
     let read = |record: kafka_protocol::records::Record| {
         assert!(!record.transactional && !record.control);
         let headers = record.headers.into_iter().map(|(name, value)| (name.to_string(), value.map(Vec::from)));
@@ -81,9 +81,9 @@ fn codecs() -> impl Strategy<Value = Codec> {
 
 /// The bytes of a header with other attributes, and its checksum.
 fn with_attributes(batch: &Batch, attributes: i16) -> Batch {
-    let mut header = Header { attributes: batch.header.attributes | attributes, ..batch.header }.written();
+    let mut header = Header { attributes: batch.header.attributes | attributes, ..batch.header }.encode();
     let records = batch.bytes.slice(HEADER_BYTES..);
-    let checksum = checksum::of(&[&header[header::CHECKED_FROM..], &records].concat());
+    let checksum = checksum::of(&[&header[header::CHECKSUMMED_FROM..], &records].concat());
     header::write_checksum(&mut header, checksum);
     let mut bytes = Bytes::from([&header[..], &records].concat());
     Batch::take(&mut bytes).expect("complete").expect("valid")
@@ -131,7 +131,7 @@ proptest! {
         bytes[at] ^= 1 << bit;
         if let Some(Ok(batch)) = Batch::take(&mut Bytes::from(bytes)) {
             // The checksum covers neither the base offset nor the leader epoch.
-            prop_assert!(batch.check().is_err() || at < header::CHECKED_FROM);
+            prop_assert!(batch.check().is_err() || at < header::CHECKSUMMED_FROM);
         }
     }
 

@@ -2,7 +2,7 @@
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use super::header::{CHECKED_FROM, HEADER_BYTES, Header, write_checksum};
+use super::header::{CHECKSUMMED_FROM, HEADER_BYTES, Header, write_checksum};
 use super::{Batch, Codec, RawRecord, checksum, codec, varint};
 
 /// A batch under construction.
@@ -12,7 +12,7 @@ pub struct Builder {
     records: BytesMut,
     count: i32,
     /// The offset after the last record, counted from the first one.
-    next_delta: i32,
+    next_offset_delta: i32,
     base_timestamp: i64,
     max_timestamp: i64,
 }
@@ -20,12 +20,12 @@ pub struct Builder {
 impl Builder {
     pub fn new(codec: Codec) -> Self {
         let records = BytesMut::new();
-        Self { codec, records, count: 0, next_delta: 0, base_timestamp: 0, max_timestamp: i64::MIN }
+        Self { codec, records, count: 0, next_offset_delta: 0, base_timestamp: 0, max_timestamp: i64::MIN }
     }
 
     /// Appends a record at the next offset. The record's own offset is ignored.
     pub fn push(&mut self, record: &RawRecord<'_>) {
-        self.push_at(self.next_delta, record);
+        self.push_at(self.next_offset_delta, record);
     }
 
     /// Appends a record at the given distance from the base offset.
@@ -35,13 +35,13 @@ impl Builder {
             self.base_timestamp = timestamp_ms;
         }
         self.max_timestamp = self.max_timestamp.max(timestamp_ms);
-        let time_delta = timestamp_ms.wrapping_sub(self.base_timestamp);
-        self.next_delta = offset_delta + 1;
+        let timestamp_delta = timestamp_ms.wrapping_sub(self.base_timestamp);
+        self.next_offset_delta = offset_delta + 1;
         let offset_delta = i64::from(offset_delta);
-        let size = 1 + varint::size(time_delta) + varint::size(offset_delta) + body.len();
+        let size = 1 + varint::size(timestamp_delta) + varint::size(offset_delta) + body.len();
         varint::put(size as i64, &mut self.records);
         self.records.put_u8(0);
-        varint::put(time_delta, &mut self.records);
+        varint::put(timestamp_delta, &mut self.records);
         varint::put(offset_delta, &mut self.records);
         self.records.put_slice(body);
         self.count += 1;
@@ -65,7 +65,7 @@ impl Builder {
         self.finish_as(base_offset, leader_epoch, |_| ())
     }
 
-    /// Builds the batch like `finish`, but lets `change` edit the header before the checksum is computed.
+    /// Builds the batch like `finish`, but lets `edit_header` edit the header before the checksum is computed.
     ///
     /// # Errors
     /// If the codec fails.
@@ -73,18 +73,18 @@ impl Builder {
         self,
         base_offset: i64,
         leader_epoch: i32,
-        change: impl FnOnce(&mut Header),
+        edit_header: impl FnOnce(&mut Header),
     ) -> Result<Batch, String> {
         assert!(self.count > 0, "a batch has records");
-        let records: Bytes = codec::pack(self.codec, self.records.freeze())?;
+        let records: Bytes = codec::compress(self.codec, self.records.freeze())?;
         let mut header = Header {
             base_offset,
             size: (HEADER_BYTES + records.len()).try_into().map_err(|_| "a batch has less than 4 GiB".to_owned())?,
             leader_epoch,
             format: 2,
             checksum: 0,
-            attributes: self.codec.number(),
-            last_offset_delta: self.next_delta - 1,
+            attributes: self.codec.id(),
+            last_offset_delta: self.next_offset_delta - 1,
             base_timestamp: self.base_timestamp,
             max_timestamp: self.max_timestamp,
             producer: -1,
@@ -92,11 +92,11 @@ impl Builder {
             base_sequence: -1,
             records: self.count,
         };
-        change(&mut header);
+        edit_header(&mut header);
         let mut bytes = BytesMut::with_capacity(HEADER_BYTES + records.len());
-        bytes.put_slice(&header.written());
+        bytes.put_slice(&header.encode());
         bytes.put_slice(&records);
-        let checksum = checksum::of(&bytes[CHECKED_FROM..]);
+        let checksum = checksum::of(&bytes[CHECKSUMMED_FROM..]);
         write_checksum((&mut bytes[..HEADER_BYTES]).try_into().expect("just written"), checksum);
         Ok(Batch { header: Header { checksum, ..header }, bytes: bytes.freeze() })
     }

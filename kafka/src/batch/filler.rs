@@ -13,9 +13,9 @@ use super::{Batch, Builder, Codec, Header, ProducerSequence, RawRecord, Sequence
 /// The maximum number of fillers in a batch. Such a batch has about 350 KB with zstd.
 pub const FILLERS_MAX: u32 = 500_000;
 /// The producer ids of fillers. Brokers allocate lower ids, and copied batches have higher ids.
-const PRODUCERS: Range<i64> = 1 << 61..1 << 62;
+const FILLER_PRODUCER_IDS: Range<i64> = 1 << 61..1 << 62;
 /// An empty key, because a compacted topic needs one; no value, and no headers.
-const BODY: [u8; 3] = [0, 1, 0];
+const FILLER_BODY: [u8; 3] = [0, 1, 0];
 /// Deleted fillers stay in the segment of the first records. A broker searches for a time only in the first segment
 /// with a later timestamp, so a current one would hide the records of all further segments.
 const NO_TIMESTAMP: i64 = -1;
@@ -27,26 +27,26 @@ const NO_TIMESTAMP: i64 = -1;
 /// # Panics
 /// If `offsets` is empty or longer than `FILLERS_MAX`.
 pub fn fillers(log_start: i64, offsets: Range<i64>, codec: Codec) -> SequencedBatch {
-    static FULL: LazyLock<Batch> = LazyLock::new(|| build(FILLERS_MAX, Codec::Zstd));
+    static FULL_BATCH: LazyLock<Batch> = LazyLock::new(|| build(FILLERS_MAX, Codec::Zstd));
     let count = u32::try_from(offsets.end - offsets.start).ok().filter(|count| (1..=FILLERS_MAX).contains(count));
     let batch = match count.unwrap_or_else(|| panic!("no batch of fillers has the offsets {offsets:?}")) {
-        FILLERS_MAX if codec == Codec::Zstd => FULL.clone(),
+        FILLERS_MAX if codec == Codec::Zstd => FULL_BATCH.clone(),
         count => build(count, codec),
     };
-    let producer = PRODUCERS.start + log_start % PRODUCERS.start;
+    let producer = FILLER_PRODUCER_IDS.start + log_start % FILLER_PRODUCER_IDS.start;
     batch.with_sequence(ProducerSequence { producer, sequence: offsets.start.abs_diff(log_start) })
 }
 
 fn build(count: u32, codec: Codec) -> Batch {
-    let with = |codec| {
+    let build_with = |codec| {
         let mut builder = Builder::new(codec);
         for _ in 0..count {
-            builder.push(&RawRecord { offset: 0, timestamp_ms: NO_TIMESTAMP, body: &BODY });
+            builder.push(&RawRecord { offset: 0, timestamp_ms: NO_TIMESTAMP, body: &FILLER_BODY });
         }
         builder.finish(0, -1)
     };
     // A build for tests has no codecs.
-    with(codec).or_else(|_| with(Codec::None)).expect("without a codec nothing can fail")
+    build_with(codec).or_else(|_| build_with(Codec::None)).expect("without a codec nothing can fail")
 }
 
 /// Returns the coordinator epoch for the marker that is meant for `offset`. A broker rejects a marker with a lower
@@ -59,14 +59,15 @@ impl Header {
     /// Whether the batch consists of fillers. Some brokers choose producer ids at random, so the log start offset that
     /// the id encodes must also be plausible.
     pub fn is_filler(&self) -> bool {
-        PRODUCERS.contains(&self.producer)
-            && self.producer - PRODUCERS.start <= self.base_offset
+        FILLER_PRODUCER_IDS.contains(&self.producer)
+            && self.producer - FILLER_PRODUCER_IDS.start <= self.base_offset
             && !self.is_transactional()
     }
 
     /// Whether the batch has fillers at their intended offsets, which proves that only fillers precede it in the log.
     pub fn follows_only_fillers(&self) -> bool {
-        self.is_filler() && self.producer - PRODUCERS.start + i64::from(self.base_sequence) == self.base_offset
+        self.is_filler()
+            && self.producer - FILLER_PRODUCER_IDS.start + i64::from(self.base_sequence) == self.base_offset
     }
 
     /// Whether the batch is a marker that Replisome wrote, and of which the log cleaner has kept only the header.
@@ -77,7 +78,7 @@ impl Header {
 
 impl SequencedBatch {
     pub fn has_fillers(&self) -> bool {
-        Header::read(&self.header).is_some_and(|header| PRODUCERS.contains(&header.producer))
+        Header::read(&self.header).is_some_and(|header| FILLER_PRODUCER_IDS.contains(&header.producer))
     }
 }
 

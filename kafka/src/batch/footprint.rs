@@ -9,9 +9,9 @@ use super::{Aborted, Batch, HEADER_BYTES, Transactions};
 
 /// A batch header and one control record (`EndTransactionMarker`).
 pub const MARKER_BYTES: u64 = 78;
-/// Markers are negligible while they add at most 1 / `TOLERATED_PART` of the size. Brokers delete whole segments, so
+/// Markers are negligible while they add at most 1 / `TOLERANCE_DIVISOR` of the size. Brokers delete whole segments, so
 /// two partitions at their retention limit differ by that much anyway.
-const TOLERATED_PART: u64 = 10;
+const TOLERANCE_DIVISOR: u64 = 10;
 
 /// The counts and sizes for a range of a log. Sizes are counted from the first committed record on, because retention
 /// deletes earlier markers before any record.
@@ -56,12 +56,12 @@ impl Footprint {
 
     fn add_batch(&mut self, batch: &Batch, is_visible: bool, offsets: u64) {
         let records = if is_visible { u64::try_from(batch.header.records).unwrap_or(0) } else { 0 };
-        let holes = offsets.saturating_sub(records);
+        let gap_offsets = offsets.saturating_sub(records);
         let size = batch.size() as u64;
         if records > 0 {
             self.has_record = true;
             // The copy has a new batch after each hole.
-            let headers = holes.min(records - 1) * HEADER_BYTES as u64;
+            let headers = gap_offsets.min(records - 1) * HEADER_BYTES as u64;
             self.record_bytes = self.record_bytes.saturating_add(size + headers);
         } else if self.has_record {
             self.hidden_bytes = self.hidden_bytes.saturating_add(size);
@@ -70,7 +70,7 @@ impl Footprint {
             self.own_markers = self.own_markers.saturating_add(1);
             self.add_marker_bytes(1);
         } else {
-            self.add_gap(holes);
+            self.add_gap(gap_offsets);
         }
     }
 
@@ -106,7 +106,7 @@ impl Footprint {
     /// markers are negligible.
     pub fn retention_bytes_min(&self) -> u64 {
         let added_bytes = self.marker_bytes.saturating_sub(self.hidden_bytes);
-        let is_enlarged = self.added_markers > 0 && added_bytes > self.bytes() / TOLERATED_PART;
+        let is_enlarged = self.added_markers > 0 && added_bytes > self.bytes() / TOLERANCE_DIVISOR;
         if is_enlarged { self.bytes() } else { 0 }
     }
 }

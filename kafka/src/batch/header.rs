@@ -8,12 +8,12 @@ use super::{Codec, ProducerSequence};
 /// The size of a header.
 pub const HEADER_BYTES: usize = 61;
 /// The checksum covers everything from here on.
-pub(super) const CHECKED_FROM: usize = 21;
+pub(super) const CHECKSUMMED_FROM: usize = 21;
 
 const CHECKSUM_AT: usize = 17;
 const FORMAT_AT: usize = 16;
 /// The size of the base offset and the length field, which the length of a batch does not include.
-pub(super) const UNCOUNTED_BYTES: usize = 12;
+pub(super) const LOG_OVERHEAD_BYTES: usize = 12;
 
 // The attributes.
 const CODEC: i16 = 0b111;
@@ -59,11 +59,11 @@ pub(super) fn read_prefix(bytes: &[u8]) -> Option<Prefix> {
     let base_offset = i64::from_be_bytes(*bytes.first_chunk()?);
     let length = i32::from_be_bytes(*bytes.get(8..)?.first_chunk()?);
     let format = *bytes.get(FORMAT_AT)? as i8;
-    Some(Prefix { base_offset, size: i64::from(length) + UNCOUNTED_BYTES as i64, format })
+    Some(Prefix { base_offset, size: i64::from(length) + LOG_OVERHEAD_BYTES as i64, format })
 }
 
 pub(super) fn write_checksum(header: &mut [u8; HEADER_BYTES], checksum: u32) {
-    header[CHECKSUM_AT..CHECKED_FROM].copy_from_slice(&checksum.to_be_bytes());
+    header[CHECKSUM_AT..CHECKSUMMED_FROM].copy_from_slice(&checksum.to_be_bytes());
 }
 
 impl Header {
@@ -71,23 +71,23 @@ impl Header {
     /// format.
     pub fn read(bytes: &[u8]) -> Option<Self> {
         let Prefix { base_offset, size, format } = read_prefix(bytes)?;
-        let mut rest = bytes.get(..HEADER_BYTES)?.get(UNCOUNTED_BYTES..)?;
-        let mut next = |count: usize| {
-            let (field, others) = rest.split_at(count);
-            rest = others;
+        let mut rest = bytes.get(..HEADER_BYTES)?.get(LOG_OVERHEAD_BYTES..)?;
+        let mut read_field = |count: usize| {
+            let (field, tail) = rest.split_at(count);
+            rest = tail;
             field.iter().fold(0u64, |value, byte| value << 8 | u64::from(*byte))
         };
-        let leader_epoch = next(4) as i32;
-        let _format = next(1);
-        let checksum = next(4) as u32;
-        let attributes = next(2) as i16;
-        let last_offset_delta = next(4) as i32;
-        let base_timestamp = next(8) as i64;
-        let max_timestamp = next(8) as i64;
-        let producer = next(8) as i64;
-        let producer_epoch = next(2) as i16;
-        let base_sequence = next(4) as i32;
-        let records = next(4) as i32;
+        let leader_epoch = read_field(4) as i32;
+        let _format = read_field(1);
+        let checksum = read_field(4) as u32;
+        let attributes = read_field(2) as i16;
+        let last_offset_delta = read_field(4) as i32;
+        let base_timestamp = read_field(8) as i64;
+        let max_timestamp = read_field(8) as i64;
+        let producer = read_field(8) as i64;
+        let producer_epoch = read_field(2) as i16;
+        let base_sequence = read_field(4) as i32;
+        let records = read_field(4) as i32;
         (format >= 2).then_some(Self {
             base_offset,
             size: u32::try_from(size).ok()?,
@@ -105,14 +105,14 @@ impl Header {
         })
     }
 
-    pub(super) fn written(&self) -> [u8; HEADER_BYTES] {
-        let length = i32::try_from(self.size as usize - UNCOUNTED_BYTES).expect("a batch is smaller than 2 GiB");
+    pub(super) fn encode(&self) -> [u8; HEADER_BYTES] {
+        let length = i32::try_from(self.size as usize - LOG_OVERHEAD_BYTES).expect("a batch is smaller than 2 GiB");
         let mut header = [0; HEADER_BYTES];
         let mut rest = &mut header[..];
         let mut write = |field: &[u8]| {
-            let (place, others) = std::mem::take(&mut rest).split_at_mut(field.len());
-            place.copy_from_slice(field);
-            rest = others;
+            let (destination, tail) = std::mem::take(&mut rest).split_at_mut(field.len());
+            destination.copy_from_slice(field);
+            rest = tail;
         };
         write(&self.base_offset.to_be_bytes());
         write(&length.to_be_bytes());
@@ -131,14 +131,14 @@ impl Header {
     }
 
     /// Returns the header for producing these records to the target: idempotent, and outside of any transaction.
-    pub(super) fn for_target(&self, number: ProducerSequence) -> Self {
+    pub(super) fn for_target(&self, sequence: ProducerSequence) -> Self {
         Self {
             base_offset: 0,
             leader_epoch: -1,
             attributes: self.attributes & CODEC,
-            producer: number.producer,
+            producer: sequence.producer,
             producer_epoch: 0,
-            base_sequence: number.wire_sequence(),
+            base_sequence: sequence.wire_sequence(),
             ..*self
         }
     }
@@ -154,13 +154,13 @@ impl Header {
     }
 
     /// The codec's number, as in the attributes.
-    pub(super) fn codec_number(&self) -> i16 {
+    pub(super) fn codec_id(&self) -> i16 {
         self.attributes & CODEC
     }
 
     /// The codec, if it is known.
     pub fn codec(&self) -> Option<Codec> {
-        Codec::from_number(self.codec_number())
+        Codec::from_id(self.codec_id())
     }
 
     /// Whether this is a control batch, which holds a commit or abort marker.

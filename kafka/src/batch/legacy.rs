@@ -3,8 +3,8 @@
 
 use bytes::{Buf, Bytes};
 
-use super::header::{Prefix, UNCOUNTED_BYTES, read_prefix};
-use super::records::UNPACKED_BYTES_MAX;
+use super::header::{LOG_OVERHEAD_BYTES, Prefix, read_prefix};
+use super::records::DECOMPRESSED_BYTES_MAX;
 use super::{Batch, Builder, Codec, Damaged, RawRecord, body, codec};
 use crate::record::Record;
 
@@ -13,7 +13,7 @@ const APPEND_TIME: i8 = 1 << 3;
 /// Brokers return this for records without a timestamp.
 const NO_TIMESTAMP: i64 = -1;
 /// The maximum size of the keys and values when consecutive uncompressed messages are joined into one batch.
-const JOINED_BYTES: usize = 64 << 10;
+const JOINED_BYTES_MAX: usize = 64 << 10;
 
 /// A single record, or a wrapper whose value contains several compressed records.
 #[derive(Debug)]
@@ -30,7 +30,7 @@ struct Message {
 pub(super) fn take(from: &mut Bytes) -> Option<Result<Batch, Damaged>> {
     Some(match Message::take(from)? {
         Ok(first) if first.codec() == Some(Codec::None) => join(first, from),
-        Ok(packed) => unpack(packed),
+        Ok(compressed) => decompress(compressed),
         Err(damaged) => Err(damaged),
     })
 }
@@ -44,7 +44,7 @@ fn join(first: Message, from: &mut Bytes) -> Result<Batch, Damaged> {
         let Some(Ok(next)) = Message::take(&mut rest) else { break };
         let can_join = next.codec() == Some(Codec::None)
             && next.offset > messages[messages.len() - 1].offset
-            && bytes + next.size() <= JOINED_BYTES;
+            && bytes + next.size() <= JOINED_BYTES_MAX;
         if !can_join {
             break;
         }
@@ -56,18 +56,19 @@ fn join(first: Message, from: &mut Bytes) -> Result<Batch, Damaged> {
 }
 
 /// Builds a batch from compressed messages.
-fn unpack(outer: Message) -> Result<Batch, Damaged> {
+fn decompress(outer: Message) -> Result<Batch, Damaged> {
     let damaged = |why: String| Damaged::new(outer.offset, why);
     let codec = outer.codec().ok_or_else(|| damaged(format!("unknown codec {}", outer.attributes & CODEC)))?;
-    let packed = outer.value.clone().ok_or_else(|| damaged("it has no records".to_owned()))?;
-    let packed = if outer.format == 0 && codec == Codec::Lz4 { codec::with_valid_header(&packed) } else { packed };
-    let mut unpacked = codec::unpack(codec, packed, UNPACKED_BYTES_MAX).map_err(damaged)?;
+    let compressed = outer.value.clone().ok_or_else(|| damaged("it has no records".to_owned()))?;
+    let compressed =
+        if outer.format == 0 && codec == Codec::Lz4 { codec::repair_lz4_header(&compressed) } else { compressed };
+    let mut decompressed = codec::decompress(codec, compressed, DECOMPRESSED_BYTES_MAX).map_err(damaged)?;
     let mut messages = Vec::new();
-    while let Some(message) = Message::take(&mut unpacked) {
+    while let Some(message) = Message::take(&mut decompressed) {
         // The offset of an inner message can be a relative one.
         messages.push(message.map_err(|inner| damaged(inner.why))?);
     }
-    let last = messages.last().filter(|_| unpacked.is_empty());
+    let last = messages.last().filter(|_| decompressed.is_empty());
     let last = last.ok_or_else(|| damaged("its records are cut off".to_owned()))?;
     // The outer offset is that of the last record. Format 1 counts the inner ones from 0.
     let shift = outer.offset.wrapping_sub(last.offset);
@@ -100,12 +101,12 @@ impl Message {
     /// Splits one message off `from`. Returns `None` if the message is truncated.
     fn take(from: &mut Bytes) -> Option<Result<Self, Damaged>> {
         let Prefix { base_offset: offset, size, format } = read_prefix(from)?;
-        let size = usize::try_from(size).ok().filter(|size| *size > UNCOUNTED_BYTES);
+        let size = usize::try_from(size).ok().filter(|size| *size > LOG_OVERHEAD_BYTES);
         let Some(size) = size else { return Some(Err(Damaged::new(offset, "it has no content"))) };
         if from.len() < size {
             return None;
         }
-        let mut content = from.split_to(size).slice(UNCOUNTED_BYTES..);
+        let mut content = from.split_to(size).slice(LOG_OVERHEAD_BYTES..);
         let message = Self::read(offset, &mut content);
         Some(message.ok_or_else(|| Damaged::new(offset, format_args!("it is no message of format {format}"))))
     }
@@ -133,7 +134,7 @@ impl Message {
     }
 
     fn codec(&self) -> Option<Codec> {
-        Codec::from_number((self.attributes & CODEC).into())
+        Codec::from_id((self.attributes & CODEC).into())
     }
 
     fn has_append_time(&self) -> bool {
@@ -230,19 +231,19 @@ mod tests {
         };
         let value = || Some(b"v".to_vec());
         for codec in [Codec::Gzip, Codec::Snappy, Codec::Lz4] {
-            let number = codec.number() as i8;
-            let packed = codec::pack(codec, inner(1, [0, 2])).expect("packed");
-            let (batch, _) = take_one(message(12, 1, number, 60, Some(&packed)));
+            let number = codec.id() as i8;
+            let compressed = codec::compress(codec, inner(1, [0, 2])).expect("packed");
+            let (batch, _) = take_one(message(12, 1, number, 60, Some(&compressed)));
             assert_eq!(shown(&batch), [(10, 50, value()), (12, 52, value())]);
             assert_eq!(batch.header.codec(), Some(codec));
-            let (batch, _) = take_one(message(12, 1, number | APPEND_TIME, 60, Some(&packed)));
+            let (batch, _) = take_one(message(12, 1, number | APPEND_TIME, 60, Some(&compressed)));
             assert_eq!(shown(&batch), [(10, 60, value()), (12, 60, value())]);
-            let mut packed = codec::pack(codec, inner(0, [11, 12])).expect("packed").to_vec();
+            let mut compressed = codec::compress(codec, inner(0, [11, 12])).expect("packed").to_vec();
             if codec == Codec::Lz4 {
                 // Old clients computed the checksum of the header wrongly.
-                packed[6] ^= 0x55;
+                compressed[6] ^= 0x55;
             }
-            let (batch, _) = take_one(message(12, 0, number, 0, Some(&packed)));
+            let (batch, _) = take_one(message(12, 0, number, 0, Some(&compressed)));
             assert_eq!(shown(&batch), [(11, -1, value()), (12, -1, value())]);
         }
     }

@@ -140,9 +140,9 @@ impl Batch {
     /// If the checksum is wrong, or the record count does not fit the offset range.
     pub fn check(&self) -> Result<(), Damaged> {
         let Header { base_offset, records, last_offset_delta, checksum, .. } = self.header;
-        let found = checksum::of(&self.bytes[header::CHECKED_FROM..]);
-        if found != checksum {
-            let why = format!("its checksum is {found:08x} instead of {checksum:08x}");
+        let actual = checksum::of(&self.bytes[header::CHECKSUMMED_FROM..]);
+        if actual != checksum {
+            let why = format!("its checksum is {actual:08x} instead of {checksum:08x}");
             return Err(Damaged::new(base_offset, why));
         }
         if records < 0 || last_offset_delta < 0 || records > last_offset_delta.saturating_add(1) {
@@ -157,7 +157,7 @@ impl Batch {
     /// # Errors
     /// If they cannot be decompressed.
     pub fn records(&self) -> Result<Records, Damaged> {
-        self.records_within(records::UNPACKED_BYTES_MAX)
+        self.records_within(records::DECOMPRESSED_BYTES_MAX)
     }
 
     /// Decompresses the records, with a limit for their decompressed size.
@@ -168,12 +168,12 @@ impl Batch {
         Records::of(&self.header, self.bytes.slice(HEADER_BYTES..), bytes_max)
     }
 
-    /// Calls `see` with each record. Needs the memory of one record, however large the batch is after decompression.
+    /// Calls `visit` with each record. Needs the memory of one record, however large the batch is after decompression.
     ///
     /// # Errors
-    /// The first error that `see` returns, or an error if a record cannot be read.
-    pub fn each_record<E: From<Damaged>>(&self, see: impl FnMut(RawRecord<'_>) -> Result<(), E>) -> Result<(), E> {
-        records::each(&self.header, &self.bytes[HEADER_BYTES..], see)
+    /// The first error that `visit` returns, or an error if a record cannot be read.
+    pub fn each_record<E: From<Damaged>>(&self, visit: impl FnMut(RawRecord<'_>) -> Result<(), E>) -> Result<(), E> {
+        records::each(&self.header, &self.bytes[HEADER_BYTES..], visit)
     }
 
     /// Whether the first record has a key.
@@ -190,18 +190,19 @@ impl Batch {
     }
 
     /// Prepares a batch from a `Builder` for a Produce request without idempotence.
-    pub(crate) fn unstamped(&self) -> SequencedBatch {
-        SequencedBatch { header: self.header.written(), records: self.bytes.slice(HEADER_BYTES..) }
+    pub(crate) fn without_sequence(&self) -> SequencedBatch {
+        SequencedBatch { header: self.header.encode(), records: self.bytes.slice(HEADER_BYTES..) }
     }
 
     /// Prepares the batch for an idempotent Produce request, with the given producer id and base sequence. The batch
     /// must satisfy `Header::is_forwardable`.
-    pub fn with_sequence(&self, number: ProducerSequence) -> SequencedBatch {
+    pub fn with_sequence(&self, sequence: ProducerSequence) -> SequencedBatch {
         let records = self.bytes.slice(HEADER_BYTES..);
-        let before = checksum::of(&self.bytes[header::CHECKED_FROM..HEADER_BYTES]);
-        let mut header = self.header.for_target(number).written();
-        let after = checksum::of(&header[header::CHECKED_FROM..]);
-        let checksum = checksum::replace_prefix(self.header.checksum, before, after, records.len());
+        let old_header_checksum = checksum::of(&self.bytes[header::CHECKSUMMED_FROM..HEADER_BYTES]);
+        let mut header = self.header.for_target(sequence).encode();
+        let new_header_checksum = checksum::of(&header[header::CHECKSUMMED_FROM..]);
+        let checksum =
+            checksum::replace_prefix(self.header.checksum, old_header_checksum, new_header_checksum, records.len());
         header::write_checksum(&mut header, checksum);
         SequencedBatch { header, records }
     }

@@ -18,7 +18,7 @@ use common::reason::Side;
 use super::records::{field, put};
 use super::{Batch, Builder, Codec, Damaged, RawRecord, varint};
 
-const HEADER: &[u8] = b"replisome-provenance";
+const HEADER_NAME: &[u8] = b"replisome-provenance";
 
 /// The settings of a route that decide which records it skips, and what it writes into the header.
 #[derive(Clone, Debug)]
@@ -38,7 +38,7 @@ pub struct ProvenanceHeader {
 }
 
 /// The parts of a record's body.
-struct Parts<'a> {
+struct RecordParts<'a> {
     key_and_value: &'a [u8],
     header_count: i64,
     headers: &'a [u8],
@@ -48,7 +48,7 @@ struct Parts<'a> {
 
 /// A provenance header that a record already has.
 struct ExistingHeader<'a> {
-    /// The position of the whole header in `Parts::headers`.
+    /// The position of the whole header in `RecordParts::headers`.
     range: Range<usize>,
     value: &'a [u8],
 }
@@ -72,9 +72,9 @@ impl ProvenanceHeader {
     /// # Errors
     /// If the record cannot be read.
     pub fn mark<'a>(&self, record: &RawRecord<'_>, buffer: &'a mut BytesMut) -> Result<Option<RawRecord<'a>>, Damaged> {
-        let parts = Parts::of(record)?;
+        let parts = RecordParts::of(record)?;
         let path = parts.path(&self.source_topic);
-        if path.is_some_and(|path| self.leaves_out(path)) {
+        if path.is_some_and(|path| self.skips(path)) {
             return Ok(None);
         }
         let replaced = parts.provenance.as_ref().map_or(0..0, |header| header.range.clone());
@@ -85,7 +85,7 @@ impl ProvenanceHeader {
         varint::put(parts.header_count + i64::from(replaced.is_empty()), buffer);
         buffer.put_slice(&parts.headers[..replaced.start]);
         buffer.put_slice(&parts.headers[replaced.end..]);
-        put(Some(HEADER), buffer);
+        put(Some(HEADER_NAME), buffer);
         varint::put(value.iter().map(|part| part.len() as i64).sum(), buffer);
         for part in value.iter() {
             buffer.put_slice(part.as_bytes());
@@ -108,7 +108,7 @@ impl ProvenanceHeader {
             let record = record?;
             let copy = match side {
                 Side::Source => self.mark(&record, &mut buffer)?,
-                Side::Target => self.has_written(&record)?.then_some(record),
+                Side::Target => self.is_copy_from_source(&record)?.then_some(record),
             };
             if let Some(copy) = copy {
                 let delta = i32::try_from(copy.offset.wrapping_sub(header.base_offset)).ok();
@@ -121,7 +121,7 @@ impl ProvenanceHeader {
     }
 
     /// Whether a record that came through the clusters in `path` would loop, or reaches the target over another route.
-    fn leaves_out(&self, path: &str) -> bool {
+    fn skips(&self, path: &str) -> bool {
         let Provenance { source, target, left_out } = &self.route;
         let origin = path.split(',').next();
         path.split(',').any(|cluster| cluster == target.as_str() || cluster == source.as_str())
@@ -129,13 +129,13 @@ impl ProvenanceHeader {
     }
 
     /// Whether a record of the target came from the route's source.
-    fn has_written(&self, record: &RawRecord<'_>) -> Result<bool, Damaged> {
-        let last = Parts::of(record)?.path(&self.target_topic).and_then(|path| path.rsplit(',').next());
+    fn is_copy_from_source(&self, record: &RawRecord<'_>) -> Result<bool, Damaged> {
+        let last = RecordParts::of(record)?.path(&self.target_topic).and_then(|path| path.rsplit(',').next());
         Ok(last == Some(self.route.source.as_str()))
     }
 }
 
-impl<'a> Parts<'a> {
+impl<'a> RecordParts<'a> {
     fn of(record: &RawRecord<'a>) -> Result<Self, Damaged> {
         Self::read(record.body).ok_or_else(|| Damaged::new(record.offset, "its record is cut off"))
     }
@@ -152,7 +152,7 @@ impl<'a> Parts<'a> {
             let start = headers.len() - rest.len();
             let name = field(&mut rest)??;
             let value = field(&mut rest)?;
-            if name == HEADER {
+            if name == HEADER_NAME {
                 provenance =
                     Some(ExistingHeader { range: start..headers.len() - rest.len(), value: value.unwrap_or_default() });
             }
@@ -186,7 +186,7 @@ mod tests {
     #[test]
     fn a_copy_names_its_clusters_and_returns_to_none_of_them() {
         let [first, last] = [b"1", b"2"].map(|name| Header { name, value: None });
-        let mark = |value: &'static str| Header { name: HEADER, value: Some(value.as_bytes()) };
+        let mark = |value: &'static str| Header { name: HEADER_NAME, value: Some(value.as_bytes()) };
         for (given, expected) in [
             (None, Some("b/u")),
             (Some("a/t"), Some("a,b/u")),
@@ -209,7 +209,7 @@ mod tests {
 
     #[test]
     fn a_record_that_is_cut_off_is_an_error() {
-        let body = body_with(&[Header { name: HEADER, value: Some(b"c/t") }]);
+        let body = body_with(&[Header { name: HEADER_NAME, value: Some(b"c/t") }]);
         for end in 0..body.len() {
             let record = RawRecord { offset: 0, timestamp_ms: 0, body: &body[..end] };
             assert!(marker().mark(&record, &mut BytesMut::new()).is_err(), "{end}");

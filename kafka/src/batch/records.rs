@@ -4,13 +4,13 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use super::codec::{self, Codec, Unpacker};
+use super::codec::{self, Codec, Decompressor};
 use super::{Damaged, Header, varint};
 use crate::record::{self, Record};
 
 /// The maximum size of the decompressed data of a batch in memory. Kafka's batches have at most 2 GiB, and usually 1
 /// MiB.
-pub(super) const UNPACKED_BYTES_MAX: usize = 256 << 20;
+pub(super) const DECOMPRESSED_BYTES_MAX: usize = 256 << 20;
 /// A null key, value or header value.
 const NULL: i64 = -1;
 
@@ -32,8 +32,8 @@ pub struct RawRecord<'a> {
 }
 
 impl Records {
-    pub(super) fn of(header: &Header, packed: Bytes, bytes_max: usize) -> Result<Self, Damaged> {
-        let bytes = codec::unpack(codec_of(header)?, packed, bytes_max);
+    pub(super) fn of(header: &Header, compressed: Bytes, bytes_max: usize) -> Result<Self, Damaged> {
+        let bytes = codec::decompress(codec_of(header)?, compressed, bytes_max);
         Ok(Self { header: *header, bytes: bytes.map_err(|why| Damaged::new(header.base_offset, why))? })
     }
 
@@ -41,51 +41,51 @@ impl Records {
     pub fn iter(&self) -> impl Iterator<Item = Result<RawRecord<'_>, Damaged>> {
         let mut rest = &self.bytes[..];
         (0..self.header.records)
-            .map(move |number| take(&self.header, &mut rest).ok_or_else(|| cut_off(&self.header, number)))
+            .map(move |index| take(&self.header, &mut rest).ok_or_else(|| truncated_record(&self.header, index)))
     }
 }
 
-/// Calls `see` with each record. Only that record and a little more is decompressed at a time.
+/// Calls `visit` with each record. Only that record and a little more is decompressed at a time.
 pub(super) fn each<E: From<Damaged>>(
     header: &Header,
-    packed: &[u8],
-    mut see: impl FnMut(RawRecord<'_>) -> Result<(), E>,
+    compressed: &[u8],
+    mut visit: impl FnMut(RawRecord<'_>) -> Result<(), E>,
 ) -> Result<(), E> {
     let damaged = |why| Damaged::new(header.base_offset, why);
-    let mut unpacker = Unpacker::new(codec_of(header)?, packed, UNPACKED_BYTES_MAX).map_err(damaged)?;
-    let mut number = 0;
-    while number < header.records {
-        let mut rest = unpacker.bytes();
+    let mut decompressor = Decompressor::new(codec_of(header)?, compressed, DECOMPRESSED_BYTES_MAX).map_err(damaged)?;
+    let mut index = 0;
+    while index < header.records {
+        let mut rest = decompressor.bytes();
         if let Some(record) = take(header, &mut rest) {
-            see(record)?;
-            unpacker.consume(unpacker.bytes().len() - rest.len());
-            number += 1;
+            visit(record)?;
+            decompressor.consume(decompressor.bytes().len() - rest.len());
+            index += 1;
             continue;
         }
-        let has_more = unpacker.extend().map_err(damaged)?;
+        let has_more = decompressor.extend().map_err(damaged)?;
         if !has_more {
-            return Err(cut_off(header, number).into());
+            return Err(truncated_record(header, index).into());
         }
     }
     Ok(())
 }
 
 /// Whether the first record has a key. Decompresses only its start.
-pub(super) fn first_has_key(header: &Header, packed: &[u8]) -> Result<bool, Damaged> {
+pub(super) fn first_has_key(header: &Header, compressed: &[u8]) -> Result<bool, Damaged> {
     let damaged = |why| Damaged::new(header.base_offset, why);
-    let mut unpacker = Unpacker::new(codec_of(header)?, packed, UNPACKED_BYTES_MAX).map_err(damaged)?;
-    unpacker.extend().map_err(damaged)?;
-    let mut start = unpacker.bytes();
+    let mut decompressor = Decompressor::new(codec_of(header)?, compressed, DECOMPRESSED_BYTES_MAX).map_err(damaged)?;
+    decompressor.extend().map_err(damaged)?;
+    let mut start = decompressor.bytes();
     let record = varint::take(&mut start).and_then(|_size| read(header, start));
-    Ok(record.ok_or_else(|| cut_off(header, 0))?.has_key())
+    Ok(record.ok_or_else(|| truncated_record(header, 0))?.has_key())
 }
 
 fn codec_of(header: &Header) -> Result<Codec, Damaged> {
-    header.codec().ok_or_else(|| Damaged::new(header.base_offset, format!("unknown codec {}", header.codec_number())))
+    header.codec().ok_or_else(|| Damaged::new(header.base_offset, format!("unknown codec {}", header.codec_id())))
 }
 
-fn cut_off(header: &Header, number: i32) -> Damaged {
-    Damaged::new(header.base_offset, format_args!("its record {number} is cut off"))
+fn truncated_record(header: &Header, index: i32) -> Damaged {
+    Damaged::new(header.base_offset, format_args!("its record {index} is cut off"))
 }
 
 /// Reads the first record of `from`, and advances `from` past it.
@@ -115,11 +115,11 @@ fn read<'a>(header: &Header, record: &'a [u8]) -> Option<RawRecord<'a>> {
 }
 
 impl RawRecord<'_> {
-    /// Hashes the body and, unless `without_time` is set, the timestamp. The offset is ignored.
-    pub fn fingerprint(&self, without_time: bool) -> u64 {
+    /// Hashes the body and, unless `ignore_timestamp` is set, the timestamp. The offset is ignored.
+    pub fn fingerprint(&self, ignore_timestamp: bool) -> u64 {
         let mut hasher = DefaultHasher::new();
         self.body.hash(&mut hasher);
-        (!without_time).then_some(self.timestamp_ms).hash(&mut hasher);
+        (!ignore_timestamp).then_some(self.timestamp_ms).hash(&mut hasher);
         hasher.finish()
     }
 
@@ -127,8 +127,8 @@ impl RawRecord<'_> {
         varint::take(&mut &*self.body) != Some(NULL)
     }
 
-    /// Decodes the body and calls `with` with the record. Returns `None` if the body is corrupt.
-    pub fn read<T>(&self, with: impl FnOnce(&Record<'_>) -> T) -> Option<T> {
+    /// Decodes the body and calls `visit` with the record. Returns `None` if the body is corrupt.
+    pub fn read<T>(&self, visit: impl FnOnce(&Record<'_>) -> T) -> Option<T> {
         let mut rest = self.body;
         let key = field(&mut rest)?;
         let value = field(&mut rest)?;
@@ -136,7 +136,7 @@ impl RawRecord<'_> {
         let header = |_| Some(record::Header { name: field(&mut rest)??, value: field(&mut rest)? });
         let headers = (0..count).map(header).collect::<Option<Vec<_>>>()?;
         let timestamp_ms = Some(self.timestamp_ms).filter(|time| *time >= 0);
-        Some(with(&Record { offset: self.offset, leader_epoch: None, timestamp_ms, key, value, headers: &headers }))
+        Some(visit(&Record { offset: self.offset, leader_epoch: None, timestamp_ms, key, value, headers: &headers }))
     }
 }
 

@@ -17,7 +17,7 @@ pub struct Aborted {
 #[derive(Clone, Debug, Default)]
 pub struct Transactions {
     /// The aborted transactions that have not begun yet, by descending first offset.
-    ahead: Vec<Aborted>,
+    upcoming: Vec<Aborted>,
     /// The producers whose current transaction is aborted.
     aborted: BTreeSet<i64>,
 }
@@ -26,7 +26,7 @@ impl Transactions {
     /// Starts with the list of a Fetch response.
     pub fn new(mut aborted: Vec<Aborted>) -> Self {
         aborted.sort_by(|a, b| b.cmp(a));
-        Self { ahead: aborted, aborted: BTreeSet::new() }
+        Self { upcoming: aborted, aborted: BTreeSet::new() }
     }
 
     /// Returns whether the batch has committed records of an application. Call it for each batch in order, because it
@@ -34,12 +34,12 @@ impl Transactions {
     pub fn shows(&mut self, batch: &Batch) -> bool {
         let header = &batch.header;
         while let Some(Aborted { producer, .. }) =
-            self.ahead.pop_if(|transaction| transaction.first_offset < header.next_offset())
+            self.upcoming.pop_if(|transaction| transaction.first_offset < header.next_offset())
         {
             self.aborted.insert(producer);
         }
         if header.is_control() {
-            if ends_in_abort(batch) {
+            if is_abort_marker(batch) {
                 self.aborted.remove(&header.producer);
             }
             return false;
@@ -55,7 +55,7 @@ impl Transactions {
 /// Whether a control batch is an abort marker. The key of its record has a version and a type; type 0 is an abort
 /// (`ControlRecordType`). An unreadable marker counts as an abort marker: otherwise all later records of its producer
 /// would stay hidden.
-fn ends_in_abort(batch: &Batch) -> bool {
+fn is_abort_marker(batch: &Batch) -> bool {
     let is_abort =
         |records: Records| records.iter().next()?.ok()?.read(|record| matches!(record.key, Some([_, _, 0, 0, ..])));
     batch.records().ok().and_then(is_abort).unwrap_or(true)

@@ -180,7 +180,7 @@ impl Check<'_> {
         let mut accepted = None;
         for codec in Codec::ALL {
             let Ok(batch) = self.batch(codec) else { continue };
-            let written = self.scratch.retry(|scratch| scratch.write(batch.unstamped()));
+            let written = self.scratch.retry(|scratch| scratch.write(batch.without_sequence()));
             if accepted.is_none() {
                 self.findings.note(Probe::Write, written.clone());
                 accepted = written.as_ref().ok().map(|written| (batch, written.offset));
@@ -201,7 +201,7 @@ impl Check<'_> {
 
     /// Returns whether the cluster accepts a producer id that it did not allocate.
     fn producer_ids(&mut self, batch: &Batch) -> bool {
-        let [first, second] = self.numbers(Probe::IdsAccepted);
+        let [first, second] = self.sequences(Probe::IdsAccepted);
         let written = self
             .scratch
             .write(batch.with_sequence(first))
@@ -222,7 +222,7 @@ impl Check<'_> {
     /// Produces a batch twice. Records whether the response identifies the duplicate, and returns whether the broker
     /// drops it.
     fn repeated_batch(&mut self, batch: &Batch) -> Result<Finding, Error> {
-        let [first, second] = self.numbers(Probe::RepeatDropped);
+        let [first, second] = self.sequences(Probe::RepeatDropped);
         let original = self.scratch.write(batch.with_sequence(first))?;
         let is_marked = match self.scratch.write(batch.with_sequence(first)) {
             // With `LogAppendTime`, each response looks like that to a duplicate, and routes read each batch back.
@@ -236,7 +236,7 @@ impl Check<'_> {
     }
 
     fn skipped_sequence(&mut self, batch: &Batch) -> Result<Finding, Error> {
-        let [first, _, third] = self.numbers(Probe::SkipRefused);
+        let [first, _, third] = self.sequences(Probe::SkipRefused);
         self.scratch.write(batch.with_sequence(first))?;
         match self.scratch.write(batch.with_sequence(third)) {
             Ok(_) => Ok(Finding::no("a batch can overtake one that has failed")),
@@ -247,7 +247,7 @@ impl Check<'_> {
 
     /// Fills a gap of two offsets between two records, as a route with identical offsets does.
     fn markers(&mut self, batch: &Batch) -> Result<Finding, Error> {
-        let [first, second] = self.numbers(Probe::Markers);
+        let [first, second] = self.sequences(Probe::Markers);
         let record = self.scratch.write(batch.with_sequence(first))?.offset;
         let gap = record.saturating_add(1)..record.saturating_add(3);
         let markers = LogOperation::Markers { producer: first.producer, producer_epoch: 0, offsets: gap.clone() };
@@ -262,7 +262,7 @@ impl Check<'_> {
     }
 
     /// Returns the first `N` sequences of a new producer id.
-    fn numbers<const N: usize>(&self, probe: Probe) -> [ProducerSequence; N] {
+    fn sequences<const N: usize>(&self, probe: Probe) -> [ProducerSequence; N] {
         let producer = computed(&format!("{} {} {probe}", self.partition, self.now_ms));
         std::array::from_fn(|sequence| ProducerSequence { producer, sequence: sequence as u64 })
     }

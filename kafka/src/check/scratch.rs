@@ -16,7 +16,7 @@ const CHECK_TIMEOUT: Duration = Duration::from_secs(45);
 /// The timeout of one request, including retries. A new topic needs time to get a leader and to become known to all
 /// brokers.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
-const POLL: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 pub(super) struct Scratch<'a> {
     client: &'a mut dyn BatchClient,
@@ -40,27 +40,27 @@ impl<'a> Scratch<'a> {
     pub(super) fn retry<T>(&mut self, mut request: impl FnMut(&mut Self) -> Result<T, Error>) -> Result<T, Error> {
         let deadline = Instant::now() + REQUEST_TIMEOUT;
         loop {
-            self.check_time()?;
+            self.check_deadline()?;
             let result = request(self);
-            let may_pass = |error: &Error| matches!(error.kind, ErrorKind::Unreachable | ErrorKind::UnknownTopic);
-            if !result.as_ref().is_err_and(may_pass) || Instant::now() >= deadline {
+            let is_transient = |error: &Error| matches!(error.kind, ErrorKind::Unreachable | ErrorKind::UnknownTopic);
+            if !result.as_ref().is_err_and(is_transient) || Instant::now() >= deadline {
                 return result;
             }
-            thread::sleep(POLL);
+            thread::sleep(POLL_INTERVAL);
         }
     }
 
     pub(super) fn write(&mut self, batch: SequencedBatch) -> Result<Written, Error> {
         let id = self.next_id()?;
         self.client.write(id, self.partition, batch);
-        self.written().map_err(|error| error.needing("Write"))
+        self.wait_for_ack().map_err(|error| error.needing("Write"))
     }
 
     /// Returns the new log start offset or log end offset.
     pub(super) fn send_log_operation(&mut self, operation: LogOperation) -> Result<i64, Error> {
         let id = self.next_id()?;
         self.client.send_log_operation(id, self.partition, operation);
-        Ok(self.written()?.offset)
+        Ok(self.wait_for_ack()?.offset)
     }
 
     /// Fetches the batch that contains an acknowledged offset.
@@ -76,7 +76,7 @@ impl<'a> Scratch<'a> {
             self.partition,
             FetchPosition { offset, leader_epoch: None, returns_at_end: true },
         );
-        let Event::Fetched { outcome, .. } = self.response()? else { unreachable!("the request was a fetch") };
+        let Event::Fetched { outcome, .. } = self.wait_for_response()? else { unreachable!("the request was a fetch") };
         let mut batches = outcome?.batches;
         while let Some(batch) = Batch::take(&mut batches) {
             let batch = batch.map_err(|damaged| Error::new(ErrorKind::Corrupt, damaged))?;
@@ -87,16 +87,16 @@ impl<'a> Scratch<'a> {
         Err(Error::new(ErrorKind::Unreachable, format_args!("the broker returns no batch at offset {offset}")))
     }
 
-    fn written(&mut self) -> Result<Written, Error> {
-        let Event::Written { outcome, .. } = self.response()? else { unreachable!("the request was a write") };
+    fn wait_for_ack(&mut self) -> Result<Written, Error> {
+        let Event::Written { outcome, .. } = self.wait_for_response()? else { unreachable!("the request was a write") };
         outcome
     }
 
-    fn response(&mut self) -> Result<Event, Error> {
+    fn wait_for_response(&mut self) -> Result<Event, Error> {
         let deadline = Instant::now() + REQUEST_TIMEOUT;
         while Instant::now() < deadline {
-            self.check_time()?;
-            if let Some(event) = self.client.poll(POLL).filter(|event| event.request_id() == self.request_id) {
+            self.check_deadline()?;
+            if let Some(event) = self.client.poll(POLL_INTERVAL).filter(|event| event.request_id() == self.request_id) {
                 return Ok(event);
             }
         }
@@ -105,12 +105,12 @@ impl<'a> Scratch<'a> {
     }
 
     fn next_id(&mut self) -> Result<RequestId, Error> {
-        self.check_time()?;
+        self.check_deadline()?;
         self.request_id.0 += 1;
         Ok(self.request_id)
     }
 
-    fn check_time(&self) -> Result<(), Error> {
+    fn check_deadline(&self) -> Result<(), Error> {
         if self.is_interrupted.load(Ordering::Relaxed) {
             return Err(Error::new(ErrorKind::Unreachable, "the check was interrupted"));
         }

@@ -66,7 +66,7 @@ impl Acl {
 
     /// Whether this ACL allows or denies everything that `other` does.
     pub fn covers(&self, other: &Self) -> bool {
-        let is_single = |acl: &Self| !acl.is_prefix && acl.name != WILDCARD;
+        let is_literal = |acl: &Self| !acl.is_prefix && acl.name != WILDCARD;
         let has_operation = match (self.operation_name(), other.operation_name()) {
             ("All", _) => true,
             ("Read" | "Write" | "Delete" | "Alter", "Describe") | ("AlterConfigs", "DescribeConfigs") => self.allows,
@@ -74,7 +74,7 @@ impl Acl {
         };
         (self.resource, self.allows) == (other.resource, other.allows)
             && self.applies_to(&other.name)
-            && (is_single(other) || !is_single(self))
+            && (is_literal(other) || !is_literal(self))
             && (self.principal == other.principal || self.principal == ANYBODY)
             && (self.host == other.host || self.host == WILDCARD)
             && has_operation

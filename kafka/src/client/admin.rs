@@ -147,8 +147,8 @@ pub trait ClusterAdmin: Send + Sync {
 
     /// Commits offsets of one group, without metadata.
     fn set_group_offsets(&self, group: &str, offsets: &[(TopicPartition, NextOffset)]) -> Result<(), Error> {
-        let offset = |(place, next): &(TopicPartition, NextOffset)| {
-            (place.clone(), GroupOffset { next_offset: *next, leader_epoch: None, metadata: String::new() })
+        let offset = |(partition, next): &(TopicPartition, NextOffset)| {
+            (partition.clone(), GroupOffset { next_offset: *next, leader_epoch: None, metadata: String::new() })
         };
         self.set_offsets_of_groups(&[(group.to_owned(), offsets.iter().map(offset).collect())])?.remove(0)
     }

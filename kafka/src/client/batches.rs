@@ -55,7 +55,7 @@ pub trait BatchClient: Send {
 
     /// Returns since when a pending fetch is stalled, and why. Returns `None` if it only waits for new records or to be
     /// scheduled.
-    fn delay(&self, _ticket: RequestId) -> Option<(Instant, &str)> {
+    fn delay(&self, _request_id: RequestId) -> Option<(Instant, &str)> {
         None
     }
 

@@ -21,8 +21,8 @@ pub struct GroupOffset {
 impl From<CommittedOffset> for GroupOffset {
     /// Commits no leader epoch, because the epoch of a control record before the offset is unknown. The metadata has
     /// the epoch of the last copied record.
-    fn from(stored: CommittedOffset) -> Self {
-        Self { next_offset: stored.position.next_offset, leader_epoch: None, metadata: stored.metadata() }
+    fn from(committed: CommittedOffset) -> Self {
+        Self { next_offset: committed.position.next_offset, leader_epoch: None, metadata: committed.metadata() }
     }
 }
 
@@ -32,7 +32,7 @@ impl From<CommittedOffset> for GroupOffset {
 pub trait OffsetStore: Send {
     /// One result for each (group, partition), in order; `None` where the group has no offset. A failure of a group or
     /// of the cluster is repeated for each of its entries.
-    fn read(&mut self, places: &[(&str, &TopicPartition)]) -> Vec<Result<Option<GroupOffset>, Error>>;
+    fn read(&mut self, group_partitions: &[(&str, &TopicPartition)]) -> Vec<Result<Option<GroupOffset>, Error>>;
 
     /// Returns one result for each offset, in order. A missing or unauthorized topic fails only its own entries, and a
     /// group with members fails with `GroupHasMembers`. After `Unreachable`, an offset may or may not be committed.
@@ -60,8 +60,8 @@ impl GroupStore {
 
     /// The offsets of these partitions, in order; `None` where the group has none.
     pub fn read(&mut self, partitions: &[TopicPartition]) -> Result<Vec<Option<GroupOffset>>, Error> {
-        let places: Vec<_> = partitions.iter().map(|partition| (self.group.as_str(), partition)).collect();
-        self.store.read(&places).into_iter().collect()
+        let group_partitions: Vec<_> = partitions.iter().map(|partition| (self.group.as_str(), partition)).collect();
+        self.store.read(&group_partitions).into_iter().collect()
     }
 
     pub fn read_all(&mut self) -> Result<Vec<(TopicPartition, GroupOffset)>, Error> {
@@ -73,10 +73,11 @@ impl GroupStore {
     /// # Errors
     /// A failure of the group or of the cluster. Some offsets may still be committed.
     pub fn commit(&mut self, offsets: &[(TopicPartition, GroupOffset)]) -> Result<Vec<Result<(), Error>>, Error> {
-        let offsets: Vec<_> = offsets.iter().map(|(place, offset)| (&*self.group, place, offset.clone())).collect();
-        let of_one_partition = [ErrorKind::UnknownTopic, ErrorKind::TopicDenied, ErrorKind::Other];
+        let offsets: Vec<_> =
+            offsets.iter().map(|(partition, offset)| (&*self.group, partition, offset.clone())).collect();
+        let partition_level_errors = [ErrorKind::UnknownTopic, ErrorKind::TopicDenied, ErrorKind::Other];
         let results = self.store.commit(&offsets).into_iter().map(|result| match result {
-            Err(error) if !of_one_partition.contains(&error.kind) => Err(error),
+            Err(error) if !partition_level_errors.contains(&error.kind) => Err(error),
             result => Ok(result),
         });
         results.collect()

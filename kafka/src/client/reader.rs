@@ -13,21 +13,21 @@ use crate::client::batches::{BatchClient, Event, FetchPosition, Fetched, Request
 use crate::error::{Error, ErrorKind};
 
 /// How long to wait for an event at a time, and after an empty response.
-const POLL: Duration = Duration::from_millis(100);
+const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Reads from both clusters of a route.
 pub struct Reader {
     client: Box<dyn BatchClient>,
     /// The time limit for one read.
     timeout: Duration,
-    request_ids: u64,
+    last_request_id: u64,
     /// The total size of the fetched batches.
     pub bytes: u64,
 }
 
 impl Reader {
     pub fn new(client: Box<dyn BatchClient>, timeout: Duration) -> Self {
-        Self { client, timeout, request_ids: 0, bytes: 0 }
+        Self { client, timeout, last_request_id: 0, bytes: 0 }
     }
 
     /// The batches from an offset on, which the caller knows to be before the end. The response has a batch that ends
@@ -39,7 +39,7 @@ impl Reader {
         let deadline = Instant::now() + self.timeout;
         let failed = |kind, why: &str| Error::new(kind, format_args!("reading {partition} at offset {offset}: {why}"));
         let mut error = failed(ErrorKind::Unreachable, "no answer");
-        while let Some(fetched) = self.ask(side, partition, offset, deadline).transpose()? {
+        while let Some(fetched) = self.fetch_once(side, partition, offset, deadline).transpose()? {
             if fetched.log_start_offset > offset || reaches_past(&fetched, offset) {
                 return Ok(fetched);
             }
@@ -48,9 +48,9 @@ impl Reader {
                 end if end <= offset => failed(ErrorKind::OffsetOutOfRange, &format!("it now ends at offset {end}")),
                 _ => Error::new(ErrorKind::Unreachable, only_empty_responses(partition, offset)),
             };
-            self.client.poll(POLL);
+            self.client.poll(POLL_INTERVAL);
         }
-        let request_id = RequestId(self.request_ids);
+        let request_id = RequestId(self.last_request_id);
         let why = self.client.delay(request_id).map(|(_, why)| why).or_else(|| self.client.last_error(side));
         let error = why.map_or(error, |why| failed(ErrorKind::Unreachable, why));
         self.client.cancel(request_id);
@@ -58,15 +58,15 @@ impl Reader {
     }
 
     /// Sends one request. `None` if no response comes before the deadline; then the request is still open.
-    fn ask(
+    fn fetch_once(
         &mut self,
         side: Side,
         partition: &TopicPartition,
         offset: i64,
         deadline: Instant,
     ) -> Option<Result<Fetched, Error>> {
-        self.request_ids += 1;
-        let request_id = RequestId(self.request_ids);
+        self.last_request_id += 1;
+        let request_id = RequestId(self.last_request_id);
         self.client.fetch(
             request_id,
             side,
@@ -74,8 +74,8 @@ impl Reader {
             FetchPosition { offset, leader_epoch: None, returns_at_end: true },
         );
         while Instant::now() < deadline {
-            if let Some(Event::Fetched { request_id: answered, outcome }) = self.client.poll(POLL)
-                && answered == request_id
+            if let Some(Event::Fetched { request_id: response_id, outcome }) = self.client.poll(POLL_INTERVAL)
+                && response_id == request_id
             {
                 self.bytes += outcome.as_ref().map_or(0, |fetched| fetched.batches.len() as u64);
                 return Some(outcome);
