@@ -103,7 +103,7 @@ impl CheckpointWriter {
                 return outcome.map(drop);
             }
         }
-        Err(Error::new(ErrorKind::Unreachable, format_args!("writing {partition}: no answer in time")))
+        Err(Error::new(ErrorKind::Unreachable, format_args!("writing {partition}: no response in time")))
     }
 }
 

@@ -1,5 +1,5 @@
-//! The real client on librdkafka's mock brokers: what needs no true broker, in seconds. The rest is judged on real Kafka
-//! (`tests/tests/faults/kafka_clients`).
+//! The real client on librdkafka's mock brokers: what needs no true broker, in seconds. The rest is judged on real
+//! Kafka (`tests/tests/faults/kafka_clients`).
 #![cfg(feature = "librdkafka")]
 
 use std::net::TcpListener;
@@ -62,7 +62,8 @@ fn record(offset: i64) -> Record<'static> {
 }
 
 fn drain(sink: &mut LibrdkafkaSink) -> Vec<Delivery> {
-    let (started, mut deliveries) = (Instant::now(), Vec::new());
+    let started = Instant::now();
+    let mut deliveries = Vec::new();
     while sink.outstanding() > 0 {
         assert!(started.elapsed() < DEADLINE, "{} outstanding", sink.outstanding());
         std::thread::sleep(Duration::from_millis(1));
@@ -73,7 +74,8 @@ fn drain(sink: &mut LibrdkafkaSink) -> Vec<Delivery> {
 
 /// Offsets and timestamps up to the end of slot 0, which is returned.
 fn read_to_end(source: &mut LibrdkafkaSource) -> (Vec<(i64, Option<i64>)>, NextOffset) {
-    let (started, mut read) = (Instant::now(), Vec::new());
+    let started = Instant::now();
+    let mut read = Vec::new();
     loop {
         assert!(started.elapsed() < DEADLINE, "still reading: {read:?}");
         match source.poll(Duration::from_millis(100)) {

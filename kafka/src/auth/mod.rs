@@ -1,4 +1,4 @@
-//! What a client needs to trust a broker and to log in: certificates, key stores and tokens.
+//! What a client needs to verify a broker and to authenticate: certificates, key stores and tokens.
 
 pub mod oauth;
 pub mod tls;

@@ -232,7 +232,8 @@ fn check_configs(state: &State, topic: &TopicName, configs: &BTreeMap<String, St
     }
 }
 
-/// Who may neither read nor write a topic may not see it: each of the two rights includes describing.
+/// A client that may neither read nor write a topic cannot describe it: each of the two ACL operations implies
+/// Describe.
 fn is_hidden(state: &State, topic: &TopicName) -> bool {
     state.read_denied.contains(topic) && state.write_denied.contains(topic)
 }

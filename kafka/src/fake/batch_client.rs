@@ -147,7 +147,7 @@ fn lose(
     }
 }
 
-/// The answer to a request for batches. `None` if there are none yet.
+/// The response to a request for batches. `None` if there are none yet.
 fn read(state: &mut State, side: Side, place: &TopicPartition, from: FetchPosition) -> Option<Result<Fetched, Error>> {
     if state.is_stalled(place) {
         return None;

@@ -21,7 +21,7 @@ use crate::fake::state::State;
 const REMEMBERED_MAX: usize = 5;
 /// How many records a returned batch has at most. Batches end where the offset is a multiple of this.
 const RECORDS_MAX: i64 = 7;
-/// How many batches an answer has at most.
+/// How many batches a response has at most.
 const BATCHES_MAX: usize = 4;
 
 /// The producer and the sequence number of a record that arrived in a whole batch.
@@ -48,7 +48,7 @@ pub(super) type Remembered = VecDeque<(i32, i32, i64)>;
 pub(super) struct Producers(BTreeMap<i64, Remembered>);
 
 impl Producers {
-    /// Checks the numbers of a batch. Returns the offset of a batch that has the same ones.
+    /// Checks the sequences of a batch. If it is a duplicate, returns the offset of the original.
     fn check(&self, producer: i64, first: i32, last: i32) -> Result<Option<i64>, ErrorKind> {
         let Some(batches) = self.0.get(&producer) else { return Ok(None) };
         if let Some((.., offset)) = batches.iter().find(|batch| (batch.0, batch.1) == (first, last)) {
@@ -119,7 +119,7 @@ impl State {
             }
             LogOperation::Markers { .. } if is_denied => Err(ErrorKind::ClusterDenied),
             LogOperation::Markers { producer, producer_epoch, ref offsets } => {
-                // The answer has only the last result.
+                // The response has only the last result.
                 let mut result = Ok(());
                 for offset in offsets.clone() {
                     if log.dropped_marker.take_if(|dropped| *dropped == offset).is_none() {
@@ -152,7 +152,7 @@ impl State {
         }
         let Header { producer, base_sequence, .. } = batch.header;
         let sequence = |at: usize| base_sequence.wrapping_add(at as i32) & i32::MAX;
-        // Tests refuse a record by its source offset, which is its number if copying began at 0.
+        // Tests reject a record by its source offset, which equals its sequence if copying began at 0.
         for at in 0..records.len() {
             if let Some(kind) = self.refusals.get(&(target.clone(), sequence(at).into())).copied() {
                 if records.len() == 1 {
@@ -173,7 +173,8 @@ impl State {
         if log.refuses_all_producers || log.refused_producers.contains(&producer) {
             return Err(ErrorKind::ProducerFatal);
         }
-        let (first, last) = (base_sequence, sequence(records.len() - 1));
+        let first = base_sequence;
+        let last = sequence(records.len() - 1);
         if producer >= 0
             && let Some(offset) = log.producers.check(producer, first, last)?
         {
@@ -189,7 +190,7 @@ impl State {
             record.read(append).ok_or(ErrorKind::Corrupt)?;
         }
         log.producers.remember(producer, (first, last, offset));
-        // A broker's answer has a time for a repeated batch, and for one whose timestamps it has set.
+        // A Produce response has a log append time for a duplicate batch, and for a topic with `LogAppendTime`.
         Ok(Written { offset, is_repeated: has_append_time })
     }
 }
@@ -280,7 +281,9 @@ impl Log {
         let batch = builder.finish_as(first.offset, first.leader_epoch.0, |header| {
             if let Some(Numbered { producer, sequence, has_append_time }) = first.number {
                 header.attributes |= if has_append_time { APPEND_TIME } else { 0 };
-                (header.producer, header.producer_epoch, header.base_sequence) = (producer, 0, sequence);
+                header.producer = producer;
+                header.producer_epoch = 0;
+                header.base_sequence = sequence;
                 (self.change_header)(header);
             }
         });

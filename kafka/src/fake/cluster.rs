@@ -82,7 +82,8 @@ impl FakeCluster {
 
     /// Appends a record of a key and a value at a time.
     pub fn append_text(&self, topic: &str, partition: u32, key: &str, value: &str, timestamp_ms: i64) -> i64 {
-        let (key, value) = (Some(key.as_bytes()), Some(value.as_bytes()));
+        let key = Some(key.as_bytes());
+        let value = Some(value.as_bytes());
         let record =
             Record { offset: 0, leader_epoch: None, timestamp_ms: Some(timestamp_ms), key, value, headers: &[] };
         self.append(topic, partition, &record)
@@ -118,7 +119,8 @@ impl FakeCluster {
         self.log(topic, partition, |log| log.producers.forget());
     }
 
-    /// Refuses all further batches of the producers that a partition knows, as some brokers do when they have forgotten them.
+    /// Refuses all further batches of the producers that a partition knows, as some brokers do when they have forgotten
+    /// them.
     pub fn refuse_known_producers(&self, topic: &str, partition: u32) {
         self.log(topic, partition, |log| log.refused_producers.extend(log.producers.ids()));
     }
@@ -128,7 +130,8 @@ impl FakeCluster {
         self.log(topic, partition, |log| log.refuses_all_producers = refuses);
     }
 
-    /// Whether the next batch of a partition is refused, as by a broker that lacks replicas. Those after it may be accepted.
+    /// Whether the next batch of a partition is refused, as by a broker that lacks replicas. Those after it may be
+    /// accepted.
     pub fn fail_next_batch(&self, topic: &str, partition: u32, fails: bool) {
         self.log(topic, partition, |log| log.fails_next = fails);
     }
@@ -285,7 +288,7 @@ impl FakeCluster {
         self.state().is_stalled = false;
     }
 
-    /// As `stall`, for one partition: its leader does not answer.
+    /// As `stall`, for one partition: its leader does not respond.
     pub fn stall_partition(&self, topic: &str, partition: u32) {
         self.state().stalled.insert(place(topic, partition));
     }
@@ -317,7 +320,7 @@ impl FakeCluster {
         let mut state = self.state();
         let late = std::mem::take(&mut state.late_commits);
         let store = |(group, partition, offset): &(String, TopicPartition, GroupOffset)| {
-            // What became of it nobody is told.
+            // No client receives the result.
             let _ = store(&mut state, group, partition, offset);
         };
         late.iter().for_each(store);

@@ -18,7 +18,7 @@ pub struct Faults {
     pub same_batch: u32,
     /// A queued record is written although its sink has ended (fatal error, purge or drop).
     pub late_write: u32,
-    /// The connection ends after a batch was written, and all batches on their way have no answer.
+    /// The connection ends after a batch was written, and all batches on their way have no response.
     pub connection_lost: u32,
     /// A read of whole batches returns none although there are some, as from a remote store that is too slow.
     pub empty_answer: u32,
@@ -46,7 +46,7 @@ impl Faults {
         }
     }
 
-    /// Delays, late writes, empty answers and failed commits, and sometimes a refused record.
+    /// Delays, late writes, empty responses and failed commits, and sometimes a refused record.
     pub fn rough(seed: u64) -> Self {
         Self {
             seed,
@@ -75,9 +75,9 @@ impl Default for Faults {
 pub enum CommitFault {
     /// Nothing is stored.
     Lost,
-    /// Everything is stored, but the answer is lost.
+    /// Everything is stored, but the response is lost.
     Unknown,
-    /// The answer is lost, and everything is stored later, when the test calls `store_late_commits`.
+    /// The response is lost, and everything is stored later, when the test calls `store_late_commits`.
     Late,
 }
 

@@ -22,7 +22,7 @@ pub struct StoredRecord {
     pub key: Option<Vec<u8>>,
     pub value: Option<Vec<u8>>,
     pub headers: &'static [Header<'static>],
-    /// Its number, if it arrived in a whole batch.
+    /// Its producer id and sequence, if it arrived in a whole batch.
     pub number: Option<Numbered>,
 }
 

@@ -1,4 +1,4 @@
-//! The stored offsets of groups in an in-memory cluster.
+//! The committed offsets of groups in an in-memory cluster.
 
 use common::ids::{TopicName, TopicPartition};
 

@@ -88,7 +88,7 @@ impl FakeSink {
     fn fail(&mut self, state: &mut State, guilty: &TopicPartition, kind: ErrorKind) {
         self.has_ended = true;
         if let Some(line) = self.lines.get_mut(guilty) {
-            // Brokers answer in order, so all earlier records were acknowledged.
+            // Brokers respond in order, so all earlier records were acknowledged.
             line.written.drain(..).for_each(|pending| self.served.settle(&pending, Ok(())));
             while let Some(pending) = line.queued.pop_front() {
                 self.served.settle(&pending, Err(kind));
@@ -104,7 +104,9 @@ impl FakeSink {
                 line.write_late(state, &target);
                 while !line.written.is_empty() && state.dice.hits(state.faults.late_write) {
                     let acknowledged = line.written.pop_front();
-                    acknowledged.iter().for_each(|pending| self.served.settle(pending, Ok(())));
+                    for pending in acknowledged.iter() {
+                        self.served.settle(pending, Ok(()));
+                    }
                 }
             }
             for pending in line.written.drain(..).chain(line.queued.drain(..)) {
@@ -213,7 +215,9 @@ impl Sink for FakeSink {
             }
             while !line.written.is_empty() && !state.dice.hits(state.faults.acknowledgement_delay) {
                 let acknowledged = line.written.pop_front();
-                acknowledged.iter().for_each(|pending| self.served.settle(pending, Ok(())));
+                for pending in acknowledged.iter() {
+                    self.served.settle(pending, Ok(()));
+                }
             }
         }
         if let Some((target, kind)) = refused {

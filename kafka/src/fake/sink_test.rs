@@ -202,7 +202,10 @@ fn rough_run(seed: u64) -> (Vec<Told>, Vec<Vec<i64>>) {
 
 #[test]
 fn under_faults_order_is_kept_and_no_log_has_a_gap_but_at_its_beginning() {
-    let (mut fatal, mut unacknowledged, mut unwritten, mut beheaded) = (0, 0, 0, 0);
+    let mut fatal = 0;
+    let mut unacknowledged = 0;
+    let mut unwritten = 0;
+    let mut beheaded = 0;
     for seed in 0..300 {
         let (deliveries, logs) = rough_run(seed);
         assert_eq!(rough_run(seed), (deliveries.clone(), logs.clone()), "seed {seed} repeats itself");

@@ -47,7 +47,8 @@ enum Turn {
 
 impl FakeSource {
     pub(super) fn new(cluster: FakeCluster) -> Self {
-        let (readings, last) = (BTreeMap::new(), PartitionIndex(u16::MAX));
+        let readings = BTreeMap::new();
+        let last = PartitionIndex(u16::MAX);
         Self { cluster, readings, last, current: None, has_told_unreachable: false }
     }
 

@@ -1,4 +1,4 @@
-//! What a cluster in memory is made of, and the questions that more than one of its clients ask.
+//! The state of an in-memory cluster, and the lookups that its clients share.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -144,7 +144,8 @@ impl State {
         self.is_unreachable || self.is_stalled || self.stalled.contains(partition)
     }
 
-    /// Writes a record that was produced under the source offset `record.offset`. Returns its offset, or why it is refused.
+    /// Writes a record that was produced under the source offset `record.offset`. Returns its offset, or why it is
+    /// refused.
     pub(super) fn write(&mut self, target: &TopicPartition, record: &Record<'_>) -> Result<i64, ErrorKind> {
         if self.write_denied.contains(&target.topic) {
             return Err(ErrorKind::TopicDenied);

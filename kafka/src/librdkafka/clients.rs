@@ -1,4 +1,5 @@
-//! Configures and creates librdkafka's clients. The user's properties take effect, except for those that correctness depends on.
+//! Configures and creates librdkafka's clients. The user's properties take effect, except for those that correctness
+//! depends on.
 
 use std::time::Duration;
 
@@ -35,8 +36,8 @@ const BYTES_MAX: usize = i32::MAX as usize;
 
 pub(super) fn consumer_settings(cluster: &ClusterConfig, bounds: SourceBounds) -> Result<Settings, Error> {
     let mut settings = Settings::of(cluster, Role::Consumer)?;
-    // The client fetches while less than this is queued. A response stays in memory until its last record is polled, so two
-    // responses then fill the limit.
+    // The client fetches while less than this is queued. A response stays in memory until its last record is polled, so
+    // two responses then fill the limit.
     let queued_bytes = bounds.queued_bytes / 4;
     settings
         .fetching(bounds)
@@ -76,7 +77,7 @@ pub(super) fn producer_settings(cluster: &ClusterConfig, bounds: SinkBounds) -> 
         // The sink limits its queue itself. The client would never accept a record that is larger than its limit.
         .set("queue.buffering.max.kbytes", BYTES_MAX)
         .set("queue.buffering.max.messages", 10_000_000)
-        // A missing topic ends the sink, so all brokers get time to learn of a new one.
+        // A missing topic is fatal for the sink, so the metadata of a new topic gets time to reach all brokers.
         .set("topic.metadata.propagation.max.ms", 5_000)
         // The caller knows the limit of each topic.
         .set("message.max.bytes", MESSAGE_BYTES_MAX);
@@ -128,7 +129,7 @@ mod tests {
     fn six_partitions_fill_a_link_with_a_long_delay() {
         // The default memory of a mirror, half of it for reading.
         let memory_bytes = 48 << 20;
-        // 80 MB/s with 150 ms, and as much time again to transfer and handle an answer.
+        // 80 MB/s with 150 ms, and as much time again to transfer and handle a response.
         let needed = 80_000_000 * 300 / 1000;
         for lanes in [1, 2, 3, 6] {
             let [request, partition, _] = reads(memory_bytes / lanes, &[]);

@@ -25,7 +25,8 @@ pub(super) fn text(failure: &Failure) -> String {
     }
 }
 
-/// The text about a connection is `HOST:PORT/ID: WHAT`. The id is `bootstrap` unless a broker advertised the address.
+/// Adds advice to a connection error if a broker has advertised the address. librdkafka writes such an error as
+/// `HOST:PORT/ID: WHAT`, where the id is `bootstrap` for an address from `bootstrap.servers`.
 fn connection(text: &str) -> String {
     let advertised = || {
         let (name, what) = text.split_once(": ")?;

@@ -18,33 +18,42 @@ static OUTAGES: Mutex<BTreeMap<ClusterName, usize>> = Mutex::new(BTreeMap::new()
 /// How often a client's repeated error of another kind is logged.
 const LOG_AGAIN_AFTER: Duration = Duration::from_secs(60);
 
-/// What one client reports of its connections.
+/// Tracks whether one client can reach its cluster.
 #[derive(Debug)]
 pub(super) struct Outage {
     cluster: ClusterName,
     is_on: bool,
-    /// The last failed connection, which says why no broker is left.
+    /// The error of the last failed connection, which explains why no broker is reachable.
     cause: Option<String>,
-    /// The last error of another kind that was logged, and when.
-    logged: Option<(Code, Instant)>,
+    /// The last logged error that was not a connection failure.
+    logged: Option<LoggedError>,
+}
+
+#[derive(Clone, Copy, Debug)]
+struct LoggedError {
+    code: Code,
+    at: Instant,
 }
 
 impl Outage {
-    /// For a new client of `cluster`.
+    /// Creates the state for a new client of `cluster`.
     pub fn new(cluster: ClusterName) -> Self {
         Self { cluster, is_on: false, cause: None, logged: None }
     }
 
-    /// The client reported an error that concerns no partition.
+    /// Handles an error that concerns the whole client.
     pub fn report(&mut self, failure: &Failure) {
-        let (cluster, error) = (&self.cluster, &*failure.text);
+        let cluster = &self.cluster;
+        let error = &*failure.text;
         if failure.code == Code::ALL_BROKERS_DOWN {
-            return self.begin(error);
+            self.begin(error);
+            return;
         }
-        let is_known = self.logged.is_some_and(|(code, at)| code == failure.code && at.elapsed() < LOG_AGAIN_AFTER);
+        let is_known =
+            self.logged.is_some_and(|LoggedError { code, at }| code == failure.code && at.elapsed() < LOG_AGAIN_AFTER);
         if failure.code.kind() != ErrorKind::Unreachable && !is_known {
             warn!(%cluster, error, "the cluster reports an error");
-            self.logged = Some((failure.code, Instant::now()));
+            self.logged = Some(LoggedError { code: failure.code, at: Instant::now() });
         } else {
             debug!(%cluster, error, "a connection failed");
         }
@@ -62,30 +71,33 @@ impl Outage {
     }
 
     fn begin(&mut self, error: &str) {
-        if std::mem::replace(&mut self.is_on, true) {
+        if self.is_on {
             return;
         }
+        self.is_on = true;
         let mut outages = outages();
         let clients = outages.entry(self.cluster.clone()).or_default();
         *clients += 1;
         if *clients == 1 {
             let error = self.cause.as_deref().unwrap_or(error);
-            warn!(cluster = %self.cluster, error, "no broker can be reached; copying resumes when one answers");
+            warn!(cluster = %self.cluster, error, "no broker can be reached; copying resumes when one responds");
         }
     }
 
-    /// The client has a connection that works.
+    /// Ends the outage for this client, because it has a working connection.
     pub fn end(&mut self) {
-        if self.leave() {
+        let was_last = self.leave();
+        if was_last {
             info!(cluster = %self.cluster, "brokers can be reached again");
         }
     }
 
-    /// Whether this was the last client that reached no broker.
+    /// Removes this client from the count of its cluster. Returns whether it was the last one without a broker.
     fn leave(&mut self) -> bool {
-        if !std::mem::replace(&mut self.is_on, false) {
+        if !self.is_on {
             return false;
         }
+        self.is_on = false;
         let mut outages = outages();
         let clients = outages.get_mut(&self.cluster).expect("a client that begins an outage is counted");
         *clients -= 1;

@@ -17,7 +17,7 @@ use crate::client::sink::{Delivery, Sink, SinkBounds};
 use crate::code::Code;
 use crate::error::{Error, ErrorKind};
 
-/// The bits of a record's `opaque` that hold its source offset. The slot is above them.
+/// The number of low bits of a record's `opaque` that hold its source offset. The high bits hold the partition index.
 const OFFSET_BITS: u32 = 48;
 
 /// The approximate memory of a queued record without its key and value: `rd_kafka_msg_t` and the allocator's overhead.
@@ -39,13 +39,13 @@ pub struct LibrdkafkaSink {
     queued_bytes: usize,
     outstanding: usize,
     /// Why the sink accepts no more records.
-    end: Option<Error>,
+    fatal_error: Option<Error>,
     /// The last error of the cluster since a record was delivered.
     trouble: Option<String>,
     outage: Outage,
 }
 
-/// The partition of an open slot.
+/// An open target partition.
 struct Target {
     name: TopicName,
     topic: Topic,
@@ -62,13 +62,14 @@ impl LibrdkafkaSink {
             queued_bytes_max: bounds.queued_bytes,
             queued_bytes: 0,
             outstanding: 0,
-            end: None,
+            fatal_error: None,
             trouble: None,
             outage: Outage::new(cluster.name.clone()),
         })
     }
 
-    /// Asks whether a partition that the client does not know was added. By itself, the client would notice only after minutes.
+    /// Requests metadata to check whether a partition was added. By itself, librdkafka would notice that only after
+    /// minutes.
     fn exists(&self, target: &Target) -> bool {
         let count = self.client.partition_count(target.name.as_str(), METADATA_TIMEOUT);
         matches!(count, Some(Ok(count)) if count > target.partition as usize)
@@ -96,7 +97,7 @@ impl LibrdkafkaSink {
         let error = Error::new(failure.code.kind(), errors::text(failure)).needing("IdempotentWrite");
         if *is_fatal || error.kind == ErrorKind::ProducerFatal {
             warn!(%error, "a producer cannot go on");
-            self.end(failure);
+            self.fail(failure);
         } else {
             self.outage.report(failure);
         }
@@ -107,10 +108,10 @@ impl LibrdkafkaSink {
         }
     }
 
-    /// Ends the sink. Returns the first reason.
-    fn end(&mut self, failure: &Failure) -> Error {
+    /// Makes the sink reject all further records. Returns the first fatal error.
+    fn fail(&mut self, failure: &Failure) -> Error {
         let text = format!("the producer cannot go on: {}", failure.text);
-        self.end.get_or_insert_with(|| Error::new(ErrorKind::ProducerFatal, text)).clone()
+        self.fatal_error.get_or_insert_with(|| Error::new(ErrorKind::ProducerFatal, text)).clone()
     }
 }
 
@@ -130,8 +131,8 @@ impl Sink for LibrdkafkaSink {
     }
 
     fn produce(&mut self, slot: PartitionIndex, record: &Record<'_>) -> Result<(), Error> {
-        if let Some(end) = &self.end {
-            return Err(end.clone());
+        if let Some(error) = &self.fatal_error {
+            return Err(error.clone());
         }
         // One record may exceed the limit. Otherwise small records could keep a large one waiting.
         if self.is_full() {
@@ -150,7 +151,7 @@ impl Sink for LibrdkafkaSink {
                 self.queued_bytes += payload_bytes + RECORD_OVERHEAD_BYTES;
                 Ok(())
             }
-            Err(failure) if self.client.has_fatal_error() => Err(self.end(&failure)),
+            Err(failure) if self.client.has_fatal_error() => Err(self.fail(&failure)),
             Err(failure) => {
                 let doing = format_args!("producing the record at offset {} for slot {}", record.offset, slot.0);
                 Err(errors::error(doing, &failure))
@@ -159,7 +160,8 @@ impl Sink for LibrdkafkaSink {
     }
 
     fn serve(&mut self, deliveries: &mut Vec<Delivery>) {
-        let (mut failed, mut errors) = (None, Vec::new());
+        let mut failed = None;
+        let mut errors = Vec::new();
         while let Some(event) = self.client.poll(Duration::ZERO) {
             match event {
                 Event::Reports(reports) => {
@@ -174,13 +176,14 @@ impl Sink for LibrdkafkaSink {
         errors.iter().for_each(|error| self.on_error(error));
         // The client itself would continue after some failures, for example if a topic is missing.
         if let Some(code) = failed {
-            self.end(&Failure::of(code));
+            self.fail(&Failure::of(code));
         }
         // After a fatal error, records that wait for a retry would stay queued for ever.
-        if self.end.is_some() && self.outstanding > 0 {
+        if self.fatal_error.is_some() && self.outstanding > 0 {
             self.client.purge(false);
         }
-        if self.client.check_connections(SILENCE_MAX) {
+        let has_connection = self.client.check_connections(SILENCE_MAX);
+        if has_connection {
             self.outage.end();
         }
     }
@@ -218,7 +221,7 @@ impl Sink for LibrdkafkaSink {
     fn purge(&mut self) {
         self.client.purge(true);
         let text = "the producer was told to throw its records away";
-        self.end.get_or_insert_with(|| Error::new(ErrorKind::ProducerFatal, text));
+        self.fatal_error.get_or_insert_with(|| Error::new(ErrorKind::ProducerFatal, text));
     }
 }
 

@@ -1,9 +1,11 @@
-//! A consumer with manual assignment. A partition is in the client's assignment exactly while it has a slot. An error removes
-//! it, because the client might continue by itself: it skips a corrupt batch.
+//! A consumer with manual assignment. A partition is in librdkafka's assignment exactly while it is in `assigned`.
+//! After an error it is unassigned, because librdkafka might otherwise continue by itself, for example by skipping a
+//! corrupt batch.
 //!
-//! The leader epoch of a position is that of the last record before it. Control records of later epochs can lie between the two,
-//! and then the broker reports a truncation. So the source verifies it: it reads from the end of that epoch, and only a record
-//! before the position proves it.
+//! The leader epoch of a position is that of the last record before it. Control records of later epochs can lie between
+//! the two, and then the broker reports a truncation that did not happen. So the source verifies each reported
+//! truncation: it reads from the end of that epoch, and the log was truncated only if it finds a record before the
+//! position.
 //!
 //! ```text
 //!   offset    7 record, epoch 3    8 commit marker, epoch 4    9 <- position, epoch 3
@@ -11,8 +13,8 @@
 //! ```
 
 use std::collections::BTreeMap;
+use std::thread;
 use std::time::{Duration, Instant};
-use std::{mem, thread};
 
 use common::config::ClusterConfig;
 use common::ids::{Partition, TopicName, TopicPartition};
@@ -42,23 +44,25 @@ pub struct LibrdkafkaSource {
     current: Option<Message>,
     assigned: BTreeMap<PartitionIndex, Assigned>,
     slot_of: BTreeMap<TopicPartition, PartitionIndex>,
-    /// The slot of the last record. Usually the next record has it, too.
+    /// The partition of the last record. It saves a lookup, because the next record is usually from the same partition.
     last_slot: PartitionIndex,
     topics: Topics,
     /// Assignments that have failed, until a poll returns them.
     refused: Vec<(PartitionIndex, Error)>,
     outage: Outage,
-    /// How long a broker may take to answer a Fetch request.
+    /// How long a broker may take to respond to a Fetch request.
     silence_max: Duration,
 }
 
 /// An assigned partition.
 struct Assigned {
     partition: TopicPartition,
+    /// The partition number in librdkafka's type.
     number: i32,
-    /// After the last record or end that was returned.
+    /// The position after the last returned record or end-of-partition event.
     position: Position,
-    /// Whether an offset error belongs to this assignment. It has no version, so the first one may be from an earlier assignment.
+    /// Whether an offset error certainly belongs to this assignment. librdkafka does not discard such errors of an
+    /// earlier assignment, so the first one may be stale.
     trusts_offset_errors: bool,
     is_paused: bool,
     /// While a truncation is verified: the offset before which the log must have no record.
@@ -82,16 +86,19 @@ impl LibrdkafkaSource {
         })
     }
 
-    /// Adds slots to the client's assignment: all of them, or none after an error.
+    /// Adds partitions to the client's assignment: all of them, or none after an error.
     fn start(&self, slots: &[PartitionIndex]) -> Result<(), Failure> {
         let all = || slots.iter().map(|slot| &self.assigned[slot]);
         self.client.apply(Operation::Assign, &mut positions(all())?)?;
         // Only a seek makes the broker check a leader epoch.
-        self.seek(all().filter(|assigned| assigned.position.leader_epoch.is_some()))
-            .inspect_err(|_| drop(self.apply(Operation::Unassign, all())))
+        let result = self.seek(all().filter(|assigned| assigned.position.leader_epoch.is_some()));
+        if result.is_err() {
+            let _ = self.apply(Operation::Unassign, all());
+        }
+        result
     }
 
-    /// Like `start`, also if the client still has the partition from an earlier assignment.
+    /// Assigns one partition, even if the client still has it from an earlier assignment.
     fn start_alone(&self, slot: PartitionIndex) -> Result<(), Failure> {
         self.start(&[slot]).or_else(|failure| {
             self.apply(Operation::Unassign, [&self.assigned[&slot]]).map_err(|_| failure)?;
@@ -101,7 +108,8 @@ impl LibrdkafkaSource {
 
     /// Seeks partitions to their positions. The client refuses that until it has stopped their earlier assignment.
     fn seek<'a>(&self, partitions: impl IntoIterator<Item = &'a Assigned>) -> Result<(), Failure> {
-        let (mut list, deadline) = (positions(partitions)?, Instant::now() + SEEK_TIMEOUT);
+        let mut list = positions(partitions)?;
+        let deadline = Instant::now() + SEEK_TIMEOUT;
         while list.count() > 0 {
             match self.client.apply(Operation::Seek(SEEK_TIMEOUT), &mut list) {
                 Err(Failure { code: Code::STATE | Code::PREV_IN_PROGRESS, .. }) if Instant::now() < deadline => {
@@ -113,7 +121,7 @@ impl LibrdkafkaSource {
         Ok(())
     }
 
-    /// For operations that need no positions.
+    /// Applies an operation that needs no offsets.
     fn apply<'a>(
         &self,
         operation: Operation,
@@ -126,7 +134,7 @@ impl LibrdkafkaSource {
         if list.count() == 0 { Ok(()) } else { self.client.apply(operation, &mut list) }
     }
 
-    /// Frees slots, but does not change the client's assignment.
+    /// Removes the state of partitions, but does not change the client's assignment.
     fn remove(&mut self, slots: &[PartitionIndex]) -> Vec<Assigned> {
         self.refused.retain(|(slot, _)| !slots.contains(slot));
         self.topics.forget(slots);
@@ -149,13 +157,15 @@ impl LibrdkafkaSource {
     /// Advances the position of a record's partition. `None` if the partition is not assigned.
     fn on_message(&mut self, message: &Message) -> Option<(PartitionIndex, Result<(), Failure>)> {
         let (slot, assigned) = self.find(message.topic(), message.partition)?;
-        let (code, record) = (message.code, message.record());
+        let code = message.code;
+        let record = message.record();
         let offset = record.offset;
         if code != Code::NONE {
             let text = format!("the record at offset {offset} cannot be read: {code}");
             return Some((slot, Err(Failure { code, text })));
         }
-        if let Some(position) = assigned.verifies_up_to.take().filter(|position| offset < position.0) {
+        let verified_position = assigned.verifies_up_to.take();
+        if let Some(position) = verified_position.filter(|position| offset < position.0) {
             let text = format!("the log was truncated: it holds another record at {offset}, before offset {position}");
             return Some((slot, Err(Failure { code: Code::LOG_TRUNCATION, text })));
         }
@@ -164,9 +174,9 @@ impl LibrdkafkaSource {
         Some((slot, Ok(())))
     }
 
-    /// `None` if the caller need not know of the error.
+    /// Handles an error event, which can also mean the end of a partition. Returns the event for the caller, if any.
     fn on_error<'a>(&mut self, ErrorEvent { failure, location, .. }: ErrorEvent) -> Option<Polled<'a>> {
-        let Some((topic, number, offset)) = location else {
+        let Some(ffi::ErrorLocation { topic, partition: number, offset }) = location else {
             if failure.code == Code::GROUP_AUTHORIZATION_FAILED {
                 debug!(error = failure.text, "ignored an error of the consumer's group, which is not used");
                 return None;
@@ -178,7 +188,8 @@ impl LibrdkafkaSource {
         if failure.code == Code::PARTITION_EOF {
             assert!(offset >= 0, "{} ends at {offset}", assigned.partition);
             let end = NextOffset(offset);
-            if let Some(position) = assigned.verifies_up_to.take().filter(|position| end < *position) {
+            let verified_position = assigned.verifies_up_to.take();
+            if let Some(position) = verified_position.filter(|position| end < *position) {
                 let text = format!("the log ends at {end}, before offset {position}");
                 return Some(self.fail(slot, Failure { code: Code::OFFSET_OUT_OF_RANGE, text }));
             }
@@ -192,7 +203,8 @@ impl LibrdkafkaSource {
         }
         match epoch_end(&failure.text) {
             Some(end) if assigned.verifies_up_to.is_none() => {
-                assigned.verifies_up_to = Some(mem::replace(&mut assigned.position, Position::at(end)).next_offset);
+                assigned.verifies_up_to = Some(assigned.position.next_offset);
+                assigned.position = Position::at(end);
                 assigned.trusts_offset_errors = false;
                 self.restart(slot)
             }
@@ -209,7 +221,7 @@ impl LibrdkafkaSource {
         outcome.err().map(|failure| self.fail(slot, failure))
     }
 
-    /// Removes partitions from the client's assignment. One that the client refuses does not keep the others there.
+    /// Removes partitions from the client's assignment. If that fails for one of them, the others are still removed.
     fn stop(&self, partitions: &[Assigned]) -> Result<(), Failure> {
         // Otherwise a partition would still be paused in its next assignment.
         if let Err(failure) = self.apply(Operation::Resume, partitions.iter().filter(|assigned| assigned.is_paused)) {
@@ -218,11 +230,15 @@ impl LibrdkafkaSource {
         if self.apply(Operation::Unassign, partitions).is_ok() {
             return Ok(());
         }
-        let alone = partitions.iter().map(|assigned| match self.apply(Operation::Unassign, [assigned]) {
-            Err(Failure { code: Code::INVALID_ARG, .. }) => Ok(()), // it is not assigned
-            outcome => outcome,
-        });
-        alone.collect::<Vec<_>>().into_iter().collect()
+        let mut first_failure = None;
+        for assigned in partitions {
+            match self.apply(Operation::Unassign, [assigned]) {
+                // `INVALID_ARG` means that the partition is not assigned.
+                Ok(()) | Err(Failure { code: Code::INVALID_ARG, .. }) => {}
+                Err(failure) => first_failure = first_failure.or(Some(failure)),
+            }
+        }
+        first_failure.map_or(Ok(()), Err)
     }
 
     /// Unassigns a partition that cannot be read further.
@@ -257,11 +273,15 @@ impl Source for LibrdkafkaSource {
             let other = self.slot_of.insert(partition.clone(), slot);
             assert_eq!(other, None, "{partition} is already assigned to another slot");
             self.topics.watch(slot, &partition);
-            let (trusts_offset_errors, is_paused, verifies_up_to) = (false, false, None);
-            self.assigned.insert(
-                slot,
-                Assigned { partition, number, position, trusts_offset_errors, is_paused, verifies_up_to },
-            );
+            let assigned = Assigned {
+                partition,
+                number,
+                position,
+                trusts_offset_errors: false,
+                is_paused: false,
+                verifies_up_to: None,
+            };
+            self.assigned.insert(slot, assigned);
             slots.push(slot);
         }
         if self.start(&slots).is_err() {
@@ -282,13 +302,17 @@ impl Source for LibrdkafkaSource {
     }
 
     fn pause(&mut self, slot: PartitionIndex) -> Result<(), Error> {
-        self.assigned.entry(slot).and_modify(|assigned| assigned.is_paused = true);
+        if let Some(assigned) = self.assigned.get_mut(&slot) {
+            assigned.is_paused = true;
+        }
         self.apply(Operation::Pause, self.assigned.get(&slot))
             .map_err(|failure| errors::error("pausing a partition", &failure))
     }
 
     fn resume(&mut self, slot: PartitionIndex) -> Result<(), Error> {
-        self.assigned.entry(slot).and_modify(|assigned| assigned.is_paused = false);
+        if let Some(assigned) = self.assigned.get_mut(&slot) {
+            assigned.is_paused = false;
+        }
         let Some(assigned) = self.assigned.get(&slot) else { return Ok(()) };
         self.apply(Operation::Resume, [assigned]).map_err(|failure| errors::error("resuming a partition", &failure))?;
         // Without a seek, the thread of an idle broker sleeps for up to a second (`rd_kafka_toppar_pause_resume`).
@@ -307,8 +331,9 @@ impl Source for LibrdkafkaSource {
         if let Some((slot, error)) = self.refused.pop() {
             return Some(Polled::Failed { slot: Some(slot), error });
         }
-        // Only the first call waits.
-        while let Some(event) = self.client.poll(mem::take(&mut wait)) {
+        while let Some(event) = self.client.poll(wait) {
+            // Only the first call waits.
+            wait = Duration::ZERO;
             let polled = match event {
                 Event::Message(message) => match self.on_message(&message) {
                     Some((slot, Ok(()))) => {
@@ -324,7 +349,8 @@ impl Source for LibrdkafkaSource {
                 return polled;
             }
         }
-        if self.client.check_connections(self.silence_max) {
+        let has_connection = self.client.check_connections(self.silence_max);
+        if has_connection {
             self.outage.end();
         }
         None

@@ -11,14 +11,14 @@ use super::ffi::{Client, Failure};
 use crate::client::record::PartitionIndex;
 use crate::code::Code;
 
-/// The maximum time for all requests of one call. One answer takes 2 ms. Without these requests, the first record of a
-/// new topic would wait for the client's timers.
+/// The timeout for all Metadata requests of one call. One request takes about 2 ms. Without these requests, the first
+/// record of a new topic would wait for the client's timers.
 const REQUESTS_TIMEOUT: Duration = Duration::from_millis(200);
 
 /// The pause before missing topics are requested again.
 const RETRY_DELAY: Duration = Duration::from_millis(250);
 
-/// The pause if no broker answered, because a request blocks the consumer.
+/// The delay after a timeout. It is longer, because each request blocks the consumer.
 const RETRY_DELAY_AFTER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long it can take until all brokers know a new topic or partition.
@@ -31,24 +31,32 @@ pub(super) struct Topics {
     known: BTreeMap<TopicName, usize>,
     /// The last error code of each unknown topic.
     refused: BTreeMap<TopicName, Code>,
-    /// Missing partitions, and since when they are missing.
-    unresolved: Vec<(PartitionIndex, TopicPartition, Instant)>,
+    unresolved: Vec<MissingPartition>,
     retry_at: Instant,
+}
+
+/// An assigned partition that the metadata does not contain yet.
+#[derive(Debug)]
+struct MissingPartition {
+    slot: PartitionIndex,
+    partition: TopicPartition,
+    since: Instant,
 }
 
 impl Topics {
     pub(super) fn new() -> Self {
-        let (known, refused) = (BTreeMap::new(), BTreeMap::new());
-        Self { known, refused, unresolved: Vec::new(), retry_at: Instant::now() }
+        Self { known: BTreeMap::new(), refused: BTreeMap::new(), unresolved: Vec::new(), retry_at: Instant::now() }
     }
 
-    /// Makes the client look up the leaders of unknown partitions, while brokers answer quickly.
+    /// Makes the client look up the leaders of unknown partitions, for up to `REQUESTS_TIMEOUT`.
     pub(super) fn look_up<'a>(&mut self, client: &Client, partitions: impl Iterator<Item = &'a TopicPartition>) {
-        let (started, mut asked) = (Instant::now(), BTreeSet::new());
+        let started = Instant::now();
+        let mut asked = BTreeSet::new();
         self.retry_at = started + RETRY_DELAY;
         for partition in partitions.filter(|partition| !self.has(partition)).collect::<Vec<_>>() {
             let topic = &partition.topic;
-            if !asked.insert(topic) {
+            let is_new = asked.insert(topic);
+            if !is_new {
                 continue;
             }
             let left = REQUESTS_TIMEOUT.saturating_sub(started.elapsed());
@@ -73,13 +81,13 @@ impl Topics {
     /// Starts to check an assigned partition.
     pub(super) fn watch(&mut self, slot: PartitionIndex, partition: &TopicPartition) {
         if !self.has(partition) {
-            self.unresolved.push((slot, partition.clone(), Instant::now()));
+            self.unresolved.push(MissingPartition { slot, partition: partition.clone(), since: Instant::now() });
         }
     }
 
-    /// Stops checking these slots.
+    /// Stops checking these partitions.
     pub(super) fn forget(&mut self, slots: &[PartitionIndex]) {
-        self.unresolved.retain(|(slot, ..)| !slots.contains(slot));
+        self.unresolved.retain(|missing| !slots.contains(&missing.slot));
     }
 
     /// Looks up a topic again when it is assigned next.
@@ -94,7 +102,8 @@ impl Topics {
         }
         let mut found = self.certain_failure();
         if found.is_none() && Instant::now() >= self.retry_at {
-            let partitions: Vec<_> = self.unresolved.iter().map(|(_, partition, _)| partition.clone()).collect();
+            let partitions: Vec<_> =
+                self.unresolved.iter().map(|MissingPartition { partition, .. }| partition.clone()).collect();
             self.look_up(client, partitions.iter());
             found = self.certain_failure();
         }
@@ -102,11 +111,12 @@ impl Topics {
     }
 
     fn certain_failure(&mut self) -> Option<(PartitionIndex, Failure)> {
-        let (known, refused) = (&self.known, &self.refused);
-        self.unresolved.retain(|(_, partition, _)| {
+        let known = &self.known;
+        let refused = &self.refused;
+        self.unresolved.retain(|MissingPartition { partition, .. }| {
             known.get(&partition.topic).is_none_or(|count| partition.partition.0 as usize >= *count)
         });
-        self.unresolved.iter().find_map(|(slot, partition, since)| {
+        self.unresolved.iter().find_map(|MissingPartition { slot, partition, since }| {
             let code = match (known.get(&partition.topic), refused.get(&partition.topic)) {
                 (Some(_), _) => Code::UNKNOWN_PARTITION,
                 (None, code) => *code?,

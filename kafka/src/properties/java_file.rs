@@ -25,7 +25,9 @@ impl PropertiesFile {
     /// All mistakes with their places. They contain no text of the file, because that may be a secret.
     pub fn parse(bytes: &[u8]) -> Result<Self, Vec<String>> {
         let text = text::decode(bytes).map_err(|wrong| vec![wrong])?;
-        let (mut properties, mut places, mut wrong) = (ClientProperties::default(), BTreeMap::new(), Vec::new());
+        let mut properties = ClientProperties::default();
+        let mut places = BTreeMap::new();
+        let mut wrong = Vec::new();
         let mut lines = text.lines().enumerate();
         while let Some((at, line)) = lines.next() {
             let start = line.trim_start_matches(|c| is_blank(c) || written::is_invisible(c));

@@ -45,8 +45,8 @@ use table::Action;
 pub use java_file::PropertiesFile;
 pub use tls::{Identity, Location, Source, Tls, Trust};
 
-/// What a client is for. A property for another role is allowed, because a cluster can be source and target at once, but
-/// only clients of its own role get it.
+/// What a client is for. A property for another role is allowed, because a cluster can be source and target at once,
+/// but only clients of its own role get it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub enum Role {
     /// Reads records, and the offsets of a group.
@@ -253,7 +253,9 @@ impl Given<'_> {
 
     /// Checks the properties for all roles, and each single property with `more`.
     fn check(&self, roles: &[Role], more: impl Fn((&str, &str)) -> Option<Refusal>) -> Result<Vec<String>, Refusals> {
-        let (mut ignored, mut notes, mut refusals) = (BTreeMap::new(), BTreeSet::new(), Vec::<Refusal>::new());
+        let mut ignored = BTreeMap::new();
+        let mut notes = BTreeSet::new();
+        let mut refusals = Vec::<Refusal>::new();
         let mut add = |refusal: Refusal| {
             if !refusals.contains(&refusal) {
                 refusals.push(refusal);

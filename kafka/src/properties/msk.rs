@@ -1,5 +1,5 @@
-//! Amazon MSK with IAM. Clients of Java use the mechanism `AWS_MSK_IAM`, or `OAUTHBEARER` with Amazon's class. MSK accepts tokens
-//! from both, so both become `OAUTHBEARER` here.
+//! Amazon MSK with IAM. Clients of Java use the mechanism `AWS_MSK_IAM`, or `OAUTHBEARER` with Amazon's class. MSK
+//! accepts tokens from both, so both become `OAUTHBEARER` here.
 
 use std::collections::BTreeMap;
 

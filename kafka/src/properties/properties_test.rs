@@ -212,10 +212,8 @@ fn what_would_change_the_result_or_run_code_is_refused_by_name_with_the_remedy()
 
 #[test]
 fn a_login_is_taken_from_java_or_librdkafka() {
-    let (plain, scram) = (
-        format!("{PLAIN} required username=\"u\" password=\"p;\\\"\";"),
-        format!("{SCRAM} required username=u password=\"${{env:CARGO_PKG_NAME}}\";"),
-    );
+    let plain = format!("{PLAIN} required username=\"u\" password=\"p;\\\"\";");
+    let scram = format!("{SCRAM} required username=u password=\"${{env:CARGO_PKG_NAME}}\";");
     let cases: &[(Pairs<'_>, (&str, &str, &str))] = &[
         (&[("sasl.mechanism", "PLAIN"), ("sasl.jaas.config", &plain)], ("PLAIN", "u", "p;\"")),
         (
@@ -290,8 +288,8 @@ fn amazon_msk_is_understood_in_both_forms_of_java() {
     let options = "awsProfileName=p awsRoleArn=\"arn:aws:iam::1:role/r\" awsRoleSessionName=s awsDebugCreds=true";
     let own = format!("{classes}.IAMLoginModule required {options};");
     let tokens = format!("org.apache.kafka.common.security.oauthbearer.OAuthBearerLoginModule required {options};");
-    let (client, login) =
-        (format!("{classes}.IAMClientCallbackHandler"), format!("{classes}.IAMOAuthBearerLoginCallbackHandler"));
+    let client = format!("{classes}.IAMClientCallbackHandler");
+    let login = format!("{classes}.IAMOAuthBearerLoginCallbackHandler");
     let cases: [Pairs<'_>; 2] = [
         &[
             ("sasl.mechanism", "AWS_MSK_IAM"),
@@ -330,9 +328,11 @@ fn amazon_msk_is_understood_in_both_forms_of_java() {
 #[test]
 fn an_impossible_login_is_refused_without_its_secret() {
     let jaas = |module: &str, options: &str| format!("{module} required {options} password=\"{CANARY}\";");
-    let (good, tokens) = (jaas(PLAIN, "username=u"), jaas(SCRAM, "username=u tokenauth=true"));
+    let good = jaas(PLAIN, "username=u");
+    let tokens = jaas(SCRAM, "username=u tokenauth=true");
     let jndi = jaas("com.sun.security.auth.module.JndiLoginModule", "username=u");
-    let (nameless, misplaced) = (jaas(PLAIN, ""), format!("{CANARY} required username=u password=p;"));
+    let nameless = jaas(PLAIN, "");
+    let misplaced = format!("{CANARY} required username=u password=p;");
     let cases: &[(Pairs<'_>, &str)] = &[
         (&[("sasl.jaas.config", &good)], "sasl.mechanism is missing"),
         (&[("sasl.mechanism", "GSSAPI")], "GSSAPI is not supported"),
@@ -420,10 +420,8 @@ fn no_value_that_may_be_a_secret_is_ever_shown() {
 
 #[test]
 fn the_table_of_a_fleet_takes_references_and_no_secrets() {
-    let (literal, reference) = (
-        format!("{PLAIN} required username=u password={CANARY};"),
-        format!("{PLAIN} required username=u password=\"${{file:/nowhere}}\";"),
-    );
+    let literal = format!("{PLAIN} required username=u password={CANARY};");
+    let reference = format!("{PLAIN} required username=u password=\"${{file:/nowhere}}\";");
     let login = [("security.protocol", "SASL_SSL"), ("sasl.mechanism", "PLAIN")];
     let cases: &[(Pairs<'_>, bool)] = &[
         (&[("sasl.jaas.config", &literal)], false),
@@ -454,8 +452,8 @@ fn librdkafka_knows_every_name_that_is_passed() {
     }
 }
 
-/// The configuration of Java's consumer, producer and admin client (Kafka 4.3) and of librdkafka (2.16), without what is
-/// no text.
+/// The configuration of Java's consumer, producer and admin client (Kafka 4.3) and of librdkafka (2.16), without what
+/// is no text.
 const KNOWN_ELSEWHERE: &str = "
     acks allow.auto.create.topics api.version.fallback.ms api.version.request api.version.request.timeout.ms
     auto.commit.enable auto.commit.interval.ms auto.offset.reset batch.num.messages batch.size

@@ -1,5 +1,5 @@
-//! References to values in files and environment variables, such as `${file:PATH}`. They are followed only where the value
-//! is used, so that fleets store and send the reference, not the value.
+//! References to values in files and environment variables, such as `${file:PATH}`. They are followed only where the
+//! value is used, so that fleets store and send the reference, not the value.
 //!
 //! The format is Kafka's (KIP-297, KIP-421, KIP-887). Its three providers are available under their usual names;
 //! `config.providers` is only needed for other names. In addition, `${file:PATH}` stands for a whole file, and
@@ -57,7 +57,8 @@ pub(super) fn is_whole(value: &str) -> bool {
 /// The first reference: the text before it, its provider, its name, the text after it.
 fn next(value: &str) -> Option<(&str, &str, &str, &str)> {
     for (at, _) in value.match_indices("${") {
-        let (before, body) = (&value[..at], &value[at + 2..]);
+        let before = &value[..at];
+        let body = &value[at + 2..];
         if let Some((body, after)) = body.split_once('}')
             && let Some((provider, name)) = body.split_once(':')
             && !provider.is_empty()
@@ -193,9 +194,13 @@ mod tests {
         fs::write(path("login"), "user=mirror\npassword = s3cret\n").unwrap();
         fs::write(path("token"), "\u{FEFF}s3cret\r\n").unwrap();
         fs::write(path("a:b"), "named with a colon").unwrap();
-        let (login, token, root) = (path("login"), path("token"), directory.path().display().to_string());
+        let login = path("login");
+        let token = path("token");
+        let root = directory.path().display().to_string();
         let class = |class: &str| format!("org.apache.kafka.common.config.provider.{class}ConfigProvider");
-        let (file, directories, variables) = (class("File"), class("Directory"), class("EnvVar"));
+        let file = class("File");
+        let directories = class("Directory");
+        let variables = class("EnvVar");
         let aliases = [
             ("config.providers", "vault,disk,os"),
             ("config.providers.vault.class", file.as_str()),

@@ -7,7 +7,7 @@ use super::{Given, Refusal, jaas, msk, oauth, reference, written};
 const PLAIN_MODULE: &str = "org.apache.kafka.common.security.plain.PlainLoginModule";
 const SCRAM_MODULE: &str = "org.apache.kafka.common.security.scram.ScramLoginModule";
 
-/// Java classes for other ways to log in.
+/// Java classes for other SASL mechanisms.
 pub(super) const HANDLERS: [&str; 3] =
     ["sasl.login.class", "sasl.login.callback.handler.class", "sasl.client.callback.handler.class"];
 
@@ -115,7 +115,8 @@ fn wrong(why: &str) -> String {
     format!("property sasl.jaas.config: {why}")
 }
 
-/// Reads Java's login configuration. `None` if it is a reference that was not followed: then it is checked where it is used.
+/// Reads Java's login configuration. `None` if it is a reference that was not followed: then it is checked where it is
+/// used.
 fn parse(given: &Given<'_>, text: &str, module: &str, mechanism: &str) -> Result<Option<jaas::Login>, String> {
     let followed;
     let text = if reference::is_whole(text) {

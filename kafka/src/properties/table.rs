@@ -22,8 +22,8 @@ pub(super) enum Action {
     /// Replisome does anyway.
     Ignore(&'static [&'static str], &'static str),
     /// It has no effect with one of these values; the first describes what Replisome does anyway. Other values are
-    /// rejected with this text. In a list, this applies to each item. A value that ends with a dot stands for all values
-    /// that begin with it.
+    /// rejected with this text. In a list, this applies to each item. A value that ends with a dot stands for all
+    /// values that begin with it.
     Only(&'static [&'static str], &'static str),
     /// It is rejected with this text.
     Refuse(&'static str),
@@ -111,13 +111,13 @@ const WRITE: &[Role] = &[Role::Producer];
 
 /// The greatest value of librdkafka's `int` properties.
 const I32_MAX: u64 = 2_147_483_647;
-/// Some times are counted in microseconds, also in an `int`: a longer one would become negative. What is known of topics
-/// is kept three times as long as `topic.metadata.refresh.interval.ms`.
+/// Some times are counted in microseconds, also in an `int`: a longer one would become negative. What is known of
+/// topics is kept three times as long as `topic.metadata.refresh.interval.ms`.
 const COUNTED_MS_MAX: u64 = I32_MAX / 1_000;
-/// A broker may wait for records before it answers: see `pairs`.
+/// A broker may wait for records before it responds: see `pairs`.
 const REQUEST_MS_MIN: u64 = 1_000;
-/// Offsets are stored once a second, and only for records that were written. MirrorMaker 1 wrote all records out, whatever
-/// `linger.ms` said, each time that it stored offsets.
+/// Offsets are stored once a second, and only for records that were written. MirrorMaker 1 wrote all records out,
+/// whatever `linger.ms` said, each time that it committed offsets.
 const LINGER_MS_MAX: u64 = 1_000;
 
 const BYTES_STAY: &[&str] = &[
@@ -350,7 +350,7 @@ static TABLE: &[Rule] = &[
     rule("transaction.timeout.ms", WRITE, Ignore(&[], "records are not written in transactions")),
     rule("transaction.two.phase.commit.enable", WRITE, Ignore(&["false"], "records are not written in transactions")),
 
-    // who we are, and who the brokers are
+    // the identities of the client and of the brokers
     rule("security.protocol", ALL, Together),
     rule("sasl.mechanism", ALL, Together),
     rule("sasl.mechanisms", ALL, Together),

@@ -23,7 +23,7 @@ pub struct Trust {
 /// A certificate with its private key.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Identity {
-    /// The location of the certificate and the certificates of its authorities.
+    /// The location of the certificate and the certificates of its CAs.
     pub certificate: Source,
     /// The location of the key. In a key store, both have the same location.
     pub key: Source,

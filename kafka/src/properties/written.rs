@@ -1,7 +1,7 @@
 //! Removes stray characters around names and values: quotation marks, semicolons, comments and invisible characters.
 //!
-//! Names and passwords can contain any character, so only spaces around them are removed, as in Java. No other value can
-//! contain what is removed here.
+//! Names and passwords can contain any character, so only spaces around them are removed, as in Java. No other value
+//! can contain what is removed here.
 
 use super::table;
 

@@ -185,7 +185,7 @@ fn certificate_errors_name_the_property_the_file_and_the_fix() {
             FAILED,
             &[
                 "refuses the certificate",
-                "its authority, CN=Test Issuer",
+                "its CA, CN=Test Issuer",
                 "client-certificate.pem if it is an intermediate",
             ],
         ),

@@ -11,13 +11,14 @@ use hyper::{Request, StatusCode, Uri};
 use openssl::base64::encode_block;
 use serde::Deserialize;
 
-use super::{http, percent};
+use super::{IssuedToken, http, percent};
 use crate::error::{Error, ErrorKind};
 
-/// How long a token is valid if the provider does not say it.
+/// The lifetime of a token if the response has no `expires_in`.
 const VALID_DEFAULT: u64 = 300;
-/// The shortest and the longest time for which an answer counts.
-const VALID: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(86_400));
+/// The bounds for the lifetime of a token.
+const LIFETIME_MIN: Duration = Duration::from_secs(1);
+const LIFETIME_MAX: Duration = Duration::from_secs(86_400);
 
 #[derive(Clone, PartialEq, Eq)]
 pub struct ClientCredentials {
@@ -27,9 +28,12 @@ pub struct ClientCredentials {
     scope: Option<String>,
     /// Names and values that brokers receive with each token.
     pub extensions: BTreeMap<String, String>,
-    /// A file or a folder with certificates, or the certificates, if the system's do not count.
-    trust: (Option<String>, Option<String>),
-    /// Whether name and secret are encoded as the standard demands. Many providers expect them as they are.
+    /// A file or a directory with CA certificates that replace those of the system.
+    ca_location: Option<String>,
+    /// CA certificates in PEM format that replace those of the system.
+    ca_pem: Option<String>,
+    /// Whether the client id and the secret are URL-encoded, as the standard demands. Many providers expect them
+    /// unencoded.
     encodes: bool,
 }
 
@@ -59,7 +63,8 @@ impl ClientCredentials {
             secret: text("client.secret")?,
             scope: text("scope"),
             extensions: extensions.map(|(name, value)| (name.trim().to_owned(), value.trim().to_owned())).collect(),
-            trust: (values.get("https.ca.location").cloned(), values.get("https.ca.pem").cloned()),
+            ca_location: values.get("https.ca.location").cloned(),
+            ca_pem: values.get("https.ca.pem").cloned(),
             encodes: text("header.urlencode").is_some_and(|value| value == "true"),
         })
     }
@@ -70,11 +75,14 @@ impl ClientCredentials {
 
     /// The settings for TLS.
     fn tls(&self) -> Result<BTreeMap<String, String>, String> {
-        let (location, pem) = self.trust.clone();
         let mut values = BTreeMap::new();
-        values.extend(pem.map(|pem| ("ssl.ca.pem".to_owned(), pem)));
-        match location {
-            Some(path) if Path::new(&path).is_dir() => drop(values.insert("ssl.ca.location".to_owned(), path)),
+        if let Some(pem) = &self.ca_pem {
+            values.insert("ssl.ca.pem".to_owned(), pem.clone());
+        }
+        match self.ca_location.clone() {
+            Some(path) if Path::new(&path).is_dir() => {
+                values.insert("ssl.ca.location".to_owned(), path);
+            }
             Some(path) => {
                 let pem =
                     file::read(&path, VALUE_MIB_MAX).map_err(|error| format!("https.ca.location={path}: {error}"))?;
@@ -85,16 +93,17 @@ impl ClientCredentials {
         Ok(values)
     }
 
-    /// Asks the provider. Returns the token and how long it is valid.
-    pub async fn ask(&self) -> Result<(String, Duration), Error> {
+    /// Requests a token from the token endpoint.
+    pub async fn ask(&self) -> Result<IssuedToken, Error> {
         let failed = |why: &dyn std::fmt::Display| Error::new(ErrorKind::Unreachable, why);
         let mut body = "grant_type=client_credentials".to_owned();
         if let Some(scope) = &self.scope {
             body += &format!("&scope={}", percent(scope));
         }
-        let login = match self.encodes {
-            true => format!("{}:{}", percent(&self.client_id), percent(&self.secret)),
-            false => format!("{}:{}", self.client_id, self.secret),
+        let login = if self.encodes {
+            format!("{}:{}", percent(&self.client_id), percent(&self.secret))
+        } else {
+            format!("{}:{}", self.client_id, self.secret)
         };
         let request = Request::post(&self.endpoint)
             .header(AUTHORIZATION, format!("Basic {}", encode_block(login.as_bytes())))
@@ -107,20 +116,20 @@ impl ClientCredentials {
     }
 }
 
-fn read_answer(status: StatusCode, body: &[u8]) -> Result<(String, Duration), Error> {
+fn read_answer(status: StatusCode, body: &[u8]) -> Result<IssuedToken, Error> {
     if status != StatusCode::OK {
         let Denied { error, error_description } = serde_json::from_slice(body).unwrap_or_default();
         let kind = if status.is_client_error() { ErrorKind::Authentication } else { ErrorKind::Unreachable };
-        return Err(Error::new(kind, format!("it answers {status} {error} {error_description}").trim_end()));
+        return Err(Error::new(kind, format!("it responds with {status} {error} {error_description}").trim_end()));
     }
     let granted: Granted = serde_json::from_slice(body)
-        .map_err(|_| Error::new(ErrorKind::Unreachable, "its answer contains no access_token"))?;
+        .map_err(|_| Error::new(ErrorKind::Unreachable, "its response contains no access_token"))?;
     let seconds = granted.expires_in.and_then(|valid| valid.as_u64().or_else(|| valid.as_str()?.parse().ok()));
-    let valid = Duration::from_secs(seconds.unwrap_or(VALID_DEFAULT)).clamp(VALID.0, VALID.1);
-    Ok((granted.access_token, valid))
+    let lifetime = Duration::from_secs(seconds.unwrap_or(VALID_DEFAULT)).clamp(LIFETIME_MIN, LIFETIME_MAX);
+    Ok(IssuedToken { value: granted.access_token, lifetime })
 }
 
-/// Handles bytes as the answers of a provider, for fuzzing.
+/// Handles bytes as the responses of a provider, for fuzzing.
 #[cfg(feature = "fuzz")]
 pub fn fuzz(body: &[u8]) {
     let _ = [StatusCode::OK, StatusCode::UNAUTHORIZED].map(|status| read_answer(status, body));
@@ -137,7 +146,7 @@ mod tests {
     use super::*;
     use crate::auth::oauth::Provider;
 
-    /// A provider that answers each request in the same way, and the number of requests.
+    /// A provider that responds to each request in the same way, and the number of requests.
     async fn provider(answer: &'static str) -> (Arc<Provider>, Arc<AtomicUsize>) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();

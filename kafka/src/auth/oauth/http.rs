@@ -13,7 +13,7 @@ use tokio::net::TcpStream;
 use crate::auth::tls::Connector;
 use crate::error::{Error, ErrorKind};
 
-/// The maximum size of an answer.
+/// The maximum size of a response.
 const ANSWER_BYTES_MAX: usize = 256 << 10;
 
 /// Sends a request to the host in its address. `trust` has the settings for TLS.

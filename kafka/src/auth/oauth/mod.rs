@@ -1,9 +1,9 @@
 //! Tokens for SASL/OAUTHBEARER.
 //!
 //! ```text
-//! client_credentials   asks an identity provider with a name and a secret ──┐
-//!                                                                           ├─> Provider: one token for all clients
-//! msk                  signs an address with credentials of AWS ────────────┘
+//! client_credentials   requests a token from an identity provider ──┐
+//!                                                                   ├─> Provider: one token for all clients
+//! msk                  signs a URL with AWS credentials ────────────┘
 //! ```
 //!
 //! Owns: how long a token is used, and the pause after a failure. Never shows a secret or a token.
@@ -29,7 +29,7 @@ use msk::Msk;
 const ANSWER_MAX: Duration = Duration::from_secs(10);
 /// After a failure, no token is requested for this time, however many connections need one.
 const PAUSE: Duration = Duration::from_secs(10);
-/// How many providers are remembered. Each client of a cluster has the same one.
+/// The maximum number of cached providers. All clients of a cluster share one.
 const KNOWN_MAX: usize = 100;
 
 #[derive(Clone)]
@@ -39,11 +39,22 @@ pub struct Token {
     pub expires_ms: i64,
 }
 
-/// Where tokens come from.
+/// A token as an `Origin` returns it.
+pub struct IssuedToken {
+    value: String,
+    lifetime: Duration,
+}
+
+/// The result of the last token request.
+struct CachedResult {
+    result: Result<Token, Error>,
+    refresh_at: Instant,
+}
+
+/// Requests tokens and caches them.
 pub struct Provider {
     origin: Origin,
-    /// The last answer, and until when it is used.
-    last: Mutex<Option<(Instant, Result<Token, Error>)>>,
+    last: Mutex<Option<CachedResult>>,
 }
 
 #[derive(Clone, PartialEq, Eq)]
@@ -77,8 +88,8 @@ impl Origin {
         }
     }
 
-    /// A new token, and how long it is valid.
-    async fn ask(&self) -> Result<(String, Duration), Error> {
+    /// Requests a new token.
+    async fn ask(&self) -> Result<IssuedToken, Error> {
         match self {
             Self::ClientCredentials(it) => it.ask().await,
             Self::Msk(it) => it.ask().await,
@@ -87,8 +98,8 @@ impl Origin {
 }
 
 impl Provider {
-    /// The provider of these settings, which `properties` has checked. `None` for other mechanisms. All clients with the
-    /// same settings share it, so that they ask for one token.
+    /// The provider of these settings, which `properties` has checked. `None` for other mechanisms. All clients with
+    /// the same settings share it, so that they ask for one token.
     pub fn of(values: &BTreeMap<String, String>) -> Option<Arc<Self>> {
         static KNOWN: parking_lot::Mutex<VecDeque<Arc<Provider>>> = parking_lot::Mutex::new(VecDeque::new());
         let origin = Origin::read(values)?;
@@ -104,7 +115,7 @@ impl Provider {
         Some(provider)
     }
 
-    /// The name under which librdkafka logs in.
+    /// The principal name that librdkafka gets with each token.
     pub fn client(&self) -> &str {
         match &self.origin {
             Origin::ClientCredentials(it) => &it.client_id,
@@ -121,34 +132,34 @@ impl Provider {
         extensions.into_iter().flatten().map(|(name, value)| (name.as_str(), value.as_str()))
     }
 
-    /// A valid token: the last one, until most of its time is over.
+    /// Returns the cached token, or requests a new one after four fifths of its lifetime.
     ///
     /// # Errors
-    /// `Authentication` if the provider refuses the client, `Unreachable` if it does not answer properly. Then the next attempt is
-    /// made after a pause.
+    /// `Authentication` if the provider rejects the client, and `Unreachable` without a valid response. The error is
+    /// cached for `PAUSE`.
     pub async fn token(&self) -> Result<Token, Error> {
         let mut last = self.last.lock().await;
-        if let Some((_, answer)) = last.as_ref().filter(|(until, _)| *until > Instant::now()) {
-            return answer.clone();
+        if let Some(cached) = last.as_ref().filter(|cached| cached.refresh_at > Instant::now()) {
+            return cached.result.clone();
         }
-        let late = || Err(Error::new(ErrorKind::Unreachable, "it does not answer"));
+        let late = || Err(Error::new(ErrorKind::Unreachable, "it does not respond"));
         let answer = tokio::time::timeout(ANSWER_MAX, self.origin.ask()).await.unwrap_or_else(|_| late());
         let name = self.origin.name();
         let answer =
             answer.map_err(|Error { kind, text }| Error::new(kind, format_args!("no token from {name}: {text}")));
         let used_for = match &answer {
-            Ok((_, valid)) => *valid * 4 / 5,
+            Ok(token) => token.lifetime * 4 / 5,
             Err(_) => PAUSE,
         };
-        let answer = answer.map(|(value, valid)| {
-            let expires_ms = (SystemTime::now() + valid).duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
+        let answer = answer.map(|IssuedToken { value, lifetime }| {
+            let expires_ms = (SystemTime::now() + lifetime).duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
             Token { value, expires_ms: i64::try_from(expires_ms).unwrap_or(i64::MAX) }
         });
-        *last = Some((Instant::now() + used_for, answer.clone()));
+        *last = Some(CachedResult { result: answer.clone(), refresh_at: Instant::now() + used_for });
         answer
     }
 
-    /// The same for threads without a runtime. Ends early when the client has ended.
+    /// Like `token`, for threads without a runtime. Returns early when `ended` is notified.
     pub fn token_blocking(&self, ended: &Notify) -> Result<Token, Error> {
         let failed = |why: &dyn fmt::Display| Err(Error::new(ErrorKind::Unreachable, why));
         let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {

@@ -1,5 +1,5 @@
-//! Tokens for Amazon MSK with IAM. A token is the address of a request to connect, signed with credentials of AWS (Signature
-//! Version 4). It is not sent to AWS: the brokers check the signature.
+//! Tokens for Amazon MSK with IAM. A token is a URL for the action `kafka-cluster:Connect`, presigned with AWS
+//! credentials (Signature Version 4). It is not sent to AWS: the brokers check the signature.
 
 use std::collections::BTreeMap;
 use std::env;
@@ -20,12 +20,12 @@ use reqsign_core::time::Timestamp;
 use reqsign_core::{Context, HttpSend, OsEnv, ProvideCredential};
 use reqsign_file_read_tokio::TokioFileRead;
 
-use super::{http, percent};
+use super::{IssuedToken, http, percent};
 use crate::error::{Error, ErrorKind};
 
 /// How long a token is valid, like those of Amazon's own libraries.
 const VALID: Duration = Duration::from_secs(900);
-/// The time limit for each request for credentials. An address that exists only on machines of AWS may not answer at all.
+/// The timeout of each request for credentials. Outside of AWS, the instance metadata service may not respond at all.
 const ANSWER_MAX: Duration = Duration::from_secs(3);
 
 #[derive(Clone, PartialEq, Eq)]
@@ -57,8 +57,8 @@ impl Msk {
         Some(Self { region: text("region")?, profile: text("profile"), role: text("role").map(role) })
     }
 
-    /// Makes a token. Returns it and how long it is valid.
-    pub async fn ask(&self) -> Result<(String, Duration), Error> {
+    /// Signs a new token.
+    pub async fn ask(&self) -> Result<IssuedToken, Error> {
         let region = self.region()?;
         let credential = self.credential(&region).await?;
         let now = Timestamp::now();
@@ -66,7 +66,8 @@ impl Msk {
         let token = token.map_err(|error| Error::new(ErrorKind::Config, format_args!("cannot sign: {error}")))?;
         // The brokers refuse a token whose credentials have expired.
         let left = credential.expires_in.map(|end| end.as_system_time().duration_since(now.as_system_time()));
-        Ok((token, left.map_or(VALID, |left| left.unwrap_or_default().clamp(Duration::from_secs(1), VALID))))
+        let lifetime = left.map_or(VALID, |left| left.unwrap_or_default().clamp(Duration::from_secs(1), VALID));
+        Ok(IssuedToken { value: token, lifetime })
     }
 
     fn region(&self) -> Result<String, Error> {
@@ -82,7 +83,7 @@ impl Msk {
             Context::new().with_env(OsEnv).with_file_read(TokioFileRead).with_http_send(Http).with_crypto(OpenSsl);
         let mut own = DefaultCredentialProvider::builder();
         if let Some(profile) = &self.profile {
-            // Otherwise, keys in the environment would count more.
+            // Otherwise, keys in the environment would take precedence.
             own = own.with_profile(profile).no_env();
         }
         let own = own.build();
@@ -110,11 +111,13 @@ impl Msk {
     }
 }
 
-/// The signed address, encoded as a token.
+/// Returns the presigned URL, encoded as a token.
 fn sign(region: &str, credential: &Credential, now: Timestamp) -> Result<String, ErrorStack> {
     const ALGORITHM: &str = "AWS4-HMAC-SHA256";
-    let (day, time) = (now.format_date(), now.format_iso8601());
-    let (host, scope) = (format!("kafka.{region}.amazonaws.com"), format!("{day}/{region}/kafka-cluster/aws4_request"));
+    let day = now.format_date();
+    let time = now.format_iso8601();
+    let host = format!("kafka.{region}.amazonaws.com");
+    let scope = format!("{day}/{region}/kafka-cluster/aws4_request");
     let mut query = vec![
         ("Action", "kafka-cluster:Connect".to_owned()),
         ("X-Amz-Algorithm", ALGORITHM.to_owned()),
@@ -158,7 +161,7 @@ impl HttpSend for Http {
         let host = request.uri().host().unwrap_or_default().to_owned();
         match tokio::time::timeout(ANSWER_MAX, http::send(request, &BTreeMap::new())).await {
             Ok(answer) => answer.map_err(|error| reqsign_core::Error::unexpected(format!("{host}: {}", error.text))),
-            Err(_) => Err(reqsign_core::Error::unexpected(format!("{host} does not answer"))),
+            Err(_) => Err(reqsign_core::Error::unexpected(format!("{host} does not respond"))),
         }
     }
 }

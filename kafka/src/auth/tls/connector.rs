@@ -19,7 +19,7 @@ use tokio_openssl::SslStream;
 use super::refusal::{Parties, Refused, of_broker_certificate, of_own_certificate};
 use crate::error::{Error, ErrorKind};
 
-/// OpenSSL's reasons if the peer closes the connection or answers in another protocol.
+/// OpenSSL's reasons if the peer closes the connection or responds in another protocol.
 const NO_TLS: [&str; 3] = ["unexpected eof", "wrong version number", "packet length too long"];
 
 /// OpenSSL's default for TLS 1.2, without ciphers that are broken or authenticate nobody.
@@ -27,8 +27,8 @@ const CIPHERS: &str = "DEFAULT:!aNULL:!eNULL:!aDSS:!PSK:!SRP:!MD5:!RC4:!DES:!3DE
 
 /// The most that a TLS record carries (RFC 8446, 5.1).
 const RECORD_BYTES: usize = 16 << 10;
-/// What one system call reads or writes. Without a buffer, OpenSSL makes one or two calls for each record. With a larger one,
-/// a slow link would look silent while the buffer drains.
+/// What one system call reads or writes. Without a buffer, OpenSSL makes one or two calls for each record. With a
+/// larger one, a slow link would look silent while the buffer drains.
 const SOCKET_BYTES: usize = 64 << 10;
 
 /// An encrypted connection. The outer buffer joins small writes into one record. It must be flushed.
@@ -70,9 +70,10 @@ impl Connector {
         for (name, apply) in OPTIONS {
             let Some(value) = values.get(name).filter(|value| !value.is_empty()) else { continue };
             // The bindings of OpenSSL panic on a null character.
-            let applied = match value.contains('\0') {
-                true => Err(Error::new(ErrorKind::Config, "remove the null character")),
-                false => apply(&mut builder, value).map_err(wrong),
+            let applied = if value.contains('\0') {
+                Err(Error::new(ErrorKind::Config, "remove the null character"))
+            } else {
+                apply(&mut builder, value).map_err(wrong)
             };
             applied.map_err(|error| error.context(format_args!("property {name}={value}")))?;
         }
@@ -83,7 +84,7 @@ impl Connector {
     /// Encrypts a connection.
     ///
     /// # Errors
-    /// `Unreachable` if the peer does not answer with TLS, else `Protocol`.
+    /// `Unreachable` if the peer does not respond with TLS, else `Protocol`.
     pub async fn connect(&self, host: &str, socket: TcpStream) -> Result<Encrypted, Error> {
         let failed = |kind, why: &dyn fmt::Display| Error::new(kind, why).context("the TLS handshake failed");
         let peer = format!("{host}:{}", socket.peer_addr().map_or(0, |address| address.port()));
@@ -94,7 +95,8 @@ impl Connector {
         let Err(error) = Pin::new(&mut stream).connect().await else {
             return Ok(BufWriter::with_capacity(RECORD_BYTES, stream));
         };
-        let (text, verified) = (error.to_string(), stream.ssl().verify_result());
+        let text = error.to_string();
+        let verified = stream.ssl().verify_result();
         Err(if let Some(refusal) = refusal.get() {
             Error::new(ErrorKind::Protocol, refusal)
         } else if let Some(refusal) = self.refusal_of_client(&text) {
@@ -108,14 +110,16 @@ impl Connector {
         })
     }
 
-    /// Explains an error if it is the broker's refusal of this client's certificate. With TLS 1.3, that comes after the handshake.
+    /// Explains an error if it is the broker's refusal of this client's certificate. With TLS 1.3, that comes after the
+    /// handshake.
     pub fn refusal_of_client(&self, error: &str) -> Option<Error> {
         Some(Error::new(ErrorKind::Protocol, of_own_certificate(self.parties.as_ref()?, error)?))
     }
 
     /// The state of one connection. It sets `refusal` if it rejects a certificate of the peer.
     fn session(&self, host: &str, peer: String, refusal: Arc<OnceLock<String>>) -> Result<Ssl, ErrorStack> {
-        let (mut ssl, address) = (Ssl::new(&self.context)?, host.parse::<IpAddr>().ok());
+        let mut ssl = Ssl::new(&self.context)?;
+        let address = host.parse::<IpAddr>().ok();
         if address.is_none() {
             ssl.set_hostname(host)?;
         }
@@ -134,7 +138,8 @@ impl Connector {
                 return true;
             }
             let certificate = chain.current_cert().and_then(|found| found.to_der().ok()).unwrap_or_default();
-            let (error, depth) = (chain.error(), chain.error_depth().cast_signed());
+            let error = chain.error();
+            let depth = chain.error_depth().cast_signed();
             let (error, text) = (error.as_raw(), error.error_string());
             let refused = Refused { broker: &peer, error, text, depth, certificate: &certificate };
             let Some(why) = of_broker_certificate(&parties, &refused) else {
@@ -148,8 +153,8 @@ impl Connector {
     }
 }
 
-/// A context with the trusted certificates and the client's own. `SslConnector` would parse all of the system's certificates,
-/// even if they are not used.
+/// A context with the trusted certificates and the client's own. `SslConnector` would parse all of the system's
+/// certificates, even if they are not used.
 fn builder(values: &BTreeMap<String, String>) -> Result<SslContextBuilder, ErrorStack> {
     let text = |name: &str| values.get(name).map(String::as_str).filter(|value| !value.is_empty());
     let mut builder = SslContext::builder(SslMethod::tls_client())?;

@@ -55,7 +55,9 @@ pub(super) fn read(bytes: &[u8], password: Option<&str>) -> Result<Entries, Wron
     }
     let mut rest = Reader(content);
     let mut entries = Entries::default();
-    let (_magic, version, count) = (rest.number()?, rest.number()?, rest.number()?);
+    let _magic = rest.number()?;
+    let version = rest.number()?;
+    let count = rest.number()?;
     for _ in 0..count {
         let tag = rest.number()?;
         rest.short_text()?; // the alias

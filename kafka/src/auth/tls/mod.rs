@@ -82,17 +82,16 @@ fn load_own(identity: &Identity, config: &mut BTreeMap<String, String>, parties:
     let certificates = read(certificate).and_then(|bytes| stores::certificates(&bytes, of_store));
     let certificates = certificates.map_err(|why| certificate.wrong(&why))?;
     let chosen = stores::choose(keys, &certificates).ok_or_else(|| {
-        key.wrong(&match key == certificate {
-            true => "it contains no certificate for its key: import the certificate of the key".to_owned(),
-            false => format!(
-                "the key does not match the certificate in {}: use the key of this certificate",
-                certificate.shown
-            ),
+        key.wrong(&if key == certificate {
+            "it contains no certificate for its key: import the certificate of the key".to_owned()
+        } else {
+            format!("the key does not match the certificate in {}: use the key of this certificate", certificate.shown)
         })
     })?;
     config.insert("ssl.certificate.pem".to_owned(), stores::pem(&chosen.chain)?);
     config.insert("ssl.key.pem".to_owned(), chosen.key_pem()?);
-    parties.own = Some((certificate.shown.clone(), chosen.chain[0].clone()));
+    parties.own =
+        Some(refusal::ClientCertificate { property: certificate.shown.clone(), certificate: chosen.chain[0].clone() });
     Ok(())
 }
 

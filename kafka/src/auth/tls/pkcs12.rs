@@ -1,6 +1,6 @@
-//! Reads PKCS12 stores through OpenSSL's C functions. The safe interface (`openssl::pkcs12`) returns only the first key, and
-//! only if it has the password of the store. Java's stores can contain several keys with their own passwords. The test
-//! `key_stores_give_the_valid_key_with_its_chain_in_order` reads such a store.
+//! Reads PKCS12 stores through OpenSSL's C functions. The safe interface (`openssl::pkcs12`) returns only the first
+//! key, and only if it has the password of the store. Java's stores can contain several keys with their own passwords.
+//! The test `key_stores_give_the_valid_key_with_its_chain_in_order` reads such a store.
 #![allow(unsafe_code)]
 
 use std::ffi::{CString, c_char, c_int, c_long, c_uchar, c_void};
@@ -67,7 +67,8 @@ pub fn keys(bytes: &[u8], password: &str, key_password: Option<&str>) -> Result<
     })
 }
 
-/// Opens a store and calls `take` for each of its bags, with the password of the store. The bag is alive during the call.
+/// Opens a store and calls `take` for each of its bags, with the password of the store. The bag is alive during the
+/// call.
 fn read(
     bytes: &[u8],
     password: &str,
@@ -95,7 +96,8 @@ fn read_bags(
     let store = parse(bytes).ok_or_else(damaged)?;
     let password = opening(&store, &password).ok_or(Wrong::Password)?;
     let mut taken = Vec::new();
-    // SAFETY: the store is alive. The lists are ours, and each is freed with the function of its items, after its last use.
+    // SAFETY: the store is alive. The lists are ours, and each is freed with the function of its items, after its last
+    // use.
     unsafe {
         let safes = Stack::own(PKCS12_unpack_authsafes(store.0.as_ptr()), PKCS7_free).ok_or_else(damaged)?;
         for safe in safes.items() {
@@ -182,7 +184,7 @@ impl Drop for Stack {
 /// The output of an OpenSSL encoder. The first call returns its length.
 ///
 /// # Safety
-/// `encode` must be an encoder of a live value: with a null place it returns the length, else it writes as much.
+/// `encode` must be an encoder of a live value: with a null pointer it returns the length, else it writes as much.
 unsafe fn der(encode: impl Fn(*mut *mut c_uchar) -> c_int) -> Vec<u8> {
     let mut bytes = vec![0; usize::try_from(encode(ptr::null_mut())).unwrap_or(0)];
     let mut place = bytes.as_mut_ptr();

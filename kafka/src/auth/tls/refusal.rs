@@ -16,8 +16,15 @@ pub struct Parties {
     pub trusted_by: String,
     /// The trusted certificates; empty for the system's trust store.
     pub trusted: Vec<X509>,
-    /// The property that names the certificate of this client, and the certificate.
-    pub own: Option<(String, X509)>,
+    pub own: Option<ClientCertificate>,
+}
+
+/// The certificate with which this client authenticates.
+#[derive(Clone)]
+pub struct ClientCertificate {
+    /// The property that names the certificate, for error texts.
+    pub property: String,
+    pub certificate: X509,
 }
 
 impl fmt::Debug for Parties {
@@ -40,7 +47,7 @@ pub struct Refused<'a> {
     pub certificate: &'a [u8],
 }
 
-/// Why the certificate is rejected. `None` if Java would accept it: Java ignores the dates and the type of authorities'
+/// Why the certificate is rejected. `None` if Java would accept it: Java ignores the dates and the type of CA
 /// certificates that are in the trust store.
 pub fn of_broker_certificate(parties: &Parties, refused: &Refused<'_>) -> Option<String> {
     let Refused { broker, error, text, depth, certificate } = *refused;
@@ -54,9 +61,10 @@ pub fn of_broker_certificate(parties: &Parties, refused: &Refused<'_>) -> Option
         return None;
     }
     let subject = name(certificate.subject_name());
-    let which = match is_authority {
-        true => format!("the certificate of authority {subject}, which signed the certificate of broker {broker},"),
-        false => format!("the certificate of broker {broker}"),
+    let which = if is_authority {
+        format!("the certificate of CA {subject}, which signed the certificate of broker {broker},")
+    } else {
+        format!("the certificate of broker {broker}")
     };
     let trusted_by = &parties.trusted_by;
     Some(match error {
@@ -78,8 +86,8 @@ pub fn of_broker_certificate(parties: &Parties, refused: &Refused<'_>) -> Option
         | code::X509_V_ERR_UNABLE_TO_VERIFY_LEAF_SIGNATURE
         | code::X509_V_ERR_DEPTH_ZERO_SELF_SIGNED_CERT
         | code::X509_V_ERR_SELF_SIGNED_CERT_IN_CHAIN => format!(
-            "the certificate of broker {broker} is not trusted: its authority, {}, is not in {trusted_by}: set \
-             ssl.truststore.location to a file with the certificate of that authority",
+            "the certificate of broker {broker} is not trusted: its CA, {}, is not in {trusted_by}: set \
+             ssl.truststore.location to a file with the certificate of that CA",
             name(certificate.issuer_name())
         ),
         _ => format!("{which} is refused: {text}: renew it on the broker"),
@@ -108,14 +116,14 @@ pub fn of_own_certificate(parties: &Parties, failure: &str) -> Option<String> {
             "broker{broker} asks for a certificate of this client, and none is set: set ssl.keystore.location to a file \
              with the certificate and its key"
         ),
-        Some((shown, certificate)) if !stores::is_valid_now(certificate) => format!(
-            "broker{broker} refuses the certificate of this client: it is valid from {} to {}: renew it in {shown}",
+        Some(ClientCertificate { property, certificate }) if !stores::is_valid_now(certificate) => format!(
+            "broker{broker} refuses the certificate of this client: it is valid from {} to {}: renew it in {property}",
             date(certificate.not_before()),
             date(certificate.not_after())
         ),
-        Some((shown, certificate)) => format!(
-            "broker{broker} refuses the certificate of this client ({alert}): add the certificate of its authority, {}, to \
-             the trust store of the broker, or to {shown} if it is an intermediate authority",
+        Some(ClientCertificate { property, certificate }) => format!(
+            "broker{broker} refuses the certificate of this client ({alert}): add the certificate of its CA, {}, to \
+             the trust store of the broker, or to {property} if it is an intermediate CA",
             name(certificate.issuer_name())
         ),
     })

@@ -164,7 +164,7 @@ pub(super) fn is_valid_now(certificate: &X509) -> bool {
     Asn1Time::days_from_now(0).is_ok_and(|now| certificate.not_before() <= now && now < certificate.not_after())
 }
 
-/// A certificate, followed by its authorities as far as they are in the file.
+/// A certificate, followed by its CAs as far as they are in the file.
 fn chain(own: &X509, certificates: &[X509]) -> Vec<X509> {
     let mut chain = vec![own.clone()];
     while let Some(issuer) = certificates.iter().find(|issuer| {

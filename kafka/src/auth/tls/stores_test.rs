@@ -87,7 +87,8 @@ fn keys_in_pem_format_are_read_with_and_without_encryption() {
     let keys = private_keys(store!("keys.p12"), STORE, NONE).unwrap();
     let key = choose(keys, &chain).unwrap().key_pem().unwrap();
     let key = PKey::private_key_from_pem(key.as_bytes()).unwrap();
-    let (ec, cipher) = (key.ec_key().unwrap(), Cipher::aes_256_cbc());
+    let ec = key.ec_key().unwrap();
+    let cipher = Cipher::aes_256_cbc();
     let rsa = PKey::from_rsa(openssl::rsa::Rsa::generate(2048).unwrap()).unwrap();
     for (what, pem, password) in [
         ("PKCS8", key.private_key_to_pem_pkcs8().unwrap(), NONE),

@@ -1,5 +1,5 @@
-//! What the callbacks of a client do: they open its sockets, check certificates and provide tokens. No `unsafe` code; `ffi`
-//! connects them to the C library.
+//! What the callbacks of a client do: they open its sockets, check certificates and provide tokens. No `unsafe` code;
+//! `ffi` connects them to the C library.
 
 mod sockets;
 
@@ -17,11 +17,11 @@ pub use sockets::Sockets;
 #[derive(Default)]
 pub struct Context {
     pub sockets: Sockets,
-    /// With TLS.
+    /// The certificates, if the client uses TLS.
     pub parties: Option<Parties>,
     /// Why the last certificate of a broker was rejected. librdkafka's error does not say that.
     rejection: Mutex<Option<String>>,
-    /// With SASL/OAUTHBEARER.
+    /// The token provider, if the client uses SASL/OAUTHBEARER.
     pub provider: Option<Arc<Provider>>,
     /// Interrupts the wait for a token.
     pub closed: Notify,

@@ -1,9 +1,9 @@
 //! The sockets of one client, with behaviour that librdkafka has no properties for.
 //!
 //! - **Dead connections.** Keepalive probes are frequent, and data that is not acknowledged ends the connection.
-//! - **Silent connections.** A proxy may acknowledge data that it no longer forwards. A connection that waits for a response
-//!   while no data flows is shut down. librdkafka then connects again and repeats the request. A slow link is not silent, and
-//!   neither is a broker that has announced a pause because of a quota.
+//! - **Silent connections.** A proxy may acknowledge data that it no longer forwards. A connection that waits for a
+//!   response while no data flows is shut down. librdkafka then connects again and repeats the request. A slow link is
+//!   not silent, and neither is a broker that has announced a pause because of a quota.
 //! - **Backoff.** If no broker is left, librdkafka starts again from `bootstrap.servers` and forgets its backoff
 //!   (`rd_kafka_rebootstrap`). It would connect, or ask the name server, up to 90 times a second.
 
@@ -20,7 +20,7 @@ use tokio::net::TcpSocket;
 
 use crate::{keepalive, throttle};
 
-/// A connection of this age counts as working. A refused login or TLS handshake takes less.
+/// A connection of this age counts as working. A failed SASL authentication or TLS handshake takes less time.
 const WORKS_AFTER: Duration = Duration::from_secs(1);
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
@@ -31,7 +31,7 @@ const UNACKNOWLEDGED_MS_MAX: u32 = 5_000;
 
 const BACKOFF: Backoff = Backoff::from_millis(50, 1_000);
 
-/// The backoff starts after so many failures. A client closes two connections to find its first broker.
+/// The number of failures before the backoff starts. A client closes two connections just to find its first broker.
 const FREE_FAILURES: u32 = 4;
 
 /// Failures are forgotten after this time without another one.
@@ -50,7 +50,7 @@ struct State {
     closed_connections: Failures,
     failed_lookups: Failures,
     checked_at: Option<Instant>,
-    /// The end of the pauses that brokers have announced. librdkafka does not say on which socket.
+    /// When the latest quota throttle ends. librdkafka does not report to which socket it applies.
     throttled_until: Option<Instant>,
     is_interrupted: bool,
 }
@@ -59,8 +59,9 @@ struct Socket {
     socket: TcpSocket,
     opened_at: Instant,
     thread: ThreadId,
-    /// How many requests wait for a response, and since when none has come.
+    /// The number of requests in flight.
     requests: usize,
+    /// Since when the socket has been waiting for its next response.
     waits_since: Instant,
     has_response: bool,
 }
@@ -80,7 +81,9 @@ impl Sockets {
         keepalive::set_times(socket.as_fd());
         #[cfg(target_os = "linux")]
         let _ = rustix::net::sockopt::set_tcp_user_timeout(&socket, UNACKNOWLEDGED_MS_MAX);
-        let (fd, now, thread) = (socket.as_raw_fd(), Instant::now(), thread::current().id());
+        let fd = socket.as_raw_fd();
+        let now = Instant::now();
+        let thread = thread::current().id();
         let socket = Socket { socket, opened_at: now, thread, requests: 0, waits_since: now, has_response: false };
         self.state().open.insert(fd, socket);
         Ok(fd)
@@ -131,15 +134,16 @@ impl Sockets {
         state.throttled_until = state.throttled_until.max(until);
     }
 
-    /// The end of the last pause that a broker has announced because of a quota.
+    /// Returns when the latest quota throttle of a broker ends.
     pub fn throttled_until(&self) -> Option<Instant> {
         self.state().throttled_until
     }
 
-    /// Shuts down idle connections that have waited for a response for `silence_max`. Returns whether a working connection was
-    /// found. Does nothing within a second of the last check.
+    /// Shuts down idle connections that have waited for a response for `silence_max`. Returns whether a working
+    /// connection was found. Does nothing within a second of the last check.
     pub fn check(&self, silence_max: Duration, is_idle: impl Fn(BorrowedFd<'_>) -> bool) -> bool {
-        let (mut state, now) = (self.state(), Instant::now());
+        let mut state = self.state();
+        let now = Instant::now();
         if state.checked_at.is_some_and(|at| now.duration_since(at) < CHECK_INTERVAL) {
             return false;
         }
@@ -155,13 +159,14 @@ impl Sockets {
         state.open.values().any(|socket| socket.has_response && now.duration_since(socket.opened_at) >= WORKS_AFTER)
     }
 
-    /// Ends all backoffs, and allows no further lookup: a name server may not answer.
+    /// Ends all backoffs, and allows no further lookup: a name server may not respond.
     pub fn interrupt(&self) {
         self.state().is_interrupted = true;
         self.interrupted.notify_all();
     }
 
-    /// Does not wait while a broker responds on another connection: it has just named the broker to connect to.
+    /// Sleeps for the backoff delay, unless a broker responds on another connection. In that case, the new address
+    /// comes from fresh metadata.
     fn back_off(&self, failures: impl Fn(&State) -> &Failures) {
         let mut state = self.state();
         if !state.open.values().any(|socket| socket.has_response) {
@@ -196,7 +201,8 @@ mod tests {
 
     #[test]
     fn failures_in_quick_succession_delay_the_next_attempt_by_up_to_a_second() {
-        let (mut failures, start) = (Failures::default(), Instant::now());
+        let mut failures = Failures::default();
+        let start = Instant::now();
         for ms in [0, 0, 0, 0, 50, 100, 200, 400, 800, 1000, 1000, 1000] {
             let delay = failures.delay(start).as_millis();
             assert!((ms * 4 / 5..=ms).contains(&delay), "{delay} ms instead of {ms}");

@@ -1,7 +1,7 @@
 //! Connects the callbacks and interceptors of the C library to a [`Context`].
 //!
-//! `rdkafka::client::Client::new` stores a pointer to its context as the client's `opaque`, and drops the context after the
-//! client. So a callback can receive that pointer as a reference.
+//! `rdkafka::client::Client::new` stores a pointer to its context as the client's `opaque`, and drops the context after
+//! the client. So a callback can receive that pointer as a reference.
 
 use std::ffi::{CStr, CString, c_char, c_int, c_void};
 use std::sync::Arc;
@@ -68,8 +68,8 @@ pub fn register(config: &NativeClientConfig, context: &Context) {
 
 /// Adds the interceptors, which is possible only while the client is created.
 ///
-/// Also adds a reference to the context, which `Client::new` removes after a success. If the client's threads start too late,
-/// the creation fails, but they keep running and use the context.
+/// Also adds a reference to the context, which `Client::new` removes after a success. If the client's threads start too
+/// late, the creation fails, but they keep running and use the context.
 unsafe extern "C" fn on_new(
     client: *mut Client,
     _: *const Config,
@@ -161,11 +161,15 @@ unsafe extern "C" fn refresh_token(client: *mut Client, _config: Text, context: 
     // SAFETY: the client is alive and copies all texts. The list and the buffer have the given sizes.
     unsafe {
         match token(provider, context) {
-            Ok((texts, expires_ms)) => {
+            Ok(NativeToken { texts, expires_ms }) => {
                 let mut texts: Vec<Text> = texts.iter().map(|text| text.as_ptr()).collect();
-                let (value, principal, extensions) = (texts[0], texts[1], &mut texts[2..]);
-                let (list, count, buffer) = (extensions.as_mut_ptr(), extensions.len(), reason.as_mut_ptr());
-                if sys::rd_kafka_oauthbearer_set_token(
+                let value = texts[0];
+                let principal = texts[1];
+                let extensions = &mut texts[2..];
+                let list = extensions.as_mut_ptr();
+                let count = extensions.len();
+                let buffer = reason.as_mut_ptr();
+                let outcome = sys::rd_kafka_oauthbearer_set_token(
                     client,
                     value,
                     expires_ms,
@@ -174,8 +178,8 @@ unsafe extern "C" fn refresh_token(client: *mut Client, _config: Text, context: 
                     count,
                     buffer,
                     REASON_BYTES,
-                ) != OK
-                {
+                );
+                if outcome != OK {
                     sys::rd_kafka_oauthbearer_set_token_failure(client, buffer);
                 }
             }
@@ -184,12 +188,18 @@ unsafe extern "C" fn refresh_token(client: *mut Client, _config: Text, context: 
     }
 }
 
-/// The token, the principal, and the names and values of the extensions; and when the token expires.
-fn token(provider: &Provider, context: &Context) -> Result<(Vec<CString>, i64), CString> {
+/// A token in the form that librdkafka needs.
+struct NativeToken {
+    /// The token, the principal, and then the name and the value of each extension.
+    texts: Vec<CString>,
+    expires_ms: i64,
+}
+
+fn token(provider: &Provider, context: &Context) -> Result<NativeToken, CString> {
     let token = provider.token_blocking(&context.closed);
     let token = token.map_err(|error| CString::new(error.text.replace('\0', "")).unwrap_or_default())?;
     let extensions = provider.extensions().flat_map(|(name, value)| [name, value]);
     let texts = [token.value.as_str(), provider.client()].into_iter().chain(extensions).map(CString::new);
     let texts = texts.collect::<Result<_, _>>().map_err(|_| c"the token contains a NUL character".to_owned())?;
-    Ok((texts, token.expires_ms))
+    Ok(NativeToken { texts, expires_ms: token.expires_ms })
 }

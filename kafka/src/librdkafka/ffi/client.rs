@@ -54,8 +54,8 @@ impl Client {
         }
         let inner = Arc::new(rdkafka::client::Client::new(config, native_config, kind, context)?);
         let client = inner.native_ptr();
-        // SAFETY: the client is alive, and we own the queue and the error that it returns. `callbacks::on_new` has added a
-        // reference to the context.
+        // SAFETY: the client is alive, and we own the queue and the error that it returns. `callbacks::on_new` has
+        // added a reference to the context.
         let (queue, started) = unsafe {
             Arc::decrement_strong_count(Arc::as_ptr(inner.context()));
             let queue = if kind == RDKafkaType::RD_KAFKA_CONSUMER {
@@ -94,7 +94,8 @@ impl Client {
         self.context().sockets.check(silence_max, |socket| tcp::is_idle(socket, silence_max))
     }
 
-    /// Requests a topic's metadata, so that the client learns its leaders. `None` if no broker answers within `wait`.
+    /// Requests a topic's metadata, which also updates the client's partition leaders. Returns `None` if no broker
+    /// responds within `wait`.
     pub fn partition_count(&self, topic: &str, wait: Duration) -> Option<Result<usize, Code>> {
         let metadata = self.inner.fetch_metadata(Some(topic), wait).ok()?;
         let topic = metadata.topics().first()?;
@@ -107,8 +108,10 @@ impl Client {
 
     /// Fails if the operation fails for any of the partitions.
     pub fn apply(&self, operation: Operation, partitions: &mut TopicPartitionList) -> Result<(), Failure> {
-        let (client, list) = (self.inner.native_ptr(), partitions.ptr());
-        // SAFETY: the client and the list are alive, and the list is borrowed mutably for the results. We own the error.
+        let client = self.inner.native_ptr();
+        let list = partitions.ptr();
+        // SAFETY: the client and the list are alive, and the list is borrowed mutably for the results. We own the
+        // error.
         unsafe {
             match operation {
                 Operation::Assign => Failure::take(sys::rd_kafka_incremental_assign(client, list))?,
@@ -134,15 +137,16 @@ impl Client {
     /// Queues a copy of a record. Its delivery report returns `opaque`.
     pub fn produce(&self, topic: &Topic, partition: i32, record: &Record<'_>, opaque: usize) -> Result<(), Failure> {
         let timestamp = timestamp::prepare(record.timestamp_ms)?;
-        // SAFETY: the client and the topic are alive, all bytes are copied, and each value has the type of its field. The
-        // message owns the headers only after a success.
+        // SAFETY: the client and the topic are alive, all bytes are copied, and each value has the type of its field.
+        // The message owns the headers only after a success.
         unsafe {
             let headers = match record.headers.len() {
                 0 => ptr::null_mut(),
                 count => sys::rd_kafka_headers_new(count),
             };
             for header in record.headers {
-                let (name, value) = (memory(Some(header.name)), memory(header.value));
+                let name = memory(Some(header.name));
+                let value = memory(header.value);
                 sys::rd_kafka_header_add(headers, name.ptr.cast(), name.size as isize, value.ptr, value.size as isize);
             }
             let fields = [
@@ -189,7 +193,7 @@ pub fn add_position(list: &mut TopicPartitionList, topic: &str, partition: i32, 
     Ok(())
 }
 
-/// A null pointer for `None`. An empty slice has another pointer, so it stays empty.
+/// Converts `None` to a null pointer. An empty slice has a non-null pointer, so it stays distinct from null.
 fn memory(bytes: Option<&[u8]>) -> Memory {
     let (ptr, size) = bytes.map_or((ptr::null(), 0), |bytes| (bytes.as_ptr(), bytes.len()));
     Memory { ptr: ptr.cast_mut().cast(), size }

@@ -54,15 +54,22 @@ pub struct ErrorEvent {
     pub failure: Failure,
     /// Whether the client can no longer be used.
     pub is_fatal: bool,
-    /// The topic, the partition and the offset.
-    pub location: Option<(String, i32, i64)>,
+    /// `None` if the error concerns the whole client.
+    pub location: Option<ErrorLocation>,
+}
+
+/// The partition and the offset of an error.
+pub struct ErrorLocation {
+    pub topic: String,
+    pub partition: i32,
+    pub offset: i64,
 }
 
 /// The outcome of one produced record.
 pub struct Report {
     pub opaque: usize,
     pub code: Code,
-    /// If the broker has returned no offset, the offsets of the batch start below 0.
+    /// The target offset. If the broker has returned none, the offsets of the batch start below 0.
     pub offset: i64,
     /// The size of the key and the value.
     pub payload_bytes: usize,
@@ -93,24 +100,29 @@ impl Message {
     }
 
     fn read(event: RawEvent) -> Option<Self> {
-        // SAFETY: the message, its topic and its headers live as long as the event, which the result owns. Each length belongs
-        // to its pointer. There is no reference to the whole message, because its code may be invalid for the enum.
+        // SAFETY: the message, its topic and its headers live as long as the event, which the result owns. Each length
+        // belongs to its pointer. There is no reference to the whole message, because its code may be invalid for the
+        // enum.
         unsafe {
             let message = sys::rd_kafka_event_message_next(event.as_ptr());
             if message.is_null() {
                 return None;
             }
             let mut code = Code((&raw const (*message).err).cast::<i32>().read());
-            let (mut list, mut headers) = (ptr::null_mut(), Vec::new());
+            let mut list = ptr::null_mut();
+            let mut headers = Vec::new();
             match sys::rd_kafka_message_headers(message, &mut list) {
                 OK => {
-                    let (mut name, mut value, mut size) = (ptr::null(), ptr::null(), 0);
+                    let mut name = ptr::null();
+                    let mut value = ptr::null();
+                    let mut size = 0;
                     while sys::rd_kafka_header_get_all(list, headers.len(), &mut name, &mut value, &mut size) == OK {
-                        // The value follows the name and its terminator (`rdkafka_header.h`). So only the name of a null value
-                        // ends at its first NUL character.
-                        let name = match value.is_null() {
-                            true => CStr::from_ptr(name).to_bytes(),
-                            false => slice::from_raw_parts(name.cast(), value.addr() - name.addr() - 1),
+                        // The value follows the name and its terminator (`rdkafka_header.h`). So only the name of a
+                        // null value ends at its first NUL character.
+                        let name = if value.is_null() {
+                            CStr::from_ptr(name).to_bytes()
+                        } else {
+                            slice::from_raw_parts(name.cast(), value.addr() - name.addr() - 1)
                         };
                         headers.push(Header { name, value: bytes(value, size) });
                     }
@@ -141,7 +153,11 @@ impl ErrorEvent {
         let (code, text, is_fatal, location) = unsafe {
             let element = sys::rd_kafka_event_topic_partition(event);
             let location = (!element.is_null()).then(|| {
-                let location = (cstr_to_owned((*element).topic), (*element).partition, (*element).offset);
+                let location = ErrorLocation {
+                    topic: cstr_to_owned((*element).topic),
+                    partition: (*element).partition,
+                    offset: (*element).offset,
+                };
                 sys::rd_kafka_topic_partition_destroy(element);
                 location
             });
@@ -173,7 +189,9 @@ impl Report {
 
 /// Passes the event to `tracing` if it is a log line.
 fn log(event: &RawEvent) {
-    let (mut facility, mut text, mut level) = (ptr::null::<c_char>(), ptr::null::<c_char>(), 0);
+    let mut facility = ptr::null::<c_char>();
+    let mut text = ptr::null::<c_char>();
+    let mut level = 0;
     // SAFETY: the event is alive. After a success both texts are set, and they are copied.
     let (kind, text) = unsafe {
         if sys::rd_kafka_event_log(event.as_ptr(), &mut facility, &mut text, &mut level) != 0 {

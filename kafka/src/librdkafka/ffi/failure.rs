@@ -1,5 +1,5 @@
-//! Errors of the C library. `rdkafka_sys` declares their codes as a Rust enum, but a broker can send any number. So each
-//! code that can come from a broker is read as an `i32`.
+//! Errors of the C library. `rdkafka_sys` declares their codes as a Rust enum, but a broker can send any number. So
+//! each code that can come from a broker is read as an `i32`.
 
 use rdkafka::error::KafkaError;
 use rdkafka::util::cstr_to_owned;
@@ -19,7 +19,7 @@ pub struct Failure {
 }
 
 impl Failure {
-    /// With the general text of the code.
+    /// Creates a failure with the generic description of the code.
     pub fn of(code: Code) -> Self {
         Self { code, text: code.to_string() }
     }

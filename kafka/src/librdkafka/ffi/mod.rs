@@ -1,8 +1,9 @@
-//! The calls of the C library that the safe API of `rdkafka` lacks. Configuration, creation and destruction of a client,
-//! partition lists and metadata use the safe API.
+//! The calls of the C library that the safe API of `rdkafka` lacks. Configuration, creation and destruction of a
+//! client, partition lists and metadata use the safe API.
 //!
-//! `BaseConsumer` and `BaseProducer` create the C configuration in private, so they can have no callbacks and no interceptors.
-//! Therefore [`Client`] wraps `rdkafka::client::Client`, which accepts a configuration but cannot assign, poll or produce.
+//! `BaseConsumer` and `BaseProducer` create the C configuration in private, so they can have no callbacks and no
+//! interceptors. Therefore [`Client`] wraps `rdkafka::client::Client`, which accepts a configuration but cannot assign,
+//! poll or produce.
 //!
 //! | file | what the safe API would lose | test |
 //! | --- | --- | --- |
@@ -19,8 +20,8 @@
 //! | `tls` | the cause of a rejected certificate | `a_rejected_certificate_is_explained` |
 //! | `tls` | trust in a certificate that is no root | `a_topic_is_copied_whatever_trust_store_holds_a_certificate_of_the_chain` |
 //!
-//! `handle` frees what the others receive. `the_safe_api_loses_timestamp_0_header_names_and_the_position_of_an_end` shows
-//! three of these losses on `BaseConsumer` and `BaseProducer` themselves.
+//! `handle` frees what the others receive. `the_safe_api_loses_timestamp_0_header_names_and_the_position_of_an_end`
+//! shows three of these losses on `BaseConsumer` and `BaseProducer` themselves.
 #![allow(unsafe_code)]
 
 mod callbacks;
@@ -33,6 +34,6 @@ mod timestamp;
 mod tls;
 
 pub use client::{Client, Operation, Topic, add_position};
-pub use event::{ErrorEvent, Event, Message, Report};
+pub use event::{ErrorEvent, ErrorLocation, Event, Message, Report};
 pub use failure::Failure;
 pub use tls::start_openssl;

@@ -12,7 +12,8 @@ pub fn is_idle(socket: BorrowedFd<'_>, time: Duration) -> bool {
     const ESTABLISHED: u8 = 1;
 
     let mut size = size_of::<libc::tcp_info>() as libc::socklen_t;
-    // SAFETY: the struct holds only integers, and the kernel writes at most `size` bytes. After a failure the state is 0.
+    // SAFETY: the struct holds only integers, and the kernel writes at most `size` bytes. After a failure the state is
+    // 0.
     let info = unsafe {
         let mut info: libc::tcp_info = std::mem::zeroed();
         libc::getsockopt(socket.as_raw_fd(), libc::IPPROTO_TCP, libc::TCP_INFO, (&raw mut info).cast(), &mut size);

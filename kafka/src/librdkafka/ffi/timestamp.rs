@@ -1,7 +1,8 @@
 //! Produces records with timestamp 0, which means "now" to the C library (`rdkafka_msg.c: rd_kafka_msg_new0`).
 //!
-//! Such a record gets a placeholder, and an interceptor overwrites it before the message is queued. The field is private, but
-//! the library's version is pinned. If the public getter disagrees, the process stops: a wrong timestamp must not be written.
+//! Such a record gets a placeholder, and an interceptor overwrites it before the message is queued. The field is
+//! private, but the library's version is pinned. If the public getter disagrees, the process stops: a wrong timestamp
+//! must not be written.
 
 use std::cell::Cell;
 use std::ffi::c_void;
@@ -15,7 +16,8 @@ use crate::code::Code;
 
 const PLACEHOLDER: i64 = i64::MIN + 1;
 
-/// The offset of the timestamp in `rd_kafka_msg_t` (`rdkafka_msg.h`): after the public message, two pointers and two `int`s.
+/// The offset of the timestamp in `rd_kafka_msg_t` (`rdkafka_msg.h`): after the public message, two pointers and two
+/// `int`s.
 const FIELD_OFFSET: usize = size_of::<sys::rd_kafka_message_t>() + 2 * size_of::<*const ()>() + 2 * size_of::<i32>();
 
 /// Whether the library is version 2.16.0, which has this layout.
@@ -43,9 +45,10 @@ pub unsafe extern "C" fn on_send(
     message: *mut sys::rd_kafka_message_t,
     _: *mut c_void,
 ) -> sys::rd_kafka_resp_err_t {
-    if IS_ZERO.take() {
-        // SAFETY: the message is the first field of a new `rd_kafka_msg_t` that no other thread knows. `prepare` has checked
-        // the version, so an `int64_t` is at this offset.
+    let is_zero = IS_ZERO.take();
+    if is_zero {
+        // SAFETY: the message is the first field of a new `rd_kafka_msg_t` that no other thread knows. `prepare` has
+        // checked the version, so an `int64_t` is at this offset.
         unsafe {
             let get = || sys::rd_kafka_message_timestamp(message, ptr::null_mut());
             let field = message.byte_add(FIELD_OFFSET).cast::<i64>();

@@ -27,15 +27,16 @@ pub fn register(config: &NativeClientConfig) {
     unsafe { sys::rd_kafka_conf_set_ssl_cert_verify_cb(config.ptr(), Some(verify)) };
 }
 
-/// Starts OpenSSL, without the exit handler that would free its state while threads of librdkafka use it. Call this first in a
-/// process, because OpenSSL reads its rules without a lock. Further calls do nothing.
+/// Starts OpenSSL, without the exit handler that would free its state while threads of librdkafka use it. Call this
+/// first in a process, because OpenSSL reads its verification parameters without a lock. Further calls do nothing.
 ///
-/// Also accepts a chain that ends with any trusted certificate, not only with a self-signed one. librdkafka gives no access to the
-/// rules of one client, so this replaces those for all server certificates in the process.
+/// Also accepts a chain that ends with any trusted certificate, not only with a self-signed one. librdkafka gives no
+/// access to the parameters of one client, so this replaces those for all server certificates in the process.
 pub fn start_openssl() {
     static ONCE: Once = Once::new();
     openssl::init();
-    // SAFETY: the rules are new, and OpenSSL's table takes ownership of them. All other values are OpenSSL's defaults.
+    // SAFETY: the parameters are new, and OpenSSL's table takes ownership of them. All other values are OpenSSL's
+    // defaults.
     ONCE.call_once(|| unsafe {
         let rules = ssl::X509_VERIFY_PARAM_new();
         X509_VERIFY_PARAM_set1_name(rules, c"ssl_server".as_ptr());
@@ -59,7 +60,8 @@ unsafe extern "C" fn verify(
     _reason_bytes: usize,
     context: *mut c_void,
 ) -> c_int {
-    // SAFETY: all arguments are valid during the call, and the error code is OpenSSL's. For the context, see `callbacks`.
+    // SAFETY: all arguments are valid during the call, and the error code is OpenSSL's. For the context, see
+    // `callbacks`.
     unsafe {
         let refused = Refused {
             broker: &CStr::from_ptr(broker).to_string_lossy(),
