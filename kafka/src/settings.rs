@@ -17,7 +17,7 @@ const FETCH_BYTES_MAX: usize = 48 << 20;
 
 /// The property for the certificate revocation list, the only file that librdkafka itself reads when it creates a
 /// client.
-pub const REVOKED: &str = "ssl.crl.location";
+pub const CRL_LOCATION: &str = "ssl.crl.location";
 
 /// The default of `max.partition.fetch.bytes` for librdkafka. With more, quiet partitions would wait longer for busy
 /// ones.
@@ -44,11 +44,11 @@ impl Settings {
         let uses_tls = settings.values.get("security.protocol").is_some_and(|protocol| protocol.ends_with("ssl"));
         // OpenSSL reads the revocation list without a size limit, and gives no reason if it fails. So check the files
         // first.
-        for key in [REVOKED, "https.ca.location"] {
+        for key in [CRL_LOCATION, "https.ca.location"] {
             let Some(path) = settings.values.get(key).filter(|path| !path.is_empty()) else { continue };
             let why = match file::read(path, VALUE_MIB_MAX) {
                 Err(error) if error.kind() == io::ErrorKind::FileTooLarge => error.to_string(),
-                Err(error) if key == REVOKED && uses_tls => format!("the file cannot be read: {error}"),
+                Err(error) if key == CRL_LOCATION && uses_tls => format!("the file cannot be read: {error}"),
                 _ => continue,
             };
             return Err(Error::new(

@@ -18,7 +18,7 @@ fn topic(name: &str) -> TopicName {
     TopicName::new(name).unwrap()
 }
 
-fn place(name: &str, partition: u32) -> TopicPartition {
+fn topic_partition(name: &str, partition: u32) -> TopicPartition {
     TopicPartition::new(topic(name), Partition(partition))
 }
 
@@ -75,7 +75,7 @@ fn unsupported_requests_fail_and_an_unreachable_cluster_fails_all() {
     let admin = FakeAdmin::new(cluster.clone());
     cluster.set_admin_calls_missing(true);
     assert_eq!(admin.describe_topics(&[topic("a")]).unwrap_err().kind, ErrorKind::Unsupported);
-    assert_eq!(kinds(admin.offsets(&[(place("a", 0), OffsetQuery::Earliest)]).unwrap()), [None]);
+    assert_eq!(kinds(admin.offsets(&[(topic_partition("a", 0), OffsetQuery::Earliest)]).unwrap()), [None]);
     cluster.set_unreachable(true);
     assert_eq!(admin.topics().unwrap_err().kind, ErrorKind::Unreachable);
 }
@@ -100,10 +100,10 @@ fn offsets_tell_the_open_transaction_from_the_end() {
         (OffsetQuery::Time(40), 3),
     ];
     for (query, expected) in cases {
-        let found = admin.offsets(&[(place("a", 0), query)]).unwrap();
+        let found = admin.offsets(&[(topic_partition("a", 0), query)]).unwrap();
         assert_eq!(found, [Ok(NextOffset(expected))], "{query:?}");
     }
-    let missing = [(place("a", 1), OffsetQuery::Earliest), (place("b", 0), OffsetQuery::Earliest)];
+    let missing = [(topic_partition("a", 1), OffsetQuery::Earliest), (topic_partition("b", 0), OffsetQuery::Earliest)];
     assert_eq!(kinds(admin.offsets(&missing).unwrap()), [Some(ErrorKind::UnknownTopic); 2]);
 }
 
@@ -112,10 +112,10 @@ fn offsets_are_stored_per_group_and_a_missing_topic_fails_alone() {
     let cluster = FakeCluster::new("c");
     cluster.create_topic("a", 1);
     let mut store = group_store(&cluster, "g");
-    let outcomes = store.commit(&[(place("a", 0), offset(5)), (place("b", 0), offset(6))]).unwrap();
+    let outcomes = store.commit(&[(topic_partition("a", 0), offset(5)), (topic_partition("b", 0), offset(6))]).unwrap();
     assert_eq!(kinds(outcomes), [None, Some(ErrorKind::UnknownTopic)]);
-    assert_eq!(store.read(&[place("b", 0), place("a", 0)]).unwrap(), [None, Some(offset(5))]);
-    assert_eq!(store.read_all().unwrap(), [(place("a", 0), offset(5))]);
+    assert_eq!(store.read(&[topic_partition("b", 0), topic_partition("a", 0)]).unwrap(), [None, Some(offset(5))]);
+    assert_eq!(store.read_all().unwrap(), [(topic_partition("a", 0), offset(5))]);
     assert_eq!(group_store(&cluster, "other").read_all().unwrap(), []);
     cluster.delete_topic("a");
     assert_eq!(store.read_all().unwrap(), [], "a deleted topic's offsets go with it");
@@ -128,7 +128,7 @@ fn a_group_with_members_or_denied_takes_no_offsets() {
     let mut store = group_store(&cluster, "g");
     let member = GroupMember { member_id: "1".into(), client_id: "mm".into(), host: "/127.0.0.1".into() };
     cluster.set_members("g", vec![member.clone()]);
-    assert_eq!(store.commit(&[(place("a", 0), offset(5))]).unwrap_err().kind, ErrorKind::GroupHasMembers);
+    assert_eq!(store.commit(&[(topic_partition("a", 0), offset(5))]).unwrap_err().kind, ErrorKind::GroupHasMembers);
     let admin = FakeAdmin::new(cluster.clone());
     assert_eq!(admin.group_members("g").unwrap(), [member]);
     assert_eq!(admin.group_members("unknown").unwrap(), []);
@@ -161,13 +161,13 @@ fn a_failed_commit_may_have_stored_the_offsets() {
     let mut store = group_store(&cluster, "g");
     for (fault, next, stored) in [(CommitFault::Lost, 1, None), (CommitFault::Unknown, 2, Some(offset(2)))] {
         cluster.fail_commit(fault);
-        let error = store.commit(&[(place("a", 0), offset(next))]).unwrap_err();
+        let error = store.commit(&[(topic_partition("a", 0), offset(next))]).unwrap_err();
         assert_eq!((error.kind, cluster.group_offset("g", "a", 0)), (ErrorKind::Unreachable, stored));
     }
     cluster.fail_commit(CommitFault::Late);
-    assert_eq!(store.commit(&[(place("a", 0), offset(3))]).unwrap_err().kind, ErrorKind::Unreachable);
+    assert_eq!(store.commit(&[(topic_partition("a", 0), offset(3))]).unwrap_err().kind, ErrorKind::Unreachable);
     assert_eq!(cluster.group_offset("g", "a", 0), Some(offset(2)));
-    store.commit(&[(place("a", 0), offset(4))]).unwrap()[0].as_ref().unwrap();
+    store.commit(&[(topic_partition("a", 0), offset(4))]).unwrap()[0].as_ref().unwrap();
     assert_eq!((cluster.store_late_commits(), cluster.group_offset("g", "a", 0)), (1, Some(offset(3))));
 }
 

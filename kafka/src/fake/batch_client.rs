@@ -56,9 +56,9 @@ impl FakeBatchClient {
         let state = &mut *self.target.state();
         if !state.late_batches.is_empty()
             && state.dice.hits(state.faults.late_write)
-            && let Some((place, batch)) = state.late_batches.pop_front()
+            && let Some((topic_partition, batch)) = state.late_batches.pop_front()
         {
-            let _ = state.serve_write(&place, &batch);
+            let _ = state.serve_write(&topic_partition, &batch);
         }
     }
 
@@ -87,17 +87,17 @@ impl FakeBatchClient {
         let is_cut = self.cut.contains(&Side::Target);
         let state = &mut *self.target.state();
         let mut is_lost = state.is_unreachable || is_cut;
-        for (place, queue) in &mut self.writes {
+        for (topic_partition, queue) in &mut self.writes {
             while !is_lost
-                && !state.is_stalled(place)
+                && !state.is_stalled(topic_partition)
                 && !queue.is_empty()
                 && !state.dice.hits(state.faults.write_delay)
             {
                 let Some((request_id, batch)) = queue.pop_front() else { break };
-                let outcome = state.serve_write(place, &batch);
+                let outcome = state.serve_write(topic_partition, &batch);
                 is_lost = state.dice.hits(state.faults.connection_lost);
                 let outcome = if is_lost { Err(ErrorKind::Unreachable) } else { outcome };
-                let outcome = outcome.map_err(|kind| error(kind, "write a batch to", place));
+                let outcome = outcome.map_err(|kind| error(kind, "write a batch to", topic_partition));
                 self.events.push_back(Event::Written { request_id, outcome });
             }
         }
@@ -111,12 +111,12 @@ impl FakeBatchClient {
         let turns: Vec<RequestId> =
             self.reads.range(after).chain(self.reads.range(..=self.last)).map(|(request_id, _)| *request_id).collect();
         for request_id in turns {
-            let (side, place, from) = self.reads[&request_id].clone();
+            let (side, topic_partition, from) = self.reads[&request_id].clone();
             if self.cut.contains(&side) || side == Side::Source && self.is_source_paused {
                 continue;
             }
             let cluster = if side == Side::Source { &self.source } else { &self.target };
-            if let Some(outcome) = read(&mut cluster.state(), side, &place, from) {
+            if let Some(outcome) = read(&mut cluster.state(), side, &topic_partition, from) {
                 self.reads.remove(&request_id);
                 self.last = request_id;
                 self.events.push_back(Event::Fetched { request_id, outcome });
@@ -132,31 +132,36 @@ fn lose(
     writes: &mut BTreeMap<TopicPartition, VecDeque<(RequestId, Write)>>,
     events: &mut VecDeque<Event>,
 ) {
-    for (place, queue) in std::mem::take(writes) {
+    for (topic_partition, queue) in std::mem::take(writes) {
         let mut arrives = true;
         for (request_id, batch) in queue {
             arrives &= state.dice.hits(state.faults.late_write);
-            if arrives && state.dice.hits(500) && !state.is_stalled(&place) && state.late_batches.is_empty() {
-                let _ = state.serve_write(&place, &batch);
+            if arrives && state.dice.hits(500) && !state.is_stalled(&topic_partition) && state.late_batches.is_empty() {
+                let _ = state.serve_write(&topic_partition, &batch);
             } else if arrives {
-                state.late_batches.push_back((place.clone(), batch));
+                state.late_batches.push_back((topic_partition.clone(), batch));
             }
-            let outcome = Err(error(ErrorKind::Unreachable, "write a batch to", &place));
+            let outcome = Err(error(ErrorKind::Unreachable, "write a batch to", &topic_partition));
             events.push_back(Event::Written { request_id, outcome });
         }
     }
 }
 
 /// The response to a request for batches. `None` if there are none yet.
-fn read(state: &mut State, side: Side, place: &TopicPartition, from: FetchPosition) -> Option<Result<Fetched, Error>> {
-    if state.is_stalled(place) {
+fn read(
+    state: &mut State,
+    side: Side,
+    topic_partition: &TopicPartition,
+    from: FetchPosition,
+) -> Option<Result<Fetched, Error>> {
+    if state.is_stalled(topic_partition) {
         return None;
     }
-    let refused = |kind| Some(Err(error(kind, "read", place)));
-    if state.read_denied.contains(&place.topic) {
+    let refused = |kind| Some(Err(error(kind, "read", topic_partition)));
+    if state.read_denied.contains(&topic_partition.topic) {
         return refused(ErrorKind::TopicDenied);
     }
-    let Some(log) = state.log(place) else { return refused(ErrorKind::UnknownTopic) };
+    let Some(log) = state.log(topic_partition) else { return refused(ErrorKind::UnknownTopic) };
     let until = if side == Side::Source { log.last_stable() } else { log.end };
     if from.offset < log.start || from.offset > log.end {
         return Some(Ok(Fetched { log_start_offset: log.start, last_stable_offset: until, ..Fetched::default() }));

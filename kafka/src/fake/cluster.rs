@@ -290,12 +290,12 @@ impl FakeCluster {
 
     /// As `stall`, for one partition: its leader does not respond.
     pub fn stall_partition(&self, topic: &str, partition: u32) {
-        self.state().stalled.insert(place(topic, partition));
+        self.state().stalled.insert(topic_partition(topic, partition));
     }
 
     /// Ends `stall_partition`.
     pub fn unstall_partition(&self, topic: &str, partition: u32) {
-        self.state().stalled.remove(&place(topic, partition));
+        self.state().stalled.remove(&topic_partition(topic, partition));
     }
 
     /// Starts drawing faults, from the beginning of their seed.
@@ -307,7 +307,7 @@ impl FakeCluster {
 
     /// Refuses, once, the record that is produced to this partition with this source offset.
     pub fn refuse_record(&self, topic: &str, partition: u32, source_offset: i64, kind: ErrorKind) {
-        self.state().refusals.insert((place(topic, partition), source_offset), kind);
+        self.state().refusals.insert((topic_partition(topic, partition), source_offset), kind);
     }
 
     /// Lets the next commit fail; several calls line up.
@@ -339,17 +339,17 @@ impl FakeCluster {
 
     /// What a group holds of a partition.
     pub fn group_offset(&self, group: &str, topic: &str, partition: u32) -> Option<GroupOffset> {
-        self.group(group, |group| group.offsets.get(&place(topic, partition)).cloned())
+        self.group(group, |group| group.offsets.get(&topic_partition(topic, partition)).cloned())
     }
 
     /// Forgets an offset, as a broker does that nobody stores again for `offsets.retention.minutes`.
     pub fn forget_group_offset(&self, group: &str, topic: &str, partition: u32) {
-        self.group(group, |group| group.offsets.remove(&place(topic, partition)));
+        self.group(group, |group| group.offsets.remove(&topic_partition(topic, partition)));
     }
 
     /// Stores an offset as a foreign tool would, past all checks.
     pub fn set_group_offset(&self, group: &str, topic: &str, partition: u32, offset: GroupOffset) {
-        self.group(group, |group| group.offsets.insert(place(topic, partition), offset));
+        self.group(group, |group| group.offsets.insert(topic_partition(topic, partition), offset));
     }
 
     fn topic<T>(&self, topic: &str, change: impl FnOnce(&mut Topic) -> T) -> T {
@@ -357,7 +357,7 @@ impl FakeCluster {
     }
 
     fn log<T>(&self, topic: &str, partition: u32, change: impl FnOnce(&mut Log) -> T) -> T {
-        change(self.state().log_mut(&place(topic, partition)).expect("the partition is there"))
+        change(self.state().log_mut(&topic_partition(topic, partition)).expect("the partition is there"))
     }
 
     fn group<T>(&self, group: &str, change: impl FnOnce(&mut Group) -> T) -> T {
@@ -369,6 +369,6 @@ fn name(topic: &str) -> TopicName {
     TopicName::new(topic).expect("a legal topic name")
 }
 
-fn place(topic: &str, partition: u32) -> TopicPartition {
+fn topic_partition(topic: &str, partition: u32) -> TopicPartition {
     TopicPartition::new(name(topic), Partition(partition))
 }

@@ -33,9 +33,9 @@ fn produce(sink: &mut FakeSink, slot: u16, offset: i64) -> Result<(), ErrorKind>
 }
 
 /// The slot, the source offset and the outcome.
-type Told = (u16, i64, Result<(), ErrorKind>);
+type DeliveryReport = (u16, i64, Result<(), ErrorKind>);
 
-fn serve(sink: &mut FakeSink) -> Vec<Told> {
+fn serve(sink: &mut FakeSink) -> Vec<DeliveryReport> {
     let mut deliveries = Vec::new();
     sink.serve(&mut deliveries);
     deliveries.iter().map(|Delivery { slot, offset, outcome, .. }| (slot.0, *offset, *outcome)).collect()
@@ -120,8 +120,8 @@ fn in_flight_records_after_a_refused_first_one_are_written() {
             produce(&mut sink, 0, offset).unwrap();
         }
         let purged = Err(ErrorKind::Purged);
-        let told = [(0, 10, Err(ErrorKind::RecordTooLarge)), (0, 11, purged), (0, 12, purged)];
-        assert_eq!(serve(&mut sink), told);
+        let reports = [(0, 10, Err(ErrorKind::RecordTooLarge)), (0, 11, purged), (0, 12, purged)];
+        assert_eq!(serve(&mut sink), reports);
         assert_eq!(written(&cluster, 0), expected, "begun: {begun}");
     }
 }
@@ -175,7 +175,7 @@ fn opening_a_slot_with_records_outstanding_is_a_mistake() {
 }
 
 /// Writes 40 records to each of three partitions. Returns the delivery reports in order, and the logs.
-fn rough_run(seed: u64) -> (Vec<Told>, Vec<Vec<i64>>) {
+fn rough_run(seed: u64) -> (Vec<DeliveryReport>, Vec<Vec<i64>>) {
     let cluster = cluster(3);
     cluster.set_faults(Faults { refused: 8, ..Faults::rough(seed) });
     let mut sink = FakeSink::new(cluster.clone(), SinkBounds { queued_bytes: 10_000, batch_bytes: 1000 });
@@ -215,19 +215,22 @@ fn under_faults_order_is_kept_and_no_log_has_a_gap_but_at_its_beginning() {
             fatal += usize::from(*outcome == Err(ErrorKind::ProducerFatal));
         }
         for (slot, log) in logs.iter().enumerate() {
-            let told = &delivered[&(slot as u16)];
-            assert!(told.iter().map(|(offset, _)| *offset).eq(0..told.len() as i64), "seed {seed}: in order, once");
-            let acknowledged = told.iter().filter(|(_, is_ok)| *is_ok).count();
+            let reports = &delivered[&(slot as u16)];
+            assert!(
+                reports.iter().map(|(offset, _)| *offset).eq(0..reports.len() as i64),
+                "seed {seed}: in order, once"
+            );
+            let acknowledged = reports.iter().filter(|(_, is_ok)| *is_ok).count();
             let begin = log.first().copied().unwrap_or(0);
             assert!(log.iter().copied().eq(begin..begin + log.len() as i64), "seed {seed}: a gap in {log:?}");
             if begin > 0 {
                 assert_eq!(acknowledged, 0, "seed {seed}: {begin} is the first");
                 beheaded += 1;
             }
-            assert!(told.iter().take(acknowledged).all(|(_, is_ok)| *is_ok), "seed {seed}: one prefix");
+            assert!(reports.iter().take(acknowledged).all(|(_, is_ok)| *is_ok), "seed {seed}: one prefix");
             assert!(acknowledged <= log.len(), "seed {seed}: acknowledged but not written");
             unacknowledged += log.len() - acknowledged;
-            unwritten += told.len() - log.len();
+            unwritten += reports.len() - log.len();
         }
     }
     let counts = [fatal, unacknowledged, unwritten, beheaded];

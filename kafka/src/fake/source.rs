@@ -28,7 +28,7 @@ pub struct FakeSource {
 
 #[derive(Debug)]
 struct Reading {
-    place: TopicPartition,
+    topic_partition: TopicPartition,
     position: i64,
     leader_epoch: Option<LeaderEpoch>,
     is_paused: bool,
@@ -62,9 +62,9 @@ impl FakeSource {
 
 impl Source for FakeSource {
     fn assign(&mut self, assignments: &[(PartitionIndex, TopicPartition, Position)]) -> Result<(), Error> {
-        for (slot, place, position) in assignments {
+        for (slot, topic_partition, position) in assignments {
             let reading = Reading {
-                place: place.clone(),
+                topic_partition: topic_partition.clone(),
                 position: position.next_offset.0,
                 leader_epoch: position.leader_epoch,
                 is_paused: false,
@@ -126,13 +126,13 @@ impl Reading {
     /// Reads the next record or event. Ignores the topic id: like the real client, it continues to read a re-created
     /// topic with the same name.
     fn advance(&mut self, state: &State) -> Option<Turn> {
-        if self.is_paused || self.is_deaf || self.has_failed || state.is_stalled(&self.place) {
+        if self.is_paused || self.is_deaf || self.has_failed || state.is_stalled(&self.topic_partition) {
             return None;
         }
-        if state.read_denied.contains(&self.place.topic) {
+        if state.read_denied.contains(&self.topic_partition.topic) {
             return Some(self.fail(ErrorKind::TopicDenied));
         }
-        let Some(log) = state.log(&self.place) else {
+        let Some(log) = state.log(&self.topic_partition) else {
             return Some(self.fail(ErrorKind::UnknownTopic));
         };
         match log.find(self.position, self.leader_epoch) {
@@ -154,6 +154,6 @@ impl Reading {
 
     fn fail(&mut self, kind: ErrorKind) -> Turn {
         self.has_failed = true;
-        Turn::Failed(error(kind, "read", format_args!("{} at {}", self.place, self.position)))
+        Turn::Failed(error(kind, "read", format_args!("{} at {}", self.topic_partition, self.position)))
     }
 }

@@ -33,11 +33,11 @@ fn fill(cluster: &FakeCluster, records: usize) {
 
 fn reader(cluster: &FakeCluster, position: Position) -> FakeSource {
     let mut source = FakeSource::new(cluster.clone());
-    source.assign(&[(SLOT, place("t"), position)]).unwrap();
+    source.assign(&[(SLOT, topic_partition("t"), position)]).unwrap();
     source
 }
 
-fn place(topic: &str) -> TopicPartition {
+fn topic_partition(topic: &str) -> TopicPartition {
     TopicPartition::new(TopicName::new(topic).unwrap(), Partition(0))
 }
 
@@ -95,7 +95,7 @@ fn an_offset_out_of_range_fails_once_and_is_silent_until_assigned_again() {
         assert_eq!(drain(&mut source), [Failed(ErrorKind::OffsetOutOfRange)], "{offset}");
         fill(&cluster, 0);
         assert_eq!(drain(&mut source), []);
-        source.assign(&[(SLOT, place("t"), at(4))]).unwrap();
+        source.assign(&[(SLOT, topic_partition("t"), at(4))]).unwrap();
         assert_eq!(drain(&mut source), [Seen::Record(4), End(5)]);
     }
 }
@@ -149,7 +149,10 @@ fn missing_and_denied_topics_fail_alone() {
     cluster.set_denied("denied", true, false);
     let mut source = reader(&cluster, at(0));
     source
-        .assign(&[(PartitionIndex(1), place("denied"), at(0)), (PartitionIndex(2), place("missing"), at(0))])
+        .assign(&[
+            (PartitionIndex(1), topic_partition("denied"), at(0)),
+            (PartitionIndex(2), topic_partition("missing"), at(0)),
+        ])
         .unwrap();
     let seen = drain(&mut source);
     assert_eq!(seen, [Seen::Record(0), Failed(ErrorKind::TopicDenied), Failed(ErrorKind::UnknownTopic), End(1)]);
@@ -178,7 +181,7 @@ fn a_paused_or_stalled_partition_resumes_at_its_position() {
 fn partitions_take_turns_and_an_unreachable_cluster_is_told_of_once() {
     let cluster = cluster(2);
     let mut source = reader(&cluster, at(0));
-    source.assign(&[(PartitionIndex(5), place("t"), at(0))]).unwrap();
+    source.assign(&[(PartitionIndex(5), topic_partition("t"), at(0))]).unwrap();
     assert_eq!(drain(&mut source)[..4], [Seen::Record(0), Seen::Record(0), Seen::Record(1), Seen::Record(1)]);
     fill(&cluster, 1);
     cluster.set_unreachable(true);

@@ -16,7 +16,7 @@ use crate::client::sink::SinkBounds;
 use crate::client::source::SourceBounds;
 use crate::error::{Error, ErrorKind};
 use crate::properties::Role;
-use crate::settings::{REVOKED, Settings};
+use crate::settings::{CRL_LOCATION, Settings};
 
 /// How long a broker may leave a request without a response before its connection is replaced.
 pub(super) const SILENCE_MAX: Duration = Duration::from_secs(5);
@@ -86,8 +86,8 @@ pub(super) fn producer_settings(cluster: &ClusterConfig, bounds: SinkBounds) -> 
 
 pub(super) fn create(cluster: &ClusterConfig, settings: Settings, kind: RDKafkaType) -> Result<Client, Error> {
     let Settings { values, parties } = settings;
-    let refused = |why: String| Error::new(ErrorKind::Config, format_args!("cluster {}: {why}", cluster.name));
-    let invalid = |name: &str, why: &str| refused(format!("property {name} is not valid: {why}"));
+    let config_error = |why: String| Error::new(ErrorKind::Config, format_args!("cluster {}: {why}", cluster.name));
+    let invalid = |name: &str, why: &str| config_error(format!("property {name} is not valid: {why}"));
     let mut config = ClientConfig::new();
     config.set_log_level(RDKafkaLogLevel::Debug); // `tracing` filters
     for (name, value) in values.iter().filter(|(name, _)| !oauth::is_setting(name)) {
@@ -103,11 +103,11 @@ pub(super) fn create(cluster: &ClusterConfig, settings: Settings, kind: RDKafkaT
         }
         KafkaError::ClientConfig(_, _, name, _) => invalid(&name, "the client refuses its value"),
         // librdkafka names the property, but not the file.
-        KafkaError::ClientCreation(why) => match values.get(REVOKED).filter(|_| why.contains(REVOKED)) {
-            Some(path) => refused(format!("property {REVOKED}={path}: {why}")),
-            None => refused(why),
+        KafkaError::ClientCreation(why) => match values.get(CRL_LOCATION).filter(|_| why.contains(CRL_LOCATION)) {
+            Some(path) => config_error(format!("property {CRL_LOCATION}={path}: {why}")),
+            None => config_error(why),
         },
-        error => refused(error.to_string()),
+        error => config_error(error.to_string()),
     })
 }
 

@@ -9,8 +9,8 @@ use crate::code::Code;
 use crate::error::{ADVERTISED_REMEDY, Error, ErrorKind};
 
 /// An error that names the operation and the failure.
-pub(super) fn error(doing: impl fmt::Display, failure: &Failure) -> Error {
-    Error::new(failure.code.kind(), format_args!("{doing}: {}", text(failure)))
+pub(super) fn error(operation: impl fmt::Display, failure: &Failure) -> Error {
+    Error::new(failure.code.kind(), format_args!("{operation}: {}", text(failure)))
 }
 
 /// The text of a failure without the part that varies: `(after 3ms in state CONNECT)`.
@@ -18,7 +18,7 @@ pub(super) fn text(failure: &Failure) -> String {
     let text = failure.text.trim_end();
     let text = text.rfind(" (after ").filter(|_| text.ends_with(')')).map_or(text, |end| &text[..end]);
     match failure.code {
-        Code::TRANSPORT | Code::RESOLVE => connection(text),
+        Code::TRANSPORT | Code::RESOLVE => explain_connection_error(text),
         // The broker has sent no message.
         _ if text.ends_with(':') => format!("{text} {}", failure.code),
         _ => text.to_owned(),
@@ -27,7 +27,7 @@ pub(super) fn text(failure: &Failure) -> String {
 
 /// Adds advice to a connection error if a broker has advertised the address. librdkafka writes such an error as
 /// `HOST:PORT/ID: WHAT`, where the id is `bootstrap` for an address from `bootstrap.servers`.
-fn connection(text: &str) -> String {
+fn explain_connection_error(text: &str) -> String {
     let advertised = || {
         let (name, what) = text.split_once(": ")?;
         let (address, id) = name.rsplit_once('/')?;

@@ -49,9 +49,9 @@ impl Outage {
             self.begin(error);
             return;
         }
-        let is_known =
+        let was_logged_recently =
             self.logged.is_some_and(|LoggedError { code, at }| code == failure.code && at.elapsed() < LOG_AGAIN_AFTER);
-        if failure.code.kind() != ErrorKind::Unreachable && !is_known {
+        if failure.code.kind() != ErrorKind::Unreachable && !was_logged_recently {
             warn!(%cluster, error, "the cluster reports an error");
             self.logged = Some(LoggedError { code: failure.code, at: Instant::now() });
         } else {
@@ -86,14 +86,14 @@ impl Outage {
 
     /// Ends the outage for this client, because it has a working connection.
     pub fn end(&mut self) {
-        let was_last = self.leave();
+        let was_last = self.unregister();
         if was_last {
             info!(cluster = %self.cluster, "brokers can be reached again");
         }
     }
 
     /// Removes this client from the count of its cluster. Returns whether it was the last one without a broker.
-    fn leave(&mut self) -> bool {
+    fn unregister(&mut self) -> bool {
         if !self.is_on {
             return false;
         }
@@ -111,7 +111,7 @@ impl Outage {
 
 impl Drop for Outage {
     fn drop(&mut self) {
-        self.leave();
+        self.unregister();
     }
 }
 

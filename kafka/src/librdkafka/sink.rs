@@ -41,7 +41,7 @@ pub struct LibrdkafkaSink {
     /// Why the sink accepts no more records.
     fatal_error: Option<Error>,
     /// The last error of the cluster since a record was delivered.
-    trouble: Option<String>,
+    last_error: Option<String>,
     outage: Outage,
 }
 
@@ -63,7 +63,7 @@ impl LibrdkafkaSink {
             queued_bytes: 0,
             outstanding: 0,
             fatal_error: None,
-            trouble: None,
+            last_error: None,
             outage: Outage::new(cluster.name.clone()),
         })
     }
@@ -80,14 +80,14 @@ impl LibrdkafkaSink {
         for Report { opaque, code, offset, payload_bytes } in reports {
             let outcome = if *code == Code::NONE { Ok(()) } else { Err(code.kind()) };
             if outcome.is_ok() {
-                self.trouble = None;
+                self.last_error = None;
                 self.outage.end();
             }
             has_offsets &= outcome.is_ok() && *offset >= 0;
             self.outstanding -= 1;
             self.queued_bytes -= payload_bytes + RECORD_OVERHEAD_BYTES;
             let target_offset = has_offsets.then_some(*offset);
-            let (slot, offset) = unpack(*opaque);
+            let (slot, offset) = decode_opaque(*opaque);
             deliveries.push(Delivery { slot, offset, target_offset, outcome });
         }
     }
@@ -102,9 +102,9 @@ impl LibrdkafkaSink {
             self.outage.report(failure);
         }
         // The text differs between attempts to connect, so keep the first one.
-        if error.kind != ErrorKind::Unreachable || self.trouble.is_none() {
+        if error.kind != ErrorKind::Unreachable || self.last_error.is_none() {
             let cause = self.outage.cause().filter(|_| failure.code == Code::ALL_BROKERS_DOWN);
-            self.trouble = Some(cause.map_or(error.text, str::to_owned));
+            self.last_error = Some(cause.map_or(error.text, str::to_owned));
         }
     }
 
@@ -139,7 +139,8 @@ impl Sink for LibrdkafkaSink {
             return Err(Error::new(ErrorKind::QueueFull, "the producer's queue is full"));
         }
         let target = self.targets.get(&slot).expect("a record is produced only for an open slot");
-        let produce = || self.client.produce(&target.topic, target.partition, record, pack(slot, record.offset));
+        let produce =
+            || self.client.produce(&target.topic, target.partition, record, encode_opaque(slot, record.offset));
         let outcome = match produce() {
             Err(failure) if failure.code == Code::UNKNOWN_PARTITION && self.exists(target) => produce(),
             outcome => outcome,
@@ -153,8 +154,8 @@ impl Sink for LibrdkafkaSink {
             }
             Err(failure) if self.client.has_fatal_error() => Err(self.fail(&failure)),
             Err(failure) => {
-                let doing = format_args!("producing the record at offset {} for slot {}", record.offset, slot.0);
-                Err(errors::error(doing, &failure))
+                let operation = format_args!("producing the record at offset {} for slot {}", record.offset, slot.0);
+                Err(errors::error(operation, &failure))
             }
         }
     }
@@ -193,7 +194,7 @@ impl Sink for LibrdkafkaSink {
     }
 
     fn last_error(&self) -> Option<&str> {
-        self.trouble.as_deref()
+        self.last_error.as_deref()
     }
 
     fn throttled_until(&self) -> Option<Instant> {
@@ -232,13 +233,13 @@ impl Drop for LibrdkafkaSink {
     }
 }
 
-fn pack(slot: PartitionIndex, offset: i64) -> usize {
+fn encode_opaque(slot: PartitionIndex, offset: i64) -> usize {
     let offset = usize::try_from(offset).expect("an offset is not negative");
     assert!(offset >> OFFSET_BITS == 0, "offset {offset} has more than {OFFSET_BITS} bits");
     usize::from(slot.0) << OFFSET_BITS | offset
 }
 
-fn unpack(opaque: usize) -> (PartitionIndex, i64) {
+fn decode_opaque(opaque: usize) -> (PartitionIndex, i64) {
     (PartitionIndex((opaque >> OFFSET_BITS) as u16), (opaque & ((1 << OFFSET_BITS) - 1)) as i64)
 }
 
@@ -276,7 +277,7 @@ mod tests {
         let bounds = SinkBounds { queued_bytes: 1000, batch_bytes: 1000 };
         let mut sink = LibrdkafkaSink::new(&cluster, bounds).unwrap();
         let deadline = Instant::now() + Duration::from_secs(30);
-        while sink.last_error().is_none_or(|trouble| !trouble.contains("grant IdempotentWrite on the cluster")) {
+        while sink.last_error().is_none_or(|last_error| !last_error.contains("grant IdempotentWrite on the cluster")) {
             assert!(Instant::now() < deadline, "{:?}", sink.last_error());
             sink.serve(&mut Vec::new());
             std::thread::sleep(Duration::from_millis(10));
@@ -286,7 +287,7 @@ mod tests {
     #[test]
     fn the_opaque_of_a_record_holds_slot_and_offset() {
         for (slot, offset) in [(0, 0), (1, 0), (u16::MAX, (1 << OFFSET_BITS) - 1), (7, 123_456_789_012)] {
-            assert_eq!(unpack(pack(PartitionIndex(slot), offset)), (PartitionIndex(slot), offset));
+            assert_eq!(decode_opaque(encode_opaque(PartitionIndex(slot), offset)), (PartitionIndex(slot), offset));
         }
     }
 }

@@ -41,21 +41,21 @@ const SEEK_RETRY_DELAY: Duration = Duration::from_millis(1);
 pub struct LibrdkafkaSource {
     client: Client,
     /// The record that the last poll has returned.
-    current: Option<Message>,
-    assigned: BTreeMap<PartitionIndex, Assigned>,
-    slot_of: BTreeMap<TopicPartition, PartitionIndex>,
+    current_message: Option<Message>,
+    assigned: BTreeMap<PartitionIndex, AssignedPartition>,
+    index_of: BTreeMap<TopicPartition, PartitionIndex>,
     /// The partition of the last record. It saves a lookup, because the next record is usually from the same partition.
-    last_slot: PartitionIndex,
+    last_index: PartitionIndex,
     topics: Topics,
     /// Assignments that have failed, until a poll returns them.
-    refused: Vec<(PartitionIndex, Error)>,
+    failed_assignments: Vec<(PartitionIndex, Error)>,
     outage: Outage,
     /// How long a broker may take to respond to a Fetch request.
     silence_max: Duration,
 }
 
 /// An assigned partition.
-struct Assigned {
+struct AssignedPartition {
     partition: TopicPartition,
     /// The partition number in librdkafka's type.
     number: i32,
@@ -66,7 +66,7 @@ struct Assigned {
     trusts_offset_errors: bool,
     is_paused: bool,
     /// While a truncation is verified: the offset before which the log must have no record.
-    verifies_up_to: Option<NextOffset>,
+    truncation_check_until: Option<NextOffset>,
 }
 
 impl LibrdkafkaSource {
@@ -75,12 +75,12 @@ impl LibrdkafkaSource {
         let fetch_wait = Duration::from_millis(settings.number("fetch.wait.max.ms").unwrap_or_default());
         Ok(Self {
             client: clients::create(cluster, settings, RDKafkaType::RD_KAFKA_CONSUMER)?,
-            current: None,
+            current_message: None,
             assigned: BTreeMap::new(),
-            slot_of: BTreeMap::new(),
-            last_slot: PartitionIndex(0),
+            index_of: BTreeMap::new(),
+            last_index: PartitionIndex(0),
             topics: Topics::new(),
-            refused: Vec::new(),
+            failed_assignments: Vec::new(),
             outage: Outage::new(cluster.name.clone()),
             silence_max: SILENCE_MAX + fetch_wait,
         })
@@ -99,7 +99,7 @@ impl LibrdkafkaSource {
     }
 
     /// Assigns one partition, even if the client still has it from an earlier assignment.
-    fn start_alone(&self, slot: PartitionIndex) -> Result<(), Failure> {
+    fn start_one(&self, slot: PartitionIndex) -> Result<(), Failure> {
         self.start(&[slot]).or_else(|failure| {
             self.apply(Operation::Unassign, [&self.assigned[&slot]]).map_err(|_| failure)?;
             self.start(&[slot])
@@ -107,7 +107,7 @@ impl LibrdkafkaSource {
     }
 
     /// Seeks partitions to their positions. The client refuses that until it has stopped their earlier assignment.
-    fn seek<'a>(&self, partitions: impl IntoIterator<Item = &'a Assigned>) -> Result<(), Failure> {
+    fn seek<'a>(&self, partitions: impl IntoIterator<Item = &'a AssignedPartition>) -> Result<(), Failure> {
         let mut list = positions(partitions)?;
         let deadline = Instant::now() + SEEK_TIMEOUT;
         while list.count() > 0 {
@@ -125,7 +125,7 @@ impl LibrdkafkaSource {
     fn apply<'a>(
         &self,
         operation: Operation,
-        partitions: impl IntoIterator<Item = &'a Assigned>,
+        partitions: impl IntoIterator<Item = &'a AssignedPartition>,
     ) -> Result<(), Failure> {
         let mut list = TopicPartitionList::new();
         for assigned in partitions {
@@ -135,23 +135,23 @@ impl LibrdkafkaSource {
     }
 
     /// Removes the state of partitions, but does not change the client's assignment.
-    fn remove(&mut self, slots: &[PartitionIndex]) -> Vec<Assigned> {
-        self.refused.retain(|(slot, _)| !slots.contains(slot));
+    fn remove(&mut self, slots: &[PartitionIndex]) -> Vec<AssignedPartition> {
+        self.failed_assignments.retain(|(slot, _)| !slots.contains(slot));
         self.topics.forget(slots);
         let removed: Vec<_> = slots.iter().filter_map(|slot| self.assigned.remove(slot)).collect();
         for assigned in &removed {
-            self.slot_of.remove(&assigned.partition);
+            self.index_of.remove(&assigned.partition);
         }
         removed
     }
 
-    fn find(&mut self, topic: &str, number: i32) -> Option<(PartitionIndex, &mut Assigned)> {
-        let last = self.assigned.get(&self.last_slot);
+    fn find(&mut self, topic: &str, number: i32) -> Option<(PartitionIndex, &mut AssignedPartition)> {
+        let last = self.assigned.get(&self.last_index);
         if !last.is_some_and(|last| last.number == number && last.partition.topic.as_str() == topic) {
             let partition = TopicPartition::new(TopicName::new(topic).ok()?, Partition(number.try_into().ok()?));
-            self.last_slot = *self.slot_of.get(&partition)?;
+            self.last_index = *self.index_of.get(&partition)?;
         }
-        Some((self.last_slot, self.assigned.get_mut(&self.last_slot)?))
+        Some((self.last_index, self.assigned.get_mut(&self.last_index)?))
     }
 
     /// Advances the position of a record's partition. `None` if the partition is not assigned.
@@ -164,7 +164,7 @@ impl LibrdkafkaSource {
             let text = format!("the record at offset {offset} cannot be read: {code}");
             return Some((slot, Err(Failure { code, text })));
         }
-        let verified_position = assigned.verifies_up_to.take();
+        let verified_position = assigned.truncation_check_until.take();
         if let Some(position) = verified_position.filter(|position| offset < position.0) {
             let text = format!("the log was truncated: it holds another record at {offset}, before offset {position}");
             return Some((slot, Err(Failure { code: Code::LOG_TRUNCATION, text })));
@@ -188,7 +188,7 @@ impl LibrdkafkaSource {
         if failure.code == Code::PARTITION_EOF {
             assert!(offset >= 0, "{} ends at {offset}", assigned.partition);
             let end = NextOffset(offset);
-            let verified_position = assigned.verifies_up_to.take();
+            let verified_position = assigned.truncation_check_until.take();
             if let Some(position) = verified_position.filter(|position| end < *position) {
                 let text = format!("the log ends at {end}, before offset {position}");
                 return Some(self.fail(slot, Failure { code: Code::OFFSET_OUT_OF_RANGE, text }));
@@ -202,8 +202,8 @@ impl LibrdkafkaSource {
             return self.restart(slot);
         }
         match epoch_end(&failure.text) {
-            Some(end) if assigned.verifies_up_to.is_none() => {
-                assigned.verifies_up_to = Some(assigned.position.next_offset);
+            Some(end) if assigned.truncation_check_until.is_none() => {
+                assigned.truncation_check_until = Some(assigned.position.next_offset);
                 assigned.position = Position::at(end);
                 assigned.trusts_offset_errors = false;
                 self.restart(slot)
@@ -217,12 +217,12 @@ impl LibrdkafkaSource {
         let assigned = &self.assigned[&slot];
         let pause = || self.apply(Operation::Pause, assigned.is_paused.then_some(assigned));
         let outcome =
-            self.stop(std::slice::from_ref(assigned)).and_then(|()| self.start_alone(slot)).and_then(|()| pause());
+            self.stop(std::slice::from_ref(assigned)).and_then(|()| self.start_one(slot)).and_then(|()| pause());
         outcome.err().map(|failure| self.fail(slot, failure))
     }
 
     /// Removes partitions from the client's assignment. If that fails for one of them, the others are still removed.
-    fn stop(&self, partitions: &[Assigned]) -> Result<(), Failure> {
+    fn stop(&self, partitions: &[AssignedPartition]) -> Result<(), Failure> {
         // Otherwise a partition would still be paused in its next assignment.
         if let Err(failure) = self.apply(Operation::Resume, partitions.iter().filter(|assigned| assigned.is_paused)) {
             debug!(error = failure.text, "cannot resume a partition that is no longer read");
@@ -266,20 +266,20 @@ impl Source for LibrdkafkaSource {
             let number = match errors::partition_number(&partition) {
                 Ok(number) => number,
                 Err(error) => {
-                    self.refused.push((slot, error));
+                    self.failed_assignments.push((slot, error));
                     continue;
                 }
             };
-            let other = self.slot_of.insert(partition.clone(), slot);
+            let other = self.index_of.insert(partition.clone(), slot);
             assert_eq!(other, None, "{partition} is already assigned to another slot");
             self.topics.watch(slot, &partition);
-            let assigned = Assigned {
+            let assigned = AssignedPartition {
                 partition,
                 number,
                 position,
                 trusts_offset_errors: false,
                 is_paused: false,
-                verifies_up_to: None,
+                truncation_check_until: None,
             };
             self.assigned.insert(slot, assigned);
             slots.push(slot);
@@ -287,9 +287,9 @@ impl Source for LibrdkafkaSource {
         if self.start(&slots).is_err() {
             // A partition that the client refuses must not stop the others.
             for slot in slots {
-                if let Err(failure) = self.start_alone(slot) {
+                if let Err(failure) = self.start_one(slot) {
                     self.remove(&[slot]);
-                    self.refused.push((slot, errors::error("starting to read a partition", &failure)));
+                    self.failed_assignments.push((slot, errors::error("starting to read a partition", &failure)));
                 }
             }
         }
@@ -324,11 +324,11 @@ impl Source for LibrdkafkaSource {
     }
 
     fn poll(&mut self, mut wait: Duration) -> Option<Polled<'_>> {
-        self.current = None;
+        self.current_message = None;
         if let Some((slot, failure)) = self.topics.next_failure(&self.client) {
             return Some(self.fail(slot, failure));
         }
-        if let Some((slot, error)) = self.refused.pop() {
+        if let Some((slot, error)) = self.failed_assignments.pop() {
             return Some(Polled::Failed { slot: Some(slot), error });
         }
         while let Some(event) = self.client.poll(wait) {
@@ -337,7 +337,7 @@ impl Source for LibrdkafkaSource {
             let polled = match event {
                 Event::Message(message) => match self.on_message(&message) {
                     Some((slot, Ok(()))) => {
-                        return Some(Polled::Record { slot, record: self.current.insert(message).record() });
+                        return Some(Polled::Record { slot, record: self.current_message.insert(message).record() });
                     }
                     Some((slot, Err(failure))) => Some(self.fail(slot, failure)),
                     None => None,
@@ -361,9 +361,9 @@ impl Source for LibrdkafkaSource {
     }
 }
 
-fn positions<'a>(partitions: impl IntoIterator<Item = &'a Assigned>) -> Result<TopicPartitionList, Failure> {
+fn positions<'a>(partitions: impl IntoIterator<Item = &'a AssignedPartition>) -> Result<TopicPartitionList, Failure> {
     let mut list = TopicPartitionList::new();
-    for Assigned { partition, number, position, .. } in partitions {
+    for AssignedPartition { partition, number, position, .. } in partitions {
         ffi::add_position(&mut list, partition.topic.as_str(), *number, *position)?;
     }
     Ok(list)
@@ -414,7 +414,7 @@ mod tests {
             }
         }
         failed.sort_by_key(|(slot, _)| *slot);
-        let mut read: Vec<u16> = source.slot_of.values().map(|slot| slot.0).collect();
+        let mut read: Vec<u16> = source.index_of.values().map(|slot| slot.0).collect();
         read.sort_unstable();
         (read, failed)
     }
@@ -423,8 +423,8 @@ mod tests {
     fn a_partition_that_is_refused_fails_alone() {
         let mut source = source();
         source.assign(&[at(0, 0, 0), at(1, u32::MAX, 0), at(2, 2, -5), at(3, 3, 0)]).unwrap();
-        let refused = vec![(1, ErrorKind::UnknownTopic), (2, ErrorKind::Config)];
-        assert_eq!(states(&mut source), (vec![0, 3], refused));
+        let failed_assignments = vec![(1, ErrorKind::UnknownTopic), (2, ErrorKind::Config)];
+        assert_eq!(states(&mut source), (vec![0, 3], failed_assignments));
         source.assign(&[at(1, 1, 0), at(2, 2, 0)]).unwrap();
         assert_eq!(states(&mut source), (vec![0, 1, 2, 3], vec![]));
     }

@@ -22,15 +22,15 @@ const RETRY_DELAY: Duration = Duration::from_millis(250);
 const RETRY_DELAY_AFTER_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// How long it can take until all brokers know a new topic or partition.
-const PROPAGATION: Duration = Duration::from_secs(2);
+const PROPAGATION_TIME_MAX: Duration = Duration::from_secs(2);
 
 /// The topics of one source.
 #[derive(Debug)]
 pub(super) struct Topics {
     /// Topics whose leaders the client knows, with their partition counts.
-    known: BTreeMap<TopicName, usize>,
+    partition_counts: BTreeMap<TopicName, usize>,
     /// The last error code of each unknown topic.
-    refused: BTreeMap<TopicName, Code>,
+    topic_errors: BTreeMap<TopicName, Code>,
     unresolved: Vec<MissingPartition>,
     retry_at: Instant,
 }
@@ -45,34 +45,40 @@ struct MissingPartition {
 
 impl Topics {
     pub(super) fn new() -> Self {
-        Self { known: BTreeMap::new(), refused: BTreeMap::new(), unresolved: Vec::new(), retry_at: Instant::now() }
+        Self {
+            partition_counts: BTreeMap::new(),
+            topic_errors: BTreeMap::new(),
+            unresolved: Vec::new(),
+            retry_at: Instant::now(),
+        }
     }
 
     /// Makes the client look up the leaders of unknown partitions, for up to `REQUESTS_TIMEOUT`.
     pub(super) fn look_up<'a>(&mut self, client: &Client, partitions: impl Iterator<Item = &'a TopicPartition>) {
         let started = Instant::now();
-        let mut asked = BTreeSet::new();
+        let mut requested_topics = BTreeSet::new();
         self.retry_at = started + RETRY_DELAY;
-        for partition in partitions.filter(|partition| !self.has(partition)).collect::<Vec<_>>() {
+        for partition in partitions.filter(|partition| !self.has_metadata(partition)).collect::<Vec<_>>() {
             let topic = &partition.topic;
-            let is_new = asked.insert(topic);
+            let is_new = requested_topics.insert(topic);
             if !is_new {
                 continue;
             }
-            let left = REQUESTS_TIMEOUT.saturating_sub(started.elapsed());
-            let answer = if left.as_millis() == 0 { None } else { client.partition_count(topic.as_str(), left) };
-            let Some(answer) = answer else {
+            let remaining = REQUESTS_TIMEOUT.saturating_sub(started.elapsed());
+            let response =
+                if remaining.as_millis() == 0 { None } else { client.partition_count(topic.as_str(), remaining) };
+            let Some(response) = response else {
                 self.retry_at = Instant::now() + RETRY_DELAY_AFTER_TIMEOUT;
                 return;
             };
-            match answer {
+            match response {
                 Ok(count) => {
-                    self.known.insert(topic.clone(), count);
-                    self.refused.remove(topic);
+                    self.partition_counts.insert(topic.clone(), count);
+                    self.topic_errors.remove(topic);
                 }
                 Err(code) => {
-                    self.known.remove(topic);
-                    self.refused.insert(topic.clone(), code);
+                    self.partition_counts.remove(topic);
+                    self.topic_errors.insert(topic.clone(), code);
                 }
             }
         }
@@ -80,7 +86,7 @@ impl Topics {
 
     /// Starts to check an assigned partition.
     pub(super) fn watch(&mut self, slot: PartitionIndex, partition: &TopicPartition) {
-        if !self.has(partition) {
+        if !self.has_metadata(partition) {
             self.unresolved.push(MissingPartition { slot, partition: partition.clone(), since: Instant::now() });
         }
     }
@@ -92,7 +98,7 @@ impl Topics {
 
     /// Looks up a topic again when it is assigned next.
     pub(super) fn invalidate(&mut self, topic: &TopicName) {
-        self.known.remove(topic);
+        self.partition_counts.remove(topic);
     }
 
     /// A partition that is missing or forbidden, if this is certain. May send a request to the cluster.
@@ -111,22 +117,22 @@ impl Topics {
     }
 
     fn certain_failure(&mut self) -> Option<(PartitionIndex, Failure)> {
-        let known = &self.known;
-        let refused = &self.refused;
+        let partition_counts = &self.partition_counts;
+        let topic_errors = &self.topic_errors;
         self.unresolved.retain(|MissingPartition { partition, .. }| {
-            known.get(&partition.topic).is_none_or(|count| partition.partition.0 as usize >= *count)
+            partition_counts.get(&partition.topic).is_none_or(|count| partition.partition.0 as usize >= *count)
         });
         self.unresolved.iter().find_map(|MissingPartition { slot, partition, since }| {
-            let code = match (known.get(&partition.topic), refused.get(&partition.topic)) {
+            let code = match (partition_counts.get(&partition.topic), topic_errors.get(&partition.topic)) {
                 (Some(_), _) => Code::UNKNOWN_PARTITION,
                 (None, code) => *code?,
             };
-            let is_certain = code == Code::TOPIC_AUTHORIZATION_FAILED || since.elapsed() >= PROPAGATION;
+            let is_certain = code == Code::TOPIC_AUTHORIZATION_FAILED || since.elapsed() >= PROPAGATION_TIME_MAX;
             is_certain.then(|| (*slot, Failure { code, text: format!("{partition}: {code}") }))
         })
     }
 
-    fn has(&self, partition: &TopicPartition) -> bool {
-        self.known.get(&partition.topic).is_some_and(|count| *count > partition.partition.0 as usize)
+    fn has_metadata(&self, partition: &TopicPartition) -> bool {
+        self.partition_counts.get(&partition.topic).is_some_and(|count| *count > partition.partition.0 as usize)
     }
 }

@@ -39,7 +39,7 @@ pub struct Source {
     /// The property as errors show it, without secrets.
     pub shown: String,
     /// The location.
-    pub place: Location,
+    pub location: Location,
 }
 
 /// A file, or the value itself.
@@ -60,7 +60,7 @@ fn trust(given: &Given<'_>) -> Result<Trust, String> {
     let mut sources = Vec::new();
     for key in ["ssl.truststore.location", "ssl.ca.location"] {
         // "probe" is librdkafka's word for the system's certificates.
-        sources.extend(file(given, key)?.filter(|source| source.place != Location::File("probe".to_owned())));
+        sources.extend(file(given, key)?.filter(|source| source.location != Location::File("probe".to_owned())));
     }
     for key in ["ssl.truststore.certificates", "ssl.ca.pem"] {
         sources.extend(text(given, key)?);
@@ -87,12 +87,12 @@ fn identity(given: &Given<'_>) -> Result<Option<Identity>, String> {
 fn file(given: &Given<'_>, key: &str) -> Result<Option<Source>, String> {
     let Some(path) = given.value(key)? else { return Ok(None) };
     let shown = shown(key, given.raw(key).unwrap_or_default());
-    Ok(Some(Source { shown, place: Location::File(path.trim().to_owned()) }))
+    Ok(Some(Source { shown, location: Location::File(path.trim().to_owned()) }))
 }
 
 fn text(given: &Given<'_>, key: &str) -> Result<Option<Source>, String> {
     let text = given.value(key)?;
-    Ok(text.map(|text| Source { shown: key.to_owned(), place: Location::Text(text) }))
+    Ok(text.map(|text| Source { shown: key.to_owned(), location: Location::Text(text) }))
 }
 
 #[cfg(test)]
@@ -110,11 +110,11 @@ mod tests {
     }
 
     fn file(key: &str, path: &str) -> Source {
-        Source { shown: format!("{key}={path}"), place: Location::File(path.to_owned()) }
+        Source { shown: format!("{key}={path}"), location: Location::File(path.to_owned()) }
     }
 
     fn text(key: &str, text: &str) -> Source {
-        Source { shown: key.to_owned(), place: Location::Text(text.to_owned()) }
+        Source { shown: key.to_owned(), location: Location::Text(text.to_owned()) }
     }
 
     #[test]

@@ -11,11 +11,11 @@ use hyper::{Request, StatusCode, Uri};
 use openssl::base64::encode_block;
 use serde::Deserialize;
 
-use super::{IssuedToken, http, percent};
+use super::{IssuedToken, http, percent_encode};
 use crate::error::{Error, ErrorKind};
 
 /// The lifetime of a token if the response has no `expires_in`.
-const VALID_DEFAULT: u64 = 300;
+const LIFETIME_SECONDS_DEFAULT: u64 = 300;
 /// The bounds for the lifetime of a token.
 const LIFETIME_MIN: Duration = Duration::from_secs(1);
 const LIFETIME_MAX: Duration = Duration::from_secs(86_400);
@@ -34,18 +34,18 @@ pub struct ClientCredentials {
     ca_pem: Option<String>,
     /// Whether the client id and the secret are URL-encoded, as the standard demands. Many providers expect them
     /// unencoded.
-    encodes: bool,
+    url_encodes: bool,
 }
 
 #[derive(Deserialize)]
-struct Granted {
+struct TokenResponse {
     access_token: String,
     /// In seconds, as a number or a text.
     expires_in: Option<serde_json::Value>,
 }
 
 #[derive(Default, Deserialize)]
-struct Denied {
+struct ErrorResponse {
     #[serde(default)]
     error: String,
     #[serde(default)]
@@ -65,7 +65,7 @@ impl ClientCredentials {
             extensions: extensions.map(|(name, value)| (name.trim().to_owned(), value.trim().to_owned())).collect(),
             ca_location: values.get("https.ca.location").cloned(),
             ca_pem: values.get("https.ca.pem").cloned(),
-            encodes: text("header.urlencode").is_some_and(|value| value == "true"),
+            url_encodes: text("header.urlencode").is_some_and(|value| value == "true"),
         })
     }
 
@@ -94,45 +94,45 @@ impl ClientCredentials {
     }
 
     /// Requests a token from the token endpoint.
-    pub async fn ask(&self) -> Result<IssuedToken, Error> {
+    pub async fn request_token(&self) -> Result<IssuedToken, Error> {
         let failed = |why: &dyn std::fmt::Display| Error::new(ErrorKind::Unreachable, why);
         let mut body = "grant_type=client_credentials".to_owned();
         if let Some(scope) = &self.scope {
-            body += &format!("&scope={}", percent(scope));
+            body += &format!("&scope={}", percent_encode(scope));
         }
-        let login = if self.encodes {
-            format!("{}:{}", percent(&self.client_id), percent(&self.secret))
+        let credentials = if self.url_encodes {
+            format!("{}:{}", percent_encode(&self.client_id), percent_encode(&self.secret))
         } else {
             format!("{}:{}", self.client_id, self.secret)
         };
         let request = Request::post(&self.endpoint)
-            .header(AUTHORIZATION, format!("Basic {}", encode_block(login.as_bytes())))
+            .header(AUTHORIZATION, format!("Basic {}", encode_block(credentials.as_bytes())))
             .header(CONTENT_TYPE, "application/x-www-form-urlencoded")
             .header(ACCEPT, "application/json")
             .body(Bytes::from(body))
             .map_err(|error| failed(&error))?;
-        let answer = http::send(request, &self.tls().map_err(|why| failed(&why))?).await?;
-        read_answer(answer.status(), answer.body())
+        let response = http::send(request, &self.tls().map_err(|why| failed(&why))?).await?;
+        parse_response(response.status(), response.body())
     }
 }
 
-fn read_answer(status: StatusCode, body: &[u8]) -> Result<IssuedToken, Error> {
+fn parse_response(status: StatusCode, body: &[u8]) -> Result<IssuedToken, Error> {
     if status != StatusCode::OK {
-        let Denied { error, error_description } = serde_json::from_slice(body).unwrap_or_default();
+        let ErrorResponse { error, error_description } = serde_json::from_slice(body).unwrap_or_default();
         let kind = if status.is_client_error() { ErrorKind::Authentication } else { ErrorKind::Unreachable };
         return Err(Error::new(kind, format!("it responds with {status} {error} {error_description}").trim_end()));
     }
-    let granted: Granted = serde_json::from_slice(body)
+    let granted: TokenResponse = serde_json::from_slice(body)
         .map_err(|_| Error::new(ErrorKind::Unreachable, "its response contains no access_token"))?;
     let seconds = granted.expires_in.and_then(|valid| valid.as_u64().or_else(|| valid.as_str()?.parse().ok()));
-    let lifetime = Duration::from_secs(seconds.unwrap_or(VALID_DEFAULT)).clamp(LIFETIME_MIN, LIFETIME_MAX);
+    let lifetime = Duration::from_secs(seconds.unwrap_or(LIFETIME_SECONDS_DEFAULT)).clamp(LIFETIME_MIN, LIFETIME_MAX);
     Ok(IssuedToken { value: granted.access_token, lifetime })
 }
 
 /// Handles bytes as the responses of a provider, for fuzzing.
 #[cfg(feature = "fuzz")]
 pub fn fuzz(body: &[u8]) {
-    let _ = [StatusCode::OK, StatusCode::UNAUTHORIZED].map(|status| read_answer(status, body));
+    let _ = [StatusCode::OK, StatusCode::UNAUTHORIZED].map(|status| parse_response(status, body));
 }
 
 #[cfg(test)]
@@ -147,7 +147,7 @@ mod tests {
     use crate::auth::oauth::Provider;
 
     /// A provider that responds to each request in the same way, and the number of requests.
-    async fn provider(answer: &'static str) -> (Arc<Provider>, Arc<AtomicUsize>) {
+    async fn provider(response: &'static str) -> (Arc<Provider>, Arc<AtomicUsize>) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let address = listener.local_addr().unwrap();
         let count = Arc::new(AtomicUsize::new(0));
@@ -161,7 +161,7 @@ mod tests {
                 assert!(request.starts_with("POST /token HTTP/1.1\r\n"), "{request}");
                 assert!(request.contains("Basic dTpwOiU=\r\n"), "{request}");
                 counted.fetch_add(1, Ordering::Relaxed);
-                stream.write_all(answer.as_bytes()).await.unwrap();
+                stream.write_all(response.as_bytes()).await.unwrap();
             }
         });
         let values = [
@@ -176,8 +176,9 @@ mod tests {
 
     #[tokio::test]
     async fn a_token_is_used_until_most_of_its_time_is_over() {
-        let answer = "HTTP/1.1 200 OK\r\nContent-Length: 42\r\n\r\n{\"access_token\": \"abc\", \"expires_in\": \"9\"}";
-        let (provider, count) = provider(answer).await;
+        let response =
+            "HTTP/1.1 200 OK\r\nContent-Length: 42\r\n\r\n{\"access_token\": \"abc\", \"expires_in\": \"9\"}";
+        let (provider, count) = provider(response).await;
         for _ in 0..3 {
             assert_eq!(provider.token().await.unwrap().value, "abc");
         }
@@ -186,8 +187,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_refusal_is_reported_once_without_the_secret() {
-        let answer = "HTTP/1.1 401 Unauthorized\r\nContent-Length: 27\r\n\r\n{\"error\": \"invalid_client\"}";
-        let (provider, count) = provider(answer).await;
+        let response = "HTTP/1.1 401 Unauthorized\r\nContent-Length: 27\r\n\r\n{\"error\": \"invalid_client\"}";
+        let (provider, count) = provider(response).await;
         for _ in 0..3 {
             let Error { kind, text: error } = provider.token().await.err().unwrap();
             assert_eq!(kind, ErrorKind::Authentication);

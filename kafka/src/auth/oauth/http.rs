@@ -14,7 +14,7 @@ use crate::auth::tls::Connector;
 use crate::error::{Error, ErrorKind};
 
 /// The maximum size of a response.
-const ANSWER_BYTES_MAX: usize = 256 << 10;
+const RESPONSE_BYTES_MAX: usize = 256 << 10;
 
 /// Sends a request to the host in its address. `trust` has the settings for TLS.
 ///
@@ -47,7 +47,7 @@ async fn exchange(
     // Ends with the connection.
     tokio::spawn(connection);
     let (head, body) = sender.send_request(request.map(Full::new)).await.map_err(failed)?.into_parts();
-    let body = Limited::new(body, ANSWER_BYTES_MAX).collect().await.map_err(failed)?;
+    let body = Limited::new(body, RESPONSE_BYTES_MAX).collect().await.map_err(failed)?;
     Ok(Response::from_parts(head, body.to_bytes()))
 }
 

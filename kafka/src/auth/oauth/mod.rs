@@ -26,11 +26,11 @@ pub use client_credentials::fuzz;
 use msk::Msk;
 
 /// The time limit for a new token.
-const ANSWER_MAX: Duration = Duration::from_secs(10);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// After a failure, no token is requested for this time, however many connections need one.
-const PAUSE: Duration = Duration::from_secs(10);
+const RETRY_BACKOFF: Duration = Duration::from_secs(10);
 /// The maximum number of cached providers. All clients of a cluster share one.
-const KNOWN_MAX: usize = 100;
+const PROVIDERS_MAX: usize = 100;
 
 #[derive(Clone)]
 pub struct Token {
@@ -54,7 +54,7 @@ struct CachedResult {
 /// Requests tokens and caches them.
 pub struct Provider {
     origin: Origin,
-    last: Mutex<Option<CachedResult>>,
+    cache: Mutex<Option<CachedResult>>,
 }
 
 #[derive(Clone, PartialEq, Eq)]
@@ -83,16 +83,16 @@ impl Origin {
     /// The name of the provider for errors.
     fn name(&self) -> &str {
         match self {
-            Self::ClientCredentials(it) => it.host(),
+            Self::ClientCredentials(origin) => origin.host(),
             Self::Msk(_) => "AWS",
         }
     }
 
     /// Requests a new token.
-    async fn ask(&self) -> Result<IssuedToken, Error> {
+    async fn request_token(&self) -> Result<IssuedToken, Error> {
         match self {
-            Self::ClientCredentials(it) => it.ask().await,
-            Self::Msk(it) => it.ask().await,
+            Self::ClientCredentials(origin) => origin.request_token().await,
+            Self::Msk(origin) => origin.request_token().await,
         }
     }
 }
@@ -101,16 +101,16 @@ impl Provider {
     /// The provider of these settings, which `properties` has checked. `None` for other mechanisms. All clients with
     /// the same settings share it, so that they ask for one token.
     pub fn of(values: &BTreeMap<String, String>) -> Option<Arc<Self>> {
-        static KNOWN: parking_lot::Mutex<VecDeque<Arc<Provider>>> = parking_lot::Mutex::new(VecDeque::new());
+        static PROVIDERS: parking_lot::Mutex<VecDeque<Arc<Provider>>> = parking_lot::Mutex::new(VecDeque::new());
         let origin = Origin::read(values)?;
-        let mut known = KNOWN.lock();
-        if let Some(provider) = known.iter().find(|provider| provider.origin == origin) {
+        let mut providers = PROVIDERS.lock();
+        if let Some(provider) = providers.iter().find(|provider| provider.origin == origin) {
             return Some(provider.clone());
         }
-        let provider = Arc::new(Self { origin, last: Mutex::default() });
-        known.push_back(provider.clone());
-        if known.len() > KNOWN_MAX {
-            known.pop_front();
+        let provider = Arc::new(Self { origin, cache: Mutex::default() });
+        providers.push_back(provider.clone());
+        if providers.len() > PROVIDERS_MAX {
+            providers.pop_front();
         }
         Some(provider)
     }
@@ -118,7 +118,7 @@ impl Provider {
     /// The principal name that librdkafka gets with each token.
     pub fn client(&self) -> &str {
         match &self.origin {
-            Origin::ClientCredentials(it) => &it.client_id,
+            Origin::ClientCredentials(origin) => &origin.client_id,
             Origin::Msk(_) => "replisome",
         }
     }
@@ -126,7 +126,7 @@ impl Provider {
     /// Names and values that brokers receive with each token.
     pub fn extensions(&self) -> impl Iterator<Item = (&str, &str)> {
         let extensions = match &self.origin {
-            Origin::ClientCredentials(it) => Some(&it.extensions),
+            Origin::ClientCredentials(origin) => Some(&origin.extensions),
             Origin::Msk(_) => None,
         };
         extensions.into_iter().flatten().map(|(name, value)| (name.as_str(), value.as_str()))
@@ -136,50 +136,51 @@ impl Provider {
     ///
     /// # Errors
     /// `Authentication` if the provider rejects the client, and `Unreachable` without a valid response. The error is
-    /// cached for `PAUSE`.
+    /// cached for `RETRY_BACKOFF`.
     pub async fn token(&self) -> Result<Token, Error> {
-        let mut last = self.last.lock().await;
-        if let Some(cached) = last.as_ref().filter(|cached| cached.refresh_at > Instant::now()) {
+        let mut cache = self.cache.lock().await;
+        if let Some(cached) = cache.as_ref().filter(|cached| cached.refresh_at > Instant::now()) {
             return cached.result.clone();
         }
-        let late = || Err(Error::new(ErrorKind::Unreachable, "it does not respond"));
-        let answer = tokio::time::timeout(ANSWER_MAX, self.origin.ask()).await.unwrap_or_else(|_| late());
+        let timed_out = || Err(Error::new(ErrorKind::Unreachable, "it does not respond"));
+        let result =
+            tokio::time::timeout(REQUEST_TIMEOUT, self.origin.request_token()).await.unwrap_or_else(|_| timed_out());
         let name = self.origin.name();
-        let answer =
-            answer.map_err(|Error { kind, text }| Error::new(kind, format_args!("no token from {name}: {text}")));
-        let used_for = match &answer {
+        let result =
+            result.map_err(|Error { kind, text }| Error::new(kind, format_args!("no token from {name}: {text}")));
+        let used_for = match &result {
             Ok(token) => token.lifetime * 4 / 5,
-            Err(_) => PAUSE,
+            Err(_) => RETRY_BACKOFF,
         };
-        let answer = answer.map(|IssuedToken { value, lifetime }| {
+        let result = result.map(|IssuedToken { value, lifetime }| {
             let expires_ms = (SystemTime::now() + lifetime).duration_since(UNIX_EPOCH).unwrap_or_default().as_millis();
             Token { value, expires_ms: i64::try_from(expires_ms).unwrap_or(i64::MAX) }
         });
-        *last = Some(CachedResult { result: answer.clone(), refresh_at: Instant::now() + used_for });
-        answer
+        *cache = Some(CachedResult { result: result.clone(), refresh_at: Instant::now() + used_for });
+        result
     }
 
-    /// Like `token`, for threads without a runtime. Returns early when `ended` is notified.
-    pub fn token_blocking(&self, ended: &Notify) -> Result<Token, Error> {
+    /// Like `token`, for threads without a runtime. Returns early when `closed` is notified.
+    pub fn token_blocking(&self, closed: &Notify) -> Result<Token, Error> {
         let failed = |why: &dyn fmt::Display| Err(Error::new(ErrorKind::Unreachable, why));
         let runtime = match tokio::runtime::Builder::new_current_thread().enable_all().build() {
             Ok(runtime) => runtime,
             Err(error) => return failed(&error),
         };
-        let answer = runtime.block_on(async {
+        let result = runtime.block_on(async {
             tokio::select! {
-                answer = self.token() => answer,
-                () = ended.notified() => failed(&"the client has ended"),
+                result = self.token() => result,
+                () = closed.notified() => failed(&"the client has ended"),
             }
         });
         // Do not wait for a name server.
         runtime.shutdown_background();
-        answer
+        result
     }
 }
 
 /// Encodes a text for a form or a query.
-fn percent(text: &str) -> String {
+fn percent_encode(text: &str) -> String {
     let encode = |byte: u8| match byte {
         b'a'..=b'z' | b'A'..=b'Z' | b'0'..=b'9' | b'-' | b'.' | b'_' | b'~' => char::from(byte).to_string(),
         _ => format!("%{byte:02X}"),

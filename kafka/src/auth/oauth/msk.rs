@@ -20,13 +20,13 @@ use reqsign_core::time::Timestamp;
 use reqsign_core::{Context, HttpSend, OsEnv, ProvideCredential};
 use reqsign_file_read_tokio::TokioFileRead;
 
-use super::{IssuedToken, http, percent};
+use super::{IssuedToken, http, percent_encode};
 use crate::error::{Error, ErrorKind};
 
 /// How long a token is valid, like those of Amazon's own libraries.
-const VALID: Duration = Duration::from_secs(900);
+const TOKEN_LIFETIME: Duration = Duration::from_secs(900);
 /// The timeout of each request for credentials. Outside of AWS, the instance metadata service may not respond at all.
-const ANSWER_MAX: Duration = Duration::from_secs(3);
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(3);
 
 #[derive(Clone, PartialEq, Eq)]
 pub struct Msk {
@@ -58,49 +58,51 @@ impl Msk {
     }
 
     /// Signs a new token.
-    pub async fn ask(&self) -> Result<IssuedToken, Error> {
+    pub async fn request_token(&self) -> Result<IssuedToken, Error> {
         let region = self.region()?;
         let credential = self.credential(&region).await?;
         let now = Timestamp::now();
         let token = sign(&region, &credential, now);
         let token = token.map_err(|error| Error::new(ErrorKind::Config, format_args!("cannot sign: {error}")))?;
         // The brokers refuse a token whose credentials have expired.
-        let left = credential.expires_in.map(|end| end.as_system_time().duration_since(now.as_system_time()));
-        let lifetime = left.map_or(VALID, |left| left.unwrap_or_default().clamp(Duration::from_secs(1), VALID));
+        let remaining = credential.expires_in.map(|end| end.as_system_time().duration_since(now.as_system_time()));
+        let lifetime = remaining.map_or(TOKEN_LIFETIME, |remaining| {
+            remaining.unwrap_or_default().clamp(Duration::from_secs(1), TOKEN_LIFETIME)
+        });
         Ok(IssuedToken { value: token, lifetime })
     }
 
     fn region(&self) -> Result<String, Error> {
-        let known = Some(self.region.clone()).filter(|region| !region.is_empty());
-        let named = || ["AWS_REGION", "AWS_DEFAULT_REGION"].into_iter().find_map(|name| env::var(name).ok());
+        let configured = Some(self.region.clone()).filter(|region| !region.is_empty());
+        let from_environment = || ["AWS_REGION", "AWS_DEFAULT_REGION"].into_iter().find_map(|name| env::var(name).ok());
         let unknown = "the region is unknown, because the brokers' addresses do not contain it: set AWS_REGION";
-        known.or_else(named).ok_or_else(|| Error::new(ErrorKind::Config, unknown))
+        configured.or_else(from_environment).ok_or_else(|| Error::new(ErrorKind::Config, unknown))
     }
 
     /// The credentials that other programs on this machine would use, or those of the role.
     async fn credential(&self, region: &str) -> Result<Credential, Error> {
         let context =
             Context::new().with_env(OsEnv).with_file_read(TokioFileRead).with_http_send(Http).with_crypto(OpenSsl);
-        let mut own = DefaultCredentialProvider::builder();
+        let mut default_chain = DefaultCredentialProvider::builder();
         if let Some(profile) = &self.profile {
             // Otherwise, keys in the environment would take precedence.
-            own = own.with_profile(profile).no_env();
+            default_chain = default_chain.with_profile(profile).no_env();
         }
-        let own = own.build();
+        let default_chain = default_chain.build();
         let found = match &self.role {
-            None => own.provide_credential(&context).await,
+            None => default_chain.provide_credential(&context).await,
             Some(role) => {
                 let sts_region = role.sts_region.as_deref().unwrap_or(region);
                 let signer = RequestSigner::new("sts", sts_region);
-                let signer = reqsign_core::Signer::new(context.clone(), own, signer);
-                let mut granted = AssumeRoleCredentialProvider::new(role.arn.clone(), signer)
+                let signer = reqsign_core::Signer::new(context.clone(), default_chain, signer);
+                let mut assume_role = AssumeRoleCredentialProvider::new(role.arn.clone(), signer)
                     .with_region(sts_region.to_owned())
                     .with_regional_sts_endpoint()
                     .with_role_session_name(role.session.clone().unwrap_or_else(|| "replisome".to_owned()));
                 if let Some(id) = &role.external_id {
-                    granted = granted.with_external_id(id.clone());
+                    assume_role = assume_role.with_external_id(id.clone());
                 }
-                granted.provide_credential(&context).await
+                assume_role.provide_credential(&context).await
             }
         };
         let missing = "no credentials: set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, or give the machine a role";
@@ -123,11 +125,11 @@ fn sign(region: &str, credential: &Credential, now: Timestamp) -> Result<String,
         ("X-Amz-Algorithm", ALGORITHM.to_owned()),
         ("X-Amz-Credential", format!("{}/{scope}", credential.access_key_id)),
         ("X-Amz-Date", time.clone()),
-        ("X-Amz-Expires", VALID.as_secs().to_string()),
+        ("X-Amz-Expires", TOKEN_LIFETIME.as_secs().to_string()),
     ];
     query.extend(credential.session_token.clone().map(|token| ("X-Amz-Security-Token", token)));
     query.push(("X-Amz-SignedHeaders", "host".to_owned()));
-    let query: Vec<String> = query.iter().map(|(name, value)| format!("{name}={}", percent(value))).collect();
+    let query: Vec<String> = query.iter().map(|(name, value)| format!("{name}={}", percent_encode(value))).collect();
     let query = query.join("&");
 
     let request = format!("GET\n/\n{query}\nhost:{host}\n\nhost\n{EMPTY_STRING_SHA256}");
@@ -159,8 +161,10 @@ struct Http;
 impl HttpSend for Http {
     async fn http_send(&self, request: Request<Bytes>) -> reqsign_core::Result<Response<Bytes>> {
         let host = request.uri().host().unwrap_or_default().to_owned();
-        match tokio::time::timeout(ANSWER_MAX, http::send(request, &BTreeMap::new())).await {
-            Ok(answer) => answer.map_err(|error| reqsign_core::Error::unexpected(format!("{host}: {}", error.text))),
+        match tokio::time::timeout(REQUEST_TIMEOUT, http::send(request, &BTreeMap::new())).await {
+            Ok(response) => {
+                response.map_err(|error| reqsign_core::Error::unexpected(format!("{host}: {}", error.text)))
+            }
             Err(_) => Err(reqsign_core::Error::unexpected(format!("{host} does not respond"))),
         }
     }

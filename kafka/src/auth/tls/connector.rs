@@ -16,7 +16,7 @@ use tokio::io::{BufStream, BufWriter};
 use tokio::net::TcpStream;
 use tokio_openssl::SslStream;
 
-use super::refusal::{Parties, Refused, of_broker_certificate, of_own_certificate};
+use super::refusal::{Parties, RejectedCertificate, explain_broker_certificate, explain_client_certificate};
 use crate::error::{Error, ErrorKind};
 
 /// OpenSSL's reasons if the peer closes the connection or responds in another protocol.
@@ -65,15 +65,15 @@ impl fmt::Debug for Connector {
 
 impl Connector {
     pub fn new(values: &BTreeMap<String, String>) -> Result<Self, Error> {
-        let wrong = |error: ErrorStack| Error::new(ErrorKind::Config, error);
-        let mut builder = builder(values).map_err(|error| wrong(error).context("cannot prepare TLS"))?;
+        let config_error = |error: ErrorStack| Error::new(ErrorKind::Config, error);
+        let mut builder = builder(values).map_err(|error| config_error(error).context("cannot prepare TLS"))?;
         for (name, apply) in OPTIONS {
             let Some(value) = values.get(name).filter(|value| !value.is_empty()) else { continue };
             // The bindings of OpenSSL panic on a null character.
             let applied = if value.contains('\0') {
                 Err(Error::new(ErrorKind::Config, "remove the null character"))
             } else {
-                apply(&mut builder, value).map_err(wrong)
+                apply(&mut builder, value).map_err(config_error)
             };
             applied.map_err(|error| error.context(format_args!("property {name}={value}")))?;
         }
@@ -113,7 +113,7 @@ impl Connector {
     /// Explains an error if it is the broker's refusal of this client's certificate. With TLS 1.3, that comes after the
     /// handshake.
     pub fn refusal_of_client(&self, error: &str) -> Option<Error> {
-        Some(Error::new(ErrorKind::Protocol, of_own_certificate(self.parties.as_ref()?, error)?))
+        Some(Error::new(ErrorKind::Protocol, explain_client_certificate(self.parties.as_ref()?, error)?))
     }
 
     /// The state of one connection. It sets `refusal` if it rejects a certificate of the peer.
@@ -141,8 +141,8 @@ impl Connector {
             let error = chain.error();
             let depth = chain.error_depth().cast_signed();
             let (error, text) = (error.as_raw(), error.error_string());
-            let refused = Refused { broker: &peer, error, text, depth, certificate: &certificate };
-            let Some(why) = of_broker_certificate(&parties, &refused) else {
+            let refused = RejectedCertificate { broker: &peer, error, text, depth, certificate: &certificate };
+            let Some(why) = explain_broker_certificate(&parties, &refused) else {
                 chain.set_error(X509VerifyResult::OK);
                 return true;
             };
@@ -189,11 +189,11 @@ fn builder(values: &BTreeMap<String, String>) -> Result<SslContextBuilder, Error
     builder.verify_param_mut().set_flags(X509VerifyFlags::PARTIAL_CHAIN)?;
     if let Some(pem) = text("ssl.certificate.pem") {
         let mut chain = X509::stack_from_pem(pem.as_bytes())?.into_iter();
-        if let Some(own) = chain.next() {
-            builder.set_certificate(&own)?;
+        if let Some(leaf) = chain.next() {
+            builder.set_certificate(&leaf)?;
         }
-        for authority in chain {
-            builder.add_extra_chain_cert(authority)?;
+        for issuer in chain {
+            builder.add_extra_chain_cert(issuer)?;
         }
     }
     if let Some(pem) = text("ssl.key.pem") {

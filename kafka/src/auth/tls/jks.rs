@@ -21,7 +21,7 @@ pub(super) struct Entries {
 
 /// Why a store cannot be read.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
-pub(super) enum Wrong {
+pub(super) enum ReadError {
     /// It ends too early, or contains something unknown.
     Damaged,
     /// The digest differs: the password is wrong, or the file was changed.
@@ -42,52 +42,52 @@ pub(super) fn is_store(bytes: &[u8]) -> bool {
 }
 
 /// Reads a store. Without a password its digest is not checked, as in Java.
-pub(super) fn read(bytes: &[u8], password: Option<&str>) -> Result<Entries, Wrong> {
-    let (content, digest) = bytes.split_last_chunk::<DIGEST_BYTES>().ok_or(Wrong::Damaged)?;
+pub(super) fn read(bytes: &[u8], password: Option<&str>) -> Result<Entries, ReadError> {
+    let (content, digest) = bytes.split_last_chunk::<DIGEST_BYTES>().ok_or(ReadError::Damaged)?;
     if let Some(password) = password {
         let mut sha = Sha1::new();
         sha.update(&utf16(password));
         sha.update(b"Mighty Aphrodite");
         sha.update(content);
         if sha.finish() != *digest {
-            return Err(Wrong::Password);
+            return Err(ReadError::Password);
         }
     }
     let mut rest = Reader(content);
     let mut entries = Entries::default();
-    let _magic = rest.number()?;
-    let version = rest.number()?;
-    let count = rest.number()?;
+    let _magic = rest.read_u32()?;
+    let version = rest.read_u32()?;
+    let count = rest.read_u32()?;
     for _ in 0..count {
-        let tag = rest.number()?;
-        rest.short_text()?; // the alias
+        let tag = rest.read_u32()?;
+        rest.read_utf()?; // the alias
         rest.take(8)?; // the date
         match tag {
             1 => {
-                entries.keys.push(rest.long()?.to_vec());
-                for _ in 0..rest.number()? {
+                entries.keys.push(rest.read_bytes()?.to_vec());
+                for _ in 0..rest.read_u32()? {
                     entries.certificates.push(rest.certificate(version)?);
                 }
             }
             2 => entries.certificates.push(rest.certificate(version)?),
             // A secret key of JCEKS is a serialized Java object of unknown length.
-            _ => return Err(Wrong::Damaged),
+            _ => return Err(ReadError::Damaged),
         }
     }
     Ok(entries)
 }
 
 /// Decrypts a key. The result is in PKCS8 format.
-pub(super) fn decrypt(key: &[u8], password: &str) -> Result<Vec<u8>, Wrong> {
+pub(super) fn decrypt(key: &[u8], password: &str) -> Result<Vec<u8>, ReadError> {
     // EncryptedPrivateKeyInfo: a sequence of the algorithm and an octet string
-    let (info, _) = element(0x30, key).ok_or(Wrong::Damaged)?;
-    let (algorithm, rest) = element(0x30, info).ok_or(Wrong::Damaged)?;
+    let (info, _) = element(0x30, key).ok_or(ReadError::Damaged)?;
+    let (algorithm, rest) = element(0x30, info).ok_or(ReadError::Damaged)?;
     if !algorithm.starts_with(&KEY_PROTECTOR) {
-        return Err(Wrong::KeyOfJceks);
+        return Err(ReadError::KeyOfJceks);
     }
-    let (sealed, _) = element(0x04, rest).ok_or(Wrong::Damaged)?;
-    let (salt, sealed) = sealed.split_first_chunk::<DIGEST_BYTES>().ok_or(Wrong::Damaged)?;
-    let (encrypted, check) = sealed.split_last_chunk::<DIGEST_BYTES>().ok_or(Wrong::Damaged)?;
+    let (sealed, _) = element(0x04, rest).ok_or(ReadError::Damaged)?;
+    let (salt, sealed) = sealed.split_first_chunk::<DIGEST_BYTES>().ok_or(ReadError::Damaged)?;
+    let (encrypted, check) = sealed.split_last_chunk::<DIGEST_BYTES>().ok_or(ReadError::Damaged)?;
     let password = utf16(password);
     let digest = |data: &[u8]| {
         let mut sha = Sha1::new();
@@ -101,7 +101,7 @@ pub(super) fn decrypt(key: &[u8], password: &str) -> Result<Vec<u8>, Wrong> {
         pad = digest(&pad);
         plain.extend(chunk.iter().zip(pad).map(|(byte, pad)| byte ^ pad));
     }
-    if digest(&plain) == *check { Ok(plain) } else { Err(Wrong::Password) }
+    if digest(&plain) == *check { Ok(plain) } else { Err(ReadError::Password) }
 }
 
 /// Java hashes the two bytes of each character.
@@ -128,31 +128,31 @@ fn element(tag: u8, bytes: &[u8]) -> Option<(&[u8], &[u8])> {
 struct Reader<'a>(&'a [u8]);
 
 impl<'a> Reader<'a> {
-    fn take(&mut self, length: usize) -> Result<&'a [u8], Wrong> {
-        let (taken, rest) = self.0.split_at_checked(length).ok_or(Wrong::Damaged)?;
+    fn take(&mut self, length: usize) -> Result<&'a [u8], ReadError> {
+        let (taken, rest) = self.0.split_at_checked(length).ok_or(ReadError::Damaged)?;
         self.0 = rest;
         Ok(taken)
     }
 
-    fn number(&mut self) -> Result<u32, Wrong> {
+    fn read_u32(&mut self) -> Result<u32, ReadError> {
         let bytes = self.take(4)?;
         Ok(u32::from_be_bytes([bytes[0], bytes[1], bytes[2], bytes[3]]))
     }
 
-    fn long(&mut self) -> Result<&'a [u8], Wrong> {
-        let length = self.number()? as usize;
+    fn read_bytes(&mut self) -> Result<&'a [u8], ReadError> {
+        let length = self.read_u32()? as usize;
         self.take(length)
     }
 
-    fn short_text(&mut self) -> Result<&'a [u8], Wrong> {
+    fn read_utf(&mut self) -> Result<&'a [u8], ReadError> {
         let length = self.take(2)?;
         self.take(usize::from(u16::from_be_bytes([length[0], length[1]])))
     }
 
-    fn certificate(&mut self, version: u32) -> Result<Vec<u8>, Wrong> {
+    fn certificate(&mut self, version: u32) -> Result<Vec<u8>, ReadError> {
         if version == 2 {
-            self.short_text()?; // the type, X.509
+            self.read_utf()?; // the type, X.509
         }
-        Ok(self.long()?.to_vec())
+        Ok(self.read_bytes()?.to_vec())
     }
 }

@@ -26,7 +26,7 @@ use crate::properties::{Identity, Location, Source, Tls, Trust};
 use stores::Password;
 
 pub use connector::Connector;
-pub use refusal::{Parties, Refused, of_broker_certificate, of_own_certificate};
+pub use refusal::{Parties, RejectedCertificate, explain_broker_certificate, explain_client_certificate};
 
 /// Variables that replace OpenSSL's default trust store.
 const OPENSSL_VARIABLES: [&str; 2] = ["SSL_CERT_FILE", "SSL_CERT_DIR"];
@@ -40,7 +40,7 @@ pub fn load(tls: &Tls) -> Result<(BTreeMap<String, String>, Parties), String> {
     let mut parties = Parties::default();
     load_trusted(&tls.trust, &mut config, &mut parties)?;
     if let Some(identity) = &tls.identity {
-        load_own(identity, &mut config, &mut parties)?;
+        load_client_certificate(identity, &mut config, &mut parties)?;
     }
     Ok((config, parties))
 }
@@ -55,7 +55,7 @@ fn load_trusted(trust: &Trust, config: &mut BTreeMap<String, String>, parties: &
         return Ok(());
     }
     for source in &trust.sources {
-        if let Location::File(path) = &source.place
+        if let Location::File(path) = &source.location
             && Path::new(path).is_dir()
         {
             config.insert("ssl.ca.location".to_owned(), path.clone());
@@ -63,7 +63,7 @@ fn load_trusted(trust: &Trust, config: &mut BTreeMap<String, String>, parties: &
         }
         let password = Password { property: "ssl.truststore.password", value: trust.password.as_deref() };
         let certificates = read(source).and_then(|bytes| stores::certificates(&bytes, password));
-        parties.trusted.extend(certificates.map_err(|why| source.wrong(&why))?);
+        parties.trusted.extend(certificates.map_err(|why| source.error_text(&why))?);
     }
     if !parties.trusted.is_empty() {
         config.insert("ssl.ca.pem".to_owned(), stores::pem(&parties.trusted)?);
@@ -73,16 +73,20 @@ fn load_trusted(trust: &Trust, config: &mut BTreeMap<String, String>, parties: &
     Ok(())
 }
 
-fn load_own(identity: &Identity, config: &mut BTreeMap<String, String>, parties: &mut Parties) -> Result<(), String> {
+fn load_client_certificate(
+    identity: &Identity,
+    config: &mut BTreeMap<String, String>,
+    parties: &mut Parties,
+) -> Result<(), String> {
     let Identity { certificate, key, store_password, key_password } = identity;
     let of_store = Password { property: "ssl.keystore.password", value: store_password.as_deref() };
     let of_key = Password { property: "ssl.key.password", value: key_password.as_deref() };
     let keys = read(key).and_then(|bytes| stores::private_keys(&bytes, of_store, of_key));
-    let keys = keys.map_err(|why| key.wrong(&why))?;
+    let keys = keys.map_err(|why| key.error_text(&why))?;
     let certificates = read(certificate).and_then(|bytes| stores::certificates(&bytes, of_store));
-    let certificates = certificates.map_err(|why| certificate.wrong(&why))?;
+    let certificates = certificates.map_err(|why| certificate.error_text(&why))?;
     let chosen = stores::choose(keys, &certificates).ok_or_else(|| {
-        key.wrong(&if key == certificate {
+        key.error_text(&if key == certificate {
             "it contains no certificate for its key: import the certificate of the key".to_owned()
         } else {
             format!("the key does not match the certificate in {}: use the key of this certificate", certificate.shown)
@@ -96,13 +100,13 @@ fn load_own(identity: &Identity, config: &mut BTreeMap<String, String>, parties:
 }
 
 impl Source {
-    fn wrong(&self, why: &str) -> String {
+    fn error_text(&self, why: &str) -> String {
         format!("property {}: {why}", self.shown)
     }
 }
 
 fn read(source: &Source) -> Result<Vec<u8>, String> {
-    match &source.place {
+    match &source.location {
         Location::Text(text) => Ok(text.clone().into_bytes()),
         Location::File(path) => file::read(path, VALUE_MIB_MAX).map_err(|error| {
             let remedy = match error.kind() {

@@ -12,7 +12,7 @@ use openssl::provider::Provider;
 use openssl_sys as sys;
 
 /// Why a store cannot be read.
-pub enum Wrong {
+pub enum ReadError {
     /// The password does not open the store.
     Password,
     /// No password opens one of its keys.
@@ -29,7 +29,7 @@ pub fn is_store(bytes: &[u8]) -> bool {
 }
 
 /// All certificates of a store, in DER.
-pub fn certificates(bytes: &[u8], password: &str) -> Result<Vec<Vec<u8>>, Wrong> {
+pub fn certificates(bytes: &[u8], password: &str) -> Result<Vec<Vec<u8>>, ReadError> {
     read(bytes, password, |bag, _| {
         // SAFETY: the bag is alive, and its type is checked; the certificate is ours, and freed once.
         unsafe {
@@ -45,8 +45,8 @@ pub fn certificates(bytes: &[u8], password: &str) -> Result<Vec<Vec<u8>>, Wrong>
 }
 
 /// All private keys of a store, decrypted, in PKCS8 format. Each has `key_password`, or the password of the store.
-pub fn keys(bytes: &[u8], password: &str, key_password: Option<&str>) -> Result<Vec<Vec<u8>>, Wrong> {
-    let key_password = key_password.map(CString::new).transpose().map_err(|_| Wrong::KeyPassword)?;
+pub fn keys(bytes: &[u8], password: &str, key_password: Option<&str>) -> Result<Vec<Vec<u8>>, ReadError> {
+    let key_password = key_password.map(CString::new).transpose().map_err(|_| ReadError::KeyPassword)?;
     read(bytes, password, |bag, password| {
         // SAFETY: the bag is alive, and its type is checked. The passwords are null or NUL-terminated, as the length -1
         // says. A plain key stays the bag's; a decrypted one is ours, and freed once.
@@ -56,7 +56,7 @@ pub fn keys(bytes: &[u8], password: &str, key_password: Option<&str>) -> Result<
                 ENCRYPTED_KEY_BAG => {
                     let passwords = key_password.iter().map(|text| text.as_ptr()).chain([password]);
                     let open = |password| NonNull::new(PKCS12_decrypt_skey(bag, password, -1));
-                    let key = { passwords }.find_map(open).ok_or(Wrong::KeyPassword)?;
+                    let key = { passwords }.find_map(open).ok_or(ReadError::KeyPassword)?;
                     let der = der(|out| i2d_PKCS8_PRIV_KEY_INFO(key.as_ptr(), out));
                     sys::PKCS8_PRIV_KEY_INFO_free(key.as_ptr());
                     Ok(Some(der))
@@ -72,29 +72,29 @@ pub fn keys(bytes: &[u8], password: &str, key_password: Option<&str>) -> Result<
 fn read(
     bytes: &[u8],
     password: &str,
-    take: impl Fn(*const c_void, *const c_char) -> Result<Option<Vec<u8>>, Wrong>,
-) -> Result<Vec<Vec<u8>>, Wrong> {
+    take: impl Fn(*const c_void, *const c_char) -> Result<Option<Vec<u8>>, ReadError>,
+) -> Result<Vec<Vec<u8>>, ReadError> {
     // Java before version 17 encrypts certificates with RC2, which OpenSSL has in a separate module.
     static LEGACY: OnceLock<Option<Provider>> = OnceLock::new();
     LEGACY.get_or_init(|| Provider::try_load(None, "legacy", true).ok());
     let outcome = read_bags(bytes, password, take);
     let errors = ErrorStack::get();
-    outcome.map_err(|wrong| match (wrong, errors.errors().last()) {
-        (Wrong::Damaged(text), Some(error)) if text.is_empty() => {
-            Wrong::Damaged(error.reason().unwrap_or("unknown error").to_owned())
+    outcome.map_err(|read_error| match (read_error, errors.errors().last()) {
+        (ReadError::Damaged(text), Some(error)) if text.is_empty() => {
+            ReadError::Damaged(error.reason().unwrap_or("unknown error").to_owned())
         }
-        (wrong, _) => wrong,
+        (read_error, _) => read_error,
     })
 }
 
 fn read_bags(
     bytes: &[u8],
     password: &str,
-    take: impl Fn(*const c_void, *const c_char) -> Result<Option<Vec<u8>>, Wrong>,
-) -> Result<Vec<Vec<u8>>, Wrong> {
-    let password = CString::new(password).map_err(|_| Wrong::Password)?;
+    take: impl Fn(*const c_void, *const c_char) -> Result<Option<Vec<u8>>, ReadError>,
+) -> Result<Vec<Vec<u8>>, ReadError> {
+    let password = CString::new(password).map_err(|_| ReadError::Password)?;
     let store = parse(bytes).ok_or_else(damaged)?;
-    let password = opening(&store, &password).ok_or(Wrong::Password)?;
+    let password = verify_password(&store, &password).ok_or(ReadError::Password)?;
     let mut taken = Vec::new();
     // SAFETY: the store is alive. The lists are ours, and each is freed with the function of its items, after its last
     // use.
@@ -113,8 +113,8 @@ fn read_bags(
 }
 
 /// OpenSSL's own reason is added by `read`.
-fn damaged() -> Wrong {
-    Wrong::Damaged(String::new())
+fn damaged() -> ReadError {
+    ReadError::Damaged(String::new())
 }
 
 /// OpenSSL's numbers for the types of bags.
@@ -123,7 +123,7 @@ const ENCRYPTED_KEY_BAG: c_int = 151;
 const CERTIFICATE_BAG: c_int = 152;
 
 /// The form of the password that opens the store. An empty password and none are different in this format.
-fn opening(store: &Store, password: &CString) -> Option<*const c_char> {
+fn verify_password(store: &Store, password: &CString) -> Option<*const c_char> {
     let is_empty = password.is_empty();
     let forms: &[*const c_char] = if is_empty { &[ptr::null(), password.as_ptr()] } else { &[password.as_ptr()] };
     // SAFETY: the store is alive, and the texts are null or NUL-terminated, as the length -1 says.
@@ -187,8 +187,8 @@ impl Drop for Stack {
 /// `encode` must be an encoder of a live value: with a null pointer it returns the length, else it writes as much.
 unsafe fn der(encode: impl Fn(*mut *mut c_uchar) -> c_int) -> Vec<u8> {
     let mut bytes = vec![0; usize::try_from(encode(ptr::null_mut())).unwrap_or(0)];
-    let mut place = bytes.as_mut_ptr();
-    encode(&mut place);
+    let mut cursor = bytes.as_mut_ptr();
+    encode(&mut cursor);
     bytes
 }
 

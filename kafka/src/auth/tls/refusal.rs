@@ -34,7 +34,7 @@ impl fmt::Debug for Parties {
 }
 
 /// A certificate of a broker's chain that OpenSSL rejects.
-pub struct Refused<'a> {
+pub struct RejectedCertificate<'a> {
     /// The broker's address.
     pub broker: &'a str,
     /// OpenSSL's error code.
@@ -49,19 +49,19 @@ pub struct Refused<'a> {
 
 /// Why the certificate is rejected. `None` if Java would accept it: Java ignores the dates and the type of CA
 /// certificates that are in the trust store.
-pub fn of_broker_certificate(parties: &Parties, refused: &Refused<'_>) -> Option<String> {
-    let Refused { broker, error, text, depth, certificate } = *refused;
+pub fn explain_broker_certificate(parties: &Parties, refused: &RejectedCertificate<'_>) -> Option<String> {
+    let RejectedCertificate { broker, error, text, depth, certificate } = *refused;
     let Ok(certificate) = X509::from_der(certificate) else {
         return Some(format!("the certificate of broker {broker} is damaged"));
     };
-    let is_authority = depth > 0;
-    let of_authority =
+    let is_ca = depth > 0;
+    let tolerated_ca_errors =
         [code::X509_V_ERR_CERT_HAS_EXPIRED, code::X509_V_ERR_CERT_NOT_YET_VALID, code::X509_V_ERR_INVALID_CA];
-    if is_authority && of_authority.contains(&error) && parties.trusted.contains(&certificate) {
+    if is_ca && tolerated_ca_errors.contains(&error) && parties.trusted.contains(&certificate) {
         return None;
     }
     let subject = name(certificate.subject_name());
-    let which = if is_authority {
+    let which = if is_ca {
         format!("the certificate of CA {subject}, which signed the certificate of broker {broker},")
     } else {
         format!("the certificate of broker {broker}")
@@ -106,7 +106,7 @@ const ALERTS: [&str; 7] = [
 ];
 
 /// Why a broker rejected the certificate of this client. `None` if the failure has another cause.
-pub fn of_own_certificate(parties: &Parties, failure: &str) -> Option<String> {
+pub fn explain_client_certificate(parties: &Parties, failure: &str) -> Option<String> {
     let alert = ALERTS.iter().find(|alert| failure.contains(**alert))?;
     // librdkafka begins with "ssl://ADDRESS/ID: "
     let broker = failure.strip_prefix("ssl://").or(failure.strip_prefix("sasl_ssl://"));

@@ -17,7 +17,7 @@ pub(super) struct Password<'a> {
 }
 
 impl Password<'_> {
-    fn refused(self) -> String {
+    fn error_text(self) -> String {
         match self.value {
             None => format!("it is protected by a password: set {}", self.property),
             Some(_) => format!("the password does not open it: correct {}", self.property),
@@ -52,7 +52,7 @@ impl Format {
             return Ok(Self::Jks);
         }
         if bytes.windows(10).any(|window| window == b"-----BEGIN") {
-            return Ok(Self::Pem(lines(&String::from_utf8_lossy(bytes)).into_bytes()));
+            return Ok(Self::Pem(normalize_pem(&String::from_utf8_lossy(bytes)).into_bytes()));
         }
         if pkcs12::is_store(bytes) {
             return Ok(Self::Pkcs12);
@@ -68,10 +68,10 @@ pub(super) fn certificates(bytes: &[u8], password: Password<'_>) -> Result<Vec<X
     let stored = match Format::of(bytes)? {
         Format::Der(certificate) => return Ok(vec![certificate]),
         Format::Pem(text) => X509::stack_from_pem(&text),
-        Format::Jks => parsed(&read_jks(bytes, password)?.certificates),
+        Format::Jks => parse_der(&read_jks(bytes, password)?.certificates),
         Format::Pkcs12 => {
             let found = pkcs12::certificates(bytes, password.value.unwrap_or_default());
-            parsed(&found.map_err(|why| of_pkcs12(why, password))?)
+            parse_der(&found.map_err(|why| pkcs12_error_text(why, password))?)
         }
     };
     match stored {
@@ -81,7 +81,7 @@ pub(super) fn certificates(bytes: &[u8], password: Password<'_>) -> Result<Vec<X
     }
 }
 
-fn parsed(certificates: &[Vec<u8>]) -> Result<Vec<X509>, ErrorStack> {
+fn parse_der(certificates: &[Vec<u8>]) -> Result<Vec<X509>, ErrorStack> {
     certificates.iter().map(|der| X509::from_der(der)).collect()
 }
 
@@ -95,7 +95,7 @@ pub(super) fn private_keys(bytes: &[u8], store: Password<'_>, own: Password<'_>)
         }
         Ok(Format::Pkcs12) => {
             let found = pkcs12::keys(bytes, store.value.unwrap_or_default(), own.value);
-            found.map_err(|why| of_pkcs12(why, store))?
+            found.map_err(|why| pkcs12_error_text(why, store))?
         }
         Ok(Format::Der(_)) => Vec::new(),
         // A single unencrypted key.
@@ -113,35 +113,37 @@ const WRONG_KEY_PASSWORD: &str = "its key cannot be decrypted: set ssl.key.passw
 
 fn read_jks(bytes: &[u8], password: Password<'_>) -> Result<jks::Entries, String> {
     jks::read(bytes, password.value).map_err(|why| match why {
-        jks::Wrong::Password => password.refused(),
-        why => of_jks(why),
+        jks::ReadError::Password => password.error_text(),
+        why => jks_error_text(why),
     })
 }
 
 fn jks_key(key: &[u8], passwords: &[Option<&str>]) -> Result<Vec<u8>, String> {
-    let mut wrong = jks::Wrong::Password;
+    let mut last_error = jks::ReadError::Password;
     for password in passwords.iter().flatten() {
         match jks::decrypt(key, password) {
             Ok(key) => return Ok(key),
-            Err(why) => wrong = why,
+            Err(why) => last_error = why,
         }
     }
-    Err(of_jks(wrong))
+    Err(jks_error_text(last_error))
 }
 
-fn of_jks(why: jks::Wrong) -> String {
+fn jks_error_text(why: jks::ReadError) -> String {
     match why {
-        jks::Wrong::Password => WRONG_KEY_PASSWORD.to_owned(),
-        jks::Wrong::Damaged => format!("it is damaged, or holds more than certificates and private keys: {CONVERT}"),
-        jks::Wrong::KeyOfJceks => format!("keys in the format JCEKS are not supported: {CONVERT}"),
+        jks::ReadError::Password => WRONG_KEY_PASSWORD.to_owned(),
+        jks::ReadError::Damaged => {
+            format!("it is damaged, or holds more than certificates and private keys: {CONVERT}")
+        }
+        jks::ReadError::KeyOfJceks => format!("keys in the format JCEKS are not supported: {CONVERT}"),
     }
 }
 
-fn of_pkcs12(why: pkcs12::Wrong, password: Password<'_>) -> String {
+fn pkcs12_error_text(why: pkcs12::ReadError, password: Password<'_>) -> String {
     match why {
-        pkcs12::Wrong::Password => password.refused(),
-        pkcs12::Wrong::KeyPassword => WRONG_KEY_PASSWORD.to_owned(),
-        pkcs12::Wrong::Damaged(text) => format!("it cannot be read ({text}): {CONVERT}"),
+        pkcs12::ReadError::Password => password.error_text(),
+        pkcs12::ReadError::KeyPassword => WRONG_KEY_PASSWORD.to_owned(),
+        pkcs12::ReadError::Damaged(text) => format!("it cannot be read ({text}): {CONVERT}"),
     }
 }
 
@@ -212,7 +214,7 @@ fn pem_key(text: &[u8], password: Option<&str>) -> Result<PKey<Private>, String>
 
 /// Converts PEM text for OpenSSL. Java accepts certificates in a single line, and `openssl x509 -trustout` uses another
 /// label.
-fn lines(text: &str) -> String {
+fn normalize_pem(text: &str) -> String {
     let text = text.replace("TRUSTED CERTIFICATE-----", "CERTIFICATE-----");
     let mut out = String::with_capacity(text.len() + 64);
     let mut rest = text.as_str();

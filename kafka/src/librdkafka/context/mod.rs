@@ -10,7 +10,7 @@ use rdkafka::ClientContext;
 use tokio::sync::Notify;
 
 use crate::auth::oauth::Provider;
-use crate::auth::tls::{self, Parties, Refused};
+use crate::auth::tls::{self, Parties, RejectedCertificate};
 pub use sockets::Sockets;
 
 /// The state that the threads of one client share.
@@ -35,9 +35,9 @@ impl Context {
     }
 
     /// Whether to accept a certificate that OpenSSL rejects. If not, stores the reason.
-    pub fn accepts(&self, refused: &Refused<'_>) -> bool {
+    pub fn accepts(&self, refused: &RejectedCertificate<'_>) -> bool {
         let Some(parties) = &self.parties else { return false };
-        let Some(rejection) = tls::of_broker_certificate(parties, refused) else { return true };
+        let Some(rejection) = tls::explain_broker_certificate(parties, refused) else { return true };
         *self.rejection.lock() = Some(rejection);
         false
     }
@@ -48,7 +48,7 @@ impl Context {
         if error.contains("certificate verify failed") {
             return self.rejection.lock().clone();
         }
-        tls::of_own_certificate(parties, error)
+        tls::explain_client_certificate(parties, error)
     }
 
     /// Interrupts all callbacks that wait, because the client joins its threads when it is destroyed.

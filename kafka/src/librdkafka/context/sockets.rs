@@ -21,7 +21,7 @@ use tokio::net::TcpSocket;
 use crate::{keepalive, throttle};
 
 /// A connection of this age counts as working. A failed SASL authentication or TLS handshake takes less time.
-const WORKS_AFTER: Duration = Duration::from_secs(1);
+const WORKING_AGE_MIN: Duration = Duration::from_secs(1);
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -32,7 +32,7 @@ const UNACKNOWLEDGED_MS_MAX: u32 = 5_000;
 const BACKOFF: Backoff = Backoff::from_millis(50, 1_000);
 
 /// The number of failures before the backoff starts. A client closes two connections just to find its first broker.
-const FREE_FAILURES: u32 = 4;
+const FAILURES_BEFORE_BACKOFF: u32 = 4;
 
 /// Failures are forgotten after this time without another one.
 const FAILURES_EXPIRE_AFTER: Duration = Duration::from_secs(10);
@@ -156,7 +156,7 @@ impl Sockets {
                 }
             }
         }
-        state.open.values().any(|socket| socket.has_response && now.duration_since(socket.opened_at) >= WORKS_AFTER)
+        state.open.values().any(|socket| socket.has_response && now.duration_since(socket.opened_at) >= WORKING_AGE_MIN)
     }
 
     /// Ends all backoffs, and allows no further lookup: a name server may not respond.
@@ -186,7 +186,7 @@ impl Failures {
     }
 
     fn delay(&self, now: Instant) -> Duration {
-        let retries = self.recent(now).checked_sub(FREE_FAILURES);
+        let retries = self.recent(now).checked_sub(FAILURES_BEFORE_BACKOFF);
         retries.map_or(Duration::ZERO, |retries| BACKOFF.jittered(retries, self.last))
     }
 
@@ -232,10 +232,10 @@ mod tests {
             sockets.state().open.get_mut(&fd).unwrap().opened_at = Instant::now() - age;
             sockets.check(Duration::MAX, |_| false)
         };
-        assert!(!works_at(WORKS_AFTER));
+        assert!(!works_at(WORKING_AGE_MIN));
         sockets.on_response();
         assert!(!works_at(Duration::ZERO), "a refused login has a response, too");
-        assert!(works_at(WORKS_AFTER));
+        assert!(works_at(WORKING_AGE_MIN));
     }
 
     #[test]

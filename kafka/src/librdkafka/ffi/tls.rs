@@ -9,16 +9,16 @@ use openssl_sys as ssl;
 use rdkafka::config::NativeClientConfig;
 use rdkafka_sys as sys;
 
-use crate::auth::tls::Refused;
+use crate::auth::tls::RejectedCertificate;
 use crate::librdkafka::context::Context;
 
 const X509_TRUST_SSL_SERVER: c_int = 3;
 
 // Missing in `openssl_sys`.
 unsafe extern "C" {
-    fn X509_VERIFY_PARAM_set1_name(rules: *mut ssl::X509_VERIFY_PARAM, name: *const c_char) -> c_int;
-    fn X509_VERIFY_PARAM_set_trust(rules: *mut ssl::X509_VERIFY_PARAM, trust: c_int) -> c_int;
-    fn X509_VERIFY_PARAM_add0_table(rules: *mut ssl::X509_VERIFY_PARAM) -> c_int;
+    fn X509_VERIFY_PARAM_set1_name(parameters: *mut ssl::X509_VERIFY_PARAM, name: *const c_char) -> c_int;
+    fn X509_VERIFY_PARAM_set_trust(parameters: *mut ssl::X509_VERIFY_PARAM, trust: c_int) -> c_int;
+    fn X509_VERIFY_PARAM_add0_table(parameters: *mut ssl::X509_VERIFY_PARAM) -> c_int;
 }
 
 /// Prepares the configuration of a client that uses TLS.
@@ -38,12 +38,12 @@ pub fn start_openssl() {
     // SAFETY: the parameters are new, and OpenSSL's table takes ownership of them. All other values are OpenSSL's
     // defaults.
     ONCE.call_once(|| unsafe {
-        let rules = ssl::X509_VERIFY_PARAM_new();
-        X509_VERIFY_PARAM_set1_name(rules, c"ssl_server".as_ptr());
-        ssl::X509_VERIFY_PARAM_set_purpose(rules, ssl::X509_PURPOSE_SSL_SERVER);
-        X509_VERIFY_PARAM_set_trust(rules, X509_TRUST_SSL_SERVER);
-        ssl::X509_VERIFY_PARAM_set_flags(rules, ssl::X509_V_FLAG_PARTIAL_CHAIN);
-        X509_VERIFY_PARAM_add0_table(rules);
+        let parameters = ssl::X509_VERIFY_PARAM_new();
+        X509_VERIFY_PARAM_set1_name(parameters, c"ssl_server".as_ptr());
+        ssl::X509_VERIFY_PARAM_set_purpose(parameters, ssl::X509_PURPOSE_SSL_SERVER);
+        X509_VERIFY_PARAM_set_trust(parameters, X509_TRUST_SSL_SERVER);
+        ssl::X509_VERIFY_PARAM_set_flags(parameters, ssl::X509_V_FLAG_PARTIAL_CHAIN);
+        X509_VERIFY_PARAM_add0_table(parameters);
     });
 }
 
@@ -63,7 +63,7 @@ unsafe extern "C" fn verify(
     // SAFETY: all arguments are valid during the call, and the error code is OpenSSL's. For the context, see
     // `callbacks`.
     unsafe {
-        let refused = Refused {
+        let refused = RejectedCertificate {
             broker: &CStr::from_ptr(broker).to_string_lossy(),
             error: *error,
             text: X509VerifyResult::from_raw(*error).error_string(),
