@@ -21,7 +21,9 @@ pub fn answer(mut bytes: Bytes) {
         for record in found.iter() {
             _ = (record.has_key(), record.read(|_| ()));
         }
-        found.iter().for_each(mark);
+        for record in &found {
+            mark(record);
+        }
         let mut expected = found.iter();
         let _ = batch.first_has_key();
         let _ = batch.each_record(|record| {

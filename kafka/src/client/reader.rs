@@ -38,7 +38,7 @@ impl Reader {
     pub fn read(&mut self, side: Side, partition: &TopicPartition, offset: i64) -> Result<Fetched, Error> {
         let deadline = Instant::now() + self.timeout;
         let failed = |kind, why: &str| Error::new(kind, format_args!("reading {partition} at offset {offset}: {why}"));
-        let mut error = failed(ErrorKind::Unreachable, "no answer");
+        let mut error = failed(ErrorKind::Unreachable, "no response");
         while let Some(fetched) = self.fetch_once(side, partition, offset, deadline).transpose()? {
             if fetched.log_start_offset > offset || reaches_past(&fetched, offset) {
                 return Ok(fetched);

@@ -315,15 +315,14 @@ impl FakeCluster {
         self.state().commit_faults.push_back(fault);
     }
 
-    /// Stores what late commits had to store, in their order. Returns how many offsets that were.
+    /// Applies the delayed commits in their order. Returns the number of their offsets.
     pub fn store_late_commits(&self) -> usize {
         let mut state = self.state();
         let late = std::mem::take(&mut state.late_commits);
-        let store = |(group, partition, offset): &(String, TopicPartition, GroupOffset)| {
+        for (group, partition, offset) in &late {
             // No client receives the result.
             let _ = store(&mut state, group, partition, offset);
-        };
-        late.iter().for_each(store);
+        }
         late.len()
     }
 

@@ -89,7 +89,9 @@ impl FakeSink {
         self.has_ended = true;
         if let Some(line) = self.lines.get_mut(guilty) {
             // Brokers respond in order, so all earlier records were acknowledged.
-            line.written.drain(..).for_each(|pending| self.served.settle(&pending, Ok(())));
+            for pending in line.written.drain(..) {
+                self.served.settle(&pending, Ok(()));
+            }
             while let Some(pending) = line.queued.pop_front() {
                 self.served.settle(&pending, Err(kind));
                 if !state.dice.hits(state.faults.same_batch) {

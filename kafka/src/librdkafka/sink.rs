@@ -174,7 +174,9 @@ impl Sink for LibrdkafkaSink {
             }
         }
         // An error event has a better text than a report, so it comes first.
-        errors.iter().for_each(|error| self.on_error(error));
+        for error in &errors {
+            self.on_error(error);
+        }
         // The client itself would continue after some failures, for example if a topic is missing.
         if let Some(code) = failed {
             self.fail(&Failure::of(code));

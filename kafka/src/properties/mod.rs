@@ -267,11 +267,17 @@ impl Given<'_> {
                     ignored.extend(translated.ignored);
                     notes.extend(translated.notes);
                 }
-                Err(Refusals(found)) => found.into_iter().for_each(&mut add),
+                Err(Refusals(found)) => {
+                    for refusal in found {
+                        add(refusal);
+                    }
+                }
             }
         }
         let own = self.properties.0.iter().filter_map(|(key, value)| more((key, value)));
-        own.for_each(&mut add);
+        for refusal in own {
+            add(refusal);
+        }
         if !refusals.is_empty() {
             return Err(Refusals(refusals));
         }

@@ -140,7 +140,8 @@ impl Connector {
             let certificate = chain.current_cert().and_then(|found| found.to_der().ok()).unwrap_or_default();
             let error = chain.error();
             let depth = chain.error_depth().cast_signed();
-            let (error, text) = (error.as_raw(), error.error_string());
+            let text = error.error_string();
+            let error = error.as_raw();
             let refused = RejectedCertificate { broker: &peer, error, text, depth, certificate: &certificate };
             let Some(why) = explain_broker_certificate(&parties, &refused) else {
                 chain.set_error(X509VerifyResult::OK);
