@@ -14,7 +14,7 @@ use tokio::time::Instant;
 pub(crate) const INTERVAL: Duration = Duration::from_secs(10);
 
 /// A new sample has a weight of one in so many. A rate then follows a change within a minute, and a burst hardly affects it.
-const SMOOTHING: u64 = 4;
+const SMOOTHING: u8 = 4;
 
 /// The meters of all partitions, in the order of the table. A vector needs less memory than a map.
 #[derive(Debug, Default)]
@@ -30,8 +30,8 @@ pub(crate) struct Meter {
     /// The greater of the copied and the arriving bytes per second. So a worker counts as busy if it falls behind, and if it
     /// catches up.
     pub rate: u64,
-    /// Whether `rate` is valid. That takes two samples.
-    is_measured: bool,
+    /// The number of samples in `rate`, up to `SMOOTHING`. The first sample takes two reports.
+    samples: u8,
     sampled: Instant,
     bytes: u64,
     end: OptionalOffset,
@@ -71,7 +71,7 @@ impl Meters {
     /// The rate of each measured partition.
     pub fn rates(&self) -> BTreeMap<RoutePartition, u64> {
         let rate = |(partition, meter): &(RoutePartition, Option<Meter>)| {
-            Some((partition.clone(), meter.as_ref().filter(|meter| meter.is_measured)?.rate))
+            Some((partition.clone(), meter.as_ref().filter(|meter| meter.samples > 0)?.rate))
         };
         self.0.lock().iter().filter_map(rate).collect()
     }
@@ -90,7 +90,7 @@ fn place(meters: &[(RoutePartition, Option<Meter>)], partition: &RoutePartition)
 impl Meter {
     fn new(progress: &Progress, now: Instant) -> Self {
         let (epoch, bytes, end) = (progress.epoch, progress.bytes, progress.source_end.into());
-        Self { epoch, granted: now, rate: 0, is_measured: false, sampled: now, bytes, end, record_bytes: 0 }
+        Self { epoch, granted: now, rate: 0, samples: 0, sampled: now, bytes, end, record_bytes: 0 }
     }
 
     fn observe(&mut self, progress: &Progress, now: Instant) {
@@ -108,9 +108,11 @@ impl Meter {
         }
         let brought = u128::from(copied.max(passed.saturating_mul(self.record_bytes)));
         let sample = u64::try_from(brought * 1_000 / millis).unwrap_or(u64::MAX);
+        // The first samples get equal weights. Otherwise the initial 0 would keep the rate too low for a minute.
+        self.samples = SMOOTHING.min(self.samples + 1);
+        let divisor = u64::from(self.samples);
         // Dividing first prevents an overflow.
-        self.rate = self.rate - self.rate / SMOOTHING + sample / SMOOTHING;
-        self.is_measured = true;
+        self.rate = self.rate - self.rate / divisor + sample / divisor;
         (self.sampled, self.bytes, self.end) = (now, progress.bytes, end.or(before).into());
     }
 
@@ -162,6 +164,21 @@ mod tests {
     }
 
     #[test]
+    fn a_steady_rate_is_right_from_the_first_sample_and_a_burst_is_smoothed() {
+        let meters = Meters::default();
+        let begin = Instant::now();
+        meters.align([&id()].into_iter());
+        meters.observe(&report(1, 0, 0), begin);
+        assert!(meters.rates().is_empty());
+        for seconds in [10, 20, 30, 40, 50] {
+            meters.observe(&report(1, 1_000 * seconds, 0), begin + Duration::from_secs(seconds));
+            assert_eq!(meters.rates()[&id()], 100_000, "after {seconds} s");
+        }
+        meters.observe(&report(1, 100_000, 0), begin + Duration::from_secs(60));
+        assert_eq!(meters.rates()[&id()], 200_000, "a sample of 500,000 has a weight of one quarter");
+    }
+
+    #[test]
     fn a_partition_that_moved_is_as_busy_as_before_and_cools_down() {
         let (meters, begin) = (Meters::default(), Instant::now());
         let at = |seconds| begin + Duration::from_secs(seconds);
@@ -171,11 +188,11 @@ mod tests {
         meters.observe(&report(1, 10_000, 10_000), at(10));
         let before = meters.of(&id()).unwrap();
         assert!(
-            before.rate == 25_000 && before.has_cooled(at(100), cool_down) && !before.has_cooled(at(99), cool_down)
+            before.rate == 100_000 && before.has_cooled(at(100), cool_down) && !before.has_cooled(at(99), cool_down)
         );
         meters.observe(&report(2, 0, 10_000), at(100));
         let after = meters.of(&id()).unwrap();
-        assert!(after.rate > 18_000 && !after.has_cooled(at(199), cool_down) && after.has_cooled(at(200), cool_down));
+        assert!(after.rate == 50_000 && !after.has_cooled(at(199), cool_down) && after.has_cooled(at(200), cool_down));
         meters.observe(&report(1, 20_000, 20_000), at(110));
         assert_eq!(meters.of(&id()).unwrap().rate, after.rate, "what its owner before says comes too late");
         meters.align([&id()].into_iter());
