@@ -69,7 +69,7 @@ impl Lag {
     pub fn text(self, write: impl Fn(u64) -> String) -> String {
         match self.basis {
             Basis::Current => write(self.records),
-            Basis::LastKnown => format!("was {}", write(self.records)),
+            Basis::LastKnown => format!("{} (last known)", write(self.records)),
             Basis::Partial if self.records == 0 => "unknown".to_owned(),
             Basis::Partial => format!("{}+", write(self.records)),
         }
@@ -111,8 +111,8 @@ mod tests {
         for (lag, certain, state, text) in [
             (lag(0, Basis::Current), Some(0), "current", "0"),
             (lag(7, Basis::Current), Some(7), "current", "7"),
-            (lag(0, Basis::LastKnown), None, "last-known", "was 0"),
-            (lag(7, Basis::LastKnown), Some(7), "last-known", "was 7"),
+            (lag(0, Basis::LastKnown), None, "last-known", "0 (last known)"),
+            (lag(7, Basis::LastKnown), Some(7), "last-known", "7 (last known)"),
             (lag(0, Basis::Partial), None, "unknown", "unknown"),
             (lag(7, Basis::Partial), Some(7), "at-least", "7+"),
         ] {

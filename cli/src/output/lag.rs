@@ -36,7 +36,7 @@ mod tests {
     fn an_uncertain_zero_is_null_in_json_and_qualified_in_tables() {
         let fields = LagFields::new(None, 0, "last-known".to_owned());
         assert!(serde_json::to_value(&fields).unwrap()["lag"].is_null());
-        assert_eq!(fields.cell(), "was 0");
+        assert_eq!(fields.cell(), "0 (last known)");
         assert_eq!(LagFields::new(Some(12_345), 12_345, "at-least".to_owned()).cell(), "12,345+");
         assert_eq!(LagFields::new(Some(7), 0, String::new()).cell(), "7", "an earlier controller");
     }

@@ -42,7 +42,7 @@ fn direction_lag_and_health_are_in_words() {
         "Cluster a: unreachable",
         "Cluster b",
         "Cluster c",
-        "ab from a to b: critical, lag was 100",
+        "ab from a to b: critical, lag 100 (last known)",
         "bc from b to c: switched",
         "cb from c to b: running, lag 100",
     ];
