@@ -31,6 +31,11 @@ impl Site {
     }
 
     pub async fn show(&self, path: &str, query: &Query) -> Reply {
+        if path.matches('/').count() > 1 {
+            let status = self.reads.status().await.unwrap_or_default();
+            let page = pages::nested_path(self.view(&status, query), path, &missing("page", path));
+            return Reply::Page(StatusCode::NOT_FOUND, page);
+        }
         let status = match self.reads.status().await {
             Ok(status) => status,
             Err(failure) => return failed(self.view(&GetStatusReply::default(), query), &failure),

@@ -51,7 +51,18 @@ impl Page {
 }
 
 /// The whole document.
-pub fn frame(View { status, may_change, .. }: View<'_>, page: Page) -> Markup {
+pub fn frame(view: View<'_>, page: Page) -> Markup {
+    document(view, page, "./")
+}
+
+/// The whole document for a path such as `/a/b`. All pages are in one folder, so its links must lead up to that folder.
+pub fn nested_path(view: View<'_>, path: &str, failure: &Failure) -> Markup {
+    let root = "../".repeat(path.matches('/').skip(1).count());
+    document(view, failure_page(failure, &root), &root)
+}
+
+/// `root` is the relative link to the folder of the pages.
+fn document(View { status, may_change, .. }: View<'_>, page: Page, root: &str) -> Markup {
     let (tone, health) = match (status.led, status.problems.len()) {
         (false, 0) => ("bad", "State unknown".to_owned()),
         (false, _) => ("bad", "No leader".to_owned()),
@@ -65,17 +76,17 @@ pub fn frame(View { status, may_change, .. }: View<'_>, page: Page) -> Markup {
                 meta charset="utf-8";
                 meta name="viewport" content="width=device-width, initial-scale=1";
                 title { (page.title) " · Replisome" }
-                link rel="icon" href="icon.svg";
-                link rel="stylesheet" href="style.css";
-                script defer src="live.js" {}
+                link rel="icon" href={ (root) "icon.svg" };
+                link rel="stylesheet" href={ (root) "style.css" };
+                script defer src={ (root) "live.js" } {}
             }
             body data-refresh-ms=[page.is_live.then_some(REFRESH.as_millis())] {
                 a .skip href="#main" { "Skip to the content" }
                 header {
-                    a .brand href="./" { img src="icon.svg" alt=""; "Replisome" }
-                    nav aria-label="Pages" { a href="./" { "Fleet" } a href="events" { "Events" } }
+                    a .brand href=(root) { img src={ (root) "icon.svg" } alt=""; "Replisome" }
+                    nav aria-label="Pages" { a href=(root) { "Fleet" } a href={ (root) "events" } { "Events" } }
                     div #session data-part {
-                        a .state.(tone) href="./" { (health) }
+                        a .state.(tone) href=(root) { (health) }
                         @if !status.caller.is_empty() { span { (status.caller) } }
                         @if !may_change { span .tag { "read-only" } }
                     }
@@ -102,6 +113,10 @@ fn count_problems(problems: &[Problem]) -> (&'static str, String) {
 
 /// The page in place of one that cannot be shown, or of a change that has failed.
 pub fn failure(failure: &Failure) -> Page {
+    failure_page(failure, "./")
+}
+
+fn failure_page(failure: &Failure, root: &str) -> Page {
     let title = match failure.exit {
         Exit::NotFound => "Not found",
         Exit::NoController => "No controller answers",
@@ -112,7 +127,7 @@ pub fn failure(failure: &Failure) -> Page {
         section #failure .dialog {
             h1 { (title) }
             @for line in failure.text.lines() { p { (parts::message(line)) } }
-            a .button href="./" { "Show the fleet" }
+            a .button href=(root) { "Show the fleet" }
         }
     };
     Page::live(title, content)

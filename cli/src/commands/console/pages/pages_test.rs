@@ -69,6 +69,22 @@ fn a_route_shows_its_own_problems_and_a_button_only_to_operators() {
 }
 
 #[test]
+fn all_links_of_a_nested_path_lead_up_to_the_pages() {
+    let status = status("r");
+    let query = Query::default();
+    let view = View { status: &status, query: &query, may_change: true };
+    for (path, root) in [("/route/", "../"), ("/a/b/c", "../../")] {
+        let html = nested_path(view, path, &Failure::new(Exit::NotFound, "no such page")).into_string();
+        let attributes = html.split("href=\"").skip(1).chain(html.split("src=\"").skip(1));
+        let mut links = Vec::from_iter(attributes.filter_map(|text| text.split('"').next()));
+        links.retain(|link| *link != "#main");
+        links.sort_unstable();
+        links.dedup();
+        assert_eq!(links, ["", "events", "icon.svg", "live.js", "style.css"].map(|name| format!("{root}{name}")));
+    }
+}
+
+#[test]
 fn the_header_has_the_tone_of_the_worst_problem() {
     let mut problems = vec![Problem::info("", ""), Problem::warning("", ""), Problem::warning("", "")];
     assert_eq!(count_problems(&problems), ("warn", "2 warnings, 1 info".to_owned()));
