@@ -322,7 +322,8 @@ fn a_silent_identity_provider_blocks_neither_poll_nor_drop_timed() {
     let started = Instant::now();
     source.poll(Duration::ZERO);
     drop(source);
-    time_limit::check("polling and dropping without a token", started.elapsed(), Duration::from_secs(2));
+    // Five times this limit must stay below the 10 s after which the request for the token times out.
+    time_limit::check("polling and dropping without a token", started.elapsed(), Duration::from_millis(1_500));
 }
 
 #[test]
