@@ -7,6 +7,7 @@ SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
 .PHONY: demo install dist test test-dist test-faults test-long test-one chaos bugs fuzz deny bench bench-control check fix help
+.PHONY: doc release-check
 
 # `make install` writes to its folder `bin`.
 PREFIX = $(HOME)/.cargo
@@ -51,6 +52,10 @@ test-dist: ## test the packages of make dist on a bare Debian; needs root
 	@tools/setup.sh test-dist
 	@tools/dist-test.sh
 
+release-check: ## run test-long, dist and test-dist; resumes; needs root
+	@for purpose in test-long dist test-dist; do tools/setup.sh "$$purpose"; done
+	@tools/test.sh release
+
 test-one: ## run the tests whose names contain NAME=TEXT
 	@tools/setup.sh test
 	@tools/test.sh one "$(NAME)"
@@ -83,13 +88,19 @@ bench: ## compare with both MirrorMakers and a TCP relay; 90 min
 	@target=$$(tools/target-directory.sh) \
 	  && REPLISOME_BIN="$$target/release/replisome" "$$target/debug/replisome-bench" --output "$$target/bench" $(ARGS)
 
-check: ## check formatting and lints; change nothing
+check: ## check formatting, lints and .proto files; change nothing
 	@tools/setup.sh check
 	@git grep -Ilz '^#!.*sh$$' -- ':!*.md' ':!*.rs' | xargs -0 shellcheck
 	@cd tests/go && diff /dev/null <(gofmt -d .) && go vet ./...
 	@$$(command -v pyflakes3 || echo pyflakes) tests/python
+	@tools/proto-check.sh
 	@cargo fmt --all --check
 	@cargo clippy --workspace --all-targets --locked -- -D warnings
+
+# It selects the same packages and features as clippy above, so cargo does not check the dependencies again.
+doc: ## build the API docs of the crates; fail on warnings
+	@tools/setup.sh build
+	@RUSTDOCFLAGS="-D warnings" cargo doc --workspace --lib --no-deps --locked --keep-going
 
 fix: ## format the code and apply lint suggestions
 	@tools/setup.sh build

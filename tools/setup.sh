@@ -10,7 +10,7 @@ Usage: tools/setup.sh build|check|test|chaos|test-faults|test-long|dist|test-dis
           of OpenSSL, pkg-config, Rust
   test    installs the same, and for the tests git, Java 17 or later, Maven
   chaos   installs the same as test, and iproute2 and util-linux
-  check   installs what a build needs, ShellCheck, Pyflakes and Go
+  check   installs what a build needs, ShellCheck, Pyflakes, Go, Python and buf
   test-faults
           installs the same as chaos, and Chromium with its driver
   test-long
@@ -145,7 +145,7 @@ missing_tools() {
   if [ "$purpose" = test-long ]; then has prometheus && has promtool || echo prometheus; fi
   if [ "$purpose" = check ]; then has shellcheck || echo shellcheck; fi
   if [ "$purpose" = check ]; then has pyflakes3 || has pyflakes || echo pyflakes; fi
-  case $purpose in dist | test-long) python3 -c 'import ensurepip, venv' 2>/dev/null || echo python ;; esac
+  case $purpose in check | dist | test-long) python3 -c 'import ensurepip, venv' 2>/dev/null || echo python ;; esac
   case $purpose in check | test-long) has_go || echo go ;; esac
   case $purpose in test-faults | test-long) has chromedriver || echo chromedriver ;; esac
   case $purpose in
@@ -253,3 +253,5 @@ if [ "${#tools[@]}" -gt 0 ]; then
   say "still missing after the installation: ${tools[*]}"
   exit 1
 fi
+
+if [ "$purpose" = check ]; then tools/buf.sh --version >/dev/null; fi

@@ -1,9 +1,10 @@
 #!/usr/bin/env bash
-# Usage: tools/test.sh quick|faults|long|one NAME
+# Usage: tools/test.sh quick|faults|long|release|one NAME
 # Runs one tier of the tests, or the tests whose names contain NAME. CONTRIBUTING.md describes the tiers. `make` installs
 # the tools first.
 set -euo pipefail
 cd "$(dirname "$0")/.."
+source tools/sections.sh
 
 # Most tests wait for other processes, so more of them run at once than there are cores.
 export RUST_TEST_THREADS=${RUST_TEST_THREADS:-$(($(nproc) > 6 ? 12 : 2 * $(nproc)))}
@@ -12,38 +13,29 @@ export REPLISOME_CHECK_INVARIANTS=1
 export REPLISOME_BIN=$target/debug/replisome
 
 # The test binaries that need no Kafka. `--lib` stands for the unit tests of all libraries.
-without_kafka=(--lib --test tidy --test bad_input --test commands --test librdkafka)
+without_kafka=(--lib --test tidy --test sections --test bad_input --test commands --test librdkafka)
 # The test programs with unit tests of their own.
 programs=(--bin replisome-chaos --bin replisome-sim)
-times=()
-
-# Runs a command under a title, and notes its time.
-section() {
-  local started=$SECONDS
-  printf '\n=== %s\n' "$1"
-  "${@:2}"
-  times+=("$(printf '%5d s  %s' "$((SECONDS - started))" "$1")")
-}
 
 run() { tools/cargo.sh test --no-fail-fast --config "target.'cfg(unix)'.runner = 'tools/test-runner.sh'" "$@"; }
 
 # Leaves more of the cores to the brokers. Limits on time apply to an optimised binary.
 use_optimised_binary() { # CONFIGURATION
   REPLISOME_BIN=$target/optimized/replisome
-  section "optimised build" tools/optimized.sh "$1"
+  build_section "optimised build" tools/optimized.sh "$1"
 }
 
 provide_previous_release() {
   [ -z "${REPLISOME_PREVIOUS:-}" ] || return 0
   export REPLISOME_PREVIOUS=$target/optimized/replisome-previous
-  section "build the previous release" tools/previous-release.sh "$REPLISOME_PREVIOUS"
+  build_section "build the previous release" tools/previous-release.sh "$REPLISOME_PREVIOUS"
 }
 
 # A test that starts many JVMs counts for four. If more of them run at once, they starve each other.
 threads_with_many_brokers=$(((RUST_TEST_THREADS + 3) / 4))
 
 quick() {
-  section "build" tools/cargo.sh test --no-run "${without_kafka[@]}" --test seeds --test quick
+  build_section "build" tools/cargo.sh test --no-run "${without_kafka[@]}" --test seeds --test quick
   section "unit, property and CLI tests, and the simulation" run "${without_kafka[@]}" --test seeds
   section "the demo, and the main jobs on real Kafka" run --test quick
 }
@@ -53,8 +45,8 @@ catch_up=distant_controllers_catch_up
 
 faults() {
   use_optimised_binary tools/optimized-copy-path.toml
-  section "build the tests" tools/cargo.sh test --no-run "${programs[@]}" --test faults
-  section "build chaos" tools/cargo.sh build --bin replisome-chaos
+  build_section "build the tests" tools/cargo.sh test --no-run "${programs[@]}" --test faults
+  build_section "build chaos" tools/cargo.sh build --bin replisome-chaos
   section "unit tests of the test programs" run "${programs[@]}"
   section "faults on real Kafka" run --test faults -- --skip broker_outages:: --skip three_brokers:: --skip "$catch_up"
   section "broker outages" run --test faults -- broker_outages:: --test-threads $(((RUST_TEST_THREADS + 1) / 2))
@@ -67,7 +59,7 @@ faults() {
 
 long() {
   local all=("${without_kafka[@]}" --test quick --test faults --test long)
-  section "build" tools/cargo.sh test --no-run "${all[@]}"
+  build_section "build" tools/cargo.sh test --no-run "${all[@]}"
   use_optimised_binary tools/optimized.toml
   REPLISOME_PREVIOUS='' section "chaos with the engine records" tools/chaos.sh short --engine records
   section "random faults on clusters of three brokers" tools/chaos.sh random --minutes 5
@@ -78,15 +70,30 @@ long() {
   section "three brokers" run --test long -- three_brokers:: --test-threads "$threads_with_many_brokers"
   REPLISOME_TIMED=1 section "limits on time, and the previous release" run "${all[@]}" -- _timed --test-threads 1
   section "planted bugs" tools/bugs.sh
-  # That build is optimised, and plants no bug unless it is told to.
+  # This is the build of tools/bugs.sh. It plants a bug only on request.
+  build_section "build the simulation" \
+    tools/cargo.sh build --config tools/optimized.toml --features replisome-sim/bugs --bin replisome-sim
   section "simulation" "$target/debug/replisome-sim" --seed "${REPLISOME_TEST_SEED:-1}" --seeds 100 --twice-each 20
   section "simulated switches" "$target/debug/replisome-sim" --seed $((2000000 + ${REPLISOME_TEST_SEED:-1})) --seeds 300 --twice-each 20
   section "fuzzing" tools/fuzz.sh 30
 }
 
+release() {
+  if [ "$(id -u)" -ne 0 ]; then
+    echo "error: the package tests start a container, so run make release-check as root" >&2
+    exit 1
+  fi
+  resume_sections "$target/release-check"
+  long
+  # The packages must run with their defaults.
+  unset REPLISOME_CHECK_INVARIANTS
+  build_section "build the packages" tools/dist.sh
+  section "test the packages" tools/dist-test.sh
+}
+
 one() {
   local names all=("${without_kafka[@]}" "${programs[@]}" --test seeds --test quick --test faults --test long)
-  section "build" tools/cargo.sh test --no-run "${all[@]}"
+  build_section "build" tools/cargo.sh test --no-run "${all[@]}"
   if ! names=$(run -q "${all[@]}" -- --list "$1" | grep ': test$'); then
     echo "no test has \"$1\" in its name" >&2
     exit 2
@@ -97,8 +104,8 @@ one() {
 }
 
 case "$#:${1:-}:${2:-}" in
-  1:quick: | 1:faults: | 1:long: | 2:one:?*) "$@" ;;
-  *) echo "usage: tools/test.sh quick|faults|long|one NAME, or: make test-one NAME=part_of_a_name" >&2; exit 2 ;;
+  1:quick: | 1:faults: | 1:long: | 1:release: | 2:one:?*) "$@" ;;
+  *) echo "usage: tools/test.sh quick|faults|long|release|one NAME, or: make test-one NAME=part_of_a_name" >&2; exit 2 ;;
 esac
-printf '\n=== all tests passed in %d s\n' "$SECONDS"
-printf '%s\n' "${times[@]}"
+printf '\n=== all tests passed\n'
+print_times
