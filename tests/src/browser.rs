@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::child::{self, Child};
 use crate::scratch::Scratch;
-use crate::{http, ports, wait};
+use crate::{ports, wait};
 
 const DEADLINE: Duration = Duration::from_secs(60);
 /// The key of an element's id in the protocol.
@@ -35,7 +35,7 @@ impl Browser {
         let driver = child::spawn(command).expect("start nice");
         let address = format!("127.0.0.1:{port}");
         wait::until("chromedriver answers (tools/setup.sh test-faults installs it)", DEADLINE, || {
-            http::request(&address, "GET", "/status", &[], "")
+            test_http::get(&address, "/status")
         });
 
         let profile = format!("--user-data-dir={}", scratch.path().join("profile").display());
@@ -126,12 +126,12 @@ impl Browser {
 
 impl Drop for Browser {
     fn drop(&mut self) {
-        http::request(&self.address, "DELETE", &self.session, &[], "");
+        test_http::Request::new("DELETE", &self.address, &self.session).send();
     }
 }
 
 fn call(address: &str, path: &str, body: &Value) -> Result<Value, Value> {
-    let (status, text) = http::request(address, "POST", path, &[], &body.to_string()).expect("chromedriver answers");
-    let value = serde_json::from_str::<Value>(&text).expect("chromedriver answers in JSON")["value"].take();
-    if status == 200 { Ok(value) } else { Err(value) }
+    let response = test_http::Request::new("POST", address, path).body(&body.to_string()).send().expect("a response");
+    let value = serde_json::from_str::<Value>(&response.body).expect("chromedriver answers in JSON")["value"].take();
+    if response.status == 200 { Ok(value) } else { Err(value) }
 }

@@ -22,7 +22,6 @@ pub mod fleet;
 pub mod flow;
 pub mod go;
 pub mod groups;
-pub mod http;
 pub mod identical;
 pub mod identity_provider;
 pub mod jars;

@@ -1,13 +1,11 @@
-//! Queries the HTTP endpoint of a running mirror; never judges the answers.
+//! Queries the HTTP endpoint of a running mirror; never judges the responses.
 
-use std::io::{Read, Write};
-use std::net::TcpStream;
 use std::time::Duration;
 
 use crate::process::Replisome;
 use crate::{ports, wait};
 
-const ANSWER_DEADLINE: Duration = Duration::from_secs(5);
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// An HTTP address for one mirror, in the form that `--http-listen` takes.
 #[derive(Clone, Debug)]
@@ -27,15 +25,10 @@ impl Probe {
         &self.address
     }
 
-    /// The status and the body of the answer; `None` without an answer.
+    /// The status and the body of the response; `None` without a response.
     pub fn get(&self, path: &str) -> Option<(u16, String)> {
-        let mut stream = TcpStream::connect(&self.address).ok()?;
-        stream.set_read_timeout(Some(ANSWER_DEADLINE)).ok()?;
-        write!(stream, "GET {path} HTTP/1.0\r\nHost: {}\r\nConnection: close\r\n\r\n", self.address).ok()?;
-        let mut answer = String::new();
-        stream.read_to_string(&mut answer).ok()?;
-        let (head, body) = answer.split_once("\r\n\r\n")?;
-        Some((head.split(' ').nth(1)?.parse().ok()?, body.to_owned()))
+        let response = test_http::Request::new("GET", &self.address, path).timeout(RESPONSE_TIMEOUT).send()?;
+        Some((response.status, response.body))
     }
 
     /// Waits until every partition has its claim.

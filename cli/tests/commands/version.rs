@@ -1,7 +1,5 @@
 //! The version of a build is the same wherever it appears.
 
-use std::io::{Read, Write};
-use std::net::TcpStream;
 use std::process::Stdio;
 
 use common::version::RELEASE;
@@ -24,13 +22,10 @@ fn the_command_line_the_status_and_the_metrics_name_the_commit() {
     wait_for("the worker", || fleet.json(&["worker", "list"])[0]["state"] == "live");
     fleet.says(&["status"], 0, &format!(" {version} on 2 members\n"), "");
 
-    let mut connection = TcpStream::connect(&http).expect("connected");
-    write!(connection, "GET /metrics HTTP/1.0\r\nHost: {http}\r\n\r\n").expect("sent");
-    let mut response = String::new();
-    connection.read_to_string(&mut response).expect("a response");
+    let metrics = test_http::get(&http, "/metrics").expect("a response").body;
     let commit = commit.as_deref().unwrap_or("unknown");
     let series = format!(r#"replisome_build_info{{version="{RELEASE}",commit="{commit}"}} 1"#);
-    assert!(response.contains(&series), "{response}");
+    assert!(metrics.contains(&series), "{metrics}");
 }
 
 #[test]

@@ -6,8 +6,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
+use tokio::task::spawn_blocking;
 use tokio::time::{Instant, sleep};
 
 use crate::report::{Figures, Unit};
@@ -52,7 +51,7 @@ async fn pages(url: &str, of: &str, figures: &mut impl Figures) -> Result<()> {
         for _ in 0..RUNS {
             sleep(PAUSE).await;
             let begin = Instant::now();
-            let bytes = get(address, &format!("/{folder}{page}")).await?;
+            let bytes = page_size(address.to_owned(), format!("/{folder}{page}")).await?;
             runs.push((begin.elapsed(), bytes));
         }
         runs.sort();
@@ -63,11 +62,11 @@ async fn pages(url: &str, of: &str, figures: &mut impl Figures) -> Result<()> {
     Ok(())
 }
 
-/// The size of the answer.
-async fn get(address: &str, path: &str) -> Result<usize> {
-    let (mut stream, mut answer) = (TcpStream::connect(address).await?, String::new());
-    stream.write_all(format!("GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n").as_bytes()).await?;
-    stream.read_to_string(&mut answer).await?;
-    ensure!(answer.starts_with("HTTP/1.1 200") && !answer.contains("No leader"), "{path}: {answer}");
-    Ok(answer.len())
+async fn page_size(address: String, path: String) -> Result<usize> {
+    let load = move || -> Result<usize> {
+        let response = test_http::get(&address, &path).with_context(|| format!("{path}: no response"))?;
+        ensure!(response.status == 200 && !response.body.contains("No leader"), "{path}: {response:?}");
+        Ok(response.body.len())
+    };
+    spawn_blocking(load).await?
 }

@@ -7,7 +7,7 @@ use replisome_tests::browser::Browser;
 use replisome_tests::fleet::{Certificates, Fleet, TIMEOUT};
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::process::Replisome;
-use replisome_tests::{http, load, wait};
+use replisome_tests::{load, wait};
 use serde_json::Value;
 
 const MEMBERS: [&str; 5] = ["controller/1", "worker/w1", "worker/w2", "operator/anna", "viewer/team"];
@@ -36,8 +36,13 @@ impl Console {
     }
 
     /// Sends a form as a page of this origin would.
-    fn post(&self, origin: &str, form: &str) -> (u16, String) {
-        http::request(self.address(), "POST", &self.path("change"), &[("Origin", origin)], form).expect("an answer")
+    fn post(&self, origin: &str, form: &str) -> test_http::Response {
+        let path = self.path("change");
+        test_http::Request::new("POST", self.address(), &path)
+            .headers(&[("Origin", origin)])
+            .body(form)
+            .send()
+            .expect("a response")
     }
 }
 
@@ -115,10 +120,12 @@ fn an_operator_makes_changes_with_the_keyboard_and_nobody_else_can() {
         let console = console_of(member, &fleet, &certificates, flags);
         browser.open(&format!("{}route?route=console-roles", console.url));
         assert_eq!([browser.texts("h1"), browser.texts("#heading .button")], [vec!["console-roles"], vec![]]);
-        let (status, page) = console.post(&format!("http://{}", console.address()), PAUSE);
-        assert!(status == 403 && page.contains(why), "{status} {page}");
+        let response = console.post(&format!("http://{}", console.address()), PAUSE);
+        assert!(response.status == 403 && response.body.contains(why), "{response:?}");
     }
-    let get = |path: &str, headers| http::request(operator.address(), "GET", path, headers, "").expect("an answer").0;
+    let get = |path: &str, headers: &[(&str, &str)]| {
+        test_http::Request::new("GET", operator.address(), path).headers(headers).send().expect("a response").status
+    };
     let page = operator.path("");
     assert_eq!(
         [get(&page, &[]), get("/", &[]), get("/style.css", &[]), get("/0123456789abcdef/", &[])],
@@ -128,8 +135,10 @@ fn an_operator_makes_changes_with_the_keyboard_and_nobody_else_can() {
         [get(&page, &[("Host", "other.example")]), get(&page, &[("Origin", "http://other.example")])],
         [403, 403]
     );
-    assert_eq!(operator.post("http://other.example", PAUSE).0, 403);
+    assert_eq!(operator.post("http://other.example", PAUSE).status, 403);
     assert_eq!(get(&operator.path(&format!("change?{PAUSE}")), &[]), 404);
+    let nested = test_http::get(operator.address(), &operator.path("no/such/page")).expect("a response");
+    assert!(nested.status == 404 && nested.body.contains(r#"href="../../style.css""#), "{nested:?}");
     assert_eq!(state(), "running");
     fleet.cli(&["console", "--listen", "0.0.0.0:0"]).expect(2, &["add --read-only"]);
 

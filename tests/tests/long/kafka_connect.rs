@@ -7,7 +7,7 @@ use replisome_tests::jars::{Jars, SHORT_LIVED};
 use replisome_tests::kafka_cluster::shared;
 use replisome_tests::load::{Load, fill, usual_pace};
 use replisome_tests::scratch::{self, Scratch};
-use replisome_tests::{child, contents, groups, http, ports, wait};
+use replisome_tests::{child, contents, groups, ports, wait};
 use serde_json::json;
 
 const BYTES: &str = "org.apache.kafka.connect.converters.ByteArrayConverter";
@@ -40,12 +40,13 @@ fn connectors_are_replaced_from_their_json_and_from_a_resource_of_strimzi() {
     java.args(SHORT_LIVED).arg("org.apache.kafka.connect.cli.ConnectDistributed").arg(&worker);
     java.stdout(files.log("connect.log")).stderr(files.log("connect.log"));
     let _connect = child::spawn(java).expect("start java");
-    let call = |method, path: &str, body: &str| {
+    let call = |method: &str, path: &str, body: &str| {
         let headers = [("Content-Type", "application/json")];
-        let answer = wait::until_or_none(2 * TIMEOUT, || {
-            http::request(&address, method, path, &headers, body).filter(|(status, _)| *status < 300)
+        let response = wait::until_or_none(2 * TIMEOUT, || {
+            let request = test_http::Request::new(method, &address, path).headers(&headers).body(body);
+            request.send().filter(|response| response.status < 300).map(|response| response.body)
         });
-        answer.unwrap_or_else(|| panic!("{method} {path}: {}", scratch::tail(&files.path().join("connect.log"), 40))).1
+        response.unwrap_or_else(|| panic!("{method} {path}: {}", scratch::tail(&files.path().join("connect.log"), 40)))
     };
 
     let (topic, copy, group) = ("connect-orders", "west.connect-orders", "billing-after-connect");

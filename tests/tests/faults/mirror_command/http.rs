@@ -1,7 +1,6 @@
 //! The HTTP endpoint of `--http-listen`.
 
-use std::io::{Read, Write};
-use std::net::{TcpListener, TcpStream};
+use std::net::TcpListener;
 use std::time::Duration;
 
 use replisome_tests::admin::Admin;
@@ -9,22 +8,11 @@ use replisome_tests::kafka_cluster::shared;
 use replisome_tests::mirror::Mirror;
 use replisome_tests::produce::{NewRecord, Producer};
 use replisome_tests::{ports, wait};
+use test_http::{Response, get};
 
 use super::{COPY_DEADLINE, FAILED, assert_no_panic_and_no_secret, assert_refused, mirror};
 
-const ANSWER_DEADLINE: Duration = Duration::from_secs(10);
-
-/// Returns status, header and body; `None` if no process listens.
-fn get(address: &str, path: &str) -> Option<(u16, String, String)> {
-    let mut socket = TcpStream::connect(address).ok()?;
-    socket.set_read_timeout(Some(ANSWER_DEADLINE)).expect("bound the wait");
-    write!(socket, "GET {path} HTTP/1.1\r\nHost: {address}\r\nConnection: close\r\n\r\n").ok()?;
-    let mut text = String::new();
-    socket.read_to_string(&mut text).ok()?;
-    let (head, body) = text.split_once("\r\n\r\n")?;
-    let status = head.split(' ').nth(1)?.parse().ok()?;
-    Some((status, head.to_lowercase(), body.to_owned()))
-}
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The value of a metric of one partition, with these further labels.
 fn metric(metrics: &str, name: &str, topic: &str, partition: i32, more: &str) -> Option<f64> {
@@ -53,9 +41,13 @@ fn metrics_show_the_state_of_each_partition_and_health_checks_answer() {
 
     let address = format!("localhost:{}", ports::free());
     let mut replisome = mirror(topic, topic).flags(["--http-listen", &address]).start();
-    let ready = || get(&address, "/readyz").is_some_and(|(status, _, body)| status == 200 && body == "ready\n");
+    let ready =
+        || get(&address, "/readyz").is_some_and(|Response { status, body, .. }| status == 200 && body == "ready\n");
     wait::until_true("/readyz says ready", COPY_DEADLINE, ready);
-    assert_eq!(get(&address, "/healthz").map(|(status, _, body)| (status, body)), Some((200, "alive\n".to_owned())));
+    assert_eq!(
+        get(&address, "/healthz").map(|Response { status, body, .. }| (status, body)),
+        Some((200, "alive\n".to_owned()))
+    );
     let ends = [0, 1, 2].map(|partition| admin.offsets(topic, partition, false).1);
     assert_eq!(ends, [150, 152, 0], "the last stable offsets");
 
@@ -63,8 +55,10 @@ fn metrics_show_the_state_of_each_partition_and_health_checks_answer() {
         metric(metrics, &format!("replisome_partition_{name}"), topic, partition, "")
     };
     let metrics = wait::until("the metrics show the ends", COPY_DEADLINE, || {
-        let (_, head, metrics) = get(&address, "/metrics")?;
-        assert!(head.contains("content-type: text/plain; version=0.0.4"), "{head}");
+        let response = get(&address, "/metrics")?;
+        let content_type = response.header("Content-Type").unwrap_or_default();
+        assert!(content_type.starts_with("text/plain; version=0.0.4"), "{content_type}");
+        let metrics = response.body;
         let at_end = |partition: usize| {
             ["next_offset", "stored_offset"]
                 .iter()
@@ -95,7 +89,7 @@ fn metrics_show_the_state_of_each_partition_and_health_checks_answer() {
         let help = format!("# HELP replisome_partition_{name} ");
         assert!(metrics.contains(&help), "{help}");
     }
-    assert_eq!(get(&address, "/nothing").map(|(status, ..)| status), Some(404));
+    assert_eq!(get(&address, "/nothing").map(|response| response.status), Some(404));
     assert_eq!(replisome.stop(COPY_DEADLINE).code, Some(0), "{}", replisome.tail());
     assert_no_panic_and_no_secret(&replisome.stdout(), &replisome.stderr());
     assert!(get(&address, "/healthz").is_none(), "the port must be closed after the exit");
@@ -108,9 +102,9 @@ fn a_mirror_that_waits_for_its_source_is_alive_and_not_ready() {
     let address = format!("127.0.0.1:{}", ports::free());
     let waiting = Mirror::new(&silent, shared().1.bootstrap(), "waiting", ".*").flags(["--http-listen", &address]);
     let replisome = waiting.start();
-    let (status, _, body) = wait::until("/readyz answers", ANSWER_DEADLINE, || get(&address, "/readyz"));
+    let Response { status, body, .. } = wait::until("/readyz answers", RESPONSE_TIMEOUT, || get(&address, "/readyz"));
     assert_eq!((status, body.is_empty()), (503, false), "{body}");
-    assert_eq!(get(&address, "/healthz").map(|(status, ..)| status), Some(200));
+    assert_eq!(get(&address, "/healthz").map(|response| response.status), Some(200));
     drop(replisome);
 }
 

@@ -81,8 +81,9 @@ impl Pod {
         let probes = ["startupProbe", "livenessProbe", "readinessProbe"].map(|probe| &container[probe]["httpGet"]);
         probes.into_iter().filter(|probe| probe.is_object()).all(|probe| {
             let port = items(&container["ports"]).iter().find(|port| port["name"] == probe["port"]).expect("a port");
-            let answer = api::call(&format!("{}:{}", self.ip, port["containerPort"]), "GET", text(&probe["path"]), "");
-            answer.is_some_and(|(status, _)| status == 200)
+            let response =
+                api::call(&format!("{}:{}", self.ip, port["containerPort"]), "GET", text(&probe["path"]), "");
+            response.is_some_and(|response| response.status == 200)
         })
     }
 

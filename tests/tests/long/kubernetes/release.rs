@@ -85,8 +85,8 @@ impl<'a> Release<'a> {
     fn wait_until_it_is_no_member(&mut self, ordinal: u32) {
         let pod = format!("replisome-controller-{ordinal}");
         self.cluster.until(&format!("{pod} waits to be added"), |node| {
-            let (status, said) = api::call(&format!("{}:7411", node.addresses().get(&pod)?), "GET", "/readyz", "")?;
-            (status == 503 && said.contains(&format!("controller add {}", ordinal + 1))).then_some(())
+            let response = api::call(&format!("{}:7411", node.addresses().get(&pod)?), "GET", "/readyz", "")?;
+            (response.status == 503 && response.body.contains(&format!("controller add {}", ordinal + 1))).then_some(())
         });
     }
 
