@@ -7,7 +7,7 @@ SHELL := /bin/bash
 .SHELLFLAGS := -euo pipefail -c
 .DEFAULT_GOAL := help
 .PHONY: demo install dist test test-dist test-faults test-long test-one chaos bugs fuzz deny bench bench-control check fix help
-.PHONY: doc release-check
+.PHONY: playground doc release-check
 
 # `make install` writes to its folder `bin`.
 PREFIX = $(HOME)/.cargo
@@ -25,6 +25,10 @@ demo: ## run a fleet on embedded brokers, without Docker or Java
 	  || echo "building replisome; the first build takes about 7 minutes on two cores"
 	@tools/cargo.sh build --bin replisome
 	@"$$(tools/target-directory.sh)/debug/replisome" demo $(ARGS)
+
+playground: ## run two Kafka brokers and a fleet, for docs/tutorial.md
+	@tools/setup.sh test
+	@tools/playground.sh
 
 install: ## install a release build into ~/.cargo/bin
 	@tools/setup.sh build

@@ -238,6 +238,10 @@ impl KafkaCluster {
         &self.sasl_bootstrap
     }
 
+    pub fn is_running(&self) -> bool {
+        self.broker().as_mut().is_some_and(|broker| broker.try_wait().is_none())
+    }
+
     pub fn pid(&self) -> u32 {
         self.broker().as_ref().expect("the broker runs").pid()
     }
@@ -291,7 +295,7 @@ impl KafkaCluster {
         java.current_dir(self.scratch.path());
         java.stdout(self.scratch.log("broker.log")).stderr(self.scratch.log("broker.log"));
         let previous = self.broker().replace(child::spawn(java).expect("start java (is Java 17 installed?)"));
-        assert!(previous.is_none(), "the broker already runs");
+        assert!(previous.is_none_or(|mut previous| previous.try_wait().is_some()), "the broker already runs");
     }
 
     /// After [`Self::kill`], starts an empty cluster with the same address and the same cluster id.

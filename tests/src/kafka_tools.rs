@@ -2,6 +2,7 @@
 //! [`crate::admin`] for frequent calls.
 
 use std::fs;
+use std::process::Command;
 
 use crate::jars::Jars;
 use crate::kafka_cluster::quick_start_flags;
@@ -13,15 +14,20 @@ use crate::scratch::Scratch;
 /// If the tool fails; the message contains all its output.
 #[track_caller]
 pub fn run(class: &str, args: &[&str]) -> String {
-    let mut java = Jars::Kafka.java(256);
-    java.args(quick_start_flags());
-    // The tools print their results to stdout, so their log must not go there.
-    java.arg("-Dlog4j2.level=OFF").arg("-Dlog4j2.configurationFile=").arg(class).args(args);
-    let output = java.output().expect("start java (is Java 17 installed?)");
+    let output = command(class).args(args).output().expect("start java (is Java 17 installed?)");
     let stdout = String::from_utf8_lossy(&output.stdout).into_owned();
     let stderr = String::from_utf8_lossy(&output.stderr);
     assert!(output.status.success(), "{class} {args:?}: {}\n{stdout}\n{stderr}", output.status);
     stdout
+}
+
+/// The command that runs the tool with this class name.
+pub fn command(class: &str) -> Command {
+    let mut java = Jars::Kafka.java(256);
+    java.args(quick_start_flags());
+    // The tools print their results to stdout, so their log must not go there.
+    java.arg("-Dlog4j2.level=OFF").arg("-Dlog4j2.configurationFile=").arg(class);
+    java
 }
 
 /// kafka-topics, as `topics(b, &["--describe", "--topic", "test"])`.

@@ -48,4 +48,5 @@ mod target_topics;
 mod test_helpers;
 mod three_brokers;
 mod topologies;
+mod tutorial;
 mod way_back;

@@ -1,0 +1,202 @@
+//! The processes of the sites `west` and `east`, and the commands that kill and start them.
+
+use replisome_tests::fleet::{Fleet, Node};
+use replisome_tests::kafka_cluster::{KafkaCluster, Options};
+
+use crate::Result;
+use crate::traffic::Traffic;
+
+/// Control the playground that `make playground` has started
+#[derive(clap::Parser)]
+#[command(name = "playground")]
+pub enum Action {
+    /// List the processes of both sites
+    Status,
+    /// End processes with SIGKILL. Their data remains
+    Kill {
+        /// A process such as w1, or a whole site: west or east
+        #[arg(required = true, value_name = "NAME")]
+        names: Vec<String>,
+    },
+    /// Start killed processes again
+    Start {
+        /// A process such as w1, or a whole site: west or east
+        #[arg(required = true, value_name = "NAME")]
+        names: Vec<String>,
+    },
+    /// Move the sample producer to a cluster, or stop it
+    Traffic {
+        #[arg(value_parser = ["west", "east", "off"])]
+        site: String,
+    },
+    /// Delete the data directory of a killed controller
+    Wipe {
+        /// A controller, such as controller-3
+        name: String,
+    },
+}
+
+#[derive(Clone, Copy)]
+struct Member {
+    name: &'static str,
+    site: &'static str,
+}
+
+/// Most controllers and workers are at `east`, so the fleet survives the loss of `west`.
+const MEMBERS: [Member; 8] = [
+    Member { name: "kafka-west", site: "west" },
+    Member { name: "controller-1", site: "west" },
+    Member { name: "w1", site: "west" },
+    Member { name: "kafka-east", site: "east" },
+    Member { name: "controller-2", site: "east" },
+    Member { name: "controller-3", site: "east" },
+    Member { name: "w2", site: "east" },
+    Member { name: "w3", site: "east" },
+];
+
+pub struct Sites {
+    pub west: KafkaCluster,
+    pub east: KafkaCluster,
+    pub fleet: Fleet,
+    traffic: Traffic,
+    /// The site that the sample producer writes to; `None` while it is stopped.
+    traffic_site: Option<String>,
+}
+
+impl Sites {
+    pub fn start() -> Self {
+        // A consumer that starts too early must not create a topic before the route does.
+        let options = Options { properties: &[("auto.create.topics.enable", "false")], ..Options::default() };
+        let (west, east) = KafkaCluster::start_pair("kafka", options);
+        let traffic = Traffic::create(west.bootstrap());
+        Self { west, east, fleet: Fleet::start(3, 3), traffic, traffic_site: Some("west".to_owned()) }
+    }
+
+    /// Runs a command, and returns its output.
+    pub fn apply(&mut self, action: Action) -> Result<String> {
+        let mut output = String::new();
+        match action {
+            Action::Status => output = self.status(),
+            Action::Kill { names } => {
+                for member in select(&names)? {
+                    output += &self.kill(member);
+                }
+            }
+            Action::Start { names } => {
+                for member in select(&names)? {
+                    output += &self.start_again(member);
+                }
+            }
+            Action::Traffic { site } if site == "off" => output = self.stop_traffic(),
+            Action::Traffic { site } => output = self.move_traffic(site)?,
+            Action::Wipe { name } => output = self.wipe(&name)?,
+        }
+        Ok(output)
+    }
+
+    pub fn status(&mut self) -> String {
+        let mut table = "SITE  PROCESS       STATE    ADDRESS\n".to_owned();
+        for member in MEMBERS {
+            let state = if self.is_running(member) { "running" } else { "down" };
+            let address = match self.node(member) {
+                Some(node) => node.address().to_owned(),
+                None => self.broker(member.site).bootstrap().to_owned(),
+            };
+            table += format!("{}  {:12}  {state:7}  {address}", member.site, member.name).trim_end();
+            table.push('\n');
+        }
+        format!("{table}\n{}", self.traffic_status())
+    }
+
+    fn kill(&mut self, member: Member) -> String {
+        if !self.is_running(member) {
+            return format!("{} is already down\n", member.name);
+        }
+        let mut output = String::new();
+        if let Some(node) = self.node(member) {
+            node.kill();
+        } else {
+            // Otherwise the producer would write to the old cluster again when that returns after a failover.
+            if self.traffic_site.as_deref() == Some(member.site) {
+                output = self.stop_traffic();
+            }
+            self.broker(member.site).kill();
+        }
+        format!("{output}{} killed\n", member.name)
+    }
+
+    fn start_again(&mut self, member: Member) -> String {
+        if self.is_running(member) {
+            return format!("{} is already running\n", member.name);
+        }
+        match self.node(member) {
+            Some(node) => node.start(),
+            None => self.broker(member.site).start_again(),
+        }
+        format!("{} started\n", member.name)
+    }
+
+    fn wipe(&mut self, name: &str) -> Result<String> {
+        let Some(controller) = self.fleet.controllers.iter_mut().find(|node| node.name() == name) else {
+            return Err(format!("there is no controller {name}; see `playground status`").into());
+        };
+        if controller.is_running() {
+            return Err(format!("{name} is running; first run `playground kill {name}`").into());
+        }
+        controller.wipe();
+        Ok(format!("data directory of {name} deleted\n"))
+    }
+
+    fn move_traffic(&mut self, site: String) -> Result<String> {
+        if !self.broker(&site).is_running() {
+            return Err(format!("kafka-{site} is down; first run `playground start kafka-{site}`").into());
+        }
+        let bootstrap = self.broker(&site).bootstrap().to_owned();
+        if let Some(topic) = Traffic::missing_topic(&bootstrap) {
+            return Err(format!("{site} lacks the topic {topic}; first copy it there with a route").into());
+        }
+        self.traffic.move_to(&bootstrap);
+        self.traffic_site = Some(site);
+        Ok(self.traffic_status())
+    }
+
+    fn stop_traffic(&mut self) -> String {
+        self.traffic.stop();
+        self.traffic_site = None;
+        self.traffic_status()
+    }
+
+    fn traffic_status(&self) -> String {
+        match &self.traffic_site {
+            Some(site) => format!("the producer writes orders and payments to {site}\n"),
+            None => "the producer is stopped\n".to_owned(),
+        }
+    }
+
+    fn is_running(&mut self, member: Member) -> bool {
+        match self.node(member) {
+            Some(node) => node.is_running(),
+            None => self.broker(member.site).is_running(),
+        }
+    }
+
+    /// The controller or worker; `None` if the member is a broker.
+    fn node(&mut self, member: Member) -> Option<&mut Node> {
+        self.fleet.controllers.iter_mut().chain(&mut self.fleet.workers).find(|node| node.name() == member.name)
+    }
+
+    fn broker(&self, site: &str) -> &KafkaCluster {
+        if site == "west" { &self.west } else { &self.east }
+    }
+}
+
+/// The members that have these names, or are at these sites.
+fn select(names: &[String]) -> Result<Vec<Member>> {
+    let matches = |member: &Member, name: &str| member.name == name || member.site == name;
+    for name in names {
+        if !MEMBERS.iter().any(|member| matches(member, name)) {
+            return Err(format!("there is no process or site {name}; see `playground status`").into());
+        }
+    }
+    Ok(MEMBERS.into_iter().filter(|member| names.iter().any(|name| matches(member, name))).collect())
+}

@@ -1,0 +1,233 @@
+//! Follows `docs/tutorial.md` and the examples of the README on the playground, command by command.
+//!
+//! `make test-one NAME=tutorial` shows the real output of each command.
+
+use std::net::TcpStream;
+use std::path::Path;
+use std::process::Command;
+use std::{fs, thread};
+
+use replisome_tests::admin::Admin;
+use replisome_tests::child::{self, Child, Signal};
+use replisome_tests::compare::assert_equal;
+use replisome_tests::fleet::{TIMEOUT, Table, run_cli};
+use replisome_tests::load::fill;
+use replisome_tests::manual::Manual;
+use replisome_tests::{contents, ports, process, wait};
+use serde_json::Value;
+
+/// The partitions of `orders` and `payments`.
+const PARTITIONS: usize = 6;
+
+struct User {
+    playground: Child,
+    manual: Manual,
+    controllers: String,
+    west: String,
+    east: String,
+}
+
+#[test]
+fn the_tutorial_and_the_readme_work_on_the_playground() {
+    let mut user = User::starts_the_playground();
+    let west = user.west.clone();
+    let east = user.east.clone();
+    thread::scope(|scope| {
+        scope.spawn(|| follow_the_readme(&west, &east));
+        user.copies();
+        user.kills_a_worker();
+        user.moves_a_group();
+        user.switches_and_verifies();
+        user.switches_back();
+    });
+    user.kills_a_site();
+    user.makes_mistakes();
+    user.stops_the_playground();
+}
+
+impl User {
+    fn starts_the_playground() -> Self {
+        let mut manual = Manual::with_all_commands(&read("docs/tutorial.md"));
+        manual.skip("make playground");
+        let log_path = manual.directory().join("playground.log");
+        let log = fs::File::create(&log_path).expect("create the log");
+        let mut command = Command::new(env!("CARGO_BIN_EXE_playground"));
+        command.arg("run").env("REPLISOME_BIN", process::binary()).current_dir(manual.directory());
+        command.stdout(log.try_clone().expect("share the log")).stderr(log);
+        let mut playground = child::spawn(command).expect("start the playground");
+        // This can include the download of Kafka.
+        let banner = wait::until("the playground is ready", 5 * TIMEOUT, || {
+            let exit = playground.try_wait();
+            let output = fs::read_to_string(&log_path).ok()?;
+            assert_eq!(exit, None, "{output}");
+            output.contains(". data/playground.env").then_some(output)
+        });
+        eprintln!("$ make playground\n{banner}");
+
+        let url = banner.split_whitespace().find_map(|word| word.strip_prefix("http://")).expect("the console's URL");
+        let (address, path) = url.split_at(url.find('/').expect("a path"));
+        assert_eq!(test_http::get(address, path).expect("the console responds").status, 200);
+
+        manual.set_variables(". data/playground.env");
+        manual.run_with_any_numbers("playground status");
+        let controllers = manual.shell("printf %s $REPLISOME_CONTROLLERS");
+        let west = manual.shell("printf %s $WEST");
+        let east = manual.shell("printf %s $EAST");
+        Self { playground, manual, controllers, west, east }
+    }
+
+    fn copies(&mut self) {
+        self.manual.run("cluster add west");
+        self.manual.run("cluster add east");
+        self.manual.run("route add");
+        self.wait_until_workers_copy(3);
+        self.manual.run("route wait");
+        self.manual.run_with_any_numbers("topic list");
+    }
+
+    fn kills_a_worker(&mut self) {
+        self.manual.run_with_any_numbers("worker list");
+        self.manual.run("playground kill w1");
+        self.wait_until_workers_copy(2);
+        self.manual.run_with_any_numbers("worker list");
+        self.manual.run_with_any_numbers("verify");
+        self.manual.run("playground start w1");
+    }
+
+    fn moves_a_group(&mut self) {
+        self.manual.run("kafka-console-consumer --bootstrap-server $WEST");
+        self.wait_for("group list", |groups| {
+            groups[0]["state"] == "synced" && groups[0]["offsets"][0]["stored_offset"] == 3
+        });
+        self.manual.run("group describe");
+        self.manual.run("kafka-console-consumer --bootstrap-server $EAST");
+    }
+
+    fn switches_and_verifies(&mut self) {
+        self.manual.run("playground traffic off");
+        self.manual.run("route switch west-east ");
+        self.manual.run("playground traffic east");
+        self.manual.run("route wait west-east-back");
+        self.manual.run_with_any_numbers("verify");
+    }
+
+    fn switches_back(&mut self) {
+        self.manual.run("playground traffic off");
+        self.manual.run("route switch west-east-back");
+        for topic in ["orders", "payments"] {
+            assert_equal(&contents::read(&self.east, topic), &contents::read(&self.west, topic));
+        }
+        self.manual.run("playground traffic west");
+        self.manual.run("kafka-console-consumer --bootstrap-server $WEST");
+    }
+
+    fn kills_a_site(&mut self) {
+        self.manual.run("playground kill west");
+        assert!(TcpStream::connect(&self.west).is_err());
+        self.assert_refused("playground traffic west", "kafka-west is down");
+        self.manual.run("playground start west");
+        assert_eq!(Admin::new(&self.west).partitions("payments"), 1, "the broker has kept its data");
+        self.wait_for("worker list", |workers| workers[0]["id"] == "w1" && workers[0]["state"] == "live");
+    }
+
+    fn makes_mistakes(&self) {
+        self.assert_refused("playground run", "a playground already runs");
+        self.assert_refused("playground kill w2 north", "there is no process or site north");
+        self.assert_refused("playground wipe controller-1", "controller-1 is running");
+        assert!(!self.manual.shell("playground status").contains("down"));
+    }
+
+    fn stops_the_playground(mut self) {
+        let directory = self.manual.shell("printf %s \"$PLAYGROUND\"");
+        self.playground.signal(Signal::Interrupt);
+        assert_eq!(self.playground.wait(TIMEOUT).expect("the playground ends").code, Some(0));
+        for address in self.controllers.split(',').chain([self.west.as_str(), self.east.as_str()]) {
+            assert!(TcpStream::connect(address).is_err(), "a process still listens on {address}");
+        }
+        assert!(!Path::new(&directory).exists());
+        assert!(!self.manual.directory().join("data/playground.env").exists());
+        self.manual.finish();
+    }
+
+    #[track_caller]
+    fn assert_refused(&self, command: &str, error: &str) {
+        let output = self.manual.shell(&format!("! {command}"));
+        assert!(output.contains(error), "{output}");
+    }
+
+    #[track_caller]
+    fn wait_until_workers_copy(&self, workers: usize) {
+        self.wait_for("assignment list", |rows| {
+            let table = Table::from_json(rows);
+            table.is_copying(PARTITIONS) && table.counts().values().all(|count| *count == PARTITIONS / workers)
+        });
+    }
+
+    /// Repeats a command until its JSON meets a condition.
+    #[track_caller]
+    fn wait_for(&self, command: &str, condition: impl Fn(&Value) -> bool) {
+        let arguments = Vec::from_iter(command.split(' ').chain(["-o", "json"]));
+        let run = || run_cli(&arguments, &[("REPLISOME_CONTROLLERS", self.controllers.as_str())]);
+        let output = wait::until_or_none(TIMEOUT, || {
+            let output = run();
+            (output.code == 0 && condition(&output.json())).then_some(output)
+        });
+        assert!(output.is_some(), "condition not met: {}", run());
+    }
+}
+
+/// The README starts a fleet of its own. It gets free ports, and other topics and another route than the tutorial.
+fn follow_the_readme(west: &str, east: &str) {
+    let [controller, controller_http, worker_http] = [(); 3].map(|()| format!("127.0.0.1:{}", ports::free()));
+    let replacements = [
+        ("127.0.0.1:7401", controller.as_str()),
+        ("127.0.0.1:7411", controller_http.as_str()),
+        ("127.0.0.1:7421", worker_http.as_str()),
+        ("west:9092", west),
+        ("east:9092", east),
+        ("west-east", "readme"),
+        ("orders", "invoices"),
+        ("payments", "refunds"),
+    ];
+    let adapted = |path: &str| replacements.iter().fold(read(path), |text, &(old, new)| text.replace(old, new));
+    let readme = adapted("README.md");
+    let (_, examples) = readme.split_once("\n## Start a fleet").expect("the section with the first example");
+    let mut manual = Manual::with_all_commands(examples);
+    fs::create_dir_all(manual.directory().join("deploy/trial")).expect("create a directory");
+    for path in ["deploy/trial/controller.toml", "deploy/trial/worker.toml"] {
+        fs::write(manual.directory().join(path), adapted(path)).expect("write a configuration");
+    }
+    for topic in ["invoices", "refunds"] {
+        Admin::new(west).create_topic(topic, 1, &[]);
+        fill(west, topic, 1, 100, 0);
+    }
+
+    manual.skip("make install");
+    manual.skip("export PATH=");
+    let _controller = manual.start("controller run");
+    let _worker = manual.start("worker run");
+    for address in [&controller_http, &worker_http] {
+        assert!(examples.contains(&format!("curl {address}/readyz")));
+        wait::until_true("/readyz prints ready", TIMEOUT, || {
+            test_http::get(address, "/readyz").is_some_and(|response| response.body == "ready\n")
+        });
+    }
+    manual.set_variables("export REPLISOME_CONTROLLERS=");
+    for words in ["cluster add west", "cluster add east", "route add", "status", "cat > consumer.properties", "echo"] {
+        manual.run(words);
+    }
+    let _mirror = manual.start("mirror");
+
+    let target = Admin::new(east);
+    for topic in ["invoices", "refunds"] {
+        wait::until_true(&format!("{topic} is copied"), TIMEOUT, || {
+            target.partitions(topic) == 1 && target.offsets(topic, 0, false).1 >= 100
+        });
+        assert_equal(&contents::read(west, topic), &contents::read(east, topic));
+    }
+    manual.finish();
+}
+
+fn read(path: &str) -> String {
+    fs::read_to_string(Path::new(env!("CARGO_MANIFEST_DIR")).join("..").join(path)).expect("read a file of the tree")
+}
