@@ -10,9 +10,9 @@ use common::reason::Side;
 use tokio::runtime::Runtime;
 use tokio::sync::mpsc::{Receiver, channel};
 
-use super::broker::Content;
+use super::broker::WriteContent;
 use super::cluster::Cluster;
-use super::connection::{News, Opener};
+use super::connection::{ConnectionContext, TaggedEvent};
 use super::link::runtime;
 use super::reads::Read;
 use super::settings::Settings;
@@ -22,19 +22,19 @@ use crate::error::Error;
 use crate::settings::Settings as ClientSettings;
 
 /// How many answers may wait until they are handled. Connections with more wait.
-const NEWS_MAX: usize = 64;
+const CONNECTION_EVENTS_MAX: usize = 64;
 /// Polls that do not wait run the connections at most this often. Each run takes a system call.
-const RUN_EVERY: Duration = Duration::from_micros(500);
+const RUN_INTERVAL: Duration = Duration::from_micros(500);
 
 /// Connections to a source and a target cluster.
 #[derive(Debug)]
 pub struct WireBatchClient {
     pub(super) source: Cluster,
     pub(super) target: Cluster,
-    news: Receiver<News>,
+    connection_events: Receiver<TaggedEvent>,
     events: VecDeque<Event>,
     /// When the connections last ran.
-    ran: Instant,
+    last_run_at: Instant,
     /// Runs the connections. Only missing while this is dropped.
     runtime: Option<Runtime>,
 }
@@ -46,19 +46,26 @@ impl WireBatchClient {
     /// A certificate or a key that cannot be used.
     pub(crate) fn new(source: impl Into<ClientSettings>, target: impl Into<ClientSettings>) -> Result<Self, Error> {
         let runtime = runtime()?;
-        let (sender, news) = channel(NEWS_MAX);
+        let (sender, connection_events) = channel(CONNECTION_EVENTS_MAX);
         let cluster = |side, settings| {
             let settings = Arc::new(Settings::of(settings)?);
-            Ok::<_, Error>(Cluster::new(Opener {
+            Ok::<_, Error>(Cluster::new(ConnectionContext {
                 side,
                 runtime: runtime.handle().clone(),
-                news: sender.clone(),
+                event_sender: sender.clone(),
                 settings,
                 seed: RandomState::new().hash_one(side == Side::Source),
             }))
         };
         let (source, target) = (cluster(Side::Source, source.into())?, cluster(Side::Target, target.into())?);
-        Ok(Self { source, target, news, events: VecDeque::new(), ran: Instant::now(), runtime: Some(runtime) })
+        Ok(Self {
+            source,
+            target,
+            connection_events,
+            events: VecDeque::new(),
+            last_run_at: Instant::now(),
+            runtime: Some(runtime),
+        })
     }
 
     fn cluster(&mut self, side: Side) -> &mut Cluster {
@@ -74,46 +81,46 @@ impl WireBatchClient {
         let end = now + wait;
         loop {
             let source = if self.source.free_bytes == Some(0) { None } else { self.source.send(now, &mut self.events) };
-            let due = [source, self.target.send(now, &mut self.events)];
+            let wake_at = [source, self.target.send(now, &mut self.events)];
             if let Some(event) = self.events.pop_front() {
                 return Some(event);
             }
-            let until = due.into_iter().flatten().min().map_or(end, |due| due.min(end));
+            let until = wake_at.into_iter().flatten().min().map_or(end, |wake_at| wake_at.min(end));
             // Reads of the target cause no rest: they are searches, and something waits for each of them.
-            if let Some(rest_end) = self.source.rests_until(now) {
-                now = rest(now, rest_end.min(until)).await;
+            if let Some(linger_until) = self.source.linger_until(now) {
+                now = linger(now, linger_until.min(until)).await;
             }
-            let mut news = self.next_news(until.saturating_duration_since(now)).await;
+            let mut next = self.next_connection_event(until.saturating_duration_since(now)).await;
             now = Instant::now();
-            let has_news = news.is_some();
-            while let Some((side, connection, happened)) = news {
+            let has_connection_event = next.is_some();
+            while let Some((side, connection, event)) = next {
                 let mut events = std::mem::take(&mut self.events);
-                self.cluster(side).hear(connection, happened, now, &mut events);
+                self.cluster(side).on_event(connection, event, now, &mut events);
                 self.events = events;
-                news = self.news.try_recv().ok();
+                next = self.connection_events.try_recv().ok();
             }
             if let Some(event) = self.events.pop_front() {
                 return Some(event);
             }
-            if now >= end && !has_news {
+            if now >= end && !has_connection_event {
                 return None;
             }
         }
     }
 
     /// The next news of a connection. The connections run meanwhile.
-    async fn next_news(&mut self, wait: Duration) -> Option<News> {
+    async fn next_connection_event(&mut self, wait: Duration) -> Option<TaggedEvent> {
         if wait.is_zero() {
             // Lets the connections run once.
             tokio::task::yield_now().await;
-            return self.news.try_recv().ok();
+            return self.connection_events.try_recv().ok();
         }
-        tokio::time::timeout(wait, self.news.recv()).await.ok().flatten()
+        tokio::time::timeout(wait, self.connection_events.recv()).await.ok().flatten()
     }
 }
 
 /// Lets the connections send their requests, and then stops the whole thread, so that no answer wakes it. Returns the time.
-async fn rest(now: Instant, end: Instant) -> Instant {
+async fn linger(now: Instant, end: Instant) -> Instant {
     if end <= now {
         return now;
     }
@@ -132,12 +139,12 @@ impl Drop for WireBatchClient {
 }
 
 impl BatchClient for WireBatchClient {
-    fn fetch(&mut self, request_id: RequestId, side: Side, partition: &TopicPartition, from: FetchPosition) {
-        self.cluster(side).fetch(request_id, partition, from);
+    fn fetch(&mut self, request_id: RequestId, side: Side, partition: &TopicPartition, position: FetchPosition) {
+        self.cluster(side).fetch(request_id, partition, position);
     }
 
-    fn fetch_at_rate(&mut self, request_id: RequestId, source: &TopicPartition, from: FetchPosition, rate: u64) {
-        let mut read = Read::new(source.clone(), from);
+    fn fetch_at_rate(&mut self, request_id: RequestId, source: &TopicPartition, position: FetchPosition, rate: u64) {
+        let mut read = Read::new(source.clone(), position);
         read.rate_limit = Some(rate);
         self.source.read(request_id, read);
     }
@@ -148,11 +155,11 @@ impl BatchClient for WireBatchClient {
     }
 
     fn write(&mut self, request_id: RequestId, target: &TopicPartition, batch: SequencedBatch) {
-        self.target.write(request_id, target, Content::Batch(batch));
+        self.target.write(request_id, target, WriteContent::Batch(batch));
     }
 
     fn send_log_operation(&mut self, request_id: RequestId, target: &TopicPartition, operation: LogOperation) {
-        self.target.write(request_id, target, Content::LogOperation(operation));
+        self.target.write(request_id, target, WriteContent::LogOperation(operation));
     }
 
     fn limit_source(&mut self, bytes: Option<usize>) {
@@ -163,13 +170,13 @@ impl BatchClient for WireBatchClient {
         if let Some(event) = self.events.pop_front() {
             return Some(event);
         }
-        if wait.is_zero() && self.ran.elapsed() < RUN_EVERY {
+        if wait.is_zero() && self.last_run_at.elapsed() < RUN_INTERVAL {
             return None;
         }
         let runtime = self.runtime.take().expect("it is not dropped");
         // All of this runs on the runtime. A request from elsewhere would wake its connection with a system call.
         let event = runtime.block_on(self.next_event(wait));
-        (self.runtime, self.ran) = (Some(runtime), Instant::now());
+        (self.runtime, self.last_run_at) = (Some(runtime), Instant::now());
         event
     }
 
@@ -189,7 +196,7 @@ impl BatchClient for WireBatchClient {
     }
 
     fn is_target_far(&self) -> bool {
-        self.target.further.is_far()
+        self.target.selector.is_far()
     }
 
     fn throttled_until(&self, side: Side) -> Option<Instant> {

@@ -27,7 +27,7 @@ fn properties(bootstrap: &str, more: (&str, &str)) -> BTreeMap<String, String> {
     [("bootstrap.servers", bootstrap), more].map(|(name, value)| (name.to_owned(), value.to_owned())).into()
 }
 
-fn place() -> TopicPartition {
+fn topic_partition() -> TopicPartition {
     TopicPartition::new(TopicName::new("t").unwrap(), Partition(0))
 }
 
@@ -36,7 +36,7 @@ fn write(client: &mut WireBatchClient) -> Written {
     let mut builder = Builder::new(Codec::None);
     builder.push(&RawRecord { offset: 0, timestamp_ms: 1, body: &body(&record) });
     let batch = builder.finish(0, 0).unwrap().with_sequence(ProducerSequence { producer: 1 << 62, sequence: 0 });
-    client.write(RequestId(0), &place(), batch);
+    client.write(RequestId(0), &topic_partition(), batch);
     let Some(Event::Written { outcome, .. }) = client.poll(DEADLINE) else {
         panic!("{:?}", client.last_error(Side::Target))
     };
@@ -48,7 +48,7 @@ fn read(client: &mut WireBatchClient, request_id: u64, offset: i64) -> i64 {
     client.fetch(
         RequestId(request_id),
         Side::Source,
-        &place(),
+        &topic_partition(),
         FetchPosition { offset, leader_epoch: None, returns_at_end: false },
     );
     let Some(Event::Fetched { outcome, .. }) = client.poll(DEADLINE) else {
@@ -58,10 +58,11 @@ fn read(client: &mut WireBatchClient, request_id: u64, offset: i64) -> i64 {
 }
 
 #[test]
-fn a_silent_bootstrap_address_delays_nothing() {
+fn an_unresponsive_bootstrap_address_delays_nothing() {
     let (brokers, silent) = (brokers(), TcpListener::bind("127.0.0.1:0").unwrap());
-    let (silent, patient) = (silent.local_addr().unwrap().to_string(), ("socket.connection.setup.timeout.ms", "60000"));
-    let values = properties(&format!("{silent},{}", brokers.bootstrap_servers()), patient);
+    let (silent, long_timeout) =
+        (silent.local_addr().unwrap().to_string(), ("socket.connection.setup.timeout.ms", "60000"));
+    let values = properties(&format!("{silent},{}", brokers.bootstrap_servers()), long_timeout);
     let mut client = WireBatchClient::new(&values, &values).unwrap();
     assert_eq!(write(&mut client), Written { offset: 0, is_repeated: false });
     assert_eq!(read(&mut client, 1, 0), 0);
@@ -89,7 +90,7 @@ fn a_read_at_the_end_does_not_block_another_one_of_the_same_partition() {
     client.fetch(
         RequestId(1),
         Side::Source,
-        &place(),
+        &topic_partition(),
         FetchPosition { offset: 1, leader_epoch: None, returns_at_end: false },
     );
     assert_eq!(read(&mut client, 2, 0), 0);

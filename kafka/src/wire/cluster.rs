@@ -29,12 +29,15 @@ use kafka_protocol::messages::{
     ProduceRequest, WriteTxnMarkersRequest,
 };
 
-use super::broker::{Broker, Content, Query, Question, RequestIds, Round, SOON, Sent, Write, fail};
-use super::connection::{ConnectionEvent, Opener};
+use super::broker::{
+    BrokerChannel, InFlightRequest, Lookup, LookupKind, NO_WAIT, RequestIds, SendContext, Write, WriteContent,
+    report_failed_writes,
+};
+use super::connection::{ConnectionContext, ConnectionEvent};
+use super::connection_selector::{ChannelId, ConnectionSelector, QUIET};
 use super::flow::{Flow, Priority};
-use super::further::{Channel, Further, QUIET};
-use super::metadata::Metadata;
-use super::reads::{Ended, Outcome, Read, Seen, passes, refused};
+use super::metadata_connection::MetadataConnection;
+use super::reads::{FinishedRead, Outcome, PartitionState, Read, is_retriable, partition_error};
 use super::settings::Address;
 use super::{log_operations, messages};
 use crate::budget::Budget;
@@ -52,19 +55,19 @@ const MOCK_APPEND_TIME_MS: i64 = 1234;
 
 #[derive(Debug)]
 pub(super) struct Cluster {
-    opener: Opener,
+    context: ConnectionContext,
     leaders: BTreeMap<TopicPartition, Leader>,
     /// The epochs of leaders that have failed since the last success. A broker that still names them may know less than others.
     failed: BTreeMap<TopicPartition, i32>,
     /// Each known broker has the channel 0.
-    brokers: BTreeMap<Channel, Broker>,
-    pub further: Further,
+    channels: BTreeMap<ChannelId, BrokerChannel>,
+    pub selector: ConnectionSelector,
     /// Reads and writes whose leader is not known.
     unrouted_reads: BTreeMap<RequestId, Read>,
     unrouted_writes: VecDeque<Write>,
-    metadata: Metadata,
+    metadata: MetadataConnection,
     /// The number of the last connection.
-    connections: u64,
+    last_connection_id: u64,
     /// The memory for responses while the lane is short of it.
     pub free_bytes: Option<usize>,
     rack_paused_until: Option<Instant>,
@@ -86,33 +89,35 @@ struct Leader {
     replica: Option<i32>,
     /// An earlier epoch, and where that ends in its log.
     epoch_end: Option<(i32, i64)>,
-    seen: Seen,
+    partition_state: PartitionState,
 }
 
 impl Leader {
     /// The epoch before a read, unless the log is known to have the same records up to there.
-    fn doubted_epoch(&self, from: FetchPosition) -> Option<i32> {
-        let is_checked = |epoch| self.epoch_end.is_some_and(|(checked, end)| checked == epoch && from.offset <= end);
-        from.leader_epoch.map(|epoch| epoch.0).filter(|epoch| *epoch != self.epoch && !is_checked(*epoch))
+    fn doubted_epoch(&self, position: FetchPosition) -> Option<i32> {
+        let is_checked =
+            |epoch| self.epoch_end.is_some_and(|(checked, end)| checked == epoch && position.offset <= end);
+        position.leader_epoch.map(|epoch| epoch.0).filter(|epoch| *epoch != self.epoch && !is_checked(*epoch))
     }
 }
 
 impl Cluster {
-    pub(super) fn new(opener: Opener) -> Self {
+    pub(super) fn new(context: ConnectionContext) -> Self {
         // The answers to writes are small.
-        let answer_bytes_max =
-            if opener.side == Side::Source { opener.settings.fetch_size.bytes_max } else { usize::MAX };
-        let (metadata, further) = (Metadata::new(&opener.settings.bootstrap), Further::new(answer_bytes_max));
+        let response_bytes_max =
+            if context.side == Side::Source { context.settings.fetch_size.bytes_max } else { usize::MAX };
+        let (metadata, selector) =
+            (MetadataConnection::new(&context.settings.bootstrap), ConnectionSelector::new(response_bytes_max));
         Self {
-            opener,
+            context,
             leaders: BTreeMap::new(),
             failed: BTreeMap::new(),
-            brokers: BTreeMap::new(),
-            further,
+            channels: BTreeMap::new(),
+            selector,
             unrouted_reads: BTreeMap::new(),
             unrouted_writes: VecDeque::new(),
             metadata,
-            connections: 0,
+            last_connection_id: 0,
             free_bytes: None,
             rack_paused_until: None,
             has_warned: false,
@@ -120,40 +125,40 @@ impl Cluster {
         }
     }
 
-    pub(super) fn fetch(&mut self, request_id: RequestId, partition: &TopicPartition, from: FetchPosition) {
-        self.read(request_id, Read::new(partition.clone(), from));
+    pub(super) fn fetch(&mut self, request_id: RequestId, partition: &TopicPartition, position: FetchPosition) {
+        self.read(request_id, Read::new(partition.clone(), position));
     }
 
     pub(super) fn read(&mut self, request_id: RequestId, read: Read) {
         self.route_read(request_id, read);
         if self.unrouted_reads.contains_key(&request_id) {
-            self.metadata.hurry();
+            self.metadata.reset_backoff();
         }
     }
 
     pub(super) fn cancel(&mut self, request_id: RequestId) {
         self.unrouted_reads.remove(&request_id);
-        for broker in self.brokers.values_mut() {
+        for broker in self.channels.values_mut() {
             broker.reads.remove(&request_id);
-            broker.queries.remove(&request_id);
+            broker.lookups.remove(&request_id);
         }
     }
 
-    pub(super) fn write(&mut self, request_id: RequestId, partition: &TopicPartition, content: Content) {
+    pub(super) fn write(&mut self, request_id: RequestId, partition: &TopicPartition, content: WriteContent) {
         let Some(id) = self.leaders.get(partition).map(|leader| leader.broker) else {
             self.unrouted_writes.push_back(Write { request_id, partition: partition.clone(), content });
-            return self.metadata.hurry();
+            return self.metadata.reset_backoff();
         };
-        let slow_channel = content.is_slow().then(|| self.further.for_slow_write(id));
+        let slow_channel = content.is_slow().then(|| self.selector.for_slow_write(id));
         match content {
-            Content::Batch(content) => {
+            WriteContent::Batch(content) => {
                 let is_open_at =
-                    |channel| self.brokers.get(&channel).is_some_and(|broker| broker.is_writing(partition));
+                    |channel| self.channels.get(&channel).is_some_and(|broker| broker.is_writing(partition));
                 let channel = slow_channel
-                    .unwrap_or_else(|| self.further.for_write(id, partition, content.records.len(), is_open_at));
+                    .unwrap_or_else(|| self.selector.for_write(id, partition, content.records.len(), is_open_at));
                 self.channel(channel).writes.push_back(Write { request_id, partition: partition.clone(), content });
             }
-            Content::LogOperation(content) => {
+            WriteContent::LogOperation(content) => {
                 self.channel(slow_channel.unwrap_or((id, 0))).log_operations.push_back(Write {
                     request_id,
                     partition: partition.clone(),
@@ -168,33 +173,33 @@ impl Cluster {
     }
 
     pub(super) fn delay(&self, request_id: RequestId) -> Option<(Instant, &str)> {
-        let mut routed = self.brokers.values().filter_map(|broker| {
-            broker.reads.get(&request_id).or_else(|| broker.queries.get(&request_id).map(|query| &query.read))
+        let mut routed = self.channels.values().filter_map(|broker| {
+            broker.reads.get(&request_id).or_else(|| broker.lookups.get(&request_id).map(|lookup| &lookup.read))
         });
-        let (since, why) = self.unrouted_reads.get(&request_id).or_else(|| routed.next())?.delay.as_ref()?;
-        Some((*since, why))
+        let (since, reason) = self.unrouted_reads.get(&request_id).or_else(|| routed.next())?.delay.as_ref()?;
+        Some((*since, reason))
     }
 
     pub(super) fn throttled_until(&self) -> Option<Instant> {
-        self.brokers.values().filter_map(|broker| broker.connection.throttled_until).max()
+        self.channels.values().filter_map(|broker| broker.connection.throttled_until).max()
     }
 
-    fn leader(&mut self, partition: &TopicPartition) -> Option<(&mut Broker, Leader)> {
+    fn leader(&mut self, partition: &TopicPartition) -> Option<(&mut BrokerChannel, Leader)> {
         let leader = *self.leaders.get(partition)?;
-        Some((self.brokers.get_mut(&(leader.broker, 0))?, leader))
+        Some((self.channels.get_mut(&(leader.broker, 0))?, leader))
     }
 
     /// A further channel is added when it is first used.
-    fn channel(&mut self, channel @ (id, _): Channel) -> &mut Broker {
-        if !self.brokers.contains_key(&channel) {
-            self.brokers.insert(channel, Broker::new(self.brokers[&(id, 0)].address.clone()));
+    fn channel(&mut self, channel @ (id, _): ChannelId) -> &mut BrokerChannel {
+        if !self.channels.contains_key(&channel) {
+            self.channels.insert(channel, BrokerChannel::new(self.channels[&(id, 0)].address.clone()));
         }
-        self.brokers.get_mut(&channel).expect("brokers are never forgotten")
+        self.channels.get_mut(&channel).expect("brokers are never forgotten")
     }
 
     /// All channels to a broker.
-    fn channels(&self, id: i32) -> impl Iterator<Item = (Channel, &Broker)> {
-        self.brokers.range((id, 0)..=(id, usize::MAX)).map(|(channel, broker)| (*channel, broker))
+    fn channels_to(&self, id: i32) -> impl Iterator<Item = (ChannelId, &BrokerChannel)> {
+        self.channels.range((id, 0)..=(id, usize::MAX)).map(|(channel, broker)| (*channel, broker))
     }
 
     fn route_read(&mut self, request_id: RequestId, mut read: Read) {
@@ -202,22 +207,23 @@ impl Cluster {
             self.unrouted_reads.insert(request_id, read);
             return;
         };
-        (read.epoch, read.is_at_replica) = (leader.epoch, false);
+        (read.current_leader_epoch, read.is_at_replica) = (leader.epoch, false);
         read.topic_id = leader.topic_id;
-        if read.seen == Seen::default() {
-            read.seen = leader.seen;
+        if read.partition_state == PartitionState::default() {
+            read.partition_state = leader.partition_state;
         }
-        if read.from.returns_at_end && !leader.is_level {
+        if read.position.returns_at_end && !leader.is_level {
             // It does not say where the partition ends before it knows (KIP-207).
-            broker.query(request_id, read, Question::End { start: None });
-        } else if let Some(epoch) = leader.doubted_epoch(read.from).filter(|_| broker.is_asked_for_epochs()) {
-            broker.query(request_id, read, Question::Epoch(epoch));
+            broker.queue_lookup(request_id, read, LookupKind::EndOffset { log_start_offset: None });
+        } else if let Some(epoch) = leader.doubted_epoch(read.position).filter(|_| broker.needs_epoch_lookup()) {
+            broker.queue_lookup(request_id, read, LookupKind::EpochEndOffset(epoch));
         } else {
-            let id = leader.replica.filter(|_| !read.from.returns_at_end).unwrap_or(leader.broker);
+            let id = leader.replica.filter(|_| !read.position.returns_at_end).unwrap_or(leader.broker);
             read.is_at_replica = id != leader.broker;
             let channel = if read.has_backlog() {
-                self.further.for_backlog(id, &read.partition)
-            } else if read.is_quiet() && self.brokers.get(&(id, QUIET)).is_some_and(Broker::is_between_fetches) {
+                self.selector.for_backlog(id, &read.partition)
+            } else if read.is_quiet() && self.channels.get(&(id, QUIET)).is_some_and(BrokerChannel::is_between_fetches)
+            {
                 (id, QUIET)
             } else {
                 (id, 0)
@@ -228,29 +234,29 @@ impl Cluster {
 
     /// Sends all requests that can be sent. Returns when to call it again, if that is known.
     pub(super) fn send(&mut self, now: Instant, events: &mut VecDeque<Event>) -> Option<Instant> {
-        let mut due = self.ask_for_leaders(now);
+        let mut due = self.request_metadata(now);
         self.move_quiet_reads(now);
-        let Self { brokers, opener, connections, .. } = self;
-        let reading = brokers.values().filter(|broker| !broker.reads.is_empty() && broker.quiet.is_none()).count();
-        let rack = opener.settings.rack.as_deref().filter(|_| self.rack_paused_until.is_none_or(|until| until <= now));
-        let requested_bytes = brokers.values().map(Broker::requested_bytes).sum();
+        let Self { channels, context, last_connection_id, .. } = self;
+        let reading = channels.values().filter(|broker| !broker.reads.is_empty() && broker.quiet.is_none()).count();
+        let rack = context.settings.rack.as_deref().filter(|_| self.rack_paused_until.is_none_or(|until| until <= now));
+        let requested_bytes = channels.values().map(BrokerChannel::requested_bytes).sum();
         let mut budget = Budget {
-            configured: opener.settings.fetch_size,
+            configured: context.settings.fetch_size,
             free_bytes: self.free_bytes,
             connections: reading,
             requested_bytes,
         };
-        let priority = Priority::of_lane(brokers.values().map(|broker| broker.reads.len()).sum());
+        let priority = Priority::of_lane(channels.values().map(|broker| broker.reads.len()).sum());
         let mut returned = Vec::new();
-        for broker in brokers.values_mut() {
+        for broker in channels.values_mut() {
             budget.requested_bytes -= broker.requested_bytes();
-            let later = broker.send(connections, Round { opener, budget, priority, rack, now }, events);
+            let later = broker.send(last_connection_id, SendContext { context, budget, priority, rack, now }, events);
             budget.requested_bytes += broker.requested_bytes();
             due = due.into_iter().chain(later).min();
             returned.append(&mut broker.returned_reads);
         }
         for (request_id, mut read) in returned {
-            read.seen.end = None;
+            read.partition_state.end_offset = None;
             self.route_read(request_id, read);
             due = Some(now);
         }
@@ -258,42 +264,42 @@ impl Cluster {
     }
 
     /// Until when answers may lie unread. A backlog causes no rest.
-    pub(super) fn rests_until(&self, now: Instant) -> Option<Instant> {
-        let has_backlog = |broker: &Broker| broker.is_fetching && broker.flow == Flow::Bulk;
-        if self.brokers.values().any(has_backlog) {
+    pub(super) fn linger_until(&self, now: Instant) -> Option<Instant> {
+        let has_backlog = |broker: &BrokerChannel| broker.is_fetching && broker.flow == Flow::Bulk;
+        if self.channels.values().any(has_backlog) {
             return None;
         }
-        self.brokers.values().filter_map(|broker| broker.rests_until).filter(|until| *until > now).min()
+        self.channels.values().filter_map(|broker| broker.linger_until).filter(|until| *until > now).min()
     }
 
-    fn ask_for_leaders(&mut self, now: Instant) -> Option<Instant> {
+    fn request_metadata(&mut self, now: Instant) -> Option<Instant> {
         let is_missing = !self.unrouted_reads.is_empty() || !self.unrouted_writes.is_empty();
-        let is_reading = self.brokers.values().any(|broker| !broker.reads.is_empty());
-        if self.metadata.is_asked {
+        let is_reading = self.channels.values().any(|broker| !broker.reads.is_empty());
+        if self.metadata.is_in_flight {
             return None;
         }
-        self.metadata.connection.close_if_idle(&self.opener, now);
+        self.metadata.connection.close_if_idle(&self.context, now);
         if !is_missing && !is_reading {
             return None;
         }
-        if let Some(due) = self.metadata.due(is_missing).filter(|due| *due > now) {
+        if let Some(due) = self.metadata.next_request_at(is_missing).filter(|due| *due > now) {
             return Some(due);
         }
-        let Self { metadata, opener, connections, .. } = self;
+        let Self { metadata, context, last_connection_id, .. } = self;
         if !is_missing {
             metadata.choose_another_broker();
         }
-        match metadata.connection.open(metadata.addresses.make_contiguous(), connections, opener, now) {
+        match metadata.connection.open(metadata.addresses.make_contiguous(), last_connection_id, context, now) {
             Ok(true) => {}
             Ok(false) => return None,
             Err(later) => return Some(later),
         }
-        let reads = self.brokers.values().flat_map(|broker| broker.reads.values()).chain(self.unrouted_reads.values());
+        let reads = self.channels.values().flat_map(|broker| broker.reads.values()).chain(self.unrouted_reads.values());
         let writes = self.unrouted_writes.iter().map(|write| &write.partition);
         let topics: BTreeSet<&TopicName> =
             reads.map(|read| &read.partition).chain(writes).map(|partition| &partition.topic).collect();
-        match metadata.connection.ask(&messages::metadata(topics), SOON, opener) {
-            Ok(_) => metadata.is_asked = true,
+        match metadata.connection.send(&messages::metadata(topics), NO_WAIT, context) {
+            Ok(_) => metadata.is_in_flight = true,
             Err(error) => {
                 self.metadata_failed(error, now);
                 return Some(now);
@@ -303,40 +309,45 @@ impl Cluster {
     }
 
     /// Handles the news of a connection.
-    pub(super) fn hear(&mut self, number: u64, happened: ConnectionEvent, now: Instant, events: &mut VecDeque<Event>) {
-        if self.metadata.connection.is(number) {
-            return self.hear_metadata(happened, now, events);
+    pub(super) fn on_event(&mut self, number: u64, event: ConnectionEvent, now: Instant, events: &mut VecDeque<Event>) {
+        if self.metadata.connection.has_id(number) {
+            return self.hear_metadata(event, now, events);
         }
-        let Some((&channel, broker)) = self.brokers.iter_mut().find(|(_, broker)| broker.connection.is(number)) else {
+        let Some((&channel, broker)) = self.channels.iter_mut().find(|(_, broker)| broker.connection.has_id(number))
+        else {
             return;
         };
-        match happened {
+        match event {
             ConnectionEvent::Opened { versions, round_trip, .. } => {
                 broker.round_trip = round_trip;
-                broker.connection.opened(versions, now);
+                broker.connection.on_opened(versions, now);
             }
-            ConnectionEvent::Answered { correlation, answer, began } => {
-                broker.connection.answered(now);
+            ConnectionEvent::Response { correlation_id, response, first_byte_at } => {
+                broker.connection.on_response(now);
                 self.trouble = None;
-                let outcome = match broker.sent.remove(&correlation) {
-                    Some(Sent::Fetch(fetch)) => broker
-                        .fetched(&fetch, answer, self.opener.side, (began, now))
-                        .map(|ended| self.fetched(channel, ended, now, events)),
-                    Some(Sent::QuietFetch { at, version }) => broker
-                        .quiet_fetched(at, version, answer, self.opener.side, now)
-                        .map(|ended| self.fetched(channel, ended, now, events)),
-                    Some(Sent::Produce(request_ids)) => self.written(channel, request_ids, answer, now, events),
-                    Some(Sent::Query(request_id)) => self.queried(channel, request_id, answer, now, events),
-                    Some(sent) => self.adjusted(channel, (correlation, sent), answer, events),
+                let outcome = match broker.in_flight.remove(&correlation_id) {
+                    Some(InFlightRequest::Fetch(fetch)) => broker
+                        .on_fetch_response(&fetch, response, self.context.side, (first_byte_at, now))
+                        .map(|finished| self.fetched(channel, finished, now, events)),
+                    Some(InFlightRequest::QuietFetch { sent_at: at, version }) => broker
+                        .on_quiet_fetch_response(at, version, response, self.context.side, now)
+                        .map(|finished| self.fetched(channel, finished, now, events)),
+                    Some(InFlightRequest::Produce(request_ids)) => {
+                        self.written(channel, request_ids, response, now, events)
+                    }
+                    Some(InFlightRequest::Lookup(request_id)) => {
+                        self.queried(channel, request_id, response, now, events)
+                    }
+                    Some(sent) => self.adjusted(channel, (correlation_id, sent), response, events),
                     None => Ok(()),
                 };
                 match outcome {
                     Ok(()) => {}
-                    Err(why) if channel.1 == QUIET => {
-                        tracing::debug!(broker = channel.0, why, "reading without a fetch session for a while");
+                    Err(reason) if channel.1 == QUIET => {
+                        tracing::debug!(broker = channel.0, why = reason, "reading without a fetch session for a while");
                         self.give_up_quiet_connection(channel.0, now);
                     }
-                    Err(why) => self.closed(channel, Error::new(ErrorKind::Protocol, why), now, events),
+                    Err(reason) => self.on_closed(channel, Error::new(ErrorKind::Protocol, reason), now, events),
                 }
             }
             ConnectionEvent::Closed(error) => {
@@ -348,42 +359,44 @@ impl Cluster {
                     return;
                 }
                 let open = self
-                    .channels(channel.0)
+                    .channels_to(channel.0)
                     .find(|(_, other)| other.connection.versions.is_some() && other.quiet.is_none());
                 if was_refused && let Some((open, _)) = open {
-                    self.further.replace(channel, open);
+                    self.selector.replace(channel, open);
                 }
-                self.closed(channel, error, now, events);
+                self.on_closed(channel, error, now, events);
             }
         }
     }
 
     /// Forgets what a broker was asked, and which partitions it leads. Other brokers may lead them now.
-    fn closed(&mut self, channel @ (id, _): Channel, error: Error, now: Instant, events: &mut VecDeque<Event>) {
-        let Some(broker) = self.brokers.get_mut(&channel) else { return };
-        broker.connection.closed(&self.opener, now);
+    fn on_closed(&mut self, channel @ (id, _): ChannelId, error: Error, now: Instant, events: &mut VecDeque<Event>) {
+        let Some(broker) = self.channels.get_mut(&channel) else { return };
+        broker.connection.on_closed(&self.context, now);
         broker.is_fetching = false;
         broker.quiet_reads = 0;
         if let Some(quiet) = &mut broker.quiet {
             quiet.on_failure(now);
         }
-        tracing::debug!(side = %self.opener.side, broker = id, %error, "a connection has ended");
-        for sent in std::mem::take(&mut broker.sent).into_values() {
+        tracing::debug!(side = %self.context.side, broker = id, %error, "a connection has ended");
+        for sent in std::mem::take(&mut broker.in_flight).into_values() {
             match sent {
-                Sent::Produce(request_ids) | Sent::Deletions(request_ids) | Sent::EndsAfterMarkers(request_ids) => {
-                    fail(request_ids.into_values(), &error, events);
+                InFlightRequest::Produce(request_ids)
+                | InFlightRequest::DeleteRecords(request_ids)
+                | InFlightRequest::EndOffsetsAfterMarkers(request_ids) => {
+                    report_failed_writes(request_ids.into_values(), &error, events);
                 }
                 // The broker may have been reading from slow storage. Next time it gets longer.
-                Sent::Fetch(fetch) => {
+                InFlightRequest::Fetch(fetch) => {
                     let may_have_records = broker.reads.values_mut().filter(|read| read.may_have_lag());
-                    may_have_records.for_each(|read| read.seen.effort = now - fetch.at);
+                    may_have_records.for_each(|read| read.partition_state.broker_time = now - fetch.sent_at);
                 }
-                Sent::QuietFetch { .. } | Sent::Query(_) | Sent::Markers => {}
+                InFlightRequest::QuietFetch { .. } | InFlightRequest::Lookup(_) | InFlightRequest::WriteTxnMarkers => {}
             }
         }
         // A batch must not overtake those before it.
         broker.fail_writes(&error, events);
-        self.metadata.hurry();
+        self.metadata.reset_backoff();
         for (place, leader) in self.leaders.extract_if(.., |_, leader| leader.broker == id) {
             self.failed.insert(place, leader.epoch);
         }
@@ -391,31 +404,31 @@ impl Cluster {
             (leader.replica, self.rack_paused_until) = (None, Some(now + RACK_PAUSE));
         }
         self.unrouted_reads.append(&mut broker.reads);
-        let queries = std::mem::take(&mut broker.queries);
-        self.unrouted_reads.extend(queries.into_iter().map(|(request_id, query)| (request_id, query.read)));
+        let lookups = std::mem::take(&mut broker.lookups);
+        self.unrouted_reads.extend(lookups.into_iter().map(|(request_id, lookup)| (request_id, lookup.read)));
         self.note_trouble(error.text, now);
     }
 
     /// Notes why the reads without a leader wait.
-    fn note_trouble(&mut self, why: String, now: Instant) {
-        let why = self.trouble.insert(why.into());
-        self.unrouted_reads.values_mut().for_each(|read| read.note_delay(why.clone(), now));
+    fn note_trouble(&mut self, reason: String, now: Instant) {
+        let reason = self.trouble.insert(reason.into());
+        self.unrouted_reads.values_mut().for_each(|read| read.note_delay(reason.clone(), now));
     }
 
-    fn hear_metadata(&mut self, happened: ConnectionEvent, now: Instant, events: &mut VecDeque<Event>) {
-        match happened {
+    fn hear_metadata(&mut self, event: ConnectionEvent, now: Instant, events: &mut VecDeque<Event>) {
+        match event {
             ConnectionEvent::Opened { address, versions, round_trip } => {
-                self.further.connected(round_trip);
-                self.metadata.opened(&address, versions, now);
+                self.selector.on_connected(round_trip);
+                self.metadata.on_opened(&address, versions, now);
             }
-            ConnectionEvent::Answered { answer, .. } => {
-                match self.metadata.connection.answer::<MetadataRequest>(answer) {
+            ConnectionEvent::Response { response, .. } => {
+                match self.metadata.connection.decode_response::<MetadataRequest>(response) {
                     Ok(found) => {
-                        let is_old = self.learn(&found, now, events);
+                        let is_stale = self.update_metadata(&found, now, events);
                         let is_complete = self.unrouted_reads.is_empty() && self.unrouted_writes.is_empty();
-                        self.metadata.answered(is_complete, is_old, &self.opener, now);
+                        self.metadata.on_response(is_complete, is_stale, &self.context, now);
                     }
-                    Err(why) => self.metadata_failed(Error::new(ErrorKind::Protocol, why), now),
+                    Err(reason) => self.metadata_failed(Error::new(ErrorKind::Protocol, reason), now),
                 }
             }
             ConnectionEvent::Closed(error) => self.metadata_failed(error, now),
@@ -423,24 +436,24 @@ impl Cluster {
     }
 
     fn metadata_failed(&mut self, error: Error, now: Instant) {
-        tracing::debug!(side = %self.opener.side, %error, "the connection for metadata has ended");
-        self.metadata.closed(&self.opener, now);
+        tracing::debug!(side = %self.context.side, %error, "the connection for metadata has ended");
+        self.metadata.on_closed(&self.context, now);
         self.note_trouble(error.text, now);
     }
 
     /// Takes in brokers and leaders, and routes what waited for them. Returns whether some of it goes to a leader that has failed.
-    fn learn(&mut self, found: &MetadataResponse, now: Instant, events: &mut VecDeque<Event>) -> bool {
-        let mut addresses = self.opener.settings.bootstrap.clone();
+    fn update_metadata(&mut self, found: &MetadataResponse, now: Instant, events: &mut VecDeque<Event>) -> bool {
+        let mut addresses = self.context.settings.bootstrap.clone();
         for broker in &found.brokers {
             let Ok(port) = u16::try_from(broker.port) else { continue };
             let address = Address { host: broker.host.to_string(), port };
             addresses.push(address.clone());
             let id = broker.node_id.0;
-            self.brokers.entry((id, 0)).or_insert_with(|| Broker::new(address.clone()));
-            let moved = self.channels(id).filter(|(_, known)| known.address != address);
+            self.channels.entry((id, 0)).or_insert_with(|| BrokerChannel::new(address.clone()));
+            let moved = self.channels_to(id).filter(|(_, known)| known.address != address);
             for channel in Vec::from_iter(moved.map(|(channel, _)| channel)) {
                 self.channel(channel).address = address.clone();
-                self.closed(
+                self.on_closed(
                     channel,
                     Error::new(ErrorKind::Unreachable, "the broker has another address now"),
                     now,
@@ -448,14 +461,14 @@ impl Cluster {
                 );
             }
         }
-        self.further.set_brokers(found.brokers.len());
+        self.selector.set_broker_count(found.brokers.len());
         self.metadata.set_addresses(addresses);
         let mut missing: BTreeMap<TopicPartition, Code> = BTreeMap::new();
         for topic in &found.topics {
             let Some(name) = &topic.name else { continue };
             let of_topic = Code(topic.error_code.into());
             for partition in &topic.partitions {
-                let Some(place) = messages::place(name, partition.partition_index) else { continue };
+                let Some(place) = messages::topic_partition(name, partition.partition_index) else { continue };
                 let leader = Leader {
                     broker: partition.leader_id.0,
                     epoch: partition.leader_epoch,
@@ -469,7 +482,7 @@ impl Cluster {
                         continue;
                     }
                 }
-                if self.brokers.contains_key(&(leader.broker, 0)) {
+                if self.channels.contains_key(&(leader.broker, 0)) {
                     self.leaders.insert(place, leader);
                 } else {
                     missing.insert(place, Code::LEADER_NOT_AVAILABLE);
@@ -487,7 +500,7 @@ impl Cluster {
         let has_failed = |place: &TopicPartition| {
             self.leaders.get(place).is_some_and(|leader| self.failed.get(place) == Some(&leader.epoch))
         };
-        let is_old = self.unrouted_reads.values().any(|read| has_failed(&read.partition))
+        let is_stale = self.unrouted_reads.values().any(|read| has_failed(&read.partition))
             || self.unrouted_writes.iter().any(|write| has_failed(&write.partition));
         for (request_id, mut read) in std::mem::take(&mut self.unrouted_reads) {
             let code = missing.get(&read.partition).copied();
@@ -495,13 +508,13 @@ impl Cluster {
                 Some(ErrorKind::UnknownTopic) => {
                     let since = *read.missing_since.get_or_insert(now);
                     if now.duration_since(since) >= MISSING_AFTER {
-                        let outcome = Err(refused(Code::UNKNOWN_TOPIC_OR_PART, &read.partition));
+                        let outcome = Err(partition_error(Code::UNKNOWN_TOPIC_OR_PART, &read.partition));
                         events.push_back(Event::Fetched { request_id, outcome });
                         continue;
                     }
                 }
                 Some(ErrorKind::TopicDenied) => {
-                    let outcome = Err(refused(Code::TOPIC_AUTHORIZATION_FAILED, &read.partition));
+                    let outcome = Err(partition_error(Code::TOPIC_AUTHORIZATION_FAILED, &read.partition));
                     events.push_back(Event::Fetched { request_id, outcome });
                     continue;
                 }
@@ -518,28 +531,36 @@ impl Cluster {
                 None => self.write(write.request_id, &write.partition, write.content),
             }
         }
-        is_old
+        is_stale
     }
 
     /// Takes reads back from brokers that serve their partitions no longer.
     fn leave_earlier_leaders(&mut self) {
-        let Self { brokers, leaders, unrouted_reads, .. } = self;
-        for (&(id, _), broker) in brokers {
+        let Self { channels, leaders, unrouted_reads, .. } = self;
+        for (&(id, _), broker) in channels {
             let has_moved = |read: &Read| {
                 let is_other = |leader: &Leader| leader.broker != id && leader.replica != Some(id);
-                leaders.get(&read.partition).is_some_and(|leader| read.epoch < leader.epoch || is_other(leader))
+                leaders
+                    .get(&read.partition)
+                    .is_some_and(|leader| read.current_leader_epoch < leader.epoch || is_other(leader))
             };
             unrouted_reads.extend(broker.reads.extract_if(.., |_, read| has_moved(read)));
-            let queries = broker.queries.extract_if(.., |_, query| has_moved(&query.read));
-            unrouted_reads.extend(queries.map(|(request_id, query)| (request_id, query.read)));
+            let lookups = broker.lookups.extract_if(.., |_, lookup| has_moved(&lookup.read));
+            unrouted_reads.extend(lookups.map(|(request_id, lookup)| (request_id, lookup.read)));
         }
     }
 
     /// Reports the reads that a response has ended, or routes them again.
-    fn fetched(&mut self, channel @ (id, _): Channel, ended: Vec<Ended>, now: Instant, events: &mut VecDeque<Event>) {
-        let broker = &self.brokers[&channel];
-        let is_copied = ended.iter().any(|(_, read, _)| !read.from.returns_at_end);
-        if is_copied && !broker.shows_truncation() && !std::mem::replace(&mut self.has_warned, true) {
+    fn fetched(
+        &mut self,
+        channel @ (id, _): ChannelId,
+        finished: Vec<FinishedRead>,
+        now: Instant,
+        events: &mut VecDeque<Event>,
+    ) {
+        let broker = &self.channels[&channel];
+        let is_copied = finished.iter().any(|(_, read, _)| !read.position.returns_at_end);
+        if is_copied && !broker.can_detect_truncation() && !std::mem::replace(&mut self.has_warned, true) {
             tracing::warn!(
                 broker = %broker.address,
                 "the source has no leader epochs: if it loses records and accepts others in their place, those are skipped"
@@ -548,30 +569,30 @@ impl Cluster {
         if broker.quiet.is_none() {
             self.trouble = broker.reads.values().find_map(|read| Some(read.delay.as_ref()?.1.clone()));
         }
-        for (request_id, mut read, outcome) in ended {
-            let is_known = |replica| replica != id && self.brokers.contains_key(&(replica, 0));
+        for (request_id, mut read, outcome) in finished {
+            let is_known = |replica| replica != id && self.channels.contains_key(&(replica, 0));
             let mut leader = self.leaders.get_mut(&read.partition);
             let is_replica = read.is_at_replica;
             match outcome {
-                Outcome::Is(Ok(fetched)) => {
-                    leader.iter_mut().for_each(|leader| leader.seen = read.seen);
+                Outcome::Done(Ok(fetched)) => {
+                    leader.iter_mut().for_each(|leader| leader.partition_state = read.partition_state);
                     // A broker without connections to the others still answers reads, but cannot write.
-                    if self.opener.side == Side::Source {
+                    if self.context.side == Side::Source {
                         self.failed.remove(&read.partition);
                     }
                     events.push_back(Event::Fetched { request_id, outcome: Ok(fetched) });
                 }
-                Outcome::Nearer(replica) if !is_replica && is_known(replica) => {
+                Outcome::PreferredReplica(replica) if !is_replica && is_known(replica) => {
                     leader.iter_mut().for_each(|leader| leader.replica = Some(replica));
                     self.route_read(request_id, read);
                 }
                 // It is no longer quiet.
-                Outcome::Waits => self.route_read(request_id, read),
-                Outcome::Moved(error) if !is_replica => self.refuse(request_id, read, error, now),
-                Outcome::Outside if !is_replica => {
-                    self.channel((id, 0)).query(request_id, read, Question::Start);
+                Outcome::Pending => self.route_read(request_id, read),
+                Outcome::Retriable(error) if !is_replica => self.refuse(request_id, read, error, now),
+                Outcome::OffsetOutOfRange if !is_replica => {
+                    self.channel((id, 0)).queue_lookup(request_id, read, LookupKind::LogStartOffset);
                 }
-                Outcome::Is(outcome) if !is_replica => events.push_back(Event::Fetched { request_id, outcome }),
+                Outcome::Done(outcome) if !is_replica => events.push_back(Event::Fetched { request_id, outcome }),
                 _ => {
                     leader.iter_mut().for_each(|leader| leader.replica = None);
                     self.rack_paused_until = Some(now + RACK_PAUSE);
@@ -585,8 +606,8 @@ impl Cluster {
     /// Looks for another leader, because this one has refused a read.
     fn refuse(&mut self, request_id: RequestId, mut read: Read, error: Error, now: Instant) {
         self.leaders.remove(&read.partition);
-        if self.failed.insert(read.partition.clone(), read.epoch) != Some(read.epoch) {
-            self.metadata.hurry();
+        if self.failed.insert(read.partition.clone(), read.current_leader_epoch) != Some(read.current_leader_epoch) {
+            self.metadata.reset_backoff();
         }
         read.note_delay(error.text.into(), now);
         self.unrouted_reads.insert(request_id, read);
@@ -594,48 +615,54 @@ impl Cluster {
 
     fn written(
         &mut self,
-        channel: Channel,
+        channel: ChannelId,
         mut request_ids: RequestIds,
-        answer: Bytes,
+        response: Bytes,
         now: Instant,
         events: &mut VecDeque<Event>,
     ) -> Result<(), String> {
         let connection = &mut self.channel(channel).connection;
-        let answer = connection.answer::<ProduceRequest>(answer);
-        if let Ok(answer) = &answer {
-            connection.throttle(answer.throttle_time_ms, now);
-            for topic in &answer.responses {
+        let response = connection.decode_response::<ProduceRequest>(response);
+        if let Ok(response) = &response {
+            connection.throttle(response.throttle_time_ms, now);
+            for topic in &response.responses {
                 for data in &topic.partition_responses {
-                    let Some(place) = messages::place(&topic.name, data.index) else { continue };
+                    let Some(place) = messages::topic_partition(&topic.name, data.index) else { continue };
                     let Some(request_id) = request_ids.remove(&place) else { continue };
                     let outcome = write_outcome(data, &place);
                     self.end_write(request_id, place, outcome, events);
                 }
             }
         }
-        fail(request_ids.into_values(), &unanswered(), events);
-        answer.map(drop)
+        report_failed_writes(request_ids.into_values(), &unanswered(), events);
+        response.map(drop)
     }
 
     /// Handles the answer to a request with adjustments.
     fn adjusted(
         &mut self,
-        channel: Channel,
-        (correlation, sent): (i32, Sent),
-        answer: Bytes,
+        channel: ChannelId,
+        (correlation_id, sent): (i32, InFlightRequest),
+        response: Bytes,
         events: &mut VecDeque<Event>,
     ) -> Result<(), String> {
-        let Broker { connection, sent: open, .. } = self.channel(channel);
+        let BrokerChannel { connection, in_flight: open, .. } = self.channel(channel);
         let (results, mut request_ids) = match sent {
-            Sent::Deletions(request_ids) => {
-                (connection.answer::<DeleteRecordsRequest>(answer).map(|it| log_operations::deleted(&it)), request_ids)
-            }
-            Sent::EndsAfterMarkers(request_ids) => {
-                (connection.answer::<ListOffsetsRequest>(answer).map(|it| log_operations::ends(&it)), request_ids)
-            }
+            InFlightRequest::DeleteRecords(request_ids) => (
+                connection
+                    .decode_response::<DeleteRecordsRequest>(response)
+                    .map(|it| log_operations::log_start_offsets(&it)),
+                request_ids,
+            ),
+            InFlightRequest::EndOffsetsAfterMarkers(request_ids) => (
+                connection.decode_response::<ListOffsetsRequest>(response).map(|it| log_operations::end_offsets(&it)),
+                request_ids,
+            ),
             _ => {
-                let refused = log_operations::refused_markers(&connection.answer::<WriteTxnMarkersRequest>(answer)?);
-                let Some(Sent::EndsAfterMarkers(all)) = open.get_mut(&correlation.wrapping_add(1)) else {
+                let refused =
+                    log_operations::marker_errors(&connection.decode_response::<WriteTxnMarkersRequest>(response)?);
+                let Some(InFlightRequest::EndOffsetsAfterMarkers(all)) = open.get_mut(&correlation_id.wrapping_add(1))
+                else {
                     return Ok(());
                 };
                 let request_ids = refused.iter().filter_map(|(place, _)| all.remove_entry(place)).collect();
@@ -648,7 +675,7 @@ impl Cluster {
             let outcome = outcome.map_err(|code| log_operations::classify(code, not_written(code, place)));
             self.end_write(request_id, place.clone(), outcome, events);
         }
-        fail(request_ids.into_values(), &unanswered(), events);
+        report_failed_writes(request_ids.into_values(), &unanswered(), events);
         results.map(drop)
     }
 
@@ -673,58 +700,63 @@ impl Cluster {
     /// Handles the answer to the question of a read.
     fn queried(
         &mut self,
-        channel: Channel,
+        channel: ChannelId,
         request_id: RequestId,
-        answer: Bytes,
+        response: Bytes,
         now: Instant,
         events: &mut VecDeque<Event>,
     ) -> Result<(), String> {
-        let broker = self.brokers.get_mut(&channel).expect("it has answered");
+        let broker = self.channels.get_mut(&channel).expect("it has answered");
         // A read that was taken back meanwhile may be here again, with another question.
-        let is_last = !broker.sent.values().any(|sent| matches!(sent, Sent::Query(later) if *later == request_id));
-        let Some(query) = broker.queries.get(&request_id).filter(|query| query.is_asked && is_last) else {
+        let is_last = !broker
+            .in_flight
+            .values()
+            .any(|sent| matches!(sent, InFlightRequest::Lookup(later) if *later == request_id));
+        let Some(lookup) = broker.lookups.get(&request_id).filter(|lookup| lookup.is_sent && is_last) else {
             return Ok(());
         };
-        let found = if let Question::Epoch(_) = query.question {
-            let answer = broker.connection.answer::<OffsetForLeaderEpochRequest>(answer)?;
-            let found = answer.topics.first().and_then(|topic| topic.partitions.first());
+        let found = if let LookupKind::EpochEndOffset(_) = lookup.kind {
+            let response = broker.connection.decode_response::<OffsetForLeaderEpochRequest>(response)?;
+            let found = response.topics.first().and_then(|topic| topic.partitions.first());
             found.map(|found| (found.error_code, found.leader_epoch, found.end_offset))
         } else {
-            let answer = broker.connection.answer::<ListOffsetsRequest>(answer)?;
-            let found = answer.topics.first().and_then(|topic| topic.partitions.first());
+            let response = broker.connection.decode_response::<ListOffsetsRequest>(response)?;
+            let found = response.topics.first().and_then(|topic| topic.partitions.first());
             found.map(|found| (found.error_code, found.leader_epoch, found.offset))
         };
         let (error_code, found_epoch, offset) = found.ok_or("the broker's answer leaves the partition out")?;
-        let Query { mut read, question, .. } = broker.queries.remove(&request_id).expect("it was just found");
-        let leader = self.leaders.get_mut(&read.partition).filter(|leader| leader.epoch == read.epoch);
+        let Lookup { mut read, kind, .. } = broker.lookups.remove(&request_id).expect("it was just found");
+        let leader = self.leaders.get_mut(&read.partition).filter(|leader| leader.epoch == read.current_leader_epoch);
         let mut end_with = |outcome| events.push_back(Event::Fetched { request_id, outcome });
-        match question {
-            _ if error_code != 0 => match refused(Code(error_code.into()), &read.partition) {
-                error if passes(error_code) || error.is_retryable() => self.refuse(request_id, read, error, now),
+        match kind {
+            _ if error_code != 0 => match partition_error(Code(error_code.into()), &read.partition) {
+                error if is_retriable(error_code) || error.is_retryable() => self.refuse(request_id, read, error, now),
                 error => end_with(Err(error)),
             },
             // The broker does not know the epoch.
-            Question::Epoch(_) if offset < 0 => {
-                read.from.leader_epoch = None;
+            LookupKind::EpochEndOffset(_) if offset < 0 => {
+                read.position.leader_epoch = None;
                 self.route_read(request_id, read);
             }
-            Question::Epoch(epoch) if found_epoch < epoch || offset < read.from.offset => {
-                end_with(Err(read.truncated()))
+            LookupKind::EpochEndOffset(epoch) if found_epoch < epoch || offset < read.position.offset => {
+                end_with(Err(read.truncation_error()))
             }
-            Question::Epoch(epoch) => {
+            LookupKind::EpochEndOffset(epoch) => {
                 leader.into_iter().for_each(|leader| leader.epoch_end = Some((epoch, offset)));
                 self.route_read(request_id, read);
             }
             _ if offset < 0 => {
-                let error = refused(Code::LEADER_NOT_AVAILABLE, &read.partition);
+                let error = partition_error(Code::LEADER_NOT_AVAILABLE, &read.partition);
                 self.refuse(request_id, read, error, now);
             }
-            Question::Start => broker.query(request_id, read, Question::End { start: Some(offset) }),
-            Question::End { start } => {
+            LookupKind::LogStartOffset => {
+                broker.queue_lookup(request_id, read, LookupKind::EndOffset { log_start_offset: Some(offset) })
+            }
+            LookupKind::EndOffset { log_start_offset: start } => {
                 leader.into_iter().for_each(|leader| leader.is_level = true);
-                read.seen.end = Some(offset);
+                read.partition_state.end_offset = Some(offset);
                 match start {
-                    Some(start) if !(start..=offset).contains(&read.from.offset) => {
+                    Some(start) if !(start..=offset).contains(&read.position.offset) => {
                         end_with(Ok(Fetched {
                             log_start_offset: start,
                             last_stable_offset: offset,
@@ -733,7 +765,7 @@ impl Cluster {
                     }
                     _ => {
                         // The offset has appeared meanwhile, or the broker does not know the epoch before it.
-                        read.from.leader_epoch.take_if(|_| start.is_some());
+                        read.position.leader_epoch.take_if(|_| start.is_some());
                         self.route_read(request_id, read);
                     }
                 }
@@ -767,7 +799,7 @@ fn write_outcome(data: &PartitionProduceResponse, partition: &TopicPartition) ->
 /// The same for a write. A broker learns of a new topic after others, and forgets all while it restarts. So only reads find out
 /// whether a topic is missing.
 fn not_written(code: Code, partition: &TopicPartition) -> Error {
-    let error = refused(code, partition);
+    let error = partition_error(code, partition);
     let kind = if error.kind == ErrorKind::UnknownTopic { ErrorKind::Unreachable } else { error.kind };
     Error { kind, ..error }
 }

@@ -39,32 +39,32 @@ fn a_read_leaves_a_leader_that_does_not_know_that_another_one_was_elected() {
     let values = BTreeMap::from([("bootstrap.servers".to_owned(), "127.0.0.1:1".to_owned())]);
     let mut client = WireBatchClient::new(&values, &values).unwrap();
     let partition = TopicPartition { topic: TopicName::new("t").unwrap(), partition: Partition(0) };
-    let from = FetchPosition { offset: 0, leader_epoch: None, returns_at_end: false };
-    client.fetch(RequestId(1), Side::Source, &partition, from);
+    let position = FetchPosition { offset: 0, leader_epoch: None, returns_at_end: false };
+    client.fetch(RequestId(1), Side::Source, &partition, position);
     let (now, mut events) = (Instant::now(), VecDeque::new());
     for (leader, epoch, reads_from) in [(1, 5, 1), (2, 6, 2), (1, 5, 2), (2, 7, 2), (1, 8, 1)] {
-        client.source.learn(&metadata(leader, epoch), now, &mut events);
-        let readers = client.source.brokers.iter().filter(|(_, broker)| broker.reads.contains_key(&RequestId(1)));
+        client.source.update_metadata(&metadata(leader, epoch), now, &mut events);
+        let readers = client.source.channels.iter().filter(|(_, broker)| broker.reads.contains_key(&RequestId(1)));
         assert!(readers.map(|((id, _), _)| *id).eq([reads_from]), "broker {leader} leads since epoch {epoch}");
     }
     assert!(events.is_empty());
 
-    let Cluster { metadata, opener, .. } = &mut client.source;
-    metadata.answered(true, false, opener, now);
-    let due = client.source.ask_for_leaders(now).expect("leaders are asked for again while a partition is read");
+    let Cluster { metadata, context, .. } = &mut client.source;
+    metadata.on_response(true, false, context, now);
+    let due = client.source.request_metadata(now).expect("leaders are asked for again while a partition is read");
     assert!(due > now + Duration::from_secs(10));
     client.cancel(RequestId(1));
-    assert_eq!(client.source.ask_for_leaders(now), None, "nothing is read");
+    assert_eq!(client.source.request_metadata(now), None, "nothing is read");
 }
 
 #[test]
-fn a_far_broker_gets_all_further_connections_however_many_bootstrap_addresses_there_are() {
+fn a_far_broker_gets_all_extra_connections_however_many_bootstrap_addresses_there_are() {
     let values = BTreeMap::from([("bootstrap.servers".to_owned(), "127.0.0.1:1,127.0.0.1:2,127.0.0.1:3".to_owned())]);
     let mut client = WireBatchClient::new(&values, &values).unwrap();
-    client.target.further.connected(Duration::from_millis(150));
-    client.target.learn(&metadata(1, 5), Instant::now(), &mut VecDeque::new());
+    client.target.selector.on_connected(Duration::from_millis(150));
+    client.target.update_metadata(&metadata(1, 5), Instant::now(), &mut VecDeque::new());
     let partitions = (0..8).map(|number| TopicPartition::new(TopicName::new("t").unwrap(), Partition(number)));
-    assert!(partitions.map(|partition| client.target.further.for_write(1, &partition, 1, |_| false).1).eq(1..=8));
+    assert!(partitions.map(|partition| client.target.selector.for_write(1, &partition, 1, |_| false).1).eq(1..=8));
 }
 
 /// A client that reads offset 100 of epoch 3 from a leader with epoch 5 and this version of Fetch. Its requests are sent.
@@ -73,31 +73,31 @@ fn reading(fetch_version: i16, now: Instant) -> WireBatchClient {
     let values: BTreeMap<_, _> = values.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
     let (mut client, mut events) = (WireBatchClient::new(&values, &values).unwrap(), VecDeque::new());
     let partition = TopicPartition { topic: TopicName::new("t").unwrap(), partition: Partition(0) };
-    let from = FetchPosition { offset: 100, leader_epoch: Some(LeaderEpoch(3)), returns_at_end: false };
-    client.fetch(RequestId(1), Side::Source, &partition, from);
-    client.source.learn(&metadata(1, 5), now, &mut events);
+    let position = FetchPosition { offset: 100, leader_epoch: Some(LeaderEpoch(3)), returns_at_end: false };
+    client.fetch(RequestId(1), Side::Source, &partition, position);
+    client.source.update_metadata(&metadata(1, 5), now, &mut events);
     client.source.send(now, &mut events);
     let versions = Versions([(FetchRequest::KEY, 0..=fetch_version), (OffsetForLeaderEpochRequest::KEY, 0..=3)].into());
-    client.source.brokers.get_mut(&(1, 0)).unwrap().connection.opened(versions, now);
+    client.source.channels.get_mut(&(1, 0)).unwrap().connection.on_opened(versions, now);
     client.source.send(now, &mut events);
     client
 }
 
 #[test]
-fn a_broker_that_checks_no_epoch_with_a_read_is_asked_where_the_epoch_ends() {
+fn truncation_is_detected_with_offset_for_leader_epoch_before_fetch_version_12() {
     let now = Instant::now();
-    assert!(reading(12, now).source.brokers[&(1, 0)].is_fetching);
+    assert!(reading(12, now).source.channels[&(1, 0)].is_fetching);
     for (epoch, end, is_truncated) in [(3, 100, false), (3, 99, true), (2, 200, true), (-1, -1, false)] {
-        let (mut client, mut events, mut answer) = (reading(11, now), VecDeque::new(), Vec::new());
-        assert!(!client.source.brokers[&(1, 0)].is_fetching);
+        let (mut client, mut events, mut response) = (reading(11, now), VecDeque::new(), Vec::new());
+        assert!(!client.source.channels[&(1, 0)].is_fetching);
         let found = EpochEndOffset::default().with_leader_epoch(epoch).with_end_offset(end);
         let topic = OffsetForLeaderTopicResult::default().with_partitions(vec![found]);
-        OffsetForLeaderEpochResponse::default().with_topics(vec![topic]).encode(&mut answer, 3).unwrap();
-        let answered = ConnectionEvent::Answered { correlation: 1, answer: answer.into(), began: now };
-        client.source.hear(client.source.connections, answered, now, &mut events);
+        OffsetForLeaderEpochResponse::default().with_topics(vec![topic]).encode(&mut response, 3).unwrap();
+        let event = ConnectionEvent::Response { correlation_id: 1, response: response.into(), first_byte_at: now };
+        client.source.on_event(client.source.last_connection_id, event, now, &mut events);
         let is_reported = matches!(events.front(), Some(Event::Fetched { outcome: Err(error), .. }) if error.kind == ErrorKind::Truncated);
         assert_eq!(
-            (is_reported, client.source.brokers[&(1, 0)].reads.is_empty()),
+            (is_reported, client.source.channels[&(1, 0)].reads.is_empty()),
             (is_truncated, is_truncated),
             "{epoch} {end}"
         );
@@ -106,13 +106,13 @@ fn a_broker_that_checks_no_epoch_with_a_read_is_asked_where_the_epoch_ends() {
 
 #[test]
 fn a_connection_without_open_requests_is_closed_after_the_idle_time() {
-    for (is_answered, seconds, is_open) in [(true, 8, true), (true, 9, false), (false, 9, true)] {
+    for (has_response, seconds, is_open) in [(true, 8, true), (true, 9, false), (false, 9, true)] {
         let now = Instant::now();
         let mut client = reading(12, now);
         client.cancel(RequestId(1));
-        client.source.brokers.get_mut(&(1, 0)).unwrap().sent.retain(|_, _| !is_answered);
+        client.source.channels.get_mut(&(1, 0)).unwrap().in_flight.retain(|_, _| !has_response);
         client.source.send(now + Duration::from_secs(seconds), &mut VecDeque::new());
-        assert_eq!(client.source.brokers[&(1, 0)].connection.versions.is_some(), is_open, "{is_answered} {seconds}");
+        assert_eq!(client.source.channels[&(1, 0)].connection.versions.is_some(), is_open, "{has_response} {seconds}");
     }
 }
 

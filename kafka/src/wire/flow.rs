@@ -9,7 +9,7 @@
 use std::time::Duration;
 
 /// A broker gathers records until it has so many bytes, or for the time of the `Priority`.
-const GATHER_BYTES: usize = 16 << 10;
+const ACCUMULATION_BYTES: usize = 16 << 10;
 /// What a rest adds to that time, for the broker to send its response.
 const RESPONSE_TIME: Duration = Duration::from_millis(1);
 /// A lane that reads so many partitions prefers a low cost.
@@ -26,7 +26,7 @@ const READ_WAITS: (Duration, Duration) = (Duration::from_millis(500), Duration::
 
 /// What the reads of a request need.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Wanted {
+pub(super) struct FetchNeeds {
     pub partitions: usize,
     pub priority: Priority,
     /// Whether records are known to exist.
@@ -34,7 +34,7 @@ pub(super) struct Wanted {
     /// The longest wait for new records.
     pub wait_max: Option<Duration>,
     /// How long the broker has worked on the last answer for them.
-    pub effort: Duration,
+    pub broker_time: Duration,
 }
 
 /// A broker responds when it has `bytes_min`, or after `time_max`.
@@ -67,7 +67,7 @@ pub(super) enum Priority {
 
 /// The records of a response.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Received {
+pub(super) struct ResponseStats {
     pub bytes: usize,
     /// Counted up to `DENSE_BATCHES`.
     pub batches: usize,
@@ -80,52 +80,53 @@ impl Priority {
         if partitions < MANY_PARTITIONS { Self::Latency } else { Self::Cost }
     }
 
-    fn gather_time(self) -> Duration {
+    fn accumulation_time(self) -> Duration {
         Duration::from_millis(if self == Self::Latency { 1 } else { 3 })
     }
 
-    fn rest(self) -> Duration {
-        self.gather_time() + RESPONSE_TIME
+    fn linger(self) -> Duration {
+        self.accumulation_time() + RESPONSE_TIME
     }
 
-    fn is_dense(self, received: Received) -> bool {
-        received.waited <= 2 * self.rest() && (self == Self::Cost || received.batches >= DENSE_BATCHES)
+    fn is_dense(self, stats: ResponseStats) -> bool {
+        stats.waited <= 2 * self.linger() && (self == Self::Cost || stats.batches >= DENSE_BATCHES)
     }
 }
 
 impl Flow {
-    pub(super) fn after(self, received: Received, priority: Priority) -> Self {
-        match (received.bytes, self) {
-            (0, Self::Empty(answers)) => Self::Empty(answers.saturating_add(1)),
+    pub(super) fn after(self, stats: ResponseStats, priority: Priority) -> Self {
+        match (stats.bytes, self) {
+            (0, Self::Empty(responses)) => Self::Empty(responses.saturating_add(1)),
             (0, _) => Self::Empty(1),
-            (GATHER_BYTES.., _) => Self::Bulk,
-            _ if priority.is_dense(received) => Self::Dense,
+            (ACCUMULATION_BYTES.., _) => Self::Bulk,
+            _ if priority.is_dense(stats) => Self::Dense,
             _ => Self::Sparse,
         }
     }
 
     /// The rest after the next Fetch request.
-    pub(super) fn rest(self, priority: Priority) -> Option<Duration> {
-        (self == Self::Dense).then(|| priority.rest())
+    pub(super) fn linger(self, priority: Priority) -> Option<Duration> {
+        (self == Self::Dense).then(|| priority.linger())
     }
 
     /// The wait of the next request.
-    pub(super) fn wait(self, configured: FetchWait, wanted: Wanted) -> FetchWait {
-        if wanted.has_lag {
+    pub(super) fn wait(self, configured: FetchWait, needs: FetchNeeds) -> FetchWait {
+        if needs.has_lag {
             // Without a minimum size, the broker waits only for its storage.
-            return FetchWait { time_max: timeout(wanted.effort).max(READ_WAITS.0), bytes_min: 0 };
+            return FetchWait { time_max: storage_timeout(needs.broker_time).max(READ_WAITS.0), bytes_min: 0 };
         }
         let wait = match self {
             _ if configured.is_chosen_by_user() => configured,
-            Self::Bulk | Self::Dense => {
-                FetchWait { time_max: configured.time_max.min(wanted.priority.gather_time()), bytes_min: GATHER_BYTES }
-            }
+            Self::Bulk | Self::Dense => FetchWait {
+                time_max: configured.time_max.min(needs.priority.accumulation_time()),
+                bytes_min: ACCUMULATION_BYTES,
+            },
             Self::Empty(IDLE_AFTER..) => {
-                configured.at_least(Duration::from_millis(wanted.partitions as u64 / 2).min(IDLE_WAIT_MAX))
+                configured.at_least(Duration::from_millis(needs.partitions as u64 / 2).min(IDLE_WAIT_MAX))
             }
             Self::Sparse | Self::Empty(_) => configured,
         };
-        FetchWait { time_max: wait.time_max.min(wanted.wait_max.unwrap_or(Duration::MAX)), ..wait }
+        FetchWait { time_max: wait.time_max.min(needs.wait_max.unwrap_or(Duration::MAX)), ..wait }
     }
 }
 
@@ -142,59 +143,59 @@ impl FetchWait {
 }
 
 /// How long a broker may work on an answer, if the last one took so long.
-pub(super) fn timeout(effort: Duration) -> Duration {
-    effort.saturating_mul(4).min(READ_WAITS.1)
+pub(super) fn storage_timeout(broker_time: Duration) -> Duration {
+    broker_time.saturating_mul(4).min(READ_WAITS.1)
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
 
-    fn received(bytes: usize, batches: usize, ms: u64) -> Received {
-        Received { bytes, batches, waited: Duration::from_millis(ms) }
+    fn stats(bytes: usize, batches: usize, ms: u64) -> ResponseStats {
+        ResponseStats { bytes, batches, waited: Duration::from_millis(ms) }
     }
 
     /// The wait in milliseconds and the minimum size for 1,000 partitions, after answers with or without records.
-    fn request(bytes_min: usize, answers: &[(bool, u64)]) -> (u128, usize) {
+    fn request(bytes_min: usize, responses: &[(bool, u64)]) -> (u128, usize) {
         let configured = FetchWait { time_max: Duration::from_millis(100), bytes_min };
         let after = |flow: Flow, &(has_records, ms): &(bool, u64)| {
-            flow.after(received(usize::from(has_records), 1, ms), Priority::Cost)
+            flow.after(stats(usize::from(has_records), 1, ms), Priority::Cost)
         };
-        let wanted = Wanted { partitions: 1_000, priority: Priority::Cost, ..Wanted::default() };
-        let wait = answers.iter().fold(Flow::Sparse, after).wait(configured, wanted);
+        let needs = FetchNeeds { partitions: 1_000, priority: Priority::Cost, ..FetchNeeds::default() };
+        let wait = responses.iter().fold(Flow::Sparse, after).wait(configured, needs);
         (wait.time_max.as_millis(), wait.bytes_min)
     }
 
     #[test]
-    fn the_wait_for_existing_records_grows_with_the_time_of_answers() {
+    fn the_wait_for_existing_records_grows_with_the_time_of_responses() {
         let configured = FetchWait { time_max: Duration::from_millis(100), bytes_min: 1 };
         let request = |ms| {
-            let wanted = Wanted { has_lag: true, effort: Duration::from_millis(ms), ..Wanted::default() };
-            let wait = Flow::Bulk.wait(configured, wanted);
+            let needs = FetchNeeds { has_lag: true, broker_time: Duration::from_millis(ms), ..FetchNeeds::default() };
+            let wait = Flow::Bulk.wait(configured, needs);
             (wait.time_max.as_millis(), wait.bytes_min)
         };
         assert_eq!([2, 300, 20_000].map(request), [(500, 0), (1_200, 0), (30_000, 0)]);
     }
 
     #[test]
-    fn only_a_dense_stream_is_gathered() {
-        assert_eq!(request(1, &[(true, 1)]), (3, GATHER_BYTES));
+    fn only_a_dense_stream_is_accumulated() {
+        assert_eq!(request(1, &[(true, 1)]), (3, ACCUMULATION_BYTES));
         assert_eq!(request(1, &[(true, 1), (false, 1)]), (100, 1));
         assert_eq!(request(1, &[(true, 50)]), (100, 1));
     }
 
     #[test]
-    fn neither_a_backlog_nor_a_single_record_waits_for_a_rest() {
-        let rest = |bytes, ms| Flow::Sparse.after(received(bytes, 1, ms), Priority::Cost).rest(Priority::Cost);
+    fn neither_a_backlog_nor_a_single_record_causes_lingering() {
+        let linger = |bytes, ms| Flow::Sparse.after(stats(bytes, 1, ms), Priority::Cost).linger(Priority::Cost);
         assert_eq!(
-            [rest(100, 1), rest(100, 50), rest(64 << 10, 1), rest(0, 1)],
+            [linger(100, 1), linger(100, 50), linger(64 << 10, 1), linger(0, 1)],
             [Some(Duration::from_millis(4)), None, None, None]
         );
     }
 
     #[test]
-    fn a_lane_with_few_partitions_gathers_only_when_requests_fall_behind() {
-        let flow = |partitions, batches| Flow::Dense.after(received(900, batches, 2), Priority::of_lane(partitions));
+    fn a_lane_with_few_partitions_accumulates_only_when_requests_fall_behind() {
+        let flow = |partitions, batches| Flow::Dense.after(stats(900, batches, 2), Priority::of_lane(partitions));
         assert_eq!([flow(8, 2), flow(8, 6), flow(2_000, 2)], [Flow::Sparse, Flow::Dense, Flow::Dense]);
     }
 

@@ -23,11 +23,11 @@ use kafka_protocol::protocol::Encodable;
 use openssl::hash::MessageDigest;
 
 use super::WireBatchClient;
-use super::broker::Content;
+use super::broker::WriteContent;
 use super::connection::{self, ConnectionEvent};
-use super::fetch_answer::FetchAnswer;
-use super::login::{Exchange, Login};
+use super::fetch_response::DecodedFetch;
 use super::messages::{self, Versioned, Versions};
+use super::sasl::{Exchange, SaslCredentials};
 use super::settings::Address;
 use crate::batch::{HEADER_BYTES, SequencedBatch};
 use crate::client::batches::{FetchPosition, RequestId};
@@ -80,17 +80,17 @@ pub const DECODERS: &[fn(&[u8])] = &[
 ];
 
 fn decode<R: Versioned>(bytes: &[u8]) {
-    R::USED.for_each(|version| drop(messages::answer::<R>(Bytes::copy_from_slice(bytes), version)));
+    R::VERSIONS.for_each(|version| drop(messages::decode_response::<R>(Bytes::copy_from_slice(bytes), version)));
 }
 
 fn fetch(bytes: &[u8]) {
-    FetchRequest::USED
+    FetchRequest::VERSIONS
         .chain([messages::FETCH_WITH_TOPIC_IDS])
-        .for_each(|version| drop(FetchAnswer::read(Bytes::copy_from_slice(bytes), version, 100)));
+        .for_each(|version| drop(DecodedFetch::decode(Bytes::copy_from_slice(bytes), version, 100)));
 }
 
 /// Answers a request of a cluster that reads and writes one partition.
-fn route(connection: u64, correlation: i32, bytes: &[u8]) {
+fn route(connection: u64, correlation_id: i32, bytes: &[u8]) {
     let values = properties(&[("bootstrap.servers", "127.0.0.1:1")]);
     let mut client = WireBatchClient::new(&values, &values).expect("there are no certificates");
     let (cluster, now, mut events) = (&mut client.source, Instant::now(), VecDeque::new());
@@ -100,7 +100,7 @@ fn route(connection: u64, correlation: i32, bytes: &[u8]) {
     cluster.write(
         RequestId(3),
         &partition,
-        Content::Batch(SequencedBatch { header: [0; HEADER_BYTES], records: Bytes::new() }),
+        WriteContent::Batch(SequencedBatch { header: [0; HEADER_BYTES], records: Bytes::new() }),
     );
     cluster.send(now, &mut events);
     let opened = || ConnectionEvent::Opened {
@@ -108,17 +108,21 @@ fn route(connection: u64, correlation: i32, bytes: &[u8]) {
         versions: Versions((0..100).map(|key| (key, 0..=100)).collect()),
         round_trip: Duration::ZERO,
     };
-    let answered = |answer: Vec<u8>| ConnectionEvent::Answered { correlation, answer: answer.into(), began: now };
-    for (connection, happened) in [
+    let response_event =
+        |response: Vec<u8>| ConnectionEvent::Response { correlation_id, response: response.into(), first_byte_at: now };
+    for (connection, event) in [
         (METADATA, opened()),
-        (METADATA, answered(leader_of(&partition.topic))),
+        (METADATA, response_event(leader_of(&partition.topic))),
         (LEADER, opened()),
-        (connection, answered(bytes.to_vec())),
+        (connection, response_event(bytes.to_vec())),
     ] {
-        cluster.hear(connection, happened, now, &mut events);
+        cluster.on_event(connection, event, now, &mut events);
         cluster.send(now, &mut events);
     }
-    assert!((connection, correlation) != (LEADER, 1) || events.len() == 1, "each answer ends a write once: {events:?}");
+    assert!(
+        (connection, correlation_id) != (LEADER, 1) || events.len() == 1,
+        "each answer ends a write once: {events:?}"
+    );
 }
 
 /// The answer that broker 0 leads partition 0.
@@ -126,23 +130,24 @@ fn leader_of(topic: &TopicName) -> Vec<u8> {
     let broker = MetadataResponseBroker::default().with_host("127.0.0.1".into()).with_port(1);
     let topic = MetadataResponseTopic::default().with_name(Some(messages::wire_name(topic)));
     let topic = topic.with_partitions(vec![MetadataResponsePartition::default()]);
-    let answer = MetadataResponse::default().with_brokers(vec![broker]).with_topics(vec![topic]);
+    let response = MetadataResponse::default().with_brokers(vec![broker]).with_topics(vec![topic]);
     let mut bytes = vec![0];
-    answer.encode(&mut bytes, *MetadataRequest::USED.end()).expect("all fields exist in this version");
+    response.encode(&mut bytes, *MetadataRequest::VERSIONS.end()).expect("all fields exist in this version");
     bytes
 }
 
 fn frame(mut bytes: &[u8]) {
-    let (mut buffer, mut heard) = (BytesMut::new(), || ());
-    let read = pin!(connection::read(&mut bytes, &mut buffer, &mut heard));
+    let (mut buffer, mut on_progress) = (BytesMut::new(), || ());
+    let read = pin!(connection::read_response(&mut bytes, &mut buffer, &mut on_progress));
     assert!(read.poll(&mut Context::from_waker(Waker::noop())).is_ready(), "reading goes on after the end");
 }
 
 fn scram(bytes: &[u8]) {
     let values = properties(&[("sasl.mechanisms", "SCRAM-SHA-256"), ("sasl.username", "u"), ("sasl.password", "p")]);
-    let login = Login::read(&values).expect("nothing is missing");
-    let _ = Exchange::Scram { login: &login, digest: MessageDigest::sha256(), nonce: "n".to_owned() }.answer(bytes);
-    let _ = Exchange::Proof(vec![0; 32]).answer(bytes);
+    let credentials = SaslCredentials::read(&values).expect("nothing is missing");
+    let _ = Exchange::Scram { credentials: &credentials, digest: MessageDigest::sha256(), nonce: "n".to_owned() }
+        .on_server_message(bytes);
+    let _ = Exchange::ServerSignature(vec![0; 32]).on_server_message(bytes);
 }
 
 fn properties(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {

@@ -18,7 +18,7 @@ const TAG_MAX: usize = u16::MAX as usize;
 /// A varint has at most five bytes.
 const SHIFT_MAX: u32 = 28;
 /// No length, and not null.
-const NO_LENGTH: i32 = -2;
+const INVALID_LENGTH: i32 = -2;
 
 /// Reads an answer in which no length exceeds `length_max`.
 pub(super) fn decode<T: Decodable>(
@@ -27,16 +27,16 @@ pub(super) fn decode<T: Decodable>(
     is_flexible: bool,
     length_max: usize,
 ) -> Result<T, String> {
-    let mut checked = Checked { bytes: bytes.clone(), is_flexible, length_max, shift: 0, is_altered: false };
-    let answer = match T::decode(&mut checked, version) {
+    let mut checked = CheckedBytes { bytes: bytes.clone(), is_flexible, length_max, shift: 0, is_altered: false };
+    let response = match T::decode(&mut checked, version) {
         Ok(_) if checked.is_altered => T::decode(&mut bytes, version),
-        answer => answer,
+        response => response,
     };
-    answer.map_err(|error| error.to_string())
+    response.map_err(|error| error.to_string())
 }
 
 /// The unread rest of an answer.
-struct Checked {
+struct CheckedBytes {
     bytes: Bytes,
     is_flexible: bool,
     length_max: usize,
@@ -46,7 +46,7 @@ struct Checked {
     is_altered: bool,
 }
 
-impl Checked {
+impl CheckedBytes {
     fn check(&self, length: u64) -> Result<(), TryGetError> {
         let (requested, available) = (usize::try_from(length).unwrap_or(usize::MAX), self.bytes.len());
         let is_possible = requested <= self.length_max.min(available + TAG_MAX);
@@ -54,7 +54,7 @@ impl Checked {
     }
 }
 
-impl Buf for Checked {
+impl Buf for CheckedBytes {
     fn remaining(&self) -> usize {
         self.bytes.remaining()
     }
@@ -78,13 +78,13 @@ impl Buf for Checked {
         let number = self.bytes.try_get_i32()?;
         if !self.is_flexible && self.check(number.try_into().unwrap_or(0)).is_err() {
             self.is_altered = true;
-            return Ok(NO_LENGTH);
+            return Ok(INVALID_LENGTH);
         }
         Ok(number)
     }
 }
 
-impl ByteBuf for Checked {
+impl ByteBuf for CheckedBytes {
     fn peek_bytes(&mut self, range: Range<usize>) -> Bytes {
         self.bytes.slice(range)
     }
@@ -100,22 +100,22 @@ mod tests {
     use kafka_protocol::messages::{ApiVersionsRequest, MetadataRequest, MetadataResponse, ProduceRequest};
     use kafka_protocol::protocol::Encodable;
 
-    use super::super::messages::{Versioned, answer};
+    use super::super::messages::{Versioned, decode_response};
 
     #[test]
     fn an_array_that_is_too_long_is_refused_before_it_is_read() {
         for rest in [0, 8 << 20] {
             let bytes = |start: &[u8]| [start, &vec![0; rest]].concat().into();
-            let flexible = answer::<ProduceRequest>(bytes(&[0, 0x80, 0x80, 0x80, 0x02]), 9).unwrap_err();
+            let flexible = decode_response::<ProduceRequest>(bytes(&[0, 0x80, 0x80, 0x80, 0x02]), 9).unwrap_err();
             assert!(flexible.contains("requested 4194304"), "{flexible}");
-            let other = answer::<ApiVersionsRequest>(bytes(&[0, 0, 0, 0x10, 0, 0]), 0).unwrap_err();
+            let other = decode_response::<ApiVersionsRequest>(bytes(&[0, 0, 0, 0x10, 0, 0]), 0).unwrap_err();
             assert!(other.contains("length is negative"), "{other}");
         }
     }
 
     #[test]
     fn large_numbers_and_unknown_tags_pass() {
-        for version in MetadataRequest::USED {
+        for version in MetadataRequest::VERSIONS {
             let broker = MetadataResponseBroker::default().with_node_id(i32::MAX.into()).with_port(9092);
             let (mut sent, mut bytes) = (MetadataResponse::default().with_brokers(vec![broker]), Vec::new());
             if version >= 9 {
@@ -123,7 +123,7 @@ mod tests {
                 bytes.push(0);
             }
             sent.encode(&mut bytes, version).unwrap();
-            assert_eq!(answer::<MetadataRequest>(bytes.into(), version), Ok(sent));
+            assert_eq!(decode_response::<MetadataRequest>(bytes.into(), version), Ok(sent));
         }
     }
 }

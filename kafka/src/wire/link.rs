@@ -19,9 +19,9 @@ use tokio::net::{TcpSocket, TcpStream};
 use tokio::runtime::Runtime;
 use tokio::time::{Instant, sleep, timeout, timeout_at};
 
-use super::causes;
-use super::connection::read;
-use super::further::FAR;
+use super::connection::read_response;
+use super::connection_selector::FAR_ROUND_TRIP;
+use super::listener_errors;
 use super::messages::{self, Versioned, Versions};
 use super::settings::{Address, Settings};
 use crate::error::{Error, ErrorKind};
@@ -29,15 +29,15 @@ use crate::keepalive;
 
 /// How long a host may take to accept a TCP connection. A vanished one never does, while others already lead its partitions.
 /// TCP sends its third attempt after three seconds.
-const TCP_MAX: Duration = Duration::from_millis(3_500);
+const TCP_CONNECT_TIMEOUT: Duration = Duration::from_millis(3_500);
 /// How long an address is tried alone before the next one is tried too (RFC 8305).
-const HEAD_START: Duration = Duration::from_millis(250);
+const CONNECTION_ATTEMPT_DELAY: Duration = Duration::from_millis(250);
 /// The first two bytes of a TLS alert (RFC 8446, 5.1), which is the answer to an unencrypted request.
 const TLS_ALERT: [u8; 2] = [21, 3];
 /// The answer to ApiVersions takes less than 1 KiB.
 const VERSIONS_BYTES_MAX: u32 = 64 << 10;
 /// The part of a login's lifetime after which it is renewed. The rest is for the requests that are under way.
-const RENEW_AFTER: f64 = 0.7;
+const REAUTHENTICATE_AFTER: f64 = 0.7;
 /// How many requests in a row must be slow before a broker counts as far. A busy one delays some.
 const TIMED_REQUESTS: usize = 3;
 
@@ -51,29 +51,29 @@ pub(super) struct Link {
     /// How long the network needs for a question and its answer.
     pub round_trip: Duration,
     /// When to log in again. A broker ends a connection that sends a request with an expired login (KIP-368).
-    pub renew_at: Option<Instant>,
+    pub reauthenticate_at: Option<Instant>,
 }
 
 impl Link {
     pub(super) async fn open(address: &Address, deadline: Instant, settings: &Settings) -> Result<Self, Error> {
         let deadline = deadline.min(Instant::now() + settings.connect_timeout);
-        let silent = |_| unreachable("the broker does not answer");
+        let timed_out = |_| unreachable("the broker does not answer");
         let opening = async {
-            let (socket, round_trip) = connect(address, TCP_MAX, deadline, settings).await?;
+            let (socket, round_trip) = connect(address, TCP_CONNECT_TIMEOUT, deadline, settings).await?;
             // Otherwise the system goes on sending a closed connection's requests, and a batch or an offset can arrive minutes late.
             socket.set_zero_linger().map_err(|error| unreachable(describe(&error)))?;
-            let greeting = greet(socket, address, deadline, settings);
-            let greeting = timeout_at(deadline.min(Instant::now() + settings.greeting_timeout), greeting);
-            let (stream, versions) = greeting.await.map_err(silent)??;
-            let mut link = Self { stream, address: address.clone(), versions, round_trip, renew_at: None };
-            timeout_at(deadline, link.log_in(settings)).await.map_err(silent)??;
+            let negotiation = negotiate(socket, address, deadline, settings);
+            let negotiation = timeout_at(deadline.min(Instant::now() + settings.negotiation_timeout), negotiation);
+            let (stream, versions) = negotiation.await.map_err(timed_out)??;
+            let mut link = Self { stream, address: address.clone(), versions, round_trip, reauthenticate_at: None };
+            timeout_at(deadline, link.authenticate(settings)).await.map_err(timed_out)??;
             Ok(link)
         };
         opening.await.map_err(|error: Error| error.context(address))
     }
 
     /// Keeps the first address that answers. Each one has a head start over the next.
-    pub(super) async fn to_first(addresses: &[Address], deadline: Instant, settings: &Settings) -> Result<Self, Error> {
+    pub(super) async fn open_any(addresses: &[Address], deadline: Instant, settings: &Settings) -> Result<Self, Error> {
         let (mut untried, mut attempts, mut errors) = (addresses.iter(), FuturesUnordered::new(), Vec::new());
         loop {
             attempts.extend(untried.next().map(|address| Self::open(address, deadline, settings)));
@@ -81,22 +81,28 @@ impl Link {
                 attempt = attempts.next() => match attempt {
                     Some(Ok(link)) => return Ok(link),
                     Some(Err(error)) => errors.push(error),
-                    None => return Err(causes::joined(errors).unwrap_or_else(|| unreachable("no broker is named"))),
+                    None => return Err(listener_errors::combine(errors).unwrap_or_else(|| unreachable("no broker is named"))),
                 },
-                () = sleep(HEAD_START), if untried.len() > 0 => {}
+                () = sleep(CONNECTION_ATTEMPT_DELAY), if untried.len() > 0 => {}
             }
         }
     }
 
     /// Fails if the listener requires a login and the settings have none. Such a listener closes the connection at the first
     /// request after ApiVersions, without a reason.
-    pub(super) async fn check_login(address: &Address, deadline: Instant, settings: &Settings) -> Result<(), Error> {
-        if settings.login.is_some() {
+    pub(super) async fn check_sasl_required(
+        address: &Address,
+        deadline: Instant,
+        settings: &Settings,
+    ) -> Result<(), Error> {
+        if settings.sasl.is_some() {
             return Ok(());
         }
         let Ok(mut link) = Self::open(address, deadline, settings).await else { return Ok(()) };
         match timeout_at(deadline, link.handshake("", settings)).await {
-            Ok(Ok(Handshake::Refused(offered))) => Err(causes::needs_sasl(&offered, settings).context(address)),
+            Ok(Ok(Handshake::Refused(offered))) => {
+                Err(listener_errors::needs_sasl(&offered, settings).context(address))
+            }
             _ => Ok(()),
         }
     }
@@ -104,17 +110,17 @@ impl Link {
     /// Corrects `round_trip` if a nearby proxy, such as a sidecar, has completed the TCP handshake for a far broker.
     /// It times Metadata, because some proxies respond to ApiVersions themselves.
     pub(super) async fn measure_round_trip(&mut self, settings: &Settings) -> Result<(), Error> {
-        if self.round_trip >= FAR {
+        if self.round_trip >= FAR_ROUND_TRIP {
             return Ok(());
         }
         let request = [messages::metadata([])];
         let mut fastest = Duration::MAX;
         for _ in 0..TIMED_REQUESTS {
-            let sent = Instant::now();
-            let response = timeout(settings.greeting_timeout, self.ask_all(&request, settings)).await;
+            let sent_at = Instant::now();
+            let response = timeout(settings.negotiation_timeout, self.request_all(&request, settings)).await;
             response.map_err(|_| unreachable("the broker does not answer"))??;
-            fastest = fastest.min(sent.elapsed());
-            if fastest < FAR {
+            fastest = fastest.min(sent_at.elapsed());
+            if fastest < FAR_ROUND_TRIP {
                 return Ok(());
             }
         }
@@ -123,41 +129,43 @@ impl Link {
     }
 
     /// Sends requests without waiting for each answer. Returns the answers in the same order.
-    pub(super) async fn ask_all<R: Versioned>(
+    pub(super) async fn request_all<R: Versioned>(
         &mut self,
         requests: &[R],
         settings: &Settings,
     ) -> Result<Vec<R::Response>, Error> {
-        if self.renew_at.is_some_and(|at| at <= Instant::now()) {
-            self.log_in(settings).await?;
+        if self.reauthenticate_at.is_some_and(|at| at <= Instant::now()) {
+            self.authenticate(settings).await?;
         }
-        ask_all(&mut *self.stream, requests, self.versions.of::<R>()?, settings).await
+        pipeline(&mut *self.stream, requests, self.versions.of::<R>()?, settings).await
     }
 
     /// Logs in, for the first time or again. No request may be open.
-    pub(super) async fn log_in(&mut self, settings: &Settings) -> Result<(), Error> {
-        let Some(login) = &settings.login else { return Ok(()) };
-        let refused = |why: &str| {
-            let text = format_args!("the broker refuses the login ({}): {why}", login.mechanism);
+    pub(super) async fn authenticate(&mut self, settings: &Settings) -> Result<(), Error> {
+        let Some(sasl) = &settings.sasl else { return Ok(()) };
+        let refused = |reason: &str| {
+            let text = format_args!("the broker refuses the login ({}): {reason}", sasl.mechanism);
             Error::new(ErrorKind::Authentication, text)
         };
-        match self.handshake(&login.mechanism, settings).await? {
+        match self.handshake(&sasl.mechanism, settings).await? {
             Handshake::Accepted => {}
-            Handshake::Refused(offered) => return Err(causes::lacks_mechanism(&offered)),
-            Handshake::NoSasl => return Err(causes::has_no_sasl(settings)),
+            Handshake::Refused(offered) => return Err(listener_errors::lacks_mechanism(&offered)),
+            Handshake::NoSasl => return Err(listener_errors::has_no_sasl(settings)),
         }
         let version = self.versions.of::<SaslAuthenticateRequest>()?;
-        let (mut exchange, message) = login.begin().await?;
+        let (mut exchange, message) = sasl.begin().await?;
         let mut next = Some(message);
         while let Some(message) = next {
-            let (request, sent) = (SaslAuthenticateRequest::default().with_auth_bytes(message.into()), Instant::now());
-            let answer = ask(&mut *self.stream, request, version, settings).await?;
-            if answer.error_code != 0 {
-                return Err(refused(answer.error_message.as_deref().unwrap_or("it gives no reason")));
+            let (request, sent_at) =
+                (SaslAuthenticateRequest::default().with_auth_bytes(message.into()), Instant::now());
+            let response = request_one(&mut *self.stream, request, version, settings).await?;
+            if response.error_code != 0 {
+                return Err(refused(response.error_message.as_deref().unwrap_or("it gives no reason")));
             }
-            next = exchange.answer(&answer.auth_bytes).map_err(|why| refused(&why))?;
-            let lifetime = u64::try_from(answer.session_lifetime_ms).ok().filter(|ms| *ms > 0);
-            self.renew_at = lifetime.and_then(|ms| sent.checked_add(Duration::from_millis(ms).mul_f64(RENEW_AFTER)));
+            next = exchange.on_server_message(&response.auth_bytes).map_err(|reason| refused(&reason))?;
+            let lifetime = u64::try_from(response.session_lifetime_ms).ok().filter(|ms| *ms > 0);
+            self.reauthenticate_at =
+                lifetime.and_then(|ms| sent_at.checked_add(Duration::from_millis(ms).mul_f64(REAUTHENTICATE_AFTER)));
         }
         Ok(())
     }
@@ -168,11 +176,12 @@ impl Link {
             return Ok(Handshake::NoSasl);
         }
         let request = SaslHandshakeRequest::default().with_mechanism(StrBytes::from_string(mechanism.to_owned()));
-        let answer = ask(&mut *self.stream, request, self.versions.of::<SaslHandshakeRequest>()?, settings).await?;
-        Ok(match answer.error_code {
+        let response =
+            request_one(&mut *self.stream, request, self.versions.of::<SaslHandshakeRequest>()?, settings).await?;
+        Ok(match response.error_code {
             0 => Handshake::Accepted,
             code if code == IllegalSaslState.code() => Handshake::NoSasl,
-            _ => Handshake::Refused(answer.mechanisms.iter().map(ToString::to_string).collect()),
+            _ => Handshake::Refused(response.mechanisms.iter().map(ToString::to_string).collect()),
         })
     }
 }
@@ -190,29 +199,31 @@ pub(super) fn runtime() -> Result<Runtime, Error> {
     runtime.map_err(|error| Error::new(ErrorKind::Other, format_args!("cannot start I/O: {error}")))
 }
 
-pub(super) fn unreachable(why: impl std::fmt::Display) -> Error {
-    Error::new(ErrorKind::Unreachable, why)
+pub(super) fn unreachable(reason: impl std::fmt::Display) -> Error {
+    Error::new(ErrorKind::Unreachable, reason)
 }
 
-/// Opens a TCP connection to the first IP address of the host that accepts it within `limit`. Returns how long that took.
+/// Opens a TCP connection to the first IP address of the host that accepts it within `tcp_timeout`. Returns how long that took.
 pub(super) async fn connect(
     address: &Address,
-    limit: Duration,
+    tcp_timeout: Duration,
     deadline: Instant,
     settings: &Settings,
 ) -> Result<(TcpStream, Duration), Error> {
-    let unresolved = |why: &str| unreachable(format_args!("the host name does not resolve ({why})"));
-    let found = timeout_at(deadline, tokio::net::lookup_host((address.host.as_str(), address.port))).await;
-    let found = found.map_err(|_| unresolved("no answer in time"))?.map_err(|error| unresolved(&describe(&error)))?;
-    let is_wanted =
-        |found: &SocketAddr| settings.family.as_deref().is_none_or(|only| found.is_ipv4() == (only == "v4"));
+    let unresolved = |reason: &str| unreachable(format_args!("the host name does not resolve ({reason})"));
+    let resolved = timeout_at(deadline, tokio::net::lookup_host((address.host.as_str(), address.port))).await;
+    let resolved =
+        resolved.map_err(|_| unresolved("no answer in time"))?.map_err(|error| unresolved(&describe(&error)))?;
+    let is_wanted = |resolved: &SocketAddr| {
+        settings.address_family.as_deref().is_none_or(|only| resolved.is_ipv4() == (only == "v4"))
+    };
     let mut error = unresolved("it has no IP address");
-    for found in found.filter(is_wanted) {
+    for resolved in resolved.filter(is_wanted) {
         let started = Instant::now();
-        error = match timeout_at(deadline, timeout(limit, connect_to(found, settings))).await {
+        error = match timeout_at(deadline, timeout(tcp_timeout, connect_to(resolved, settings))).await {
             Ok(Ok(Ok(socket))) => return Ok((socket, started.elapsed())),
             Ok(Ok(Err(error))) => unreachable(describe(&error)),
-            Ok(Err(_)) => unreachable(format_args!("no connection within {limit:?}; check firewalls on the way")),
+            Ok(Err(_)) => unreachable(format_args!("no connection within {tcp_timeout:?}; check firewalls on the way")),
             Err(_) => return Err(unreachable("no connection in time; check firewalls on the way")),
         };
     }
@@ -235,13 +246,13 @@ async fn connect_to(address: SocketAddr, settings: &Settings) -> io::Result<TcpS
         socket.set_recv_buffer_size(bytes)?;
     }
     keepalive::set_times(socket.as_fd());
-    socket.set_keepalive(settings.keeps_alive)?;
-    socket.set_nodelay(settings.sends_at_once)?;
+    socket.set_keepalive(settings.tcp_keepalive)?;
+    socket.set_nodelay(settings.tcp_nodelay)?;
     socket.connect(address).await
 }
 
 /// Starts TLS, and asks for the versions of requests.
-async fn greet(
+async fn negotiate(
     socket: TcpStream,
     address: &Address,
     deadline: Instant,
@@ -253,10 +264,10 @@ async fn greet(
             Ok(stream) => Box::new(stream),
             // The listener may not use TLS. ApiVersions contains no secret.
             Err(error) if error.kind == ErrorKind::Unreachable => {
-                let (mut plain, _) = connect(address, TCP_MAX, deadline, settings).await?;
+                let (mut plain, _) = connect(address, TCP_CONNECT_TIMEOUT, deadline, settings).await?;
                 return Err(match versions(&mut plain, settings).await {
-                    Ok(_) => causes::has_no_tls(settings),
-                    Err(other) if other == causes::not_a_broker() => other,
+                    Ok(_) => listener_errors::has_no_tls(settings),
+                    Err(other) if other == listener_errors::not_a_broker() => other,
                     Err(_) => error,
                 });
             }
@@ -276,44 +287,46 @@ async fn versions(stream: &mut dyn Stream, settings: &Settings) -> Result<Versio
     let mut length = [0; 4];
     if let Err(error) = stream.read_exact(&mut length).await {
         let refusal = settings.tls.as_ref().and_then(|tls| tls.refusal_of_client(&error.to_string()));
-        return Err(refusal.unwrap_or_else(|| causes::closed(settings)));
+        return Err(refusal.unwrap_or_else(|| listener_errors::closed(settings)));
     }
     if length.starts_with(&TLS_ALERT) {
-        return Err(causes::needs_tls(settings));
+        return Err(listener_errors::needs_tls(settings));
     }
     if u32::from_be_bytes(length) > VERSIONS_BYTES_MAX {
-        return Err(causes::not_a_broker());
+        return Err(listener_errors::not_a_broker());
     }
-    let (_, answer) = read(stream, &mut BytesMut::from(&length[..]), &mut || ()).await.map_err(unreachable)?;
-    let answer = messages::answer::<ApiVersionsRequest>(answer, 0).map_err(|_| causes::not_a_broker())?;
-    if answer.error_code != 0 {
-        return Err(unreachable(format_args!("the broker does not name its versions: error {}", answer.error_code)));
+    let (_, response) =
+        read_response(stream, &mut BytesMut::from(&length[..]), &mut || ()).await.map_err(unreachable)?;
+    let response =
+        messages::decode_response::<ApiVersionsRequest>(response, 0).map_err(|_| listener_errors::not_a_broker())?;
+    if response.error_code != 0 {
+        return Err(unreachable(format_args!("the broker does not name its versions: error {}", response.error_code)));
     }
     let versions =
-        Versions(answer.api_keys.iter().map(|api| (api.api_key, api.min_version..=api.max_version)).collect());
+        Versions(response.api_keys.iter().map(|api| (api.api_key, api.min_version..=api.max_version)).collect());
     // A KRaft controller lacks Metadata.
-    if versions.0.contains_key(&MetadataRequest::KEY) { Ok(versions) } else { Err(causes::not_a_broker()) }
+    if versions.0.contains_key(&MetadataRequest::KEY) { Ok(versions) } else { Err(listener_errors::not_a_broker()) }
 }
 
-async fn ask<R: Versioned>(
+async fn request_one<R: Versioned>(
     stream: &mut dyn Stream,
     request: R,
     version: i16,
     settings: &Settings,
 ) -> Result<R::Response, Error> {
-    Ok(ask_all(stream, &[request], version, settings).await?.remove(0))
+    Ok(pipeline(stream, &[request], version, settings).await?.remove(0))
 }
 
 /// Reads while it writes, because a broker reads no further request while its answer is not taken.
-async fn ask_all<R: Versioned>(
+async fn pipeline<R: Versioned>(
     stream: &mut dyn Stream,
     requests: &[R],
     version: i16,
     settings: &Settings,
 ) -> Result<Vec<R::Response>, Error> {
     let mut bytes = Vec::new();
-    for (correlation, request) in (0..).zip(requests) {
-        bytes.extend(messages::request(request, version, correlation, &settings.client_id)?.parts.concat());
+    for (correlation_id, request) in (0..).zip(requests) {
+        bytes.extend(messages::request(request, version, correlation_id, &settings.client_id)?.parts.concat());
     }
     let count = requests.len();
     let (mut reader, mut writer) = tokio::io::split(stream);
@@ -322,18 +335,20 @@ async fn ask_all<R: Versioned>(
         writer.flush().await.map_err(unreachable)
     };
     let reading = async {
-        let (mut buffer, mut answers) = (BytesMut::new(), Vec::with_capacity(count));
+        let (mut buffer, mut responses) = (BytesMut::new(), Vec::with_capacity(count));
         for expected in (0..).take(count) {
-            match read(&mut reader, &mut buffer, &mut || ()).await.map_err(unreachable)? {
-                (correlation, answer) if correlation == expected => answers.push(answer),
+            match read_response(&mut reader, &mut buffer, &mut || ()).await.map_err(unreachable)? {
+                (correlation_id, response) if correlation_id == expected => responses.push(response),
                 _ => return Err(unreachable("the broker has answered another request")),
             }
         }
-        Ok(answers)
+        Ok(responses)
     };
-    let ((), answers) = tokio::try_join!(writing, reading)?;
-    let decode = |answer| messages::answer::<R>(answer, version).map_err(|why| Error::new(ErrorKind::Protocol, why));
-    answers.into_iter().map(decode).collect()
+    let ((), responses) = tokio::try_join!(writing, reading)?;
+    let decode = |response| {
+        messages::decode_response::<R>(response, version).map_err(|reason| Error::new(ErrorKind::Protocol, reason))
+    };
+    responses.into_iter().map(decode).collect()
 }
 
 #[cfg(test)]

@@ -11,30 +11,30 @@ use super::*;
 
 /// A listener that answers the requests of each connection with these, in order. Like a broker, it closes a connection that
 /// begins with another protocol.
-fn listener(answers: &'static [&'static [u8]]) -> Address {
-    serve(move |stream| drop(answer(stream, answers)))
+fn listener(responses: &'static [&'static [u8]]) -> Address {
+    serve(move |stream| drop(respond(stream, responses)))
 }
 
 /// The same with TLS.
-fn tls_listener(answers: &'static [&'static [u8]]) -> Address {
+fn tls_listener(responses: &'static [&'static [u8]]) -> Address {
     let store = Pkcs12::from_der(include_bytes!("../../tests/stores/keys.p12")).unwrap();
     let store = store.parse2("store-secret").unwrap();
     let mut acceptor = SslAcceptor::mozilla_intermediate_v5(SslMethod::tls_server()).unwrap();
     acceptor.set_certificate(&store.cert.unwrap()).unwrap();
     acceptor.set_private_key(&store.pkey.unwrap()).unwrap();
     let acceptor = acceptor.build();
-    serve(move |stream| drop(acceptor.accept(stream).map(|stream| answer(stream, answers))))
+    serve(move |stream| drop(acceptor.accept(stream).map(|stream| respond(stream, responses))))
 }
 
-fn serve(answer: impl Fn(TcpStream) + Send + 'static) -> Address {
+fn serve(handle: impl Fn(TcpStream) + Send + 'static) -> Address {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = listener.local_addr().unwrap().port();
-    thread::spawn(move || listener.incoming().flatten().for_each(answer));
+    thread::spawn(move || listener.incoming().flatten().for_each(handle));
     Address { host: "127.0.0.1".to_owned(), port }
 }
 
-fn answer(mut stream: impl Read + Write, answers: &[&[u8]]) -> io::Result<()> {
-    for answer in answers {
+fn respond(mut stream: impl Read + Write, responses: &[&[u8]]) -> io::Result<()> {
+    for response in responses {
         let mut size = [0; 4];
         stream.read_exact(&mut size)?;
         let size = u32::from_be_bytes(size) as usize;
@@ -42,7 +42,7 @@ fn answer(mut stream: impl Read + Write, answers: &[&[u8]]) -> io::Result<()> {
             break;
         }
         stream.read_exact(&mut vec![0; size])?;
-        stream.write_all(answer)?;
+        stream.write_all(response)?;
     }
     Ok(())
 }
@@ -65,8 +65,8 @@ async fn failure(addresses: &str, protocol: &str) -> Option<Error> {
     ];
     let settings = Settings::read(&values.map(|(name, value)| (name.to_owned(), value.to_owned())).into()).unwrap();
     let deadline = Instant::now() + Duration::from_secs(20);
-    match Link::to_first(&settings.bootstrap, deadline, &settings).await.map(|link| link.address) {
-        Ok(address) => Link::check_login(&address, deadline, &settings).await.err(),
+    match Link::open_any(&settings.bootstrap, deadline, &settings).await.map(|link| link.address) {
+        Ok(address) => Link::check_sasl_required(&address, deadline, &settings).await.err(),
         Err(error) => Some(error),
     }
 }
@@ -105,8 +105,8 @@ async fn a_protocol_that_the_listener_does_not_speak_is_named_with_the_property_
         (&[BROKER, SCRAM_ONLY], "ssl", Some("security.protocol=SASL_SSL, sasl.mechanism=SCRAM-SHA-512")),
         (&[BROKER, SCRAM_ONLY], "sasl_ssl", Some("does not accept the SASL mechanism, only SCRAM-SHA-512")),
     ];
-    let plain = plain.map(|(answers, protocol, expected)| (listener(answers), protocol, expected));
-    let tls = tls.map(|(answers, protocol, expected)| (tls_listener(answers), protocol, expected));
+    let plain = plain.map(|(responses, protocol, expected)| (listener(responses), protocol, expected));
+    let tls = tls.map(|(responses, protocol, expected)| (tls_listener(responses), protocol, expected));
     for (address, protocol, expected) in plain.into_iter().chain(tls) {
         let address = address.to_string();
         let failure = failure(&address, protocol).await;
@@ -122,7 +122,7 @@ async fn a_protocol_that_the_listener_does_not_speak_is_named_with_the_property_
 }
 
 #[tokio::test]
-async fn a_closed_port_and_an_unknown_host_are_told_apart() {
+async fn a_closed_port_and_an_unknown_host_are_distinguished() {
     let closed = closed_port();
     let failure = failure(&format!("no such host:9092,{closed}"), "plaintext").await.unwrap();
     assert_eq!(failure.kind, ErrorKind::Unreachable);
@@ -131,7 +131,7 @@ async fn a_closed_port_and_an_unknown_host_are_told_apart() {
 }
 
 #[tokio::test]
-async fn a_listener_that_closes_or_never_answers_is_no_wrong_setting() {
+async fn a_listener_that_closes_or_never_responds_is_no_wrong_setting() {
     let (closing, silent) = (listener(&[ALERT]), serve(|mut stream| drop(stream.read_to_end(&mut Vec::new()))));
     for address in [closing, silent] {
         assert_eq!(failure(&address.to_string(), "ssl").await.unwrap().kind, ErrorKind::Unreachable);

@@ -12,7 +12,7 @@ use kafka_protocol::messages::{
     DeleteRecordsRequest, DeleteRecordsResponse, ListOffsetsResponse, WriteTxnMarkersRequest, WriteTxnMarkersResponse,
 };
 
-use super::messages::{REPLICATION, by_topic, place, wire_name};
+use super::messages::{REPLICATION_TIMEOUT, by_topic, topic_partition, wire_name};
 use crate::batch::marker_epoch;
 use crate::client::batches::LogOperation;
 use crate::code::Code;
@@ -24,7 +24,7 @@ pub(super) type LogOperations = BTreeMap<TopicPartition, LogOperation>;
 /// The offset of each partition in an answer, or the error.
 pub(super) type Results = Vec<(TopicPartition, Result<i64, Code>)>;
 
-pub(super) fn deletions(log_operations: &LogOperations) -> DeleteRecordsRequest {
+pub(super) fn delete_records(log_operations: &LogOperations) -> DeleteRecordsRequest {
     let deletions = log_operations.iter().filter_map(|(partition, operation)| match operation {
         LogOperation::Delete { before } => Some((partition, *before)),
         LogOperation::Markers { .. } => None,
@@ -35,10 +35,12 @@ pub(super) fn deletions(log_operations: &LogOperations) -> DeleteRecordsRequest 
             .with_name(wire_name(topic))
             .with_partitions(partitions.into_iter().map(partition).collect())
     });
-    DeleteRecordsRequest::default().with_topics(topics.collect()).with_timeout_ms(REPLICATION.as_millis() as i32)
+    DeleteRecordsRequest::default()
+        .with_topics(topics.collect())
+        .with_timeout_ms(REPLICATION_TIMEOUT.as_millis() as i32)
 }
 
-pub(super) fn markers(log_operations: &LogOperations) -> WriteTxnMarkersRequest {
+pub(super) fn write_txn_markers(log_operations: &LogOperations) -> WriteTxnMarkersRequest {
     let mut markers = Vec::new();
     for (partition, operation) in log_operations {
         let LogOperation::Markers { producer, producer_epoch, offsets } = operation else { continue };
@@ -56,26 +58,28 @@ pub(super) fn markers(log_operations: &LogOperations) -> WriteTxnMarkersRequest 
 }
 
 /// The new starts.
-pub(super) fn deleted(answer: &DeleteRecordsResponse) -> Results {
-    let results = answer.topics.iter().flat_map(|topic| {
-        topic.partitions.iter().map(|it| (place(&topic.name, it.partition_index), it.error_code, it.low_watermark))
+pub(super) fn log_start_offsets(response: &DeleteRecordsResponse) -> Results {
+    let results = response.topics.iter().flat_map(|topic| {
+        topic
+            .partitions
+            .iter()
+            .map(|it| (topic_partition(&topic.name, it.partition_index), it.error_code, it.low_watermark))
     });
     collect(results)
 }
 
 /// Only the errors.
-pub(super) fn refused_markers(answer: &WriteTxnMarkersResponse) -> Results {
-    let results =
-        answer.markers.iter().flat_map(|marker| &marker.topics).flat_map(|topic| {
-            topic.partitions.iter().map(|it| (place(&topic.name, it.partition_index), it.error_code, 0))
-        });
+pub(super) fn marker_errors(response: &WriteTxnMarkersResponse) -> Results {
+    let results = response.markers.iter().flat_map(|marker| &marker.topics).flat_map(|topic| {
+        topic.partitions.iter().map(|it| (topic_partition(&topic.name, it.partition_index), it.error_code, 0))
+    });
     collect(results.filter(|(_, code, _)| *code != 0))
 }
 
 /// The new ends.
-pub(super) fn ends(answer: &ListOffsetsResponse) -> Results {
-    let results = answer.topics.iter().flat_map(|topic| {
-        topic.partitions.iter().map(|it| (place(&topic.name, it.partition_index), it.error_code, it.offset))
+pub(super) fn end_offsets(response: &ListOffsetsResponse) -> Results {
+    let results = response.topics.iter().flat_map(|topic| {
+        topic.partitions.iter().map(|it| (topic_partition(&topic.name, it.partition_index), it.error_code, it.offset))
     });
     collect(results)
 }
@@ -90,5 +94,5 @@ pub(super) fn classify(code: Code, error: Error) -> Error {
 
 fn collect(results: impl Iterator<Item = (Option<TopicPartition>, i16, i64)>) -> Results {
     let result = |code: i16, offset| if code == 0 { Ok(offset) } else { Err(Code(code.into())) };
-    results.filter_map(|(place, code, offset)| Some((place?, result(code, offset)))).collect()
+    results.filter_map(|(partition, code, offset)| Some((partition?, result(code, offset)))).collect()
 }

@@ -28,45 +28,45 @@ use crate::error::{Error, ErrorKind};
 /// A kind of request.
 pub(super) trait Versioned: Request {
     /// The versions that this client can use.
-    const USED: RangeInclusive<i16>;
+    const VERSIONS: RangeInclusive<i16>;
     /// The greatest length of an array, a string or bytes in an answer.
     const LENGTH_MAX: usize = 1 << 18;
 }
 
 impl Versioned for ProduceRequest {
     /// Earlier ones refuse batches with zstd.
-    const USED: RangeInclusive<i16> = 7..=9;
+    const VERSIONS: RangeInclusive<i16> = 7..=9;
 }
 impl Versioned for FetchRequest {
     /// Earlier ones do not say where a partition starts.
-    const USED: RangeInclusive<i16> = 5..=12;
+    const VERSIONS: RangeInclusive<i16> = 5..=12;
 }
 impl Versioned for ListOffsetsRequest {
     /// Earlier ones know no transactions.
-    const USED: RangeInclusive<i16> = 2..=6;
+    const VERSIONS: RangeInclusive<i16> = 2..=6;
 }
 impl Versioned for MetadataRequest {
     /// Earlier ones create topics.
-    const USED: RangeInclusive<i16> = 4..=12;
+    const VERSIONS: RangeInclusive<i16> = 4..=12;
 }
 impl Versioned for OffsetForLeaderEpochRequest {
     /// Earlier ones are only for brokers.
-    const USED: RangeInclusive<i16> = 3..=4;
+    const VERSIONS: RangeInclusive<i16> = 3..=4;
 }
 impl Versioned for DeleteRecordsRequest {
-    const USED: RangeInclusive<i16> = 0..=2;
+    const VERSIONS: RangeInclusive<i16> = 0..=2;
 }
 impl Versioned for WriteTxnMarkersRequest {
-    const USED: RangeInclusive<i16> = 1..=1;
+    const VERSIONS: RangeInclusive<i16> = 1..=1;
 }
 impl Versioned for ApiVersionsRequest {
-    const USED: RangeInclusive<i16> = 0..=0;
+    const VERSIONS: RangeInclusive<i16> = 0..=0;
 }
 impl Versioned for SaslHandshakeRequest {
-    const USED: RangeInclusive<i16> = 1..=1;
+    const VERSIONS: RangeInclusive<i16> = 1..=1;
 }
 impl Versioned for SaslAuthenticateRequest {
-    const USED: RangeInclusive<i16> = 0..=1;
+    const VERSIONS: RangeInclusive<i16> = 0..=1;
 }
 
 /// The first version of Fetch with sessions.
@@ -89,10 +89,10 @@ impl Versions {
     /// `Unsupported` if there is none.
     pub(super) fn of<R: Versioned>(&self) -> Result<i16, Error> {
         let offered = self.0.get(&R::KEY);
-        R::USED.rev().find(|version| offered.is_some_and(|offered| offered.contains(version))).ok_or_else(|| {
+        R::VERSIONS.rev().find(|version| offered.is_some_and(|offered| offered.contains(version))).ok_or_else(|| {
             let range = |range: &RangeInclusive<i16>| format!("{} to {}", range.start(), range.end());
             let name = ApiKey::try_from(R::KEY).map_or(R::KEY.to_string(), |key| format!("{key:?}"));
-            let (needed, offered) = (range(&R::USED), offered.map_or("none".to_owned(), range));
+            let (needed, offered) = (range(&R::VERSIONS), offered.map_or("none".to_owned(), range));
             let text =
                 format_args!("the request {name} is needed in a version from {needed}, and the broker has {offered}");
             Error::new(ErrorKind::Unsupported, text)
@@ -109,10 +109,10 @@ impl Versions {
 }
 
 /// How long brokers may wait for the other replicas of a batch.
-pub(super) const REPLICATION: Duration = Duration::from_secs(4);
+pub(super) const REPLICATION_TIMEOUT: Duration = Duration::from_secs(4);
 /// Most requests fit into this without their records, so their buffer need not grow.
 const BUFFER_BYTES: usize = 1 << 10;
-const ALL_REPLICAS: i16 = -1;
+const ACKS_ALL: i16 = -1;
 const READ_COMMITTED: i8 = 1;
 const READ_UNCOMMITTED: i8 = 0;
 /// Kafka's names for the first and the last offset.
@@ -147,31 +147,31 @@ impl Frame {
 pub(super) fn request<R: Versioned>(
     request: &R,
     version: i16,
-    correlation: i32,
+    correlation_id: i32,
     client_id: &str,
 ) -> Result<Frame, Error> {
-    let mut bytes = header::<R>(version, correlation, client_id)?;
-    request.encode(&mut bytes, version).map_err(unwritable)?;
+    let mut bytes = header::<R>(version, correlation_id, client_id)?;
+    request.encode(&mut bytes, version).map_err(encoding_error)?;
     Ok(Frame::of(bytes))
 }
 
-fn header<R: Versioned>(version: i16, correlation: i32, client_id: &str) -> Result<BytesMut, Error> {
+fn header<R: Versioned>(version: i16, correlation_id: i32, client_id: &str) -> Result<BytesMut, Error> {
     let header = RequestHeader::default()
         .with_request_api_key(R::KEY)
         .with_request_api_version(version)
-        .with_correlation_id(correlation)
+        .with_correlation_id(correlation_id)
         .with_client_id(Some(StrBytes::from_string(client_id.to_owned())));
     let mut bytes = BytesMut::with_capacity(BUFFER_BYTES);
-    header.encode(&mut bytes, R::header_version(version)).map_err(unwritable)?;
+    header.encode(&mut bytes, R::header_version(version)).map_err(encoding_error)?;
     Ok(bytes)
 }
 
-fn unwritable(why: impl std::fmt::Display) -> Error {
-    Error::new(ErrorKind::Config, format_args!("a request cannot be written: {why}"))
+fn encoding_error(reason: impl std::fmt::Display) -> Error {
+    Error::new(ErrorKind::Config, format_args!("a request cannot be written: {reason}"))
 }
 
 /// The answer to a request of the kind `R`, without the correlation id.
-pub(super) fn answer<R: Versioned>(mut bytes: Bytes, version: i16) -> Result<R::Response, String> {
+pub(super) fn decode_response<R: Versioned>(mut bytes: Bytes, version: i16) -> Result<R::Response, String> {
     let is_flexible = R::Response::header_version(version) >= 1;
     if is_flexible {
         // Tagged fields follow the correlation id. None is in use.
@@ -179,7 +179,8 @@ pub(super) fn answer<R: Versioned>(mut bytes: Bytes, version: i16) -> Result<R::
             return Err("the answer has an unknown header".to_owned());
         }
     }
-    lengths::decode(bytes, version, is_flexible, R::LENGTH_MAX).map_err(|why| format!("the answer is damaged: {why}"))
+    lengths::decode(bytes, version, is_flexible, R::LENGTH_MAX)
+        .map_err(|reason| format!("the answer is damaged: {reason}"))
 }
 
 /// Groups partitions by topic, as requests need them.
@@ -188,16 +189,16 @@ pub(super) fn by_topic<'a, T>(
 ) -> impl Iterator<Item = (&'a TopicName, Vec<(i32, T)>)> {
     let mut topics: Vec<(&TopicName, Vec<(i32, T)>)> = Vec::new();
     for (partition, item) in partitions {
-        let number = partition.partition.0 as i32;
+        let index = partition.partition.0 as i32;
         match topics.last_mut().filter(|(topic, _)| **topic == partition.topic) {
-            Some((_, partitions)) => partitions.push((number, item)),
-            None => topics.push((&partition.topic, vec![(number, item)])),
+            Some((_, partitions)) => partitions.push((index, item)),
+            None => topics.push((&partition.topic, vec![(index, item)])),
         }
     }
     topics.into_iter()
 }
 
-pub(super) fn place(topic: &kafka_protocol::messages::TopicName, partition: i32) -> Option<TopicPartition> {
+pub(super) fn topic_partition(topic: &kafka_protocol::messages::TopicName, partition: i32) -> Option<TopicPartition> {
     Some(TopicPartition::new(TopicName::new(topic.as_str()).ok()?, Partition(partition.try_into().ok()?)))
 }
 
@@ -232,12 +233,12 @@ pub(super) fn fetch<'a>(
             .with_partitions(same.iter().map(|(_, partition)| partition.partition.0 as i32).collect())
     });
     let partition = |read: &Read| {
-        let before = read.from.leader_epoch.filter(|_| version >= FETCH_WITH_EPOCH);
+        let last_fetched_epoch = read.position.leader_epoch.filter(|_| version >= FETCH_WITH_EPOCH);
         FetchPartition::default()
             .with_partition(read.partition.partition.0 as i32)
-            .with_fetch_offset(read.from.offset)
-            .with_last_fetched_epoch(before.map_or(-1, |epoch| epoch.0))
-            .with_current_leader_epoch(read.epoch)
+            .with_fetch_offset(read.position.offset)
+            .with_last_fetched_epoch(last_fetched_epoch.map_or(-1, |epoch| epoch.0))
+            .with_current_leader_epoch(read.current_leader_epoch)
             .with_partition_max_bytes(size.of_partition(read.rate_limit, read.batch_bytes) as i32)
     };
     // The version decides whether the id or the name is sent.
@@ -263,10 +264,10 @@ pub(super) fn fetch<'a>(
 }
 
 /// Asks where an epoch of a read's partition ends.
-pub(super) fn epoch_end(read: &Read, epoch: i32) -> OffsetForLeaderEpochRequest {
+pub(super) fn offset_for_leader_epoch(read: &Read, epoch: i32) -> OffsetForLeaderEpochRequest {
     let query = OffsetForLeaderPartition::default()
         .with_partition(read.partition.partition.0 as i32)
-        .with_current_leader_epoch(read.epoch)
+        .with_current_leader_epoch(read.current_leader_epoch)
         .with_leader_epoch(epoch);
     let topic = OffsetForLeaderTopic::default().with_topic(wire_name(&read.partition.topic));
     OffsetForLeaderEpochRequest::default()
@@ -275,7 +276,7 @@ pub(super) fn epoch_end(read: &Read, epoch: i32) -> OffsetForLeaderEpochRequest 
 }
 
 /// Asks for an offset of each partition: the first available one, or the one past the last.
-pub(super) fn offsets<'a>(
+pub(super) fn list_offsets<'a>(
     partitions: impl IntoIterator<Item = &'a TopicPartition>,
     end: bool,
     is_committed: bool,
@@ -309,7 +310,7 @@ pub(super) fn metadata<'a>(topics: impl IntoIterator<Item = &'a TopicName>) -> M
 pub(super) fn produce<'a>(
     batches: impl IntoIterator<Item = (&'a TopicPartition, SequencedBatch)>,
     version: i16,
-    correlation: i32,
+    correlation_id: i32,
     client_id: &str,
 ) -> Result<Frame, Error> {
     let is_flexible = version >= PRODUCE_FLEXIBLE;
@@ -320,18 +321,18 @@ pub(super) fn produce<'a>(
     };
     let put_no_tags = |into: &mut BytesMut| into.put_bytes(0, is_flexible.into());
     let mut frame = Frame { parts: vec![Bytes::new()] };
-    let mut bytes = header::<ProduceRequest>(version, correlation, client_id)?;
+    let mut bytes = header::<ProduceRequest>(version, correlation_id, client_id)?;
     put_length(-1, 2, &mut bytes); // no transactional id
-    bytes.put_i16(ALL_REPLICAS);
-    bytes.put_i32(REPLICATION.as_millis() as i32);
+    bytes.put_i16(ACKS_ALL);
+    bytes.put_i32(REPLICATION_TIMEOUT.as_millis() as i32);
     let topics: Vec<_> = by_topic(batches).collect();
     put_length(topics.len() as i64, 4, &mut bytes);
     for (topic, partitions) in topics {
         put_length(topic.as_str().len() as i64, 2, &mut bytes);
         bytes.put_slice(topic.as_str().as_bytes());
         put_length(partitions.len() as i64, 4, &mut bytes);
-        for (number, SequencedBatch { header, records }) in partitions {
-            bytes.put_i32(number);
+        for (index, SequencedBatch { header, records }) in partitions {
+            bytes.put_i32(index);
             put_length((header.len() + records.len()) as i64, 4, &mut bytes);
             bytes.put_slice(&header);
             frame.parts.extend([bytes.split().freeze(), records]);
@@ -363,12 +364,13 @@ mod tests {
 
     #[test]
     fn another_decoder_reads_a_request_with_batches_in_each_version() {
-        ProduceRequest::USED.for_each(check_produce);
+        ProduceRequest::VERSIONS.for_each(check_produce);
     }
 
     fn check_produce(version: i16) {
-        let place = |topic: &str, number| TopicPartition::new(TopicName::new(topic).unwrap(), Partition(number));
-        let partitions = [place("a", 0), place("a", 3), place(&"long".repeat(50), 1)];
+        let topic_partition =
+            |topic: &str, index| TopicPartition::new(TopicName::new(topic).unwrap(), Partition(index));
+        let partitions = [topic_partition("a", 0), topic_partition("a", 3), topic_partition(&"long".repeat(50), 1)];
         let batch =
             |byte| SequencedBatch { header: [byte; HEADER_BYTES], records: vec![byte; 200 * usize::from(byte)].into() };
         let batches: Vec<_> = partitions.iter().zip([1, 2, 3].map(batch)).collect();
@@ -377,9 +379,12 @@ mod tests {
         let header = decode_request_header_from_buffer(&mut bytes).unwrap();
         assert_eq!((header.correlation_id, header.client_id.as_deref()), (77, Some("me")));
         let request = ProduceRequest::decode(&mut bytes, version).unwrap();
-        assert!(bytes.is_empty() && request.acks == ALL_REPLICAS);
+        assert!(bytes.is_empty() && request.acks == ACKS_ALL);
         let found = request.topic_data.iter().flat_map(|topic| {
-            topic.partition_data.iter().map(|data| (super::place(&topic.name, data.index), data.records.clone()))
+            topic
+                .partition_data
+                .iter()
+                .map(|data| (super::topic_partition(&topic.name, data.index), data.records.clone()))
         });
         let expected = batches.into_iter().map(|(partition, batch)| {
             (Some(partition.clone()), Some(Bytes::from([&batch.header[..], &batch.records].concat())))

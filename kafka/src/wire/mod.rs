@@ -10,24 +10,24 @@
 
 pub(crate) mod admin;
 mod broker;
-mod causes;
 mod client;
 mod cluster;
 mod connection;
-mod fetch_answer;
+mod connection_selector;
+mod fetch_response;
 mod flow;
-mod further;
 #[cfg(feature = "fuzz")]
 pub mod fuzz;
 mod lengths;
 mod link;
+mod listener_errors;
 mod log_operations;
-mod login;
 mod messages;
-mod metadata;
+mod metadata_connection;
 mod quiet;
 mod quota;
 mod reads;
+mod sasl;
 mod session;
 mod settings;
 

@@ -18,8 +18,8 @@ use std::time::{Duration, Instant};
 
 use kafka_protocol::ResponseError::{FetchSessionIdNotFound, InvalidFetchSessionEpoch};
 
-use super::fetch_answer::FetchAnswer;
-use super::reads::{self, Answered, Ended, Outcome, Read};
+use super::fetch_response::DecodedFetch;
+use super::reads::{self, FinishedRead, Outcome, Read, ResponseInfo};
 use super::session::{Changes, Session};
 use crate::client::batches::RequestId;
 use crate::code::Code;
@@ -44,8 +44,8 @@ const REFUSAL_PAUSE: Duration = Duration::from_secs(10);
 pub(super) struct QuietFetches {
     session: Session,
     /// No request is sent before this time.
-    next_at: Option<Instant>,
-    confirmed: Option<Confirmation>,
+    next_request_at: Option<Instant>,
+    confirmation: Option<Confirmation>,
 }
 
 /// The last response that speaks for all partitions of the session.
@@ -58,7 +58,7 @@ struct Confirmation {
 impl QuietFetches {
     /// Until when the next request must wait, if it must.
     pub(super) fn paused_until(&self, now: Instant) -> Option<Instant> {
-        self.next_at.filter(|at| *at > now)
+        self.next_request_at.filter(|at| *at > now)
     }
 
     /// The content of the request that is sent now.
@@ -68,7 +68,7 @@ impl QuietFetches {
         accepts_topic_ids: bool,
         now: Instant,
     ) -> Changes<'a> {
-        self.next_at = Some(now + INTERVAL_PER_READ.saturating_mul(reads.len() as u32).min(INTERVAL_MAX));
+        self.next_request_at = Some(now + INTERVAL_PER_READ.saturating_mul(reads.len() as u32).min(INTERVAL_MAX));
         self.session.update(reads, accepts_topic_ids, now)
     }
 
@@ -88,13 +88,13 @@ impl QuietFetches {
     /// If the connection must be closed. No read is removed then.
     pub(super) fn on_response(
         &mut self,
-        response: FetchAnswer,
+        response: DecodedFetch,
         reads: &mut BTreeMap<RequestId, Read>,
         requested_at: Instant,
-        mut answered: Answered,
-    ) -> Result<Vec<Ended>, String> {
-        self.next_at = self.next_at.max(Some(answered.now + TURNAROUND));
-        self.confirmed = None;
+        mut info: ResponseInfo,
+    ) -> Result<Vec<FinishedRead>, String> {
+        self.next_request_at = self.next_request_at.max(Some(info.now + TURNAROUND));
+        self.confirmation = None;
         let is_evicted =
             [FetchSessionIdNotFound.code(), InvalidFetchSessionEpoch.code()].contains(&response.error_code);
         if is_evicted && !self.session.is_full() {
@@ -104,39 +104,40 @@ impl QuietFetches {
         if response.error_code != 0 {
             return Err(format!("the broker refuses to read: {}", Code(response.error_code.into())));
         }
-        let is_throttled = response.throttle_time_ms > 0 && response.parts.is_empty();
-        if self.session.is_full() && !is_throttled && response.parts.len() < self.session.len() {
+        let is_throttled = response.throttle_time_ms > 0 && response.partitions.is_empty();
+        if self.session.is_full() && !is_throttled && response.partitions.len() < self.session.len() {
             return Err("the broker's response leaves partitions out".to_owned());
         }
-        let readers = response.parts.iter().map(|part| self.session.reader_of(&(part.topic.clone(), part.partition)));
+        let readers =
+            response.partitions.iter().map(|data| self.session.reader_of(&(data.topic.clone(), data.partition)));
         let readers: Vec<RequestId> =
             readers.collect::<Option<_>>().ok_or("the broker's response has a partition that was not requested")?;
 
-        let mut ended = Vec::new();
-        for (id, part) in readers.into_iter().zip(response.parts) {
-            let has_records = !part.batches.is_empty();
-            self.session.note_high_watermark(id, part.high_watermark);
+        let mut finished = Vec::new();
+        for (id, data) in readers.into_iter().zip(response.partitions) {
+            let has_records = !data.batches.is_empty();
+            self.session.note_high_watermark(id, data.high_watermark);
             // The read may have been cancelled.
             if let Some(read) = reads.get_mut(&id) {
-                let outcome = read.outcome(part, answered);
-                if !matches!(outcome, Outcome::Waits) || !read.is_quiet() {
-                    ended.extend(reads.remove(&id).map(|read| (id, read, outcome)));
+                let outcome = read.outcome(data, info);
+                if !matches!(outcome, Outcome::Pending) || !read.is_quiet() {
+                    finished.extend(reads.remove(&id).map(|read| (id, read, outcome)));
                 }
             }
-            answered.has_records |= has_records;
+            info.has_records |= has_records;
         }
-        if reads.len() + ended.len() > self.session.len() {
-            reads::share(reads, &mut ended);
+        if reads.len() + finished.len() > self.session.len() {
+            reads::share_batches(reads, &mut finished);
         }
-        let valid_until = answered.now + self.wait() + RESPONSE_DELAY_MAX;
-        self.confirmed = (!is_throttled).then_some(Confirmation { requested_at, valid_until });
+        let valid_until = info.now + self.wait() + RESPONSE_DELAY_MAX;
+        self.confirmation = (!is_throttled).then_some(Confirmation { requested_at, valid_until });
         self.session.on_response(response.session_id);
-        Ok(ended)
+        Ok(finished)
     }
 
     /// A recent time at which this read was at the high watermark.
     pub(super) fn confirmed_at(&self, id: RequestId, now: Instant) -> Option<Instant> {
-        let Confirmation { requested_at, valid_until } = self.confirmed?;
+        let Confirmation { requested_at, valid_until } = self.confirmation?;
         (now < valid_until && self.session.at_end_since(id)? <= requested_at).then_some(requested_at)
     }
 
@@ -147,14 +148,14 @@ impl QuietFetches {
             return self.on_refusal(now);
         }
         self.session.reset();
-        self.confirmed = None;
+        self.confirmation = None;
     }
 
     /// Called when the broker has refused a connection, for example because of `max.connections.per.ip`.
     pub(super) fn on_refusal(&mut self, now: Instant) {
         self.session.reset();
-        self.confirmed = None;
-        self.next_at = Some(now + REFUSAL_PAUSE);
+        self.confirmation = None;
+        self.next_request_at = Some(now + REFUSAL_PAUSE);
     }
 }
 

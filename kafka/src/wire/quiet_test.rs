@@ -2,7 +2,7 @@ use bytes::Bytes;
 use common::ids::{Partition, TopicName, TopicPartition};
 use common::reason::Side;
 
-use super::super::fetch_answer::Part;
+use super::super::fetch_response::PartitionResponse;
 use super::*;
 use crate::client::batches::FetchPosition;
 
@@ -16,20 +16,26 @@ struct Scene {
     now: Instant,
 }
 
-fn answered(now: Instant) -> Answered {
-    Answered { side: Side::Source, request: 1, effort: Duration::ZERO, has_records: false, now }
+fn info(now: Instant) -> ResponseInfo {
+    ResponseInfo { side: Side::Source, fetch_index: 1, broker_time: Duration::ZERO, has_records: false, now }
 }
 
-fn empty(partition: i32, end: i64) -> Part {
-    Part { topic: "t".into(), partition, last_stable: end, high_watermark: end, ..Part::default() }
+fn empty(partition: i32, end: i64) -> PartitionResponse {
+    PartitionResponse {
+        topic: "t".into(),
+        partition,
+        last_stable_offset: end,
+        high_watermark: end,
+        ..PartitionResponse::default()
+    }
 }
 
-fn with_record(partition: i32, end: i64) -> Part {
-    Part { batches: Bytes::from_static(&[0; 100]), ..empty(partition, end) }
+fn with_record(partition: i32, end: i64) -> PartitionResponse {
+    PartitionResponse { batches: Bytes::from_static(&[0; 100]), ..empty(partition, end) }
 }
 
-fn response(parts: impl Into<Vec<Part>>) -> FetchAnswer {
-    FetchAnswer { session_id: 7, parts: parts.into(), ..FetchAnswer::default() }
+fn response(partitions: impl Into<Vec<PartitionResponse>>) -> DecodedFetch {
+    DecodedFetch { session_id: 7, partitions: partitions.into(), ..DecodedFetch::default() }
 }
 
 fn read(partition: u32, offset: i64) -> Read {
@@ -42,7 +48,7 @@ impl Scene {
         let now = Instant::now();
         let mut reads = BTreeMap::from_iter((0..3).map(|number| (RequestId(number.into()), read(number, END))));
         for read in reads.values_mut() {
-            read.outcome(empty(0, END), answered(now));
+            read.outcome(empty(0, END), info(now));
             assert!(!read.is_quiet());
         }
         let mut scene = Self { quiet: QuietFetches::default(), reads, now };
@@ -50,11 +56,11 @@ impl Scene {
         scene
     }
 
-    fn exchange(&mut self, time: Duration, response: FetchAnswer) -> Result<Vec<Ended>, String> {
+    fn exchange(&mut self, time: Duration, response: DecodedFetch) -> Result<Vec<FinishedRead>, String> {
         let requested_at = self.now;
         self.quiet.request(&self.reads, false, requested_at);
         self.now += time;
-        self.quiet.on_response(response, &mut self.reads, requested_at, answered(self.now))
+        self.quiet.on_response(response, &mut self.reads, requested_at, info(self.now))
     }
 }
 
@@ -62,9 +68,9 @@ impl Scene {
 fn a_partition_stays_quiet_after_single_records_and_not_after_two_in_quick_succession() {
     let mut scene = Scene::new();
     for (end, time, is_quiet) in [(6, SECOND, true), (7, SECOND, true), (8, SECOND / 20, false)] {
-        let (id, ended, _) = scene.exchange(time, response([with_record(1, end)])).unwrap().remove(0);
+        let (id, finished, _) = scene.exchange(time, response([with_record(1, end)])).unwrap().remove(0);
         let mut next = read(1, end);
-        next.seen = ended.seen;
+        next.partition_state = finished.partition_state;
         assert_eq!(next.is_quiet(), is_quiet, "at offset {end}");
         scene.reads.insert(RequestId(id.0 + 10), next);
     }
@@ -72,8 +78,8 @@ fn a_partition_stays_quiet_after_single_records_and_not_after_two_in_quick_succe
 
 #[test]
 fn a_partition_whose_records_did_not_fit_into_the_response_leaves() {
-    let ended = Scene::new().exchange(SECOND, response([empty(2, END + 1)])).unwrap();
-    assert!(matches!(&ended[..], [(RequestId(2), read, Outcome::Waits)] if !read.is_quiet()), "{ended:?}");
+    let finished = Scene::new().exchange(SECOND, response([empty(2, END + 1)])).unwrap();
+    assert!(matches!(&finished[..], [(RequestId(2), read, Outcome::Pending)] if !read.is_quiet()), "{finished:?}");
 }
 
 #[test]
@@ -82,15 +88,15 @@ fn a_rewound_read_gets_no_batches_that_were_requested_for_the_one_before() {
     quiet.request(&reads, false, now);
     reads.remove(&RequestId(1));
     reads.insert(RequestId(9), read(1, 2));
-    assert!(quiet.on_response(response([with_record(1, 6)]), &mut reads, now, answered(now)).unwrap().is_empty());
-    assert!(quiet.request(&reads, false, now).listed.iter().map(|read| read.from.offset).eq([2]));
+    assert!(quiet.on_response(response([with_record(1, 6)]), &mut reads, now, info(now)).unwrap().is_empty());
+    assert!(quiet.request(&reads, false, now).listed.iter().map(|read| read.position.offset).eq([2]));
 }
 
 #[test]
 fn an_evicted_session_is_followed_by_a_full_request_whose_response_must_be_complete() {
     for error_code in [70, 71] {
         let mut scene = Scene::new();
-        assert!(scene.exchange(SECOND, FetchAnswer { error_code, ..FetchAnswer::default() }).unwrap().is_empty());
+        assert!(scene.exchange(SECOND, DecodedFetch { error_code, ..DecodedFetch::default() }).unwrap().is_empty());
         assert_eq!(scene.quiet.request(&scene.reads, false, scene.now).listed.len(), 3);
         assert!(scene.exchange(SECOND, response([with_record(0, 6)])).unwrap_err().contains("leaves partitions out"));
         assert_eq!(scene.reads.len(), 3);
@@ -104,14 +110,14 @@ fn only_a_recent_response_without_throttling_confirms_an_omitted_partition() {
     scene.exchange(SECOND, response([])).unwrap();
     assert_eq!(scene.quiet.confirmed_at(RequestId(0), scene.now), Some(requested_at));
     assert_eq!(scene.quiet.confirmed_at(RequestId(0), scene.now + 2 * SECOND), None);
-    scene.exchange(Duration::ZERO, FetchAnswer { throttle_time_ms: 100, ..response([]) }).unwrap();
+    scene.exchange(Duration::ZERO, DecodedFetch { throttle_time_ms: 100, ..response([]) }).unwrap();
     assert_eq!(scene.quiet.confirmed_at(RequestId(0), scene.now), None);
 }
 
 #[test]
 fn an_open_transaction_is_remembered_for_the_next_read_of_its_partition() {
     let mut scene = Scene::new();
-    scene.exchange(SECOND, response([Part { high_watermark: END + 1, ..empty(1, END) }])).unwrap();
+    scene.exchange(SECOND, response([PartitionResponse { high_watermark: END + 1, ..empty(1, END) }])).unwrap();
     scene.reads.remove(&RequestId(1));
     scene.reads.insert(RequestId(9), read(1, END));
     scene.exchange(SECOND, response([])).unwrap();
@@ -121,7 +127,11 @@ fn an_open_transaction_is_remembered_for_the_next_read_of_its_partition() {
 #[test]
 fn a_partition_returns_after_a_new_leader_but_not_after_an_inconsistent_topic_id() {
     for (error_code, is_quiet) in [(6, true), (103, false)] {
-        let ended = Scene::new().exchange(SECOND, response([Part { error_code, ..empty(2, END) }])).unwrap();
-        assert!(matches!(&ended[..], [(_, read, Outcome::Moved(_))] if read.is_quiet() == is_quiet), "{ended:?}");
+        let finished =
+            Scene::new().exchange(SECOND, response([PartitionResponse { error_code, ..empty(2, END) }])).unwrap();
+        assert!(
+            matches!(&finished[..], [(_, read, Outcome::Retriable(_))] if read.is_quiet() == is_quiet),
+            "{finished:?}"
+        );
     }
 }

@@ -23,43 +23,46 @@ pub(super) struct Quota {
 #[derive(Clone, Copy, Debug)]
 struct Pace {
     bytes_per_second: f64,
-    backlog_at: Instant,
+    backlog_resumes_at: Instant,
     /// Without a further refusal, the pace ends here.
     until: Instant,
 }
 
 impl Quota {
     /// Takes in an answer with a backlog, to a request that was sent at this time.
-    pub(super) fn received(&mut self, bytes: usize, sent: Instant, now: Instant) {
-        self.forget(now);
-        match self.samples.back_mut().filter(|(began, _)| now < *began + SAMPLE) {
+    pub(super) fn on_response(&mut self, bytes: usize, sent_at: Instant, now: Instant) {
+        self.expire(now);
+        match self.samples.back_mut().filter(|(started_at, _)| now < *started_at + SAMPLE) {
             Some((_, sum)) => *sum += bytes,
             None => self.samples.push_back((now, bytes)),
         }
         if let Some(pace) = &mut self.pace {
             let time = Duration::try_from_secs_f64(bytes as f64 / pace.bytes_per_second).unwrap_or(Duration::ZERO);
-            pace.backlog_at = sent + time.min(WINDOW);
+            pace.backlog_resumes_at = sent_at + time.min(WINDOW);
         }
     }
 
     /// Takes in an answer that announces a pause instead of partitions.
-    pub(super) fn refused(&mut self, pause: Duration, now: Instant) {
-        self.forget(now);
+    pub(super) fn on_throttled(&mut self, throttle_time: Duration, now: Instant) {
+        self.expire(now);
         let bytes: usize = self.samples.iter().map(|(_, bytes)| bytes).sum();
-        let before = self.pace.map_or(0.0, |pace| pace.bytes_per_second);
-        let bytes_per_second = before.max(bytes as f64 / (WINDOW - SAMPLE).as_secs_f64());
-        self.pace =
-            Some(Pace { bytes_per_second, backlog_at: now + pause + RATE_INTERVAL, until: now + pause + WINDOW });
+        let previous_rate = self.pace.map_or(0.0, |pace| pace.bytes_per_second);
+        let bytes_per_second = previous_rate.max(bytes as f64 / (WINDOW - SAMPLE).as_secs_f64());
+        self.pace = Some(Pace {
+            bytes_per_second,
+            backlog_resumes_at: now + throttle_time + RATE_INTERVAL,
+            until: now + throttle_time + WINDOW,
+        });
     }
 
-    fn forget(&mut self, now: Instant) {
-        self.samples.retain(|(began, _)| now < *began + WINDOW);
+    fn expire(&mut self, now: Instant) {
+        self.samples.retain(|(started_at, _)| now < *started_at + WINDOW);
         self.pace.take_if(|pace| pace.until <= now);
     }
 
     /// When backlogs may be read again.
-    pub(super) fn backlog_at(&self) -> Option<Instant> {
-        self.pace.map(|pace| pace.backlog_at)
+    pub(super) fn backlog_resumes_at(&self) -> Option<Instant> {
+        self.pace.map(|pace| pace.backlog_resumes_at)
     }
 
     /// The rate at which backlogs are read, if there is a limit. It is 0 until a response has passed.
@@ -78,37 +81,37 @@ mod tests {
 
     /// A broker that counts like `ClientQuotaManager`. Returns the pause if it refuses an answer of this size.
     fn admit(samples: &mut Vec<(Instant, usize)>, bytes: usize, now: Instant) -> Option<Duration> {
-        samples.retain(|(began, _)| now < *began + WINDOW);
-        let window = samples.first().map_or(Duration::ZERO, |(began, _)| now - *began).max(WINDOW - SAMPLE);
+        samples.retain(|(started_at, _)| now < *started_at + WINDOW);
+        let window = samples.first().map_or(Duration::ZERO, |(started_at, _)| now - *started_at).max(WINDOW - SAMPLE);
         let sum = samples.iter().map(|(_, bytes)| bytes).sum::<usize>() + bytes;
-        let pause = Duration::from_secs_f64(sum as f64 / QUOTA as f64).checked_sub(window);
-        match samples.last_mut().filter(|(began, _)| now < *began + SAMPLE) {
-            _ if pause.is_some() => {}
+        let throttle_time = Duration::from_secs_f64(sum as f64 / QUOTA as f64).checked_sub(window);
+        match samples.last_mut().filter(|(started_at, _)| now < *started_at + SAMPLE) {
+            _ if throttle_time.is_some() => {}
             Some((_, sum)) => *sum += bytes,
             None => samples.push((now, bytes)),
         }
-        pause
+        throttle_time
     }
 
     #[test]
-    fn a_backlog_uses_the_quota_without_long_refusals() {
-        let (began, round_trip) = (Instant::now(), Duration::from_millis(5));
-        let (mut quota, mut samples, mut now) = (Quota::default(), Vec::new(), began);
-        let mut answers = Vec::new();
-        while now < began + 10 * WINDOW {
-            let sent = now.max(quota.backlog_at().unwrap_or(now));
-            let bytes = quota.bytes_per_second(sent).map_or(512 << 10, fetch_bytes_at_rate);
-            now = sent + round_trip;
+    fn a_backlog_uses_the_quota_without_long_throttle_times() {
+        let (started_at, round_trip) = (Instant::now(), Duration::from_millis(5));
+        let (mut quota, mut samples, mut now) = (Quota::default(), Vec::new(), started_at);
+        let mut responses = Vec::new();
+        while now < started_at + 10 * WINDOW {
+            let sent_at = now.max(quota.backlog_resumes_at().unwrap_or(now));
+            let bytes = quota.bytes_per_second(sent_at).map_or(512 << 10, fetch_bytes_at_rate);
+            now = sent_at + round_trip;
             match admit(&mut samples, bytes, now) {
-                Some(pause) => quota.refused(pause, now),
+                Some(throttle_time) => quota.on_throttled(throttle_time, now),
                 None => {
-                    quota.received(bytes, sent, now);
-                    answers.extend((now > began + 2 * WINDOW).then_some((now, bytes)));
+                    quota.on_response(bytes, sent_at, now);
+                    responses.extend((now > started_at + 2 * WINDOW).then_some((now, bytes)));
                 }
             }
         }
-        let rate = answers.iter().map(|(_, bytes)| bytes).sum::<usize>() / (8 * WINDOW).as_secs() as usize;
-        let longest = answers.windows(2).map(|pair| pair[1].0 - pair[0].0).max().unwrap();
+        let rate = responses.iter().map(|(_, bytes)| bytes).sum::<usize>() / (8 * WINDOW).as_secs() as usize;
+        let longest = responses.windows(2).map(|pair| pair[1].0 - pair[0].0).max().unwrap();
         assert!(rate >= QUOTA * 9 / 10 && longest < Duration::from_secs(2), "{rate} bytes per second, {longest:?}");
     }
 }

@@ -8,15 +8,20 @@ fn read(partition: u32, offset: i64, returns_at_end: bool) -> Read {
     Read::new(partition, FetchPosition { offset, leader_epoch: None, returns_at_end })
 }
 
-fn answered(request: u64, has_records: bool, now: Instant) -> Answered {
-    Answered { side: Side::Source, request, effort: Duration::ZERO, has_records, now }
+fn info(fetch_index: u64, has_records: bool, now: Instant) -> ResponseInfo {
+    ResponseInfo { side: Side::Source, fetch_index, broker_time: Duration::ZERO, has_records, now }
 }
 
 /// The first bytes of a batch with 100 bytes, from a partition that ends at this offset.
-fn part(bytes: usize, end: i64) -> Part {
+fn partition_response(bytes: usize, end: i64) -> PartitionResponse {
     let mut batch = [0; 100];
-    batch[LENGTH_AT..COUNTED_FROM].copy_from_slice(&88_i32.to_be_bytes());
-    Part { batches: Bytes::copy_from_slice(&batch[..bytes]), last_stable: end, high_watermark: end, ..Part::default() }
+    batch[LENGTH_START..LENGTH_END].copy_from_slice(&88_i32.to_be_bytes());
+    PartitionResponse {
+        batches: Bytes::copy_from_slice(&batch[..bytes]),
+        last_stable_offset: end,
+        high_watermark: end,
+        ..PartitionResponse::default()
+    }
 }
 
 #[test]
@@ -24,31 +29,33 @@ fn only_a_whole_batch_or_the_end_is_a_result() {
     for (bytes, end, is_result) in
         [(0, 10, false), (5, 10, false), (99, 10, false), (0, -1, false), (100, 10, true), (0, 5, true)]
     {
-        let outcome = read(0, 5, true).outcome(part(bytes, end), answered(1, false, Instant::now()));
-        assert_eq!(matches!(outcome, Outcome::Is(Ok(_))), is_result, "{bytes} bytes, end {end}: {outcome:?}");
+        let outcome = read(0, 5, true).outcome(partition_response(bytes, end), info(1, false, Instant::now()));
+        assert_eq!(matches!(outcome, Outcome::Done(Ok(_))), is_result, "{bytes} bytes, end {end}: {outcome:?}");
     }
 }
 
 #[test]
 fn the_target_does_not_end_before_records_that_only_its_leader_has() {
-    let answered = Answered { side: Side::Target, ..answered(1, false, Instant::now()) };
-    assert!(matches!(read(0, 6, true).outcome(part(0, 5), answered), Outcome::Waits));
+    let info = ResponseInfo { side: Side::Target, ..info(1, false, Instant::now()) };
+    assert!(matches!(read(0, 6, true).outcome(partition_response(0, 5), info), Outcome::Pending));
 }
 
 #[test]
 fn a_batch_that_was_cut_off_is_requested_whole() {
     let mut read = read(0, 5, false);
-    read.outcome(part(70, 10), answered(1, false, Instant::now()));
+    read.outcome(partition_response(70, 10), info(1, false, Instant::now()));
     assert_eq!(read.batch_bytes, 100);
 }
 
 #[test]
-fn only_empty_answers_with_room_below_the_end_are_reported() {
+fn only_empty_responses_that_are_not_full_and_below_the_end_are_reported() {
     let now = Instant::now();
     for (end, has_records, is_reported) in [(10, false, true), (10, true, false), (5, false, false)] {
         let mut read = read(0, 5, false);
-        (1..=3).for_each(|request| drop(read.outcome(part(0, end), answered(request, has_records, now))));
-        let is_named = read.delay.is_some_and(|(_, why)| why.contains("remote.fetch.max.wait.ms"));
+        (1..=3).for_each(|fetch_index| {
+            drop(read.outcome(partition_response(0, end), info(fetch_index, has_records, now)))
+        });
+        let is_named = read.delay.is_some_and(|(_, reason)| reason.contains("remote.fetch.max.wait.ms"));
         assert_eq!((is_named, read.paused_until.is_some()), (is_reported, is_reported), "{end} {has_records}");
     }
 }
@@ -56,12 +63,12 @@ fn only_empty_answers_with_room_below_the_end_are_reported() {
 #[test]
 fn each_error_code_leads_to_another_leader_or_is_reported() {
     for code in (1..200).chain([-1]) {
-        let part = Part { error_code: code, ..part(100, 10) };
-        let kind = match read(0, 0, false).outcome(part, answered(1, false, Instant::now())) {
-            Outcome::Moved(_) => None,
-            Outcome::Outside => Some(ErrorKind::OffsetOutOfRange),
-            Outcome::Is(Err(error)) => Some(error.kind),
-            Outcome::Waits | Outcome::Nearer(_) | Outcome::Is(Ok(_)) => panic!("error {code} is ignored"),
+        let partition_response = PartitionResponse { error_code: code, ..partition_response(100, 10) };
+        let kind = match read(0, 0, false).outcome(partition_response, info(1, false, Instant::now())) {
+            Outcome::Retriable(_) => None,
+            Outcome::OffsetOutOfRange => Some(ErrorKind::OffsetOutOfRange),
+            Outcome::Done(Err(error)) => Some(error.kind),
+            Outcome::Pending | Outcome::PreferredReplica(_) | Outcome::Done(Ok(_)) => panic!("error {code} is ignored"),
         };
         let expected = match code {
             3 | 5..=9 | 56 | 74 | 75 | 78 | 100 => None,
@@ -80,17 +87,17 @@ fn each_error_code_leads_to_another_leader_or_is_reported() {
 fn served(lags: &[i64], requests: u64) -> Vec<u32> {
     let (now, mut request_ids) = (Instant::now(), (0..).map(RequestId));
     let new = |partition: u32| Read {
-        seen: Seen { end: Some(lags[partition as usize]), ..Seen::default() },
+        partition_state: PartitionState { end_offset: Some(lags[partition as usize]), ..PartitionState::default() },
         ..read(partition, 0, false)
     };
     let mut reads: BTreeMap<_, _> =
         (0..lags.len() as u32).map(new).zip(&mut request_ids).map(|(a, b)| (b, a)).collect();
-    let serve = |request| {
+    let serve = |fetch_index| {
         let mut first = None;
-        for (request_id, read) in choose(&mut reads, request, None, now).0 {
+        for (request_id, read) in select_for_fetch(&mut reads, fetch_index, None, now).0 {
             match first {
                 None if read.lag() > 0 => first = Some(request_id),
-                _ => drop(read.outcome(part(0, read.lag()), answered(request, first.is_some(), now))),
+                _ => drop(read.outcome(partition_response(0, read.lag()), info(fetch_index, first.is_some(), now))),
             }
         }
         let partition = reads.remove(&first.unwrap()).unwrap().partition.partition.0;
@@ -110,21 +117,22 @@ fn a_small_lag_waits_for_one_request_at_most_and_each_backlog_has_its_turn() {
 
 #[test]
 fn a_request_names_a_partition_once_and_no_backlog_before_its_time() {
-    let (now, seen) = (Instant::now(), Seen { end: Some(1_000), ..Seen::default() });
-    let reads = [read(0, 9, true), read(0, 3, true), Read { seen, ..read(1, 0, false) }];
+    let (now, partition_state) =
+        (Instant::now(), PartitionState { end_offset: Some(1_000), ..PartitionState::default() });
+    let reads = [read(0, 9, true), read(0, 3, true), Read { partition_state, ..read(1, 0, false) }];
     let (mut reads, later) = ((0..).map(RequestId).zip(reads).collect(), now + Duration::from_secs(1));
-    let (chosen, due) = choose(&mut reads, 1, Some(later), now);
-    assert_eq!((chosen.iter().map(|(request_id, _)| request_id.0).collect(), due), (vec![0], Some(later)));
+    let (selected, resume_at) = select_for_fetch(&mut reads, 1, Some(later), now);
+    assert_eq!((selected.iter().map(|(request_id, _)| request_id.0).collect(), resume_at), (vec![0], Some(later)));
 }
 
 #[test]
-fn one_answer_serves_all_reads_of_the_same_position() {
+fn one_response_serves_all_reads_of_the_same_position() {
     let mut first = read(0, 5, false);
-    let outcome = first.outcome(part(100, 10), answered(1, false, Instant::now()));
-    let mut ended = vec![(RequestId(0), first, outcome)];
+    let outcome = first.outcome(partition_response(100, 10), info(1, false, Instant::now()));
+    let mut finished = vec![(RequestId(0), first, outcome)];
     let others = [read(0, 5, false), read(0, 4, false), read(0, 5, true), read(1, 5, false)];
     let mut waiting = (1..).map(RequestId).zip(others).collect();
-    share(&mut waiting, &mut ended);
-    assert!(matches!(&ended[1..], [(RequestId(1), _, Outcome::Is(Ok(fetched)))] if fetched.batches.len() == 100));
+    share_batches(&mut waiting, &mut finished);
+    assert!(matches!(&finished[1..], [(RequestId(1), _, Outcome::Done(Ok(fetched)))] if fetched.batches.len() == 100));
     assert_eq!(waiting.len(), 3);
 }

@@ -50,9 +50,9 @@ struct Member {
     partition: TopicPartition,
     topic_id: TopicId,
     on_wire: WirePartition,
-    from: FetchPosition,
+    position: FetchPosition,
     leader_epoch: i32,
-    since: Instant,
+    added_at: Instant,
 }
 
 /// The content of the next request.
@@ -86,14 +86,14 @@ impl Session {
             self.reset();
             self.has_topic_ids = has_topic_ids;
         }
-        let (new, left) = self.remove_outdated(reads);
+        let (new, outdated) = self.remove_outdated(reads);
         let mut listed = Vec::new();
         let mut conflicts = Vec::new();
         for (&id, read) in new {
             let member = Member::new(read, has_topic_ids, now);
             match self.readers.get(&member.on_wire) {
                 // It gets a copy of the other read's batches, or takes its place afterwards.
-                Some(other) if self.members[other].from.offset == read.from.offset => {}
+                Some(other) if self.members[other].position.offset == read.position.offset => {}
                 Some(_) => conflicts.push(id),
                 None => {
                     self.readers.insert(member.on_wire.clone(), id);
@@ -104,7 +104,7 @@ impl Session {
         }
         // A broker forgets partitions after it has added the listed ones.
         let mut forgotten = Vec::new();
-        for member in left.into_iter().filter(|member| !self.readers.contains_key(&member.on_wire)) {
+        for member in outdated.into_iter().filter(|member| !self.readers.contains_key(&member.on_wire)) {
             self.high_watermarks.remove(&member.on_wire);
             forgotten.push((member.topic_id, member.partition));
         }
@@ -168,25 +168,27 @@ impl Session {
     /// When the first request with this read was sent, if the read is at the high watermark.
     pub(super) fn at_end_since(&self, id: RequestId) -> Option<Instant> {
         let member = self.members.get(&id)?;
-        (self.high_watermarks.get(&member.on_wire) == Some(&member.from.offset)).then_some(member.since)
+        (self.high_watermarks.get(&member.on_wire) == Some(&member.position.offset)).then_some(member.added_at)
     }
 }
 
 impl Member {
-    fn new(read: &Read, has_topic_ids: bool, since: Instant) -> Self {
+    fn new(read: &Read, has_topic_ids: bool, added_at: Instant) -> Self {
         let topic = if has_topic_ids { read.topic_id.0.as_bytes() } else { read.partition.topic.as_str().as_bytes() };
         Self {
             partition: read.partition.clone(),
             topic_id: read.topic_id,
             on_wire: (Bytes::copy_from_slice(topic), read.partition.partition.0 as i32),
-            from: read.from,
-            leader_epoch: read.epoch,
-            since,
+            position: read.position,
+            leader_epoch: read.current_leader_epoch,
+            added_at,
         }
     }
 
     fn matches(&self, read: &Read) -> bool {
-        read.from == self.from && read.epoch == self.leader_epoch && read.topic_id == self.topic_id
+        read.position == self.position
+            && read.current_leader_epoch == self.leader_epoch
+            && read.topic_id == self.topic_id
     }
 }
 

@@ -56,22 +56,22 @@ proptest! {
         for (id, (step, partition, offset)) in (0..).map(RequestId).zip(steps) {
             match step {
                 0 | 1 => drop(reads.insert(id, read(partition, offset))),
-                2 => reads.retain(|_, read| read.from.offset != offset),
-                3 => reads.values_mut().filter(|read| read.from.offset == offset).for_each(|read| read.epoch += 1),
+                2 => reads.retain(|_, read| read.position.offset != offset),
+                3 => reads.values_mut().filter(|read| read.position.offset == offset).for_each(|read| read.current_leader_epoch += 1),
                 4 => session.reset(),
                 _ => {
                     let changes = session.update(&reads, false, Instant::now());
                     if changes.key.epoch == 0 {
                         cached.clear();
                     }
-                    cached.extend(changes.listed.iter().map(|read| (read.partition.clone(), (read.from, read.epoch))));
+                    cached.extend(changes.listed.iter().map(|read| (read.partition.clone(), (read.position, read.current_leader_epoch))));
                     cached.retain(|partition, _| !changes.forgotten.contains(&(TopicId::NONE, partition.clone())));
                     for (partition, position) in &cached {
                         let read = &reads[&session.reader_of(&("t".into(), partition.partition.0 as i32)).unwrap()];
-                        prop_assert_eq!((read.from, read.epoch), *position);
+                        prop_assert_eq!((read.position, read.current_leader_epoch), *position);
                     }
                     for (id, read) in &reads {
-                        prop_assert_eq!(cached[&read.partition].0 != read.from, changes.conflicts.contains(id));
+                        prop_assert_eq!(cached[&read.partition].0 != read.position, changes.conflicts.contains(id));
                     }
                     session.on_response(partition.min(1).cast_signed());
                 }

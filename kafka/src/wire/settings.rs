@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use common::backoff::Backoff;
 
-use super::connection::SILENCE_MAX;
+use super::connection::RESPONSE_TIMEOUT;
 use super::flow::FetchWait;
-use super::login::Login;
+use super::sasl::SaslCredentials;
 use crate::auth::tls::Connector;
 use crate::budget::FetchSize;
 use crate::error::Error;
@@ -23,21 +23,21 @@ pub(super) struct Settings {
     pub bootstrap: Vec<Address>,
     pub client_id: String,
     pub tls: Option<Connector>,
-    pub login: Option<Login>,
+    pub sasl: Option<SaslCredentials>,
     pub connect_timeout: Duration,
     /// The part of it for TLS and the first answer. The system accepts connections for a frozen broker, too.
-    pub greeting_timeout: Duration,
+    pub negotiation_timeout: Duration,
     /// A connection that was not used for so long is closed.
     pub idle_max: Duration,
-    pub keeps_alive: bool,
-    pub sends_at_once: bool,
+    pub tcp_keepalive: bool,
+    pub tcp_nodelay: bool,
     /// The pause after a failed connection.
-    pub reconnect: Backoff,
+    pub reconnect_backoff: Backoff,
     /// The sizes of the system's buffers in bytes, if they are set.
     pub send_buffer: Option<u32>,
     pub receive_buffer: Option<u32>,
     /// `v4` or `v6`, if only these addresses are used.
-    pub family: Option<String>,
+    pub address_family: Option<String>,
     pub rack: Option<String>,
     pub fetch_wait: FetchWait,
     pub fetch_size: FetchSize,
@@ -72,20 +72,25 @@ impl Settings {
             bootstrap: text("bootstrap.servers").unwrap_or_default().split(',').filter_map(Address::parse).collect(),
             client_id: text("client.id").unwrap_or("replisome").to_owned(),
             tls: if protocol.ends_with("ssl") { Some(Connector::new(values)?) } else { None },
-            login: if protocol.starts_with("sasl") { Login::read(values) } else { None },
+            sasl: if protocol.starts_with("sasl") { SaslCredentials::read(values) } else { None },
             connect_timeout: ms(CONNECT_TIMEOUT, CONNECT_MS),
-            greeting_timeout: number(CONNECT_TIMEOUT).map_or(SILENCE_MAX, Duration::from_millis),
+            negotiation_timeout: number(CONNECT_TIMEOUT).map_or(RESPONSE_TIMEOUT, Duration::from_millis),
             // A shorter time could end a connection before its first request.
             idle_max: match number("connections.max.idle.ms") {
                 None | Some(0) => Duration::MAX,
                 Some(ms) => Duration::from_millis(ms.max(1_000)),
             },
-            keeps_alive: is_on("socket.keepalive.enable"),
-            sends_at_once: is_on("socket.nagle.disable"),
-            reconnect: Backoff { first: ms("reconnect.backoff.ms", 20), max: ms("reconnect.backoff.max.ms", 1_000) },
+            tcp_keepalive: is_on("socket.keepalive.enable"),
+            tcp_nodelay: is_on("socket.nagle.disable"),
+            reconnect_backoff: Backoff {
+                first: ms("reconnect.backoff.ms", 20),
+                max: ms("reconnect.backoff.max.ms", 1_000),
+            },
             send_buffer: buffer("socket.send.buffer.bytes"),
             receive_buffer: buffer("socket.receive.buffer.bytes"),
-            family: text("broker.address.family").filter(|family| *family != "any").map(str::to_owned),
+            address_family: text("broker.address.family")
+                .filter(|address_family| *address_family != "any")
+                .map(str::to_owned),
             rack: text("client.rack").map(str::to_owned),
             fetch_wait: FetchWait {
                 // Without any wait, an idle partition would be read in a busy loop.
@@ -157,7 +162,7 @@ mod tests {
         let settings = Settings::read(&values.into()).unwrap();
         assert_eq!(settings.fetch_size.bytes_max, 70_000_000);
         assert_eq!(settings.fetch_wait.time_max, Duration::from_millis(1));
-        assert_eq!(settings.reconnect.first, Duration::from_millis(7));
+        assert_eq!(settings.reconnect_backoff.first, Duration::from_millis(7));
         assert_eq!(settings.send_buffer, None, "0 is the system's default");
     }
 }

@@ -9,9 +9,9 @@ use kafka_protocol::messages::{
     CreateAclsRequest, DeleteAclsRequest, DescribeAclsRequest, DescribeUserScramCredentialsRequest,
 };
 
-use super::answers::{READ_TIMEOUT, after, check, left_out};
 use super::pool::Pool;
-use super::topics::change;
+use super::responses::{READ_TIMEOUT, check_code, deadline_after, omitted_error};
+use super::topics::send_to_controller;
 use crate::client::acl::{Acl, Resource, ScramUser};
 use crate::error::Error;
 use crate::wire::messages::Versioned;
@@ -29,16 +29,16 @@ const SECURITY_DISABLED: i16 = 54;
 const RESOURCE_NOT_FOUND: i16 = 91;
 
 impl Versioned for DescribeAclsRequest {
-    const USED: RangeInclusive<i16> = 1..=2;
+    const VERSIONS: RangeInclusive<i16> = 1..=2;
 }
 impl Versioned for CreateAclsRequest {
-    const USED: RangeInclusive<i16> = 1..=2;
+    const VERSIONS: RangeInclusive<i16> = 1..=2;
 }
 impl Versioned for DeleteAclsRequest {
-    const USED: RangeInclusive<i16> = 1..=2;
+    const VERSIONS: RangeInclusive<i16> = 1..=2;
 }
 impl Versioned for DescribeUserScramCredentialsRequest {
-    const USED: RangeInclusive<i16> = 0..=0;
+    const VERSIONS: RangeInclusive<i16> = 0..=0;
 }
 
 /// The ACLs of the cluster. `None` if it has no authorizer.
@@ -51,19 +51,19 @@ pub(super) fn read(pool: &Pool) -> Result<Option<BTreeSet<Acl>>, Error> {
         .with_host_filter(None)
         .with_operation(ANY)
         .with_permission_type(ANY);
-    let answer = pool.ask(None, |_| request.clone(), after(READ_TIMEOUT))?;
-    if answer.error_code == SECURITY_DISABLED {
+    let response = pool.request(None, |_| request.clone(), deadline_after(READ_TIMEOUT))?;
+    if response.error_code == SECURITY_DISABLED {
         return Ok(None);
     }
-    check(answer.error_code)?;
+    check_code(response.error_code)?;
     let mut acls = BTreeSet::new();
-    for found in &answer.resources {
+    for entry in &response.resources {
         let kinds = [Resource::Topic, Resource::Group, Resource::TransactionalId];
-        let Some(resource) = kinds.into_iter().find(|kind| *kind as i8 == found.resource_type) else { continue };
-        acls.extend(found.acls.iter().map(|acl| Acl {
+        let Some(resource) = kinds.into_iter().find(|kind| *kind as i8 == entry.resource_type) else { continue };
+        acls.extend(entry.acls.iter().map(|acl| Acl {
             resource,
-            name: found.resource_name.to_string(),
-            is_prefix: found.pattern_type == PREFIXED,
+            name: entry.resource_name.to_string(),
+            is_prefix: entry.pattern_type == PREFIXED,
             principal: acl.principal.to_string(),
             host: acl.host.to_string(),
             operation: acl.operation,
@@ -86,7 +86,9 @@ pub(super) fn add(pool: &Pool, acls: &[Acl]) -> Result<(), Error> {
             .with_permission_type(if acl.allows { ALLOW } else { DENY })
     };
     let request = CreateAclsRequest::default().with_creations(acls.iter().map(creation).collect());
-    complete(change(pool, request)?.results, acls)?.iter().try_for_each(|result| check(result.error_code))
+    expect_one_per_acl(send_to_controller(pool, request)?.results, acls)?
+        .iter()
+        .try_for_each(|result| check_code(result.error_code))
 }
 
 /// Removes ACLs. Each filter names all fields, so it matches no other ACL. After an error, some of them may be gone.
@@ -102,27 +104,27 @@ pub(super) fn remove(pool: &Pool, acls: &[Acl]) -> Result<(), Error> {
             .with_permission_type(if acl.allows { ALLOW } else { DENY })
     };
     let request = DeleteAclsRequest::default().with_filters(acls.iter().map(filter).collect());
-    complete(change(pool, request)?.filter_results, acls)?.iter().try_for_each(|result| {
-        check(result.error_code)?;
-        result.matching_acls.iter().try_for_each(|acl| check(acl.error_code))
+    expect_one_per_acl(send_to_controller(pool, request)?.filter_results, acls)?.iter().try_for_each(|result| {
+        check_code(result.error_code)?;
+        result.matching_acls.iter().try_for_each(|acl| check_code(acl.error_code))
     })
 }
 
 /// The results, if there is one for each ACL.
-fn complete<T>(results: Vec<T>, acls: &[Acl]) -> Result<Vec<T>, Error> {
-    if results.len() == acls.len() { Ok(results) } else { Err(left_out()) }
+fn expect_one_per_acl<T>(results: Vec<T>, acls: &[Acl]) -> Result<Vec<T>, Error> {
+    if results.len() == acls.len() { Ok(results) } else { Err(omitted_error()) }
 }
 
 /// The users with SCRAM credentials.
 pub(super) fn users(pool: &Pool) -> Result<BTreeSet<ScramUser>, Error> {
     let request = |_| DescribeUserScramCredentialsRequest::default().with_users(None);
-    let answer = pool.ask(None, request, after(READ_TIMEOUT))?;
-    check(answer.error_code)?;
+    let response = pool.request(None, request, deadline_after(READ_TIMEOUT))?;
+    check_code(response.error_code)?;
     let mut users = BTreeSet::new();
-    for found in answer.results.iter().filter(|found| found.error_code != RESOURCE_NOT_FOUND) {
-        check(found.error_code)?;
-        let mechanisms = found.credential_infos.iter().map(|credential| credential.mechanism);
-        users.extend(mechanisms.map(|mechanism| ScramUser { name: found.user.to_string(), mechanism }));
+    for entry in response.results.iter().filter(|entry| entry.error_code != RESOURCE_NOT_FOUND) {
+        check_code(entry.error_code)?;
+        let mechanisms = entry.credential_infos.iter().map(|credential| credential.mechanism);
+        users.extend(mechanisms.map(|mechanism| ScramUser { name: entry.user.to_string(), mechanism }));
     }
     Ok(users)
 }

@@ -33,12 +33,12 @@ fn topic(name: &str) -> TopicName {
     TopicName::new(name).unwrap()
 }
 
-fn place(name: &str, partition: u32) -> TopicPartition {
+fn topic_partition(name: &str, partition: u32) -> TopicPartition {
     TopicPartition::new(topic(name), Partition(partition))
 }
 
 #[test]
-fn what_a_cluster_lacks_fails_at_once_timed() {
+fn unsupported_requests_fail_at_once_timed() {
     let cluster = MockCluster::new(2).unwrap();
     cluster.create_topic("a", 3, 1).unwrap();
     let admin = admin(&cluster.bootstrap_servers());
@@ -58,7 +58,7 @@ fn what_a_cluster_lacks_fails_at_once_timed() {
 }
 
 #[test]
-fn what_a_cluster_has_is_answered() {
+fn supported_requests_succeed() {
     let cluster = MockCluster::new(2).unwrap();
     cluster.create_topic("a", 3, 1).unwrap();
     let admin = admin(&cluster.bootstrap_servers());
@@ -69,9 +69,10 @@ fn what_a_cluster_has_is_answered() {
     let a = described[1].as_ref().unwrap();
     assert_eq!((described.len(), a.partitions, a.may_read, a.may_write), (2, 3, true, true));
     let queries = [OffsetQuery::Earliest, OffsetQuery::LastStable, OffsetQuery::HighWatermark];
-    let found = admin.offsets(&queries.map(|query| (place("a", 2), query))).unwrap();
+    let found = admin.offsets(&queries.map(|query| (topic_partition("a", 2), query))).unwrap();
     assert_eq!(found, vec![Ok(NextOffset(0)); 3]);
-    let found = admin.offsets(&[(place("a", 9), OffsetQuery::Earliest), (place("a", 0), OffsetQuery::Earliest)]);
+    let found = admin
+        .offsets(&[(topic_partition("a", 9), OffsetQuery::Earliest), (topic_partition("a", 0), OffsetQuery::Earliest)]);
     let found = found.unwrap();
     assert_eq!(found[0].as_ref().unwrap_err().kind, ErrorKind::UnknownTopic);
     assert_eq!(found[1], Ok(NextOffset(0)));
@@ -94,21 +95,21 @@ fn two_leaders() -> (MockCluster<'static, rdkafka::producer::DefaultProducerCont
 fn all_queries() -> Vec<(TopicPartition, OffsetQuery)> {
     let queries =
         [OffsetQuery::Earliest, OffsetQuery::LastStable, OffsetQuery::HighWatermark, OffsetQuery::Time(i64::MAX)];
-    (0..4).flat_map(|partition| queries.map(|query| (place("a", partition), query))).collect()
+    (0..4).flat_map(|partition| queries.map(|query| (topic_partition("a", partition), query))).collect()
 }
 
 fn assert_second_fails_alone(admin: &WireAdmin) {
     let begin = Instant::now();
     let found = admin.offsets(&all_queries()).unwrap();
     time_limit::check("offsets of two brokers, asked at the same time", begin.elapsed(), 2 * READ_TIMEOUT);
-    for ((place, query), found) in all_queries().iter().zip(found) {
-        let expected = if place.partition.0 % 2 == 0 { Ok(NextOffset(0)) } else { Err(ErrorKind::Unreachable) };
-        assert_eq!(found.map_err(|error| error.kind), expected, "{place} {query:?}");
+    for ((partition, query), found) in all_queries().iter().zip(found) {
+        let expected = if partition.partition.0 % 2 == 0 { Ok(NextOffset(0)) } else { Err(ErrorKind::Unreachable) };
+        assert_eq!(found.map_err(|error| error.kind), expected, "{partition} {query:?}");
     }
 }
 
 #[test]
-fn a_silent_broker_fails_its_own_partitions_only_timed() {
+fn an_unresponsive_broker_fails_its_own_partitions_only_timed() {
     let (cluster, admin) = two_leaders();
     cluster.broker_round_trip_time(2, Duration::from_secs(60)).unwrap();
     assert_second_fails_alone(&admin);
@@ -126,14 +127,15 @@ fn a_stopped_broker_fails_its_own_partitions_only_until_another_one_leads_them_t
 }
 
 #[test]
-fn partitions_without_a_leader_are_told_from_missing_ones_timed() {
+fn partitions_without_a_leader_are_distinguished_from_missing_ones_timed() {
     let cluster = MockCluster::new(1).unwrap();
     cluster.create_topic("a", 2, 1).unwrap();
     cluster.partition_leader("a", 0, None).unwrap();
     let admin = admin(&cluster.bootstrap_servers());
     for _ in 0..2 {
         let begin = Instant::now();
-        let found = admin.offsets(&[0, 9].map(|partition| (place("a", partition), OffsetQuery::Earliest))).unwrap();
+        let found =
+            admin.offsets(&[0, 9].map(|partition| (topic_partition("a", partition), OffsetQuery::Earliest))).unwrap();
         let kinds: Vec<_> = found.into_iter().map(|found| found.unwrap_err().kind).collect();
         assert_eq!(kinds, [ErrorKind::Unreachable, ErrorKind::UnknownTopic]);
         time_limit::check("offsets without a leader", begin.elapsed(), Duration::from_secs(2));
@@ -141,8 +143,10 @@ fn partitions_without_a_leader_are_told_from_missing_ones_timed() {
 }
 
 #[test]
-fn a_refusal_without_the_broker_s_own_words_has_those_of_its_code() {
-    let text = |message: Option<&'static str>| answers::check_with(16, &message.map(Into::into)).unwrap_err().text;
+fn an_error_without_a_message_has_the_text_of_its_code() {
+    let text = |message: Option<&'static str>| {
+        responses::check_code_and_message(16, &message.map(Into::into)).unwrap_err().text
+    };
     assert_eq!(
         [None, Some(""), Some("moved")].map(text),
         ["Broker: Not coordinator", "Broker: Not coordinator", "moved"]
@@ -154,9 +158,12 @@ fn a_call_does_not_wait_for_another_that_waits_for_a_broker() {
     let (cluster, admin) = two_leaders();
     cluster.broker_round_trip_time(2, Duration::from_secs(60)).unwrap();
     thread::scope(|scope| {
-        let waiting = scope.spawn(|| admin.offsets(&[(place("a", 1), OffsetQuery::Earliest)]));
+        let waiting = scope.spawn(|| admin.offsets(&[(topic_partition("a", 1), OffsetQuery::Earliest)]));
         for _ in 0..100 {
-            assert_eq!(admin.offsets(&[(place("a", 0), OffsetQuery::Earliest)]).unwrap(), [Ok(NextOffset(0))]);
+            assert_eq!(
+                admin.offsets(&[(topic_partition("a", 0), OffsetQuery::Earliest)]).unwrap(),
+                [Ok(NextOffset(0))]
+            );
         }
         assert!(!waiting.is_finished());
     });
@@ -168,7 +175,7 @@ fn a_stopped_coordinator_fails_its_own_groups_only_until_they_move() {
     let coordinate = |group: &str, id| cluster.coordinator(MockCoordinator::Group(group.to_owned()), id).unwrap();
     coordinate("one", 1);
     coordinate("two", 2);
-    let (mut store, first, second) = (admin.into_offset_store(), place("a", 0), place("a", 1));
+    let (mut store, first, second) = (admin.into_offset_store(), topic_partition("a", 0), topic_partition("a", 1));
     let offset = |next| GroupOffset { next_offset: NextOffset(next), leader_epoch: None, metadata: String::new() };
     let offsets = [("two", &second, offset(1)), ("one", &first, offset(2)), ("two", &first, offset(3))];
     assert_eq!(store.commit(&offsets), [Ok(()), Ok(()), Ok(())]);
@@ -185,10 +192,10 @@ fn a_stopped_coordinator_fails_its_own_groups_only_until_they_move() {
 }
 
 #[test]
-fn a_silent_bootstrap_address_is_passed_over() {
+fn an_unresponsive_bootstrap_address_is_skipped() {
     let (cluster, (_listener, silent)) = (MockCluster::new(1).unwrap(), silent());
-    let patient = ("socket.connection.setup.timeout.ms", "60000");
-    let admin = admin_with(&format!("{silent},{}", cluster.bootstrap_servers()), &[patient]);
+    let long_timeout = ("socket.connection.setup.timeout.ms", "60000");
+    let admin = admin_with(&format!("{silent},{}", cluster.bootstrap_servers()), &[long_timeout]);
     assert_eq!(admin.check_batches(Side::Target), Ok(()));
 }
 

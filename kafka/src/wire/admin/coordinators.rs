@@ -10,8 +10,8 @@ use kafka_protocol::messages::{FindCoordinatorRequest, FindCoordinatorResponse};
 use kafka_protocol::protocol::Request;
 use tokio::time::Instant;
 
-use super::answers::{after, check, in_order, left_out, text};
 use super::pool::{Broker, Pool, is_unreachable};
+use super::responses::{check_code, deadline_after, in_order, omitted_error, str_bytes};
 use crate::error::Error;
 use crate::wire::messages::Versioned;
 
@@ -27,7 +27,7 @@ const CONNECTIONS_MAX: usize = 8;
 /// A request about one group.
 pub(super) trait Query {
     type Request: Versioned;
-    type Answer: Clone;
+    type Output: Clone;
     /// For errors: what is done to the group, and the ACL operation that this needs.
     const ACTION: (&'static str, &'static str);
     /// The first version in which a request has many groups. In earlier ones, each query is a request.
@@ -42,68 +42,68 @@ pub(super) trait Query {
     fn request(queries: &[&Self], version: i16) -> Self::Request;
 
     /// One result for each query.
-    fn answers(
+    fn results(
         queries: &[&Self],
         response: <Self::Request as Request>::Response,
         version: i16,
-    ) -> Vec<Result<Self::Answer, Error>>;
+    ) -> Vec<Result<Self::Output, Error>>;
 }
 
 /// The result from a broker, or why none was received.
 type Attempt<T> = Result<Result<T, Error>, Error>;
 
 /// Asks the coordinator of each group, again while it starts or has moved. A broker that fails concerns only its groups.
-pub(super) fn ask<Q: Query>(pool: &Pool, queries: &[Q], deadline: Instant) -> Vec<Result<Q::Answer, Error>> {
+pub(super) fn query_all<Q: Query>(pool: &Pool, queries: &[Q], deadline: Instant) -> Vec<Result<Q::Output, Error>> {
     let ((action, operation), mut partial_deadline) = (Q::ACTION, None);
-    let mut results = vec![Err(left_out()); queries.len()];
-    let mut open: Vec<usize> = (0..queries.len()).collect();
+    let mut results = vec![Err(omitted_error()); queries.len()];
+    let mut pending: Vec<usize> = (0..queries.len()).collect();
     for retries in 0.. {
-        let attempts = attempt(pool, &Vec::from_iter(open.iter().map(|at| &queries[*at])), deadline);
-        for (at, attempt) in mem::take(&mut open).into_iter().zip(attempts) {
+        let attempts = attempt(pool, &Vec::from_iter(pending.iter().map(|index| &queries[*index])), deadline);
+        for (index, attempt) in mem::take(&mut pending).into_iter().zip(attempts) {
             // A remembered coordinator may be gone. A broker that fails after a new lookup is down.
-            let (group, may_repeat) = (queries[at].group(), attempt.is_ok() || retries == 0);
-            let named = |error: Error| error.context(format_args!("{action} group {group}")).needing(operation);
-            results[at] = attempt.and_then(|result| result.map_err(named));
-            if is_unreachable(&results[at]) {
+            let (group, may_retry) = (queries[index].group(), attempt.is_ok() || retries == 0);
+            let with_context = |error: Error| error.context(format_args!("{action} group {group}")).needing(operation);
+            results[index] = attempt.and_then(|result| result.map_err(with_context));
+            if is_unreachable(&results[index]) {
                 pool.coordinators.lock().remove(group);
-                open.extend(may_repeat.then_some(at));
+                pending.extend(may_retry.then_some(index));
             }
         }
-        let pause = BACKOFF.delay(retries);
-        let partial_deadline = *partial_deadline.get_or_insert_with(|| deadline.min(after(PARTIAL_RETRY_MAX)));
+        let backoff = BACKOFF.delay(retries);
+        let partial_deadline = *partial_deadline.get_or_insert_with(|| deadline.min(deadline_after(PARTIAL_RETRY_MAX)));
         let end = if results.iter().any(Result::is_ok) { partial_deadline } else { deadline };
-        if open.is_empty() || after(2 * pause) > end {
+        if pending.is_empty() || deadline_after(2 * backoff) > end {
             break;
         }
         pool.prefer_another_broker();
-        thread::sleep(pause);
+        thread::sleep(backoff);
     }
     results
 }
 
 /// The same for one query.
-pub(super) fn ask_one<Q: Query>(pool: &Pool, query: Q, deadline: Instant) -> Result<Q::Answer, Error> {
-    ask(pool, slice::from_ref(&query), deadline).remove(0)
+pub(super) fn query_one<Q: Query>(pool: &Pool, query: Q, deadline: Instant) -> Result<Q::Output, Error> {
+    query_all(pool, slice::from_ref(&query), deadline).remove(0)
 }
 
-fn attempt<Q: Query>(pool: &Pool, queries: &[&Q], deadline: Instant) -> Vec<Attempt<Q::Answer>> {
+fn attempt<Q: Query>(pool: &Pool, queries: &[&Q], deadline: Instant) -> Vec<Attempt<Q::Output>> {
     let coordinators = find(pool, Q::KEY_TYPE, queries.iter().map(|query| query.group()).collect(), deadline);
     let mut attempts = Vec::with_capacity(queries.len());
     let mut by_broker = BTreeMap::<&Broker, Vec<(usize, &Q)>>::new();
-    for (at, query) in queries.iter().enumerate() {
+    for (index, query) in queries.iter().enumerate() {
         match &coordinators[query.group()] {
-            Ok(Ok(broker)) => by_broker.entry(broker).or_default().push((at, query)),
-            Ok(Err(error)) => attempts.push((at, Ok(Err(error.clone())))),
-            Err(error) => attempts.push((at, Err(error.clone()))),
+            Ok(Ok(broker)) => by_broker.entry(broker).or_default().push((index, query)),
+            Ok(Err(error)) => attempts.push((index, Ok(Err(error.clone())))),
+            Err(error) => attempts.push((index, Err(error.clone()))),
         }
     }
     let mut calls = Vec::new();
     for (broker, queries) in &by_broker {
-        let parts = queries.chunks(queries.len().div_ceil(CONNECTIONS_MAX).max(Q::PER_CONNECTION));
-        calls.extend(parts.map(|part| (Some(*broker), part.iter().map(|(_, query)| *query).collect())));
+        let chunks = queries.chunks(queries.len().div_ceil(CONNECTIONS_MAX).max(Q::PER_CONNECTION));
+        calls.extend(chunks.map(|chunk| (Some(*broker), chunk.iter().map(|(_, query)| *query).collect())));
     }
-    attempts.extend(by_broker.values().flatten().map(|(at, _)| *at).zip(send(pool, &calls, deadline)));
-    attempts.sort_by_key(|(at, _)| *at);
+    attempts.extend(by_broker.values().flatten().map(|(index, _)| *index).zip(send(pool, &calls, deadline)));
+    attempts.sort_by_key(|(index, _)| *index);
     attempts.into_iter().map(|(_, attempt)| attempt).collect()
 }
 
@@ -114,37 +114,38 @@ fn find<'a>(
     groups: BTreeSet<&'a str>,
     deadline: Instant,
 ) -> BTreeMap<&'a str, Attempt<Broker>> {
-    let (mut found, mut unknown) = (BTreeMap::new(), Vec::new());
+    let (mut coordinators, mut uncached) = (BTreeMap::new(), Vec::new());
     for group in groups {
         match pool.coordinators.lock().get(group) {
-            Some(broker) => drop(found.insert(group, Ok(Ok(broker.clone())))),
-            None => unknown.push(Find { key: group, key_type }),
+            Some(broker) => drop(coordinators.insert(group, Ok(Ok(broker.clone())))),
+            None => uncached.push(FindCoordinator { key: group, key_type }),
         }
     }
-    if !unknown.is_empty() {
-        for (find, attempt) in unknown.iter().zip(send(pool, &[(None, unknown.iter().collect())], deadline)) {
+    if !uncached.is_empty() {
+        for (find, attempt) in uncached.iter().zip(send(pool, &[(None, uncached.iter().collect())], deadline)) {
             if let Ok(Ok(broker)) = &attempt {
                 pool.coordinators.lock().insert(find.key.to_owned(), broker.clone());
             }
-            found.insert(find.key, attempt);
+            coordinators.insert(find.key, attempt);
         }
     }
-    found
+    coordinators
 }
 
 /// Sends each list of queries over one connection. Returns the results of all queries, in order.
-fn send<Q: Query>(pool: &Pool, calls: &[(Option<&Broker>, Vec<&Q>)], deadline: Instant) -> Vec<Attempt<Q::Answer>> {
+fn send<Q: Query>(pool: &Pool, calls: &[(Option<&Broker>, Vec<&Q>)], deadline: Instant) -> Vec<Attempt<Q::Output>> {
     let per_request = |version| if version >= Q::BATCHED_SINCE { GROUPS_MAX } else { 1 };
     let requests = calls.iter().map(|(broker, queries)| {
-        let write = move |version| queries.chunks(per_request(version)).map(|part| Q::request(part, version)).collect();
-        (*broker, write)
+        let build =
+            move |version| queries.chunks(per_request(version)).map(|chunk| Q::request(chunk, version)).collect();
+        (*broker, build)
     });
     let mut attempts = Vec::new();
-    for ((_, queries), answers) in calls.iter().zip(pool.ask_each(requests, deadline)) {
-        match answers {
+    for ((_, queries), outcome) in calls.iter().zip(pool.request_each(requests, deadline)) {
+        match outcome {
             Ok((responses, version)) => {
-                let parts = queries.chunks(per_request(version)).zip(responses);
-                attempts.extend(parts.flat_map(|(part, response)| Q::answers(part, response, version)).map(Ok));
+                let chunks = queries.chunks(per_request(version)).zip(responses);
+                attempts.extend(chunks.flat_map(|(chunk, response)| Q::results(chunk, response, version)).map(Ok));
             }
             Err(error) => attempts.extend(queries.iter().map(|_| Err(error.clone()))),
         }
@@ -153,18 +154,18 @@ fn send<Q: Query>(pool: &Pool, calls: &[(Option<&Broker>, Vec<&Q>)], deadline: I
 }
 
 /// Which broker coordinates a group?
-struct Find<'a> {
+struct FindCoordinator<'a> {
     key: &'a str,
     key_type: i8,
 }
 
 impl Versioned for FindCoordinatorRequest {
-    const USED: RangeInclusive<i16> = 0..=6;
+    const VERSIONS: RangeInclusive<i16> = 0..=6;
 }
 
-impl Query for Find<'_> {
+impl Query for FindCoordinator<'_> {
     type Request = FindCoordinatorRequest;
-    type Answer = Broker;
+    type Output = Broker;
     const ACTION: (&'static str, &'static str) = ("finding the coordinator of", "Describe");
     const BATCHED_SINCE: i16 = 4;
 
@@ -175,18 +176,19 @@ impl Query for Find<'_> {
     fn request(queries: &[&Self], version: i16) -> Self::Request {
         let request = Self::Request::default().with_key_type(queries[0].key_type);
         match version >= Self::BATCHED_SINCE {
-            true => request.with_coordinator_keys(queries.iter().map(|find| text(find.key)).collect()),
-            false => request.with_key(text(queries[0].key)),
+            true => request.with_coordinator_keys(queries.iter().map(|find| str_bytes(find.key)).collect()),
+            false => request.with_key(str_bytes(queries[0].key)),
         }
     }
 
-    fn answers(queries: &[&Self], response: FindCoordinatorResponse, version: i16) -> Vec<Result<Broker, Error>> {
-        let broker = |code, id, host, port| check(code).map(|()| Broker::new(id, host, port));
+    fn results(queries: &[&Self], response: FindCoordinatorResponse, version: i16) -> Vec<Result<Broker, Error>> {
+        let broker = |code, id, host, port| check_code(code).map(|()| Broker::new(id, host, port));
         if version < Self::BATCHED_SINCE {
             return vec![broker(response.error_code, response.node_id, &response.host, response.port)];
         }
-        let found = response.coordinators.iter();
-        let found = found.map(|one| (one.key.as_str(), broker(one.error_code, one.node_id, &one.host, one.port)));
-        in_order(queries.iter().map(|find| find.key), found)
+        let coordinators = response.coordinators.iter();
+        let coordinators = coordinators
+            .map(|entry| (entry.key.as_str(), broker(entry.error_code, entry.node_id, &entry.host, entry.port)));
+        in_order(queries.iter().map(|find| find.key), coordinators)
     }
 }

@@ -15,52 +15,55 @@ use kafka_protocol::messages::{
 };
 use kafka_protocol::protocol::{Encodable, StrBytes};
 
-use super::answers::{CHANGE_TIMEOUT, READ_TIMEOUT, after, check, check_with, left_out, text};
-use super::coordinators::{BACKOFF, Query, ask_one};
+use super::coordinators::{BACKOFF, Query, query_one};
 use super::pool::{Pool, is_unreachable};
+use super::responses::{
+    CHANGE_TIMEOUT, READ_TIMEOUT, check_code, check_code_and_message, deadline_after, omitted_error, str_bytes,
+};
 use super::topics;
 use crate::client::admin::{GroupMember, GroupType, ListedGroup};
 use crate::error::{Error, ErrorKind};
 use crate::wire::messages::Versioned;
 
 /// The default of the brokers' `group.min.session.timeout.ms`.
-const SESSION: Duration = Duration::from_secs(6);
+const SESSION_TIMEOUT: Duration = Duration::from_secs(6);
 
 impl Versioned for ListGroupsRequest {
-    const USED: RangeInclusive<i16> = 0..=5;
+    const VERSIONS: RangeInclusive<i16> = 0..=5;
 }
 impl Versioned for DescribeGroupsRequest {
-    const USED: RangeInclusive<i16> = 0..=5;
+    const VERSIONS: RangeInclusive<i16> = 0..=5;
     /// The metadata of a member can be large.
     const LENGTH_MAX: usize = 1 << 23;
 }
 impl Versioned for ConsumerGroupDescribeRequest {
-    const USED: RangeInclusive<i16> = 0..=0;
+    const VERSIONS: RangeInclusive<i16> = 0..=0;
 }
 impl Versioned for DeleteGroupsRequest {
-    const USED: RangeInclusive<i16> = 0..=2;
+    const VERSIONS: RangeInclusive<i16> = 0..=2;
 }
 impl Versioned for JoinGroupRequest {
-    const USED: RangeInclusive<i16> = 2..=5;
+    const VERSIONS: RangeInclusive<i16> = 2..=5;
 }
 impl Versioned for LeaveGroupRequest {
-    const USED: RangeInclusive<i16> = 0..=2;
+    const VERSIONS: RangeInclusive<i16> = 0..=2;
 }
 
 /// Fails if one broker does, because each knows only its own groups.
 pub(super) fn list(pool: &Pool) -> Result<Vec<ListedGroup>, Error> {
     topics::cluster(pool)?;
-    let (brokers, deadline, mut retries) = (pool.brokers(), after(READ_TIMEOUT), 0);
+    let (brokers, deadline, mut retries) = (pool.brokers(), deadline_after(READ_TIMEOUT), 0);
     let lists = loop {
         let calls = brokers.values().map(|broker| (Some(broker), |_| vec![ListGroupsRequest::default()]));
-        let lists = pool.ask_each(calls, deadline).into_iter().map(|answers| Ok(answers?.0.remove(0)));
+        let lists = pool.request_each(calls, deadline).into_iter().map(|outcome| Ok(outcome?.0.remove(0)));
         let lists = lists.collect::<Result<Vec<_>, Error>>()?;
-        let (checked, pause) = (lists.iter().try_for_each(|list| check(list.error_code)), BACKOFF.delay(retries));
-        if !is_unreachable(&checked) || after(2 * pause) > deadline {
+        let (checked, backoff) =
+            (lists.iter().try_for_each(|list| check_code(list.error_code)), BACKOFF.delay(retries));
+        if !is_unreachable(&checked) || deadline_after(2 * backoff) > deadline {
             checked.map_err(|error| error.context("listing groups"))?;
             break lists;
         }
-        thread::sleep(pause);
+        thread::sleep(backoff);
         retries += 1;
     };
     let groups = lists.iter().flat_map(|list| &list.groups).map(|group| ListedGroup {
@@ -82,10 +85,10 @@ fn group_type(name: &str, protocol: &str) -> GroupType {
 
 /// The members of a group of any kind, such as the workers of Kafka Connect.
 pub(super) fn members(pool: &Pool, group: &str) -> Result<Vec<GroupMember>, Error> {
-    let deadline = after(READ_TIMEOUT);
-    match ask_one(pool, DescribeClassic(group), deadline)? {
+    let deadline = deadline_after(READ_TIMEOUT);
+    match query_one(pool, DescribeClassic(group), deadline)? {
         Some(classic) => Ok(classic.members),
-        None => match ask_one(pool, DescribeConsumer(group), deadline) {
+        None => match query_one(pool, DescribeConsumer(group), deadline) {
             Err(error) if error.kind == ErrorKind::Unsupported => Ok(Vec::new()),
             members => members,
         },
@@ -93,31 +96,31 @@ pub(super) fn members(pool: &Pool, group: &str) -> Result<Vec<GroupMember>, Erro
 }
 
 pub(super) fn delete(pool: &Pool, group: &str) -> Result<(), Error> {
-    ask_one(pool, Delete(group), after(READ_TIMEOUT))
+    query_one(pool, Delete(group), deadline_after(READ_TIMEOUT))
 }
 
 /// Joins and leaves a group whose offsets expire from when its last member left. Those of other groups expire from the last
 /// commit: groups that never had members, and groups of the consumer protocol (KIP-848).
 pub(super) fn renew(pool: &Pool, group: &str, topic: &TopicName) -> Result<(), Error> {
-    let classic = ask_one(pool, DescribeClassic(group), after(READ_TIMEOUT))?;
+    let classic = query_one(pool, DescribeClassic(group), deadline_after(READ_TIMEOUT))?;
     if !classic.is_some_and(|classic| classic.has_protocol && classic.members.is_empty()) {
         return Ok(());
     }
     // The first member waits three seconds for others (`group.initial.rebalance.delay.ms`).
-    let deadline = after(CHANGE_TIMEOUT);
-    let (member, has_joined) = ask_one(pool, Join { group, topic, member: StrBytes::default() }, deadline)?;
+    let deadline = deadline_after(CHANGE_TIMEOUT);
+    let (member, has_joined) = query_one(pool, Join { group, topic, member: StrBytes::default() }, deadline)?;
     let joined = if has_joined {
         Ok(())
     } else {
-        ask_one(pool, Join { group, topic, member: member.clone() }, deadline).map(drop)
+        query_one(pool, Join { group, topic, member: member.clone() }, deadline).map(drop)
     };
     // A member whose join has timed out would block commits.
-    joined.and(ask_one(pool, Leave { group, member }, after(READ_TIMEOUT)))
+    joined.and(query_one(pool, Leave { group, member }, deadline_after(READ_TIMEOUT)))
 }
 
 /// A group of the classic protocol.
 #[derive(Clone)]
-struct Classic {
+struct ClassicGroup {
     has_protocol: bool,
     members: Vec<GroupMember>,
 }
@@ -127,7 +130,7 @@ struct DescribeClassic<'a>(&'a str);
 impl Query for DescribeClassic<'_> {
     type Request = DescribeGroupsRequest;
     /// `None` if the group does not exist or has another protocol.
-    type Answer = Option<Classic>;
+    type Output = Option<ClassicGroup>;
     const ACTION: (&'static str, &'static str) = ("asking for the members of", "Describe");
 
     fn group(&self) -> &str {
@@ -135,14 +138,16 @@ impl Query for DescribeClassic<'_> {
     }
 
     fn request(queries: &[&Self], _: i16) -> Self::Request {
-        Self::Request::default().with_groups(vec![text(queries[0].0).into()])
+        Self::Request::default().with_groups(vec![str_bytes(queries[0].0).into()])
     }
 
-    fn answers(_: &[&Self], response: DescribeGroupsResponse, _: i16) -> Vec<Result<Self::Answer, Error>> {
-        vec![response.groups.first().ok_or_else(left_out).and_then(|group| {
+    fn results(_: &[&Self], response: DescribeGroupsResponse, _: i16) -> Vec<Result<Self::Output, Error>> {
+        vec![response.groups.first().ok_or_else(omitted_error).and_then(|group| {
             let exists = exists(group.error_code, &None)? && group.group_state.as_str() != "Dead";
-            let members = group.members.iter().map(|one| member(&one.member_id, &one.client_id, &one.client_host));
-            Ok(exists.then(|| Classic { has_protocol: !group.protocol_type.is_empty(), members: members.collect() }))
+            let members =
+                group.members.iter().map(|entry| member(&entry.member_id, &entry.client_id, &entry.client_host));
+            Ok(exists
+                .then(|| ClassicGroup { has_protocol: !group.protocol_type.is_empty(), members: members.collect() }))
         })]
     }
 }
@@ -152,7 +157,7 @@ struct DescribeConsumer<'a>(&'a str);
 
 impl Query for DescribeConsumer<'_> {
     type Request = ConsumerGroupDescribeRequest;
-    type Answer = Vec<GroupMember>;
+    type Output = Vec<GroupMember>;
     const ACTION: (&'static str, &'static str) = DescribeClassic::ACTION;
 
     fn group(&self) -> &str {
@@ -160,13 +165,17 @@ impl Query for DescribeConsumer<'_> {
     }
 
     fn request(queries: &[&Self], _: i16) -> Self::Request {
-        Self::Request::default().with_group_ids(vec![text(queries[0].0).into()])
+        Self::Request::default().with_group_ids(vec![str_bytes(queries[0].0).into()])
     }
 
-    fn answers(_: &[&Self], response: ConsumerGroupDescribeResponse, _: i16) -> Vec<Result<Self::Answer, Error>> {
-        vec![response.groups.first().ok_or_else(left_out).and_then(|group| {
+    fn results(_: &[&Self], response: ConsumerGroupDescribeResponse, _: i16) -> Vec<Result<Self::Output, Error>> {
+        vec![response.groups.first().ok_or_else(omitted_error).and_then(|group| {
             exists(group.error_code, &group.error_message)?;
-            Ok(group.members.iter().map(|one| member(&one.member_id, &one.client_id, &one.client_host)).collect())
+            Ok(group
+                .members
+                .iter()
+                .map(|entry| member(&entry.member_id, &entry.client_id, &entry.client_host))
+                .collect())
         })]
     }
 }
@@ -175,7 +184,7 @@ struct Delete<'a>(&'a str);
 
 impl Query for Delete<'_> {
     type Request = DeleteGroupsRequest;
-    type Answer = ();
+    type Output = ();
     const ACTION: (&'static str, &'static str) = ("deleting", "Delete");
 
     fn group(&self) -> &str {
@@ -183,11 +192,17 @@ impl Query for Delete<'_> {
     }
 
     fn request(queries: &[&Self], _: i16) -> Self::Request {
-        Self::Request::default().with_groups_names(vec![text(queries[0].0).into()])
+        Self::Request::default().with_groups_names(vec![str_bytes(queries[0].0).into()])
     }
 
-    fn answers(_: &[&Self], response: DeleteGroupsResponse, _: i16) -> Vec<Result<(), Error>> {
-        vec![response.results.first().ok_or_else(left_out).and_then(|group| exists(group.error_code, &None).map(drop))]
+    fn results(_: &[&Self], response: DeleteGroupsResponse, _: i16) -> Vec<Result<(), Error>> {
+        vec![
+            response
+                .results
+                .first()
+                .ok_or_else(omitted_error)
+                .and_then(|group| exists(group.error_code, &None).map(drop)),
+        ]
     }
 }
 
@@ -200,7 +215,7 @@ struct Join<'a> {
 impl Query for Join<'_> {
     type Request = JoinGroupRequest;
     /// The member's id, and whether it has joined. If not, it must ask again with this id (KIP-394).
-    type Answer = (StrBytes, bool);
+    type Output = (StrBytes, bool);
     const ACTION: (&'static str, &'static str) = ("renewing the offsets of", "Read");
 
     fn group(&self) -> &str {
@@ -209,20 +224,21 @@ impl Query for Join<'_> {
 
     fn request(queries: &[&Self], _: i16) -> Self::Request {
         let Join { group, topic, member } = queries[0];
-        let protocol = JoinGroupRequestProtocol::default().with_name(text("range")).with_metadata(subscription(topic));
+        let protocol =
+            JoinGroupRequestProtocol::default().with_name(str_bytes("range")).with_metadata(subscription(topic));
         Self::Request::default()
-            .with_group_id(text(group).into())
+            .with_group_id(str_bytes(group).into())
             .with_member_id(member.clone())
-            .with_session_timeout_ms(SESSION.as_millis() as i32)
-            .with_rebalance_timeout_ms(SESSION.as_millis() as i32)
-            .with_protocol_type(text("consumer"))
+            .with_session_timeout_ms(SESSION_TIMEOUT.as_millis() as i32)
+            .with_rebalance_timeout_ms(SESSION_TIMEOUT.as_millis() as i32)
+            .with_protocol_type(str_bytes("consumer"))
             .with_protocols(vec![protocol])
     }
 
-    fn answers(_: &[&Self], response: JoinGroupResponse, _: i16) -> Vec<Result<Self::Answer, Error>> {
+    fn results(_: &[&Self], response: JoinGroupResponse, _: i16) -> Vec<Result<Self::Output, Error>> {
         vec![match response.error_code {
             code if code == MemberIdRequired.code() => Ok((response.member_id, false)),
-            code => check(code).map(|()| (response.member_id, true)),
+            code => check_code(code).map(|()| (response.member_id, true)),
         }]
     }
 }
@@ -234,7 +250,7 @@ struct Leave<'a> {
 
 impl Query for Leave<'_> {
     type Request = LeaveGroupRequest;
-    type Answer = ();
+    type Output = ();
     const ACTION: (&'static str, &'static str) = Join::ACTION;
 
     fn group(&self) -> &str {
@@ -242,11 +258,13 @@ impl Query for Leave<'_> {
     }
 
     fn request(queries: &[&Self], _: i16) -> Self::Request {
-        Self::Request::default().with_group_id(text(queries[0].group).into()).with_member_id(queries[0].member.clone())
+        Self::Request::default()
+            .with_group_id(str_bytes(queries[0].group).into())
+            .with_member_id(queries[0].member.clone())
     }
 
-    fn answers(_: &[&Self], response: LeaveGroupResponse, _: i16) -> Vec<Result<(), Error>> {
-        vec![check(response.error_code)]
+    fn results(_: &[&Self], response: LeaveGroupResponse, _: i16) -> Vec<Result<(), Error>> {
+        vec![check_code(response.error_code)]
     }
 }
 
@@ -254,13 +272,13 @@ impl Query for Leave<'_> {
 fn subscription(topic: &TopicName) -> Bytes {
     let mut bytes = BytesMut::new();
     bytes.put_i16(0);
-    let subscription = ConsumerProtocolSubscription::default().with_topics(vec![text(topic.as_str())]);
+    let subscription = ConsumerProtocolSubscription::default().with_topics(vec![str_bytes(topic.as_str())]);
     subscription.encode(&mut bytes, 0).expect("the name of a topic is short");
     bytes.freeze()
 }
 
 fn exists(code: i16, message: &Option<StrBytes>) -> Result<bool, Error> {
-    if code == GroupIdNotFound.code() { Ok(false) } else { check_with(code, message).map(|()| true) }
+    if code == GroupIdNotFound.code() { Ok(false) } else { check_code_and_message(code, message).map(|()| true) }
 }
 
 fn member(id: &str, client_id: &str, host: &str) -> GroupMember {

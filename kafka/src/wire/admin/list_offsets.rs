@@ -10,8 +10,8 @@ use kafka_protocol::messages::list_offsets_request::{ListOffsetsPartition, ListO
 use kafka_protocol::messages::{BrokerId, ListOffsetsRequest, ListOffsetsResponse};
 use tokio::time::Instant;
 
-use super::answers::{READ_TIMEOUT, after, check, in_order, key, left_out};
 use super::pool::{Broker, Pool};
+use super::responses::{READ_TIMEOUT, check_code, deadline_after, in_order, key, omitted_error};
 use super::topics;
 use crate::client::admin::OffsetQuery;
 use crate::code::Code;
@@ -26,28 +26,28 @@ const EARLIEST: i64 = -2;
 const LATEST: i64 = -1;
 
 type Query = (TopicPartition, OffsetQuery);
-type Found = Result<NextOffset, Error>;
+type OffsetResult = Result<NextOffset, Error>;
 
 /// Looks up offsets, in the order of the queries. Repeats with new metadata where a topic may have grown or a leader moved.
-pub(super) fn look_up(pool: &Pool, queries: &[Query]) -> Result<Vec<Found>, Error> {
-    let deadline = after(READ_TIMEOUT);
-    let mut found = attempt(pool, &Vec::from_iter(queries), deadline)?;
+pub(super) fn look_up(pool: &Pool, queries: &[Query]) -> Result<Vec<OffsetResult>, Error> {
+    let deadline = deadline_after(READ_TIMEOUT);
+    let mut results = attempt(pool, &Vec::from_iter(queries), deadline)?;
     let kinds = [ErrorKind::Unreachable, ErrorKind::UnknownTopic, ErrorKind::Other];
-    let may_be_stale = |found: &Found| found.as_ref().is_err_and(|error| kinds.contains(&error.kind));
+    let may_be_stale = |results: &OffsetResult| results.as_ref().is_err_and(|error| kinds.contains(&error.kind));
     let (stale, queries): (Vec<_>, Vec<_>) =
-        found.iter_mut().zip(queries).filter(|(found, _)| may_be_stale(found)).unzip();
+        results.iter_mut().zip(queries).filter(|(results, _)| may_be_stale(results)).unzip();
     for (partition, _) in &queries {
         pool.leaders.lock().remove(partition.topic.as_str());
     }
     if !queries.is_empty() && Instant::now() < deadline {
         pool.prefer_another_broker();
-        let again = attempt(pool, &queries, deadline).unwrap_or_else(|error| vec![Err(error); queries.len()]);
-        stale.into_iter().zip(again).for_each(|(found, again)| *found = again);
+        let retried = attempt(pool, &queries, deadline).unwrap_or_else(|error| vec![Err(error); queries.len()]);
+        stale.into_iter().zip(retried).for_each(|(results, retried)| *results = retried);
     }
-    Ok(found)
+    Ok(results)
 }
 
-fn attempt(pool: &Pool, queries: &[&Query], deadline: Instant) -> Result<Vec<Found>, Error> {
+fn attempt(pool: &Pool, queries: &[&Query], deadline: Instant) -> Result<Vec<OffsetResult>, Error> {
     let (leaders, brokers) = (leaders(pool, queries, deadline)?, pool.brokers());
     let leader = |partition: &TopicPartition| {
         let ids = leaders[&partition.topic].as_ref().map_err(Error::clone)?;
@@ -55,23 +55,25 @@ fn attempt(pool: &Pool, queries: &[&Query], deadline: Instant) -> Result<Vec<Fou
         id.and_then(|id| brokers.get(id).ok_or(Code::LEADER_NOT_AVAILABLE))
             .map_err(|code| Error::new(code.kind(), code))
     };
-    let mut found = vec![Err(left_out()); queries.len()];
-    let mut plans = BTreeMap::<&Broker, Plan<'_>>::new();
-    for (at, (partition, query)) in queries.iter().copied().enumerate() {
+    let mut results = vec![Err(omitted_error()); queries.len()];
+    let mut plans = BTreeMap::<&Broker, LeaderRequests<'_>>::new();
+    for (index, (partition, query)) in queries.iter().copied().enumerate() {
         match leader(partition) {
-            Ok(broker) => plans.entry(broker).or_default().add(at, partition, *query),
-            Err(error) => found[at] = Err(named(error, partition)),
+            Ok(broker) => plans.entry(broker).or_default().add(index, partition, *query),
+            Err(error) => results[index] = Err(with_context(error, partition)),
         }
     }
     let calls = plans.iter().map(|(broker, plan)| (Some(*broker), |_| plan.requests()));
-    for (plan, answers) in plans.values().zip(pool.ask_each(calls, deadline.min(after(ATTEMPT_TIMEOUT)))) {
-        match answers {
-            Ok((responses, _)) => plan.read(&responses, &mut found),
+    for (plan, outcome) in plans.values().zip(pool.request_each(calls, deadline.min(deadline_after(ATTEMPT_TIMEOUT)))) {
+        match outcome {
+            Ok((responses, _)) => plan.read(&responses, &mut results),
             Err(error) if error.kind == ErrorKind::Unsupported => return Err(error),
-            Err(error) => plan.rounds.values().flatten().for_each(|(_, (at, _))| found[*at] = Err(error.clone())),
+            Err(error) => {
+                plan.rounds.values().flatten().for_each(|(_, (index, _))| results[*index] = Err(error.clone()))
+            }
         }
     }
-    Ok(found)
+    Ok(results)
 }
 
 /// The leaders of the partitions of each topic.
@@ -79,41 +81,41 @@ type Leaders<'a> = HashMap<&'a TopicName, Result<Arc<[i32]>, Error>>;
 
 /// Describes the topics whose leaders are not remembered.
 fn leaders<'a>(pool: &Pool, queries: &[&'a Query], deadline: Instant) -> Result<Leaders<'a>, Error> {
-    let (mut leaders, mut unknown, known) = (Leaders::new(), Vec::new(), pool.leaders.lock());
+    let (mut leaders, mut uncached, cache) = (Leaders::new(), Vec::new(), pool.leaders.lock());
     for (TopicPartition { topic, .. }, _) in queries.iter().copied() {
         leaders.entry(topic).or_insert_with(|| {
-            known.get(topic.as_str()).cloned().ok_or_else(|| {
-                unknown.push(topic);
-                left_out()
+            cache.get(topic.as_str()).cloned().ok_or_else(|| {
+                uncached.push(topic);
+                omitted_error()
             })
         });
     }
-    drop(known);
-    for part in unknown.chunks(topics::TOPICS_MAX) {
-        let described = topics::describe(pool, part, deadline)?.into_iter();
-        leaders.extend(part.iter().copied().zip(described.map(|topic| Ok(topic?.leaders))));
+    drop(cache);
+    for chunk in uncached.chunks(topics::TOPICS_MAX) {
+        let described = topics::describe(pool, chunk, deadline)?.into_iter();
+        leaders.extend(chunk.iter().copied().zip(described.map(|topic| Ok(topic?.leaders))));
     }
     Ok(leaders)
 }
 
-fn named(error: Error, partition: &TopicPartition) -> Error {
+fn with_context(error: Error, partition: &TopicPartition) -> Error {
     error.context(format_args!("looking up an offset of {partition}")).needing("Describe")
 }
 
 /// The requests to one leader. A request has one isolation level, and each partition at most once.
 #[derive(Default)]
-struct Plan<'a> {
+struct LeaderRequests<'a> {
     /// By whether only committed records count, and the number of the round.
     rounds: BTreeMap<(bool, usize), Round<'a>>,
     /// The next round of each partition.
-    next: HashMap<(bool, &'a TopicPartition), usize>,
+    next_round: HashMap<(bool, &'a TopicPartition), usize>,
 }
 
 /// For each partition: the index of the query, and the timestamp.
 type Round<'a> = BTreeMap<&'a TopicPartition, (usize, i64)>;
 
-impl<'a> Plan<'a> {
-    fn add(&mut self, at: usize, partition: &'a TopicPartition, query: OffsetQuery) {
+impl<'a> LeaderRequests<'a> {
+    fn add(&mut self, index: usize, partition: &'a TopicPartition, query: OffsetQuery) {
         let (is_committed, timestamps): (bool, &[i64]) = match query {
             OffsetQuery::Earliest => (true, &[EARLIEST]),
             OffsetQuery::LastStable => (true, &[LATEST]),
@@ -122,16 +124,16 @@ impl<'a> Plan<'a> {
             // arrived in between. Negative timestamps have special meanings.
             OffsetQuery::Time(time) => (true, &[LATEST, time.max(0)]),
         };
-        let next = self.next.entry((is_committed, partition)).or_default();
+        let next_round = self.next_round.entry((is_committed, partition)).or_default();
         for timestamp in timestamps {
-            self.rounds.entry((is_committed, *next)).or_default().insert(partition, (at, *timestamp));
-            *next += 1;
+            self.rounds.entry((is_committed, *next_round)).or_default().insert(partition, (index, *timestamp));
+            *next_round += 1;
         }
     }
 
     fn requests(&self) -> Vec<ListOffsetsRequest> {
-        let partition = |(number, timestamp)| {
-            let partition = ListOffsetsPartition::default().with_partition_index(number);
+        let partition = |(index, timestamp)| {
+            let partition = ListOffsetsPartition::default().with_partition_index(index);
             partition.with_current_leader_epoch(-1).with_timestamp(timestamp)
         };
         let requests = self.rounds.iter().map(|((is_committed, _), round)| {
@@ -146,21 +148,22 @@ impl<'a> Plan<'a> {
         requests.collect()
     }
 
-    fn read(&self, responses: &[ListOffsetsResponse], found: &mut [Found]) {
+    fn read(&self, responses: &[ListOffsetsResponse], results: &mut [OffsetResult]) {
         for (round, response) in self.rounds.values().zip(responses) {
             let offsets = response.topics.iter().flat_map(|topic| {
                 let partitions = topic.partitions.iter();
-                partitions
-                    .map(|one| ((topic.name.as_str(), one.partition_index), check(one.error_code).map(|()| one.offset)))
+                partitions.map(|entry| {
+                    ((topic.name.as_str(), entry.partition_index), check_code(entry.error_code).map(|()| entry.offset))
+                })
             });
             let offsets = in_order(round.keys().map(|partition| key(partition)), offsets);
-            for ((partition, (at, timestamp)), offset) in round.iter().zip(offsets) {
-                found[*at] = match offset {
+            for ((partition, (index, timestamp)), offset) in round.iter().zip(offsets) {
+                results[*index] = match offset {
                     Ok(offset @ 0..) => Ok(NextOffset(offset)),
                     // No record is recent enough: the end from an earlier round remains.
                     Ok(-1) if *timestamp >= 0 => continue,
-                    Ok(_) => Err(named(unreachable("the leader names no offset"), partition)),
-                    Err(error) => Err(named(error, partition)),
+                    Ok(_) => Err(with_context(unreachable("the leader names no offset"), partition)),
+                    Err(error) => Err(with_context(error, partition)),
                 };
             }
         }
@@ -174,42 +177,42 @@ mod tests {
 
     use super::*;
 
-    fn place(partition: u32) -> TopicPartition {
+    fn topic_partition(partition: u32) -> TopicPartition {
         TopicPartition::new(TopicName::new("t").unwrap(), Partition(partition))
     }
 
     #[test]
     fn no_negative_offset_is_found_and_only_a_time_can_be_after_all_records() {
-        let partition = place(0);
-        let found = |query, offsets: &[i64]| {
+        let partition = topic_partition(0);
+        let results = |query, offsets: &[i64]| {
             let response = |offset: &i64| {
                 let partitions = vec![ListOffsetsPartitionResponse::default().with_offset(*offset)];
                 let topic = ListOffsetsTopicResponse::default().with_name(wire_name(&partition.topic));
                 ListOffsetsResponse::default().with_topics(vec![topic.with_partitions(partitions)])
             };
-            let (mut plan, mut found) = (Plan::default(), [Err(left_out())]);
+            let (mut plan, mut results) = (LeaderRequests::default(), [Err(omitted_error())]);
             plan.add(0, &partition, query);
-            plan.read(&Vec::from_iter(offsets.iter().map(response)), &mut found);
-            found[0].clone().ok().map(|offset| offset.0)
+            plan.read(&Vec::from_iter(offsets.iter().map(response)), &mut results);
+            results[0].clone().ok().map(|offset| offset.0)
         };
         for query in [OffsetQuery::Earliest, OffsetQuery::LastStable, OffsetQuery::HighWatermark] {
-            assert_eq!([0, -1, -1001].map(|offset| found(query, &[offset])), [Some(0), None, None], "{query:?}");
+            assert_eq!([0, -1, -1001].map(|offset| results(query, &[offset])), [Some(0), None, None], "{query:?}");
         }
-        assert_eq!([0, -1, -1001].map(|offset| found(OffsetQuery::Time(5), &[9, offset])), [Some(0), Some(9), None]);
-        assert_eq!(found(OffsetQuery::Time(5), &[-1, -1]), None);
+        assert_eq!([0, -1, -1001].map(|offset| results(OffsetQuery::Time(5), &[9, offset])), [Some(0), Some(9), None]);
+        assert_eq!(results(OffsetQuery::Time(5), &[-1, -1]), None);
     }
 
     #[test]
     fn no_request_holds_a_partition_twice_or_mixes_isolation() {
         let queries = [
-            (place(0), OffsetQuery::Earliest),
-            (place(0), OffsetQuery::LastStable),
-            (place(0), OffsetQuery::HighWatermark),
-            (place(1), OffsetQuery::Time(-5)),
-            (place(0), OffsetQuery::LastStable),
+            (topic_partition(0), OffsetQuery::Earliest),
+            (topic_partition(0), OffsetQuery::LastStable),
+            (topic_partition(0), OffsetQuery::HighWatermark),
+            (topic_partition(1), OffsetQuery::Time(-5)),
+            (topic_partition(0), OffsetQuery::LastStable),
         ];
-        let mut plan = Plan::default();
-        queries.iter().enumerate().for_each(|(at, (partition, query))| plan.add(at, partition, *query));
+        let mut plan = LeaderRequests::default();
+        queries.iter().enumerate().for_each(|(index, (partition, query))| plan.add(index, partition, *query));
         let rounds = plan.rounds.iter().map(|(key, round)| (key.0, Vec::from_iter(round.values().copied())));
         let expected = [
             (false, vec![(2, LATEST)]),

@@ -3,22 +3,22 @@
 use kafka_protocol::messages::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
 use kafka_protocol::messages::{TopicName, WriteTxnMarkersRequest};
 
-use super::answers::{READ_TIMEOUT, after, check, left_out, text};
 use super::pool::Pool;
+use super::responses::{READ_TIMEOUT, check_code, deadline_after, omitted_error, str_bytes};
 use crate::error::{Error, ErrorKind};
 
 /// Sends a marker for a partition that cannot exist. A broker checks the permission before it looks for the partition.
 pub(super) fn probe(pool: &Pool) -> Result<(), Error> {
-    pool.versions(after(READ_TIMEOUT))?.of::<WriteTxnMarkersRequest>()?;
+    pool.versions(deadline_after(READ_TIMEOUT))?.of::<WriteTxnMarkersRequest>()?;
     let topic = WritableTxnMarkerTopic::default()
-        .with_name(TopicName(text("replisome-marker-probe")))
+        .with_name(TopicName(str_bytes("replisome-marker-probe")))
         .with_partition_indexes(vec![i32::MAX]);
     let marker = WritableTxnMarker::default().with_topics(vec![topic]);
     let request = WriteTxnMarkersRequest::default().with_markers(vec![marker]);
-    let response = pool.ask(None, |_| request.clone(), after(READ_TIMEOUT))?;
+    let response = pool.request(None, |_| request.clone(), deadline_after(READ_TIMEOUT))?;
     let topics = response.markers.iter().flat_map(|marker| &marker.topics);
-    let code = topics.flat_map(|topic| &topic.partitions).next().ok_or_else(left_out)?.error_code;
-    let Err(error) = check(code) else { return Ok(()) };
+    let code = topics.flat_map(|topic| &topic.partitions).next().ok_or_else(omitted_error)?.error_code;
+    let Err(error) = check_code(code) else { return Ok(()) };
     let kind = match error.kind {
         ErrorKind::UnknownTopic => return Ok(()),
         ErrorKind::ClusterDenied | ErrorKind::TopicDenied | ErrorKind::Unreachable => error.kind,

@@ -10,7 +10,6 @@
 //! groups. What an answer leaves out is an error, never "missing".
 
 mod acls;
-mod answers;
 mod coordinators;
 mod groups;
 mod list_offsets;
@@ -18,6 +17,7 @@ mod markers;
 mod offsets;
 mod pool;
 mod producer_expiry;
+mod responses;
 mod share_groups;
 mod topic_defaults;
 mod topics;
@@ -38,9 +38,9 @@ use crate::client::admin::{
 };
 use crate::error::Error;
 use crate::settings::Settings;
-use answers::{READ_TIMEOUT, after};
 use offsets::WireOffsets;
 use pool::Pool;
+use responses::{READ_TIMEOUT, deadline_after};
 use topics::TOPICS_MAX;
 
 /// The admin client of a real cluster.
@@ -71,7 +71,7 @@ impl ClusterAdmin for WireAdmin {
     }
 
     fn check_batches(&self, side: Side) -> Result<(), Error> {
-        let versions = self.0.versions(after(READ_TIMEOUT))?;
+        let versions = self.0.versions(deadline_after(READ_TIMEOUT))?;
         versions.of::<MetadataRequest>().and(versions.of::<ListOffsetsRequest>()).and(versions.of::<FetchRequest>())?;
         if side == Side::Target { versions.of::<ProduceRequest>().map(drop) } else { Ok(()) }
     }
@@ -85,14 +85,14 @@ impl ClusterAdmin for WireAdmin {
     }
 
     fn describe_topics(&self, names: &[TopicName]) -> Result<Vec<Result<TopicDescription, Error>>, Error> {
-        for_topics(names, "describing", "Describe", |part| {
-            let found = topics::describe(&self.0, &Vec::from_iter(part), after(READ_TIMEOUT))?;
+        for_topics(names, "describing", "Describe", |chunk| {
+            let found = topics::describe(&self.0, &Vec::from_iter(chunk), deadline_after(READ_TIMEOUT))?;
             Ok(found.into_iter().map(|topic| Ok(topic?.description)).collect())
         })
     }
 
     fn topic_configs(&self, names: &[TopicName]) -> Result<Vec<Result<TopicConfigs, Error>>, Error> {
-        for_topics(names, "describing the settings of", "DescribeConfigs", |part| topics::configs(&self.0, part))
+        for_topics(names, "describing the settings of", "DescribeConfigs", |chunk| topics::configs(&self.0, chunk))
     }
 
     fn topic_defaults(&self) -> Result<BTreeMap<String, String>, Error> {
@@ -186,11 +186,11 @@ fn for_topics<T>(
     topics: &[TopicName],
     action: &str,
     operation: &str,
-    ask: impl Fn(&[TopicName]) -> Result<Vec<Result<T, Error>>, Error>,
+    query: impl Fn(&[TopicName]) -> Result<Vec<Result<T, Error>>, Error>,
 ) -> Result<Vec<Result<T, Error>>, Error> {
     let mut results = Vec::with_capacity(topics.len());
-    for part in topics.chunks(TOPICS_MAX) {
-        results.extend(ask(part)?.into_iter().zip(part).map(|(result, topic)| {
+    for chunk in topics.chunks(TOPICS_MAX) {
+        results.extend(query(chunk)?.into_iter().zip(chunk).map(|(result, topic)| {
             result.map_err(|error| error.context(format_args!("{action} topic {topic}")).needing(operation))
         }));
     }
@@ -200,7 +200,7 @@ fn for_topics<T>(
 /// Fails as a whole if no group has an answer and no broker accepts a connection.
 fn unless_cluster_failed<T>(pool: &Pool, results: Vec<Result<T, Error>>) -> Result<Vec<Result<T, Error>>, Error> {
     match results.first() {
-        Some(Err(first)) if results.iter().all(Result::is_err) && pool.is_cut_off() => Err(first.clone()),
+        Some(Err(first)) if results.iter().all(Result::is_err) && pool.is_cluster_unreachable() => Err(first.clone()),
         _ => Ok(results),
     }
 }

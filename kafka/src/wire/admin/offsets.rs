@@ -15,14 +15,14 @@ use kafka_protocol::messages::{
 };
 use tokio::time::Instant;
 
-use super::answers::{READ_TIMEOUT, after, check, in_order, key, left_out, text};
 use super::coordinators::{self, Query};
 use super::pool::{Pool, is_unreachable};
+use super::responses::{READ_TIMEOUT, check_code, deadline_after, in_order, key, omitted_error, str_bytes};
 use super::{groups, topics};
 use crate::client::admin::GroupOffsets;
 use crate::client::offsets::{GroupOffset, OffsetStore};
 use crate::error::{Error, ErrorKind};
-use crate::wire::messages::{Versioned, by_topic, place, wire_name};
+use crate::wire::messages::{Versioned, by_topic, topic_partition, wire_name};
 
 /// The time limit of the store. It exceeds the brokers' `offsets.commit.timeout.ms`.
 const STORE_TIMEOUT: Duration = Duration::from_secs(8);
@@ -42,25 +42,26 @@ type Entry<'a> = (&'a str, &'a TopicPartition, GroupOffset);
 pub struct WireOffsets(pub(super) Pool);
 
 impl OffsetStore for WireOffsets {
-    fn read(&mut self, places: &[(&str, &TopicPartition)]) -> Vec<Result<Option<GroupOffset>, Error>> {
+    fn read(&mut self, keys: &[(&str, &TopicPartition)]) -> Vec<Result<Option<GroupOffset>, Error>> {
         let mut groups = BTreeMap::<&str, BTreeSet<&TopicPartition>>::new();
-        for (group, partition) in places {
+        for (group, partition) in keys {
             groups.entry(group).or_default().insert(partition);
         }
-        let fetches: Vec<_> = groups.iter().map(|(group, asked)| Fetch { group, partitions: Some(asked) }).collect();
-        let answers = coordinators::ask(&self.0, &fetches, deadline(STORE_TIMEOUT, groups.len()));
-        let mut results = Vec::with_capacity(places.len());
-        for ((group, asked), answer) in groups.iter().zip(&answers) {
-            match answer {
-                Ok(found) => results.extend(
-                    found.iter().map(|(topic, number, offset)| ((*group, (topic.as_str(), *number)), offset.clone())),
+        let fetches: Vec<_> =
+            groups.iter().map(|(group, partitions)| OffsetFetch { group, partitions: Some(partitions) }).collect();
+        let outcomes = coordinators::query_all(&self.0, &fetches, deadline(STORE_TIMEOUT, groups.len()));
+        let mut results = Vec::with_capacity(keys.len());
+        for ((group, partitions), outcome) in groups.iter().zip(&outcomes) {
+            match outcome {
+                Ok(fetched) => results.extend(
+                    fetched.iter().map(|(topic, index, offset)| ((*group, (topic.as_str(), *index)), offset.clone())),
                 ),
                 Err(error) => {
-                    results.extend(asked.iter().map(|partition| ((*group, key(partition)), Err(error.clone()))))
+                    results.extend(partitions.iter().map(|partition| ((*group, key(partition)), Err(error.clone()))))
                 }
             }
         }
-        in_order(places.iter().map(|(group, partition)| (*group, key(partition))), results)
+        in_order(keys.iter().map(|(group, partition)| (*group, key(partition))), results)
     }
 
     fn commit(&mut self, offsets: &[Entry<'_>]) -> Vec<Result<(), Error>> {
@@ -76,7 +77,7 @@ impl OffsetStore for WireOffsets {
         // librdkafka's mock brokers cannot list offsets, and a group without any is a first start. So ask for each partition.
         let mut partitions = Vec::new();
         for (topic, count) in topics::list(&self.0)? {
-            partitions.extend((0..count).map(|number| TopicPartition::new(topic.clone(), Partition(number))));
+            partitions.extend((0..count).map(|index| TopicPartition::new(topic.clone(), Partition(index))));
         }
         let offsets = self.read(&Vec::from_iter(partitions.iter().map(|partition| (group, partition))));
         let offsets = offsets.into_iter().collect::<Result<Vec<_>, _>>()?;
@@ -90,16 +91,16 @@ impl OffsetStore for WireOffsets {
 
 /// All offsets of each group. The names must differ.
 pub(super) fn read_groups(pool: &Pool, groups: &[&str], timeout: Duration) -> Vec<Result<GroupOffsets, Error>> {
-    let fetches: Vec<_> = groups.iter().map(|group| Fetch { group, partitions: None }).collect();
-    let offsets = |found: Fetched| {
-        let mut offsets = Vec::with_capacity(found.len());
-        for (topic, number, offset) in found {
-            offsets.extend(place(&topic, number).zip(offset?));
+    let fetches: Vec<_> = groups.iter().map(|group| OffsetFetch { group, partitions: None }).collect();
+    let offsets = |fetched: Fetched| {
+        let mut offsets = Vec::with_capacity(fetched.len());
+        for (topic, index, offset) in fetched {
+            offsets.extend(topic_partition(&topic, index).zip(offset?));
         }
         Ok(offsets)
     };
-    let answers = coordinators::ask(pool, &fetches, deadline(timeout, groups.len()));
-    answers.into_iter().map(|answer| offsets(answer?)).collect()
+    let outcomes = coordinators::query_all(pool, &fetches, deadline(timeout, groups.len()));
+    outcomes.into_iter().map(|outcome| offsets(outcome?)).collect()
 }
 
 /// Sets offsets of groups. Each group has the first error of its partitions.
@@ -117,20 +118,21 @@ pub(super) fn set_groups(pool: &Pool, groups: &[(String, GroupOffsets)]) -> Vec<
 fn commit(pool: &Pool, entries: &[Entry<'_>], timeout: Duration) -> Vec<Result<(), Error>> {
     let mut sorted: Vec<_> = entries.iter().enumerate().collect();
     sorted.sort_by_key(|(_, (group, partition, _))| (*group, *partition));
-    let (places, sorted): (Vec<usize>, Vec<&Entry<'_>>) = sorted.into_iter().unzip();
+    let (indexes, sorted): (Vec<usize>, Vec<&Entry<'_>>) = sorted.into_iter().unzip();
     let commits: Vec<_> = sorted.chunk_by(|a, b| a.0 == b.0).flat_map(commits).collect();
-    let answers = coordinators::ask(pool, &commits, deadline(timeout, commits.len()));
-    let each = commits.iter().zip(answers);
-    let each = each.flat_map(|(commit, answer)| answer.unwrap_or_else(|error| vec![Err(error); commit.0.len()]));
-    let mut results = vec![Err(left_out()); entries.len()];
-    for (at, result) in places.into_iter().zip(each) {
-        results[at] = result;
+    let outcomes = coordinators::query_all(pool, &commits, deadline(timeout, commits.len()));
+    let entry_results = commits.iter().zip(outcomes);
+    let entry_results =
+        entry_results.flat_map(|(commit, outcome)| outcome.unwrap_or_else(|error| vec![Err(error); commit.0.len()]));
+    let mut results = vec![Err(omitted_error()); entries.len()];
+    for (index, result) in indexes.into_iter().zip(entry_results) {
+        results[index] = result;
     }
     results
 }
 
 /// Splits the offsets of a group into parts that a coordinator accepts in one request.
-fn commits<'a>(mut entries: &'a [&'a Entry<'a>]) -> impl Iterator<Item = Commit<'a>> {
+fn commits<'a>(mut entries: &'a [&'a Entry<'a>]) -> impl Iterator<Item = OffsetCommit<'a>> {
     std::iter::from_fn(move || {
         let mut bytes = 0;
         let fits = |(group, partition, offset): &&Entry<'_>| {
@@ -138,16 +140,16 @@ fn commits<'a>(mut entries: &'a [&'a Entry<'a>]) -> impl Iterator<Item = Commit<
             bytes <= COMMIT_BYTES_MAX
         };
         let count = entries.iter().copied().take(COMMIT_OFFSETS_MAX).take_while(fits).count();
-        entries.split_off(..count.max(1)).map(Commit)
+        entries.split_off(..count.max(1)).map(OffsetCommit)
     })
 }
 
 fn deadline(timeout: Duration, groups: usize) -> Instant {
-    after(timeout + TIME_PER_GROUP * groups as u32)
+    deadline_after(timeout + TIME_PER_GROUP * groups as u32)
 }
 
 /// Reads the offsets of a group for some partitions, or for all.
-struct Fetch<'a> {
+struct OffsetFetch<'a> {
     group: &'a str,
     partitions: Option<&'a BTreeSet<&'a TopicPartition>>,
 }
@@ -156,7 +158,7 @@ struct Fetch<'a> {
 type Fetched = Vec<(WireName, i32, Result<Option<GroupOffset>, Error>)>;
 
 impl Versioned for OffsetFetchRequest {
-    const USED: RangeInclusive<i16> = 2..=8;
+    const VERSIONS: RangeInclusive<i16> = 2..=8;
 }
 
 /// The topics of a request. Its two forms have different types with the same fields.
@@ -164,7 +166,7 @@ macro_rules! topics_of {
     ($fetch:expr, $topic:ty) => {
         $fetch.partitions.map(|partitions| {
             let topics = by_topic(partitions.iter().map(|partition| (*partition, ()))).map(|(topic, partitions)| {
-                let numbers = partitions.into_iter().map(|(number, ())| number).collect();
+                let numbers = partitions.into_iter().map(|(index, ())| index).collect();
                 <$topic>::default().with_name(wire_name(topic)).with_partition_indexes(numbers)
             });
             topics.collect()
@@ -175,8 +177,8 @@ macro_rules! topics_of {
 /// The offsets in an answer, which has two such forms too.
 macro_rules! offsets_in {
     ($name:expr, $group:expr) => {
-        check($group.error_code).map(|()| {
-            let mut found = Fetched::new();
+        check_code($group.error_code).map(|()| {
+            let mut fetched = Fetched::new();
             for topic in &$group.topics {
                 for partition in &topic.partitions {
                     let offset = GroupOffset {
@@ -184,27 +186,27 @@ macro_rules! offsets_in {
                         leader_epoch: Some(LeaderEpoch(partition.committed_leader_epoch)).filter(|epoch| epoch.0 >= 0),
                         metadata: partition.metadata.as_deref().unwrap_or_default().to_owned(),
                     };
-                    let number = partition.partition_index;
-                    let offset = match check(partition.error_code) {
+                    let index = partition.partition_index;
+                    let offset = match check_code(partition.error_code) {
                         Ok(()) => Ok((partition.committed_offset >= 0).then_some(offset)),
                         Err(error) if error.kind == ErrorKind::UnknownTopic => Ok(None),
                         Err(error) => {
-                            let doing =
-                                format_args!("reading the offset of {}/{number} of group {}", topic.name.0, $name);
-                            Err(error.context(doing).needing("Describe"))
+                            let action =
+                                format_args!("reading the offset of {}/{index} of group {}", topic.name.0, $name);
+                            Err(error.context(action).needing("Describe"))
                         }
                     };
-                    found.push((topic.name.clone(), number, offset));
+                    fetched.push((topic.name.clone(), index, offset));
                 }
             }
-            found
+            fetched
         })
     };
 }
 
-impl Query for Fetch<'_> {
+impl Query for OffsetFetch<'_> {
     type Request = OffsetFetchRequest;
-    type Answer = Fetched;
+    type Output = Fetched;
     const ACTION: (&'static str, &'static str) = ("reading the offsets of", "Describe");
     const BATCHED_SINCE: i16 = 8;
 
@@ -214,36 +216,37 @@ impl Query for Fetch<'_> {
 
     fn request(queries: &[&Self], version: i16) -> Self::Request {
         if version < Self::BATCHED_SINCE {
-            let request = Self::Request::default().with_group_id(text(queries[0].group).into());
+            let request = Self::Request::default().with_group_id(str_bytes(queries[0].group).into());
             return request.with_topics(topics_of!(queries[0], OffsetFetchRequestTopic));
         }
         let group = |fetch: &&Self| {
-            let group = OffsetFetchRequestGroup::default().with_group_id(text(fetch.group).into());
+            let group = OffsetFetchRequestGroup::default().with_group_id(str_bytes(fetch.group).into());
             group.with_topics(topics_of!(fetch, OffsetFetchRequestTopics))
         };
         Self::Request::default().with_groups(queries.iter().map(group).collect())
     }
 
-    fn answers(queries: &[&Self], response: OffsetFetchResponse, version: i16) -> Vec<Result<Fetched, Error>> {
+    fn results(queries: &[&Self], response: OffsetFetchResponse, version: i16) -> Vec<Result<Fetched, Error>> {
         if version < Self::BATCHED_SINCE {
             return vec![offsets_in!(queries[0].group, response)];
         }
-        let found = response.groups.iter().map(|group| (group.group_id.as_str(), offsets_in!(group.group_id.0, group)));
-        in_order(queries.iter().map(|fetch| fetch.group), found)
+        let fetched =
+            response.groups.iter().map(|group| (group.group_id.as_str(), offsets_in!(group.group_id.0, group)));
+        in_order(queries.iter().map(|fetch| fetch.group), fetched)
     }
 }
 
 /// Offsets of one group, sorted by partition.
-struct Commit<'a>(&'a [&'a Entry<'a>]);
+struct OffsetCommit<'a>(&'a [&'a Entry<'a>]);
 
 impl Versioned for OffsetCommitRequest {
-    const USED: RangeInclusive<i16> = 2..=8;
+    const VERSIONS: RangeInclusive<i16> = 2..=8;
 }
 
-impl Query for Commit<'_> {
+impl Query for OffsetCommit<'_> {
     type Request = OffsetCommitRequest;
     /// One result for each offset.
-    type Answer = Vec<Result<(), Error>>;
+    type Output = Vec<Result<(), Error>>;
     const ACTION: (&'static str, &'static str) = ("committing the offsets of", "Read");
     const PER_CONNECTION: usize = 25;
 
@@ -252,38 +255,38 @@ impl Query for Commit<'_> {
     }
 
     fn request(queries: &[&Self], _: i16) -> Self::Request {
-        let partition = |(number, offset): (i32, &GroupOffset)| {
+        let partition = |(index, offset): (i32, &GroupOffset)| {
             OffsetCommitRequestPartition::default()
-                .with_partition_index(number)
+                .with_partition_index(index)
                 .with_committed_offset(offset.next_offset.0)
                 .with_committed_leader_epoch(offset.leader_epoch.map_or(-1, |epoch| epoch.0))
-                .with_committed_metadata(Some(text(&offset.metadata)))
+                .with_committed_metadata(Some(str_bytes(&offset.metadata)))
         };
         let offsets = queries[0].0.iter().map(|(_, partition, offset)| (*partition, offset));
         let topics = by_topic(offsets).map(|(topic, partitions)| {
             let partitions = partitions.into_iter().map(partition).collect();
             OffsetCommitRequestTopic::default().with_name(wire_name(topic)).with_partitions(partitions)
         });
-        let request = Self::Request::default().with_group_id(text(queries[0].group()).into());
+        let request = Self::Request::default().with_group_id(str_bytes(queries[0].group()).into());
         request.with_generation_id_or_member_epoch(-1).with_topics(topics.collect())
     }
 
-    fn answers(queries: &[&Self], response: OffsetCommitResponse, _: i16) -> Vec<Result<Self::Answer, Error>> {
-        let found = response.topics.iter().flat_map(|topic| {
-            topic.partitions.iter().map(|one| ((topic.name.as_str(), one.partition_index), check(one.error_code)))
+    fn results(queries: &[&Self], response: OffsetCommitResponse, _: i16) -> Vec<Result<Self::Output, Error>> {
+        let fetched = response.topics.iter().flat_map(|topic| {
+            topic.partitions.iter().map(|one| ((topic.name.as_str(), one.partition_index), check_code(one.error_code)))
         });
-        let results = in_order(queries[0].0.iter().map(|entry| key(entry.1)), found);
+        let results = in_order(queries[0].0.iter().map(|entry| key(entry.1)), fetched);
         // The answer has no field for an error of the group. It repeats the error for the partitions.
-        let of_group = results.iter().find(|result| {
+        let group_error = results.iter().find(|result| {
             let kinds = [ErrorKind::GroupDenied, ErrorKind::GroupHasMembers];
             is_unreachable(result) || result.as_ref().is_err_and(|error| kinds.contains(&error.kind))
         });
-        if let Some(Err(error)) = of_group {
+        if let Some(Err(error)) = group_error {
             return vec![Err(error.clone())];
         }
         let named = results.into_iter().zip(queries[0].0).map(|(result, (group, partition, _))| {
-            let doing = format_args!("committing the offset of {partition} of group {group}");
-            result.map_err(|error| error.context(doing).needing("Read"))
+            let action = format_args!("committing the offset of {partition} of group {group}");
+            result.map_err(|error| error.context(action).needing("Read"))
         });
         vec![Ok(named.collect())]
     }

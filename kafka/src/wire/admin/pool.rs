@@ -24,8 +24,8 @@ use tokio::runtime::Runtime;
 use tokio::time::{Instant, timeout, timeout_at};
 
 use crate::error::{ADVERTISED_REMEDY, BOOTSTRAP_REMEDY, Error, ErrorKind};
-use crate::wire::causes;
 use crate::wire::link::{self, Link, unreachable};
+use crate::wire::listener_errors;
 use crate::wire::messages::{Versioned, Versions};
 use crate::wire::settings::{Address, Settings};
 
@@ -75,7 +75,7 @@ struct Failure {
 }
 
 /// The answers of one broker in the order of the requests, and their version.
-type Answers<R> = Result<(Vec<<R as Request>::Response>, i16), Error>;
+type CallResult<R> = Result<(Vec<<R as Request>::Response>, i16), Error>;
 
 impl Pool {
     pub fn new(settings: Settings) -> Result<Self, Error> {
@@ -94,24 +94,24 @@ impl Pool {
 
     /// Sends requests to several brokers at the same time. Each function writes those of one connection for a version. `None`
     /// stands for any broker; such requests may be sent twice.
-    pub fn ask_each<'a, R: Versioned>(
+    pub fn request_each<'a, R: Versioned>(
         &self,
         calls: impl IntoIterator<Item = (Option<&'a Broker>, impl Fn(i16) -> Vec<R>)>,
         deadline: Instant,
-    ) -> Vec<Answers<R>> {
+    ) -> Vec<CallResult<R>> {
         let call = |(broker, requests)| async move { self.call(broker, &requests, deadline).await };
         self.block_on(join_all(calls.into_iter().map(call)))
     }
 
     /// The same for one request.
-    pub fn ask<R: Versioned>(
+    pub fn request<R: Versioned>(
         &self,
         broker: Option<&Broker>,
         request: impl Fn(i16) -> R,
         deadline: Instant,
     ) -> Result<R::Response, Error> {
-        let (mut answers, _) = self.block_on(self.call(broker, &|version| vec![request(version)], deadline))?;
-        Ok(answers.remove(0))
+        let (mut outcome, _) = self.block_on(self.call(broker, &|version| vec![request(version)], deadline))?;
+        Ok(outcome.remove(0))
     }
 
     /// Asks any broker for metadata, and remembers the brokers in it.
@@ -120,7 +120,7 @@ impl Pool {
         request: impl Fn(i16) -> MetadataRequest,
         deadline: Instant,
     ) -> Result<MetadataResponse, Error> {
-        let metadata = self.ask(None, request, deadline)?;
+        let metadata = self.request(None, request, deadline)?;
         if metadata.brokers.is_empty() {
             return Err(unreachable("the cluster names no broker"));
         }
@@ -137,13 +137,13 @@ impl Pool {
     /// Opens a TCP connection to each known broker. Returns the error of those that fail; as `Err` if all do.
     pub fn check_brokers(&self) -> Result<Option<Error>, Error> {
         let (brokers, deadline) = (self.brokers(), Instant::now() + 2 * CHECK_TIMEOUT);
-        let check = async |Broker { id, address }: &Broker| {
+        let check_broker = async |Broker { id, address }: &Broker| {
             let error = link::connect(address, CHECK_TIMEOUT, deadline, &self.settings).await.err()?;
             Some(error.context(format_args!("broker {id} advertises {address}")))
         };
-        let errors = self.block_on(join_all(brokers.values().take(CHECKED_MAX).map(check)));
+        let errors = self.block_on(join_all(brokers.values().take(CHECKED_MAX).map(check_broker)));
         let have_all_failed = errors.iter().all(Option::is_some);
-        let error = causes::joined(errors.into_iter().flatten().collect());
+        let error = listener_errors::combine(errors.into_iter().flatten().collect());
         match error.map(|error| unreachable(error.text + ADVERTISED_REMEDY)) {
             Some(error) if have_all_failed => Err(error),
             error => Ok(error),
@@ -151,7 +151,7 @@ impl Pool {
     }
 
     /// Whether the last attempt to reach any broker has failed.
-    pub fn is_cut_off(&self) -> bool {
+    pub fn is_cluster_unreachable(&self) -> bool {
         self.failures.lock().contains_key(&None)
     }
 
@@ -177,27 +177,27 @@ impl Pool {
         broker: Option<&Broker>,
         requests: &impl Fn(i16) -> Vec<R>,
         deadline: Instant,
-    ) -> Answers<R> {
+    ) -> CallResult<R> {
         if Instant::now() >= deadline {
             return Err(unreachable("no answer in time"));
         }
         let Some(link) = self.take(broker) else { return self.send_on_new(broker, requests, deadline).await };
-        let mut kept = pin!(self.send(link, requests, deadline).fuse());
-        let answers = match broker {
-            Some(_) => Some((&mut kept).await),
-            None => timeout(HEDGE_AFTER, &mut kept).await.ok(),
+        let mut on_idle = pin!(self.send(link, requests, deadline).fuse());
+        let outcome = match broker {
+            Some(_) => Some((&mut on_idle).await),
+            None => timeout(HEDGE_AFTER, &mut on_idle).await.ok(),
         };
         // The broker may have closed the idle connection.
-        if let Some(answers) = answers.filter(|answers| !is_unreachable(answers) || Instant::now() >= deadline) {
-            return answers;
+        if let Some(outcome) = outcome.filter(|outcome| !is_unreachable(outcome) || Instant::now() >= deadline) {
+            return outcome;
         }
         let on_new = tokio::select! {
-            Ok(answers) = &mut kept => Ok(answers),
-            answers = self.send_on_new(broker, requests, deadline) => answers,
+            Ok(outcome) = &mut on_idle => Ok(outcome),
+            outcome = self.send_on_new(broker, requests, deadline) => outcome,
         };
         match on_new {
-            Err(error) if !kept.is_terminated() => kept.await.map_err(|_| error),
-            answers => answers,
+            Err(error) if !on_idle.is_terminated() => on_idle.await.map_err(|_| error),
+            outcome => outcome,
         }
     }
 
@@ -205,8 +205,8 @@ impl Pool {
     fn take(&self, broker: Option<&Broker>) -> Option<Link> {
         let (mut idle, now) = (self.idle.lock(), Instant::now());
         idle.retain(|(since, _)| now.duration_since(*since) < self.settings.idle_max);
-        let at = idle.iter().rposition(|(_, link)| broker.is_none_or(|broker| broker.address == link.address))?;
-        Some(idle.remove(at).1)
+        let index = idle.iter().rposition(|(_, link)| broker.is_none_or(|broker| broker.address == link.address))?;
+        Some(idle.remove(index).1)
     }
 
     /// Keeps the connection only after all answers: a late one would be taken for the answer to the next request.
@@ -215,14 +215,14 @@ impl Pool {
         mut link: Link,
         requests: &impl Fn(i16) -> Vec<R>,
         deadline: Instant,
-    ) -> Answers<R> {
+    ) -> CallResult<R> {
         let exchange = async {
             let version = link.versions.of::<R>()?;
-            Ok((link.ask_all(&requests(version), &self.settings).await?, version))
+            Ok((link.request_all(&requests(version), &self.settings).await?, version))
         };
-        let answers = timeout_at(deadline, exchange).await.unwrap_or_else(|_| Err(unreachable("no answer in time")));
+        let outcome = timeout_at(deadline, exchange).await.unwrap_or_else(|_| Err(unreachable("no answer in time")));
         let mut idle = self.idle.lock();
-        match answers {
+        match outcome {
             Err(error) if error.kind != ErrorKind::Unsupported => {
                 idle.retain(|(_, other)| other.address != link.address);
                 return Err(error.context(link.address));
@@ -230,7 +230,7 @@ impl Pool {
             _ if idle.iter().filter(|(_, other)| other.address == link.address).count() >= IDLE_MAX => {}
             _ => idle.push((Instant::now(), link)),
         }
-        answers
+        outcome
     }
 
     async fn send_on_new<R: Versioned>(
@@ -238,21 +238,21 @@ impl Pool {
         broker: Option<&Broker>,
         requests: &impl Fn(i16) -> Vec<R>,
         deadline: Instant,
-    ) -> Answers<R> {
+    ) -> CallResult<R> {
         let time = deadline.saturating_duration_since(Instant::now());
         let link = self.connect(broker, deadline).await?;
         let deadline = if self.connects_slowly.load(Ordering::Relaxed) { Instant::now() + time } else { deadline };
         let address = link.address.clone();
-        let answers = self.send(link, requests, deadline).await;
-        if is_unreachable(&answers) {
-            Link::check_login(&address, deadline, &self.settings).await?;
+        let outcome = self.send(link, requests, deadline).await;
+        if is_unreachable(&outcome) {
+            Link::check_sasl_required(&address, deadline, &self.settings).await?;
         }
-        answers
+        outcome
     }
 
     async fn connect(&self, broker: Option<&Broker>, deadline: Instant) -> Result<Link, Error> {
-        if let Some(login) = &self.settings.login {
-            login.prefetch().await?;
+        if let Some(sasl) = &self.settings.sasl {
+            sasl.prefetch_token().await?;
         }
         let key = broker.map(|broker| broker.address.clone());
         let retries = match self.failures.lock().get_mut(&key) {
@@ -275,7 +275,8 @@ impl Pool {
         match &link {
             Ok(_) => failures.remove(&key),
             Err(error) => {
-                let retry_at = Instant::now() + self.settings.reconnect.jittered(retries, std::ptr::from_ref(self));
+                let retry_at =
+                    Instant::now() + self.settings.reconnect_backoff.jittered(retries, std::ptr::from_ref(self));
                 failures.insert(key, Failure { error: error.clone(), retries, retry_at })
             }
         };
@@ -288,9 +289,10 @@ impl Pool {
             Some(broker) => Link::open(&broker.address, deadline, &self.settings).await,
             None => {
                 let (bootstrap, brokers) = (&self.settings.bootstrap, self.brokers());
-                let known = brokers.values().map(|broker| &broker.address).filter(|known| !bootstrap.contains(known));
-                let addresses: Vec<_> = bootstrap.iter().chain(known).cloned().collect();
-                Link::to_first(&addresses, deadline, &self.settings).await
+                let address =
+                    brokers.values().map(|broker| &broker.address).filter(|address| !bootstrap.contains(address));
+                let addresses: Vec<_> = bootstrap.iter().chain(address).cloned().collect();
+                Link::open_any(&addresses, deadline, &self.settings).await
             }
         };
         link.map_err(|error| match broker {

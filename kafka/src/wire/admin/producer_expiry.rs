@@ -5,8 +5,8 @@ use std::time::Duration;
 use kafka_protocol::messages::describe_configs_request::DescribeConfigsResource;
 use kafka_protocol::messages::{DescribeConfigsRequest, DescribeConfigsResponse};
 
-use super::answers::{after, check_with, left_out, text};
 use super::pool::Pool;
+use super::responses::{check_code_and_message, deadline_after, omitted_error, str_bytes};
 use super::topics::{self, BROKER};
 use crate::error::Error;
 
@@ -21,7 +21,7 @@ pub(super) fn shortest(pool: &Pool) -> Result<Option<Duration>, Error> {
     let brokers = pool.brokers();
     let calls = brokers.values().map(|broker| (Some(broker), move |_version| vec![request(broker.id)]));
     let mut values = Vec::new();
-    for responses in pool.ask_each(calls, after(TIMEOUT)) {
+    for responses in pool.request_each(calls, deadline_after(TIMEOUT)) {
         values.push(expiry(&responses?.0[0])?);
     }
     Ok(values.into_iter().min().flatten())
@@ -30,14 +30,14 @@ pub(super) fn shortest(pool: &Pool) -> Result<Option<Duration>, Error> {
 fn request(broker: i32) -> DescribeConfigsRequest {
     let resource = DescribeConfigsResource::default()
         .with_resource_type(BROKER)
-        .with_resource_name(text(&broker.to_string()))
-        .with_configuration_keys(Some(KEYS.map(text).into()));
+        .with_resource_name(str_bytes(&broker.to_string()))
+        .with_configuration_keys(Some(KEYS.map(str_bytes).into()));
     DescribeConfigsRequest::default().with_resources(vec![resource])
 }
 
 fn expiry(response: &DescribeConfigsResponse) -> Result<Option<Duration>, Error> {
-    let result = response.results.first().ok_or_else(left_out)?;
-    check_with(result.error_code, &result.error_message)
+    let result = response.results.first().ok_or_else(omitted_error)?;
+    check_code_and_message(result.error_code, &result.error_message)
         .map_err(|error| error.context("describing the settings of a broker").needing("DescribeConfigs"))?;
     let value = |key| result.configs.iter().find(|config| config.name.as_str() == key)?.value.as_deref();
     Ok(KEYS.into_iter().find_map(value).and_then(|value| value.parse().ok()).map(Duration::from_millis))

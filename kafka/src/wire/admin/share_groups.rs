@@ -23,25 +23,27 @@ use kafka_protocol::messages::{
 };
 use openssl::base64::encode_block;
 
-use super::answers::{CHANGE_TIMEOUT, READ_TIMEOUT, after, check_with, in_order, key, left_out, text};
 use super::coordinators::{self, Query};
 use super::pool::Pool;
+use super::responses::{
+    CHANGE_TIMEOUT, READ_TIMEOUT, check_code_and_message, deadline_after, in_order, key, omitted_error, str_bytes,
+};
 use crate::client::admin::{GroupOffsets, StartOffset, StartOffsets};
 use crate::error::{Error, ErrorKind};
 use crate::wire::link::unreachable;
-use crate::wire::messages::{Versioned, by_topic, place, wire_name};
+use crate::wire::messages::{Versioned, by_topic, topic_partition, wire_name};
 
 /// The delivery states `Acknowledged` and `Archived`. Such a record is never delivered again.
 const FINAL_STATES: [i8; 2] = [2, 4];
 
 impl Versioned for DescribeShareGroupOffsetsRequest {
-    const USED: RangeInclusive<i16> = 0..=0;
+    const VERSIONS: RangeInclusive<i16> = 0..=0;
 }
 impl Versioned for ReadShareGroupStateRequest {
-    const USED: RangeInclusive<i16> = 0..=0;
+    const VERSIONS: RangeInclusive<i16> = 0..=0;
 }
 impl Versioned for AlterShareGroupOffsetsRequest {
-    const USED: RangeInclusive<i16> = 0..=0;
+    const VERSIONS: RangeInclusive<i16> = 0..=0;
 }
 
 /// The start offsets of each group. The names must differ.
@@ -55,12 +57,13 @@ pub(super) fn read(pool: &Pool, groups: &[String]) -> Vec<Result<StartOffsets, E
         }
     }
     let keys = queries.iter().map(|query| (query.group, &query.described.partition));
-    let states: BTreeMap<_, _> = keys.zip(coordinators::ask(pool, &queries, after(READ_TIMEOUT))).collect();
+    let states: BTreeMap<_, _> =
+        keys.zip(coordinators::query_all(pool, &queries, deadline_after(READ_TIMEOUT))).collect();
     let mut results = Vec::with_capacity(groups.len());
     for (group, partitions) in groups.iter().zip(&described) {
         let offsets = partitions.as_ref().map_err(Error::clone).and_then(|partitions| {
             let mut offsets = StartOffsets::new();
-            for Described { partition, start_offset, .. } in partitions {
+            for SharePartition { partition, start_offset, .. } in partitions {
                 let mut start = StartOffset { offset: *start_offset, is_exact: false };
                 match states.get(&(group.as_str(), partition)) {
                     Some(Ok(exact)) => start = *exact,
@@ -82,20 +85,20 @@ pub(super) fn read(pool: &Pool, groups: &[String]) -> Vec<Result<StartOffsets, E
 /// Sets start offsets, and reads them back: the share coordinators store them, not the broker that responds.
 pub(super) fn set(pool: &Pool, groups: &[(String, GroupOffsets)]) -> Vec<Result<(), Error>> {
     let queries: Vec<_> = groups.iter().map(|(group, offsets)| Alter { group, offsets }).collect();
-    let altered = coordinators::ask(pool, &queries, after(CHANGE_TIMEOUT));
+    let altered = coordinators::query_all(pool, &queries, deadline_after(CHANGE_TIMEOUT));
     let described = describe(pool, groups.iter().map(|(group, _)| group));
     let outcomes = queries.iter().zip(altered).zip(described);
     outcomes.map(|((query, altered), described)| query.confirm(&altered.and(described)?)).collect()
 }
 
-fn describe<'a>(pool: &Pool, groups: impl Iterator<Item = &'a String>) -> Vec<Result<Vec<Described>, Error>> {
+fn describe<'a>(pool: &Pool, groups: impl Iterator<Item = &'a String>) -> Vec<Result<Vec<SharePartition>, Error>> {
     let queries: Vec<_> = groups.map(|group| Describe(group)).collect();
-    coordinators::ask(pool, &queries, after(READ_TIMEOUT))
+    coordinators::query_all(pool, &queries, deadline_after(READ_TIMEOUT))
 }
 
 /// A partition of a share group.
 #[derive(Clone)]
-struct Described {
+struct SharePartition {
     partition: TopicPartition,
     topic_id: TopicId,
     leader_epoch: i32,
@@ -106,7 +109,7 @@ struct Describe<'a>(&'a str);
 
 impl Query for Describe<'_> {
     type Request = DescribeShareGroupOffsetsRequest;
-    type Answer = Vec<Described>;
+    type Output = Vec<SharePartition>;
     const ACTION: (&'static str, &'static str) = ("reading the start offsets of share", "Describe");
     const BATCHED_SINCE: i16 = 0;
 
@@ -116,30 +119,30 @@ impl Query for Describe<'_> {
 
     fn request(queries: &[&Self], _: i16) -> Self::Request {
         let all_topics = DescribeShareGroupOffsetsRequestGroup::default().with_topics(None);
-        let groups = queries.iter().map(|query| all_topics.clone().with_group_id(text(query.0).into()));
+        let groups = queries.iter().map(|query| all_topics.clone().with_group_id(str_bytes(query.0).into()));
         Self::Request::default().with_groups(groups.collect())
     }
 
-    fn answers(
+    fn results(
         queries: &[&Self],
         response: DescribeShareGroupOffsetsResponse,
         _: i16,
-    ) -> Vec<Result<Self::Answer, Error>> {
+    ) -> Vec<Result<Self::Output, Error>> {
         let found = response.groups.iter().map(|group| (group.group_id.as_str(), partitions_of(group)));
         in_order(queries.iter().map(|query| query.0), found)
     }
 }
 
-fn partitions_of(group: &DescribeShareGroupOffsetsResponseGroup) -> Result<Vec<Described>, Error> {
+fn partitions_of(group: &DescribeShareGroupOffsetsResponseGroup) -> Result<Vec<SharePartition>, Error> {
     if group.error_code != GroupIdNotFound.code() {
-        check_with(group.error_code, &group.error_message)?;
+        check_code_and_message(group.error_code, &group.error_message)?;
     }
     let mut partitions = Vec::new();
     for topic in &group.topics {
         for found in &topic.partitions {
-            check_with(found.error_code, &found.error_message)?;
-            partitions.push(Described {
-                partition: place(&topic.topic_name, found.partition_index).ok_or_else(left_out)?,
+            check_code_and_message(found.error_code, &found.error_message)?;
+            partitions.push(SharePartition {
+                partition: topic_partition(&topic.topic_name, found.partition_index).ok_or_else(omitted_error)?,
                 topic_id: TopicId(topic.topic_id),
                 leader_epoch: found.leader_epoch,
                 start_offset: (found.start_offset >= 0).then_some(NextOffset(found.start_offset)),
@@ -152,12 +155,12 @@ fn partitions_of(group: &DescribeShareGroupOffsetsResponseGroup) -> Result<Vec<D
 /// Asks the share coordinator of one partition.
 struct ReadState<'a> {
     group: &'a str,
-    described: &'a Described,
+    described: &'a SharePartition,
     coordinator_key: String,
 }
 
 impl<'a> ReadState<'a> {
-    fn new(group: &'a str, described: &'a Described) -> Self {
+    fn new(group: &'a str, described: &'a SharePartition) -> Self {
         // Kafka writes ids in the Base64 alphabet for URLs, without padding.
         let topic_id =
             encode_block(described.topic_id.0.as_bytes()).replace('+', "-").replace('/', "_").replace('=', "");
@@ -167,7 +170,7 @@ impl<'a> ReadState<'a> {
 
 impl Query for ReadState<'_> {
     type Request = ReadShareGroupStateRequest;
-    type Answer = StartOffset;
+    type Output = StartOffset;
     const ACTION: (&'static str, &'static str) = ("reading the state of share", "ClusterAction");
     const KEY_TYPE: i8 = 2;
 
@@ -176,17 +179,17 @@ impl Query for ReadState<'_> {
     }
 
     fn request(queries: &[&Self], _: i16) -> Self::Request {
-        let Described { partition, topic_id, leader_epoch, .. } = queries[0].described;
+        let SharePartition { partition, topic_id, leader_epoch, .. } = queries[0].described;
         // Only a greater epoch than the stored one would change the state.
         let partition = PartitionData::default().with_partition(key(partition).1).with_leader_epoch(*leader_epoch);
         let topic = ReadStateData::default().with_topic_id(topic_id.0).with_partitions(vec![partition]);
-        Self::Request::default().with_group_id(text(queries[0].group)).with_topics(vec![topic])
+        Self::Request::default().with_group_id(str_bytes(queries[0].group)).with_topics(vec![topic])
     }
 
-    fn answers(_: &[&Self], response: ReadShareGroupStateResponse, _: i16) -> Vec<Result<StartOffset, Error>> {
+    fn results(_: &[&Self], response: ReadShareGroupStateResponse, _: i16) -> Vec<Result<StartOffset, Error>> {
         let state = response.results.into_iter().flat_map(|topic| topic.partitions).next();
-        vec![state.ok_or_else(left_out).and_then(|state| {
-            check_with(state.error_code, &state.error_message)?;
+        vec![state.ok_or_else(omitted_error).and_then(|state| {
+            check_code_and_message(state.error_code, &state.error_message)?;
             Ok(first_undelivered(state.start_offset, state.state_batches))
         })]
     }
@@ -212,7 +215,7 @@ struct Alter<'a> {
 }
 
 impl Alter<'_> {
-    fn confirm(&self, described: &[Described]) -> Result<(), Error> {
+    fn confirm(&self, described: &[SharePartition]) -> Result<(), Error> {
         let stored: BTreeMap<_, _> = described.iter().map(|found| (&found.partition, found.start_offset)).collect();
         for (partition, offset) in self.offsets {
             if stored.get(partition) != Some(&Some(offset.next_offset)) {
@@ -226,7 +229,7 @@ impl Alter<'_> {
 
 impl Query for Alter<'_> {
     type Request = AlterShareGroupOffsetsRequest;
-    type Answer = ();
+    type Output = ();
     const ACTION: (&'static str, &'static str) = ("setting the start offsets of share", "Read");
     const PER_CONNECTION: usize = 25;
 
@@ -235,25 +238,26 @@ impl Query for Alter<'_> {
     }
 
     fn request(queries: &[&Self], _: i16) -> Self::Request {
-        let partition = |(number, offset): (i32, NextOffset)| {
-            AlterShareGroupOffsetsRequestPartition::default().with_partition_index(number).with_start_offset(offset.0)
+        let partition = |(index, offset): (i32, NextOffset)| {
+            AlterShareGroupOffsetsRequestPartition::default().with_partition_index(index).with_start_offset(offset.0)
         };
         let offsets = queries[0].offsets.iter().map(|(partition, offset)| (partition, offset.next_offset));
         let topics = by_topic(BTreeMap::from_iter(offsets)).map(|(topic, partitions)| {
             let partitions = partitions.into_iter().map(partition).collect();
             AlterShareGroupOffsetsRequestTopic::default().with_topic_name(wire_name(topic)).with_partitions(partitions)
         });
-        Self::Request::default().with_group_id(text(queries[0].group).into()).with_topics(topics.collect())
+        Self::Request::default().with_group_id(str_bytes(queries[0].group).into()).with_topics(topics.collect())
     }
 
-    fn answers(_: &[&Self], response: AlterShareGroupOffsetsResponse, _: i16) -> Vec<Result<(), Error>> {
+    fn results(_: &[&Self], response: AlterShareGroupOffsetsResponse, _: i16) -> Vec<Result<(), Error>> {
         if response.error_code == GroupIdNotFound.code() {
-            let why = "a group of another type has this name, or the broker does not create share groups";
-            return vec![Err(Error::new(ErrorKind::Unsupported, why))];
+            let reason = "a group of another type has this name, or the broker does not create share groups";
+            return vec![Err(Error::new(ErrorKind::Unsupported, reason))];
         }
         let mut partitions = response.responses.iter().flat_map(|topic| &topic.partitions);
-        let of_partitions = partitions.try_for_each(|found| check_with(found.error_code, &found.error_message));
-        vec![check_with(response.error_code, &response.error_message).and(of_partitions)]
+        let of_partitions =
+            partitions.try_for_each(|found| check_code_and_message(found.error_code, &found.error_message));
+        vec![check_code_and_message(response.error_code, &response.error_message).and(of_partitions)]
     }
 }
 

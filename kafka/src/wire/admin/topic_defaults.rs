@@ -6,12 +6,12 @@ use crate::client::admin::TopicConfigs;
 
 /// A topic setting and the broker settings that its default comes from: the first one that is set counts, in units of so
 /// many (`org.apache.kafka.server.config.ServerTopicConfigSynonyms`).
-type Default = (&'static str, &'static [(&'static str, i64)]);
+type Synonyms = (&'static str, &'static [(&'static str, i64)]);
 
 const MINUTE_MS: i64 = 60_000;
 const HOUR_MS: i64 = 60 * MINUTE_MS;
 
-const DEFAULTS: &[Default] = &[
+const DEFAULTS: &[Synonyms] = &[
     ("cleanup.policy", &[("log.cleanup.policy", 1)]),
     ("compression.type", &[("compression.type", 1)]),
     ("delete.retention.ms", &[("log.cleaner.delete.retention.ms", 1)]),
@@ -34,7 +34,7 @@ const DEFAULTS: &[Default] = &[
 
 /// The defaults that a broker with these settings has for topics.
 pub(super) fn of_broker(settings: &TopicConfigs) -> BTreeMap<String, String> {
-    let default = |(key, sources): &Default| {
+    let default = |(key, sources): &Synonyms| {
         let (value, unit) = sources.iter().find_map(|(source, unit)| Some((settings.value(source)?, *unit)))?;
         let value = match value.parse::<i64>() {
             // A negative number means "no limit" in every unit.

@@ -19,8 +19,11 @@ use kafka_protocol::messages::{
 use kafka_protocol::protocol::StrBytes;
 use tokio::time::Instant;
 
-use super::answers::{CHANGE_TIMEOUT, READ_TIMEOUT, after, check, check_with, in_order, left_out, text};
 use super::pool::{Broker, Pool};
+use super::responses::{
+    CHANGE_TIMEOUT, READ_TIMEOUT, check_code, check_code_and_message, deadline_after, in_order, omitted_error,
+    str_bytes,
+};
 use crate::client::admin::{NewTopic, TopicConfig, TopicConfigs, TopicDescription};
 use crate::error::{Error, ErrorKind};
 use crate::wire::messages::{self, Versioned, wire_name};
@@ -30,7 +33,7 @@ pub(super) const TOPICS_MAX: usize = 500;
 /// How long the controller may work on a change. Its answer then still arrives in time.
 const CONTROLLER_TIMEOUT_MS: i32 = CHANGE_TIMEOUT.as_millis() as i32 - 1_000;
 /// The first version of Metadata that tells permissions (KIP-430).
-const METADATA_WITH_RIGHTS: i16 = 8;
+const METADATA_WITH_AUTHORIZED_OPERATIONS: i16 = 8;
 
 // Kafka's numbers in `AclOperation`, `ConfigResource.Type`, `ConfigSource` and `AlterConfigOp.OpType`.
 const READ: i32 = 3;
@@ -42,19 +45,19 @@ const SET: i8 = 0;
 
 impl Versioned for CreateTopicsRequest {
     /// Earlier ones lack the default replication factor (KIP-464).
-    const USED: RangeInclusive<i16> = 4..=4;
+    const VERSIONS: RangeInclusive<i16> = 4..=4;
 }
 impl Versioned for CreatePartitionsRequest {
-    const USED: RangeInclusive<i16> = 0..=2;
+    const VERSIONS: RangeInclusive<i16> = 0..=2;
 }
 impl Versioned for DeleteTopicsRequest {
-    const USED: RangeInclusive<i16> = 1..=4;
+    const VERSIONS: RangeInclusive<i16> = 1..=4;
 }
 impl Versioned for DescribeConfigsRequest {
-    const USED: RangeInclusive<i16> = 1..=2;
+    const VERSIONS: RangeInclusive<i16> = 1..=2;
 }
 impl Versioned for IncrementalAlterConfigsRequest {
-    const USED: RangeInclusive<i16> = 0..=1;
+    const VERSIONS: RangeInclusive<i16> = 0..=1;
 }
 
 #[derive(Clone)]
@@ -66,12 +69,12 @@ pub(super) struct Topic {
 
 /// The metadata without topics. Afterwards the pool knows the brokers.
 pub(super) fn cluster(pool: &Pool) -> Result<MetadataResponse, Error> {
-    pool.metadata(|_| messages::metadata([]), after(READ_TIMEOUT))
+    pool.metadata(|_| messages::metadata([]), deadline_after(READ_TIMEOUT))
 }
 
 /// All visible topics with their partition counts.
 pub(super) fn list(pool: &Pool) -> Result<BTreeMap<TopicName, u32>, Error> {
-    let metadata = pool.metadata(|_| messages::metadata([]).with_topics(None), after(READ_TIMEOUT))?;
+    let metadata = pool.metadata(|_| messages::metadata([]).with_topics(None), deadline_after(READ_TIMEOUT))?;
     let topics = metadata.topics.iter().filter(|topic| !topic.partitions.is_empty());
     let named = |topic: &MetadataResponseTopic| TopicName::new(topic.name.as_ref()?.as_str()).ok();
     Ok(topics.filter_map(|topic| Some((named(topic)?, topic.partitions.len() as u32))).collect())
@@ -83,8 +86,8 @@ pub(super) fn describe(
     topics: &[&TopicName],
     deadline: Instant,
 ) -> Result<Vec<Result<Topic, Error>>, Error> {
-    let metadata = pool.metadata(describing(topics), deadline)?;
-    let mut found = described(topics, &metadata);
+    let metadata = pool.metadata(metadata_request(topics), deadline)?;
+    let mut found = topics_in(topics, &metadata);
     // A broker that is cut off from its cluster does not know new topics. So the controller must confirm that one is missing.
     let is_missing =
         |topic: &Result<Topic, Error>| topic.as_ref().is_err_and(|error| error.kind == ErrorKind::UnknownTopic);
@@ -93,8 +96,8 @@ pub(super) fn describe(
     let brokers = pool.brokers();
     if let Some(controller) = brokers.get(&metadata.controller_id.0).filter(|_| !names.is_empty() && brokers.len() > 1)
     {
-        let confirmed = match pool.ask(Some(controller), describing(&names), deadline) {
-            Ok(metadata) => described(&names, &metadata),
+        let confirmed = match pool.request(Some(controller), metadata_request(&names), deadline) {
+            Ok(metadata) => topics_in(&names, &metadata),
             Err(error) => vec![Err(error); names.len()],
         };
         missing.into_iter().zip(confirmed).for_each(|(topic, confirmed)| *topic = confirmed);
@@ -109,32 +112,34 @@ pub(super) fn describe(
     Ok(found)
 }
 
-fn describing(topics: &[&TopicName]) -> impl Fn(i16) -> MetadataRequest + use<> {
+fn metadata_request(topics: &[&TopicName]) -> impl Fn(i16) -> MetadataRequest + use<> {
     let request = messages::metadata(BTreeSet::from_iter(topics.iter().copied()));
-    move |version| request.clone().with_include_topic_authorized_operations(version >= METADATA_WITH_RIGHTS)
+    move |version| {
+        request.clone().with_include_topic_authorized_operations(version >= METADATA_WITH_AUTHORIZED_OPERATIONS)
+    }
 }
 
-fn described(topics: &[&TopicName], metadata: &MetadataResponse) -> Vec<Result<Topic, Error>> {
+fn topics_in(topics: &[&TopicName], metadata: &MetadataResponse) -> Vec<Result<Topic, Error>> {
     let found = metadata.topics.iter().filter_map(|found| Some((found.name.as_ref()?.as_str(), topic(found))));
     in_order(topics.iter().map(|topic| topic.as_str()), found)
 }
 
 fn topic(found: &MetadataResponseTopic) -> Result<Topic, Error> {
-    check(found.error_code)?;
+    check_code(found.error_code)?;
     let mut leaders = vec![-1; found.partitions.len()];
     for partition in &found.partitions {
-        if let Some(leader) = usize::try_from(partition.partition_index).ok().and_then(|at| leaders.get_mut(at)) {
+        if let Some(leader) = usize::try_from(partition.partition_index).ok().and_then(|index| leaders.get_mut(index)) {
             *leader = partition.leader_id.0;
         }
     }
-    let rights = Some(found.topic_authorized_operations).filter(|rights| *rights != i32::MIN);
-    let may = |operation: i32| rights.is_none_or(|rights| rights & (1 << operation) != 0);
+    let operations = Some(found.topic_authorized_operations).filter(|operations| *operations != i32::MIN);
+    let is_authorized = |operation: i32| operations.is_none_or(|operations| operations & (1 << operation) != 0);
     let description = TopicDescription {
         id: TopicId(found.topic_id),
         partitions: leaders.len() as u32,
-        may_read: may(READ),
-        may_write: may(WRITE),
-        tells_rights: rights.is_some(),
+        may_read: is_authorized(READ),
+        may_write: is_authorized(WRITE),
+        tells_rights: operations.is_some(),
     };
     Ok(Topic { description, leaders: leaders.into() })
 }
@@ -160,16 +165,16 @@ fn describe_configs(
 ) -> Result<Vec<Result<TopicConfigs, Error>>, Error> {
     let resources = BTreeSet::from_iter(names).into_iter().map(|name| {
         let resource = DescribeConfigsResource::default().with_resource_type(kind);
-        resource.with_resource_name(text(name)).with_configuration_keys(None)
+        resource.with_resource_name(str_bytes(name)).with_configuration_keys(None)
     });
     let request = DescribeConfigsRequest::default().with_resources(resources.collect());
-    let response = pool.ask(broker, |_| request.clone(), after(timeout))?;
+    let response = pool.request(broker, |_| request.clone(), deadline_after(timeout))?;
     let found = response.results.iter().map(|result| {
         let configs = result.configs.iter().map(|config| {
             let value = config.value.as_deref().map(str::to_owned);
             (config.name.to_string(), TopicConfig { value, is_override: config.config_source == DYNAMIC_TOPIC_CONFIG })
         });
-        let checked = check_with(result.error_code, &result.error_message);
+        let checked = check_code_and_message(result.error_code, &result.error_message);
         (result.resource_name.as_str(), checked.map(|()| TopicConfigs(configs.collect())))
     });
     Ok(in_order(names.iter().copied(), found))
@@ -182,7 +187,7 @@ pub(super) fn create(pool: &Pool, topics: &[NewTopic], validate_only: bool) -> R
     }
     let creatable = topics.iter().map(|topic| {
         let config = |(key, value): (&String, &String)| {
-            CreatableTopicConfig::default().with_name(text(key)).with_value(Some(text(value)))
+            CreatableTopicConfig::default().with_name(str_bytes(key)).with_value(Some(str_bytes(value)))
         };
         CreatableTopic::default()
             .with_name(wire_name(&topic.name))
@@ -191,11 +196,11 @@ pub(super) fn create(pool: &Pool, topics: &[NewTopic], validate_only: bool) -> R
             .with_configs(topic.configs.iter().map(config).collect())
     });
     let request = CreateTopicsRequest::default().with_topics(creatable.collect()).with_validate_only(validate_only);
-    let response = change(pool, request.with_timeout_ms(CONTROLLER_TIMEOUT_MS))?;
+    let response = send_to_controller(pool, request.with_timeout_ms(CONTROLLER_TIMEOUT_MS))?;
     let found = response.topics.iter().map(|topic| {
         let result = check_change(topic.error_code, &topic.error_message);
-        let doing = format_args!("creating topic {}", topic.name.0);
-        (topic.name.as_str(), result.map_err(|error| error.context(doing).needing("Create")))
+        let action = format_args!("creating topic {}", topic.name.0);
+        (topic.name.as_str(), result.map_err(|error| error.context(action).needing("Create")))
     });
     Ok(in_order(topics.iter().map(|topic| topic.name.as_str()), found))
 }
@@ -204,7 +209,7 @@ pub(super) fn grow(pool: &Pool, topic: &TopicName, partitions: u32) -> Result<()
     let growth = CreatePartitionsTopic::default().with_name(wire_name(topic)).with_assignments(None);
     let growth = growth.with_count(partitions.try_into().unwrap_or(i32::MAX));
     let request = CreatePartitionsRequest::default().with_topics(vec![growth]).with_timeout_ms(CONTROLLER_TIMEOUT_MS);
-    let result = change(pool, request)?.results.pop().ok_or_else(left_out)?;
+    let result = send_to_controller(pool, request)?.results.pop().ok_or_else(omitted_error)?;
     check_change(result.error_code, &result.error_message).map_err(|error| {
         error.context(format_args!("growing topic {topic} to {partitions} partitions")).needing("Alter")
     })
@@ -212,35 +217,43 @@ pub(super) fn grow(pool: &Pool, topic: &TopicName, partitions: u32) -> Result<()
 
 pub(super) fn configure(pool: &Pool, topic: &TopicName, configs: &BTreeMap<String, String>) -> Result<(), Error> {
     let configs = configs.iter().map(|(key, value)| {
-        AlterableConfig::default().with_name(text(key)).with_config_operation(SET).with_value(Some(text(value)))
+        AlterableConfig::default()
+            .with_name(str_bytes(key))
+            .with_config_operation(SET)
+            .with_value(Some(str_bytes(value)))
     });
-    let resource = AlterConfigsResource::default().with_resource_type(TOPIC).with_resource_name(text(topic.as_str()));
+    let resource =
+        AlterConfigsResource::default().with_resource_type(TOPIC).with_resource_name(str_bytes(topic.as_str()));
     let request =
         IncrementalAlterConfigsRequest::default().with_resources(vec![resource.with_configs(configs.collect())]);
-    let result = change(pool, request)?.responses.pop().ok_or_else(left_out)?;
+    let result = send_to_controller(pool, request)?.responses.pop().ok_or_else(omitted_error)?;
     check_change(result.error_code, &result.error_message)
         .map_err(|error| error.context(format_args!("setting up topic {topic}")).needing("AlterConfigs"))
 }
 
 pub(super) fn delete(pool: &Pool, topic: &TopicName) -> Result<(), Error> {
     let request = DeleteTopicsRequest::default().with_topic_names(vec![wire_name(topic)]);
-    let result = change(pool, request.with_timeout_ms(CONTROLLER_TIMEOUT_MS))?.responses.pop().ok_or_else(left_out)?;
-    check(result.error_code).map_err(|error| error.context(format_args!("deleting topic {topic}")).needing("Delete"))
+    let result = send_to_controller(pool, request.with_timeout_ms(CONTROLLER_TIMEOUT_MS))?
+        .responses
+        .pop()
+        .ok_or_else(omitted_error)?;
+    check_code(result.error_code)
+        .map_err(|error| error.context(format_args!("deleting topic {topic}")).needing("Delete"))
 }
 
 /// Sends a request to the controller.
-pub(super) fn change<R: Versioned + Clone>(pool: &Pool, request: R) -> Result<R::Response, Error> {
-    pool.ask(Some(&controller(pool)?), |_| request.clone(), after(CHANGE_TIMEOUT))
+pub(super) fn send_to_controller<R: Versioned + Clone>(pool: &Pool, request: R) -> Result<R::Response, Error> {
+    pool.request(Some(&controller(pool)?), |_| request.clone(), deadline_after(CHANGE_TIMEOUT))
 }
 
 /// With KRaft, the metadata names any broker, which forwards changes. librdkafka's mock cluster names none of its brokers.
 fn controller(pool: &Pool) -> Result<Broker, Error> {
     let (id, brokers) = (cluster(pool)?.controller_id, pool.brokers());
-    brokers.get(&id.0).or(brokers.values().next()).cloned().ok_or_else(left_out)
+    brokers.get(&id.0).or(brokers.values().next()).cloned().ok_or_else(omitted_error)
 }
 
 fn check_change(code: i16, message: &Option<StrBytes>) -> Result<(), Error> {
     let is_invalid = [PolicyViolation.code(), InvalidPartitions.code()].contains(&code);
-    check_with(code, message)
+    check_code_and_message(code, message)
         .map_err(|error| if is_invalid { Error { kind: ErrorKind::InvalidConfig, ..error } } else { error })
 }

@@ -4,20 +4,20 @@ use std::time::Instant;
 
 use super::Cluster;
 use crate::client::batches::RequestId;
-use crate::wire::further::QUIET;
+use crate::wire::connection_selector::QUIET;
 use crate::wire::quiet::READS_MIN;
 
 impl Cluster {
     /// Moves quiet reads to each connection for them that is about to send a request.
     pub(super) fn move_quiet_reads(&mut self, now: Instant) {
         let is_worthwhile = |id, reads| {
-            reads > 0 && reads + self.brokers.get(&(id, QUIET)).map_or(0, |quiet| quiet.reads.len()) >= READS_MIN
+            reads > 0 && reads + self.channels.get(&(id, QUIET)).map_or(0, |quiet| quiet.reads.len()) >= READS_MIN
         };
-        let channels = self.brokers.iter().filter(|((id, _), broker)| is_worthwhile(*id, broker.quiet_reads));
+        let channels = self.channels.iter().filter(|((id, _), broker)| is_worthwhile(*id, broker.quiet_reads));
         for channel @ (id, _) in Vec::from_iter(channels.map(|(channel, _)| *channel)) {
             self.channel((id, QUIET));
-            let quiet = self.brokers.get_mut(&(id, QUIET)).expect("it was just added");
-            if quiet.prepare_quiet_fetch(&mut self.connections, &self.opener, now) {
+            let quiet = self.channels.get_mut(&(id, QUIET)).expect("it was just added");
+            if quiet.prepare_quiet_fetch(&mut self.last_connection_id, &self.context, now) {
                 let busy = self.channel(channel);
                 busy.quiet_reads = 0;
                 let reads = Vec::from_iter(busy.reads.extract_if(.., |_, read| read.is_quiet()));
@@ -28,9 +28,9 @@ impl Cluster {
 
     /// Lets all reads share the first connection for a while, because the broker refuses a second one or its requests.
     pub(super) fn give_up_quiet_connection(&mut self, id: i32, now: Instant) {
-        let Some(broker) = self.brokers.get_mut(&(id, QUIET)) else { return };
+        let Some(broker) = self.channels.get_mut(&(id, QUIET)) else { return };
         broker.connection.close();
-        broker.sent.clear();
+        broker.in_flight.clear();
         broker.is_fetching = false;
         if let Some(quiet) = &mut broker.quiet {
             quiet.on_refusal(now);
@@ -41,6 +41,6 @@ impl Cluster {
 
     /// See `BatchClient::at_end_as_of`.
     pub(in crate::wire) fn at_end_as_of(&self, request_id: RequestId, now: Instant) -> Option<Instant> {
-        self.brokers.values().find_map(|broker| broker.at_end_as_of(request_id, now))
+        self.channels.values().find_map(|broker| broker.at_end_as_of(request_id, now))
     }
 }

@@ -14,58 +14,60 @@ const FLEXIBLE: i16 = 12;
 const DIVERGING_EPOCH: usize = 0;
 
 #[derive(Debug, Default)]
-pub(super) struct FetchAnswer {
+pub(super) struct DecodedFetch {
     pub throttle_time_ms: i32,
     pub error_code: i16,
     pub session_id: i32,
-    pub parts: Vec<Part>,
+    pub partitions: Vec<PartitionResponse>,
 }
 
 /// What an answer says about one partition.
 #[derive(Clone, PartialEq, Debug, Default)]
-pub(super) struct Part {
+pub(super) struct PartitionResponse {
     /// Its name or its id, as in the request.
     pub topic: Bytes,
     pub partition: i32,
     pub error_code: i16,
-    pub start: i64,
-    pub last_stable: i64,
+    pub log_start_offset: i64,
+    pub last_stable_offset: i64,
     pub high_watermark: i64,
     pub aborted: Vec<Aborted>,
     /// The broker to read from instead (KIP-392).
-    pub replica: Option<i32>,
+    pub preferred_read_replica: Option<i32>,
     pub is_truncated: bool,
     pub batches: Bytes,
 }
 
 /// Why an answer cannot be read.
-struct Damaged(String);
+struct DecodeError(String);
 
-impl From<TryGetError> for Damaged {
+impl From<TryGetError> for DecodeError {
     fn from(error: TryGetError) -> Self {
         Self(error.to_string())
     }
 }
 
-struct Fields {
+struct Decoder {
     bytes: Bytes,
     version: i16,
 }
 
-impl FetchAnswer {
+impl DecodedFetch {
     /// Reads the answer to a request for so many partitions, without the correlation id.
-    pub(super) fn read(bytes: Bytes, version: i16, partitions: usize) -> Result<Self, String> {
-        Fields { bytes, version }.answer(partitions).map_err(|Damaged(why)| format!("the answer is damaged: {why}"))
+    pub(super) fn decode(bytes: Bytes, version: i16, partitions_max: usize) -> Result<Self, String> {
+        Decoder { bytes, version }
+            .response(partitions_max)
+            .map_err(|DecodeError(reason)| format!("the answer is damaged: {reason}"))
     }
 }
 
-impl Fields {
-    fn answer(&mut self, partitions: usize) -> Result<FetchAnswer, Damaged> {
-        self.tag(None)?;
-        let mut answer = FetchAnswer { throttle_time_ms: self.bytes.try_get_i32()?, ..FetchAnswer::default() };
+impl Decoder {
+    fn response(&mut self, partitions_max: usize) -> Result<DecodedFetch, DecodeError> {
+        self.tagged_fields(None)?;
+        let mut response = DecodedFetch { throttle_time_ms: self.bytes.try_get_i32()?, ..DecodedFetch::default() };
         if self.version >= 7 {
-            answer.error_code = self.bytes.try_get_i16()?;
-            answer.session_id = self.bytes.try_get_i32()?;
+            response.error_code = self.bytes.try_get_i16()?;
+            response.session_id = self.bytes.try_get_i32()?;
         }
         for _ in 0..self.length()? {
             let length = match self.version {
@@ -75,55 +77,55 @@ impl Fields {
             };
             let topic = self.take(length)?;
             for _ in 0..self.length()? {
-                if answer.parts.len() == partitions {
-                    return Err(Damaged("it has more partitions than its request".to_owned()));
+                if response.partitions.len() == partitions_max {
+                    return Err(DecodeError("it has more partitions than its request".to_owned()));
                 }
-                answer.parts.push(self.part(topic.clone())?);
+                response.partitions.push(self.partition(topic.clone())?);
             }
-            self.tag(None)?;
+            self.tagged_fields(None)?;
         }
-        Ok(answer)
+        Ok(response)
     }
 
-    fn part(&mut self, topic: Bytes) -> Result<Part, Damaged> {
-        let mut part = Part {
+    fn partition(&mut self, topic: Bytes) -> Result<PartitionResponse, DecodeError> {
+        let mut data = PartitionResponse {
             topic,
             partition: self.bytes.try_get_i32()?,
             error_code: self.bytes.try_get_i16()?,
             high_watermark: self.bytes.try_get_i64()?,
-            last_stable: self.bytes.try_get_i64()?,
-            start: self.bytes.try_get_i64()?,
-            ..Part::default()
+            last_stable_offset: self.bytes.try_get_i64()?,
+            log_start_offset: self.bytes.try_get_i64()?,
+            ..PartitionResponse::default()
         };
         for _ in 0..self.length()? {
-            part.aborted.push(Aborted { producer: self.bytes.try_get_i64()?, first_offset: self.bytes.try_get_i64()? });
-            self.tag(None)?;
+            data.aborted.push(Aborted { producer: self.bytes.try_get_i64()?, first_offset: self.bytes.try_get_i64()? });
+            self.tagged_fields(None)?;
         }
         if self.version >= 11 {
-            part.replica = Some(self.bytes.try_get_i32()?).filter(|broker| *broker >= 0);
+            data.preferred_read_replica = Some(self.bytes.try_get_i32()?).filter(|broker| *broker >= 0);
         }
         let length = self.length()?;
-        part.batches = self.take(length)?;
-        if let Some(mut diverging) = self.tag(Some(DIVERGING_EPOCH))? {
+        data.batches = self.take(length)?;
+        if let Some(mut diverging) = self.tagged_fields(Some(DIVERGING_EPOCH))? {
             let (_epoch, end) = (diverging.try_get_i32()?, diverging.try_get_i64()?);
-            part.is_truncated = end >= 0;
+            data.is_truncated = end >= 0;
         }
-        Ok(part)
+        Ok(data)
     }
 
     /// The length of an array or of bytes. Null counts as empty.
-    fn length(&mut self) -> Result<usize, Damaged> {
+    fn length(&mut self) -> Result<usize, DecodeError> {
         if self.version >= FLEXIBLE {
             return Ok(self.varint()?.saturating_sub(1));
         }
         match self.bytes.try_get_i32()? {
             -1 => Ok(0),
-            length => length.try_into().map_err(|_| Damaged(format!("it has the length {length}"))),
+            length => length.try_into().map_err(|_| DecodeError(format!("it has the length {length}"))),
         }
     }
 
     /// Reads all tagged fields, and returns the wanted one.
-    fn tag(&mut self, wanted: Option<usize>) -> Result<Option<Bytes>, Damaged> {
+    fn tagged_fields(&mut self, wanted: Option<usize>) -> Result<Option<Bytes>, DecodeError> {
         let mut found = None;
         for _ in 0..if self.version >= FLEXIBLE { self.varint()? } else { 0 } {
             let (tag, length) = (self.varint()?, self.varint()?);
@@ -135,7 +137,7 @@ impl Fields {
         Ok(found)
     }
 
-    fn varint(&mut self) -> Result<usize, Damaged> {
+    fn varint(&mut self) -> Result<usize, DecodeError> {
         let mut number = 0;
         for shift in (0..32).step_by(7) {
             let byte = self.bytes.try_get_u8()?;
@@ -144,7 +146,7 @@ impl Fields {
                 return Ok(number);
             }
         }
-        Err(Damaged("it has a number of more than five bytes".to_owned()))
+        Err(DecodeError("it has a number of more than five bytes".to_owned()))
     }
 
     fn take(&mut self, requested: usize) -> Result<Bytes, TryGetError> {
@@ -183,39 +185,41 @@ mod tests {
         }
         let null = PartitionData::default().with_aborted_transactions(None).with_records(None);
         let topic = FetchableTopicResponse::default().with_topic(StrBytes::from("t").into());
-        let answer = FetchResponse::default().with_responses(vec![topic.with_partitions(vec![null, full])]);
+        let response = FetchResponse::default().with_responses(vec![topic.with_partitions(vec![null, full])]);
         let mut bytes = vec![0; usize::from(version >= FLEXIBLE)];
-        answer.with_throttle_time_ms(8).encode(&mut bytes, version).unwrap();
+        response.with_throttle_time_ms(8).encode(&mut bytes, version).unwrap();
         bytes.into()
     }
 
     #[test]
     fn each_version_is_read_as_another_encoder_writes_it() {
-        for version in FetchRequest::USED.chain([FETCH_WITH_TOPIC_IDS]) {
-            let answer = FetchAnswer::read(encoded(version), version, 2).unwrap();
-            let expected = Part {
+        for version in FetchRequest::VERSIONS.chain([FETCH_WITH_TOPIC_IDS]) {
+            let response = DecodedFetch::decode(encoded(version), version, 2).unwrap();
+            let expected = PartitionResponse {
                 topic: if version == FETCH_WITH_TOPIC_IDS { vec![0; 16].into() } else { "t".into() },
                 partition: i32::MAX,
                 error_code: 9,
-                start: 1,
-                last_stable: 5,
+                log_start_offset: 1,
+                last_stable_offset: 5,
                 high_watermark: 6,
                 aborted: vec![Aborted { producer: 7, first_offset: 3 }],
-                replica: (version >= 11).then_some(2),
+                preferred_read_replica: (version >= 11).then_some(2),
                 is_truncated: version >= FLEXIBLE,
                 batches: vec![0xff; 300].into(),
             };
-            assert_eq!((answer.throttle_time_ms, &answer.parts[1]), (8, &expected), "version {version}");
-            assert!(answer.parts[0].batches.is_empty() && answer.parts[0].replica.is_none());
+            assert_eq!((response.throttle_time_ms, &response.partitions[1]), (8, &expected), "version {version}");
+            assert!(
+                response.partitions[0].batches.is_empty() && response.partitions[0].preferred_read_replica.is_none()
+            );
         }
     }
 
     #[test]
-    fn an_answer_that_is_cut_off_or_has_too_many_partitions_is_refused() {
+    fn a_response_that_is_cut_off_or_has_too_many_partitions_is_refused() {
         for version in [6, 12] {
             let whole = encoded(version);
-            assert!((0..whole.len() - 1).all(|end| FetchAnswer::read(whole.slice(..end), version, 2).is_err()));
-            assert!(FetchAnswer::read(whole, version, 1).unwrap_err().contains("more partitions"));
+            assert!((0..whole.len() - 1).all(|end| DecodedFetch::decode(whole.slice(..end), version, 2).is_err()));
+            assert!(DecodedFetch::decode(whole, version, 1).unwrap_err().contains("more partitions"));
         }
     }
 }

@@ -17,17 +17,17 @@ pub(super) const READ_TIMEOUT: Duration = Duration::from_secs(5);
 /// The time limit of a change. The controller waits until all brokers know of it.
 pub(super) const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 
-pub(super) fn after(timeout: Duration) -> Instant {
+pub(super) fn deadline_after(timeout: Duration) -> Instant {
     Instant::now() + timeout
 }
 
 /// The error for a code, unless it is 0.
-pub(super) fn check(code: i16) -> Result<(), Error> {
-    check_with(code, &None)
+pub(super) fn check_code(code: i16) -> Result<(), Error> {
+    check_code_and_message(code, &None)
 }
 
 /// The same with the broker's message, if it has sent one.
-pub(super) fn check_with(code: i16, message: &Option<StrBytes>) -> Result<(), Error> {
+pub(super) fn check_code_and_message(code: i16, message: &Option<StrBytes>) -> Result<(), Error> {
     let code = Code(code.into());
     match message.as_deref().filter(|message| !message.is_empty()) {
         _ if code == Code::NONE => Ok(()),
@@ -42,10 +42,10 @@ pub(super) fn in_order<K: Hash + Eq, T: Clone>(
     results: impl IntoIterator<Item = (K, Result<T, Error>)>,
 ) -> Vec<Result<T, Error>> {
     let results: HashMap<_, _> = results.into_iter().collect();
-    keys.into_iter().map(|key| results.get(&key).cloned().unwrap_or_else(|| Err(left_out()))).collect()
+    keys.into_iter().map(|key| results.get(&key).cloned().unwrap_or_else(|| Err(omitted_error()))).collect()
 }
 
-pub(super) fn left_out() -> Error {
+pub(super) fn omitted_error() -> Error {
     unreachable("the broker's answer leaves it out")
 }
 
@@ -54,6 +54,6 @@ pub(super) fn key(partition: &TopicPartition) -> (&str, i32) {
     (partition.topic.as_str(), partition.partition.0.cast_signed())
 }
 
-pub(super) fn text(text: &str) -> StrBytes {
+pub(super) fn str_bytes(text: &str) -> StrBytes {
     StrBytes::from_string(text.to_owned())
 }

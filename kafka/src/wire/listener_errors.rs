@@ -54,7 +54,7 @@ pub(super) fn lacks_mechanism(offered: &[String]) -> Error {
 }
 
 /// One error for several addresses. A refusal says more than silence, so it comes first and decides the kind.
-pub(super) fn joined(mut errors: Vec<Error>) -> Option<Error> {
+pub(super) fn combine(mut errors: Vec<Error>) -> Option<Error> {
     errors.sort_by_cached_key(|error| (error.kind == ErrorKind::Unreachable, error.text.clone()));
     let mut texts: Vec<String> = errors.iter().take(NAMED_MAX).map(Error::to_string).collect();
     if errors.len() > NAMED_MAX {
@@ -68,7 +68,7 @@ fn mismatch(text: impl std::fmt::Display) -> Error {
 }
 
 fn sasl_prefix(settings: &Settings) -> &str {
-    if settings.login.is_some() { "SASL_" } else { "" }
+    if settings.sasl.is_some() { "SASL_" } else { "" }
 }
 
 fn transport(settings: &Settings) -> &str {

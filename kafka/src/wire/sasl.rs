@@ -15,22 +15,22 @@ use crate::auth::oauth::Provider;
 use crate::error::{Error, ErrorKind};
 
 /// A server may not ask for more rounds, because each login would take seconds.
-const ROUNDS_MAX: usize = 1_000_000;
+const ITERATIONS_MAX: usize = 1_000_000;
 /// RFC 5802 requires more, but Kafka allows 4,096 as its minimum.
-const ROUNDS_MIN: usize = 4_096;
+const ITERATIONS_MIN: usize = 4_096;
 const NONCE_BYTES: usize = 24;
 
 /// A user name and a password, or a provider of tokens. `Debug` shows no secret.
-pub(super) struct Login {
+pub(super) struct SaslCredentials {
     pub mechanism: String,
     user: String,
     password: String,
     provider: Option<Arc<Provider>>,
 }
 
-impl fmt::Debug for Login {
+impl fmt::Debug for SaslCredentials {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_struct("Login").field("mechanism", &self.mechanism).finish_non_exhaustive()
+        f.debug_struct("SaslCredentials").field("mechanism", &self.mechanism).finish_non_exhaustive()
     }
 }
 
@@ -38,17 +38,17 @@ impl fmt::Debug for Login {
 pub(super) enum Exchange<'a> {
     Plain,
     Scram {
-        login: &'a Login,
+        credentials: &'a SaslCredentials,
         digest: MessageDigest,
         nonce: String,
     },
     /// The last message proves that the server knows the password, too.
-    Proof(Vec<u8>),
+    ServerSignature(Vec<u8>),
     Token,
     Done,
 }
 
-impl Login {
+impl SaslCredentials {
     pub(super) fn read(values: &BTreeMap<String, String>) -> Option<Self> {
         let text = |name: &str| values.get(name).cloned();
         let (mechanism, provider) = (text("sasl.mechanisms")?, Provider::of(values));
@@ -60,7 +60,7 @@ impl Login {
 
     /// Gets a token, if the login needs one. The provider has a time limit of its own, which a shorter one must not cut off: its
     /// answer, or its failure, is kept for all clients.
-    pub(super) async fn prefetch(&self) -> Result<(), Error> {
+    pub(super) async fn prefetch_token(&self) -> Result<(), Error> {
         match &self.provider {
             Some(provider) => provider.token().await.map(drop),
             None => Ok(()),
@@ -70,7 +70,7 @@ impl Login {
     /// Starts a login. Returns its first message. Asks for a token if it needs one.
     pub(super) async fn begin(&self) -> Result<(Exchange<'_>, Vec<u8>), Error> {
         let Some(provider) = &self.provider else {
-            return self.start().map_err(|why| Error::new(ErrorKind::Authentication, why));
+            return self.begin_with_password().map_err(|reason| Error::new(ErrorKind::Authentication, reason));
         };
         let token = provider.token().await?.value;
         let extensions = provider.extensions().map(|(name, value)| format!("{name}={value}\x01"));
@@ -79,7 +79,7 @@ impl Login {
     }
 
     /// The same for a user name and a password.
-    fn start(&self) -> Result<(Exchange<'_>, Vec<u8>), String> {
+    fn begin_with_password(&self) -> Result<(Exchange<'_>, Vec<u8>), String> {
         let digest = match self.mechanism.as_str() {
             "SCRAM-SHA-256" => MessageDigest::sha256(),
             "SCRAM-SHA-512" => MessageDigest::sha512(),
@@ -88,31 +88,31 @@ impl Login {
         let mut nonce = [0; NONCE_BYTES];
         openssl::rand::rand_bytes(&mut nonce).map_err(|error| error.to_string())?;
         let nonce = encode_block(&nonce);
-        let first = format!("n,,{}", self.first_bare(&nonce));
-        Ok((Exchange::Scram { login: self, digest, nonce }, first.into_bytes()))
+        let first = format!("n,,{}", self.client_first_bare(&nonce));
+        Ok((Exchange::Scram { credentials: self, digest, nonce }, first.into_bytes()))
     }
 
-    fn first_bare(&self, nonce: &str) -> String {
+    fn client_first_bare(&self, nonce: &str) -> String {
         format!("n={},r={nonce}", self.user.replace('=', "=3D").replace(',', "=2C"))
     }
 }
 
 impl Exchange<'_> {
     /// Reads an answer of the server. Returns the next message; `None` when the login is complete.
-    pub(super) fn answer(&mut self, answer: &[u8]) -> Result<Option<Vec<u8>>, String> {
+    pub(super) fn on_server_message(&mut self, server_message: &[u8]) -> Result<Option<Vec<u8>>, String> {
         match std::mem::replace(self, Self::Done) {
             Self::Plain | Self::Done => Ok(None),
             // An answer contains the reason of a refusal. The server confirms it after this message.
-            Self::Token => Ok((!answer.is_empty()).then(|| vec![1])),
-            Self::Scram { login, digest, nonce } => {
-                let (message, proof) = prove(login, digest, &nonce, answer)?;
-                *self = Self::Proof(proof);
+            Self::Token => Ok((!server_message.is_empty()).then(|| vec![1])),
+            Self::Scram { credentials, digest, nonce } => {
+                let (message, proof) = client_final_message(credentials, digest, &nonce, server_message)?;
+                *self = Self::ServerSignature(proof);
                 Ok(Some(message))
             }
-            Self::Proof(expected) => {
-                let fields = fields(answer)?;
-                let found = fields.get(&'v').and_then(|proof| decode_block(proof).ok()).unwrap_or_default();
-                match found.len() == expected.len() && memcmp::eq(&found, &expected) {
+            Self::ServerSignature(expected) => {
+                let fields = fields(server_message)?;
+                let signature = fields.get(&'v').and_then(|proof| decode_block(proof).ok()).unwrap_or_default();
+                match signature.len() == expected.len() && memcmp::eq(&signature, &expected) {
                     true => Ok(None),
                     false => Err("the broker does not know the password".to_owned()),
                 }
@@ -129,28 +129,34 @@ fn fields(message: &[u8]) -> Result<BTreeMap<char, &str>, String> {
 }
 
 /// The final message of the client, and the proof that the server must return.
-fn prove(login: &Login, digest: MessageDigest, nonce: &str, answer: &[u8]) -> Result<(Vec<u8>, Vec<u8>), String> {
-    let fields = fields(answer)?;
+fn client_final_message(
+    credentials: &SaslCredentials,
+    digest: MessageDigest,
+    nonce: &str,
+    server_message: &[u8],
+) -> Result<(Vec<u8>, Vec<u8>), String> {
+    let fields = fields(server_message)?;
     let field = |name| fields.get(&name).copied().ok_or_else(|| format!("the broker's answer lacks the field {name}"));
-    let (all_nonces, salt) = (field('r')?, decode_block(field('s')?).map_err(|error| error.to_string())?);
-    let rounds = field('i')?.parse().ok().filter(|rounds| (ROUNDS_MIN..=ROUNDS_MAX).contains(rounds));
-    let rounds = rounds.ok_or("the broker asks for an invalid number of rounds")?;
-    if !all_nonces.starts_with(nonce) || all_nonces.len() == nonce.len() {
+    let (combined_nonce, salt) = (field('r')?, decode_block(field('s')?).map_err(|error| error.to_string())?);
+    let iterations =
+        field('i')?.parse().ok().filter(|iterations| (ITERATIONS_MIN..=ITERATIONS_MAX).contains(iterations));
+    let iterations = iterations.ok_or("the broker asks for an invalid number of rounds")?;
+    if !combined_nonce.starts_with(nonce) || combined_nonce.len() == nonce.len() {
         return Err("the broker's answer belongs to another login".to_owned());
     }
     let proofs = || {
-        let mut salted = vec![0; digest.size()];
-        pbkdf2_hmac(login.password.as_bytes(), &salt, rounds, digest, &mut salted)?;
-        let client_key = sign(digest, &salted, b"Client Key")?;
-        let server_key = sign(digest, &salted, b"Server Key")?;
+        let mut salted_password = vec![0; digest.size()];
+        pbkdf2_hmac(credentials.password.as_bytes(), &salt, iterations, digest, &mut salted_password)?;
+        let client_key = sign(digest, &salted_password, b"Client Key")?;
+        let server_key = sign(digest, &salted_password, b"Server Key")?;
         // `biws` stands for `n,,`: no channel binding.
-        let last = format!("c=biws,r={all_nonces}");
-        let answer = String::from_utf8_lossy(answer);
-        let all = format!("{},{answer},{last}", login.first_bare(nonce));
-        let signature = sign(digest, &hash(digest, &client_key)?, all.as_bytes())?;
+        let without_proof = format!("c=biws,r={combined_nonce}");
+        let server_message = String::from_utf8_lossy(server_message);
+        let auth_message = format!("{},{server_message},{without_proof}", credentials.client_first_bare(nonce));
+        let signature = sign(digest, &hash(digest, &client_key)?, auth_message.as_bytes())?;
         let proof: Vec<u8> = client_key.iter().zip(&signature).map(|(key, signature)| key ^ signature).collect();
-        let message = format!("{last},p={}", encode_block(&proof)).into_bytes();
-        Ok((message, sign(digest, &server_key, all.as_bytes())?))
+        let message = format!("{without_proof},p={}", encode_block(&proof)).into_bytes();
+        Ok((message, sign(digest, &server_key, auth_message.as_bytes())?))
     };
     proofs().map_err(|error: openssl::error::ErrorStack| error.to_string())
 }
@@ -164,8 +170,8 @@ fn sign(digest: MessageDigest, key: &[u8], message: &[u8]) -> Result<Vec<u8>, op
 mod tests {
     use super::*;
 
-    fn login(mechanism: &str) -> Login {
-        Login {
+    fn credentials(mechanism: &str) -> SaslCredentials {
+        SaslCredentials {
             mechanism: mechanism.to_owned(),
             user: "user".to_owned(),
             password: "pencil".to_owned(),
@@ -177,31 +183,31 @@ mod tests {
     #[test]
     fn scram_follows_its_specification() {
         let nonce = "rOprNGfwEbeRWgbNEkqO".to_owned();
-        let login = login("SCRAM-SHA-256");
-        let mut exchange = Exchange::Scram { login: &login, digest: MessageDigest::sha256(), nonce };
-        let answer = b"r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096";
-        let message = exchange.answer(answer).expect("valid").expect("a message");
+        let credentials = credentials("SCRAM-SHA-256");
+        let mut exchange = Exchange::Scram { credentials: &credentials, digest: MessageDigest::sha256(), nonce };
+        let server_message = b"r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,s=W22ZaJ0SNY7soEsUEjb6gQ==,i=4096";
+        let message = exchange.on_server_message(server_message).expect("valid").expect("a message");
         let expected = "c=biws,r=rOprNGfwEbeRWgbNEkqO%hvYDpWUa2RaTCAfuxFIlj)hNlF$k0,\
                         p=dHzbZapWIk4jUhN+Ute9ytag9zjfMHgsqmmiz7AndVQ=";
         assert_eq!(String::from_utf8(message).expect("text"), expected);
-        assert_eq!(exchange.answer(b"v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4="), Ok(None));
+        assert_eq!(exchange.on_server_message(b"v=6rriTRBi23WpRR/wtup+mMhUZUn/dB5nLTJRsjl95G4="), Ok(None));
     }
 
     #[test]
     fn a_server_without_the_password_is_refused() {
-        let mut exchange = Exchange::Proof(vec![1, 2, 3]);
-        assert!(exchange.answer(b"v=AAAA").is_err());
-        let login = login("SCRAM-SHA-512");
-        let (mut exchange, _) = login.start().expect("random bytes");
-        assert!(exchange.answer(b"r=other,s=AAAA,i=4096").is_err(), "another nonce");
+        let mut exchange = Exchange::ServerSignature(vec![1, 2, 3]);
+        assert!(exchange.on_server_message(b"v=AAAA").is_err());
+        let credentials = credentials("SCRAM-SHA-512");
+        let (mut exchange, _) = credentials.begin_with_password().expect("random bytes");
+        assert!(exchange.on_server_message(b"r=other,s=AAAA,i=4096").is_err(), "another nonce");
     }
 
     #[test]
     fn plain_sends_both_and_debug_shows_neither() {
-        let login = login("PLAIN");
-        let (mut exchange, message) = login.start().expect("simple");
+        let credentials = credentials("PLAIN");
+        let (mut exchange, message) = credentials.begin_with_password().expect("simple");
         assert_eq!(message, b"\0user\0pencil");
-        assert_eq!(exchange.answer(b""), Ok(None));
-        assert!(!format!("{login:?}").contains("pencil"));
+        assert_eq!(exchange.on_server_message(b""), Ok(None));
+        assert!(!format!("{credentials:?}").contains("pencil"));
     }
 }

@@ -1,0 +1,175 @@
+//! Which connection to a broker carries the writes and the backlog of a partition. Pure.
+//!
+//! A TCP connection carries only one socket buffer in a round trip. So the brokers of a far cluster get further connections. A
+//! partition keeps its connection, so that its batches stay in order.
+//!
+//! A broker handles one request of a connection at a time. So a near broker gets the large batches of every second partition on a
+//! second connection: it then receives one batch while it stores another. Small batches stay together, because each request costs.
+//!
+//! Fillers, deletions and long runs of markers have a connection of their own, so that records do not wait behind them.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use common::ids::TopicPartition;
+
+/// A cluster is far away if a round trip takes so long.
+pub(super) const FAR_ROUND_TRIP: Duration = Duration::from_millis(10);
+/// The further connections to one broker, and to all.
+const EXTRA_PER_BROKER_MAX: usize = 8;
+const EXTRA_PER_CLUSTER_MAX: usize = 24;
+/// The number of the connection for slow writes.
+const SLOW: usize = EXTRA_PER_BROKER_MAX + 1;
+/// The number of the connection for quiet partitions.
+pub(super) const QUIET: usize = SLOW + 1;
+/// Each connection needs memory for its answer and its buffers.
+const CONNECTION_BYTES: usize = 1 << 20;
+
+/// A batch of this size is worth a request of its own.
+const LARGE_BATCH_BYTES: usize = 8 << 10;
+
+/// The id of a broker, and the number of a connection to it. Everything else uses the number 0.
+pub(super) type ChannelId = (i32, usize);
+
+#[derive(Debug)]
+pub(super) struct ConnectionSelector {
+    /// Decided by the first connection, before any partition has a leader.
+    is_far: Option<bool>,
+    extra_per_cluster: usize,
+    extra_per_broker: usize,
+    /// For each broker, the connection of each partition that it has led.
+    indexes: BTreeMap<i32, BTreeMap<TopicPartition, usize>>,
+    /// The connection for slow writes of each broker that has refused `SLOW`.
+    slow_substitutes: BTreeMap<i32, usize>,
+}
+
+impl ConnectionSelector {
+    /// For a client whose open answers may have so many bytes.
+    pub(super) fn new(response_bytes_max: usize) -> Self {
+        let extra_per_cluster = (response_bytes_max / CONNECTION_BYTES).min(EXTRA_PER_CLUSTER_MAX);
+        Self {
+            is_far: None,
+            extra_per_cluster,
+            extra_per_broker: 0,
+            indexes: BTreeMap::new(),
+            slow_substitutes: BTreeMap::new(),
+        }
+    }
+
+    pub(super) fn on_connected(&mut self, round_trip: Duration) {
+        self.is_far.get_or_insert(round_trip >= FAR_ROUND_TRIP);
+    }
+
+    pub(super) fn is_far(&self) -> bool {
+        self.is_far == Some(true)
+    }
+
+    pub(super) fn set_broker_count(&mut self, brokers: usize) {
+        self.extra_per_broker = (self.extra_per_cluster / brokers.max(1)).min(EXTRA_PER_BROKER_MAX);
+    }
+
+    pub(super) fn for_backlog(&mut self, broker: i32, partition: &TopicPartition) -> ChannelId {
+        if self.is_far() { self.assigned(broker, partition) } else { (broker, 0) }
+    }
+
+    /// The connection for a batch of so many bytes. `has_pending_batch` tells where earlier batches of the partition have no answer yet.
+    pub(super) fn for_write(
+        &mut self,
+        broker: i32,
+        partition: &TopicPartition,
+        bytes: usize,
+        has_pending_batch: impl Fn(ChannelId) -> bool,
+    ) -> ChannelId {
+        let (first, assigned) = ((broker, 0), self.assigned(broker, partition));
+        let (wanted, other) = if bytes >= LARGE_BATCH_BYTES { (assigned, first) } else { (first, assigned) };
+        match self.is_far() || assigned == first {
+            true => assigned,
+            false if has_pending_batch(other) => other,
+            false => wanted,
+        }
+    }
+
+    pub(super) fn for_slow_write(&self, broker: i32) -> ChannelId {
+        (broker, self.slow_substitutes.get(&broker).copied().unwrap_or(SLOW))
+    }
+
+    fn assigned(&mut self, broker: i32, partition: &TopicPartition) -> ChannelId {
+        let is_far = self.is_far();
+        let indexes = self.indexes.entry(broker).or_default();
+        let next = match self.extra_per_broker {
+            0 => 0,
+            extra if is_far => indexes.len() % extra + 1,
+            _ => indexes.len() % 2,
+        };
+        (broker, *indexes.entry(partition.clone()).or_insert(next))
+    }
+
+    /// Moves the partitions of a connection that the broker has refused, for example because of `max.connections.per.ip`. It must
+    /// have no batch in flight.
+    pub(super) fn replace(&mut self, (broker, refused): ChannelId, (_, open): ChannelId) {
+        if self.for_slow_write(broker) == (broker, refused) {
+            self.slow_substitutes.insert(broker, open);
+        }
+        let indexes = self.indexes.get_mut(&broker).into_iter().flat_map(BTreeMap::values_mut);
+        indexes.filter(|index| **index == refused).for_each(|index| *index = open);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use common::ids::{Partition, TopicName};
+
+    use super::*;
+
+    fn selector(round_trip_ms: u64, brokers: usize) -> ConnectionSelector {
+        let mut selector = ConnectionSelector::new(24 << 20);
+        selector.on_connected(Duration::from_millis(round_trip_ms));
+        selector.set_broker_count(brokers);
+        selector
+    }
+
+    fn partitions() -> [TopicPartition; 4] {
+        [0, 1, 2, 3].map(|index| TopicPartition::new(TopicName::new("t").unwrap(), Partition(index)))
+    }
+
+    fn indexes(selector: &mut ConnectionSelector) -> [usize; 4] {
+        partitions().map(|partition| selector.for_backlog(7, &partition).1)
+    }
+
+    #[test]
+    fn a_near_broker_gets_large_batches_on_two_connections_and_none_overtakes_another() {
+        let writes = |round_trip_ms, bytes, open: Option<usize>| {
+            let mut selector = selector(round_trip_ms, 1);
+            partitions().map(|partition| selector.for_write(7, &partition, bytes, |(_, index)| open == Some(index)).1)
+        };
+        assert_eq!([writes(1, 100, None), writes(1, 16_000, None)], [[0; 4], [0, 1, 0, 1]]);
+        assert_eq!([writes(1, 100, Some(1)), writes(1, 16_000, Some(0))], [[0, 1, 0, 1], [0; 4]]);
+        assert_eq!(writes(50, 100, None), [1, 2, 3, 4]);
+    }
+
+    #[test]
+    fn only_far_brokers_are_read_on_extra_connections_and_many_brokers_get_few() {
+        let found = [(1, 1), (50, 1), (50, 12), (50, 30)].map(|(ms, brokers)| indexes(&mut selector(ms, brokers)));
+        assert_eq!(found, [[0; 4], [1, 2, 3, 4], [1, 2, 1, 2], [0; 4]]);
+    }
+
+    #[test]
+    fn slow_writes_have_their_own_connection_unless_the_broker_refuses_it() {
+        let mut selector = selector(50, 1);
+        let slow = selector.for_slow_write(7);
+        assert!(slow.1 != 0 && !indexes(&mut selector).contains(&slow.1));
+        selector.replace(slow, (7, 0));
+        assert_eq!(selector.for_slow_write(7), (7, 0));
+    }
+
+    #[test]
+    fn a_partition_keeps_its_connection_unless_the_broker_refuses_it() {
+        let mut selector = selector(50, 12);
+        assert_eq!(indexes(&mut selector), [1, 2, 1, 2]);
+        selector.on_connected(Duration::ZERO);
+        selector.set_broker_count(1);
+        assert_eq!(indexes(&mut selector), [1, 2, 1, 2]);
+        selector.replace((7, 2), (7, 0));
+        assert_eq!(indexes(&mut selector), [1, 0, 1, 0]);
+    }
+}
