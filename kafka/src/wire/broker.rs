@@ -1,7 +1,7 @@
-//! The requests to one broker: what waits for it, and what it was sent.
+//! One connection to a broker, with its queued reads and writes and its in-flight requests.
 //!
-//! A broker has one open Fetch request at a time, with the partitions that are wanted of it. It is sent only after the caller
-//! has handled the previous answer, so that busy partitions are in it again.
+//! A channel has at most one Fetch request in flight. The next one is sent only after the caller has handled the
+//! previous response and has started new reads, so that the request includes the busy partitions again.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -30,9 +30,9 @@ use crate::client::batches::{Event, LogOperation, MARKERS_MAX, RequestId};
 use crate::code::Code;
 use crate::error::Error;
 
-/// A request for writes gets no further batch once it has this size.
+/// No more batches are added to a Produce request once it has this size.
 const PRODUCE_BYTES_MAX: usize = 4 << 20;
-/// How long brokers may work on small requests.
+/// The broker-side wait of requests that brokers do not delay, such as Metadata and ListOffsets.
 pub(super) const NO_WAIT: Duration = Duration::ZERO;
 const OVER_QUOTA: &str =
     "the broker returns no records because of a quota; raise consumer_byte_rate of the user or client";
@@ -51,9 +51,9 @@ pub(super) enum WriteContent {
 }
 
 impl WriteContent {
-    /// Whether it keeps a broker busy for much longer than a batch of records does.
+    /// Whether this write keeps a broker busy for much longer than an ordinary batch does.
     pub(super) fn is_slow(&self) -> bool {
-        /// A broker needs about two milliseconds for them.
+        /// A broker needs about two milliseconds to append this many transaction markers.
         const QUICK_MARKERS_MAX: i64 = 100;
         match self {
             Self::Batch(batch) => batch.has_fillers(),
@@ -65,7 +65,7 @@ impl WriteContent {
     }
 }
 
-/// The ids of the writes in a request.
+/// The caller's id for the write to each partition of a request.
 pub(super) type RequestIds = BTreeMap<TopicPartition, RequestId>;
 
 #[derive(Debug)]
@@ -73,25 +73,25 @@ pub(super) struct BrokerChannel {
     pub address: Address,
     pub connection: Connection,
     pub reads: BTreeMap<RequestId, Read>,
-    /// Reads that need to know something about their partition first.
+    /// The reads that need an offset lookup before they can be fetched.
     pub lookups: BTreeMap<RequestId, Lookup>,
     pub writes: VecDeque<Write<SequencedBatch>>,
     pub log_operations: VecDeque<Write<LogOperation>>,
-    /// Whether a Fetch request is open.
+    /// Whether a Fetch request is in flight.
     pub is_fetching: bool,
-    /// What the last one has asked for, if records may be waiting.
+    /// The expected size of the response to the last Fetch request. Only partitions that may have lag count.
     fetch_bytes: usize,
-    /// The number of the last one.
+    /// How many Fetch requests were sent.
     fetch_count: u64,
     pub flow: Flow,
-    /// Set if this is the connection for quiet partitions.
+    /// The fetch session and its timing, if this is the channel for quiet partitions.
     pub quiet: Option<QuietFetches>,
-    /// How many reads should move to that connection, as of the last response.
+    /// How many reads should move to the channel for quiet partitions, as of the last response.
     pub quiet_reads: usize,
-    /// The reads that this connection cannot serve, until the cluster routes them again.
+    /// The reads that this channel cannot serve. The cluster takes them and routes them again.
     pub returned_reads: Vec<(RequestId, Read)>,
     quota: Quota,
-    /// Until when its answers may lie unread.
+    /// The client may sleep until this time before it reads the Fetch response. `flow.rs` explains why.
     pub linger_until: Option<Instant>,
     pub in_flight: BTreeMap<i32, InFlightRequest>,
     /// How long a small request takes.
@@ -107,15 +107,16 @@ pub(super) struct Lookup {
 
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum LookupKind {
-    /// Where the partition starts. For a read outside of it.
+    /// The log start offset. This is the first lookup after OFFSET_OUT_OF_RANGE.
     LogStartOffset,
-    /// Where it ends. For the same read, which then knows the start, or for the first one from a new leader.
+    /// The end offset. After OFFSET_OUT_OF_RANGE, this is the second lookup and carries the result of the first. It
+    /// also confirms that a new leader has an up-to-date high watermark.
     EndOffset { log_start_offset: Option<i64> },
-    /// Where the epoch of the record before the read ends. For brokers that do not check it with each Fetch request.
+    /// The end offset of the last fetched leader epoch. It detects truncation on brokers whose Fetch version cannot.
     EpochEndOffset(i32),
 }
 
-/// A request without an answer.
+/// A request that was sent and has no response yet.
 #[derive(Debug)]
 pub(super) enum InFlightRequest {
     Fetch(InFlightFetch),
@@ -125,7 +126,7 @@ pub(super) enum InFlightRequest {
     },
     Produce(RequestIds),
     DeleteRecords(RequestIds),
-    /// The next request has the ids.
+    /// The ids of these writes are kept with the ListOffsets request that follows.
     WriteTxnMarkers,
     EndOffsetsAfterMarkers(RequestIds),
     Lookup(RequestId),
@@ -133,7 +134,8 @@ pub(super) enum InFlightRequest {
 
 #[derive(Debug)]
 pub(super) struct InFlightFetch {
-    /// Its reads in the order of their partitions. Later reads of the same partitions can ask for other offsets.
+    /// The reads in the request, sorted by partition. A newer read of the same partition may have another offset, and
+    /// must not get this response.
     pub reads: Vec<(TopicPartition, RequestId)>,
     pub sent_at: Instant,
     /// How long the broker may wait for new records.
@@ -148,7 +150,7 @@ pub(super) struct SendContext<'a> {
     pub context: &'a ConnectionContext,
     pub budget: Budget,
     pub priority: Priority,
-    /// Set if leaders may name a nearer replica.
+    /// The client's rack, if leaders may return a preferred read replica.
     pub rack: Option<&'a str>,
     pub now: Instant,
 }
@@ -181,7 +183,8 @@ impl BrokerChannel {
         self.lookups.insert(request_id, Lookup { read, kind, is_sent: false });
     }
 
-    /// Whether a truncated log shows only in a request of its own (KIP-320), or may do so because the broker has not answered yet.
+    /// Whether truncation must be detected with OffsetForLeaderEpoch (KIP-320). This is also assumed while the broker's
+    /// API versions are unknown.
     pub(super) fn needs_epoch_lookup(&self) -> bool {
         self.connection.versions.as_ref().is_none_or(|versions| {
             !versions.checks_epochs_with_fetch() && versions.of::<OffsetForLeaderEpochRequest>().is_ok()
@@ -192,7 +195,7 @@ impl BrokerChannel {
         self.needs_epoch_lookup() || self.connection.versions.as_ref().is_some_and(Versions::checks_epochs_with_fetch)
     }
 
-    /// Sends what is waiting. Returns when more is due.
+    /// Sends the queued requests. Returns when to call this again, if a request has to wait for a backoff.
     pub(super) fn send(
         &mut self,
         last_connection_id: &mut u64,
@@ -212,7 +215,7 @@ impl BrokerChannel {
             Ok(true) => {}
             Ok(false) => return None,
             Err(retry_at) => {
-                // A batch that has to wait would only keep its memory.
+                // The writes fail now, because queued batches would hold their memory throughout the backoff.
                 self.fail_writes(&unreachable("the broker cannot be reached"), events);
                 return Some(retry_at);
             }
@@ -235,12 +238,12 @@ impl BrokerChannel {
         })
     }
 
-    /// How much the open Fetch request is expected to return.
+    /// How many bytes the in-flight Fetch request is expected to return.
     pub(super) fn requested_bytes(&self) -> usize {
         if self.is_fetching { self.fetch_bytes } else { 0 }
     }
 
-    /// Whether a batch of the partition waits for this broker or for its answer.
+    /// Whether a batch of the partition is queued or in flight on this channel.
     pub(super) fn is_writing(&self, partition: &TopicPartition) -> bool {
         self.in_flight
             .values()
@@ -255,7 +258,7 @@ impl BrokerChannel {
 
     fn send_writes(&mut self, version: i16, context: &ConnectionContext, events: &mut VecDeque<Event>) {
         while !self.writes.is_empty() && self.in_flight.len() < IN_FLIGHT_MAX - 1 {
-            // One batch of each partition fits into a request.
+            // A Produce request can hold only one batch for each partition.
             let mut request_ids = BTreeMap::new();
             let (mut batches, mut deferred) = (Vec::new(), VecDeque::new());
             let mut bytes = 0;
@@ -283,7 +286,8 @@ impl BrokerChannel {
         }
     }
 
-    /// A broker waits for the replicas in each request, so one request has many partitions.
+    /// Sends DeleteRecords and WriteTxnMarkers requests. Each request covers as many partitions as possible, because
+    /// the broker waits for replication once per request.
     fn send_log_operations(&mut self, context: &ConnectionContext, events: &mut VecDeque<Event>) {
         while !self.log_operations.is_empty() && self.in_flight.len() < IN_FLIGHT_MAX - 2 {
             let is_deletion = |write: &Write<LogOperation>| matches!(write.content, LogOperation::Delete { .. });
@@ -320,7 +324,7 @@ impl BrokerChannel {
         }
     }
 
-    /// Returns the correlation id of the request for the ends.
+    /// Sends WriteTxnMarkers, and then ListOffsets for the new end offsets. Returns the correlation id of the latter.
     fn send_markers(&mut self, selected: &LogOperations, context: &ConnectionContext) -> Result<i32, Error> {
         let correlation_id = self.connection.send(
             &log_operations::write_txn_markers(selected),
@@ -333,7 +337,7 @@ impl BrokerChannel {
 
     fn send_lookups(&mut self, context: &ConnectionContext, events: &mut VecDeque<Event>) {
         let needs_epoch_lookup = self.needs_epoch_lookup();
-        // One request is left for the batches.
+        // One in-flight slot is reserved for a Fetch request.
         while self.in_flight.len() < IN_FLIGHT_MAX - 1
             && let Some((&request_id, lookup)) = self.lookups.iter_mut().find(|(_, lookup)| !lookup.is_sent)
         {
@@ -362,7 +366,7 @@ impl BrokerChannel {
         }
     }
 
-    /// Sends a Fetch request, unless all reads must wait. Then it returns for how long.
+    /// Sends a Fetch request. If all reads are paused, it sends none and returns when the first pause ends.
     fn send_reads(
         &mut self,
         SendContext { context, budget, priority, rack, now }: SendContext,
@@ -379,7 +383,7 @@ impl BrokerChannel {
             partitions: selected.len(),
             priority,
             has_lag: reads().any(|read| read.lag() > 0),
-            // A broker answers in order, so further questions would wait, too.
+            // A broker responds in order, so offset lookups would have to wait behind a long poll.
             wait_max: if stops_at_end || !self.lookups.is_empty() {
                 Some(Duration::ZERO)
             } else {
@@ -401,7 +405,7 @@ impl BrokerChannel {
         let wait = self.flow.wait(context.settings.fetch_wait, needs);
         let options = FetchOptions {
             is_committed: context.side == Side::Source,
-            // Only the leader knows where a partition ends.
+            // Only the leader knows the current end offset.
             rack: rack.filter(|_| !stops_at_end),
             wait,
             size: budget.size(demand),
@@ -427,7 +431,7 @@ impl BrokerChannel {
         Ok(None)
     }
 
-    /// Takes in the answer to a Fetch request, whose first byte came at `first_byte_at`. Returns the reads that it ends at this broker.
+    /// Handles a Fetch response. Removes and returns the reads that have a result or must be routed again.
     pub(super) fn on_fetch_response(
         &mut self,
         fetch: &InFlightFetch,
@@ -439,7 +443,7 @@ impl BrokerChannel {
         let DecodedFetch { throttle_time_ms, error_code, partitions, .. } =
             DecodedFetch::decode(bytes, version, fetch.reads.len())?;
         self.is_fetching = false;
-        // A broker takes up a request only after the pause that it has announced.
+        // A broker starts to process a request only after the previous throttle time has passed.
         let processing_from = self.connection.throttled_until.map_or(fetch.sent_at, |until| until.max(fetch.sent_at));
         let pause = self.connection.throttle(throttle_time_ms, now);
         if error_code != 0 {
@@ -485,7 +489,7 @@ impl BrokerChannel {
         for request_id in omitted.into_iter().flatten() {
             let Some(read) = self.reads.get_mut(&request_id) else { continue };
             read.pause(Duration::ZERO, now);
-            // A copy under a quota is slow and does not fail. `BatchClient::throttled_until` shows it.
+            // Throttling slows replication down but is no failure. `BatchClient::throttled_until` reports it.
             if pause.is_none() || read.position.returns_at_end {
                 let text = if pause.is_some() { OVER_QUOTA } else { "the broker's answers leave the partition out" };
                 read.note_delay(reason.get_or_insert_with(|| text.into()).clone(), now);
@@ -496,7 +500,7 @@ impl BrokerChannel {
     }
 }
 
-/// The connection for quiet partitions.
+/// The methods of the channel for quiet partitions. `quiet.rs` describes it.
 impl BrokerChannel {
     /// Whether a read that is added now will be part of the next request.
     pub(super) fn is_between_fetches(&self) -> bool {
@@ -516,7 +520,7 @@ impl BrokerChannel {
         self.connection.open(std::slice::from_ref(&self.address), last_connection_id, context, now) == Ok(true)
     }
 
-    /// Like `send_reads`.
+    /// Sends the next Fetch request of the session. If it is too early for that, returns when it may be sent.
     fn send_quiet_reads(
         &mut self,
         SendContext { context, budget, rack, now, .. }: SendContext,
@@ -543,7 +547,7 @@ impl BrokerChannel {
         Ok(None)
     }
 
-    /// Like `fetched`.
+    /// Handles a Fetch response of the session. Removes and returns the reads that leave this channel.
     pub(super) fn on_quiet_fetch_response(
         &mut self,
         requested_at: Instant,
@@ -570,7 +574,7 @@ impl BrokerChannel {
     }
 }
 
-/// Ends writes with an error.
+/// Reports an error as the result of each of these writes.
 pub(super) fn report_failed_writes(
     request_ids: impl IntoIterator<Item = RequestId>,
     error: &Error,

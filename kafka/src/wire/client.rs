@@ -21,7 +21,7 @@ use crate::client::batches::{BatchClient, Event, FetchPosition, LogOperation, Re
 use crate::error::Error;
 use crate::settings::Settings as ClientSettings;
 
-/// How many answers may wait until they are handled. Connections with more wait.
+/// The capacity of the queue of connection events. Connections wait while it is full.
 const CONNECTION_EVENTS_MAX: usize = 64;
 /// Polls that do not wait run the connections at most this often. Each run takes a system call.
 const RUN_INTERVAL: Duration = Duration::from_micros(500);
@@ -33,14 +33,14 @@ pub struct WireBatchClient {
     pub(super) target: Cluster,
     connection_events: Receiver<TaggedEvent>,
     events: VecDeque<Event>,
-    /// When the connections last ran.
+    /// When the connection tasks last ran.
     last_run_at: Instant,
-    /// Runs the connections. Only missing while this is dropped.
+    /// Runs the connection tasks. It is `None` only during `poll` and `drop`.
     runtime: Option<Runtime>,
 }
 
 impl WireBatchClient {
-    /// Prepares connections to clusters with these settings. Connects later.
+    /// Creates a client for clusters with these settings. Connections are opened on first use.
     ///
     /// # Errors
     /// A certificate or a key that cannot be used.
@@ -75,7 +75,7 @@ impl WireBatchClient {
         }
     }
 
-    /// Sends requests and handles news until there is an event, for up to `wait`.
+    /// Sends requests and handles responses until there is an event for the caller, for up to `wait`.
     async fn next_event(&mut self, wait: Duration) -> Option<Event> {
         let mut now = Instant::now();
         let end = now + wait;
@@ -86,7 +86,8 @@ impl WireBatchClient {
                 return Some(event);
             }
             let until = wake_at.into_iter().flatten().min().map_or(end, |wake_at| wake_at.min(end));
-            // Reads of the target cause no rest: they are searches, and something waits for each of them.
+            // The client never lingers for the target: it is read only to find out what was written, which blocks a
+            // partition.
             if let Some(linger_until) = self.source.linger_until(now) {
                 now = linger(now, linger_until.min(until)).await;
             }
@@ -108,10 +109,10 @@ impl WireBatchClient {
         }
     }
 
-    /// The next news of a connection. The connections run meanwhile.
+    /// Runs the connection tasks until one of them has an event, for up to `wait`.
     async fn next_connection_event(&mut self, wait: Duration) -> Option<TaggedEvent> {
         if wait.is_zero() {
-            // Lets the connections run once.
+            // Yielding lets the connection tasks run once.
             tokio::task::yield_now().await;
             return self.connection_events.try_recv().ok();
         }
@@ -119,7 +120,8 @@ impl WireBatchClient {
     }
 }
 
-/// Lets the connections send their requests, and then stops the whole thread, so that no answer wakes it. Returns the time.
+/// Lets the connection tasks send their requests, and then blocks the whole thread until `end`, so that no response
+/// wakes it. Returns the current time.
 async fn linger(now: Instant, end: Instant) -> Instant {
     if end <= now {
         return now;
@@ -131,7 +133,7 @@ async fn linger(now: Instant, end: Instant) -> Instant {
 
 impl Drop for WireBatchClient {
     fn drop(&mut self) {
-        // Does not wait for a name server.
+        // An ordinary drop would wait for pending DNS lookups.
         if let Some(runtime) = self.runtime.take() {
             runtime.shutdown_background();
         }

@@ -12,7 +12,7 @@ use crate::batch::{Batch, Builder, Codec, ProducerSequence, RawRecord, body};
 use crate::client::batches::Written;
 use crate::client::record::Record;
 
-/// Shorter than each time limit that these tests must not wait for.
+/// Shorter than each timeout that these tests must not wait for.
 const DEADLINE: Duration = Duration::from_secs(20);
 
 /// Two brokers. The first one leads partition 0 of topic `t`.

@@ -67,7 +67,8 @@ fn a_far_broker_gets_all_extra_connections_however_many_bootstrap_addresses_ther
     assert!(partitions.map(|partition| client.target.selector.for_write(1, &partition, 1, |_| false).1).eq(1..=8));
 }
 
-/// A client that reads offset 100 of epoch 3 from a leader with epoch 5 and this version of Fetch. Its requests are sent.
+/// A client that reads offset 100 of epoch 3 from a leader with epoch 5 and this version of Fetch. Its requests are
+/// sent.
 fn reading(fetch_version: i16, now: Instant) -> WireBatchClient {
     let values = [("bootstrap.servers", "127.0.0.1:1"), ("connections.max.idle.ms", "9000")];
     let values: BTreeMap<_, _> = values.map(|(name, value)| (name.to_owned(), value.to_owned())).into();

@@ -1,4 +1,5 @@
-//! One connection of the batch client. A task sends its requests over a link and reports the answers, in the same order.
+//! One connection of the batch client. A task sends its requests over a link and reports the responses, in the same
+//! order.
 
 use std::collections::VecDeque;
 use std::io::{self, IoSlice};
@@ -21,67 +22,68 @@ use super::settings::{Address, Settings};
 use crate::error::Error;
 use crate::throttle;
 
-/// How many requests may be open at a time.
+/// How many requests may be in flight on one connection.
 pub(super) const IN_FLIGHT_MAX: usize = 100;
-/// How long a broker may leave a request without an answer, in addition to the time that the request allows it.
+/// How long a connection with in-flight requests may go without traffic, in addition to the broker-side wait of the
+/// oldest request.
 pub(super) const RESPONSE_TIMEOUT: Duration = Duration::from_secs(5);
-/// How often that is checked.
+/// How often `RESPONSE_TIMEOUT` is checked.
 const TIMEOUT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
-/// The greatest answer. Kafka's batches are much smaller, and an answer contains little more than was asked for.
+/// The maximum size of a response. Kafka's batches are much smaller, and a response contains little more than was
+/// requested.
 const RESPONSE_BYTES_MAX: usize = 512 << 20;
-/// The memory for answers. One that needs more gets it when its length is known.
+/// The initial size of the receive buffer. The buffer grows when the length of a larger response is known.
 const BUFFER_BYTES: usize = 64 << 10;
-/// The memory of a larger answer is not kept for the next one.
+/// The buffer of a response above this size is not reused.
 const REUSED_BUFFER_BYTES_MAX: usize = 2 << 20;
-/// With less space than this, more memory is reserved.
+/// The buffer grows when it has less free space than this.
 const FREE_BYTES_MIN: usize = 4 << 10;
-/// How much is read before the memory for the rest of an answer is reserved.
+/// The buffer grows by at most this much at a time, so that a corrupt length cannot reserve much memory.
 const RESERVE_BYTES_MAX: usize = 64 << 20;
 
 /// What happened at a connection.
 #[derive(Debug)]
 pub(super) enum ConnectionEvent {
-    /// It accepts requests. The network needs `round_trip` for a question and its answer.
+    /// The connection is ready for requests.
     Opened { address: Address, versions: Versions, round_trip: Duration },
-    /// The answer to a request, without its correlation id. Its first byte came at `first_byte_at`.
+    /// A response has arrived. Its bytes start after the correlation id.
     Response { correlation_id: i32, response: Bytes, first_byte_at: Instant },
-    /// It has ended. Nothing is known about requests without an answer.
+    /// The connection has ended. The outcome of its in-flight requests is unknown.
     Closed(Error),
 }
 
-/// What happened at a connection, by cluster and by the connection's number.
+/// An event with the cluster and the connection that it comes from.
 pub(super) type TaggedEvent = (Side, u64, ConnectionEvent);
 
-/// Starts connections.
+/// What all connections to one cluster share.
 #[derive(Clone, Debug)]
 pub(super) struct ConnectionContext {
     pub side: Side,
     pub runtime: tokio::runtime::Handle,
     pub event_sender: Sender<TaggedEvent>,
     pub settings: Arc<Settings>,
-    /// Differs between clients, so that they do not reconnect together.
+    /// The seed of the backoff's jitter. It differs between clients, so that they do not all reconnect at once.
     pub seed: u64,
 }
 
-/// It is opened when it is needed, and again after a pause when it has failed.
+/// A connection that is opened on demand, and reopened with a backoff after a failure.
 #[derive(Debug, Default)]
 pub(super) struct Connection {
     task: Option<Task>,
-    /// What the broker supports. Known while the connection accepts requests.
+    /// The broker's API versions. They are set only while the connection is ready for requests.
     pub versions: Option<Versions>,
     correlation_id: i32,
-    /// How many attempts have failed since the last answer, and when the next one may follow.
+    /// How many attempts have failed since the last response, and when the next one may follow.
     failures: u32,
     retry_at: Option<Instant>,
-    /// When the broker last answered on this connection.
+    /// When the last response arrived on this connection.
     last_response_at: Option<Instant>,
-    /// The end of the last pause that the broker has announced.
+    /// When the broker's last throttle time ends.
     pub throttled_until: Option<Instant>,
 }
 
 impl Connection {
-    /// Starts to connect to one of the addresses if the connection is closed. Returns whether it accepts requests, or when the
-    /// next attempt is due.
+    /// Starts to connect to one of the addresses if the connection is closed and its backoff has passed.
     pub(super) fn open(
         &mut self,
         addresses: &[Address],
@@ -112,7 +114,7 @@ impl Connection {
         self.versions.as_ref().ok_or_else(|| unreachable("the connection is not open"))?.of::<R>()
     }
 
-    /// Sends a request that the broker may answer after this wait. Returns its correlation id.
+    /// Sends a request whose response the broker may delay by `wait`. Returns its correlation id.
     pub(super) fn send<R: Versioned>(
         &mut self,
         request: &R,
@@ -125,7 +127,7 @@ impl Connection {
         })
     }
 
-    /// The same for a request that is written for its correlation id.
+    /// Sends the request that `frame` encodes for the next correlation id. Returns that id.
     pub(super) fn send_frame(
         &mut self,
         wait: Duration,
@@ -137,31 +139,31 @@ impl Connection {
         Ok(self.correlation_id)
     }
 
-    /// Reads the answer to a request of this kind.
+    /// Decodes the response to a request of type `R`.
     pub(super) fn decode_response<R: Versioned>(&self, bytes: Bytes) -> Result<R::Response, String> {
         messages::decode_response::<R>(bytes, self.version::<R>().map_err(|error| error.text)?)
     }
 
-    /// Ends the connection. The next one is opened without a pause.
+    /// Closes the connection. It can be reopened without a backoff.
     pub(super) fn close(&mut self) {
         (self.task, self.versions, self.last_response_at) = (None, None, None);
     }
 
-    /// Ends the connection if it was not used for long. No request may be open.
+    /// Closes the connection after `connections.max.idle.ms` without use. No request may be in flight.
     pub(super) fn close_if_idle(&mut self, context: &ConnectionContext, now: Instant) {
         if self.last_response_at.is_some_and(|at| now.duration_since(at) >= context.settings.idle_max) {
             self.close();
         }
     }
 
-    /// Called when the connection has failed.
+    /// Closes the connection after a failure, and starts the reconnect backoff.
     pub(super) fn on_closed(&mut self, context: &ConnectionContext, now: Instant) {
         self.close();
         self.retry_at = Some(now + context.settings.reconnect_backoff.jittered(self.failures, context.seed));
         self.failures += 1;
     }
 
-    /// Takes in the `throttle_time_ms` of an answer. Returns the pause.
+    /// Handles the `throttle_time_ms` of a response. Returns the throttle time, if there is one.
     pub(super) fn throttle(&mut self, time_ms: i32, now: Instant) -> Option<Duration> {
         let pause = throttle::pause(time_ms)?;
         self.throttled_until = Some(now + pause);
@@ -174,7 +176,7 @@ impl Connection {
     }
 }
 
-/// An open connection. Dropping it closes it.
+/// The handle of the task that owns the socket. Dropping the handle closes the connection.
 #[derive(Debug)]
 struct Task {
     connection_id: u64,
@@ -187,11 +189,11 @@ struct Task {
 struct Request {
     correlation_id: i32,
     frame: Frame,
-    /// How long the broker may wait before it answers.
+    /// How long the broker may delay its response.
     wait: Duration,
 }
 
-/// Tells the client what happens at a connection.
+/// Sends the events of one connection to the client.
 struct EventSender {
     side: Side,
     connection_id: u64,
@@ -200,13 +202,13 @@ struct EventSender {
 
 impl EventSender {
     async fn send(&self, event: ConnectionEvent) {
-        // Nobody listens while the client is dropped.
+        // Sending fails only while the client is being dropped.
         let _ = self.event_sender.send((self.side, self.connection_id, event)).await;
     }
 }
 
 impl Task {
-    /// Starts to connect to the first address that answers. `connection_id` identifies the news of this connection.
+    /// Starts a task that connects to the first address that responds. Its events carry `connection_id`.
     fn spawn(addresses: Vec<Address>, connection_id: u64, context: &ConnectionContext) -> Self {
         let (requests, incoming) = channel(IN_FLIGHT_MAX);
         let ConnectionContext { side, runtime, event_sender, settings, .. } = context.clone();
@@ -221,13 +223,13 @@ impl Task {
         Self { connection_id, requests, in_flight, task }
     }
 
-    /// Sends a request. At most `IN_FLIGHT_MAX` may be open.
+    /// Queues a request. At most `IN_FLIGHT_MAX` may be in flight.
     fn send(&self, correlation_id: i32, frame: Frame, wait: Duration) {
-        // If the connection has ended, its news say so.
+        // If the connection has ended, its `Closed` event reports that.
         let _ = self.requests.try_send(Request { correlation_id, frame, wait });
     }
 
-    /// Expects no answer for this time.
+    /// Suspends the response timeout for this throttle time.
     fn throttle(&self, pause: Duration) {
         self.in_flight.lock().throttled_until = Some(TaskInstant::now() + pause);
     }
@@ -260,7 +262,7 @@ async fn run(
         if first.is_none() {
             return Ok(());
         }
-        // The login waits for a pause that the broker has announced, like any request.
+        // The broker delays re-authentication by its throttle time, like any request.
         let pause = in_flight.lock().throttled_until;
         let pause = pause.map_or(Duration::ZERO, |until| until.saturating_duration_since(TaskInstant::now()));
         let renewed = timeout(pause + settings.connect_timeout, link.authenticate(settings)).await;
@@ -268,13 +270,13 @@ async fn run(
     }
 }
 
-/// The requests without an answer: when each was sent, and when its answer is due.
+/// The in-flight requests in the order in which they were sent, and the state of their timeout.
 #[derive(Debug, Default)]
 struct InFlightRequests {
     requests: VecDeque<(i32, Duration)>,
     /// When data last flowed in either direction, or the first of these requests was sent.
     last_progress_at: Option<TaskInstant>,
-    /// The end of the last pause that the broker has announced.
+    /// When the broker's last throttle time ends.
     throttled_until: Option<TaskInstant>,
 }
 
@@ -287,8 +289,8 @@ impl InFlightRequests {
     }
 }
 
-/// Sends requests and reads answers until the connection ends, or until the login must be renewed. In that case it returns the
-/// next request, as soon as all others are answered.
+/// Sends requests and reads responses until the connection ends or must re-authenticate. In the latter case, it waits
+/// for all in-flight responses and returns the next, unsent request.
 async fn exchange(
     stream: &mut dyn Stream,
     reauthenticate_at: Option<TaskInstant>,
@@ -359,7 +361,8 @@ async fn exchange(
     outcome.map_err(unreachable)
 }
 
-/// Calls `on_progress` when the broker has made room. The system also accepts data for a broker that is frozen, until its buffer is full.
+/// Writes all parts. Calls `on_progress` only when a write succeeds after it had to wait, because the kernel accepts
+/// data even for a frozen broker until the socket buffer is full.
 async fn write_all(
     writer: &mut (impl AsyncWrite + Unpin),
     parts: Vec<Bytes>,
@@ -404,7 +407,7 @@ async fn write_all(
     writer.flush().await
 }
 
-/// Reads one answer: its correlation id, and the rest.
+/// Reads one response. Returns its correlation id and the bytes after it.
 pub(super) async fn read_response(
     reader: &mut (impl AsyncRead + Unpin + ?Sized),
     buffer: &mut BytesMut,

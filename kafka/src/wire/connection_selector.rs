@@ -1,50 +1,53 @@
-//! Which connection to a broker carries the writes and the backlog of a partition. Pure.
+//! Selects the connection to a broker on which a partition's batches are produced, or its backlog is fetched. It does
+//! no I/O.
 //!
-//! A TCP connection carries only one socket buffer in a round trip. So the brokers of a far cluster get further connections. A
-//! partition keeps its connection, so that its batches stay in order.
+//! A TCP connection carries only one socket buffer per round trip. So the brokers of a far cluster (one with a long
+//! round trip) get extra connections. A partition keeps its connection, so that its batches stay in order.
 //!
-//! A broker handles one request of a connection at a time. So a near broker gets the large batches of every second partition on a
-//! second connection: it then receives one batch while it stores another. Small batches stay together, because each request costs.
+//! A broker handles one request of a connection at a time. So a near broker gets the large batches of every second
+//! partition on a second connection: it then receives one batch while it appends another. Small batches share the main
+//! connection, because each request has a fixed cost.
 //!
-//! Fillers, deletions and long runs of markers have a connection of their own, so that records do not wait behind them.
+//! Filler batches (which pad offset gaps), DeleteRecords requests and long runs of transaction markers have a
+//! connection of their own, so that records do not wait behind them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
 use common::ids::TopicPartition;
 
-/// A cluster is far away if a round trip takes so long.
+/// A cluster is far if a round trip takes at least this long.
 pub(super) const FAR_ROUND_TRIP: Duration = Duration::from_millis(10);
-/// The further connections to one broker, and to all.
+/// The maximum number of extra connections to one broker, and to the whole cluster.
 const EXTRA_PER_BROKER_MAX: usize = 8;
 const EXTRA_PER_CLUSTER_MAX: usize = 24;
-/// The number of the connection for slow writes.
+/// The index of the connection for slow writes.
 const SLOW: usize = EXTRA_PER_BROKER_MAX + 1;
-/// The number of the connection for quiet partitions.
+/// The index of the connection for quiet partitions.
 pub(super) const QUIET: usize = SLOW + 1;
-/// Each connection needs memory for its answer and its buffers.
+/// Each connection needs memory for its response and its buffers.
 const CONNECTION_BYTES: usize = 1 << 20;
 
 /// A batch of this size is worth a request of its own.
 const LARGE_BATCH_BYTES: usize = 8 << 10;
 
-/// The id of a broker, and the number of a connection to it. Everything else uses the number 0.
+/// Identifies one of the connections to a broker.
 pub(super) type ChannelId = (i32, usize);
 
 #[derive(Debug)]
 pub(super) struct ConnectionSelector {
-    /// Decided by the first connection, before any partition has a leader.
+    /// The round-trip time of the first connection. It is set before any partition is routed, and never changes.
     is_far: Option<bool>,
     extra_per_cluster: usize,
     extra_per_broker: usize,
-    /// For each broker, the connection of each partition that it has led.
+    /// For each broker, the connection index of each partition that the broker has led.
     indexes: BTreeMap<i32, BTreeMap<TopicPartition, usize>>,
     /// The connection for slow writes of each broker that has refused `SLOW`.
     slow_substitutes: BTreeMap<i32, usize>,
 }
 
 impl ConnectionSelector {
-    /// For a client whose open answers may have so many bytes.
+    /// Creates a selector for a client whose in-flight responses may total this many bytes.
     pub(super) fn new(response_bytes_max: usize) -> Self {
         let extra_per_cluster = (response_bytes_max / CONNECTION_BYTES).min(EXTRA_PER_CLUSTER_MAX);
         Self {
@@ -72,7 +75,8 @@ impl ConnectionSelector {
         if self.is_far() { self.assigned(broker, partition) } else { (broker, 0) }
     }
 
-    /// The connection for a batch of so many bytes. `has_pending_batch` tells where earlier batches of the partition have no answer yet.
+    /// The connection for a batch of this size. `has_pending_batch` returns whether a connection has an earlier batch
+    /// of the partition that is not acknowledged yet.
     pub(super) fn for_write(
         &mut self,
         broker: i32,
@@ -104,8 +108,8 @@ impl ConnectionSelector {
         (broker, *indexes.entry(partition.clone()).or_insert(next))
     }
 
-    /// Moves the partitions of a connection that the broker has refused, for example because of `max.connections.per.ip`. It must
-    /// have no batch in flight.
+    /// Moves the partitions of a connection that the broker has refused, for example because of
+    /// `max.connections.per.ip`, to an open one. The refused connection must have no batch in flight.
     pub(super) fn replace(&mut self, (broker, refused): ChannelId, (_, open): ChannelId) {
         if self.for_slow_write(broker) == (broker, refused) {
             self.slow_substitutes.insert(broker, open);

@@ -1,7 +1,8 @@
-//! Reads the answer to a Fetch request (`clients/src/main/resources/common/message/FetchResponse.json`, versions 5 to 13).
+//! Decodes Fetch responses (`clients/src/main/resources/common/message/FetchResponse.json`, versions 5 to 13).
 //!
-//! `kafka-protocol` reserves memory for an array before it reads it. In these answers, which are large, the length of an array
-//! cannot be told from that of the records, so `lengths.rs` could not limit it. Here memory grows only with what was read.
+//! `kafka-protocol` allocates an array before it reads the elements. Fetch responses are large, and `lengths.rs` cannot
+//! distinguish the length of an array from that of the records, so it could not limit the allocation. With this
+//! decoder, memory grows only with the bytes that were read.
 
 use bytes::{Buf, Bytes, TryGetError};
 
@@ -10,7 +11,7 @@ use crate::batch::Aborted;
 
 /// The first version with compact lengths and tagged fields.
 const FLEXIBLE: i16 = 12;
-/// The tag of a partition's field that says where the logs of the broker and of the reader differ.
+/// The tag of the field that reports where the broker's log diverges from what the client has fetched.
 const DIVERGING_EPOCH: usize = 0;
 
 #[derive(Debug, Default)]
@@ -21,10 +22,10 @@ pub(super) struct DecodedFetch {
     pub partitions: Vec<PartitionResponse>,
 }
 
-/// What an answer says about one partition.
+/// The data of one partition in a Fetch response.
 #[derive(Clone, PartialEq, Debug, Default)]
 pub(super) struct PartitionResponse {
-    /// Its name or its id, as in the request.
+    /// The topic's name or id, as in the request.
     pub topic: Bytes,
     pub partition: i32,
     pub error_code: i16,
@@ -38,7 +39,7 @@ pub(super) struct PartitionResponse {
     pub batches: Bytes,
 }
 
-/// Why an answer cannot be read.
+/// Why a response cannot be decoded.
 struct DecodeError(String);
 
 impl From<TryGetError> for DecodeError {
@@ -53,7 +54,7 @@ struct Decoder {
 }
 
 impl DecodedFetch {
-    /// Reads the answer to a request for so many partitions, without the correlation id.
+    /// Decodes the response to a request for this many partitions. The bytes start after the correlation id.
     pub(super) fn decode(bytes: Bytes, version: i16, partitions_max: usize) -> Result<Self, String> {
         Decoder { bytes, version }
             .response(partitions_max)
@@ -170,7 +171,7 @@ mod tests {
     use super::super::messages::Versioned;
     use super::*;
 
-    /// An answer with two partitions, written by another encoder.
+    /// A response with two partitions, written by another encoder.
     fn encoded(version: i16) -> Bytes {
         let aborted = AbortedTransaction::default().with_producer_id(7.into()).with_first_offset(3);
         let mut full = PartitionData::default().with_partition_index(i32::MAX).with_error_code(9);

@@ -1,27 +1,30 @@
-//! How long a broker may wait before it answers a Fetch request, and how long answers may lie unread. Pure.
+//! Adapts `max_wait_ms` and `min_bytes` of Fetch requests to the traffic, and decides when the client lingers. It does
+//! no I/O.
 //!
-//! A dense stream of small records would cause a request for each record. So the broker gathers them for a moment. Idle
-//! partitions would cause requests without any result, each with a list of all partitions. So the broker waits longer.
+//! A dense stream of small records would cause one request per record, so the broker is made to accumulate records for
+//! a moment. Idle partitions would cause many empty fetches that each list all partitions, so they get a longer wait.
 //!
-//! Waking up costs more than handling an answer, and brokers send an answer in several parts. So the client *rests* after a
-//! request for a dense stream: it sleeps without watching its connections, and then reads all answers at once.
+//! Waking the thread costs more than handling a response, and brokers send a response in several parts. So the client
+//! *lingers* after a request for a dense stream: it sleeps without polling its sockets, and then reads all responses at
+//! once.
 
 use std::time::Duration;
 
-/// A broker gathers records until it has so many bytes, or for the time of the `Priority`.
+/// A broker accumulates records until it has this many bytes, or for `Priority::accumulation_time`.
 const ACCUMULATION_BYTES: usize = 16 << 10;
-/// What a rest adds to that time, for the broker to send its response.
+/// The client lingers this much longer than the accumulation time, so that the broker can send its response.
 const RESPONSE_TIME: Duration = Duration::from_millis(1);
-/// A lane that reads so many partitions prefers a low cost.
+/// A client that fetches at least this many partitions prefers low CPU cost to low latency.
 const MANY_PARTITIONS: usize = 100;
-/// Responses have so many batches only if requests no longer keep up with them.
+/// A response has this many batches only if they are produced faster than they can be fetched one by one.
 pub(super) const DENSE_BATCHES: usize = 6;
-/// After so many empty answers, the partitions of a broker count as idle.
+/// After this many empty responses, the partitions of a broker count as idle.
 const IDLE_AFTER: u32 = 10;
-/// A partition that is new to a connection waits for the open request. This is the default of Java's consumer.
+/// The maximum wait for idle partitions, which a newly added partition has to sit out. The value is the default of the
+/// Java consumer.
 const IDLE_WAIT_MAX: Duration = Duration::from_millis(500);
-/// The least and the greatest time for reading records that exist. Kafka 3.6 and 3.7 give up a read from tiered storage after the
-/// wait of the request. The first value is the default of later releases.
+/// The bounds of `max_wait_ms` when records are known to exist. Kafka 3.6 and 3.7 abandon a read from tiered storage
+/// after that time. The minimum is the default timeout of such reads in later releases.
 const READ_WAITS: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(30));
 
 /// What the reads of a request need.
@@ -33,7 +36,7 @@ pub(super) struct FetchNeeds {
     pub has_lag: bool,
     /// The longest wait for new records.
     pub wait_max: Option<Duration>,
-    /// How long the broker has worked on the last answer for them.
+    /// How long the broker took to process the last request for these partitions.
     pub broker_time: Duration,
 }
 
@@ -47,31 +50,31 @@ pub(super) struct FetchWait {
 /// How records arrive at a broker.
 #[derive(Clone, Copy, PartialEq, Eq, Debug)]
 pub(super) enum Flow {
-    /// The last answer was large. More may be waiting.
+    /// The last response was large. More may be waiting.
     Bulk,
     Dense,
     Sparse,
-    /// So many answers in a row were empty.
+    /// This many responses in a row were empty.
     Empty(u32),
 }
 
 /// What matters more for a steady stream.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(super) enum Priority {
-    /// Each batch is requested at once, up to a few thousand per second.
+    /// Each batch is fetched as soon as it exists, up to a few thousand per second.
     #[default]
     Latency,
     /// A few milliseconds of latency save most requests.
     Cost,
 }
 
-/// The records of a response.
+/// The size and the timing of a Fetch response.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ResponseStats {
     pub bytes: usize,
-    /// Counted up to `DENSE_BATCHES`.
+    /// The number of batches. Counting stops at `DENSE_BATCHES`.
     pub batches: usize,
-    /// The time of the response, without that of the network.
+    /// The latency of the request minus the network's round trip.
     pub waited: Duration,
 }
 
@@ -104,7 +107,7 @@ impl Flow {
         }
     }
 
-    /// The rest after the next Fetch request.
+    /// How long the client lingers after it has sent the next Fetch request.
     pub(super) fn linger(self, priority: Priority) -> Option<Duration> {
         (self == Self::Dense).then(|| priority.linger())
     }
@@ -131,7 +134,7 @@ impl Flow {
 }
 
 impl FetchWait {
-    /// A longer wait, unless that would delay records.
+    /// Raises the maximum wait to `time`, unless that would delay records.
     pub(super) fn at_least(self, time: Duration) -> Self {
         if self.is_chosen_by_user() { self } else { Self { time_max: self.time_max.max(time), ..self } }
     }
@@ -142,7 +145,7 @@ impl FetchWait {
     }
 }
 
-/// How long a broker may work on an answer, if the last one took so long.
+/// How long a broker may take to read from its storage, given the time that it took for the last request.
 pub(super) fn storage_timeout(broker_time: Duration) -> Duration {
     broker_time.saturating_mul(4).min(READ_WAITS.1)
 }
@@ -155,7 +158,7 @@ mod tests {
         ResponseStats { bytes, batches, waited: Duration::from_millis(ms) }
     }
 
-    /// The wait in milliseconds and the minimum size for 1,000 partitions, after answers with or without records.
+    /// The wait in milliseconds and the minimum size for 1,000 partitions, after responses with or without records.
     fn request(bytes_min: usize, responses: &[(bool, u64)]) -> (u128, usize) {
         let configured = FetchWait { time_max: Duration::from_millis(100), bytes_min };
         let after = |flow: Flow, &(has_records, ms): &(bool, u64)| {

@@ -1,4 +1,5 @@
-//! Handles bytes as the answers of a broker, for fuzzing. No connection is opened, because the client is never polled.
+//! Handles bytes as the responses of a broker, for fuzzing. No connection is opened, because the client is never
+//! polled.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::pin::pin;
@@ -32,11 +33,11 @@ use super::settings::Address;
 use crate::batch::{HEADER_BYTES, SequencedBatch};
 use crate::client::batches::{FetchPosition, RequestId};
 
-/// The numbers of the connections, in the order in which a cluster opens them.
+/// The ids of the connections, in the order in which a cluster opens them.
 const METADATA: u64 = 1;
 const LEADER: u64 = 2;
 
-/// One function for each kind of answer.
+/// One function for each kind of response.
 pub const DECODERS: &[fn(&[u8])] = &[
     |bytes| route(METADATA, 1, bytes),
     // Produce, ListOffsets and Fetch
@@ -89,7 +90,7 @@ fn fetch(bytes: &[u8]) {
         .for_each(|version| drop(DecodedFetch::decode(Bytes::copy_from_slice(bytes), version, 100)));
 }
 
-/// Answers a request of a cluster that reads and writes one partition.
+/// Delivers the bytes as a response to a cluster that reads and writes one partition.
 fn route(connection: u64, correlation_id: i32, bytes: &[u8]) {
     let values = properties(&[("bootstrap.servers", "127.0.0.1:1")]);
     let mut client = WireBatchClient::new(&values, &values).expect("there are no certificates");
@@ -125,7 +126,7 @@ fn route(connection: u64, correlation_id: i32, bytes: &[u8]) {
     );
 }
 
-/// The answer that broker 0 leads partition 0.
+/// A Metadata response in which broker 0 leads partition 0.
 fn leader_of(topic: &TopicName) -> Vec<u8> {
     let broker = MetadataResponseBroker::default().with_host("127.0.0.1".into()).with_port(1);
     let topic = MetadataResponseTopic::default().with_name(Some(messages::wire_name(topic)));

@@ -1,11 +1,11 @@
-//! Refuses lengths that an answer cannot contain. `kafka-protocol` reserves memory for an array before it reads it, so one damaged
-//! length would end the process.
+//! Rejects impossible lengths in responses. `kafka-protocol` allocates an array before it reads the elements, so one
+//! corrupt length would abort the process.
 //!
 //! The library reads lengths with calls that it uses for no other large number:
 //!
 //! - In flexible versions (KIP-482), lengths are varints. It reads them with `try_get_u8`, like tags and booleans.
-//! - In the other versions, lengths of arrays and bytes have 32 bits, like ports and ids. The answer is first read with a negative
-//!   number in place of each large one, which fails only if that is a length.
+//! - In the other versions, lengths of arrays and bytes have 32 bits, like ports and ids. The response is first read
+//!   with a negative number in place of each large one, which fails only if that is a length.
 
 use std::ops::Range;
 
@@ -13,14 +13,14 @@ use bytes::{Buf, Bytes, TryGetError};
 use kafka_protocol::protocol::Decodable;
 use kafka_protocol::protocol::buf::ByteBuf;
 
-/// A length may exceed the rest of the answer by this much, because it can also be a tag.
+/// A length may exceed the rest of the response by this much, because it can also be a tag.
 const TAG_MAX: usize = u16::MAX as usize;
 /// A varint has at most five bytes.
 const SHIFT_MAX: u32 = 28;
-/// No length, and not null.
+/// A value that is neither a valid length nor null (-1).
 const INVALID_LENGTH: i32 = -2;
 
-/// Reads an answer in which no length exceeds `length_max`.
+/// Decodes a response in which no length may exceed `length_max`.
 pub(super) fn decode<T: Decodable>(
     mut bytes: Bytes,
     version: i16,
@@ -35,14 +35,14 @@ pub(super) fn decode<T: Decodable>(
     response.map_err(|error| error.to_string())
 }
 
-/// The unread rest of an answer.
+/// The unread bytes of a response. Reading a value that may be a length checks it.
 struct CheckedBytes {
     bytes: Bytes,
     is_flexible: bool,
     length_max: usize,
     /// The position of the next byte within its varint, in bits.
     shift: u32,
-    /// Whether a number was replaced.
+    /// Whether a value was replaced with `INVALID_LENGTH`.
     is_altered: bool,
 }
 

@@ -1,7 +1,8 @@
-//! An open stream to one broker: connects, finds out which versions of requests the broker has, and logs in.
+//! An established stream to one broker. Opening it runs the TCP and TLS handshakes, ApiVersions, and SASL
+//! authentication.
 //!
-//! Its errors say which setting does not match the listener. It has no time limit for answers, and must be dropped after an error or
-//! a cancelled call.
+//! The errors name the setting that does not match the listener. A link has no request timeout of its own, and must be
+//! dropped after an error or a cancelled call.
 
 use std::io;
 use std::net::SocketAddr;
@@ -27,18 +28,20 @@ use super::settings::{Address, Settings};
 use crate::error::{Error, ErrorKind};
 use crate::keepalive;
 
-/// How long a host may take to accept a TCP connection. A vanished one never does, while others already lead its partitions.
-/// TCP sends its third attempt after three seconds.
+/// The timeout of the TCP handshake. It is short, because other brokers may already lead the partitions of a host that
+/// has vanished. TCP sends its third SYN after three seconds.
 const TCP_CONNECT_TIMEOUT: Duration = Duration::from_millis(3_500);
 /// How long an address is tried alone before the next one is tried too (RFC 8305).
 const CONNECTION_ATTEMPT_DELAY: Duration = Duration::from_millis(250);
-/// The first two bytes of a TLS alert (RFC 8446, 5.1), which is the answer to an unencrypted request.
+/// The first two bytes of a TLS alert (RFC 8446, 5.1), which is the response to an unencrypted request.
 const TLS_ALERT: [u8; 2] = [21, 3];
-/// The answer to ApiVersions takes less than 1 KiB.
+/// The response to ApiVersions takes less than 1 KiB.
 const VERSIONS_BYTES_MAX: u32 = 64 << 10;
-/// The part of a login's lifetime after which it is renewed. The rest is for the requests that are under way.
+/// The fraction of a SASL session's lifetime after which the client re-authenticates. The remainder lets in-flight
+/// requests complete.
 const REAUTHENTICATE_AFTER: f64 = 0.7;
-/// How many requests in a row must be slow before a broker counts as far. A busy one delays some.
+/// How many consecutive requests must be slow before the round trip counts as long. A busy broker delays single
+/// requests.
 const TIMED_REQUESTS: usize = 3;
 
 pub(super) trait Stream: AsyncRead + AsyncWrite + Send + Unpin {}
@@ -48,9 +51,10 @@ pub(super) struct Link {
     pub stream: Box<dyn Stream>,
     pub address: Address,
     pub versions: Versions,
-    /// How long the network needs for a question and its answer.
+    /// The round-trip time of the network.
     pub round_trip: Duration,
-    /// When to log in again. A broker ends a connection that sends a request with an expired login (KIP-368).
+    /// When to re-authenticate. A broker closes a connection that sends a request after its SASL session has expired
+    /// (KIP-368).
     pub reauthenticate_at: Option<Instant>,
 }
 
@@ -60,7 +64,8 @@ impl Link {
         let timed_out = |_| unreachable("the broker does not answer");
         let opening = async {
             let (socket, round_trip) = connect(address, TCP_CONNECT_TIMEOUT, deadline, settings).await?;
-            // Otherwise the system goes on sending a closed connection's requests, and a batch or an offset can arrive minutes late.
+            // Without this, the kernel keeps sending the requests of a closed connection, and a batch or an offset
+            // commit can arrive minutes late.
             socket.set_zero_linger().map_err(|error| unreachable(describe(&error)))?;
             let negotiation = negotiate(socket, address, deadline, settings);
             let negotiation = timeout_at(deadline.min(Instant::now() + settings.negotiation_timeout), negotiation);
@@ -72,7 +77,7 @@ impl Link {
         opening.await.map_err(|error: Error| error.context(address))
     }
 
-    /// Keeps the first address that answers. Each one has a head start over the next.
+    /// Returns a link to the first address that responds. The attempts start `CONNECTION_ATTEMPT_DELAY` apart.
     pub(super) async fn open_any(addresses: &[Address], deadline: Instant, settings: &Settings) -> Result<Self, Error> {
         let (mut untried, mut attempts, mut errors) = (addresses.iter(), FuturesUnordered::new(), Vec::new());
         loop {
@@ -88,8 +93,8 @@ impl Link {
         }
     }
 
-    /// Fails if the listener requires a login and the settings have none. Such a listener closes the connection at the first
-    /// request after ApiVersions, without a reason.
+    /// Fails if the listener requires SASL and the client is not configured for it. Such a listener closes the
+    /// connection at the first request after ApiVersions, without giving a reason.
     pub(super) async fn check_sasl_required(
         address: &Address,
         deadline: Instant,
@@ -128,7 +133,7 @@ impl Link {
         Ok(())
     }
 
-    /// Sends requests without waiting for each answer. Returns the answers in the same order.
+    /// Pipelines the requests, and returns their responses in the same order.
     pub(super) async fn request_all<R: Versioned>(
         &mut self,
         requests: &[R],
@@ -140,7 +145,7 @@ impl Link {
         pipeline(&mut *self.stream, requests, self.versions.of::<R>()?, settings).await
     }
 
-    /// Logs in, for the first time or again. No request may be open.
+    /// Authenticates or re-authenticates with SASL. No request may be in flight.
     pub(super) async fn authenticate(&mut self, settings: &Settings) -> Result<(), Error> {
         let Some(sasl) = &settings.sasl else { return Ok(()) };
         let refused = |reason: &str| {
@@ -203,7 +208,8 @@ pub(super) fn unreachable(reason: impl std::fmt::Display) -> Error {
     Error::new(ErrorKind::Unreachable, reason)
 }
 
-/// Opens a TCP connection to the first IP address of the host that accepts it within `tcp_timeout`. Returns how long that took.
+/// Opens a TCP connection to the first IP address of the host that accepts it within `tcp_timeout`. Returns how long
+/// that took.
 pub(super) async fn connect(
     address: &Address,
     tcp_timeout: Duration,
@@ -230,7 +236,7 @@ pub(super) async fn connect(
     Err(error)
 }
 
-/// The system's text for an error, without the prefix and the number that the standard library adds.
+/// The operating system's message for an error, without the prefix and the error code that the standard library adds.
 fn describe(error: &io::Error) -> String {
     let text = error.to_string();
     let text = text.rsplit(": ").next().unwrap_or_default();
@@ -251,7 +257,7 @@ async fn connect_to(address: SocketAddr, settings: &Settings) -> io::Result<TcpS
     socket.connect(address).await
 }
 
-/// Starts TLS, and asks for the versions of requests.
+/// Runs the TLS handshake if TLS is configured, and requests the broker's API versions.
 async fn negotiate(
     socket: TcpStream,
     address: &Address,
@@ -262,7 +268,7 @@ async fn negotiate(
         None => Box::new(socket),
         Some(tls) => match tls.connect(&address.host, socket).await {
             Ok(stream) => Box::new(stream),
-            // The listener may not use TLS. ApiVersions contains no secret.
+            // A second attempt in plaintext shows whether the listener lacks TLS. ApiVersions contains no secret.
             Err(error) if error.kind == ErrorKind::Unreachable => {
                 let (mut plain, _) = connect(address, TCP_CONNECT_TIMEOUT, deadline, settings).await?;
                 return Err(match versions(&mut plain, settings).await {
@@ -278,7 +284,7 @@ async fn negotiate(
     Ok((stream, versions))
 }
 
-/// Sends the first request. The first bytes of the answer show whether this is a broker.
+/// Sends ApiVersions. The first bytes of the response show whether the peer is a Kafka broker.
 async fn versions(stream: &mut dyn Stream, settings: &Settings) -> Result<Versions, Error> {
     let request = messages::request(&ApiVersionsRequest::default(), 0, 0, &settings.client_id)?.parts.concat();
     // A listener that refuses the client may have closed the connection. Its reason can still be read.
@@ -317,7 +323,8 @@ async fn request_one<R: Versioned>(
     Ok(pipeline(stream, &[request], version, settings).await?.remove(0))
 }
 
-/// Reads while it writes, because a broker reads no further request while its answer is not taken.
+/// Writes requests and reads responses concurrently, because a broker reads no more requests until it has sent the
+/// previous response.
 async fn pipeline<R: Versioned>(
     stream: &mut dyn Stream,
     requests: &[R],

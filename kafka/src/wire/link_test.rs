@@ -1,4 +1,4 @@
-//! Against listeners on loopback that answer as Kafka's do.
+//! Tests against loopback listeners that respond as Kafka's do.
 
 use std::io::{Read, Write};
 use std::net::{TcpListener, TcpStream};
@@ -9,13 +9,13 @@ use openssl::ssl::{SslAcceptor, SslMethod};
 
 use super::*;
 
-/// A listener that answers the requests of each connection with these, in order. Like a broker, it closes a connection that
+/// A listener that sends these responses on each connection, in order. Like a broker, it closes a connection that
 /// begins with another protocol.
 fn listener(responses: &'static [&'static [u8]]) -> Address {
     serve(move |stream| drop(respond(stream, responses)))
 }
 
-/// The same with TLS.
+/// Like `listener`, but with TLS.
 fn tls_listener(responses: &'static [&'static [u8]]) -> Address {
     let store = Pkcs12::from_der(include_bytes!("../../tests/stores/keys.p12")).unwrap();
     let store = store.parse2("store-secret").unwrap();
@@ -47,7 +47,7 @@ fn respond(mut stream: impl Read + Write, responses: &[&[u8]]) -> io::Result<()>
     Ok(())
 }
 
-/// Nobody listens there.
+/// An address without a listener.
 fn closed_port() -> Address {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     Address { host: "127.0.0.1".to_owned(), port: listener.local_addr().unwrap().port() }
@@ -82,7 +82,7 @@ const SCRAM_ONLY: &[u8] = b"\0\0\0\x19\0\0\0\0\0\x21\0\0\0\x01\0\x0dSCRAM-SHA-51
 /// A fatal alert, unexpected_message.
 const ALERT: &[u8] = &[21, 3, 3, 0, 2, 2, 10];
 
-/// What a listener answers, the protocol that the client speaks, and what the error says.
+/// The responses of a listener, the client's security protocol, and the expected error text.
 type Case = (&'static [&'static [u8]], &'static str, Option<&'static str>);
 
 #[tokio::test]

@@ -3,7 +3,7 @@
 use super::settings::Settings;
 use crate::error::{Error, ErrorKind};
 
-/// The number of addresses whose errors a text names. Others are only counted.
+/// How many addresses an error message lists. The others are only counted.
 const NAMED_MAX: usize = 3;
 
 pub(super) fn not_a_broker() -> Error {
@@ -53,7 +53,8 @@ pub(super) fn lacks_mechanism(offered: &[String]) -> Error {
     ))
 }
 
-/// One error for several addresses. A refusal says more than silence, so it comes first and decides the kind.
+/// Combines the errors of several addresses. A rejection is more informative than a timeout, so it comes first and
+/// decides the kind.
 pub(super) fn combine(mut errors: Vec<Error>) -> Option<Error> {
     errors.sort_by_cached_key(|error| (error.kind == ErrorKind::Unreachable, error.text.clone()));
     let mut texts: Vec<String> = errors.iter().take(NAMED_MAX).map(Error::to_string).collect();

@@ -1,7 +1,7 @@
-//! The requests that move the start or the end of target partitions, and their answers.
+//! DeleteRecords and WriteTxnMarkers, which advance the log start offset and the end offset of target partitions.
 //!
-//! The answer to markers has no offset, and only one result for all markers of a producer id. So a request for the ends of the
-//! partitions follows them at once: a broker handles the requests of a connection in order.
+//! A WriteTxnMarkers response has no offsets, and only one result for all markers of a producer id. So a ListOffsets
+//! request for the end offsets follows at once. A broker handles the requests of a connection in order.
 
 use std::collections::BTreeMap;
 
@@ -18,10 +18,10 @@ use crate::client::batches::LogOperation;
 use crate::code::Code;
 use crate::error::{Error, ErrorKind};
 
-/// One adjustment of each partition.
+/// At most one operation for each partition.
 pub(super) type LogOperations = BTreeMap<TopicPartition, LogOperation>;
 
-/// The offset of each partition in an answer, or the error.
+/// The offset of each partition in a response, or the error.
 pub(super) type Results = Vec<(TopicPartition, Result<i64, Code>)>;
 
 pub(super) fn delete_records(log_operations: &LogOperations) -> DeleteRecordsRequest {
@@ -57,7 +57,7 @@ pub(super) fn write_txn_markers(log_operations: &LogOperations) -> WriteTxnMarke
     WriteTxnMarkersRequest::default().with_markers(markers)
 }
 
-/// The new starts.
+/// The new log start offset of each partition.
 pub(super) fn log_start_offsets(response: &DeleteRecordsResponse) -> Results {
     let results = response.topics.iter().flat_map(|topic| {
         topic
@@ -68,7 +68,7 @@ pub(super) fn log_start_offsets(response: &DeleteRecordsResponse) -> Results {
     collect(results)
 }
 
-/// Only the errors.
+/// The partitions whose markers were rejected.
 pub(super) fn marker_errors(response: &WriteTxnMarkersResponse) -> Results {
     let results = response.markers.iter().flat_map(|marker| &marker.topics).flat_map(|topic| {
         topic.partitions.iter().map(|it| (topic_partition(&topic.name, it.partition_index), it.error_code, 0))
@@ -76,7 +76,7 @@ pub(super) fn marker_errors(response: &WriteTxnMarkersResponse) -> Results {
     collect(results.filter(|(_, code, _)| *code != 0))
 }
 
-/// The new ends.
+/// The new end offset of each partition.
 pub(super) fn end_offsets(response: &ListOffsetsResponse) -> Results {
     let results = response.topics.iter().flat_map(|topic| {
         topic.partitions.iter().map(|it| (topic_partition(&topic.name, it.partition_index), it.error_code, it.offset))
@@ -84,7 +84,7 @@ pub(super) fn end_offsets(response: &ListOffsetsResponse) -> Results {
     collect(results)
 }
 
-/// Some brokers offer these requests, and refuse them for each topic or for each client.
+/// Recognizes the errors of brokers that advertise these APIs but reject them for every topic or every client.
 pub(super) fn classify(code: Code, error: Error) -> Error {
     match code {
         Code::TOPIC_EXCEPTION | Code::INVALID_REQUEST => Error { kind: ErrorKind::Unsupported, ..error },

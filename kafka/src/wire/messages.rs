@@ -1,4 +1,4 @@
-//! Requests and answers of the protocol, in the highest version that both the client and a broker have.
+//! Encodes requests and decodes responses, in the highest API version that both the client and the broker support.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -25,32 +25,32 @@ use crate::batch::{SequencedBatch, varint};
 use crate::budget::FetchSize;
 use crate::error::{Error, ErrorKind};
 
-/// A kind of request.
+/// A request type that this client can send.
 pub(super) trait Versioned: Request {
     /// The versions that this client can use.
     const VERSIONS: RangeInclusive<i16>;
-    /// The greatest length of an array, a string or bytes in an answer.
+    /// The maximum length of an array, a string or bytes in a response.
     const LENGTH_MAX: usize = 1 << 18;
 }
 
 impl Versioned for ProduceRequest {
-    /// Earlier ones refuse batches with zstd.
+    /// Earlier versions refuse batches with zstd.
     const VERSIONS: RangeInclusive<i16> = 7..=9;
 }
 impl Versioned for FetchRequest {
-    /// Earlier ones do not say where a partition starts.
+    /// Earlier versions do not return the log start offset.
     const VERSIONS: RangeInclusive<i16> = 5..=12;
 }
 impl Versioned for ListOffsetsRequest {
-    /// Earlier ones know no transactions.
+    /// Earlier versions have no isolation level.
     const VERSIONS: RangeInclusive<i16> = 2..=6;
 }
 impl Versioned for MetadataRequest {
-    /// Earlier ones create topics.
+    /// Earlier versions cannot turn off automatic topic creation.
     const VERSIONS: RangeInclusive<i16> = 4..=12;
 }
 impl Versioned for OffsetForLeaderEpochRequest {
-    /// Earlier ones are only for brokers.
+    /// Earlier versions are only for brokers.
     const VERSIONS: RangeInclusive<i16> = 3..=4;
 }
 impl Versioned for DeleteRecordsRequest {
@@ -71,19 +71,19 @@ impl Versioned for SaslAuthenticateRequest {
 
 /// The first version of Fetch with sessions.
 const FETCH_WITH_SESSION: i16 = 7;
-/// The first version of Fetch in which a broker checks the epoch of the record before the offset.
+/// The first version of Fetch with `last_fetched_epoch`, with which the broker detects truncation.
 const FETCH_WITH_EPOCH: i16 = 12;
 /// The first version of Fetch with topic ids instead of names. Only sessions use it.
 pub(super) const FETCH_WITH_TOPIC_IDS: i16 = 13;
 /// The first version of Produce with compact lengths and tagged fields.
 const PRODUCE_FLEXIBLE: i16 = 9;
 
-/// The versions that a broker has, by the key of the request.
+/// The versions that a broker supports, by API key.
 #[derive(Clone, Debug)]
 pub(super) struct Versions(pub BTreeMap<i16, RangeInclusive<i16>>);
 
 impl Versions {
-    /// The highest version that the broker and this client have.
+    /// The highest version that both the broker and this client support.
     ///
     /// # Errors
     /// `Unsupported` if there is none.
@@ -108,18 +108,18 @@ impl Versions {
     }
 }
 
-/// How long brokers may wait for the other replicas of a batch.
+/// The `timeout_ms` of writes: how long a leader may wait for the in-sync replicas.
 pub(super) const REPLICATION_TIMEOUT: Duration = Duration::from_secs(4);
 /// Most requests fit into this without their records, so their buffer need not grow.
 const BUFFER_BYTES: usize = 1 << 10;
 const ACKS_ALL: i16 = -1;
 const READ_COMMITTED: i8 = 1;
 const READ_UNCOMMITTED: i8 = 0;
-/// Kafka's names for the first and the last offset.
+/// The special ListOffsets timestamps for the log start offset and the end offset.
 const EARLIEST: i64 = -2;
 const LATEST: i64 = -1;
 
-/// A request as it is sent: parts in order. The records of batches are not copied.
+/// An encoded request. It consists of several buffers, so that the records of batches need not be copied.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Frame {
     pub parts: Vec<Bytes>,
@@ -140,10 +140,10 @@ impl Frame {
     }
 }
 
-/// A request without batches.
+/// Encodes a request that contains no record batches.
 ///
 /// # Errors
-/// If it has a field that this version lacks, or a text that is too long.
+/// If the request has a field that this version lacks, or a string that is too long.
 pub(super) fn request<R: Versioned>(
     request: &R,
     version: i16,
@@ -170,7 +170,7 @@ fn encoding_error(reason: impl std::fmt::Display) -> Error {
     Error::new(ErrorKind::Config, format_args!("a request cannot be written: {reason}"))
 }
 
-/// The answer to a request of the kind `R`, without the correlation id.
+/// Decodes the response to a request of type `R`. The bytes start after the correlation id.
 pub(super) fn decode_response<R: Versioned>(mut bytes: Bytes, version: i16) -> Result<R::Response, String> {
     let is_flexible = R::Response::header_version(version) >= 1;
     if is_flexible {
@@ -210,7 +210,7 @@ pub(super) fn wire_name(topic: &TopicName) -> kafka_protocol::messages::TopicNam
 #[derive(Clone, Copy, Debug)]
 pub(super) struct FetchOptions<'a> {
     pub is_committed: bool,
-    /// With a rack, leaders may name a replica to read from.
+    /// With a rack, leaders may return a preferred read replica.
     pub rack: Option<&'a str>,
     pub wait: FetchWait,
     pub size: FetchSize,
@@ -263,7 +263,7 @@ pub(super) fn fetch<'a>(
         .with_topics(topics.collect())
 }
 
-/// Asks where an epoch of a read's partition ends.
+/// A request for the end offset of a leader epoch in the partition of a read.
 pub(super) fn offset_for_leader_epoch(read: &Read, epoch: i32) -> OffsetForLeaderEpochRequest {
     let query = OffsetForLeaderPartition::default()
         .with_partition(read.partition.partition.0 as i32)
@@ -275,7 +275,7 @@ pub(super) fn offset_for_leader_epoch(read: &Read, epoch: i32) -> OffsetForLeade
         .with_topics(vec![topic.with_partitions(vec![query])])
 }
 
-/// Asks for an offset of each partition: the first available one, or the one past the last.
+/// A request for the offset of each partition at a timestamp, such as `EARLIEST` or `LATEST`.
 pub(super) fn list_offsets<'a>(
     partitions: impl IntoIterator<Item = &'a TopicPartition>,
     end: bool,
@@ -314,7 +314,7 @@ pub(super) fn produce<'a>(
     client_id: &str,
 ) -> Result<Frame, Error> {
     let is_flexible = version >= PRODUCE_FLEXIBLE;
-    // A compact length is one more, because 0 means null. The others have so many bytes.
+    // A compact length is stored plus one, because 0 means null. Other lengths have a fixed width of `bytes`.
     let put_length = |length: i64, bytes: usize, into: &mut BytesMut| match is_flexible {
         true => varint::put_unsigned((length + 1).unsigned_abs(), into),
         false => into.put_int(length, bytes),

@@ -1,4 +1,4 @@
-//! Which broker is asked for the leaders of partitions, and when. Over a connection of its own.
+//! The dedicated connection for Metadata requests. It decides which broker gets them, and when.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -9,11 +9,11 @@ use super::connection::{Connection, ConnectionContext};
 use super::messages::Versions;
 use super::settings::Address;
 
-/// The pause between requests while a leader is missing.
+/// The backoff between requests while the leader of a partition is unknown.
 const BACKOFF: Backoff = Backoff::from_millis(20, 1_000);
-/// The pause between requests while no leader is missing.
+/// The interval between requests while all leaders are known.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(30);
-/// After so many answers with failed leaders, another broker is asked.
+/// After this many stale responses in a row, the client switches to another broker.
 const STALE_RESPONSES_MAX: u32 = 5;
 
 #[derive(Debug)]
@@ -22,10 +22,10 @@ pub(super) struct MetadataConnection {
     /// Addresses in the order in which they are tried.
     pub addresses: VecDeque<Address>,
     pub is_in_flight: bool,
-    /// When the last answer came, and how many in a row have not helped.
+    /// When the last response arrived.
     last_response_at: Option<Instant>,
     retries: u32,
-    /// How many answers in a row have named failed leaders.
+    /// How many responses in a row were stale, that is, named a leader that has failed.
     stale_responses: u32,
 }
 
@@ -42,14 +42,14 @@ impl MetadataConnection {
         }
     }
 
-    /// When the next request may be sent. `is_leader_missing` tells whether a leader is not known.
+    /// The earliest time for the next request. `None` means at once.
     pub(super) fn next_request_at(&self, is_leader_missing: bool) -> Option<Instant> {
         self.last_response_at.map(|last_response_at| {
             last_response_at + if is_leader_missing { BACKOFF.delay(self.retries) } else { REFRESH_INTERVAL }
         })
     }
 
-    /// One broker alone may be cut off from its cluster, and name old leaders.
+    /// Switches to the next broker, because a broker that is partitioned from its cluster returns stale leaders.
     pub(super) fn choose_another_broker(&mut self) {
         if self.addresses.len() > 1 && self.last_response_at.take().is_some() {
             self.connection.close();
@@ -57,14 +57,14 @@ impl MetadataConnection {
         }
     }
 
-    /// Called when this broker was the first to accept the connection.
+    /// Handles an established connection, and moves its address to the front.
     pub(super) fn on_opened(&mut self, address: &Address, versions: Versions, now: Instant) {
         let index = self.addresses.iter().position(|other| other == address);
         self.addresses.rotate_left(index.unwrap_or(0));
         self.connection.on_opened(versions, now);
     }
 
-    /// Called when another leader is missing.
+    /// Resets the backoff, because one more partition needs a leader.
     pub(super) fn reset_backoff(&mut self) {
         self.retries = 0;
     }
@@ -79,7 +79,7 @@ impl MetadataConnection {
         }
     }
 
-    /// Called after an answer. It is complete if no leader is missing, and old if it names one that has failed.
+    /// Handles a response. It is complete if no leader is missing, and stale if it names a leader that has failed.
     pub(super) fn on_response(&mut self, is_complete: bool, is_stale: bool, context: &ConnectionContext, now: Instant) {
         self.is_in_flight = false;
         self.last_response_at = Some(now);
@@ -92,7 +92,7 @@ impl MetadataConnection {
         }
     }
 
-    /// Called when the connection has ended. The next broker is asked.
+    /// Handles the end of the connection. The next request goes to the next broker.
     pub(super) fn on_closed(&mut self, context: &ConnectionContext, now: Instant) {
         self.is_in_flight = false;
         self.connection.on_closed(context, now);

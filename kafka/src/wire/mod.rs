@@ -1,12 +1,17 @@
-//! Clients over Kafka's protocol. librdkafka cannot read or write whole batches, and needs threads for each client.
+//! Clients that speak Kafka's wire protocol. They exist because librdkafka cannot fetch or produce whole record
+//! batches, and needs several threads for each client.
 //!
 //! ```text
-//!   client ── cluster: leaders, open requests ── broker: Fetch, Produce ── connection ──┐
-//!   admin/: topics, groups and offsets ─────────────────────────────────────────────────┴─ link: TCP, TLS, login
+//!   client ── cluster: leaders and routing ───── broker: Fetch, Produce ── connection ──┐
+//!   admin/: topics, groups and offsets ─────────────────────────────────────────────────┴─ link: TCP, TLS, SASL
 //! ```
 //!
-//! They never look into batches, and never repeat a write. They use the properties of a cluster in librdkafka's words, so that all
-//! clients connect in the same way.
+//! These clients never decode records and never retry a Produce request. They take librdkafka's configuration
+//! properties, so that all clients connect in the same way.
+//!
+//! A *read* is the caller's demand for the next batches of one partition. It is included in one Fetch request after
+//! another until it has a result. A *write* is one batch to produce, or one DeleteRecords or WriteTxnMarkers operation.
+//! A *channel* is one of the connections to a broker, with the reads and writes that are queued for it.
 
 pub(crate) mod admin;
 mod broker;

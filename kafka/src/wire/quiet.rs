@@ -1,7 +1,8 @@
-//! The Fetch requests for the quiet partitions of a broker. Pure.
+//! Schedules the Fetch requests for the quiet partitions of a broker: those that rarely get records. It does no I/O.
 //!
-//! A broker reads every partition of a request, also in a session. So partitions without records leave the frequent
-//! requests of the busy ones, for a connection with few requests and a fetch session.
+//! A broker reads every partition of a Fetch request, even in a fetch session. So quiet partitions are taken out of the
+//! frequent requests for the busy ones. They move to a separate connection, which has a fetch session and sends few
+//! requests.
 //!
 //! ```text
 //!          at the end of the partition for a while
@@ -11,7 +12,8 @@
 //!          lag, an error, or records in quick succession
 //! ```
 //!
-//! Invariant: a read joins only while no request is open. So none waits for a long request that does not contain it.
+//! Invariant: a read joins this connection only while no request is in flight. So no read waits behind a long poll that
+//! does not include it.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -26,16 +28,16 @@ use crate::code::Code;
 
 /// Fewer partitions are not worth a connection.
 pub(super) const READS_MIN: usize = 4;
-/// The least time between two requests, so that they take a small part of a broker's core. A record can wait as long.
+/// The minimum interval between two requests, which limits the broker's CPU load. A record can be delayed by as much.
 const INTERVAL_PER_READ: Duration = Duration::from_micros(100);
 const INTERVAL_MAX: Duration = Duration::from_millis(50);
-/// After a response, the caller gets this time to continue the reads that have ended.
+/// After a response, the caller gets this time to start the next reads of the partitions that had records.
 const TURNAROUND: Duration = Duration::from_millis(2);
 /// How long the broker waits for a record. It adds to the time until a frozen broker is noticed.
 const WAIT_PER_READ: Duration = Duration::from_millis(2);
 const WAIT_MIN: Duration = Duration::from_millis(500);
 const WAIT_MAX: Duration = Duration::from_secs(2);
-/// If a response is so late, the one before says nothing about the present.
+/// If a response is this much overdue, the previous one no longer confirms that partitions are at their end.
 const RESPONSE_DELAY_MAX: Duration = Duration::from_secs(1);
 /// How long all partitions share one connection after the broker has refused a second one.
 const REFUSAL_PAUSE: Duration = Duration::from_secs(10);
@@ -48,7 +50,7 @@ pub(super) struct QuietFetches {
     confirmation: Option<Confirmation>,
 }
 
-/// The last response that speaks for all partitions of the session.
+/// The last response that was not throttled. It confirms that the partitions that it omits are unchanged.
 #[derive(Clone, Copy, Debug)]
 struct Confirmation {
     requested_at: Instant,
@@ -61,7 +63,7 @@ impl QuietFetches {
         self.next_request_at.filter(|at| *at > now)
     }
 
-    /// The content of the request that is sent now.
+    /// Updates the session, and returns the content of the request that must be sent now.
     pub(super) fn request<'a>(
         &mut self,
         reads: &'a BTreeMap<RequestId, Read>,
@@ -72,7 +74,7 @@ impl QuietFetches {
         self.session.update(reads, accepts_topic_ids, now)
     }
 
-    /// The number of partitions that the open request stands for.
+    /// The number of partitions in the session, including those that an incremental request omits.
     pub(super) fn partitions(&self) -> usize {
         self.session.len()
     }
@@ -82,7 +84,7 @@ impl QuietFetches {
         WAIT_PER_READ.saturating_mul(self.partitions() as u32).clamp(WAIT_MIN, WAIT_MAX)
     }
 
-    /// Takes in a response, and removes the reads that have a result or are no longer quiet.
+    /// Handles a response, and removes the reads that have a result or are no longer quiet.
     ///
     /// # Errors
     /// If the connection must be closed. No read is removed then.
@@ -141,7 +143,7 @@ impl QuietFetches {
         (now < valid_until && self.session.at_end_since(id)? <= requested_at).then_some(requested_at)
     }
 
-    /// Called when it is unknown whether the broker has got the last request.
+    /// Resets the session after a failure that leaves it unknown whether the broker has received the last request.
     pub(super) fn on_failure(&mut self, now: Instant) {
         if self.session.is_full() {
             // Creating the session may be what overloads the broker.
@@ -151,7 +153,7 @@ impl QuietFetches {
         self.confirmation = None;
     }
 
-    /// Called when the broker has refused a connection, for example because of `max.connections.per.ip`.
+    /// Backs off after the broker has refused a connection, for example because of `max.connections.per.ip`.
     pub(super) fn on_refusal(&mut self, now: Instant) {
         self.session.reset();
         self.confirmation = None;

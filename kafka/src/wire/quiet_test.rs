@@ -9,7 +9,7 @@ use crate::client::batches::FetchPosition;
 const END: i64 = 5;
 const SECOND: Duration = Duration::from_secs(1);
 
-/// A session with three partitions, whose reads have their numbers as ids.
+/// A session with three partitions. The id of each read is its partition index.
 struct Scene {
     quiet: QuietFetches,
     reads: BTreeMap<RequestId, Read>,

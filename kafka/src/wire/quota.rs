@@ -1,8 +1,9 @@
-//! Spreads the reading of a backlog over time while a broker enforces a quota. Pure.
+//! Paces the fetching of a backlog while a broker enforces a quota. It does no I/O.
 //!
-//! A broker compares its quota with the average of the last ten seconds or so. A reader with a backlog takes all of that at
-//! once, and then each of its requests is refused for ten seconds, also those for single records. So after a refusal, backlogs
-//! are read evenly, a little faster than that average, and the other partitions are read in between.
+//! A broker compares its quota with the average rate of about the last ten seconds. A consumer with a backlog uses the
+//! allowance of that whole window at once. Then all its requests are throttled for ten seconds, even those for single
+//! records. So after a throttled response, backlogs are fetched evenly, a little faster than that average, and the
+//! other partitions are fetched in between.
 
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
@@ -15,7 +16,7 @@ const WINDOW: Duration = Duration::from_secs(11);
 
 #[derive(Debug, Default)]
 pub(super) struct Quota {
-    /// The sizes of the answers with a backlog, for each sample of the window.
+    /// The bytes of backlog that were fetched in each sample of the window.
     samples: VecDeque<(Instant, usize)>,
     pace: Option<Pace>,
 }
@@ -24,12 +25,12 @@ pub(super) struct Quota {
 struct Pace {
     bytes_per_second: f64,
     backlog_resumes_at: Instant,
-    /// Without a further refusal, the pace ends here.
+    /// Pacing ends at this time, unless another response is throttled.
     until: Instant,
 }
 
 impl Quota {
-    /// Takes in an answer with a backlog, to a request that was sent at this time.
+    /// Handles the response to a request that included a backlog.
     pub(super) fn on_response(&mut self, bytes: usize, sent_at: Instant, now: Instant) {
         self.expire(now);
         match self.samples.back_mut().filter(|(started_at, _)| now < *started_at + SAMPLE) {
@@ -42,7 +43,7 @@ impl Quota {
         }
     }
 
-    /// Takes in an answer that announces a pause instead of partitions.
+    /// Handles a response that has a throttle time instead of partitions.
     pub(super) fn on_throttled(&mut self, throttle_time: Duration, now: Instant) {
         self.expire(now);
         let bytes: usize = self.samples.iter().map(|(_, bytes)| bytes).sum();
@@ -65,7 +66,7 @@ impl Quota {
         self.pace.map(|pace| pace.backlog_resumes_at)
     }
 
-    /// The rate at which backlogs are read, if there is a limit. It is 0 until a response has passed.
+    /// The rate at which backlogs are fetched while they are paced. It is 0 if every response so far was throttled.
     pub(super) fn bytes_per_second(&self, now: Instant) -> Option<u64> {
         let pace = self.pace.filter(|pace| now < pace.until)?;
         Some(pace.bytes_per_second as u64)
@@ -79,7 +80,7 @@ mod tests {
 
     const QUOTA: usize = 2_000_000;
 
-    /// A broker that counts like `ClientQuotaManager`. Returns the pause if it refuses an answer of this size.
+    /// Models Kafka's `ClientQuotaManager`. Returns the throttle time if a response of this size exceeds the quota.
     fn admit(samples: &mut Vec<(Instant, usize)>, bytes: usize, now: Instant) -> Option<Duration> {
         samples.retain(|(started_at, _)| now < *started_at + WINDOW);
         let window = samples.first().map_or(Duration::ZERO, |(started_at, _)| now - *started_at).max(WINDOW - SAMPLE);

@@ -1,11 +1,14 @@
-//! The reads of one broker: which of them go into the next Fetch request, in which order, and what an answer means. Pure.
+//! Selects and orders the reads for the next Fetch request, and interprets each partition of the response. It does no
+//! I/O.
 //!
-//! **An empty answer below the end of a partition means "ask again".** A broker gives one if the answer was full before it came
-//! to the partition, and if tiered storage was too slow, over its quota, or busy with another partition of the request. It gives
-//! the same answer if compaction has removed the last batches. Nothing tells these apart, so the read waits, and says why.
+//! **An empty response below the end offset means "fetch again".** A broker returns no records for a partition if the
+//! response was already full, or if tiered storage was too slow, over its quota, or busy with another partition of the
+//! request. It also returns none if compaction has removed the last batches. The client cannot distinguish these cases,
+//! so the read stays pending and reports the reason for its delay.
 //!
-//! A broker fills its answer in the order of the request, and only the first partition with records is sure to get a batch. So
-//! partitions with little lag come first. In every other request, the read that was passed over for longest comes before them.
+//! A broker fills its response in the order of the request, and only the first partition with records is guaranteed a
+//! batch. So partitions with little lag come first. To prevent starvation, every second request starts with the read
+//! that has been skipped for the longest time.
 
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
@@ -22,18 +25,19 @@ use crate::client::batches::{FetchPosition, Fetched, RequestId, only_empty_respo
 use crate::code::Code;
 use crate::error::{Error, ErrorKind};
 
-/// The least pause after an answer without a result. Under a quota, such answers come at once.
+/// The minimum pause of a read after a response without a result. Under a quota, such responses arrive at once.
 const PAUSE_MIN: Duration = Duration::from_millis(100);
-/// After so many empty answers, a read says why it waits.
+/// After this many empty responses, a read reports the reason for its delay.
 const EMPTY_RESPONSES_REPORTED: u32 = 2;
-/// With a lag of so many offsets, a partition has a backlog.
+/// With a lag of this many offsets, a partition has a backlog.
 const BACKLOG_LAG_MIN: i64 = 100;
-/// A partition is quiet after this time without records, or after so many responses for busier partitions.
+/// A partition is quiet after this time without records, or after this many responses for busier partitions.
 const QUIET_AFTER: Duration = Duration::from_secs(1);
 const QUIET_AFTER_RESPONSES: u32 = 50;
-/// It is busy again if it gets records twice within this time.
+/// A quiet partition is busy again if it gets records twice within this time.
 const BUSY_WITHIN: Duration = Duration::from_millis(250);
-/// A batch starts with its offset and the length of its rest. Its format follows within the next five bytes.
+/// Byte positions in a record batch: its base offset is followed by the length field, which counts the bytes after it.
+/// The magic byte is the fifth of those.
 const LENGTH_START: usize = 8;
 const LENGTH_END: usize = 12;
 const MAGIC_END: usize = 17;
@@ -42,38 +46,39 @@ const MAGIC_END: usize = 17;
 pub(super) struct Read {
     pub partition: TopicPartition,
     pub position: FetchPosition,
-    /// Brokers that lead the partition no longer, or not yet, refuse this epoch. Followers would answer otherwise, and may lack
-    /// records.
+    /// The leader epoch from the metadata. A broker with another epoch rejects the request. Without this check, a
+    /// former leader would respond as a follower, and might lack records.
     pub current_leader_epoch: i32,
-    /// From the metadata that named its leader.
+    /// The topic id from the same metadata.
     pub topic_id: TopicId,
-    /// Whether the log has another id, as can happen with ZooKeeper. It can then be read only by its name.
+    /// Whether the broker's log has another topic id than the metadata, as can happen with ZooKeeper. The partition can
+    /// then be fetched only by its topic name.
     has_wrong_topic_id: bool,
-    /// Whether it goes to a nearer replica, and not to the leader.
+    /// Whether the read is routed to a preferred read replica instead of the leader.
     pub is_at_replica: bool,
-    /// Since when the cluster says that the topic does not exist.
+    /// When the metadata first reported that the topic does not exist.
     pub missing_since: Option<Instant>,
     pub partition_state: PartitionState,
-    /// The size of its next batch, if an answer had only a part of it.
+    /// The size of the next batch, if a response contained only a part of it.
     pub batch_bytes: usize,
     /// The rate limit of its route, in bytes per second.
     pub rate_limit: Option<u64>,
-    /// Since when it gets nothing, and why.
+    /// Set while something other than a lack of new records keeps the read from completing.
     pub delay: Option<(Instant, Arc<str>)>,
-    /// The request since which it waits for the first place.
+    /// The index of the Fetch request since which this read waits to be listed first.
     skipped_since: Option<u64>,
-    /// How many answers were empty although they had room.
+    /// How many responses had no batch for this read although no earlier partition had filled them.
     empty_responses: u32,
     paused_until: Option<Instant>,
 }
 
-/// What the last answer has shown about a partition.
+/// What the last response has shown about a partition.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(super) struct PartitionState {
     pub end_offset: Option<i64>,
-    /// When the answer came.
+    /// When the response arrived.
     pub updated_at: Option<Instant>,
-    /// How long the broker has worked on the answer.
+    /// How long the broker has worked on the response.
     pub broker_time: Duration,
     /// Since when the partition has had no new records, and in how many responses.
     idle_since: Option<Instant>,
@@ -81,37 +86,37 @@ pub(super) struct PartitionState {
     is_quiet: bool,
 }
 
-/// A read that leaves its connection.
+/// A read that was removed from its channel, because it has a result or must be routed again.
 pub(super) type FinishedRead = (RequestId, Read, Outcome);
 
-/// The circumstances of an answer about a partition.
+/// What a read needs to know about a Fetch response besides the data of its own partition.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct ResponseInfo {
     pub side: Side,
-    /// The number of its request.
+    /// The index of the request among the Fetch requests of its channel.
     pub fetch_index: u64,
     pub broker_time: Duration,
-    /// Whether the answer has records of partitions before this one.
+    /// Whether the response has records of partitions before this one.
     pub has_records: bool,
     pub now: Instant,
 }
 
-/// What an answer means for a read.
+/// What a response means for a read.
 #[derive(Debug)]
 pub(super) enum Outcome {
-    /// There is nothing yet.
+    /// The response has no result, so the read must be fetched again.
     Pending,
     /// The broker does not lead the partition, or cannot serve it now.
     Retriable(Error),
-    /// This replica is nearer.
+    /// The leader redirects the client to this broker (KIP-392).
     PreferredReplica(i32),
     /// The partition does not contain the offset.
     OffsetOutOfRange,
     Done(Result<Fetched, Error>),
 }
 
-/// The reads of the request with this number, in order, and when further ones are due. Those with a backlog wait for
-/// `backlog_resumes_at`.
+/// Returns the reads for a Fetch request in order, and when the first of the paused reads resumes. Reads with a backlog
+/// are left out until `backlog_resumes_at`.
 pub(super) fn select_for_fetch(
     reads: &mut BTreeMap<RequestId, Read>,
     fetch_index: u64,
@@ -132,7 +137,8 @@ pub(super) fn select_for_fetch(
         .filter(|same| same.len() > 1)
         .for_each(sort_by_need);
     selected.dedup_by(|(_, a), (_, b)| a.partition == b.partition);
-    // Similar lags take turns. Partitions without lag stay next to the others of their topic, which keeps the request short.
+    // Among lags of the same order of magnitude, the oldest read comes first. Partitions without lag stay next to the
+    // others of their topic, which keeps the request short.
     selected.sort_by_key(|(request_id, read)| read.lag().checked_ilog10().map(|digits| (digits, *request_id)));
     let longest_skipped =
         selected.iter().enumerate().filter_map(|(index, (_, read))| Some((read.skipped_since?, index))).min();
@@ -143,8 +149,9 @@ pub(super) fn select_for_fetch(
     (selected, resume_at)
 }
 
-/// Sorts reads of one partition: first those that the last answer shows to have records, and last those at its end. Otherwise the
-/// oldest comes first. A read at the end would keep its place for as long as nothing is written.
+/// Sorts the reads of one partition: those below the end offset come first, and those that wait at the end offset come
+/// last. Ties keep the oldest read first. If a read at the end came first, it would block the others until a record is
+/// produced.
 fn sort_by_need(reads: &mut [(RequestId, &mut Read)]) {
     let end = reads
         .iter()
@@ -158,7 +165,8 @@ fn sort_by_need(reads: &mut [(RequestId, &mut Read)]) {
     });
 }
 
-/// Ends the reads that want the same batches as a read that has got some. Routes that follow one partition then need one request.
+/// Gives the batches of each finished read to the pending reads at the same position. Routes that replicate the same
+/// partition then need only one request.
 pub(super) fn share_batches(waiting: &mut BTreeMap<RequestId, Read>, finished: &mut Vec<FinishedRead>) {
     let results = finished.iter().filter_map(|(_, read, outcome)| match outcome {
         Outcome::Done(Ok(fetched)) if !read.position.returns_at_end => Some((&read.partition, (read, fetched))),
@@ -210,7 +218,7 @@ impl Read {
         }
     }
 
-    /// Whether it only waits for new records, and has done so for a while.
+    /// Whether the read only waits for new records, and has done so for a while.
     pub(super) fn is_quiet(&self) -> bool {
         self.partition_state.is_quiet
             && self.partition_state.end_offset == Some(self.position.offset)
@@ -219,7 +227,7 @@ impl Read {
             && !self.has_wrong_topic_id
     }
 
-    /// How many offsets are known to follow.
+    /// The distance from the fetch offset to the last known end offset.
     pub(super) fn lag(&self) -> i64 {
         self.partition_state.end_offset.map_or(0, |end| end.saturating_sub(self.position.offset))
     }
@@ -228,17 +236,18 @@ impl Read {
         self.partition_state.end_offset.is_none_or(|end| end > self.position.offset)
     }
 
-    /// Whether it may wait for others. Something waits for each read that stops at the end.
+    /// Whether the read is so far behind that other reads may take priority. That never applies to a read that returns
+    /// at the end offset, because its caller is blocked.
     pub(super) fn has_backlog(&self) -> bool {
         self.lag() >= BACKLOG_LAG_MIN && !self.position.returns_at_end
     }
 
-    /// Notes why it gets nothing.
+    /// Records why the read is delayed. An existing delay keeps its start time.
     pub(super) fn note_delay(&mut self, reason: Arc<str>, now: Instant) {
         self.delay = Some((self.delay.take().map_or(now, |(since, _)| since), reason));
     }
 
-    /// Leaves it out of the next requests.
+    /// Leaves the read out of Fetch requests for this time, but at least for `PAUSE_MIN`.
     pub(super) fn pause(&mut self, time: Duration, now: Instant) {
         self.paused_until = Some(now + time.max(PAUSE_MIN));
     }
@@ -262,7 +271,7 @@ impl Read {
         {
             return Outcome::PreferredReplica(replica);
         }
-        // A broker without transactions may name no last stable offset.
+        // A broker that does not support transactions may return no last stable offset.
         let is_committed = info.side == Side::Source && data.last_stable_offset >= 0;
         let end = if is_committed { data.last_stable_offset } else { data.high_watermark };
         self.partition_state.end_offset = Some(end);
@@ -278,7 +287,7 @@ impl Read {
             self.batch_bytes = self.batch_bytes.max(batch_bytes);
             self.on_empty_response(info);
         } else if info.side == Side::Target && self.lag() < 0 {
-            // The leader has the offset, or it would have refused the read.
+            // The offset is above the high watermark. The leader has it, or it would have returned OFFSET_OUT_OF_RANGE.
             let reason = format!("{}: not all in-sync replicas have the records from offset {end} on", self.partition);
             self.note_delay(reason.into(), info.now);
             self.pause(Duration::ZERO, info.now);
@@ -290,12 +299,13 @@ impl Read {
         Outcome::Pending
     }
 
-    /// Notes an answer without a whole batch, although there are more.
+    /// Handles a response that has no complete batch although the fetch offset is below the end offset.
     fn on_empty_response(&mut self, ResponseInfo { fetch_index, broker_time, has_records, now, .. }: ResponseInfo) {
         self.skipped_since.get_or_insert(fetch_index);
         if !has_records {
             self.empty_responses = self.empty_responses.saturating_add(1);
-            // All partitions of a request wait for the slowest. The others get half of the time.
+            // All partitions of a request wait for the slowest one. Pausing this read for as long as the broker took
+            // leaves half of the time to the others.
             self.pause(if self.empty_responses > EMPTY_RESPONSES_REPORTED { broker_time } else { Duration::ZERO }, now);
         }
         match self.empty_responses >= EMPTY_RESPONSES_REPORTED {
@@ -318,13 +328,13 @@ pub(super) fn batches(mut bytes: &[u8]) -> impl Iterator<Item = &[u8]> {
 /// The size of the first batch, as far as these bytes show it.
 fn first_batch_bytes(batches: &[u8]) -> usize {
     match batches.get(LENGTH_START..).and_then(<[u8]>::first_chunk).map(|length| i32::from_be_bytes(*length)) {
-        // The reader of the batch reports a length that cannot be.
+        // An invalid length is reported later, when the batch is parsed.
         Some(length) => (LENGTH_END + usize::try_from(length).unwrap_or(0)).max(MAGIC_END),
         None => HEADER_BYTES,
     }
 }
 
-/// Whether an error passes by itself, or with another leader.
+/// Whether a retry can succeed after this error, at the same broker or at a new leader.
 pub(super) fn is_retriable(error_code: i16) -> bool {
     let is_retriable_in_kafka = ResponseError::try_from_code(error_code).is_some_and(|error| error.is_retriable());
     let kind = Code(error_code.into()).kind();

@@ -83,7 +83,7 @@ fn each_error_code_leads_to_another_leader_or_is_reported() {
     }
 }
 
-/// The partitions that get a batch, from a broker whose answers have room for one. Each partition keeps its lag.
+/// The partitions that get a batch from a broker whose responses hold only one. Each partition keeps its lag.
 fn served(lags: &[i64], requests: u64) -> Vec<u32> {
     let (now, mut request_ids) = (Instant::now(), (0..).map(RequestId));
     let new = |partition: u32| Read {

@@ -14,9 +14,9 @@ use openssl::sign::Signer;
 use crate::auth::oauth::Provider;
 use crate::error::{Error, ErrorKind};
 
-/// A server may not ask for more rounds, because each login would take seconds.
+/// The maximum SCRAM iteration count. With more, each authentication would take seconds.
 const ITERATIONS_MAX: usize = 1_000_000;
-/// RFC 5802 requires more, but Kafka allows 4,096 as its minimum.
+/// Kafka's minimum SCRAM iteration count.
 const ITERATIONS_MIN: usize = 4_096;
 const NONCE_BYTES: usize = 24;
 
@@ -34,7 +34,7 @@ impl fmt::Debug for SaslCredentials {
     }
 }
 
-/// The messages of a login.
+/// The state of a SASL exchange, which determines the server message that is expected next.
 pub(super) enum Exchange<'a> {
     Plain,
     Scram {
@@ -42,7 +42,7 @@ pub(super) enum Exchange<'a> {
         digest: MessageDigest,
         nonce: String,
     },
-    /// The last message proves that the server knows the password, too.
+    /// The signature with which the server's final SCRAM message must prove that the server knows the password.
     ServerSignature(Vec<u8>),
     Token,
     Done,
@@ -58,8 +58,8 @@ impl SaslCredentials {
         Some(Self { mechanism, user: text("sasl.username")?, password: text("sasl.password")?, provider })
     }
 
-    /// Gets a token, if the login needs one. The provider has a time limit of its own, which a shorter one must not cut off: its
-    /// answer, or its failure, is kept for all clients.
+    /// Gets an OAuth token, if the mechanism needs one. The provider has its own timeout, which a shorter one must not
+    /// cut off, because its token or its error is cached for all clients.
     pub(super) async fn prefetch_token(&self) -> Result<(), Error> {
         match &self.provider {
             Some(provider) => provider.token().await.map(drop),
@@ -67,7 +67,7 @@ impl SaslCredentials {
         }
     }
 
-    /// Starts a login. Returns its first message. Asks for a token if it needs one.
+    /// Starts a SASL exchange, and returns its first message. Requests an OAuth token if the mechanism needs one.
     pub(super) async fn begin(&self) -> Result<(Exchange<'_>, Vec<u8>), Error> {
         let Some(provider) = &self.provider else {
             return self.begin_with_password().map_err(|reason| Error::new(ErrorKind::Authentication, reason));
@@ -78,7 +78,7 @@ impl SaslCredentials {
         Ok((Exchange::Token, format!("n,,\x01auth=Bearer {token}\x01{extensions}\x01").into_bytes()))
     }
 
-    /// The same for a user name and a password.
+    /// Starts a PLAIN or SCRAM exchange, and returns its first message.
     fn begin_with_password(&self) -> Result<(Exchange<'_>, Vec<u8>), String> {
         let digest = match self.mechanism.as_str() {
             "SCRAM-SHA-256" => MessageDigest::sha256(),
@@ -98,11 +98,12 @@ impl SaslCredentials {
 }
 
 impl Exchange<'_> {
-    /// Reads an answer of the server. Returns the next message; `None` when the login is complete.
+    /// Handles a message of the server. Returns the next message to send, or `None` when authentication is complete.
     pub(super) fn on_server_message(&mut self, server_message: &[u8]) -> Result<Option<Vec<u8>>, String> {
         match std::mem::replace(self, Self::Done) {
             Self::Plain | Self::Done => Ok(None),
-            // An answer contains the reason of a refusal. The server confirms it after this message.
+            // A non-empty message is an error. The client acknowledges it with 0x01, and the server then fails the
+            // exchange.
             Self::Token => Ok((!server_message.is_empty()).then(|| vec![1])),
             Self::Scram { credentials, digest, nonce } => {
                 let (message, proof) = client_final_message(credentials, digest, &nonce, server_message)?;
@@ -128,7 +129,7 @@ fn fields(message: &[u8]) -> Result<BTreeMap<char, &str>, String> {
     Ok(text.split(',').filter_map(|part| Some((field(part)?, &part[part.find('=')? + 1..]))).collect())
 }
 
-/// The final message of the client, and the proof that the server must return.
+/// Returns the client's final SCRAM message, and the signature that the server must return.
 fn client_final_message(
     credentials: &SaslCredentials,
     digest: MessageDigest,

@@ -1,4 +1,5 @@
-//! A fetch session (KIP-227): the broker remembers the partitions, and requests and responses list only changes. Pure.
+//! A fetch session (KIP-227): the broker remembers the partitions, and requests and responses list only changes. It
+//! does no I/O.
 //!
 //! ```text
 //!                  the response has an id
@@ -19,26 +20,28 @@ use common::ids::{TopicId, TopicPartition};
 use super::reads::Read;
 use crate::client::batches::{FetchPosition, RequestId};
 
-/// The greatest session without topic ids. A broker hashes `31 * partition + name.hashCode()` into a table with linear
-/// probing. With thousands of partitions of similar names, that blocks the Fetch requests of all its clients.
+/// The maximum size of a session without topic ids. A broker hashes `31 * partition + name.hashCode()` into a table
+/// with linear probing. With thousands of partitions of similarly named topics, that blocks the Fetch requests of all
+/// its clients.
 const NAMED_PARTITIONS_MAX: usize = 500;
 
 #[derive(Debug, Default)]
 pub(super) struct Session {
-    /// For the next request.
+    /// The session id and epoch of the next request.
     key: SessionKey,
     has_topic_ids: bool,
-    /// What the broker remembers, or will after the open request.
+    /// The partitions that the broker has cached, or will have after the in-flight request.
     members: BTreeMap<RequestId, Member>,
     readers: HashMap<WirePartition, RequestId>,
-    /// The broker sends one only when it changes, even if the partition has another read by then.
+    /// The last high watermark of each partition. It outlives a read, because the broker sends it only when it changes.
     high_watermarks: HashMap<WirePartition, i64>,
 }
 
-/// A partition as responses name it: by the id or the name of its topic, and its number.
+/// A partition as Fetch responses identify it.
 pub(super) type WirePartition = (Bytes, i32);
 
-/// The epoch 0 closes the session with this id, if there is one, and asks for a new one. -1 only closes it.
+/// A session id and epoch. Epoch 0 closes the session with this id, if there is one, and requests a new one. Epoch -1
+/// only closes it.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(super) struct SessionKey {
     pub id: i32,
@@ -60,7 +63,7 @@ struct Member {
 pub(super) struct Changes<'a> {
     pub key: SessionKey,
     pub has_topic_ids: bool,
-    /// Both are grouped by topic.
+    /// The added and changed partitions. Like `forgotten`, they are grouped by topic.
     pub listed: Vec<&'a Read>,
     pub forgotten: Vec<(TopicId, TopicPartition)>,
     /// The reads that the session cannot serve, because it has their partition at another offset.
@@ -68,7 +71,7 @@ pub(super) struct Changes<'a> {
 }
 
 impl SessionKey {
-    /// For a request outside of any session.
+    /// The key of a sessionless request.
     pub(super) const NONE: Self = Self { id: 0, epoch: -1 };
 }
 
@@ -92,7 +95,7 @@ impl Session {
         for (&id, read) in new {
             let member = Member::new(read, has_topic_ids, now);
             match self.readers.get(&member.on_wire) {
-                // It gets a copy of the other read's batches, or takes its place afterwards.
+                // This read will share the batches of the other read, or replace it in the session later.
                 Some(other) if self.members[other].position.offset == read.position.offset => {}
                 Some(_) => conflicts.push(id),
                 None => {
@@ -102,7 +105,8 @@ impl Session {
                 }
             }
         }
-        // A broker forgets partitions after it has added the listed ones.
+        // A broker removes the forgotten partitions after it has added the listed ones, so no partition may be in both
+        // lists.
         let mut forgotten = Vec::new();
         for member in outdated.into_iter().filter(|member| !self.readers.contains_key(&member.on_wire)) {
             self.high_watermarks.remove(&member.on_wire);
@@ -114,7 +118,8 @@ impl Session {
         Changes { key, has_topic_ids, listed, forgotten, conflicts }
     }
 
-    /// Returns the reads that are no members, and the members whose reads have ended or changed.
+    /// Removes the members whose reads have ended or changed. Returns the reads that are not in the session, and the
+    /// removed members.
     fn remove_outdated<'a>(
         &mut self,
         reads: &'a BTreeMap<RequestId, Read>,
@@ -134,7 +139,7 @@ impl Session {
         (new, outdated)
     }
 
-    /// Takes in the session id of a response without an error. It is 0 if the broker has no free slot.
+    /// Handles the session id of a successful response. The id is 0 if the broker's session cache is full.
     pub(super) fn on_response(&mut self, id: i32) {
         let continues = id != 0 && (self.is_full() || id == self.key.id);
         match self.key.epoch.checked_add(1) {

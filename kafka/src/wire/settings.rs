@@ -1,4 +1,4 @@
-//! The settings of connections, from properties in librdkafka's words.
+//! The settings of connections, parsed from properties with librdkafka's names.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -13,7 +13,7 @@ use crate::auth::tls::Connector;
 use crate::budget::FetchSize;
 use crate::error::Error;
 
-/// How long a broker may take to accept a connection, TLS and login included.
+/// The default timeout for setting up a connection, including TLS and SASL.
 const CONNECT_MS: u64 = 30_000;
 const CONNECT_TIMEOUT: &str = "socket.connection.setup.timeout.ms";
 const DEFAULT_PORT: u16 = 9092;
@@ -25,15 +25,16 @@ pub(super) struct Settings {
     pub tls: Option<Connector>,
     pub sasl: Option<SaslCredentials>,
     pub connect_timeout: Duration,
-    /// The part of it for TLS and the first answer. The system accepts connections for a frozen broker, too.
+    /// The part of `connect_timeout` for the TLS handshake and ApiVersions. The kernel accepts TCP connections even for
+    /// a frozen broker.
     pub negotiation_timeout: Duration,
-    /// A connection that was not used for so long is closed.
+    /// A connection that was not used for this long is closed.
     pub idle_max: Duration,
     pub tcp_keepalive: bool,
     pub tcp_nodelay: bool,
-    /// The pause after a failed connection.
+    /// The backoff after a failed connection.
     pub reconnect_backoff: Backoff,
-    /// The sizes of the system's buffers in bytes, if they are set.
+    /// The sizes of the socket buffers in bytes, if they are configured.
     pub send_buffer: Option<u32>,
     pub receive_buffer: Option<u32>,
     /// `v4` or `v6`, if only these addresses are used.
@@ -51,7 +52,7 @@ pub(super) struct Address {
 }
 
 impl Settings {
-    /// The same as `read`, and errors of TLS name the certificates and their properties.
+    /// Parses the properties like `read`, and adds what TLS errors need to name the certificates and their properties.
     pub(super) fn of(settings: crate::settings::Settings) -> Result<Self, Error> {
         let mut read = Self::read(&settings.values)?;
         if let Some(tls) = &mut read.tls {

@@ -16,7 +16,7 @@ use crate::client::acl::{Acl, Resource, ScramUser};
 use crate::error::Error;
 use crate::wire::messages::Versioned;
 
-// Kafka's numbers in `ResourceType`, `PatternType`, `AclOperation` and `AclPermissionType`.
+// Kafka's codes in `ResourceType`, `PatternType`, `AclOperation` and `AclPermissionType`.
 const ANY: i8 = 1;
 const LITERAL: i8 = 3;
 const PREFIXED: i8 = 4;

@@ -1,4 +1,5 @@
-//! Against librdkafka's mock brokers, which lack most admin calls: what is there works, what is not fails at once.
+//! Tests against librdkafka's mock brokers, which lack most admin APIs. Supported calls work, and the others fail at
+//! once.
 
 use std::io;
 use std::net::{TcpListener, TcpStream};
@@ -22,7 +23,7 @@ fn admin_with(addresses: &str, more: &[(&str, &str)]) -> WireAdmin {
     WireAdmin::new(Settings { values, parties: None }).unwrap()
 }
 
-/// Accepts connections until it is dropped, and never answers.
+/// A listener that accepts connections until it is dropped, and never responds.
 fn silent() -> (TcpListener, String) {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let address = listener.local_addr().unwrap().to_string();

@@ -15,33 +15,33 @@ use super::responses::{check_code, deadline_after, in_order, omitted_error, str_
 use crate::error::Error;
 use crate::wire::messages::Versioned;
 
-/// The pause before a coordinator that starts or has moved is asked again.
+/// The backoff before a retry when a coordinator is loading or has moved.
 pub(super) const BACKOFF: Backoff = Backoff::from_millis(20, 200);
-/// How long a call repeats some of its queries, if others have their answers.
+/// How long a call retries its failed queries once others have succeeded.
 const PARTIAL_RETRY_MAX: Duration = Duration::from_secs(1);
-/// The groups in one request.
+/// The maximum number of groups in one request.
 const GROUPS_MAX: usize = 200;
-/// The connections of one call to one broker.
+/// The maximum number of connections that one call uses to one broker.
 const CONNECTIONS_MAX: usize = 8;
 
 /// A request about one group.
 pub(super) trait Query {
     type Request: Versioned;
     type Output: Clone;
-    /// For errors: what is done to the group, and the ACL operation that this needs.
+    /// What the request does to the group, for error messages.
     const ACTION: (&'static str, &'static str);
     /// The first version in which a request has many groups. In earlier ones, each query is a request.
     const BATCHED_SINCE: i16 = i16::MAX;
     /// More queries than this are spread over connections. A broker serves the requests of a connection one by one.
     const PER_CONNECTION: usize = GROUPS_MAX;
-    /// The kind of coordinator, as in FindCoordinator. `group` returns its key.
+    /// The `key_type` of FindCoordinator. `group` returns the key.
     const KEY_TYPE: i8 = 0;
 
     fn group(&self) -> &str;
 
     fn request(queries: &[&Self], version: i16) -> Self::Request;
 
-    /// One result for each query.
+    /// Returns one result for each query.
     fn results(
         queries: &[&Self],
         response: <Self::Request as Request>::Response,
@@ -52,7 +52,8 @@ pub(super) trait Query {
 /// The result from a broker, or why none was received.
 type Attempt<T> = Result<Result<T, Error>, Error>;
 
-/// Asks the coordinator of each group, again while it starts or has moved. A broker that fails concerns only its groups.
+/// Sends each query to its group's coordinator, and retries while that is loading or has moved. A broker that fails
+/// affects only its own groups.
 pub(super) fn query_all<Q: Query>(pool: &Pool, queries: &[Q], deadline: Instant) -> Vec<Result<Q::Output, Error>> {
     let ((action, operation), mut partial_deadline) = (Q::ACTION, None);
     let mut results = vec![Err(omitted_error()); queries.len()];
@@ -60,7 +61,8 @@ pub(super) fn query_all<Q: Query>(pool: &Pool, queries: &[Q], deadline: Instant)
     for retries in 0.. {
         let attempts = attempt(pool, &Vec::from_iter(pending.iter().map(|index| &queries[*index])), deadline);
         for (index, attempt) in mem::take(&mut pending).into_iter().zip(attempts) {
-            // A remembered coordinator may be gone. A broker that fails after a new lookup is down.
+            // A cached coordinator may be gone, so the first connection error is retried. A broker that fails after a
+            // new lookup is down.
             let (group, may_retry) = (queries[index].group(), attempt.is_ok() || retries == 0);
             let with_context = |error: Error| error.context(format_args!("{action} group {group}")).needing(operation);
             results[index] = attempt.and_then(|result| result.map_err(with_context));
@@ -81,7 +83,7 @@ pub(super) fn query_all<Q: Query>(pool: &Pool, queries: &[Q], deadline: Instant)
     results
 }
 
-/// The same for one query.
+/// Like `query_all`, for a single query.
 pub(super) fn query_one<Q: Query>(pool: &Pool, query: Q, deadline: Instant) -> Result<Q::Output, Error> {
     query_all(pool, slice::from_ref(&query), deadline).remove(0)
 }
@@ -107,7 +109,7 @@ fn attempt<Q: Query>(pool: &Pool, queries: &[&Q], deadline: Instant) -> Vec<Atte
     attempts.into_iter().map(|(_, attempt)| attempt).collect()
 }
 
-/// The coordinator of each group. Looks up those that are not remembered.
+/// Returns the coordinator of each group. Looks up those that are not cached.
 fn find<'a>(
     pool: &Pool,
     key_type: i8,
@@ -153,7 +155,7 @@ fn send<Q: Query>(pool: &Pool, calls: &[(Option<&Broker>, Vec<&Q>)], deadline: I
     attempts
 }
 
-/// Which broker coordinates a group?
+/// A query for the coordinator of a group.
 struct FindCoordinator<'a> {
     key: &'a str,
     key_type: i8,

@@ -49,7 +49,8 @@ impl Versioned for LeaveGroupRequest {
     const VERSIONS: RangeInclusive<i16> = 0..=2;
 }
 
-/// Fails if one broker does, because each knows only its own groups.
+/// Lists the groups of all brokers. Fails if any broker fails, because each one knows only the groups that it
+/// coordinates.
 pub(super) fn list(pool: &Pool) -> Result<Vec<ListedGroup>, Error> {
     topics::cluster(pool)?;
     let (brokers, deadline, mut retries) = (pool.brokers(), deadline_after(READ_TIMEOUT), 0);
@@ -99,8 +100,9 @@ pub(super) fn delete(pool: &Pool, group: &str) -> Result<(), Error> {
     query_one(pool, Delete(group), deadline_after(READ_TIMEOUT))
 }
 
-/// Joins and leaves a group whose offsets expire from when its last member left. Those of other groups expire from the last
-/// commit: groups that never had members, and groups of the consumer protocol (KIP-848).
+/// Restarts the offset retention of an empty classic group by joining and leaving it: its offsets expire relative to
+/// when the last member left. Other groups are left alone, because their offsets expire relative to the last commit.
+/// Those are groups that never had members, and groups of the consumer protocol (KIP-848).
 pub(super) fn renew(pool: &Pool, group: &str, topic: &TopicName) -> Result<(), Error> {
     let classic = query_one(pool, DescribeClassic(group), deadline_after(READ_TIMEOUT))?;
     if !classic.is_some_and(|classic| classic.has_protocol && classic.members.is_empty()) {
@@ -214,7 +216,6 @@ struct Join<'a> {
 
 impl Query for Join<'_> {
     type Request = JoinGroupRequest;
-    /// The member's id, and whether it has joined. If not, it must ask again with this id (KIP-394).
     type Output = (StrBytes, bool);
     const ACTION: (&'static str, &'static str) = ("renewing the offsets of", "Read");
 
@@ -268,7 +269,7 @@ impl Query for Leave<'_> {
     }
 }
 
-/// The metadata of a consumer of one topic, after its version.
+/// The JoinGroup metadata of a consumer of one topic: the schema version, followed by the subscription.
 fn subscription(topic: &TopicName) -> Bytes {
     let mut bytes = BytesMut::new();
     bytes.put_i16(0);

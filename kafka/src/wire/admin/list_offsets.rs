@@ -1,4 +1,5 @@
-//! Asks the leaders of partitions for offsets: all leaders at once, so that a silent one delays the result only once.
+//! Sends ListOffsets requests to all partition leaders concurrently, so that the timeouts of unresponsive leaders do
+//! not add up.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -19,7 +20,7 @@ use crate::error::{Error, ErrorKind};
 use crate::wire::link::unreachable;
 use crate::wire::messages::{by_topic, wire_name};
 
-/// How long leaders may take. The rest of the time is for a second attempt.
+/// The timeout of one attempt. It leaves part of `READ_TIMEOUT` for a second attempt.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
 /// Kafka's timestamps for the first offset, and the one past the last.
 const EARLIEST: i64 = -2;
@@ -28,7 +29,8 @@ const LATEST: i64 = -1;
 type Query = (TopicPartition, OffsetQuery);
 type OffsetResult = Result<NextOffset, Error>;
 
-/// Looks up offsets, in the order of the queries. Repeats with new metadata where a topic may have grown or a leader moved.
+/// Looks up offsets, in the order of the queries. Retries with fresh metadata if partitions may have been added or a
+/// leader may have moved.
 pub(super) fn look_up(pool: &Pool, queries: &[Query]) -> Result<Vec<OffsetResult>, Error> {
     let deadline = deadline_after(READ_TIMEOUT);
     let mut results = attempt(pool, &Vec::from_iter(queries), deadline)?;
@@ -79,7 +81,7 @@ fn attempt(pool: &Pool, queries: &[&Query], deadline: Instant) -> Result<Vec<Off
 /// The leaders of the partitions of each topic.
 type Leaders<'a> = HashMap<&'a TopicName, Result<Arc<[i32]>, Error>>;
 
-/// Describes the topics whose leaders are not remembered.
+/// Returns the leaders for the queries. Requests metadata for the topics whose leaders are not cached.
 fn leaders<'a>(pool: &Pool, queries: &[&'a Query], deadline: Instant) -> Result<Leaders<'a>, Error> {
     let (mut leaders, mut uncached, cache) = (Leaders::new(), Vec::new(), pool.leaders.lock());
     for (TopicPartition { topic, .. }, _) in queries.iter().copied() {
@@ -105,13 +107,13 @@ fn with_context(error: Error, partition: &TopicPartition) -> Error {
 /// The requests to one leader. A request has one isolation level, and each partition at most once.
 #[derive(Default)]
 struct LeaderRequests<'a> {
-    /// By whether only committed records count, and the number of the round.
+    /// One request for each isolation level and round index.
     rounds: BTreeMap<(bool, usize), Round<'a>>,
     /// The next round of each partition.
     next_round: HashMap<(bool, &'a TopicPartition), usize>,
 }
 
-/// For each partition: the index of the query, and the timestamp.
+/// The partitions of one request.
 type Round<'a> = BTreeMap<&'a TopicPartition, (usize, i64)>;
 
 impl<'a> LeaderRequests<'a> {
@@ -120,8 +122,8 @@ impl<'a> LeaderRequests<'a> {
             OffsetQuery::Earliest => (true, &[EARLIEST]),
             OffsetQuery::LastStable => (true, &[LATEST]),
             OffsetQuery::HighWatermark => (false, &[LATEST]),
-            // The end counts if no record is recent enough. It is requested first: later it could be past a record that
-            // arrived in between. Negative timestamps have special meanings.
+            // The end offset is the result if no record is recent enough. It is requested first, because a later
+            // request could skip a record that arrived in between. Negative timestamps have special meanings.
             OffsetQuery::Time(time) => (true, &[LATEST, time.max(0)]),
         };
         let next_round = self.next_round.entry((is_committed, partition)).or_default();
@@ -160,7 +162,7 @@ impl<'a> LeaderRequests<'a> {
             for ((partition, (index, timestamp)), offset) in round.iter().zip(offsets) {
                 results[*index] = match offset {
                     Ok(offset @ 0..) => Ok(NextOffset(offset)),
-                    // No record is recent enough: the end from an earlier round remains.
+                    // No record is recent enough, so the end offset from the earlier round remains the result.
                     Ok(-1) if *timestamp >= 0 => continue,
                     Ok(_) => Err(with_context(unreachable("the leader names no offset"), partition)),
                     Err(error) => Err(with_context(error, partition)),

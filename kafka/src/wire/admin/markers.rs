@@ -1,4 +1,4 @@
-//! Finds out whether a cluster accepts markers from this client, without writing one.
+//! Checks whether a cluster accepts WriteTxnMarkers from this client, without writing a transaction marker.
 
 use kafka_protocol::messages::write_txn_markers_request::{WritableTxnMarker, WritableTxnMarkerTopic};
 use kafka_protocol::messages::{TopicName, WriteTxnMarkersRequest};

@@ -6,8 +6,9 @@
 //!   WireOffsets ─┴─ offsets, groups ─ coordinators ─ the coordinators of groups ────┘
 //! ```
 //!
-//! Owns: time limits, which broker gets a request, and when it is repeated. A broker that fails concerns only its partitions and
-//! groups. What an answer leaves out is an error, never "missing".
+//! This module owns the timeouts, the choice of the broker for each request, and the retries. A broker that fails
+//! affects only its own partitions and groups. A resource that a response omits gets an error, and is never reported as
+//! absent.
 
 mod acls;
 mod coordinators;
@@ -47,7 +48,7 @@ use topics::TOPICS_MAX;
 pub struct WireAdmin(Pool);
 
 impl WireAdmin {
-    /// Connects later.
+    /// Creates a client. Connections are opened on first use.
     ///
     /// # Errors
     /// A TLS setting that cannot be used.
@@ -181,7 +182,7 @@ impl ClusterAdmin for WireAdmin {
     }
 }
 
-/// Asks about topics in bounded requests, and names the topic and the missing ACL operation in errors.
+/// Queries topics in requests of limited size. Errors name the topic and the required ACL operation.
 fn for_topics<T>(
     topics: &[TopicName],
     action: &str,
@@ -197,7 +198,7 @@ fn for_topics<T>(
     Ok(results)
 }
 
-/// Fails as a whole if no group has an answer and no broker accepts a connection.
+/// Returns a single error if all groups have failed and no broker accepts a connection.
 fn unless_cluster_failed<T>(pool: &Pool, results: Vec<Result<T, Error>>) -> Result<Vec<Result<T, Error>>, Error> {
     match results.first() {
         Some(Err(first)) if results.iter().all(Result::is_err) && pool.is_cluster_unreachable() => Err(first.clone()),

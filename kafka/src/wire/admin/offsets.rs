@@ -24,15 +24,15 @@ use crate::client::offsets::{GroupOffset, OffsetStore};
 use crate::error::{Error, ErrorKind};
 use crate::wire::messages::{Versioned, by_topic, topic_partition, wire_name};
 
-/// The time limit of the store. It exceeds the brokers' `offsets.commit.timeout.ms`.
+/// The timeout of the store. It exceeds the brokers' `offsets.commit.timeout.ms`.
 const STORE_TIMEOUT: Duration = Duration::from_secs(8);
-/// What each group adds to a time limit. A commit waits for the replicas.
+/// What each group adds to a timeout. A commit waits for the replicas.
 const TIME_PER_GROUP: Duration = Duration::from_millis(5);
-/// The offsets in one commit.
+/// The maximum number of offsets in one OffsetCommit request.
 const COMMIT_OFFSETS_MAX: usize = 500;
-/// The size of one commit. The coordinator writes it as one batch, and refuses more than 1 MiB by default.
+/// The maximum size of one commit. The coordinator writes it as one batch, and rejects more than 1 MiB by default.
 const COMMIT_BYTES_MAX: usize = 256 << 10;
-/// The size of a stored offset without its texts, rounded up.
+/// The size of a record in `__consumer_offsets` without its strings, rounded up.
 const STORED_OFFSET_BYTES: usize = 64;
 
 /// An offset with its group and partition.
@@ -74,7 +74,8 @@ impl OffsetStore for WireOffsets {
             Err(error) if error.kind == ErrorKind::Protocol => {}
             offsets => return offsets,
         }
-        // librdkafka's mock brokers cannot list offsets, and a group without any is a first start. So ask for each partition.
+        // librdkafka's mock brokers cannot list all offsets of a group, and an empty result would be taken for a first
+        // start. So each partition is requested explicitly.
         let mut partitions = Vec::new();
         for (topic, count) in topics::list(&self.0)? {
             partitions.extend((0..count).map(|index| TopicPartition::new(topic.clone(), Partition(index))));
@@ -89,7 +90,7 @@ impl OffsetStore for WireOffsets {
     }
 }
 
-/// All offsets of each group. The names must differ.
+/// Returns all committed offsets of each group. The group names must be distinct.
 pub(super) fn read_groups(pool: &Pool, groups: &[&str], timeout: Duration) -> Vec<Result<GroupOffsets, Error>> {
     let fetches: Vec<_> = groups.iter().map(|group| OffsetFetch { group, partitions: None }).collect();
     let offsets = |fetched: Fetched| {
@@ -103,7 +104,7 @@ pub(super) fn read_groups(pool: &Pool, groups: &[&str], timeout: Duration) -> Ve
     outcomes.into_iter().map(|outcome| offsets(outcome?)).collect()
 }
 
-/// Sets offsets of groups. Each group has the first error of its partitions.
+/// Commits offsets for groups. The result of a group is the first error of its partitions.
 pub(super) fn set_groups(pool: &Pool, groups: &[(String, GroupOffsets)]) -> Vec<Result<(), Error>> {
     let mut entries = Vec::new();
     for (group, offsets) in groups {
@@ -154,14 +155,15 @@ struct OffsetFetch<'a> {
     partitions: Option<&'a BTreeSet<&'a TopicPartition>>,
 }
 
-/// The topic, the partition and its offset.
+/// The committed offset of one partition in an OffsetFetch response.
 type Fetched = Vec<(WireName, i32, Result<Option<GroupOffset>, Error>)>;
 
 impl Versioned for OffsetFetchRequest {
     const VERSIONS: RangeInclusive<i16> = 2..=8;
 }
 
-/// The topics of a request. Its two forms have different types with the same fields.
+/// Builds the topics of an OffsetFetch request. This is a macro because the single-group and the batched versions have
+/// different types with the same fields.
 macro_rules! topics_of {
     ($fetch:expr, $topic:ty) => {
         $fetch.partitions.map(|partitions| {
@@ -174,7 +176,7 @@ macro_rules! topics_of {
     };
 }
 
-/// The offsets in an answer, which has two such forms too.
+/// Extracts the offsets of a group from either version of an OffsetFetch response.
 macro_rules! offsets_in {
     ($name:expr, $group:expr) => {
         check_code($group.error_code).map(|()| {
@@ -276,7 +278,7 @@ impl Query for OffsetCommit<'_> {
             topic.partitions.iter().map(|one| ((topic.name.as_str(), one.partition_index), check_code(one.error_code)))
         });
         let results = in_order(queries[0].0.iter().map(|entry| key(entry.1)), fetched);
-        // The answer has no field for an error of the group. It repeats the error for the partitions.
+        // The response has no field for an error of the group. It repeats the error for the partitions.
         let group_error = results.iter().find(|result| {
             let kinds = [ErrorKind::GroupDenied, ErrorKind::GroupHasMembers];
             is_unreachable(result) || result.as_ref().is_err_and(|error| kinds.contains(&error.kind))

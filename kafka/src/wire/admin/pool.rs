@@ -1,13 +1,13 @@
 //! The connections of one client to the brokers of a cluster.
 //!
-//! A call takes idle connections or opens new ones, and returns them after the last answer. It runs its own I/O, so the pool has no
-//! thread, and calls from several threads do not wait for each other. Locks are never held during I/O.
+//! A call takes idle connections or opens new ones, and returns them after the last response. It runs its own I/O, so
+//! the pool has no thread, and calls from several threads do not wait for each other. Locks are never held during I/O.
 //!
-//! After a failed connection attempt, calls to that broker fail at once with the same error until a backoff has passed. Then one
-//! call tries again.
+//! After a failed connection attempt, calls to that broker fail at once with the same error until a backoff has passed.
+//! Then one call tries again.
 //!
-//! A connection must be set up within the call's time. If that was too short, as with a slow name server, the next ones get the time
-//! of `socket.connection.setup.timeout.ms`.
+//! A connection must be set up within the call's timeout. If that was too short, as with slow DNS, later connections
+//! get the time of `socket.connection.setup.timeout.ms`.
 
 use std::collections::{BTreeMap, HashMap};
 use std::pin::pin;
@@ -29,34 +29,34 @@ use crate::wire::listener_errors;
 use crate::wire::messages::{Versioned, Versions};
 use crate::wire::settings::{Address, Settings};
 
-/// The idle connections to one broker.
+/// The maximum number of idle connections to one broker.
 const IDLE_MAX: usize = 16;
-/// If any broker can answer, another one is asked too after this time.
+/// A request that any broker can handle is also sent on a new connection after this time.
 const HEDGE_AFTER: Duration = Duration::from_secs(1);
-/// How long a leader, a coordinator or a failed address is remembered.
+/// How long a leader, a coordinator or a connection failure is cached.
 const CACHED_FOR: Duration = Duration::from_secs(60);
-/// The time limit when brokers are checked. TCP resends a lost packet after one second.
+/// The timeout when brokers are checked. TCP resends a lost packet after one second.
 const CHECK_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// The number of brokers that are checked, all at the same time.
 const CHECKED_MAX: usize = 200;
 
 pub(super) struct Pool {
     settings: Settings,
-    /// Connections without a request, and since when. The most recent one is last.
+    /// The connections without a request. The most recently used one is last.
     idle: Mutex<Vec<(Instant, Link)>>,
-    /// By address; `None` stands for the whole cluster.
+    /// The last connection failure of each address. The key `None` stands for the whole cluster.
     failures: Cache<Option<Address>, Failure>,
     /// Whether the last attempt to connect outlasted its call.
     connects_slowly: AtomicBool,
     /// The brokers in the last metadata, by id.
     brokers: Mutex<Arc<BTreeMap<i32, Broker>>>,
-    /// By group.
+    /// The coordinator of each group.
     pub coordinators: Cache<String, Broker>,
     /// The share groups whose state may not be read. Brokers log each denied request.
     pub denied_share_states: Cache<String, ()>,
-    /// By topic: the id of each partition's leader.
+    /// For each topic, the broker id of each partition's leader.
     pub leaders: Cache<String, Arc<[i32]>>,
-    /// Only missing while this is dropped.
+    /// This is `None` only during `drop`.
     runtime: Option<Runtime>,
 }
 
@@ -74,7 +74,7 @@ struct Failure {
     retry_at: Instant,
 }
 
-/// The answers of one broker in the order of the requests, and their version.
+/// The responses of one broker in the order of the requests, and their version.
 type CallResult<R> = Result<(Vec<<R as Request>::Response>, i16), Error>;
 
 impl Pool {
@@ -92,8 +92,8 @@ impl Pool {
         })
     }
 
-    /// Sends requests to several brokers at the same time. Each function writes those of one connection for a version. `None`
-    /// stands for any broker; such requests may be sent twice.
+    /// Sends requests to several brokers concurrently. Each call has a broker, and a function that builds the requests
+    /// for an API version. The broker `None` stands for any broker; such requests may be sent twice.
     pub fn request_each<'a, R: Versioned>(
         &self,
         calls: impl IntoIterator<Item = (Option<&'a Broker>, impl Fn(i16) -> Vec<R>)>,
@@ -103,7 +103,7 @@ impl Pool {
         self.block_on(join_all(calls.into_iter().map(call)))
     }
 
-    /// The same for one request.
+    /// Like `request_each`, for a single request.
     pub fn request<R: Versioned>(
         &self,
         broker: Option<&Broker>,
@@ -114,7 +114,7 @@ impl Pool {
         Ok(outcome.remove(0))
     }
 
-    /// Asks any broker for metadata, and remembers the brokers in it.
+    /// Requests metadata from any broker, and caches the list of brokers.
     pub fn metadata(
         &self,
         request: impl Fn(i16) -> MetadataRequest,
@@ -134,7 +134,8 @@ impl Pool {
         self.brokers.lock().clone()
     }
 
-    /// Opens a TCP connection to each known broker. Returns the error of those that fail; as `Err` if all do.
+    /// Opens a TCP connection to each known broker. Returns `Ok(Some(error))` if some of them fail, and `Err` if all
+    /// do.
     pub fn check_brokers(&self) -> Result<Option<Error>, Error> {
         let (brokers, deadline) = (self.brokers(), Instant::now() + 2 * CHECK_TIMEOUT);
         let check_broker = async |Broker { id, address }: &Broker| {
@@ -155,13 +156,13 @@ impl Pool {
         self.failures.lock().contains_key(&None)
     }
 
-    /// The versions of requests that any broker has now.
+    /// The API versions of any one broker, from a new connection.
     pub fn versions(&self, deadline: Instant) -> Result<Versions, Error> {
         Ok(self.block_on(self.connect(None, deadline))?.versions)
     }
 
-    /// Sends the next request for any broker over another connection. A broker that is cut off from its cluster names old
-    /// leaders and coordinators.
+    /// Makes the next request for any broker use another connection. A broker that is partitioned from its cluster
+    /// returns stale leaders and coordinators.
     pub fn prefer_another_broker(&self) {
         let mut idle = self.idle.lock();
         let steps = idle.len().min(1);
@@ -187,7 +188,7 @@ impl Pool {
             Some(_) => Some((&mut on_idle).await),
             None => timeout(HEDGE_AFTER, &mut on_idle).await.ok(),
         };
-        // The broker may have closed the idle connection.
+        // A connection error is retried on a new connection, because the broker may have closed the idle one.
         if let Some(outcome) = outcome.filter(|outcome| !is_unreachable(outcome) || Instant::now() >= deadline) {
             return outcome;
         }
@@ -201,7 +202,7 @@ impl Pool {
         }
     }
 
-    /// The most recent idle connection to a broker, or to any.
+    /// Takes the most recently used idle connection to the broker, or to any broker.
     fn take(&self, broker: Option<&Broker>) -> Option<Link> {
         let (mut idle, now) = (self.idle.lock(), Instant::now());
         idle.retain(|(since, _)| now.duration_since(*since) < self.settings.idle_max);
@@ -209,7 +210,8 @@ impl Pool {
         Some(idle.remove(index).1)
     }
 
-    /// Keeps the connection only after all answers: a late one would be taken for the answer to the next request.
+    /// Sends requests on a link. The link returns to the pool only if all responses have arrived, because a late one
+    /// would be mistaken for the response to the next request.
     async fn send<R: Versioned>(
         &self,
         mut link: Link,
@@ -258,7 +260,7 @@ impl Pool {
         let retries = match self.failures.lock().get_mut(&key) {
             Some(failure) if Instant::now() < failure.retry_at => return Err(failure.error.clone()),
             Some(failure) => {
-                // This attempt can be cancelled.
+                // Other calls are held back only for a limited time, because this attempt can be cancelled.
                 failure.retry_at = Instant::now() + HEDGE_AFTER;
                 failure.retries.saturating_add(1)
             }
@@ -283,7 +285,8 @@ impl Pool {
         link
     }
 
-    /// Connects to a broker, or else to the first that answers of `bootstrap.servers` and the known brokers.
+    /// Connects to the broker. Without one, connects to the first of `bootstrap.servers` and the known brokers that
+    /// responds.
     async fn open(&self, broker: Option<&Broker>, deadline: Instant) -> Result<Link, Error> {
         let link = match broker {
             Some(broker) => Link::open(&broker.address, deadline, &self.settings).await,
@@ -305,7 +308,7 @@ impl Pool {
 
 impl Drop for Pool {
     fn drop(&mut self) {
-        // Does not wait for a name server.
+        // An ordinary drop would wait for pending DNS lookups.
         if let Some(runtime) = self.runtime.take() {
             runtime.shutdown_background();
         }

@@ -1,4 +1,5 @@
-//! Reads how long brokers remember a producer. Each broker has its own value, and only the broker itself knows it.
+//! Reads after what time brokers expire a producer id. Each broker has its own value, and only the broker itself can
+//! report it.
 
 use std::time::Duration;
 
@@ -12,10 +13,11 @@ use crate::error::Error;
 
 /// Before Kafka 3.4 (KIP-854), the second setting applied to all producers.
 const KEYS: [&str; 2] = ["producer.id.expiration.ms", "transactional.id.expiration.ms"];
-/// Commits wait for these requests, which also go to brokers that they do not need.
+/// The timeout is short because offset commits wait for these requests, which also go to brokers that the commits do
+/// not need.
 const TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The shortest expiry of all brokers. `None` if one does not say.
+/// The shortest expiry of all brokers. `None` if a broker does not report its value.
 pub(super) fn shortest(pool: &Pool) -> Result<Option<Duration>, Error> {
     topics::cluster(pool)?;
     let brokers = pool.brokers();

@@ -12,21 +12,21 @@ use crate::code::Code;
 use crate::error::Error;
 use crate::wire::link::unreachable;
 
-/// The time limit of a request that changes nothing. A broker that is alive answers in milliseconds.
+/// The timeout of a request that changes nothing. A healthy broker responds in milliseconds.
 pub(super) const READ_TIMEOUT: Duration = Duration::from_secs(5);
-/// The time limit of a change. The controller waits until all brokers know of it.
+/// The timeout of a change. The controller waits until all brokers know of it.
 pub(super) const CHANGE_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) fn deadline_after(timeout: Duration) -> Instant {
     Instant::now() + timeout
 }
 
-/// The error for a code, unless it is 0.
+/// Turns an error code other than 0 into an error.
 pub(super) fn check_code(code: i16) -> Result<(), Error> {
     check_code_and_message(code, &None)
 }
 
-/// The same with the broker's message, if it has sent one.
+/// Like `check_code`, but uses the broker's error message if there is one.
 pub(super) fn check_code_and_message(code: i16, message: &Option<StrBytes>) -> Result<(), Error> {
     let code = Code(code.into());
     match message.as_deref().filter(|message| !message.is_empty()) {
@@ -36,7 +36,8 @@ pub(super) fn check_code_and_message(code: i16, message: &Option<StrBytes>) -> R
     }
 }
 
-/// The result for each key. A key that the answer leaves out is unknown, not missing.
+/// Returns the result for each key, in the order of the keys. A key that the response omits gets an error, because the
+/// omission does not prove that the resource is absent.
 pub(super) fn in_order<K: Hash + Eq, T: Clone>(
     keys: impl IntoIterator<Item = K>,
     results: impl IntoIterator<Item = (K, Result<T, Error>)>,
@@ -49,7 +50,7 @@ pub(super) fn omitted_error() -> Error {
     unreachable("the broker's answer leaves it out")
 }
 
-/// A partition as answers name it.
+/// The topic name and the partition index, as responses have them.
 pub(super) fn key(partition: &TopicPartition) -> (&str, i32) {
     (partition.topic.as_str(), partition.partition.0.cast_signed())
 }

@@ -46,7 +46,7 @@ impl Versioned for AlterShareGroupOffsetsRequest {
     const VERSIONS: RangeInclusive<i16> = 0..=0;
 }
 
-/// The start offsets of each group. The names must differ.
+/// Returns the start offsets of each group. The group names must be distinct.
 pub(super) fn read(pool: &Pool, groups: &[String]) -> Vec<Result<StartOffsets, Error>> {
     let described = describe(pool, groups.iter());
     let mut queries = Vec::new();
@@ -152,7 +152,7 @@ fn partitions_of(group: &DescribeShareGroupOffsetsResponseGroup) -> Result<Vec<S
     Ok(partitions)
 }
 
-/// Asks the share coordinator of one partition.
+/// A query to the share coordinator of one partition.
 struct ReadState<'a> {
     group: &'a str,
     described: &'a SharePartition,

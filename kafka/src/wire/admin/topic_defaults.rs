@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use crate::client::admin::TopicConfigs;
 
-/// A topic setting and the broker settings that its default comes from: the first one that is set counts, in units of so
-/// many (`org.apache.kafka.server.config.ServerTopicConfigSynonyms`).
+/// A topic setting, and the broker settings that its default comes from, each with the factor that converts its unit.
+/// The first one that is set applies (`org.apache.kafka.server.config.ServerTopicConfigSynonyms`).
 type Synonyms = (&'static str, &'static [(&'static str, i64)]);
 
 const MINUTE_MS: i64 = 60_000;

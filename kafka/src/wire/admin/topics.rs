@@ -1,4 +1,4 @@
-//! Describes, creates, grows, configures and deletes topics.
+//! Describes, creates, configures and deletes topics, and adds partitions.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::RangeInclusive;
@@ -28,14 +28,14 @@ use crate::client::admin::{NewTopic, TopicConfig, TopicConfigs, TopicDescription
 use crate::error::{Error, ErrorKind};
 use crate::wire::messages::{self, Versioned, wire_name};
 
-/// The topics that one request describes.
+/// The maximum number of topics that one request describes.
 pub(super) const TOPICS_MAX: usize = 500;
-/// How long the controller may work on a change. Its answer then still arrives in time.
+/// How long the controller may work on a change. Its response then still arrives in time.
 const CONTROLLER_TIMEOUT_MS: i32 = CHANGE_TIMEOUT.as_millis() as i32 - 1_000;
-/// The first version of Metadata that tells permissions (KIP-430).
+/// The first version of Metadata that returns the authorized operations (KIP-430).
 const METADATA_WITH_AUTHORIZED_OPERATIONS: i16 = 8;
 
-// Kafka's numbers in `AclOperation`, `ConfigResource.Type`, `ConfigSource` and `AlterConfigOp.OpType`.
+// Kafka's codes in `AclOperation`, `ConfigResource.Type`, `ConfigSource` and `AlterConfigOp.OpType`.
 const READ: i32 = 3;
 const WRITE: i32 = 4;
 const TOPIC: i8 = 2;
@@ -44,7 +44,7 @@ const DYNAMIC_TOPIC_CONFIG: i8 = 1;
 const SET: i8 = 0;
 
 impl Versioned for CreateTopicsRequest {
-    /// Earlier ones lack the default replication factor (KIP-464).
+    /// Earlier versions lack the default replication factor (KIP-464).
     const VERSIONS: RangeInclusive<i16> = 4..=4;
 }
 impl Versioned for CreatePartitionsRequest {
@@ -67,7 +67,7 @@ pub(super) struct Topic {
     pub leaders: Arc<[i32]>,
 }
 
-/// The metadata without topics. Afterwards the pool knows the brokers.
+/// Requests metadata without topics, which also refreshes the pool's list of brokers.
 pub(super) fn cluster(pool: &Pool) -> Result<MetadataResponse, Error> {
     pool.metadata(|_| messages::metadata([]), deadline_after(READ_TIMEOUT))
 }
@@ -80,7 +80,7 @@ pub(super) fn list(pool: &Pool) -> Result<BTreeMap<TopicName, u32>, Error> {
     Ok(topics.filter_map(|topic| Some((named(topic)?, topic.partitions.len() as u32))).collect())
 }
 
-/// Describes up to `TOPICS_MAX` topics, and remembers their leaders.
+/// Describes up to `TOPICS_MAX` topics, and caches their leaders.
 pub(super) fn describe(
     pool: &Pool,
     topics: &[&TopicName],
@@ -88,7 +88,8 @@ pub(super) fn describe(
 ) -> Result<Vec<Result<Topic, Error>>, Error> {
     let metadata = pool.metadata(metadata_request(topics), deadline)?;
     let mut found = topics_in(topics, &metadata);
-    // A broker that is cut off from its cluster does not know new topics. So the controller must confirm that one is missing.
+    // A broker that is cut off from its cluster does not know new topics. So the controller must confirm that one is
+    // missing.
     let is_missing =
         |topic: &Result<Topic, Error>| topic.as_ref().is_err_and(|error| error.kind == ErrorKind::UnknownTopic);
     let (missing, names): (Vec<_>, Vec<_>) =
@@ -180,7 +181,7 @@ fn describe_configs(
     Ok(in_order(names.iter().copied(), found))
 }
 
-/// Creates topics, or with `validate_only` asks whether the cluster would.
+/// Creates topics. With `validate_only`, the cluster only checks whether it would create them.
 pub(super) fn create(pool: &Pool, topics: &[NewTopic], validate_only: bool) -> Result<Vec<Result<(), Error>>, Error> {
     if topics.is_empty() {
         return Ok(Vec::new());
@@ -246,7 +247,8 @@ pub(super) fn send_to_controller<R: Versioned + Clone>(pool: &Pool, request: R) 
     pool.request(Some(&controller(pool)?), |_| request.clone(), deadline_after(CHANGE_TIMEOUT))
 }
 
-/// With KRaft, the metadata names any broker, which forwards changes. librdkafka's mock cluster names none of its brokers.
+/// With KRaft, the metadata names any broker, which forwards changes. librdkafka's mock cluster names none of its
+/// brokers.
 fn controller(pool: &Pool) -> Result<Broker, Error> {
     let (id, brokers) = (cluster(pool)?.controller_id, pool.brokers());
     brokers.get(&id.0).or(brokers.values().next()).cloned().ok_or_else(omitted_error)
