@@ -17,8 +17,7 @@ use super::fetch_response::DecodedFetch;
 use super::flow::{self, FetchNeeds, Flow, Priority, ResponseStats};
 use super::link::unreachable;
 use super::log_operations::{self, LogOperations};
-use super::messages;
-use super::messages::{FETCH_WITH_TOPIC_IDS, FetchOptions, Versions};
+use super::messages::{self, EARLIEST, FETCH_WITH_TOPIC_IDS, FetchOptions, LATEST, Versions};
 use super::quiet::QuietFetches;
 use super::quota::Quota;
 use super::reads::{self, FinishedRead, Outcome, Read, ResponseInfo};
@@ -37,6 +36,7 @@ pub(super) const NO_WAIT: Duration = Duration::ZERO;
 const OVER_QUOTA: &str =
     "the broker returns no records because of a quota; raise consumer_byte_rate of the user or client";
 
+/// A queued write to one partition.
 #[derive(Debug)]
 pub(super) struct Write<T = WriteContent> {
     pub request_id: RequestId,
@@ -83,6 +83,7 @@ pub(super) struct BrokerChannel {
     fetch_bytes: usize,
     /// How many Fetch requests were sent.
     fetch_count: u64,
+    /// The recent traffic, which decides how long the next Fetch request waits.
     pub flow: Flow,
     /// The fetch session and its timing, if this is the channel for quiet partitions.
     pub quiet: Option<QuietFetches>,
@@ -93,11 +94,13 @@ pub(super) struct BrokerChannel {
     quota: Quota,
     /// The client may sleep until this time before it reads the Fetch response. `flow.rs` explains why.
     pub linger_until: Option<Instant>,
+    /// The requests without a response, by correlation id.
     pub in_flight: BTreeMap<i32, InFlightRequest>,
     /// How long a small request takes.
     pub round_trip: Duration,
 }
 
+/// An offset that a read needs from ListOffsets or OffsetForLeaderEpoch.
 #[derive(Debug)]
 pub(super) struct Lookup {
     pub read: Read,
@@ -157,13 +160,12 @@ pub(super) struct SendContext<'a> {
 
 impl BrokerChannel {
     pub(super) fn new(address: Address) -> Self {
-        let (connection, reads, lookups, writes, quota, in_flight) = Default::default();
         Self {
             address,
-            connection,
-            reads,
-            lookups,
-            writes,
+            connection: Connection::default(),
+            reads: BTreeMap::new(),
+            lookups: BTreeMap::new(),
+            writes: VecDeque::new(),
             log_operations: VecDeque::new(),
             is_fetching: false,
             fetch_bytes: 0,
@@ -172,9 +174,9 @@ impl BrokerChannel {
             quiet: None,
             quiet_reads: 0,
             returned_reads: Vec::new(),
-            quota,
+            quota: Quota::default(),
             linger_until: None,
-            in_flight,
+            in_flight: BTreeMap::new(),
             round_trip: Duration::ZERO,
         }
     }
@@ -231,11 +233,15 @@ impl BrokerChannel {
         }
         let result =
             if self.quiet.is_some() { self.send_quiet_reads(send_context) } else { self.send_reads(send_context) };
-        result.unwrap_or_else(|error| {
-            let failed = |request_id| Event::Fetched { request_id, outcome: Err(error.clone()) };
-            events.extend(std::mem::take(&mut self.reads).into_keys().map(failed));
-            None
-        })
+        match result {
+            Ok(resume_at) => resume_at,
+            Err(error) => {
+                for request_id in std::mem::take(&mut self.reads).into_keys() {
+                    events.push_back(Event::Fetched { request_id, outcome: Err(error.clone()) });
+                }
+                None
+            }
+        }
     }
 
     /// How many bytes the in-flight Fetch request is expected to return.
@@ -256,11 +262,13 @@ impl BrokerChannel {
         report_failed_writes(batches.chain(self.log_operations.drain(..).map(|write| write.request_id)), error, events);
     }
 
+    /// Packs the queued batches into Produce requests. One in-flight slot is reserved for a Fetch request.
     fn send_writes(&mut self, version: i16, context: &ConnectionContext, events: &mut VecDeque<Event>) {
         while !self.writes.is_empty() && self.in_flight.len() < IN_FLIGHT_MAX - 1 {
             // A Produce request can hold only one batch for each partition.
             let mut request_ids = BTreeMap::new();
-            let (mut batches, mut deferred) = (Vec::new(), VecDeque::new());
+            let mut batches = Vec::new();
+            let mut deferred = VecDeque::new();
             let mut bytes = 0;
             for write in self.writes.drain(..) {
                 // Once the request is full, all others wait, so that no batch overtakes another one.
@@ -279,7 +287,7 @@ impl BrokerChannel {
                 |correlation_id| messages::produce(batches, version, correlation_id, &context.settings.client_id);
             match self.connection.send_frame(messages::REPLICATION_TIMEOUT, frame) {
                 Ok(correlation_id) => {
-                    drop(self.in_flight.insert(correlation_id, InFlightRequest::Produce(request_ids)))
+                    self.in_flight.insert(correlation_id, InFlightRequest::Produce(request_ids));
                 }
                 Err(error) => report_failed_writes(request_ids.into_values(), &error, events),
             }
@@ -292,7 +300,9 @@ impl BrokerChannel {
         while !self.log_operations.is_empty() && self.in_flight.len() < IN_FLIGHT_MAX - 2 {
             let is_deletion = |write: &Write<LogOperation>| matches!(write.content, LogOperation::Delete { .. });
             let deletes = is_deletion(&self.log_operations[0]);
-            let (mut selected, mut request_ids, mut markers) = (LogOperations::new(), RequestIds::new(), 0);
+            let mut selected = LogOperations::new();
+            let mut request_ids = RequestIds::new();
+            let mut markers = 0;
             for write in std::mem::take(&mut self.log_operations) {
                 if is_deletion(&write) != deletes || markers >= MARKERS_MAX || selected.contains_key(&write.partition) {
                     self.log_operations.push_back(write);
@@ -304,20 +314,17 @@ impl BrokerChannel {
                 request_ids.insert(write.partition.clone(), write.request_id);
                 selected.insert(write.partition, write.content);
             }
-            let result = match deletes {
-                true => self.connection.send(
-                    &log_operations::delete_records(&selected),
-                    messages::REPLICATION_TIMEOUT,
-                    context,
-                ),
-                false => self.send_markers(&selected, context),
+            let result = if deletes {
+                self.connection.send(&log_operations::delete_records(&selected), messages::REPLICATION_TIMEOUT, context)
+            } else {
+                self.send_markers(&selected, context)
             };
             match result {
                 Ok(correlation_id) if deletes => {
-                    drop(self.in_flight.insert(correlation_id, InFlightRequest::DeleteRecords(request_ids)))
+                    self.in_flight.insert(correlation_id, InFlightRequest::DeleteRecords(request_ids));
                 }
                 Ok(correlation_id) => {
-                    drop(self.in_flight.insert(correlation_id, InFlightRequest::EndOffsetsAfterMarkers(request_ids)))
+                    self.in_flight.insert(correlation_id, InFlightRequest::EndOffsetsAfterMarkers(request_ids));
                 }
                 Err(error) => report_failed_writes(request_ids.into_values(), &error, events),
             }
@@ -332,7 +339,7 @@ impl BrokerChannel {
             context,
         )?;
         self.in_flight.insert(correlation_id, InFlightRequest::WriteTxnMarkers);
-        self.connection.send(&messages::list_offsets(selected.keys(), true, false), NO_WAIT, context)
+        self.connection.send(&messages::list_offsets(selected.keys(), LATEST, false), NO_WAIT, context)
     }
 
     fn send_lookups(&mut self, context: &ConnectionContext, events: &mut VecDeque<Event>) {
@@ -341,15 +348,18 @@ impl BrokerChannel {
         while self.in_flight.len() < IN_FLIGHT_MAX - 1
             && let Some((&request_id, lookup)) = self.lookups.iter_mut().find(|(_, lookup)| !lookup.is_sent)
         {
-            let offset = |end| messages::list_offsets([&lookup.read.partition], end, context.side == Side::Source);
+            let list_offsets =
+                |timestamp| messages::list_offsets([&lookup.read.partition], timestamp, context.side == Side::Source);
             let result = match lookup.kind {
-                LookupKind::LogStartOffset => self.connection.send(&offset(false), NO_WAIT, context),
-                LookupKind::EndOffset { .. } => self.connection.send(&offset(true), NO_WAIT, context),
+                LookupKind::LogStartOffset => self.connection.send(&list_offsets(EARLIEST), NO_WAIT, context),
+                LookupKind::EndOffset { .. } => self.connection.send(&list_offsets(LATEST), NO_WAIT, context),
                 LookupKind::EpochEndOffset(epoch) if needs_epoch_lookup => {
                     self.connection.send(&messages::offset_for_leader_epoch(&lookup.read, epoch), NO_WAIT, context)
                 }
                 LookupKind::EpochEndOffset(_) => {
-                    self.reads.extend(self.lookups.remove(&request_id).map(|lookup| (request_id, lookup.read)));
+                    if let Some(lookup) = self.lookups.remove(&request_id) {
+                        self.reads.insert(request_id, lookup.read);
+                    }
                     continue;
                 }
             };
@@ -426,7 +436,8 @@ impl BrokerChannel {
         let lagging = reads().filter(|read| read.may_have_lag()).count();
         self.fetch_bytes = options.size.bytes_max.min(lagging.saturating_mul(options.size.partition_bytes_max));
         self.in_flight.insert(correlation_id, InFlightRequest::Fetch(fetch));
-        (self.is_fetching, self.fetch_count) = (true, self.fetch_count + 1);
+        self.is_fetching = true;
+        self.fetch_count += 1;
         self.linger_until = self.flow.linger(priority).map(|linger| now + linger);
         Ok(None)
     }
@@ -439,7 +450,8 @@ impl BrokerChannel {
         side: Side,
         (first_byte_at, now): (Instant, Instant),
     ) -> Result<Vec<FinishedRead>, String> {
-        let (version, size) = (self.connection.version::<FetchRequest>().map_err(|error| error.text)?, bytes.len());
+        let version = self.connection.version::<FetchRequest>().map_err(|error| error.text)?;
+        let size = bytes.len();
         let DecodedFetch { throttle_time_ms, error_code, partitions, .. } =
             DecodedFetch::decode(bytes, version, fetch.reads.len())?;
         self.is_fetching = false;
@@ -464,6 +476,7 @@ impl BrokerChannel {
             .saturating_duration_since(processing_from)
             .saturating_sub(self.round_trip + fetch.long_poll_max);
         let mut info = ResponseInfo { side, fetch_index: self.fetch_count, broker_time, has_records: false, now };
+        // Each partition of the response takes its id out of this list.
         let mut omitted: Vec<_> = fetch.reads.iter().map(|(_, request_id)| Some(*request_id)).collect();
         let mut finished = Vec::new();
         for data in partitions {
@@ -472,7 +485,8 @@ impl BrokerChannel {
                 (partition.topic.as_str().as_bytes(), partition.partition.0.into())
             });
             let has_records = !data.batches.is_empty();
-            if let Some(request_id) = index.ok().and_then(|index| omitted[index].take())
+            let request_id = index.ok().and_then(|index| omitted[index].take());
+            if let Some(request_id) = request_id
                 && let Some(read) = self.reads.get_mut(&request_id)
             {
                 match read.outcome(data, info) {
@@ -485,18 +499,23 @@ impl BrokerChannel {
         if self.reads.len() + finished.len() > fetch.reads.len() {
             reads::share_batches(&mut self.reads, &mut finished);
         }
+        self.pause_omitted_reads(omitted, pause.is_some(), now);
+        self.quiet_reads = self.reads.values().filter(|read| read.is_quiet()).count();
+        Ok(finished)
+    }
+
+    /// Pauses the reads that were in a Fetch request but not in its response.
+    fn pause_omitted_reads(&mut self, omitted: Vec<Option<RequestId>>, is_throttled: bool, now: Instant) {
         let mut reason: Option<Arc<str>> = None;
         for request_id in omitted.into_iter().flatten() {
             let Some(read) = self.reads.get_mut(&request_id) else { continue };
             read.pause(Duration::ZERO, now);
             // Throttling slows replication down but is no failure. `BatchClient::throttled_until` reports it.
-            if pause.is_none() || read.position.returns_at_end {
-                let text = if pause.is_some() { OVER_QUOTA } else { "the broker's answers leave the partition out" };
+            if !is_throttled || read.position.returns_at_end {
+                let text = if is_throttled { OVER_QUOTA } else { "the broker's answers leave the partition out" };
                 read.note_delay(reason.get_or_insert_with(|| text.into()).clone(), now);
             }
         }
-        self.quiet_reads = self.reads.values().filter(|read| read.is_quiet()).count();
-        Ok(finished)
     }
 }
 
@@ -514,7 +533,11 @@ impl BrokerChannel {
         context: &ConnectionContext,
         now: Instant,
     ) -> bool {
-        if self.is_fetching || self.quiet.get_or_insert_default().paused_until(now).is_some() {
+        if self.is_fetching {
+            return false;
+        }
+        let quiet = self.quiet.get_or_insert_default();
+        if quiet.paused_until(now).is_some() {
             return false;
         }
         self.connection.open(std::slice::from_ref(&self.address), last_connection_id, context, now) == Ok(true)
@@ -540,10 +563,20 @@ impl BrokerChannel {
         let options = FetchOptions { is_committed, rack, wait, size, session: key, forgotten: &forgotten };
         let request = messages::fetch(listed, options, version);
         let frame = |correlation_id| messages::request(&request, version, correlation_id, &context.settings.client_id);
-        let correlation_id = self.connection.send_frame(wait.time_max, frame).inspect_err(|_| quiet.on_failure(now))?;
+        let correlation_id = match self.connection.send_frame(wait.time_max, frame) {
+            Ok(correlation_id) => correlation_id,
+            Err(error) => {
+                quiet.on_failure(now);
+                return Err(error);
+            }
+        };
         self.in_flight.insert(correlation_id, InFlightRequest::QuietFetch { sent_at: now, version });
         self.is_fetching = true;
-        self.returned_reads.extend(conflicts.iter().filter_map(|id| self.reads.remove_entry(id)));
+        for request_id in conflicts {
+            if let Some(read) = self.reads.remove(&request_id) {
+                self.returned_reads.push((request_id, read));
+            }
+        }
         Ok(None)
     }
 
@@ -559,7 +592,8 @@ impl BrokerChannel {
         let quiet = self.quiet.as_mut().expect("it is the connection for quiet partitions");
         let response = DecodedFetch::decode(bytes, version, quiet.partitions())?;
         self.is_fetching = false;
-        if let Some(pause) = self.connection.throttle(response.throttle_time_ms, now) {
+        let pause = self.connection.throttle(response.throttle_time_ms, now);
+        if let Some(pause) = pause {
             self.quota.on_throttled(pause, now);
         }
         let info = ResponseInfo { side, fetch_index: 0, broker_time: Duration::ZERO, has_records: false, now };

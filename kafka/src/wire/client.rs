@@ -57,7 +57,8 @@ impl WireBatchClient {
                 seed: RandomState::new().hash_one(side == Side::Source),
             }))
         };
-        let (source, target) = (cluster(Side::Source, source.into())?, cluster(Side::Target, target.into())?);
+        let source = cluster(Side::Source, source.into())?;
+        let target = cluster(Side::Target, target.into())?;
         Ok(Self {
             source,
             target,
@@ -80,12 +81,13 @@ impl WireBatchClient {
         let mut now = Instant::now();
         let end = now + wait;
         loop {
-            let source = if self.source.free_bytes == Some(0) { None } else { self.source.send(now, &mut self.events) };
-            let wake_at = [source, self.target.send(now, &mut self.events)];
+            let source_wake_at =
+                if self.source.free_bytes == Some(0) { None } else { self.source.send(now, &mut self.events) };
+            let target_wake_at = self.target.send(now, &mut self.events);
             if let Some(event) = self.events.pop_front() {
                 return Some(event);
             }
-            let until = wake_at.into_iter().flatten().min().map_or(end, |wake_at| wake_at.min(end));
+            let until = [source_wake_at, target_wake_at].into_iter().flatten().fold(end, Instant::min);
             // The client never lingers for the target: it is read only to find out what was written, which blocks a
             // partition.
             if let Some(linger_until) = self.source.linger_until(now) {
@@ -94,9 +96,9 @@ impl WireBatchClient {
             let mut next = self.next_connection_event(until.saturating_duration_since(now)).await;
             now = Instant::now();
             let has_connection_event = next.is_some();
-            while let Some((side, connection, event)) = next {
+            while let Some(TaggedEvent { side, connection_id, event }) = next {
                 let mut events = std::mem::take(&mut self.events);
-                self.cluster(side).on_event(connection, event, now, &mut events);
+                self.cluster(side).on_event(connection_id, event, now, &mut events);
                 self.events = events;
                 next = self.connection_events.try_recv().ok();
             }
@@ -178,7 +180,8 @@ impl BatchClient for WireBatchClient {
         let runtime = self.runtime.take().expect("it is not dropped");
         // All of this runs on the runtime. A request from elsewhere would wake its connection with a system call.
         let event = runtime.block_on(self.next_event(wait));
-        (self.runtime, self.last_run_at) = (Some(runtime), Instant::now());
+        self.runtime = Some(runtime);
+        self.last_run_at = Instant::now();
         event
     }
 

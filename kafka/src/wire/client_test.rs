@@ -59,9 +59,10 @@ fn read(client: &mut WireBatchClient, request_id: u64, offset: i64) -> i64 {
 
 #[test]
 fn an_unresponsive_bootstrap_address_delays_nothing() {
-    let (brokers, silent) = (brokers(), TcpListener::bind("127.0.0.1:0").unwrap());
-    let (silent, long_timeout) =
-        (silent.local_addr().unwrap().to_string(), ("socket.connection.setup.timeout.ms", "60000"));
+    let brokers = brokers();
+    let silent = TcpListener::bind("127.0.0.1:0").unwrap();
+    let silent = silent.local_addr().unwrap().to_string();
+    let long_timeout = ("socket.connection.setup.timeout.ms", "60000");
     let values = properties(&format!("{silent},{}", brokers.bootstrap_servers()), long_timeout);
     let mut client = WireBatchClient::new(&values, &values).unwrap();
     assert_eq!(write(&mut client), Written { offset: 0, is_repeated: false });

@@ -106,8 +106,8 @@ impl Cluster {
         // The answers to writes are small.
         let response_bytes_max =
             if context.side == Side::Source { context.settings.fetch_size.bytes_max } else { usize::MAX };
-        let (metadata, selector) =
-            (MetadataConnection::new(&context.settings.bootstrap), ConnectionSelector::new(response_bytes_max));
+        let metadata = MetadataConnection::new(&context.settings.bootstrap);
+        let selector = ConnectionSelector::new(response_bytes_max);
         Self {
             context,
             leaders: BTreeMap::new(),
@@ -207,7 +207,8 @@ impl Cluster {
             self.unrouted_reads.insert(request_id, read);
             return;
         };
-        (read.current_leader_epoch, read.is_at_replica) = (leader.epoch, false);
+        read.current_leader_epoch = leader.epoch;
+        read.is_at_replica = false;
         read.topic_id = leader.topic_id;
         if read.partition_state == PartitionState::default() {
             read.partition_state = leader.partition_state;
@@ -344,7 +345,11 @@ impl Cluster {
                 match outcome {
                     Ok(()) => {}
                     Err(reason) if channel.1 == QUIET => {
-                        tracing::debug!(broker = channel.0, why = reason, "reading without a fetch session for a while");
+                        tracing::debug!(
+                            broker = channel.0,
+                            why = reason,
+                            "reading without a fetch session for a while"
+                        );
                         self.give_up_quiet_connection(channel.0, now);
                     }
                     Err(reason) => self.on_closed(channel, Error::new(ErrorKind::Protocol, reason), now, events),
@@ -401,7 +406,8 @@ impl Cluster {
             self.failed.insert(place, leader.epoch);
         }
         for leader in self.leaders.values_mut().filter(|leader| leader.replica == Some(id)) {
-            (leader.replica, self.rack_paused_until) = (None, Some(now + RACK_PAUSE));
+            leader.replica = None;
+            self.rack_paused_until = Some(now + RACK_PAUSE);
         }
         self.unrouted_reads.append(&mut broker.reads);
         let lookups = std::mem::take(&mut broker.lookups);

@@ -41,7 +41,8 @@ fn a_read_leaves_a_leader_that_does_not_know_that_another_one_was_elected() {
     let partition = TopicPartition { topic: TopicName::new("t").unwrap(), partition: Partition(0) };
     let position = FetchPosition { offset: 0, leader_epoch: None, returns_at_end: false };
     client.fetch(RequestId(1), Side::Source, &partition, position);
-    let (now, mut events) = (Instant::now(), VecDeque::new());
+    let now = Instant::now();
+    let mut events = VecDeque::new();
     for (leader, epoch, reads_from) in [(1, 5, 1), (2, 6, 2), (1, 5, 2), (2, 7, 2), (1, 8, 1)] {
         client.source.update_metadata(&metadata(leader, epoch), now, &mut events);
         let readers = client.source.channels.iter().filter(|(_, broker)| broker.reads.contains_key(&RequestId(1)));
@@ -72,7 +73,8 @@ fn a_far_broker_gets_all_extra_connections_however_many_bootstrap_addresses_ther
 fn reading(fetch_version: i16, now: Instant) -> WireBatchClient {
     let values = [("bootstrap.servers", "127.0.0.1:1"), ("connections.max.idle.ms", "9000")];
     let values: BTreeMap<_, _> = values.map(|(name, value)| (name.to_owned(), value.to_owned())).into();
-    let (mut client, mut events) = (WireBatchClient::new(&values, &values).unwrap(), VecDeque::new());
+    let mut client = WireBatchClient::new(&values, &values).unwrap();
+    let mut events = VecDeque::new();
     let partition = TopicPartition { topic: TopicName::new("t").unwrap(), partition: Partition(0) };
     let position = FetchPosition { offset: 100, leader_epoch: Some(LeaderEpoch(3)), returns_at_end: false };
     client.fetch(RequestId(1), Side::Source, &partition, position);
@@ -89,7 +91,9 @@ fn truncation_is_detected_with_offset_for_leader_epoch_before_fetch_version_12()
     let now = Instant::now();
     assert!(reading(12, now).source.channels[&(1, 0)].is_fetching);
     for (epoch, end, is_truncated) in [(3, 100, false), (3, 99, true), (2, 200, true), (-1, -1, false)] {
-        let (mut client, mut events, mut response) = (reading(11, now), VecDeque::new(), Vec::new());
+        let mut client = reading(11, now);
+        let mut events = VecDeque::new();
+        let mut response = Vec::new();
         assert!(!client.source.channels[&(1, 0)].is_fetching);
         let found = EpochEndOffset::default().with_leader_epoch(epoch).with_end_offset(end);
         let topic = OffsetForLeaderTopicResult::default().with_partitions(vec![found]);

@@ -53,7 +53,12 @@ pub(super) enum ConnectionEvent {
 }
 
 /// An event with the cluster and the connection that it comes from.
-pub(super) type TaggedEvent = (Side, u64, ConnectionEvent);
+#[derive(Debug)]
+pub(super) struct TaggedEvent {
+    pub side: Side,
+    pub connection_id: u64,
+    pub event: ConnectionEvent,
+}
 
 /// What all connections to one cluster share.
 #[derive(Clone, Debug)]
@@ -102,7 +107,8 @@ impl Connection {
     }
 
     pub(super) fn on_opened(&mut self, versions: Versions, now: Instant) {
-        (self.versions, self.last_response_at) = (Some(versions), Some(now));
+        self.versions = Some(versions);
+        self.last_response_at = Some(now);
     }
 
     pub(super) fn has_id(&self, connection_id: u64) -> bool {
@@ -146,7 +152,9 @@ impl Connection {
 
     /// Closes the connection. It can be reopened without a backoff.
     pub(super) fn close(&mut self) {
-        (self.task, self.versions, self.last_response_at) = (None, None, None);
+        self.task = None;
+        self.versions = None;
+        self.last_response_at = None;
     }
 
     /// Closes the connection after `connections.max.idle.ms` without use. No request may be in flight.
@@ -172,7 +180,9 @@ impl Connection {
     }
 
     pub(super) fn on_response(&mut self, now: Instant) {
-        (self.failures, self.retry_at, self.last_response_at) = (0, None, Some(now));
+        self.failures = 0;
+        self.retry_at = None;
+        self.last_response_at = Some(now);
     }
 }
 
@@ -203,7 +213,7 @@ struct EventSender {
 impl EventSender {
     async fn send(&self, event: ConnectionEvent) {
         // Sending fails only while the client is being dropped.
-        let _ = self.event_sender.send((self.side, self.connection_id, event)).await;
+        let _ = self.event_sender.send(TaggedEvent { side: self.side, connection_id: self.connection_id, event }).await;
     }
 }
 
@@ -251,7 +261,9 @@ async fn run(
 ) -> Result<(), Error> {
     let mut link = Link::open_any(addresses, TaskInstant::now() + settings.connect_timeout, settings).await?;
     link.measure_round_trip(settings).await.map_err(|error| error.context(&link.address))?;
-    let (address, versions, round_trip) = (link.address.clone(), link.versions.clone(), link.round_trip);
+    let address = link.address.clone();
+    let versions = link.versions.clone();
+    let round_trip = link.round_trip;
     sender.send(ConnectionEvent::Opened { address: address.clone(), versions, round_trip }).await;
     let with_address = |Error { kind, text }| Error::new(kind, format_args!("{address}: {text}"));
     let mut first = None;
@@ -273,19 +285,25 @@ async fn run(
 /// The in-flight requests in the order in which they were sent, and the state of their timeout.
 #[derive(Debug, Default)]
 struct InFlightRequests {
-    requests: VecDeque<(i32, Duration)>,
+    requests: VecDeque<ExpectedResponse>,
     /// When data last flowed in either direction, or the first of these requests was sent.
     last_progress_at: Option<TaskInstant>,
     /// When the broker's last throttle time ends.
     throttled_until: Option<TaskInstant>,
 }
 
+#[derive(Debug)]
+struct ExpectedResponse {
+    correlation_id: i32,
+    /// How long the broker may delay the response.
+    wait: Duration,
+}
+
 impl InFlightRequests {
     fn has_timed_out(&self, now: TaskInstant) -> bool {
-        let waits = self.requests.front().map(|(_, wait)| *wait + RESPONSE_TIMEOUT);
-        waits
-            .zip(self.last_progress_at.max(self.throttled_until))
-            .is_some_and(|(wait, last_progress_at)| now.duration_since(last_progress_at) > wait)
+        let Some(oldest) = self.requests.front() else { return false };
+        let timeout_start = self.last_progress_at.max(self.throttled_until);
+        timeout_start.is_some_and(|start| now.duration_since(start) > oldest.wait + RESPONSE_TIMEOUT)
     }
 }
 
@@ -300,7 +318,8 @@ async fn exchange(
     sender: &EventSender,
 ) -> Result<Option<Request>, Error> {
     let (mut reader, mut writer) = tokio::io::split(stream);
-    let (lock, response_arrived) = (|| in_flight.lock(), Notify::new());
+
+    let response_arrived = Notify::new();
     let write = async {
         loop {
             let Request { correlation_id, frame, wait } = match first.take() {
@@ -308,7 +327,7 @@ async fn exchange(
                 None => match requests.recv().await {
                     Some(request) if reauthenticate_at.is_none_or(|at| TaskInstant::now() < at) => request,
                     Some(request) => {
-                        while !lock().requests.is_empty() {
+                        while !in_flight.lock().requests.is_empty() {
                             response_arrived.notified().await;
                         }
                         return Ok::<_, io::Error>(Some(request));
@@ -318,13 +337,14 @@ async fn exchange(
                 },
             };
             {
-                let mut in_flight = lock();
+                let mut in_flight = in_flight.lock();
                 if in_flight.requests.is_empty() {
                     in_flight.last_progress_at = Some(TaskInstant::now());
                 }
-                in_flight.requests.push_back((correlation_id, wait));
+                in_flight.requests.push_back(ExpectedResponse { correlation_id, wait });
             }
-            write_all(&mut writer, frame.parts, &mut || lock().last_progress_at = Some(TaskInstant::now())).await?;
+            write_all(&mut writer, frame.parts, &mut || in_flight.lock().last_progress_at = Some(TaskInstant::now()))
+                .await?;
         }
     };
     let read = async {
@@ -333,22 +353,23 @@ async fn exchange(
             let mut first_byte_at = None;
             let mut on_progress = || {
                 let now = TaskInstant::now();
-                (lock().last_progress_at, first_byte_at) = (Some(now), first_byte_at.or(Some(now)));
+                in_flight.lock().last_progress_at = Some(now);
+                first_byte_at = first_byte_at.or(Some(now));
             };
             let (correlation_id, response) = read_response(&mut reader, &mut buffer, &mut on_progress).await?;
-            if lock().requests.front().is_none_or(|(expected, _)| *expected != correlation_id) {
+            if in_flight.lock().requests.front().is_none_or(|expected| expected.correlation_id != correlation_id) {
                 return Err(io::Error::other("the broker has answered another request"));
             }
             let first_byte_at = first_byte_at.unwrap_or_else(TaskInstant::now).into_std();
             sender.send(ConnectionEvent::Response { correlation_id, response, first_byte_at }).await;
-            lock().requests.pop_front();
+            in_flight.lock().requests.pop_front();
             response_arrived.notify_one();
         }
     };
     let check = async {
         loop {
             tokio::time::sleep(TIMEOUT_CHECK_INTERVAL).await;
-            if lock().has_timed_out(TaskInstant::now()) {
+            if in_flight.lock().has_timed_out(TaskInstant::now()) {
                 return io::Error::other("the broker does not answer");
             }
         }
@@ -395,7 +416,9 @@ async fn write_all(
             on_progress();
         }
         let mut remaining = written;
-        while let Some(part) = parts.front_mut().filter(|_| remaining > 0) {
+        while remaining > 0
+            && let Some(part) = parts.front_mut()
+        {
             let taken = remaining.min(part.len());
             part.advance(taken);
             remaining -= taken;
@@ -427,7 +450,8 @@ pub(super) async fn read_response(
                     if length > REUSED_BUFFER_BYTES_MAX {
                         *buffer = BytesMut::from(&buffer[..]);
                     }
-                    return Ok((response.get_i32(), response));
+                    let correlation_id = response.get_i32();
+                    return Ok((correlation_id, response));
                 }
                 LENGTH + length - buffer.len()
             }
@@ -436,7 +460,8 @@ pub(super) async fn read_response(
         if buffer.capacity() - buffer.len() < needed.min(FREE_BYTES_MIN) {
             buffer.reserve(needed.clamp(BUFFER_BYTES, RESERVE_BYTES_MAX));
         }
-        if reader.read_buf(buffer).await? == 0 {
+        let received = reader.read_buf(buffer).await?;
+        if received == 0 {
             return Err(io::Error::other("the broker has closed the connection"));
         }
         on_progress();

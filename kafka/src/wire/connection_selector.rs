@@ -37,7 +37,7 @@ pub(super) type ChannelId = (i32, usize);
 #[derive(Debug)]
 pub(super) struct ConnectionSelector {
     /// The round-trip time of the first connection. It is set before any partition is routed, and never changes.
-    is_far: Option<bool>,
+    round_trip: Option<Duration>,
     extra_per_cluster: usize,
     extra_per_broker: usize,
     /// For each broker, the connection index of each partition that the broker has led.
@@ -51,7 +51,7 @@ impl ConnectionSelector {
     pub(super) fn new(response_bytes_max: usize) -> Self {
         let extra_per_cluster = (response_bytes_max / CONNECTION_BYTES).min(EXTRA_PER_CLUSTER_MAX);
         Self {
-            is_far: None,
+            round_trip: None,
             extra_per_cluster,
             extra_per_broker: 0,
             indexes: BTreeMap::new(),
@@ -60,11 +60,11 @@ impl ConnectionSelector {
     }
 
     pub(super) fn on_connected(&mut self, round_trip: Duration) {
-        self.is_far.get_or_insert(round_trip >= FAR_ROUND_TRIP);
+        self.round_trip.get_or_insert(round_trip);
     }
 
     pub(super) fn is_far(&self) -> bool {
-        self.is_far == Some(true)
+        self.round_trip.is_some_and(|round_trip| round_trip >= FAR_ROUND_TRIP)
     }
 
     pub(super) fn set_broker_count(&mut self, brokers: usize) {
@@ -84,19 +84,22 @@ impl ConnectionSelector {
         bytes: usize,
         has_pending_batch: impl Fn(ChannelId) -> bool,
     ) -> ChannelId {
-        let (first, assigned) = ((broker, 0), self.assigned(broker, partition));
-        let (wanted, other) = if bytes >= LARGE_BATCH_BYTES { (assigned, first) } else { (first, assigned) };
-        match self.is_far() || assigned == first {
-            true => assigned,
-            false if has_pending_batch(other) => other,
-            false => wanted,
+        let main = (broker, 0);
+        let assigned = self.assigned(broker, partition);
+        if self.is_far() || assigned == main {
+            return assigned;
         }
+        let is_large = bytes >= LARGE_BATCH_BYTES;
+        let preferred = if is_large { assigned } else { main };
+        let other = if is_large { main } else { assigned };
+        if has_pending_batch(other) { other } else { preferred }
     }
 
     pub(super) fn for_slow_write(&self, broker: i32) -> ChannelId {
         (broker, self.slow_substitutes.get(&broker).copied().unwrap_or(SLOW))
     }
 
+    /// The partition's connection. Partitions are assigned round-robin on first use.
     fn assigned(&mut self, broker: i32, partition: &TopicPartition) -> ChannelId {
         let is_far = self.is_far();
         let indexes = self.indexes.entry(broker).or_default();
@@ -115,7 +118,11 @@ impl ConnectionSelector {
             self.slow_substitutes.insert(broker, open);
         }
         let indexes = self.indexes.get_mut(&broker).into_iter().flat_map(BTreeMap::values_mut);
-        indexes.filter(|index| **index == refused).for_each(|index| *index = open);
+        for index in indexes {
+            if *index == refused {
+                *index = open;
+            }
+        }
     }
 }
 

@@ -5,9 +5,11 @@ use super::*;
 
 /// Sends a request of this size every second for a minute. Returns the error, and after how many seconds it occurred.
 async fn exchanged(bytes: usize, broker: impl AsyncFnOnce(&mut DuplexStream)) -> Option<(String, u64)> {
-    let ((mut own, mut other), (requests, mut incoming), (event_sender, _events)) =
-        (duplex(1_000), channel(IN_FLIGHT_MAX), channel(IN_FLIGHT_MAX));
-    let (sender, began) = (EventSender { side: Side::Target, connection_id: 1, event_sender }, TaskInstant::now());
+    let (mut own, mut other) = duplex(1_000);
+    let (requests, mut incoming) = channel(IN_FLIGHT_MAX);
+    let (event_sender, _events) = channel(IN_FLIGHT_MAX);
+    let sender = EventSender { side: Side::Target, connection_id: 1, event_sender };
+    let began = TaskInstant::now();
     let in_flight = Mutex::default();
     let send = async {
         for correlation_id in 0..60 {
@@ -17,7 +19,9 @@ async fn exchanged(bytes: usize, broker: impl AsyncFnOnce(&mut DuplexStream)) ->
         }
     };
     tokio::select! {
-        outcome = exchange(&mut own, None, None, &mut incoming, &in_flight, &sender) => Some((outcome.unwrap_err().text, began.elapsed().as_secs())),
+        outcome = exchange(&mut own, None, None, &mut incoming, &in_flight, &sender) => {
+            Some((outcome.unwrap_err().text, began.elapsed().as_secs()))
+        }
         _ = async { tokio::join!(send, broker(&mut other)) } => None,
     }
 }
@@ -51,9 +55,10 @@ async fn a_response_that_is_too_large_or_for_another_request_ends_the_connection
 
 #[test]
 fn the_response_timeout_starts_after_the_throttle_time() {
-    let (now, pause) = (TaskInstant::now(), Duration::from_secs(20));
+    let now = TaskInstant::now();
+    let pause = Duration::from_secs(20);
     let in_flight = InFlightRequests {
-        requests: [(0, Duration::ZERO)].into(),
+        requests: [ExpectedResponse { correlation_id: 0, wait: Duration::ZERO }].into(),
         last_progress_at: Some(now),
         throttled_until: Some(now + pause),
     };
@@ -63,10 +68,12 @@ fn the_response_timeout_starts_after_the_throttle_time() {
 
 #[tokio::test(start_paused = true)]
 async fn reauthentication_waits_for_in_flight_requests_and_delays_the_next_one() {
-    let ((mut own, mut other), (requests, mut incoming)) = (duplex(1_000), channel(IN_FLIGHT_MAX));
+    let (mut own, mut other) = duplex(1_000);
+    let (requests, mut incoming) = channel(IN_FLIGHT_MAX);
     let (event_sender, mut events) = channel(IN_FLIGHT_MAX);
-    let (sender, in_flight, began) =
-        (EventSender { side: Side::Target, connection_id: 1, event_sender }, Mutex::default(), TaskInstant::now());
+    let sender = EventSender { side: Side::Target, connection_id: 1, event_sender };
+    let in_flight = Mutex::default();
+    let began = TaskInstant::now();
     let second = Duration::from_secs(1);
     let others = async {
         for correlation_id in [1, 2] {
@@ -78,5 +85,8 @@ async fn reauthentication_waits_for_in_flight_requests_and_delays_the_next_one()
     let (next, ()) =
         tokio::join!(exchange(&mut own, Some(began + second), None, &mut incoming, &in_flight, &sender), others);
     assert_eq!(next.unwrap().map(|request| request.correlation_id), Some(2));
-    assert!(matches!(events.try_recv(), Ok((.., ConnectionEvent::Response { correlation_id: 1, .. }))));
+    assert!(matches!(
+        events.try_recv(),
+        Ok(TaggedEvent { event: ConnectionEvent::Response { correlation_id: 1, .. }, .. })
+    ));
 }

@@ -35,6 +35,7 @@ pub(super) struct PartitionResponse {
     pub aborted: Vec<Aborted>,
     /// The broker to read from instead (KIP-392).
     pub preferred_read_replica: Option<i32>,
+    /// Whether the response has a diverging epoch, which means that the broker's log was truncated.
     pub is_truncated: bool,
     pub batches: Bytes,
 }
@@ -108,7 +109,8 @@ impl Decoder {
         let length = self.length()?;
         data.batches = self.take(length)?;
         if let Some(mut diverging) = self.tagged_fields(Some(DIVERGING_EPOCH))? {
-            let (_epoch, end) = (diverging.try_get_i32()?, diverging.try_get_i64()?);
+            let _epoch = diverging.try_get_i32()?;
+            let end = diverging.try_get_i64()?;
             data.is_truncated = end >= 0;
         }
         Ok(data)
@@ -128,8 +130,10 @@ impl Decoder {
     /// Reads all tagged fields, and returns the wanted one.
     fn tagged_fields(&mut self, wanted: Option<usize>) -> Result<Option<Bytes>, DecodeError> {
         let mut found = None;
-        for _ in 0..if self.version >= FLEXIBLE { self.varint()? } else { 0 } {
-            let (tag, length) = (self.varint()?, self.varint()?);
+        let count = if self.version >= FLEXIBLE { self.varint()? } else { 0 };
+        for _ in 0..count {
+            let tag = self.varint()?;
+            let length = self.varint()?;
             let value = self.take(length)?;
             if Some(tag) == wanted {
                 found = Some(value);

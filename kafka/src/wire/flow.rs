@@ -25,7 +25,8 @@ const IDLE_AFTER: u32 = 10;
 const IDLE_WAIT_MAX: Duration = Duration::from_millis(500);
 /// The bounds of `max_wait_ms` when records are known to exist. Kafka 3.6 and 3.7 abandon a read from tiered storage
 /// after that time. The minimum is the default timeout of such reads in later releases.
-const READ_WAITS: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(30));
+const STORAGE_WAIT_MIN: Duration = Duration::from_millis(500);
+const STORAGE_WAIT_MAX: Duration = Duration::from_secs(30);
 
 /// What the reads of a request need.
 #[derive(Clone, Copy, Debug, Default)]
@@ -52,7 +53,9 @@ pub(super) struct FetchWait {
 pub(super) enum Flow {
     /// The last response was large. More may be waiting.
     Bulk,
+    /// Small responses follow each other quickly.
     Dense,
+    /// Records arrive occasionally.
     Sparse,
     /// This many responses in a row were empty.
     Empty(u32),
@@ -97,6 +100,7 @@ impl Priority {
 }
 
 impl Flow {
+    /// Classifies the traffic after a response.
     pub(super) fn after(self, stats: ResponseStats, priority: Priority) -> Self {
         match (stats.bytes, self) {
             (0, Self::Empty(responses)) => Self::Empty(responses.saturating_add(1)),
@@ -116,7 +120,7 @@ impl Flow {
     pub(super) fn wait(self, configured: FetchWait, needs: FetchNeeds) -> FetchWait {
         if needs.has_lag {
             // Without a minimum size, the broker waits only for its storage.
-            return FetchWait { time_max: storage_timeout(needs.broker_time).max(READ_WAITS.0), bytes_min: 0 };
+            return FetchWait { time_max: storage_timeout(needs.broker_time).max(STORAGE_WAIT_MIN), bytes_min: 0 };
         }
         let wait = match self {
             _ if configured.is_chosen_by_user() => configured,
@@ -147,7 +151,7 @@ impl FetchWait {
 
 /// How long a broker may take to read from its storage, given the time that it took for the last request.
 pub(super) fn storage_timeout(broker_time: Duration) -> Duration {
-    broker_time.saturating_mul(4).min(READ_WAITS.1)
+    broker_time.saturating_mul(4).min(STORAGE_WAIT_MAX)
 }
 
 #[cfg(test)]

@@ -81,20 +81,24 @@ pub const DECODERS: &[fn(&[u8])] = &[
 ];
 
 fn decode<R: Versioned>(bytes: &[u8]) {
-    R::VERSIONS.for_each(|version| drop(messages::decode_response::<R>(Bytes::copy_from_slice(bytes), version)));
+    for version in R::VERSIONS {
+        let _ = messages::decode_response::<R>(Bytes::copy_from_slice(bytes), version);
+    }
 }
 
 fn fetch(bytes: &[u8]) {
-    FetchRequest::VERSIONS
-        .chain([messages::FETCH_WITH_TOPIC_IDS])
-        .for_each(|version| drop(DecodedFetch::decode(Bytes::copy_from_slice(bytes), version, 100)));
+    for version in FetchRequest::VERSIONS.chain([messages::FETCH_WITH_TOPIC_IDS]) {
+        let _ = DecodedFetch::decode(Bytes::copy_from_slice(bytes), version, 100);
+    }
 }
 
 /// Delivers the bytes as a response to a cluster that reads and writes one partition.
 fn route(connection: u64, correlation_id: i32, bytes: &[u8]) {
     let values = properties(&[("bootstrap.servers", "127.0.0.1:1")]);
     let mut client = WireBatchClient::new(&values, &values).expect("there are no certificates");
-    let (cluster, now, mut events) = (&mut client.source, Instant::now(), VecDeque::new());
+    let cluster = &mut client.source;
+    let now = Instant::now();
+    let mut events = VecDeque::new();
     let partition = TopicPartition::new(TopicName::new("t").expect("a valid name"), Partition(0));
     cluster.fetch(RequestId(1), &partition, FetchPosition { offset: 0, leader_epoch: None, returns_at_end: false });
     cluster.fetch(RequestId(2), &partition, FetchPosition { offset: 0, leader_epoch: None, returns_at_end: true });
@@ -138,7 +142,8 @@ fn leader_of(topic: &TopicName) -> Vec<u8> {
 }
 
 fn frame(mut bytes: &[u8]) {
-    let (mut buffer, mut on_progress) = (BytesMut::new(), || ());
+    let mut buffer = BytesMut::new();
+    let mut on_progress = || ();
     let read = pin!(connection::read_response(&mut bytes, &mut buffer, &mut on_progress));
     assert!(read.poll(&mut Context::from_waker(Waker::noop())).is_ready(), "reading goes on after the end");
 }

@@ -48,7 +48,8 @@ struct CheckedBytes {
 
 impl CheckedBytes {
     fn check(&self, length: u64) -> Result<(), TryGetError> {
-        let (requested, available) = (usize::try_from(length).unwrap_or(usize::MAX), self.bytes.len());
+        let requested = usize::try_from(length).unwrap_or(usize::MAX);
+        let available = self.bytes.len();
         let is_possible = requested <= self.length_max.min(available + TAG_MAX);
         if is_possible { Ok(()) } else { Err(TryGetError { requested, available }) }
     }
@@ -117,7 +118,8 @@ mod tests {
     fn large_numbers_and_unknown_tags_pass() {
         for version in MetadataRequest::VERSIONS {
             let broker = MetadataResponseBroker::default().with_node_id(i32::MAX.into()).with_port(9092);
-            let (mut sent, mut bytes) = (MetadataResponse::default().with_brokers(vec![broker]), Vec::new());
+            let mut sent = MetadataResponse::default().with_brokers(vec![broker]);
+            let mut bytes = Vec::new();
             if version >= 9 {
                 sent = sent.with_unknown_tagged_field(10_000, vec![1].into());
                 bytes.push(0);

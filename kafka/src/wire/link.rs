@@ -79,14 +79,21 @@ impl Link {
 
     /// Returns a link to the first address that responds. The attempts start `CONNECTION_ATTEMPT_DELAY` apart.
     pub(super) async fn open_any(addresses: &[Address], deadline: Instant, settings: &Settings) -> Result<Self, Error> {
-        let (mut untried, mut attempts, mut errors) = (addresses.iter(), FuturesUnordered::new(), Vec::new());
+        let mut untried = addresses.iter();
+        let mut attempts = FuturesUnordered::new();
+        let mut errors = Vec::new();
         loop {
-            attempts.extend(untried.next().map(|address| Self::open(address, deadline, settings)));
+            if let Some(address) = untried.next() {
+                attempts.push(Self::open(address, deadline, settings));
+            }
             tokio::select! {
                 attempt = attempts.next() => match attempt {
                     Some(Ok(link)) => return Ok(link),
                     Some(Err(error)) => errors.push(error),
-                    None => return Err(listener_errors::combine(errors).unwrap_or_else(|| unreachable("no broker is named"))),
+                    None => {
+                        let error = listener_errors::combine(errors);
+                        return Err(error.unwrap_or_else(|| unreachable("no broker isnamed")));
+                    }
                 },
                 () = sleep(CONNECTION_ATTEMPT_DELAY), if untried.len() > 0 => {}
             }
@@ -161,8 +168,8 @@ impl Link {
         let (mut exchange, message) = sasl.begin().await?;
         let mut next = Some(message);
         while let Some(message) = next {
-            let (request, sent_at) =
-                (SaslAuthenticateRequest::default().with_auth_bytes(message.into()), Instant::now());
+            let request = SaslAuthenticateRequest::default().with_auth_bytes(message.into());
+            let sent_at = Instant::now();
             let response = request_one(&mut *self.stream, request, version, settings).await?;
             if response.error_code != 0 {
                 return Err(refused(response.error_message.as_deref().unwrap_or("it gives no reason")));
@@ -342,7 +349,8 @@ async fn pipeline<R: Versioned>(
         writer.flush().await.map_err(unreachable)
     };
     let reading = async {
-        let (mut buffer, mut responses) = (BytesMut::new(), Vec::with_capacity(count));
+        let mut buffer = BytesMut::new();
+        let mut responses = Vec::with_capacity(count);
         for expected in (0..).take(count) {
             match read_response(&mut reader, &mut buffer, &mut || ()).await.map_err(unreachable)? {
                 (correlation_id, response) if correlation_id == expected => responses.push(response),

@@ -29,7 +29,11 @@ fn tls_listener(responses: &'static [&'static [u8]]) -> Address {
 fn serve(handle: impl Fn(TcpStream) + Send + 'static) -> Address {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let port = listener.local_addr().unwrap().port();
-    thread::spawn(move || listener.incoming().flatten().for_each(handle));
+    thread::spawn(move || {
+        for stream in listener.incoming().flatten() {
+            handle(stream);
+        }
+    });
     Address { host: "127.0.0.1".to_owned(), port }
 }
 
@@ -132,7 +136,8 @@ async fn a_closed_port_and_an_unknown_host_are_distinguished() {
 
 #[tokio::test]
 async fn a_listener_that_closes_or_never_responds_is_no_wrong_setting() {
-    let (closing, silent) = (listener(&[ALERT]), serve(|mut stream| drop(stream.read_to_end(&mut Vec::new()))));
+    let closing = listener(&[ALERT]);
+    let silent = serve(|mut stream| drop(stream.read_to_end(&mut Vec::new())));
     for address in [closing, silent] {
         assert_eq!(failure(&address.to_string(), "ssl").await.unwrap().kind, ErrorKind::Unreachable);
     }

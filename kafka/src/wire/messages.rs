@@ -92,7 +92,8 @@ impl Versions {
         R::VERSIONS.rev().find(|version| offered.is_some_and(|offered| offered.contains(version))).ok_or_else(|| {
             let range = |range: &RangeInclusive<i16>| format!("{} to {}", range.start(), range.end());
             let name = ApiKey::try_from(R::KEY).map_or(R::KEY.to_string(), |key| format!("{key:?}"));
-            let (needed, offered) = (range(&R::VERSIONS), offered.map_or("none".to_owned(), range));
+            let needed = range(&R::VERSIONS);
+            let offered = offered.map_or("none".to_owned(), range);
             let text =
                 format_args!("the request {name} is needed in a version from {needed}, and the broker has {offered}");
             Error::new(ErrorKind::Unsupported, text)
@@ -116,8 +117,8 @@ const ACKS_ALL: i16 = -1;
 const READ_COMMITTED: i8 = 1;
 const READ_UNCOMMITTED: i8 = 0;
 /// The special ListOffsets timestamps for the log start offset and the end offset.
-const EARLIEST: i64 = -2;
-const LATEST: i64 = -1;
+pub(super) const EARLIEST: i64 = -2;
+pub(super) const LATEST: i64 = -1;
 
 /// An encoded request. It consists of several buffers, so that the records of batches need not be copied.
 #[derive(Clone, Debug, Default)]
@@ -175,7 +176,8 @@ pub(super) fn decode_response<R: Versioned>(mut bytes: Bytes, version: i16) -> R
     let is_flexible = R::Response::header_version(version) >= 1;
     if is_flexible {
         // Tagged fields follow the correlation id. None is in use.
-        if bytes.is_empty() || bytes.get_u8() != 0 {
+        let tag_count = bytes.try_get_u8().ok();
+        if tag_count != Some(0) {
             return Err("the answer has an unknown header".to_owned());
         }
     }
@@ -198,6 +200,7 @@ pub(super) fn by_topic<'a, T>(
     topics.into_iter()
 }
 
+/// The partition that a response names. `None` if its topic name or its index is invalid.
 pub(super) fn topic_partition(topic: &kafka_protocol::messages::TopicName, partition: i32) -> Option<TopicPartition> {
     Some(TopicPartition::new(TopicName::new(topic.as_str()).ok()?, Partition(partition.try_into().ok()?)))
 }
@@ -278,14 +281,14 @@ pub(super) fn offset_for_leader_epoch(read: &Read, epoch: i32) -> OffsetForLeade
 /// A request for the offset of each partition at a timestamp, such as `EARLIEST` or `LATEST`.
 pub(super) fn list_offsets<'a>(
     partitions: impl IntoIterator<Item = &'a TopicPartition>,
-    end: bool,
+    timestamp: i64,
     is_committed: bool,
 ) -> ListOffsetsRequest {
     let query = |(index, ())| {
         ListOffsetsPartition::default()
             .with_partition_index(index)
             .with_current_leader_epoch(-1)
-            .with_timestamp(if end { LATEST } else { EARLIEST })
+            .with_timestamp(timestamp)
     };
     let topics = by_topic(partitions.into_iter().map(|partition| (partition, ()))).map(|(topic, partitions)| {
         ListOffsetsTopic::default()
@@ -315,9 +318,12 @@ pub(super) fn produce<'a>(
 ) -> Result<Frame, Error> {
     let is_flexible = version >= PRODUCE_FLEXIBLE;
     // A compact length is stored plus one, because 0 means null. Other lengths have a fixed width of `bytes`.
-    let put_length = |length: i64, bytes: usize, into: &mut BytesMut| match is_flexible {
-        true => varint::put_unsigned((length + 1).unsigned_abs(), into),
-        false => into.put_int(length, bytes),
+    let put_length = |length: i64, bytes: usize, into: &mut BytesMut| {
+        if is_flexible {
+            varint::put_unsigned((length + 1).unsigned_abs(), into);
+        } else {
+            into.put_int(length, bytes);
+        }
     };
     let put_no_tags = |into: &mut BytesMut| into.put_bytes(0, is_flexible.into());
     let mut frame = Frame { parts: vec![Bytes::new()] };
@@ -364,7 +370,9 @@ mod tests {
 
     #[test]
     fn another_decoder_reads_a_request_with_batches_in_each_version() {
-        ProduceRequest::VERSIONS.for_each(check_produce);
+        for version in ProduceRequest::VERSIONS {
+            check_produce(version);
+        }
     }
 
     fn check_produce(version: i16) {

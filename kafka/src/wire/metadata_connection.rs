@@ -24,6 +24,7 @@ pub(super) struct MetadataConnection {
     pub is_in_flight: bool,
     /// When the last response arrived.
     last_response_at: Option<Instant>,
+    /// How many responses in a row were incomplete or stale.
     retries: u32,
     /// How many responses in a row were stale, that is, named a leader that has failed.
     stale_responses: u32,
@@ -51,7 +52,8 @@ impl MetadataConnection {
 
     /// Switches to the next broker, because a broker that is partitioned from its cluster returns stale leaders.
     pub(super) fn choose_another_broker(&mut self) {
-        if self.addresses.len() > 1 && self.last_response_at.take().is_some() {
+        if self.addresses.len() > 1 && self.last_response_at.is_some() {
+            self.last_response_at = None;
             self.connection.close();
             self.addresses.rotate_left(1);
         }

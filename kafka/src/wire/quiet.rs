@@ -22,7 +22,7 @@ use kafka_protocol::ResponseError::{FetchSessionIdNotFound, InvalidFetchSessionE
 
 use super::fetch_response::DecodedFetch;
 use super::reads::{self, FinishedRead, Outcome, Read, ResponseInfo};
-use super::session::{Changes, Session};
+use super::session::{Changes, Session, WirePartition};
 use crate::client::batches::RequestId;
 use crate::code::Code;
 
@@ -110,8 +110,10 @@ impl QuietFetches {
         if self.session.is_full() && !is_throttled && response.partitions.len() < self.session.len() {
             return Err("the broker's response leaves partitions out".to_owned());
         }
-        let readers =
-            response.partitions.iter().map(|data| self.session.reader_of(&(data.topic.clone(), data.partition)));
+        let readers = response
+            .partitions
+            .iter()
+            .map(|data| self.session.reader_of(&WirePartition { topic: data.topic.clone(), index: data.partition }));
         let readers: Vec<RequestId> =
             readers.collect::<Option<_>>().ok_or("the broker's response has a partition that was not requested")?;
 
@@ -147,7 +149,8 @@ impl QuietFetches {
     pub(super) fn on_failure(&mut self, now: Instant) {
         if self.session.is_full() {
             // Creating the session may be what overloads the broker.
-            return self.on_refusal(now);
+            self.on_refusal(now);
+            return;
         }
         self.session.reset();
         self.confirmation = None;

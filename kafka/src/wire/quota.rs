@@ -17,10 +17,17 @@ const WINDOW: Duration = Duration::from_secs(11);
 #[derive(Debug, Default)]
 pub(super) struct Quota {
     /// The bytes of backlog that were fetched in each sample of the window.
-    samples: VecDeque<(Instant, usize)>,
+    samples: VecDeque<Sample>,
     pace: Option<Pace>,
 }
 
+#[derive(Debug)]
+struct Sample {
+    started_at: Instant,
+    bytes: usize,
+}
+
+/// The rate limit that the client applies to backlogs after it was throttled.
 #[derive(Clone, Copy, Debug)]
 struct Pace {
     bytes_per_second: f64,
@@ -33,9 +40,9 @@ impl Quota {
     /// Handles the response to a request that included a backlog.
     pub(super) fn on_response(&mut self, bytes: usize, sent_at: Instant, now: Instant) {
         self.expire(now);
-        match self.samples.back_mut().filter(|(started_at, _)| now < *started_at + SAMPLE) {
-            Some((_, sum)) => *sum += bytes,
-            None => self.samples.push_back((now, bytes)),
+        match self.samples.back_mut().filter(|sample| now < sample.started_at + SAMPLE) {
+            Some(sample) => sample.bytes += bytes,
+            None => self.samples.push_back(Sample { started_at: now, bytes }),
         }
         if let Some(pace) = &mut self.pace {
             let time = Duration::try_from_secs_f64(bytes as f64 / pace.bytes_per_second).unwrap_or(Duration::ZERO);
@@ -46,7 +53,7 @@ impl Quota {
     /// Handles a response that has a throttle time instead of partitions.
     pub(super) fn on_throttled(&mut self, throttle_time: Duration, now: Instant) {
         self.expire(now);
-        let bytes: usize = self.samples.iter().map(|(_, bytes)| bytes).sum();
+        let bytes: usize = self.samples.iter().map(|sample| sample.bytes).sum();
         let previous_rate = self.pace.map_or(0.0, |pace| pace.bytes_per_second);
         let bytes_per_second = previous_rate.max(bytes as f64 / (WINDOW - SAMPLE).as_secs_f64());
         self.pace = Some(Pace {
@@ -57,7 +64,7 @@ impl Quota {
     }
 
     fn expire(&mut self, now: Instant) {
-        self.samples.retain(|(started_at, _)| now < *started_at + WINDOW);
+        self.samples.retain(|sample| now < sample.started_at + WINDOW);
         self.pace.take_if(|pace| pace.until <= now);
     }
 
@@ -96,8 +103,11 @@ mod tests {
 
     #[test]
     fn a_backlog_uses_the_quota_without_long_throttle_times() {
-        let (started_at, round_trip) = (Instant::now(), Duration::from_millis(5));
-        let (mut quota, mut samples, mut now) = (Quota::default(), Vec::new(), started_at);
+        let started_at = Instant::now();
+        let round_trip = Duration::from_millis(5);
+        let mut quota = Quota::default();
+        let mut samples = Vec::new();
+        let mut now = started_at;
         let mut responses = Vec::new();
         while now < started_at + 10 * WINDOW {
             let sent_at = now.max(quota.backlog_resumes_at().unwrap_or(now));

@@ -42,6 +42,7 @@ const LENGTH_START: usize = 8;
 const LENGTH_END: usize = 12;
 const MAGIC_END: usize = 17;
 
+/// The caller's demand for the next batches of a partition. It can span many Fetch requests.
 #[derive(Clone, Debug)]
 pub(super) struct Read {
     pub partition: TopicPartition,
@@ -75,6 +76,7 @@ pub(super) struct Read {
 /// What the last response has shown about a partition.
 #[derive(Clone, Copy, PartialEq, Eq, Debug, Default)]
 pub(super) struct PartitionState {
+    /// The last stable offset with `read_committed`, and otherwise the high watermark.
     pub end_offset: Option<i64>,
     /// When the response arrived.
     pub updated_at: Option<Instant>,
@@ -112,6 +114,7 @@ pub(super) enum Outcome {
     PreferredReplica(i32),
     /// The partition does not contain the offset.
     OffsetOutOfRange,
+    /// The read has a result for the caller.
     Done(Result<Fetched, Error>),
 }
 
@@ -123,26 +126,31 @@ pub(super) fn select_for_fetch(
     backlog_resumes_at: Option<Instant>,
     now: Instant,
 ) -> (Vec<(RequestId, &mut Read)>, Option<Instant>) {
-    let (mut selected, mut resume_at) = (Vec::with_capacity(reads.len()), None);
+    let mut selected = Vec::with_capacity(reads.len());
+    let mut resume_at = None;
     for (request_id, read) in reads {
-        match read.paused_until.max(backlog_resumes_at.filter(|_| read.has_backlog())).filter(|until| *until > now) {
+        let paused_until = read.paused_until.max(backlog_resumes_at.filter(|_| read.has_backlog()));
+        match paused_until.filter(|until| *until > now) {
             Some(until) => resume_at = resume_at.into_iter().chain([until]).min(),
             None => selected.push((*request_id, read)),
         }
     }
     // A request names a partition once, although several routes can read it.
     selected.sort_by(|(_, a), (_, b)| a.partition.cmp(&b.partition));
-    selected
-        .chunk_by_mut(|(_, a), (_, b)| a.partition == b.partition)
-        .filter(|same| same.len() > 1)
-        .for_each(sort_by_need);
+    for same_partition in selected.chunk_by_mut(|(_, a), (_, b)| a.partition == b.partition) {
+        if same_partition.len() > 1 {
+            sort_by_need(same_partition);
+        }
+    }
     selected.dedup_by(|(_, a), (_, b)| a.partition == b.partition);
     // Among lags of the same order of magnitude, the oldest read comes first. Partitions without lag stay next to the
     // others of their topic, which keeps the request short.
     selected.sort_by_key(|(request_id, read)| read.lag().checked_ilog10().map(|digits| (digits, *request_id)));
     let longest_skipped =
         selected.iter().enumerate().filter_map(|(index, (_, read))| Some((read.skipped_since?, index))).min();
-    if let Some((_, index)) = longest_skipped.filter(|_| fetch_index % 2 == 1) {
+    if fetch_index % 2 == 1
+        && let Some((_, index)) = longest_skipped
+    {
         selected[index].1.skipped_since = Some(fetch_index);
         selected[..=index].rotate_right(1);
     }
@@ -184,8 +192,10 @@ pub(super) fn share_batches(waiting: &mut BTreeMap<RequestId, Read>, finished: &
 }
 
 impl PartitionState {
+    /// Updates whether the partition is quiet, that is, rarely gets records. `quiet.rs` has the states.
     fn note_activity(&mut self, has_records: bool, now: Instant) {
-        let idle_for = now.saturating_duration_since(*self.idle_since.get_or_insert(now));
+        let idle_since = *self.idle_since.get_or_insert(now);
+        let idle_for = now.saturating_duration_since(idle_since);
         if has_records {
             self.is_quiet &= idle_for >= BUSY_WITHIN;
             self.idle_since = Some(now);
@@ -252,6 +262,7 @@ impl Read {
         self.paused_until = Some(now + time.max(PAUSE_MIN));
     }
 
+    /// Updates the read with its partition's data from a Fetch response, and returns what must happen next.
     pub(super) fn outcome(&mut self, data: PartitionResponse, info: ResponseInfo) -> Outcome {
         let code = Code(data.error_code.into());
         if code != Code::NONE {
@@ -266,8 +277,9 @@ impl Read {
         if data.is_truncated {
             return Outcome::Done(Err(self.truncation_error()));
         }
-        if let Some(replica) =
-            data.preferred_read_replica.filter(|_| data.batches.is_empty() && !self.position.returns_at_end)
+        if let Some(replica) = data.preferred_read_replica
+            && data.batches.is_empty()
+            && !self.position.returns_at_end
         {
             return Outcome::PreferredReplica(replica);
         }
@@ -278,8 +290,8 @@ impl Read {
         self.partition_state.updated_at = Some(info.now);
         self.partition_state.broker_time = info.broker_time;
         self.partition_state.note_activity(self.lag() != 0, info.now);
-        let (batch_bytes, PartitionResponse { log_start_offset, aborted, batches, .. }) =
-            (first_batch_bytes(&data.batches), data);
+        let batch_bytes = first_batch_bytes(&data.batches);
+        let PartitionResponse { log_start_offset, aborted, batches, .. } = data;
         if batches.len() >= batch_bytes {
             return Outcome::Done(Ok(Fetched { batches, aborted, log_start_offset, last_stable_offset: end }));
         }
@@ -294,7 +306,9 @@ impl Read {
         } else if self.position.returns_at_end {
             return Outcome::Done(Ok(Fetched { log_start_offset, last_stable_offset: end, ..Fetched::default() }));
         } else {
-            (self.delay, self.skipped_since, self.empty_responses) = (None, None, 0);
+            self.delay = None;
+            self.skipped_since = None;
+            self.empty_responses = 0;
         }
         Outcome::Pending
     }
@@ -308,9 +322,10 @@ impl Read {
             // leaves half of the time to the others.
             self.pause(if self.empty_responses > EMPTY_RESPONSES_REPORTED { broker_time } else { Duration::ZERO }, now);
         }
-        match self.empty_responses >= EMPTY_RESPONSES_REPORTED {
-            true => self.note_delay(only_empty_responses(&self.partition, self.position.offset).into(), now),
-            false => self.delay = None,
+        if self.empty_responses >= EMPTY_RESPONSES_REPORTED {
+            self.note_delay(only_empty_responses(&self.partition, self.position.offset).into(), now);
+        } else {
+            self.delay = None;
         }
     }
 

@@ -52,9 +52,9 @@ fn only_empty_responses_that_are_not_full_and_below_the_end_are_reported() {
     let now = Instant::now();
     for (end, has_records, is_reported) in [(10, false, true), (10, true, false), (5, false, false)] {
         let mut read = read(0, 5, false);
-        (1..=3).for_each(|fetch_index| {
-            drop(read.outcome(partition_response(0, end), info(fetch_index, has_records, now)))
-        });
+        for fetch_index in 1..=3 {
+            read.outcome(partition_response(0, end), info(fetch_index, has_records, now));
+        }
         let is_named = read.delay.is_some_and(|(_, reason)| reason.contains("remote.fetch.max.wait.ms"));
         assert_eq!((is_named, read.paused_until.is_some()), (is_reported, is_reported), "{end} {has_records}");
     }
@@ -85,7 +85,8 @@ fn each_error_code_leads_to_another_leader_or_is_reported() {
 
 /// The partitions that get a batch from a broker whose responses hold only one. Each partition keeps its lag.
 fn served(lags: &[i64], requests: u64) -> Vec<u32> {
-    let (now, mut request_ids) = (Instant::now(), (0..).map(RequestId));
+    let now = Instant::now();
+    let mut request_ids = (0..).map(RequestId);
     let new = |partition: u32| Read {
         partition_state: PartitionState { end_offset: Some(lags[partition as usize]), ..PartitionState::default() },
         ..read(partition, 0, false)
@@ -117,10 +118,11 @@ fn a_small_lag_waits_for_one_request_at_most_and_each_backlog_has_its_turn() {
 
 #[test]
 fn a_request_names_a_partition_once_and_no_backlog_before_its_time() {
-    let (now, partition_state) =
-        (Instant::now(), PartitionState { end_offset: Some(1_000), ..PartitionState::default() });
+    let now = Instant::now();
+    let partition_state = PartitionState { end_offset: Some(1_000), ..PartitionState::default() };
     let reads = [read(0, 9, true), read(0, 3, true), Read { partition_state, ..read(1, 0, false) }];
-    let (mut reads, later) = ((0..).map(RequestId).zip(reads).collect(), now + Duration::from_secs(1));
+    let mut reads = (0..).map(RequestId).zip(reads).collect();
+    let later = now + Duration::from_secs(1);
     let (selected, resume_at) = select_for_fetch(&mut reads, 1, Some(later), now);
     assert_eq!((selected.iter().map(|(request_id, _)| request_id.0).collect(), resume_at), (vec![0], Some(later)));
 }

@@ -51,7 +51,8 @@ pub(super) enum Exchange<'a> {
 impl SaslCredentials {
     pub(super) fn read(values: &BTreeMap<String, String>) -> Option<Self> {
         let text = |name: &str| values.get(name).cloned();
-        let (mechanism, provider) = (text("sasl.mechanisms")?, Provider::of(values));
+        let mechanism = text("sasl.mechanisms")?;
+        let provider = Provider::of(values);
         if provider.is_some() {
             return Some(Self { mechanism, user: String::new(), password: String::new(), provider });
         }
@@ -113,9 +114,10 @@ impl Exchange<'_> {
             Self::ServerSignature(expected) => {
                 let fields = fields(server_message)?;
                 let signature = fields.get(&'v').and_then(|proof| decode_block(proof).ok()).unwrap_or_default();
-                match signature.len() == expected.len() && memcmp::eq(&signature, &expected) {
-                    true => Ok(None),
-                    false => Err("the broker does not know the password".to_owned()),
+                if signature.len() == expected.len() && memcmp::eq(&signature, &expected) {
+                    Ok(None)
+                } else {
+                    Err("the broker does not know the password".to_owned())
                 }
             }
         }
@@ -138,7 +140,8 @@ fn client_final_message(
 ) -> Result<(Vec<u8>, Vec<u8>), String> {
     let fields = fields(server_message)?;
     let field = |name| fields.get(&name).copied().ok_or_else(|| format!("the broker's answer lacks the field {name}"));
-    let (combined_nonce, salt) = (field('r')?, decode_block(field('s')?).map_err(|error| error.to_string())?);
+    let combined_nonce = field('r')?;
+    let salt = decode_block(field('s')?).map_err(|error| error.to_string())?;
     let iterations =
         field('i')?.parse().ok().filter(|iterations| (ITERATIONS_MIN..=ITERATIONS_MAX).contains(iterations));
     let iterations = iterations.ok_or("the broker asks for an invalid number of rounds")?;

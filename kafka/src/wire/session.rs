@@ -32,13 +32,19 @@ pub(super) struct Session {
     has_topic_ids: bool,
     /// The partitions that the broker has cached, or will have after the in-flight request.
     members: BTreeMap<RequestId, Member>,
+    /// The read that gets the data of each partition.
     readers: HashMap<WirePartition, RequestId>,
     /// The last high watermark of each partition. It outlives a read, because the broker sends it only when it changes.
     high_watermarks: HashMap<WirePartition, i64>,
 }
 
 /// A partition as Fetch responses identify it.
-pub(super) type WirePartition = (Bytes, i32);
+#[derive(Clone, PartialEq, Eq, Hash, Debug)]
+pub(super) struct WirePartition {
+    /// The id or the name of the topic.
+    pub topic: Bytes,
+    pub index: i32,
+}
 
 /// A session id and epoch. Epoch 0 closes the session with this id, if there is one, and requests a new one. Epoch -1
 /// only closes it.
@@ -48,6 +54,7 @@ pub(super) struct SessionKey {
     pub epoch: i32,
 }
 
+/// A partition of the session, with the position that was last sent for it.
 #[derive(Debug)]
 struct Member {
     partition: TopicPartition,
@@ -183,7 +190,7 @@ impl Member {
         Self {
             partition: read.partition.clone(),
             topic_id: read.topic_id,
-            on_wire: (Bytes::copy_from_slice(topic), read.partition.partition.0 as i32),
+            on_wire: WirePartition { topic: Bytes::copy_from_slice(topic), index: read.partition.partition.0 as i32 },
             position: read.position,
             leader_epoch: read.current_leader_epoch,
             added_at,

@@ -35,7 +35,9 @@ fn a_large_session_needs_topic_ids_and_forgets_those_of_deleted_topics() {
     let mut reads = BTreeMap::from_iter((0..501).map(|number| (RequestId(number.into()), read(number, 9))));
     let mut session = Session::default();
     assert_eq!(session.update(&reads, true, Instant::now()).key, SessionKey::NONE);
-    reads.values_mut().for_each(|read| read.topic_id = id(1));
+    for read in reads.values_mut() {
+        read.topic_id = id(1);
+    }
     assert_eq!(session.update(&reads, false, Instant::now()).key, SessionKey::NONE);
     assert_eq!(session.update(&reads, true, Instant::now()).listed.len(), 501);
     session.on_response(7);
@@ -57,17 +59,24 @@ proptest! {
             match step {
                 0 | 1 => drop(reads.insert(id, read(partition, offset))),
                 2 => reads.retain(|_, read| read.position.offset != offset),
-                3 => reads.values_mut().filter(|read| read.position.offset == offset).for_each(|read| read.current_leader_epoch += 1),
+                3 => {
+                    for read in reads.values_mut().filter(|read| read.position.offset == offset) {
+                        read.current_leader_epoch += 1;
+                    }
+                }
                 4 => session.reset(),
                 _ => {
                     let changes = session.update(&reads, false, Instant::now());
                     if changes.key.epoch == 0 {
                         cached.clear();
                     }
-                    cached.extend(changes.listed.iter().map(|read| (read.partition.clone(), (read.position, read.current_leader_epoch))));
+                    for read in &changes.listed {
+                        cached.insert(read.partition.clone(), (read.position, read.current_leader_epoch));
+                    }
                     cached.retain(|partition, _| !changes.forgotten.contains(&(TopicId::NONE, partition.clone())));
                     for (partition, position) in &cached {
-                        let read = &reads[&session.reader_of(&("t".into(), partition.partition.0 as i32)).unwrap()];
+                        let key = WirePartition { topic: "t".into(), index: partition.partition.0 as i32 };
+                        let read = &reads[&session.reader_of(&key).unwrap()];
                         prop_assert_eq!((read.position, read.current_leader_epoch), *position);
                     }
                     for (id, read) in &reads {

@@ -176,7 +176,9 @@ fn a_stopped_coordinator_fails_its_own_groups_only_until_they_move() {
     let coordinate = |group: &str, id| cluster.coordinator(MockCoordinator::Group(group.to_owned()), id).unwrap();
     coordinate("one", 1);
     coordinate("two", 2);
-    let (mut store, first, second) = (admin.into_offset_store(), topic_partition("a", 0), topic_partition("a", 1));
+    let mut store = admin.into_offset_store();
+    let first = topic_partition("a", 0);
+    let second = topic_partition("a", 1);
     let offset = |next| GroupOffset { next_offset: NextOffset(next), leader_epoch: None, metadata: String::new() };
     let offsets = [("two", &second, offset(1)), ("one", &first, offset(2)), ("two", &first, offset(3))];
     assert_eq!(store.commit(&offsets), [Ok(()), Ok(()), Ok(())]);
@@ -184,7 +186,8 @@ fn a_stopped_coordinator_fails_its_own_groups_only_until_they_move() {
         let found = store.read(&[("two", &first), ("one", &second), ("one", &first), ("two", &second)]).into_iter();
         Vec::from_iter(found.map(|found| found.map(|found| Some(found?.next_offset.0)).map_err(|error| error.kind)))
     };
-    let (all, down) = ([Ok(Some(3)), Ok(None), Ok(Some(2)), Ok(Some(1))], Err(ErrorKind::Unreachable));
+    let all = [Ok(Some(3)), Ok(None), Ok(Some(2)), Ok(Some(1))];
+    let down = Err(ErrorKind::Unreachable);
     assert_eq!(read(), all);
     cluster.broker_down(2).unwrap();
     assert_eq!(read(), [down, Ok(None), Ok(Some(2)), down]);
@@ -194,7 +197,8 @@ fn a_stopped_coordinator_fails_its_own_groups_only_until_they_move() {
 
 #[test]
 fn an_unresponsive_bootstrap_address_is_skipped() {
-    let (cluster, (_listener, silent)) = (MockCluster::new(1).unwrap(), silent());
+    let cluster = MockCluster::new(1).unwrap();
+    let (_listener, silent) = silent();
     let long_timeout = ("socket.connection.setup.timeout.ms", "60000");
     let admin = admin_with(&format!("{silent},{}", cluster.bootstrap_servers()), &[long_timeout]);
     assert_eq!(admin.check_batches(Side::Target), Ok(()));
@@ -202,7 +206,8 @@ fn an_unresponsive_bootstrap_address_is_skipped() {
 
 #[test]
 fn a_connection_that_takes_longer_than_a_call_gets_more_time() {
-    let (cluster, (listener, address)) = (MockCluster::new(1).unwrap(), silent());
+    let cluster = MockCluster::new(1).unwrap();
+    let (listener, address) = silent();
     let broker = cluster.bootstrap_servers();
     // Leaves the first connection alone, and forwards the second one late.
     thread::spawn(move || {

@@ -10,7 +10,7 @@ use kafka_protocol::messages::{FindCoordinatorRequest, FindCoordinatorResponse};
 use kafka_protocol::protocol::Request;
 use tokio::time::Instant;
 
-use super::pool::{Broker, Pool, is_unreachable};
+use super::pool::{Broker, Pool, Reply, is_unreachable};
 use super::responses::{check_code, deadline_after, in_order, omitted_error, str_bytes};
 use crate::error::Error;
 use crate::wire::messages::Versioned;
@@ -29,7 +29,9 @@ pub(super) trait Query {
     type Request: Versioned;
     type Output: Clone;
     /// What the request does to the group, for error messages.
-    const ACTION: (&'static str, &'static str);
+    const ACTION: &'static str;
+    /// The ACL operation that the request needs.
+    const ACL_OPERATION: &'static str;
     /// The first version in which a request has many groups. In earlier ones, each query is a request.
     const BATCHED_SINCE: i16 = i16::MAX;
     /// More queries than this are spread over connections. A broker serves the requests of a connection one by one.
@@ -55,7 +57,7 @@ type Attempt<T> = Result<Result<T, Error>, Error>;
 /// Sends each query to its group's coordinator, and retries while that is loading or has moved. A broker that fails
 /// affects only its own groups.
 pub(super) fn query_all<Q: Query>(pool: &Pool, queries: &[Q], deadline: Instant) -> Vec<Result<Q::Output, Error>> {
-    let ((action, operation), mut partial_deadline) = (Q::ACTION, None);
+    let mut partial_deadline = None;
     let mut results = vec![Err(omitted_error()); queries.len()];
     let mut pending: Vec<usize> = (0..queries.len()).collect();
     for retries in 0.. {
@@ -63,12 +65,16 @@ pub(super) fn query_all<Q: Query>(pool: &Pool, queries: &[Q], deadline: Instant)
         for (index, attempt) in mem::take(&mut pending).into_iter().zip(attempts) {
             // A cached coordinator may be gone, so the first connection error is retried. A broker that fails after a
             // new lookup is down.
-            let (group, may_retry) = (queries[index].group(), attempt.is_ok() || retries == 0);
-            let with_context = |error: Error| error.context(format_args!("{action} group {group}")).needing(operation);
+            let group = queries[index].group();
+            let may_retry = attempt.is_ok() || retries == 0;
+            let with_context =
+                |error: Error| error.context(format_args!("{} group {group}", Q::ACTION)).needing(Q::ACL_OPERATION);
             results[index] = attempt.and_then(|result| result.map_err(with_context));
             if is_unreachable(&results[index]) {
                 pool.coordinators.lock().remove(group);
-                pending.extend(may_retry.then_some(index));
+                if may_retry {
+                    pending.push(index);
+                }
             }
         }
         let backoff = BACKOFF.delay(retries);
@@ -116,10 +122,13 @@ fn find<'a>(
     groups: BTreeSet<&'a str>,
     deadline: Instant,
 ) -> BTreeMap<&'a str, Attempt<Broker>> {
-    let (mut coordinators, mut uncached) = (BTreeMap::new(), Vec::new());
+    let mut coordinators = BTreeMap::new();
+    let mut uncached = Vec::new();
     for group in groups {
         match pool.coordinators.lock().get(group) {
-            Some(broker) => drop(coordinators.insert(group, Ok(Ok(broker.clone())))),
+            Some(broker) => {
+                coordinators.insert(group, Ok(Ok(broker.clone())));
+            }
             None => uncached.push(FindCoordinator { key: group, key_type }),
         }
     }
@@ -145,7 +154,7 @@ fn send<Q: Query>(pool: &Pool, calls: &[(Option<&Broker>, Vec<&Q>)], deadline: I
     let mut attempts = Vec::new();
     for ((_, queries), outcome) in calls.iter().zip(pool.request_each(requests, deadline)) {
         match outcome {
-            Ok((responses, version)) => {
+            Ok(Reply { responses, version }) => {
                 let chunks = queries.chunks(per_request(version)).zip(responses);
                 attempts.extend(chunks.flat_map(|(chunk, response)| Q::results(chunk, response, version)).map(Ok));
             }
@@ -168,7 +177,8 @@ impl Versioned for FindCoordinatorRequest {
 impl Query for FindCoordinator<'_> {
     type Request = FindCoordinatorRequest;
     type Output = Broker;
-    const ACTION: (&'static str, &'static str) = ("finding the coordinator of", "Describe");
+    const ACTION: &'static str = "finding the coordinator of";
+    const ACL_OPERATION: &'static str = "Describe";
     const BATCHED_SINCE: i16 = 4;
 
     fn group(&self) -> &str {
@@ -177,9 +187,10 @@ impl Query for FindCoordinator<'_> {
 
     fn request(queries: &[&Self], version: i16) -> Self::Request {
         let request = Self::Request::default().with_key_type(queries[0].key_type);
-        match version >= Self::BATCHED_SINCE {
-            true => request.with_coordinator_keys(queries.iter().map(|find| str_bytes(find.key)).collect()),
-            false => request.with_key(str_bytes(queries[0].key)),
+        if version >= Self::BATCHED_SINCE {
+            request.with_coordinator_keys(queries.iter().map(|find| str_bytes(find.key)).collect())
+        } else {
+            request.with_key(str_bytes(queries[0].key))
         }
     }
 

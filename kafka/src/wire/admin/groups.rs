@@ -53,13 +53,15 @@ impl Versioned for LeaveGroupRequest {
 /// coordinates.
 pub(super) fn list(pool: &Pool) -> Result<Vec<ListedGroup>, Error> {
     topics::cluster(pool)?;
-    let (brokers, deadline, mut retries) = (pool.brokers(), deadline_after(READ_TIMEOUT), 0);
+    let brokers = pool.brokers();
+    let deadline = deadline_after(READ_TIMEOUT);
+    let mut retries = 0;
     let lists = loop {
         let calls = brokers.values().map(|broker| (Some(broker), |_| vec![ListGroupsRequest::default()]));
-        let lists = pool.request_each(calls, deadline).into_iter().map(|outcome| Ok(outcome?.0.remove(0)));
+        let lists = pool.request_each(calls, deadline).into_iter().map(|outcome| Ok(outcome?.responses.remove(0)));
         let lists = lists.collect::<Result<Vec<_>, Error>>()?;
-        let (checked, backoff) =
-            (lists.iter().try_for_each(|list| check_code(list.error_code)), BACKOFF.delay(retries));
+        let checked = lists.iter().try_for_each(|list| check_code(list.error_code));
+        let backoff = BACKOFF.delay(retries);
         if !is_unreachable(&checked) || deadline_after(2 * backoff) > deadline {
             checked.map_err(|error| error.context("listing groups"))?;
             break lists;
@@ -110,14 +112,16 @@ pub(super) fn renew(pool: &Pool, group: &str, topic: &TopicName) -> Result<(), E
     }
     // The first member waits three seconds for others (`group.initial.rebalance.delay.ms`).
     let deadline = deadline_after(CHANGE_TIMEOUT);
-    let (member, has_joined) = query_one(pool, Join { group, topic, member: StrBytes::default() }, deadline)?;
+    let JoinResult { member, has_joined } =
+        query_one(pool, Join { group, topic, member: StrBytes::default() }, deadline)?;
     let joined = if has_joined {
         Ok(())
     } else {
         query_one(pool, Join { group, topic, member: member.clone() }, deadline).map(drop)
     };
     // A member whose join has timed out would block commits.
-    joined.and(query_one(pool, Leave { group, member }, deadline_after(READ_TIMEOUT)))
+    let left = query_one(pool, Leave { group, member }, deadline_after(READ_TIMEOUT));
+    joined.and(left)
 }
 
 /// A group of the classic protocol.
@@ -133,7 +137,8 @@ impl Query for DescribeClassic<'_> {
     type Request = DescribeGroupsRequest;
     /// `None` if the group does not exist or has another protocol.
     type Output = Option<ClassicGroup>;
-    const ACTION: (&'static str, &'static str) = ("asking for the members of", "Describe");
+    const ACTION: &'static str = "asking for the members of";
+    const ACL_OPERATION: &'static str = "Describe";
 
     fn group(&self) -> &str {
         self.0
@@ -160,7 +165,8 @@ struct DescribeConsumer<'a>(&'a str);
 impl Query for DescribeConsumer<'_> {
     type Request = ConsumerGroupDescribeRequest;
     type Output = Vec<GroupMember>;
-    const ACTION: (&'static str, &'static str) = DescribeClassic::ACTION;
+    const ACTION: &'static str = DescribeClassic::ACTION;
+    const ACL_OPERATION: &'static str = DescribeClassic::ACL_OPERATION;
 
     fn group(&self) -> &str {
         self.0
@@ -187,7 +193,8 @@ struct Delete<'a>(&'a str);
 impl Query for Delete<'_> {
     type Request = DeleteGroupsRequest;
     type Output = ();
-    const ACTION: (&'static str, &'static str) = ("deleting", "Delete");
+    const ACTION: &'static str = "deleting";
+    const ACL_OPERATION: &'static str = "Delete";
 
     fn group(&self) -> &str {
         self.0
@@ -214,10 +221,18 @@ struct Join<'a> {
     member: StrBytes,
 }
 
+#[derive(Clone)]
+struct JoinResult {
+    member: StrBytes,
+    /// If this is false, the client must join again with the assigned member id (KIP-394).
+    has_joined: bool,
+}
+
 impl Query for Join<'_> {
     type Request = JoinGroupRequest;
-    type Output = (StrBytes, bool);
-    const ACTION: (&'static str, &'static str) = ("renewing the offsets of", "Read");
+    type Output = JoinResult;
+    const ACTION: &'static str = "renewing the offsets of";
+    const ACL_OPERATION: &'static str = "Read";
 
     fn group(&self) -> &str {
         self.group
@@ -238,8 +253,8 @@ impl Query for Join<'_> {
 
     fn results(_: &[&Self], response: JoinGroupResponse, _: i16) -> Vec<Result<Self::Output, Error>> {
         vec![match response.error_code {
-            code if code == MemberIdRequired.code() => Ok((response.member_id, false)),
-            code => check_code(code).map(|()| (response.member_id, true)),
+            code if code == MemberIdRequired.code() => Ok(JoinResult { member: response.member_id, has_joined: false }),
+            code => check_code(code).map(|()| JoinResult { member: response.member_id, has_joined: true }),
         }]
     }
 }
@@ -252,7 +267,8 @@ struct Leave<'a> {
 impl Query for Leave<'_> {
     type Request = LeaveGroupRequest;
     type Output = ();
-    const ACTION: (&'static str, &'static str) = Join::ACTION;
+    const ACTION: &'static str = Join::ACTION;
+    const ACL_OPERATION: &'static str = Join::ACL_OPERATION;
 
     fn group(&self) -> &str {
         self.group

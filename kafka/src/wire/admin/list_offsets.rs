@@ -18,13 +18,10 @@ use crate::client::admin::OffsetQuery;
 use crate::code::Code;
 use crate::error::{Error, ErrorKind};
 use crate::wire::link::unreachable;
-use crate::wire::messages::{by_topic, wire_name};
+use crate::wire::messages::{EARLIEST, LATEST, by_topic, wire_name};
 
 /// The timeout of one attempt. It leaves part of `READ_TIMEOUT` for a second attempt.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
-/// Kafka's timestamps for the first offset, and the one past the last.
-const EARLIEST: i64 = -2;
-const LATEST: i64 = -1;
 
 type Query = (TopicPartition, OffsetQuery);
 type OffsetResult = Result<NextOffset, Error>;
@@ -35,22 +32,25 @@ pub(super) fn look_up(pool: &Pool, queries: &[Query]) -> Result<Vec<OffsetResult
     let deadline = deadline_after(READ_TIMEOUT);
     let mut results = attempt(pool, &Vec::from_iter(queries), deadline)?;
     let kinds = [ErrorKind::Unreachable, ErrorKind::UnknownTopic, ErrorKind::Other];
-    let may_be_stale = |results: &OffsetResult| results.as_ref().is_err_and(|error| kinds.contains(&error.kind));
+    let may_be_stale = |result: &OffsetResult| result.as_ref().is_err_and(|error| kinds.contains(&error.kind));
     let (stale, queries): (Vec<_>, Vec<_>) =
-        results.iter_mut().zip(queries).filter(|(results, _)| may_be_stale(results)).unzip();
+        results.iter_mut().zip(queries).filter(|(result, _)| may_be_stale(result)).unzip();
     for (partition, _) in &queries {
         pool.leaders.lock().remove(partition.topic.as_str());
     }
     if !queries.is_empty() && Instant::now() < deadline {
         pool.prefer_another_broker();
         let retried = attempt(pool, &queries, deadline).unwrap_or_else(|error| vec![Err(error); queries.len()]);
-        stale.into_iter().zip(retried).for_each(|(results, retried)| *results = retried);
+        for (result, new_result) in stale.into_iter().zip(retried) {
+            *result = new_result;
+        }
     }
     Ok(results)
 }
 
 fn attempt(pool: &Pool, queries: &[&Query], deadline: Instant) -> Result<Vec<OffsetResult>, Error> {
-    let (leaders, brokers) = (leaders(pool, queries, deadline)?, pool.brokers());
+    let leaders = leaders(pool, queries, deadline)?;
+    let brokers = pool.brokers();
     let leader = |partition: &TopicPartition| {
         let ids = leaders[&partition.topic].as_ref().map_err(Error::clone)?;
         let id = ids.get(partition.partition.0 as usize).ok_or(Code::UNKNOWN_TOPIC_OR_PART);
@@ -68,10 +68,12 @@ fn attempt(pool: &Pool, queries: &[&Query], deadline: Instant) -> Result<Vec<Off
     let calls = plans.iter().map(|(broker, plan)| (Some(*broker), |_| plan.requests()));
     for (plan, outcome) in plans.values().zip(pool.request_each(calls, deadline.min(deadline_after(ATTEMPT_TIMEOUT)))) {
         match outcome {
-            Ok((responses, _)) => plan.read(&responses, &mut results),
+            Ok(reply) => plan.read(&reply.responses, &mut results),
             Err(error) if error.kind == ErrorKind::Unsupported => return Err(error),
             Err(error) => {
-                plan.rounds.values().flatten().for_each(|(_, (index, _))| results[*index] = Err(error.clone()))
+                for lookup in plan.rounds.values().flat_map(BTreeMap::values) {
+                    results[lookup.index] = Err(error.clone());
+                }
             }
         }
     }
@@ -83,14 +85,18 @@ type Leaders<'a> = HashMap<&'a TopicName, Result<Arc<[i32]>, Error>>;
 
 /// Returns the leaders for the queries. Requests metadata for the topics whose leaders are not cached.
 fn leaders<'a>(pool: &Pool, queries: &[&'a Query], deadline: Instant) -> Result<Leaders<'a>, Error> {
-    let (mut leaders, mut uncached, cache) = (Leaders::new(), Vec::new(), pool.leaders.lock());
+    let mut leaders = Leaders::new();
+    let mut uncached = Vec::new();
+    let cache = pool.leaders.lock();
     for (TopicPartition { topic, .. }, _) in queries.iter().copied() {
-        leaders.entry(topic).or_insert_with(|| {
-            cache.get(topic.as_str()).cloned().ok_or_else(|| {
-                uncached.push(topic);
-                omitted_error()
-            })
-        });
+        if leaders.contains_key(topic) {
+            continue;
+        }
+        let cached = cache.get(topic.as_str()).cloned();
+        if cached.is_none() {
+            uncached.push(topic);
+        }
+        leaders.insert(topic, cached.ok_or_else(omitted_error));
     }
     drop(cache);
     for chunk in uncached.chunks(topics::TOPICS_MAX) {
@@ -114,7 +120,13 @@ struct LeaderRequests<'a> {
 }
 
 /// The partitions of one request.
-type Round<'a> = BTreeMap<&'a TopicPartition, (usize, i64)>;
+type Round<'a> = BTreeMap<&'a TopicPartition, Lookup>;
+
+struct Lookup {
+    /// The index of the query that gets the result.
+    index: usize,
+    timestamp: i64,
+}
 
 impl<'a> LeaderRequests<'a> {
     fn add(&mut self, index: usize, partition: &'a TopicPartition, query: OffsetQuery) {
@@ -128,7 +140,10 @@ impl<'a> LeaderRequests<'a> {
         };
         let next_round = self.next_round.entry((is_committed, partition)).or_default();
         for timestamp in timestamps {
-            self.rounds.entry((is_committed, *next_round)).or_default().insert(partition, (index, *timestamp));
+            self.rounds
+                .entry((is_committed, *next_round))
+                .or_default()
+                .insert(partition, Lookup { index, timestamp: *timestamp });
             *next_round += 1;
         }
     }
@@ -139,7 +154,7 @@ impl<'a> LeaderRequests<'a> {
             partition.with_current_leader_epoch(-1).with_timestamp(timestamp)
         };
         let requests = self.rounds.iter().map(|((is_committed, _), round)| {
-            let topics = by_topic(round.iter().map(|(partition, (_, timestamp))| (*partition, *timestamp)));
+            let topics = by_topic(round.iter().map(|(partition, lookup)| (*partition, lookup.timestamp)));
             let topics = topics.map(|(topic, partitions)| {
                 let partitions = partitions.into_iter().map(partition).collect();
                 ListOffsetsTopic::default().with_name(wire_name(topic)).with_partitions(partitions)
@@ -159,7 +174,7 @@ impl<'a> LeaderRequests<'a> {
                 })
             });
             let offsets = in_order(round.keys().map(|partition| key(partition)), offsets);
-            for ((partition, (index, timestamp)), offset) in round.iter().zip(offsets) {
+            for ((partition, Lookup { index, timestamp }), offset) in round.iter().zip(offsets) {
                 results[*index] = match offset {
                     Ok(offset @ 0..) => Ok(NextOffset(offset)),
                     // No record is recent enough, so the end offset from the earlier round remains the result.
@@ -192,7 +207,8 @@ mod tests {
                 let topic = ListOffsetsTopicResponse::default().with_name(wire_name(&partition.topic));
                 ListOffsetsResponse::default().with_topics(vec![topic.with_partitions(partitions)])
             };
-            let (mut plan, mut results) = (LeaderRequests::default(), [Err(omitted_error())]);
+            let mut plan = LeaderRequests::default();
+            let mut results = [Err(omitted_error())];
             plan.add(0, &partition, query);
             plan.read(&Vec::from_iter(offsets.iter().map(response)), &mut results);
             results[0].clone().ok().map(|offset| offset.0)
@@ -214,8 +230,13 @@ mod tests {
             (topic_partition(0), OffsetQuery::LastStable),
         ];
         let mut plan = LeaderRequests::default();
-        queries.iter().enumerate().for_each(|(index, (partition, query))| plan.add(index, partition, *query));
-        let rounds = plan.rounds.iter().map(|(key, round)| (key.0, Vec::from_iter(round.values().copied())));
+        for (index, (partition, query)) in queries.iter().enumerate() {
+            plan.add(index, partition, *query);
+        }
+        let rounds = plan
+            .rounds
+            .iter()
+            .map(|(key, round)| (key.0, Vec::from_iter(round.values().map(|lookup| (lookup.index, lookup.timestamp)))));
         let expected = [
             (false, vec![(2, LATEST)]),
             (true, vec![(0, EARLIEST), (3, LATEST)]),

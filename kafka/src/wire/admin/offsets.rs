@@ -53,9 +53,9 @@ impl OffsetStore for WireOffsets {
         let mut results = Vec::with_capacity(keys.len());
         for ((group, partitions), outcome) in groups.iter().zip(&outcomes) {
             match outcome {
-                Ok(fetched) => results.extend(
-                    fetched.iter().map(|(topic, index, offset)| ((*group, (topic.as_str(), *index)), offset.clone())),
-                ),
+                Ok(fetched) => results.extend(fetched.iter().map(|FetchedOffset { topic, index, offset }| {
+                    ((*group, (topic.as_str(), *index)), offset.clone())
+                })),
                 Err(error) => {
                     results.extend(partitions.iter().map(|partition| ((*group, key(partition)), Err(error.clone()))))
                 }
@@ -93,9 +93,9 @@ impl OffsetStore for WireOffsets {
 /// Returns all committed offsets of each group. The group names must be distinct.
 pub(super) fn read_groups(pool: &Pool, groups: &[&str], timeout: Duration) -> Vec<Result<GroupOffsets, Error>> {
     let fetches: Vec<_> = groups.iter().map(|group| OffsetFetch { group, partitions: None }).collect();
-    let offsets = |fetched: Fetched| {
+    let offsets = |fetched: Vec<FetchedOffset>| {
         let mut offsets = Vec::with_capacity(fetched.len());
-        for (topic, index, offset) in fetched {
+        for FetchedOffset { topic, index, offset } in fetched {
             offsets.extend(topic_partition(&topic, index).zip(offset?));
         }
         Ok(offsets)
@@ -136,11 +136,14 @@ fn commit(pool: &Pool, entries: &[Entry<'_>], timeout: Duration) -> Vec<Result<(
 fn commits<'a>(mut entries: &'a [&'a Entry<'a>]) -> impl Iterator<Item = OffsetCommit<'a>> {
     std::iter::from_fn(move || {
         let mut bytes = 0;
-        let fits = |(group, partition, offset): &&Entry<'_>| {
+        let mut count: usize = 0;
+        for (group, partition, offset) in entries.iter().copied().take(COMMIT_OFFSETS_MAX) {
             bytes += STORED_OFFSET_BYTES + group.len() + partition.topic.as_str().len() + offset.metadata.len();
-            bytes <= COMMIT_BYTES_MAX
-        };
-        let count = entries.iter().copied().take(COMMIT_OFFSETS_MAX).take_while(fits).count();
+            if bytes > COMMIT_BYTES_MAX {
+                break;
+            }
+            count += 1;
+        }
         entries.split_off(..count.max(1)).map(OffsetCommit)
     })
 }
@@ -156,7 +159,12 @@ struct OffsetFetch<'a> {
 }
 
 /// The committed offset of one partition in an OffsetFetch response.
-type Fetched = Vec<(WireName, i32, Result<Option<GroupOffset>, Error>)>;
+#[derive(Clone)]
+struct FetchedOffset {
+    topic: WireName,
+    index: i32,
+    offset: Result<Option<GroupOffset>, Error>,
+}
 
 impl Versioned for OffsetFetchRequest {
     const VERSIONS: RangeInclusive<i16> = 2..=8;
@@ -180,7 +188,7 @@ macro_rules! topics_of {
 macro_rules! offsets_in {
     ($name:expr, $group:expr) => {
         check_code($group.error_code).map(|()| {
-            let mut fetched = Fetched::new();
+            let mut fetched = Vec::new();
             for topic in &$group.topics {
                 for partition in &topic.partitions {
                     let offset = GroupOffset {
@@ -198,7 +206,7 @@ macro_rules! offsets_in {
                             Err(error.context(action).needing("Describe"))
                         }
                     };
-                    fetched.push((topic.name.clone(), index, offset));
+                    fetched.push(FetchedOffset { topic: topic.name.clone(), index, offset });
                 }
             }
             fetched
@@ -208,8 +216,9 @@ macro_rules! offsets_in {
 
 impl Query for OffsetFetch<'_> {
     type Request = OffsetFetchRequest;
-    type Output = Fetched;
-    const ACTION: (&'static str, &'static str) = ("reading the offsets of", "Describe");
+    type Output = Vec<FetchedOffset>;
+    const ACTION: &'static str = "reading the offsets of";
+    const ACL_OPERATION: &'static str = "Describe";
     const BATCHED_SINCE: i16 = 8;
 
     fn group(&self) -> &str {
@@ -228,7 +237,11 @@ impl Query for OffsetFetch<'_> {
         Self::Request::default().with_groups(queries.iter().map(group).collect())
     }
 
-    fn results(queries: &[&Self], response: OffsetFetchResponse, version: i16) -> Vec<Result<Fetched, Error>> {
+    fn results(
+        queries: &[&Self],
+        response: OffsetFetchResponse,
+        version: i16,
+    ) -> Vec<Result<Vec<FetchedOffset>, Error>> {
         if version < Self::BATCHED_SINCE {
             return vec![offsets_in!(queries[0].group, response)];
         }
@@ -249,7 +262,8 @@ impl Query for OffsetCommit<'_> {
     type Request = OffsetCommitRequest;
     /// One result for each offset.
     type Output = Vec<Result<(), Error>>;
-    const ACTION: (&'static str, &'static str) = ("committing the offsets of", "Read");
+    const ACTION: &'static str = "committing the offsets of";
+    const ACL_OPERATION: &'static str = "Read";
     const PER_CONNECTION: usize = 25;
 
     fn group(&self) -> &str {

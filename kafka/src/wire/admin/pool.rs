@@ -43,7 +43,7 @@ const CHECKED_MAX: usize = 200;
 pub(super) struct Pool {
     settings: Settings,
     /// The connections without a request. The most recently used one is last.
-    idle: Mutex<Vec<(Instant, Link)>>,
+    idle: Mutex<Vec<IdleLink>>,
     /// The last connection failure of each address. The key `None` stands for the whole cluster.
     failures: Cache<Option<Address>, Failure>,
     /// Whether the last attempt to connect outlasted its call.
@@ -67,6 +67,11 @@ pub(super) struct Broker {
     pub address: Address,
 }
 
+struct IdleLink {
+    link: Link,
+    idle_since: Instant,
+}
+
 /// The last failed attempt to connect.
 struct Failure {
     error: Error,
@@ -75,7 +80,12 @@ struct Failure {
 }
 
 /// The responses of one broker in the order of the requests, and their version.
-type CallResult<R> = Result<(Vec<<R as Request>::Response>, i16), Error>;
+pub(super) struct Reply<T> {
+    pub responses: Vec<T>,
+    pub version: i16,
+}
+
+type CallResult<R> = Result<Reply<<R as Request>::Response>, Error>;
 
 impl Pool {
     pub fn new(settings: Settings) -> Result<Self, Error> {
@@ -110,8 +120,8 @@ impl Pool {
         request: impl Fn(i16) -> R,
         deadline: Instant,
     ) -> Result<R::Response, Error> {
-        let (mut outcome, _) = self.block_on(self.call(broker, &|version| vec![request(version)], deadline))?;
-        Ok(outcome.remove(0))
+        let mut reply = self.block_on(self.call(broker, &|version| vec![request(version)], deadline))?;
+        Ok(reply.responses.remove(0))
     }
 
     /// Requests metadata from any broker, and caches the list of brokers.
@@ -137,7 +147,8 @@ impl Pool {
     /// Opens a TCP connection to each known broker. Returns `Ok(Some(error))` if some of them fail, and `Err` if all
     /// do.
     pub fn check_brokers(&self) -> Result<Option<Error>, Error> {
-        let (brokers, deadline) = (self.brokers(), Instant::now() + 2 * CHECK_TIMEOUT);
+        let brokers = self.brokers();
+        let deadline = Instant::now() + 2 * CHECK_TIMEOUT;
         let check_broker = async |Broker { id, address }: &Broker| {
             let error = link::connect(address, CHECK_TIMEOUT, deadline, &self.settings).await.err()?;
             Some(error.context(format_args!("broker {id} advertises {address}")))
@@ -204,10 +215,13 @@ impl Pool {
 
     /// Takes the most recently used idle connection to the broker, or to any broker.
     fn take(&self, broker: Option<&Broker>) -> Option<Link> {
-        let (mut idle, now) = (self.idle.lock(), Instant::now());
-        idle.retain(|(since, _)| now.duration_since(*since) < self.settings.idle_max);
-        let index = idle.iter().rposition(|(_, link)| broker.is_none_or(|broker| broker.address == link.address))?;
-        Some(idle.remove(index).1)
+        let mut idle = self.idle.lock();
+        let now = Instant::now();
+        idle.retain(|entry| now.duration_since(entry.idle_since) < self.settings.idle_max);
+        let index = idle
+            .iter()
+            .rposition(|IdleLink { link, .. }| broker.is_none_or(|broker| broker.address == link.address))?;
+        Some(idle.remove(index).link)
     }
 
     /// Sends requests on a link. The link returns to the pool only if all responses have arrived, because a late one
@@ -220,17 +234,18 @@ impl Pool {
     ) -> CallResult<R> {
         let exchange = async {
             let version = link.versions.of::<R>()?;
-            Ok((link.request_all(&requests(version), &self.settings).await?, version))
+            let responses = link.request_all(&requests(version), &self.settings).await?;
+            Ok(Reply { responses, version })
         };
         let outcome = timeout_at(deadline, exchange).await.unwrap_or_else(|_| Err(unreachable("no answer in time")));
         let mut idle = self.idle.lock();
         match outcome {
             Err(error) if error.kind != ErrorKind::Unsupported => {
-                idle.retain(|(_, other)| other.address != link.address);
+                idle.retain(|other| other.link.address != link.address);
                 return Err(error.context(link.address));
             }
-            _ if idle.iter().filter(|(_, other)| other.address == link.address).count() >= IDLE_MAX => {}
-            _ => idle.push((Instant::now(), link)),
+            _ if idle.iter().filter(|other| other.link.address == link.address).count() >= IDLE_MAX => {}
+            _ => idle.push(IdleLink { link, idle_since: Instant::now() }),
         }
         outcome
     }
@@ -291,10 +306,11 @@ impl Pool {
         let link = match broker {
             Some(broker) => Link::open(&broker.address, deadline, &self.settings).await,
             None => {
-                let (bootstrap, brokers) = (&self.settings.bootstrap, self.brokers());
-                let address =
+                let bootstrap = &self.settings.bootstrap;
+                let brokers = self.brokers();
+                let advertised =
                     brokers.values().map(|broker| &broker.address).filter(|address| !bootstrap.contains(address));
-                let addresses: Vec<_> = bootstrap.iter().chain(address).cloned().collect();
+                let addresses: Vec<_> = bootstrap.iter().chain(advertised).cloned().collect();
                 Link::open_any(&addresses, deadline, &self.settings).await
             }
         };
@@ -335,9 +351,11 @@ impl<K, V> Default for Cache<K, V> {
 
 impl<K, V> Cache<K, V> {
     pub fn lock(&self) -> MutexGuard<'_, HashMap<K, V>> {
-        let (mut emptied, mut entries) = (self.emptied.lock(), self.entries.lock());
+        let mut emptied = self.emptied.lock();
+        let mut entries = self.entries.lock();
         if emptied.elapsed() >= CACHED_FOR {
-            (*emptied, *entries) = (Instant::now(), HashMap::new());
+            *emptied = Instant::now();
+            *entries = HashMap::new();
         }
         entries
     }

@@ -23,8 +23,8 @@ pub(super) fn shortest(pool: &Pool) -> Result<Option<Duration>, Error> {
     let brokers = pool.brokers();
     let calls = brokers.values().map(|broker| (Some(broker), move |_version| vec![request(broker.id)]));
     let mut values = Vec::new();
-    for responses in pool.request_each(calls, deadline_after(TIMEOUT)) {
-        values.push(expiry(&responses?.0[0])?);
+    for reply in pool.request_each(calls, deadline_after(TIMEOUT)) {
+        values.push(expiry(&reply?.responses[0])?);
     }
     Ok(values.into_iter().min().flatten())
 }

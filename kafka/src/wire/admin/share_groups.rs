@@ -110,7 +110,8 @@ struct Describe<'a>(&'a str);
 impl Query for Describe<'_> {
     type Request = DescribeShareGroupOffsetsRequest;
     type Output = Vec<SharePartition>;
-    const ACTION: (&'static str, &'static str) = ("reading the start offsets of share", "Describe");
+    const ACTION: &'static str = "reading the start offsets of share";
+    const ACL_OPERATION: &'static str = "Describe";
     const BATCHED_SINCE: i16 = 0;
 
     fn group(&self) -> &str {
@@ -171,7 +172,8 @@ impl<'a> ReadState<'a> {
 impl Query for ReadState<'_> {
     type Request = ReadShareGroupStateRequest;
     type Output = StartOffset;
-    const ACTION: (&'static str, &'static str) = ("reading the state of share", "ClusterAction");
+    const ACTION: &'static str = "reading the state of share";
+    const ACL_OPERATION: &'static str = "ClusterAction";
     const KEY_TYPE: i8 = 2;
 
     fn group(&self) -> &str {
@@ -230,7 +232,8 @@ impl Alter<'_> {
 impl Query for Alter<'_> {
     type Request = AlterShareGroupOffsetsRequest;
     type Output = ();
-    const ACTION: (&'static str, &'static str) = ("setting the start offsets of share", "Read");
+    const ACTION: &'static str = "setting the start offsets of share";
+    const ACL_OPERATION: &'static str = "Read";
     const PER_CONNECTION: usize = 25;
 
     fn group(&self) -> &str {

@@ -101,7 +101,9 @@ pub(super) fn describe(
             Ok(metadata) => topics_in(&names, &metadata),
             Err(error) => vec![Err(error); names.len()],
         };
-        missing.into_iter().zip(confirmed).for_each(|(topic, confirmed)| *topic = confirmed);
+        for (topic, confirmed) in missing.into_iter().zip(confirmed) {
+            *topic = confirmed;
+        }
     }
     let mut leaders = pool.leaders.lock();
     for (name, topic) in topics.iter().zip(&found) {
@@ -250,7 +252,8 @@ pub(super) fn send_to_controller<R: Versioned + Clone>(pool: &Pool, request: R) 
 /// With KRaft, the metadata names any broker, which forwards changes. librdkafka's mock cluster names none of its
 /// brokers.
 fn controller(pool: &Pool) -> Result<Broker, Error> {
-    let (id, brokers) = (cluster(pool)?.controller_id, pool.brokers());
+    let id = cluster(pool)?.controller_id;
+    let brokers = pool.brokers();
     brokers.get(&id.0).or(brokers.values().next()).cloned().ok_or_else(omitted_error)
 }
 
