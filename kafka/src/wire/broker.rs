@@ -12,7 +12,7 @@ use common::ids::TopicPartition;
 use common::reason::Side;
 use kafka_protocol::messages::{FetchRequest, OffsetForLeaderEpochRequest, ProduceRequest};
 
-use super::connection::{Connection, ConnectionContext, IN_FLIGHT_MAX};
+use super::connection::{Connection, ConnectionContext, IN_FLIGHT_MAX, Readiness};
 use super::fetch_response::DecodedFetch;
 use super::flow::{self, FetchNeeds, Flow, Priority, ResponseStats};
 use super::link::unreachable;
@@ -181,6 +181,11 @@ impl BrokerChannel {
         }
     }
 
+    /// A read of this channel, whether it waits for a Fetch response or for an offset lookup.
+    pub(super) fn find_read(&self, request_id: RequestId) -> Option<&Read> {
+        self.reads.get(&request_id).or_else(|| self.lookups.get(&request_id).map(|lookup| &lookup.read))
+    }
+
     pub(super) fn queue_lookup(&mut self, request_id: RequestId, read: Read, kind: LookupKind) {
         self.lookups.insert(request_id, Lookup { read, kind, is_sent: false });
     }
@@ -214,9 +219,9 @@ impl BrokerChannel {
             return None;
         }
         match self.connection.open(std::slice::from_ref(&self.address), last_connection_id, context, now) {
-            Ok(true) => {}
-            Ok(false) => return None,
-            Err(retry_at) => {
+            Readiness::Ready => {}
+            Readiness::Connecting => return None,
+            Readiness::BackingOff { retry_at } => {
                 // The writes fail now, because queued batches would hold their memory throughout the backoff.
                 self.fail_writes(&unreachable("the broker cannot be reached"), events);
                 return Some(retry_at);
@@ -448,7 +453,8 @@ impl BrokerChannel {
         fetch: &InFlightFetch,
         bytes: Bytes,
         side: Side,
-        (first_byte_at, now): (Instant, Instant),
+        first_byte_at: Instant,
+        now: Instant,
     ) -> Result<Vec<FinishedRead>, String> {
         let version = self.connection.version::<FetchRequest>().map_err(|error| error.text)?;
         let size = bytes.len();
@@ -489,9 +495,10 @@ impl BrokerChannel {
             if let Some(request_id) = request_id
                 && let Some(read) = self.reads.get_mut(&request_id)
             {
-                match read.outcome(data, info) {
-                    Outcome::Pending => {}
-                    outcome => finished.extend(self.reads.remove(&request_id).map(|read| (request_id, read, outcome))),
+                let outcome = read.outcome(data, info);
+                if !matches!(outcome, Outcome::Pending) {
+                    let read = self.reads.remove(&request_id).expect("the read was just found");
+                    finished.push(FinishedRead { request_id, read, outcome });
                 }
             }
             info.has_records |= has_records;
@@ -540,7 +547,8 @@ impl BrokerChannel {
         if quiet.paused_until(now).is_some() {
             return false;
         }
-        self.connection.open(std::slice::from_ref(&self.address), last_connection_id, context, now) == Ok(true)
+        let readiness = self.connection.open(std::slice::from_ref(&self.address), last_connection_id, context, now);
+        readiness == Readiness::Ready
     }
 
     /// Sends the next Fetch request of the session. If it is too early for that, returns when it may be sent.

@@ -87,6 +87,14 @@ pub(super) struct Connection {
     pub throttled_until: Option<Instant>,
 }
 
+/// Whether a connection accepts requests.
+#[derive(Clone, Copy, PartialEq, Eq, Debug)]
+pub(super) enum Readiness {
+    Ready,
+    Connecting,
+    BackingOff { retry_at: Instant },
+}
+
 impl Connection {
     /// Starts to connect to one of the addresses if the connection is closed and its backoff has passed.
     pub(super) fn open(
@@ -95,15 +103,15 @@ impl Connection {
         last_connection_id: &mut u64,
         context: &ConnectionContext,
         now: Instant,
-    ) -> Result<bool, Instant> {
+    ) -> Readiness {
         if self.task.is_none() {
             if let Some(retry_at) = self.retry_at.filter(|retry_at| *retry_at > now) {
-                return Err(retry_at);
+                return Readiness::BackingOff { retry_at };
             }
             *last_connection_id += 1;
             self.task = Some(Task::spawn(addresses.to_vec(), *last_connection_id, context));
         }
-        Ok(self.versions.is_some())
+        if self.versions.is_some() { Readiness::Ready } else { Readiness::Connecting }
     }
 
     pub(super) fn on_opened(&mut self, versions: Versions, now: Instant) {

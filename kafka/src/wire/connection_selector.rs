@@ -24,7 +24,7 @@ const EXTRA_PER_CLUSTER_MAX: usize = 24;
 /// The index of the connection for slow writes.
 const SLOW: usize = EXTRA_PER_BROKER_MAX + 1;
 /// The index of the connection for quiet partitions.
-pub(super) const QUIET: usize = SLOW + 1;
+const QUIET: usize = SLOW + 1;
 /// Each connection needs memory for its response and its buffers.
 const CONNECTION_BYTES: usize = 1 << 20;
 
@@ -32,7 +32,27 @@ const CONNECTION_BYTES: usize = 1 << 20;
 const LARGE_BATCH_BYTES: usize = 8 << 10;
 
 /// Identifies one of the connections to a broker.
-pub(super) type ChannelId = (i32, usize);
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Debug)]
+pub(super) struct ChannelId {
+    pub broker: i32,
+    pub index: usize,
+}
+
+impl ChannelId {
+    /// The connection that carries everything that has no other connection.
+    pub(super) fn main(broker: i32) -> Self {
+        Self { broker, index: 0 }
+    }
+
+    /// The connection for partitions that rarely get records.
+    pub(super) fn quiet(broker: i32) -> Self {
+        Self { broker, index: QUIET }
+    }
+
+    pub(super) fn is_quiet(self) -> bool {
+        self.index == QUIET
+    }
+}
 
 #[derive(Debug)]
 pub(super) struct ConnectionSelector {
@@ -72,7 +92,7 @@ impl ConnectionSelector {
     }
 
     pub(super) fn for_backlog(&mut self, broker: i32, partition: &TopicPartition) -> ChannelId {
-        if self.is_far() { self.assigned(broker, partition) } else { (broker, 0) }
+        if self.is_far() { self.assigned(broker, partition) } else { ChannelId::main(broker) }
     }
 
     /// The connection for a batch of this size. `has_pending_batch` returns whether a connection has an earlier batch
@@ -84,7 +104,7 @@ impl ConnectionSelector {
         bytes: usize,
         has_pending_batch: impl Fn(ChannelId) -> bool,
     ) -> ChannelId {
-        let main = (broker, 0);
+        let main = ChannelId::main(broker);
         let assigned = self.assigned(broker, partition);
         if self.is_far() || assigned == main {
             return assigned;
@@ -96,7 +116,7 @@ impl ConnectionSelector {
     }
 
     pub(super) fn for_slow_write(&self, broker: i32) -> ChannelId {
-        (broker, self.slow_substitutes.get(&broker).copied().unwrap_or(SLOW))
+        ChannelId { broker, index: self.slow_substitutes.get(&broker).copied().unwrap_or(SLOW) }
     }
 
     /// The partition's connection. Partitions are assigned round-robin on first use.
@@ -108,19 +128,21 @@ impl ConnectionSelector {
             extra if is_far => indexes.len() % extra + 1,
             _ => indexes.len() % 2,
         };
-        (broker, *indexes.entry(partition.clone()).or_insert(next))
+        let index = *indexes.entry(partition.clone()).or_insert(next);
+        ChannelId { broker, index }
     }
 
     /// Moves the partitions of a connection that the broker has refused, for example because of
     /// `max.connections.per.ip`, to an open one. The refused connection must have no batch in flight.
-    pub(super) fn replace(&mut self, (broker, refused): ChannelId, (_, open): ChannelId) {
-        if self.for_slow_write(broker) == (broker, refused) {
-            self.slow_substitutes.insert(broker, open);
+    pub(super) fn replace(&mut self, refused: ChannelId, open: ChannelId) {
+        let broker = refused.broker;
+        if self.for_slow_write(broker) == refused {
+            self.slow_substitutes.insert(broker, open.index);
         }
         let indexes = self.indexes.get_mut(&broker).into_iter().flat_map(BTreeMap::values_mut);
         for index in indexes {
-            if *index == refused {
-                *index = open;
+            if *index == refused.index {
+                *index = open.index;
             }
         }
     }
@@ -144,14 +166,14 @@ mod tests {
     }
 
     fn indexes(selector: &mut ConnectionSelector) -> [usize; 4] {
-        partitions().map(|partition| selector.for_backlog(7, &partition).1)
+        partitions().map(|partition| selector.for_backlog(7, &partition).index)
     }
 
     #[test]
     fn a_near_broker_gets_large_batches_on_two_connections_and_none_overtakes_another() {
         let writes = |round_trip_ms, bytes, open: Option<usize>| {
             let mut selector = selector(round_trip_ms, 1);
-            partitions().map(|partition| selector.for_write(7, &partition, bytes, |(_, index)| open == Some(index)).1)
+            partitions().map(|partition| selector.for_write(7, &partition, bytes, |id| open == Some(id.index)).index)
         };
         assert_eq!([writes(1, 100, None), writes(1, 16_000, None)], [[0; 4], [0, 1, 0, 1]]);
         assert_eq!([writes(1, 100, Some(1)), writes(1, 16_000, Some(0))], [[0, 1, 0, 1], [0; 4]]);
@@ -168,9 +190,9 @@ mod tests {
     fn slow_writes_have_their_own_connection_unless_the_broker_refuses_it() {
         let mut selector = selector(50, 1);
         let slow = selector.for_slow_write(7);
-        assert!(slow.1 != 0 && !indexes(&mut selector).contains(&slow.1));
-        selector.replace(slow, (7, 0));
-        assert_eq!(selector.for_slow_write(7), (7, 0));
+        assert!(slow.index != 0 && !indexes(&mut selector).contains(&slow.index));
+        selector.replace(slow, ChannelId::main(7));
+        assert_eq!(selector.for_slow_write(7), ChannelId::main(7));
     }
 
     #[test]
@@ -180,7 +202,7 @@ mod tests {
         selector.on_connected(Duration::ZERO);
         selector.set_broker_count(1);
         assert_eq!(indexes(&mut selector), [1, 2, 1, 2]);
-        selector.replace((7, 2), (7, 0));
+        selector.replace(ChannelId { broker: 7, index: 2 }, ChannelId::main(7));
         assert_eq!(indexes(&mut selector), [1, 0, 1, 0]);
     }
 }

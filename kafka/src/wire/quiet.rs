@@ -125,7 +125,8 @@ impl QuietFetches {
             if let Some(read) = reads.get_mut(&id) {
                 let outcome = read.outcome(data, info);
                 if !matches!(outcome, Outcome::Pending) || !read.is_quiet() {
-                    finished.extend(reads.remove(&id).map(|read| (id, read, outcome)));
+                    let read = reads.remove(&id).expect("the read was just found");
+                    finished.push(FinishedRead { request_id: id, read, outcome });
                 }
             }
             info.has_records |= has_records;

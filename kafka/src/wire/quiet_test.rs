@@ -68,18 +68,20 @@ impl Scene {
 fn a_partition_stays_quiet_after_single_records_and_not_after_two_in_quick_succession() {
     let mut scene = Scene::new();
     for (end, time, is_quiet) in [(6, SECOND, true), (7, SECOND, true), (8, SECOND / 20, false)] {
-        let (id, finished, _) = scene.exchange(time, response([with_record(1, end)])).unwrap().remove(0);
+        let finished = scene.exchange(time, response([with_record(1, end)])).unwrap().remove(0);
         let mut next = read(1, end);
-        next.partition_state = finished.partition_state;
+        next.partition_state = finished.read.partition_state;
         assert_eq!(next.is_quiet(), is_quiet, "at offset {end}");
-        scene.reads.insert(RequestId(id.0 + 10), next);
+        scene.reads.insert(RequestId(finished.request_id.0 + 10), next);
     }
 }
 
 #[test]
 fn a_partition_whose_records_did_not_fit_into_the_response_leaves() {
     let finished = Scene::new().exchange(SECOND, response([empty(2, END + 1)])).unwrap();
-    assert!(matches!(&finished[..], [(RequestId(2), read, Outcome::Pending)] if !read.is_quiet()), "{finished:?}");
+    let [FinishedRead { request_id, read, outcome: Outcome::Pending }] = &finished[..] else { panic!("{finished:?}") };
+    assert_eq!(*request_id, RequestId(2));
+    assert!(!read.is_quiet());
 }
 
 #[test]
@@ -129,9 +131,7 @@ fn a_partition_returns_after_a_new_leader_but_not_after_an_inconsistent_topic_id
     for (error_code, is_quiet) in [(6, true), (103, false)] {
         let finished =
             Scene::new().exchange(SECOND, response([PartitionResponse { error_code, ..empty(2, END) }])).unwrap();
-        assert!(
-            matches!(&finished[..], [(_, read, Outcome::Retriable(_))] if read.is_quiet() == is_quiet),
-            "{finished:?}"
-        );
+        let [FinishedRead { read, outcome: Outcome::Retriable(_), .. }] = &finished[..] else { panic!("{finished:?}") };
+        assert_eq!(read.is_quiet(), is_quiet, "error {error_code}");
     }
 }

@@ -65,7 +65,7 @@ pub(super) struct Read {
     /// The rate limit of its route, in bytes per second.
     pub rate_limit: Option<u64>,
     /// Set while something other than a lack of new records keeps the read from completing.
-    pub delay: Option<(Instant, Arc<str>)>,
+    pub delay: Option<ReadDelay>,
     /// The index of the Fetch request since which this read waits to be listed first.
     skipped_since: Option<u64>,
     /// How many responses had no batch for this read although no earlier partition had filled them.
@@ -89,7 +89,19 @@ pub(super) struct PartitionState {
 }
 
 /// A read that was removed from its channel, because it has a result or must be routed again.
-pub(super) type FinishedRead = (RequestId, Read, Outcome);
+#[derive(Debug)]
+pub(super) struct FinishedRead {
+    pub request_id: RequestId,
+    pub read: Read,
+    pub outcome: Outcome,
+}
+
+/// Since when a read makes no progress, and why.
+#[derive(Clone, Debug)]
+pub(super) struct ReadDelay {
+    pub since: Instant,
+    pub reason: Arc<str>,
+}
 
 /// What a read needs to know about a Fetch response besides the data of its own partition.
 #[derive(Clone, Copy, Debug)]
@@ -176,7 +188,7 @@ fn sort_by_need(reads: &mut [(RequestId, &mut Read)]) {
 /// Gives the batches of each finished read to the pending reads at the same position. Routes that replicate the same
 /// partition then need only one request.
 pub(super) fn share_batches(waiting: &mut BTreeMap<RequestId, Read>, finished: &mut Vec<FinishedRead>) {
-    let results = finished.iter().filter_map(|(_, read, outcome)| match outcome {
+    let results = finished.iter().filter_map(|FinishedRead { read, outcome, .. }| match outcome {
         Outcome::Done(Ok(fetched)) if !read.position.returns_at_end => Some((&read.partition, (read, fetched))),
         _ => None,
     });
@@ -184,9 +196,9 @@ pub(super) fn share_batches(waiting: &mut BTreeMap<RequestId, Read>, finished: &
     let same = waiting.extract_if(.., |_, read| {
         results.get(&read.partition).is_some_and(|(other, _)| other.position == read.position)
     });
-    let copies = same.map(|(id, read)| {
+    let copies = same.map(|(request_id, read)| {
         let (other, fetched) = results[&read.partition];
-        (id, other.clone(), Outcome::Done(Ok(fetched.clone())))
+        FinishedRead { request_id, read: other.clone(), outcome: Outcome::Done(Ok(fetched.clone())) }
     });
     finished.extend(Vec::from_iter(copies));
 }
@@ -254,7 +266,8 @@ impl Read {
 
     /// Records why the read is delayed. An existing delay keeps its start time.
     pub(super) fn note_delay(&mut self, reason: Arc<str>, now: Instant) {
-        self.delay = Some((self.delay.take().map_or(now, |(since, _)| since), reason));
+        let since = self.delay.as_ref().map_or(now, |delay| delay.since);
+        self.delay = Some(ReadDelay { since, reason });
     }
 
     /// Leaves the read out of Fetch requests for this time, but at least for `PAUSE_MIN`.

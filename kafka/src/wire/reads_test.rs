@@ -55,7 +55,7 @@ fn only_empty_responses_that_are_not_full_and_below_the_end_are_reported() {
         for fetch_index in 1..=3 {
             read.outcome(partition_response(0, end), info(fetch_index, has_records, now));
         }
-        let is_named = read.delay.is_some_and(|(_, reason)| reason.contains("remote.fetch.max.wait.ms"));
+        let is_named = read.delay.is_some_and(|delay| delay.reason.contains("remote.fetch.max.wait.ms"));
         assert_eq!((is_named, read.paused_until.is_some()), (is_reported, is_reported), "{end} {has_records}");
     }
 }
@@ -131,10 +131,12 @@ fn a_request_names_a_partition_once_and_no_backlog_before_its_time() {
 fn one_response_serves_all_reads_of_the_same_position() {
     let mut first = read(0, 5, false);
     let outcome = first.outcome(partition_response(100, 10), info(1, false, Instant::now()));
-    let mut finished = vec![(RequestId(0), first, outcome)];
+    let mut finished = vec![FinishedRead { request_id: RequestId(0), read: first, outcome }];
     let others = [read(0, 5, false), read(0, 4, false), read(0, 5, true), read(1, 5, false)];
     let mut waiting = (1..).map(RequestId).zip(others).collect();
     share_batches(&mut waiting, &mut finished);
-    assert!(matches!(&finished[1..], [(RequestId(1), _, Outcome::Done(Ok(fetched)))] if fetched.batches.len() == 100));
+    let [_, shared] = &finished[..] else { panic!("{finished:?}") };
+    assert_eq!(shared.request_id, RequestId(1));
+    assert!(matches!(&shared.outcome, Outcome::Done(Ok(fetched)) if fetched.batches.len() == 100));
     assert_eq!(waiting.len(), 3);
 }

@@ -10,16 +10,21 @@ use kafka_protocol::messages::metadata_response::{
     MetadataResponseBroker, MetadataResponsePartition, MetadataResponseTopic,
 };
 use kafka_protocol::messages::offset_for_leader_epoch_response::{EpochEndOffset, OffsetForLeaderTopicResult};
+use kafka_protocol::messages::produce_response::PartitionProduceResponse;
 use kafka_protocol::messages::{
     BrokerId, FetchRequest, MetadataResponse, OffsetForLeaderEpochRequest, OffsetForLeaderEpochResponse,
     TopicName as WireTopic,
 };
 use kafka_protocol::protocol::{Encodable, Request, StrBytes};
 
-use super::super::WireBatchClient;
-use super::super::messages::Versions;
-use super::{Cluster, ConnectionEvent, ErrorKind, PartitionProduceResponse, write_outcome};
+use super::Cluster;
+use super::write_results::produce_outcome;
 use crate::client::batches::{BatchClient, Event, FetchPosition, RequestId};
+use crate::error::ErrorKind;
+use crate::wire::WireBatchClient;
+use crate::wire::connection::ConnectionEvent;
+use crate::wire::connection_selector::ChannelId;
+use crate::wire::messages::Versions;
 
 /// The brokers 1 and 2, and the leader of partition 0 of topic `t`.
 fn metadata(leader: i32, epoch: i32) -> MetadataResponse {
@@ -46,14 +51,14 @@ fn a_read_leaves_a_leader_that_does_not_know_that_another_one_was_elected() {
     for (leader, epoch, reads_from) in [(1, 5, 1), (2, 6, 2), (1, 5, 2), (2, 7, 2), (1, 8, 1)] {
         client.source.update_metadata(&metadata(leader, epoch), now, &mut events);
         let readers = client.source.channels.iter().filter(|(_, broker)| broker.reads.contains_key(&RequestId(1)));
-        assert!(readers.map(|((id, _), _)| *id).eq([reads_from]), "broker {leader} leads since epoch {epoch}");
+        assert!(readers.map(|(id, _)| id.broker).eq([reads_from]), "broker {leader} leads since epoch {epoch}");
     }
     assert!(events.is_empty());
 
     let Cluster { metadata, context, .. } = &mut client.source;
     metadata.on_response(true, false, context, now);
-    let due = client.source.request_metadata(now).expect("leaders are asked for again while a partition is read");
-    assert!(due > now + Duration::from_secs(10));
+    let refresh_at = client.source.request_metadata(now).expect("metadata is refreshed while a partition is read");
+    assert!(refresh_at > now + Duration::from_secs(10));
     client.cancel(RequestId(1));
     assert_eq!(client.source.request_metadata(now), None, "nothing is read");
 }
@@ -65,7 +70,7 @@ fn a_far_broker_gets_all_extra_connections_however_many_bootstrap_addresses_ther
     client.target.selector.on_connected(Duration::from_millis(150));
     client.target.update_metadata(&metadata(1, 5), Instant::now(), &mut VecDeque::new());
     let partitions = (0..8).map(|number| TopicPartition::new(TopicName::new("t").unwrap(), Partition(number)));
-    assert!(partitions.map(|partition| client.target.selector.for_write(1, &partition, 1, |_| false).1).eq(1..=8));
+    assert!(partitions.map(|partition| client.target.selector.for_write(1, &partition, 1, |_| false).index).eq(1..=8));
 }
 
 /// A client that reads offset 100 of epoch 3 from a leader with epoch 5 and this version of Fetch. Its requests are
@@ -81,7 +86,7 @@ fn reading(fetch_version: i16, now: Instant) -> WireBatchClient {
     client.source.update_metadata(&metadata(1, 5), now, &mut events);
     client.source.send(now, &mut events);
     let versions = Versions([(FetchRequest::KEY, 0..=fetch_version), (OffsetForLeaderEpochRequest::KEY, 0..=3)].into());
-    client.source.channels.get_mut(&(1, 0)).unwrap().connection.on_opened(versions, now);
+    client.source.channels.get_mut(&ChannelId::main(1)).unwrap().connection.on_opened(versions, now);
     client.source.send(now, &mut events);
     client
 }
@@ -89,12 +94,12 @@ fn reading(fetch_version: i16, now: Instant) -> WireBatchClient {
 #[test]
 fn truncation_is_detected_with_offset_for_leader_epoch_before_fetch_version_12() {
     let now = Instant::now();
-    assert!(reading(12, now).source.channels[&(1, 0)].is_fetching);
+    assert!(reading(12, now).source.channels[&ChannelId::main(1)].is_fetching);
     for (epoch, end, is_truncated) in [(3, 100, false), (3, 99, true), (2, 200, true), (-1, -1, false)] {
         let mut client = reading(11, now);
         let mut events = VecDeque::new();
         let mut response = Vec::new();
-        assert!(!client.source.channels[&(1, 0)].is_fetching);
+        assert!(!client.source.channels[&ChannelId::main(1)].is_fetching);
         let found = EpochEndOffset::default().with_leader_epoch(epoch).with_end_offset(end);
         let topic = OffsetForLeaderTopicResult::default().with_partitions(vec![found]);
         OffsetForLeaderEpochResponse::default().with_topics(vec![topic]).encode(&mut response, 3).unwrap();
@@ -102,7 +107,7 @@ fn truncation_is_detected_with_offset_for_leader_epoch_before_fetch_version_12()
         client.source.on_event(client.source.last_connection_id, event, now, &mut events);
         let is_reported = matches!(events.front(), Some(Event::Fetched { outcome: Err(error), .. }) if error.kind == ErrorKind::Truncated);
         assert_eq!(
-            (is_reported, client.source.channels[&(1, 0)].reads.is_empty()),
+            (is_reported, client.source.channels[&ChannelId::main(1)].reads.is_empty()),
             (is_truncated, is_truncated),
             "{epoch} {end}"
         );
@@ -115,9 +120,13 @@ fn a_connection_without_open_requests_is_closed_after_the_idle_time() {
         let now = Instant::now();
         let mut client = reading(12, now);
         client.cancel(RequestId(1));
-        client.source.channels.get_mut(&(1, 0)).unwrap().in_flight.retain(|_, _| !has_response);
+        client.source.channels.get_mut(&ChannelId::main(1)).unwrap().in_flight.retain(|_, _| !has_response);
         client.source.send(now + Duration::from_secs(seconds), &mut VecDeque::new());
-        assert_eq!(client.source.channels[&(1, 0)].connection.versions.is_some(), is_open, "{has_response} {seconds}");
+        assert_eq!(
+            client.source.channels[&ChannelId::main(1)].connection.versions.is_some(),
+            is_open,
+            "{has_response} {seconds}"
+        );
     }
 }
 
@@ -126,7 +135,8 @@ fn no_error_code_of_a_write_counts_as_written() {
     let partition = TopicPartition { topic: TopicName::new("t").unwrap(), partition: Partition(0) };
     // All error codes of Kafka, and some that later releases may add.
     for code in (1..200).chain([-1]) {
-        let error = write_outcome(&PartitionProduceResponse::default().with_error_code(code), &partition).unwrap_err();
+        let error =
+            produce_outcome(&PartitionProduceResponse::default().with_error_code(code), &partition).unwrap_err();
         let expected = match code {
             3 | 5..=7 => ErrorKind::Unreachable,
             2 => ErrorKind::Corrupt,

@@ -1,0 +1,149 @@
+//! Handles the OffsetForLeaderEpoch and ListOffsets responses that reads wait for.
+//!
+//! They show whether the log was truncated before the fetch offset (KIP-320), whether the fetch offset is out of range,
+//! and whether the high watermark of a new leader has caught up (KIP-207).
+
+use std::collections::VecDeque;
+use std::time::Instant;
+
+use bytes::Bytes;
+use kafka_protocol::messages::{ListOffsetsRequest, OffsetForLeaderEpochRequest};
+
+use super::{Cluster, EpochEnd, Leader};
+use crate::client::batches::{Event, FetchPosition, Fetched, RequestId};
+use crate::code::Code;
+use crate::wire::broker::{InFlightRequest, Lookup, LookupKind};
+use crate::wire::connection::Connection;
+use crate::wire::connection_selector::ChannelId;
+use crate::wire::reads::{Read, is_retriable, partition_error};
+
+/// The fields that both kinds of response have for a partition.
+struct LookupResult {
+    error_code: i16,
+    leader_epoch: i32,
+    offset: i64,
+}
+
+impl Cluster {
+    pub(super) fn on_lookup_response(
+        &mut self,
+        channel_id: ChannelId,
+        request_id: RequestId,
+        response: Bytes,
+        now: Instant,
+        events: &mut VecDeque<Event>,
+    ) -> Result<(), String> {
+        let channel = self.channels.get_mut(&channel_id).expect("channels are never removed");
+        let Some(lookup) = channel.lookups.get(&request_id) else { return Ok(()) };
+        // The read may have left this channel and returned with another lookup. This response is then outdated.
+        let has_newer_request = channel
+            .in_flight
+            .values()
+            .any(|request| matches!(request, InFlightRequest::Lookup(id) if *id == request_id));
+        if !lookup.is_sent || has_newer_request {
+            return Ok(());
+        }
+        let result = decode(&channel.connection, lookup.kind, response)?;
+        let Lookup { read, kind, .. } = channel.lookups.remove(&request_id).expect("the lookup was just found");
+        if result.error_code != 0 {
+            let error = partition_error(Code(result.error_code.into()), &read.partition);
+            if is_retriable(result.error_code) || error.is_retryable() {
+                self.retry_after_metadata(request_id, read, error, now);
+            } else {
+                events.push_back(Event::Fetched { request_id, outcome: Err(error) });
+            }
+            return Ok(());
+        }
+        match kind {
+            LookupKind::EpochEndOffset(epoch) => self.check_truncation(request_id, read, epoch, &result, events),
+            _ if result.offset < 0 => {
+                let error = partition_error(Code::LEADER_NOT_AVAILABLE, &read.partition);
+                self.retry_after_metadata(request_id, read, error, now);
+            }
+            LookupKind::LogStartOffset => {
+                channel.queue_lookup(request_id, read, LookupKind::EndOffset { log_start_offset: Some(result.offset) });
+            }
+            LookupKind::EndOffset { log_start_offset } => {
+                self.on_end_offset(request_id, read, log_start_offset, result.offset, events);
+            }
+        }
+        Ok(())
+    }
+
+    /// Fails the read if the leader's log lacks the last fetched epoch, or if that epoch ends before the fetch offset.
+    /// Otherwise the read can be fetched.
+    fn check_truncation(
+        &mut self,
+        request_id: RequestId,
+        mut read: Read,
+        last_fetched_epoch: i32,
+        result: &LookupResult,
+        events: &mut VecDeque<Event>,
+    ) {
+        if result.offset < 0 {
+            // The broker has no information on the epoch, so the position cannot be validated.
+            read.position.leader_epoch = None;
+        } else if result.leader_epoch < last_fetched_epoch || result.offset < read.position.offset {
+            events.push_back(Event::Fetched { request_id, outcome: Err(read.truncation_error()) });
+            return;
+        } else if let Some(leader) = self.unchanged_leader(&read) {
+            leader.validated_epoch = Some(EpochEnd { epoch: last_fetched_epoch, end_offset: result.offset });
+        }
+        self.route_read(request_id, read);
+    }
+
+    /// Handles the end offset of a partition. `log_start_offset` is set if the lookup follows OFFSET_OUT_OF_RANGE. A
+    /// read that is still out of range then gets both offsets and no batches.
+    fn on_end_offset(
+        &mut self,
+        request_id: RequestId,
+        mut read: Read,
+        log_start_offset: Option<i64>,
+        end_offset: i64,
+        events: &mut VecDeque<Event>,
+    ) {
+        if let Some(leader) = self.unchanged_leader(&read) {
+            leader.has_high_watermark = true;
+        }
+        read.partition_state.end_offset = Some(end_offset);
+        if let Some(log_start_offset) = log_start_offset {
+            if !(log_start_offset..=end_offset).contains(&read.position.offset) {
+                let fetched = Fetched { log_start_offset, last_stable_offset: end_offset, ..Fetched::default() };
+                events.push_back(Event::Fetched { request_id, outcome: Ok(fetched) });
+                return;
+            }
+            // Either the log has grown to the offset in the meantime, or the broker returned OFFSET_OUT_OF_RANGE
+            // because it does not know the last fetched epoch.
+            read.position.leader_epoch = None;
+        }
+        self.route_read(request_id, read);
+    }
+
+    /// The leader of a read's partition, unless the leader epoch has changed since the read was routed.
+    fn unchanged_leader(&mut self, read: &Read) -> Option<&mut Leader> {
+        self.leaders.get_mut(&read.partition).filter(|leader| leader.epoch == read.current_leader_epoch)
+    }
+}
+
+impl Leader {
+    /// The last fetched epoch of a position, unless this leader's log is known not to diverge before that position.
+    pub(super) fn epoch_to_validate(&self, position: FetchPosition) -> Option<i32> {
+        let epoch = position.leader_epoch?.0;
+        let is_validated =
+            self.validated_epoch.is_some_and(|end| end.epoch == epoch && position.offset <= end.end_offset);
+        if epoch == self.epoch || is_validated { None } else { Some(epoch) }
+    }
+}
+
+fn decode(connection: &Connection, kind: LookupKind, response: Bytes) -> Result<LookupResult, String> {
+    const OMITTED: &str = "the broker's answer leaves the partition out";
+    if let LookupKind::EpochEndOffset(_) = kind {
+        let response = connection.decode_response::<OffsetForLeaderEpochRequest>(response)?;
+        let data = response.topics.first().and_then(|topic| topic.partitions.first()).ok_or(OMITTED)?;
+        Ok(LookupResult { error_code: data.error_code, leader_epoch: data.leader_epoch, offset: data.end_offset })
+    } else {
+        let response = connection.decode_response::<ListOffsetsRequest>(response)?;
+        let data = response.topics.first().and_then(|topic| topic.partitions.first()).ok_or(OMITTED)?;
+        Ok(LookupResult { error_code: data.error_code, leader_epoch: data.leader_epoch, offset: data.offset })
+    }
+}

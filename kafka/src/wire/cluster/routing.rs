@@ -1,0 +1,119 @@
+//! Queues each read and write on a channel to the right broker, or as unrouted until its leader is known.
+
+use std::time::Instant;
+
+use common::ids::TopicPartition;
+
+use super::Cluster;
+use crate::client::batches::{FetchPosition, RequestId};
+use crate::error::Error;
+use crate::wire::broker::{BrokerChannel, LookupKind, Write, WriteContent};
+use crate::wire::connection_selector::ChannelId;
+use crate::wire::reads::{PartitionState, Read};
+
+impl Cluster {
+    pub(in crate::wire) fn fetch(
+        &mut self,
+        request_id: RequestId,
+        partition: &TopicPartition,
+        position: FetchPosition,
+    ) {
+        self.read(request_id, Read::new(partition.clone(), position));
+    }
+
+    pub(in crate::wire) fn read(&mut self, request_id: RequestId, read: Read) {
+        self.route_read(request_id, read);
+        if self.unrouted_reads.contains_key(&request_id) {
+            self.metadata.reset_backoff();
+        }
+    }
+
+    pub(in crate::wire) fn cancel(&mut self, request_id: RequestId) {
+        self.unrouted_reads.remove(&request_id);
+        for channel in self.channels.values_mut() {
+            channel.reads.remove(&request_id);
+            channel.lookups.remove(&request_id);
+        }
+    }
+
+    pub(in crate::wire) fn write(&mut self, request_id: RequestId, partition: &TopicPartition, content: WriteContent) {
+        let partition = partition.clone();
+        let Some(broker) = self.leaders.get(&partition).map(|leader| leader.broker) else {
+            self.unrouted_writes.push_back(Write { request_id, partition, content });
+            self.metadata.reset_backoff();
+            return;
+        };
+        let channel_id = self.channel_for_write(broker, &partition, &content);
+        let channel = self.channel(channel_id);
+        match content {
+            WriteContent::Batch(content) => channel.writes.push_back(Write { request_id, partition, content }),
+            WriteContent::LogOperation(content) => {
+                channel.log_operations.push_back(Write { request_id, partition, content });
+            }
+        }
+    }
+
+    fn channel_for_write(&mut self, broker: i32, partition: &TopicPartition, content: &WriteContent) -> ChannelId {
+        if content.is_slow() {
+            return self.selector.for_slow_write(broker);
+        }
+        let WriteContent::Batch(batch) = content else { return ChannelId::main(broker) };
+        let has_pending_batch =
+            |id: ChannelId| self.channels.get(&id).is_some_and(|channel| channel.is_writing(partition));
+        self.selector.for_write(broker, partition, batch.records.len(), has_pending_batch)
+    }
+
+    /// Queues a read for a Fetch request, or for the offset lookup that it needs first.
+    pub(super) fn route_read(&mut self, request_id: RequestId, mut read: Read) {
+        let Some(&leader) = self.leaders.get(&read.partition) else {
+            self.unrouted_reads.insert(request_id, read);
+            return;
+        };
+        read.current_leader_epoch = leader.epoch;
+        read.topic_id = leader.topic_id;
+        read.is_at_replica = false;
+        if read.partition_state == PartitionState::default() {
+            read.partition_state = leader.partition_state;
+        }
+        let main = ChannelId::main(leader.broker);
+        if read.position.returns_at_end && !leader.has_high_watermark {
+            // Unlike Fetch, ListOffsets fails until the high watermark of a new leader has caught up (KIP-207).
+            self.channel(main).queue_lookup(request_id, read, LookupKind::EndOffset { log_start_offset: None });
+        } else if let Some(epoch) = leader.epoch_to_validate(read.position)
+            && self.channels[&main].needs_epoch_lookup()
+        {
+            self.channel(main).queue_lookup(request_id, read, LookupKind::EpochEndOffset(epoch));
+        } else {
+            let broker = match leader.preferred_read_replica {
+                Some(replica) if !read.position.returns_at_end => replica,
+                _ => leader.broker,
+            };
+            read.is_at_replica = broker != leader.broker;
+            let channel_id = self.channel_for_read(broker, &read);
+            self.channel(channel_id).reads.insert(request_id, read);
+        }
+    }
+
+    fn channel_for_read(&mut self, broker: i32, read: &Read) -> ChannelId {
+        let quiet = ChannelId::quiet(broker);
+        if read.has_backlog() {
+            self.selector.for_backlog(broker, &read.partition)
+        } else if read.is_quiet() && self.channels.get(&quiet).is_some_and(BrokerChannel::is_between_fetches) {
+            quiet
+        } else {
+            ChannelId::main(broker)
+        }
+    }
+
+    /// Forgets the leader that has rejected a read. The read stays unrouted until the next Metadata response.
+    pub(super) fn retry_after_metadata(&mut self, request_id: RequestId, mut read: Read, error: Error, now: Instant) {
+        self.leaders.remove(&read.partition);
+        let previous_epoch = self.failed_leader_epochs.insert(read.partition.clone(), read.current_leader_epoch);
+        // The backoff keeps growing while the same leader fails repeatedly.
+        if previous_epoch != Some(read.current_leader_epoch) {
+            self.metadata.reset_backoff();
+        }
+        read.note_delay(error.text.into(), now);
+        self.unrouted_reads.insert(request_id, read);
+    }
+}
