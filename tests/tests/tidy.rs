@@ -10,13 +10,9 @@ use std::sync::OnceLock;
 /// The islands: no clock, randomness, I/O or async; only ordered maps and integers.
 const ISLANDS: &[&str] = &[
     "controller/src/state/",
-    "controller/src/state.rs",
     "controller/src/planner/",
-    "controller/src/planner.rs",
     "worker/src/supervisor/plan.rs",
-    "worker/src/supervisor/plan/",
     "worker/src/records/in_flight.rs",
-    "worker/src/records/in_flight/",
 ];
 const NOT_IN_ISLANDS: &[&str] = &[
     "HashMap",
@@ -50,18 +46,34 @@ const PURE: &[&str] = &[
     "worker/src/offsets/rules.rs",
     "worker/src/records/partition.rs",
 ];
-const NOT_IN_PURE: &[&str] =
-    &["Instant::now", "Moment::now", "Now::read", "Mutex", "RwLock", "async", "log!", "warn!", "info!"];
+/// The exceptions in [`PURE`]. These modules lock the rate limits that all lanes of a worker share.
+const LOCKING: &[&str] =
+    &["worker/src/batches/fetch_scheduler.rs", "worker/src/batches/lane.rs", "worker/src/batches/mod.rs"];
+const LOCKS: &[&str] = &["Mutex", "RwLock"];
+const NOT_IN_PURE: &[&str] = &[
+    "Instant::now",
+    "Moment::now",
+    "Now::read",
+    "SystemTime",
+    ".elapsed()",
+    "std::fs",
+    "std::net",
+    "std::thread",
+    "async",
+    "log!",
+    "error!",
+    "warn!",
+    "info!",
+    "debug!",
+];
 /// The code of both ends of a gRPC connection.
 const GRPC_PLACES: &[&str] = &[
     "proto/",
     "tls/",
     "controller/src/api/",
     "controller/src/node/",
-    "controller/src/node.rs",
     "controller/src/raft/",
     "worker/src/dial.rs",
-    "worker/src/dial/",
     "cli/src/client/",
     "cli/src/commands/",
     "tests/src/fleet/wire/",
@@ -173,6 +185,91 @@ fn partitions_are_pure() {
     check("is not allowed in a pure module", |file| {
         if file.is_in(PURE) && !file.is_test() { words(file.product_code(), NOT_IN_PURE) } else { vec![] }
     });
+}
+
+#[test]
+fn pure_modules_take_no_lock_even_through_another_type() {
+    let locking = structs_with_locks();
+    let exceptions = rust_files().filter(|file| file.is_in(LOCKING));
+    for file in exceptions {
+        let locks = find_locks(file, file.product_code(), &locking);
+        assert!(!locks.is_empty(), "no lock was found in {}; remove it from LOCKING", file.path);
+    }
+    check("is or contains a lock, which is not allowed in a pure module", |file| {
+        let is_pure = (file.is_in(PURE) || file.is_in(ISLANDS)) && !file.is_in(LOCKING) && !file.is_test();
+        if is_pure { find_locks(file, file.product_code(), &locking) } else { vec![] }
+    });
+}
+
+/// Otherwise a file would escape its rule when it is renamed.
+#[test]
+fn each_path_in_a_rule_exists() {
+    for path in [ISLANDS, PURE, LOCKING, GRPC_PLACES, UNSAFE_PLACES].concat() {
+        assert!(root().join(path).exists(), "{path} is gone; update it in {OWN_PATH}");
+    }
+}
+
+/// A struct at the top level of a product file.
+struct Struct {
+    file: &'static RustFile,
+    name: &'static str,
+    /// The lines of its definition.
+    lines: &'static [String],
+}
+
+/// The structs that contain a lock, directly or through other structs of their crate.
+fn structs_with_locks() -> Vec<Struct> {
+    let mut remaining = Vec::from_iter(rust_files().filter(|file| !file.is_test()).flat_map(structs));
+    let mut locking = Vec::new();
+    loop {
+        let has_lock = |candidate: &mut Struct| {
+            let lines = candidate.lines.iter().map(String::as_str).enumerate();
+            !find_locks(candidate.file, lines, &locking).is_empty()
+        };
+        let found = Vec::from_iter(remaining.extract_if(.., has_lock));
+        if found.is_empty() {
+            return locking;
+        }
+        locking.extend(found);
+    }
+}
+
+fn structs(file: &'static RustFile) -> Vec<Struct> {
+    let mut structs = Vec::new();
+    for (index, line) in file.code.iter().enumerate().filter(|(_, line)| !line.starts_with(' ')) {
+        let Some((_, definition)) = line.split_once("struct ") else { continue };
+        let name = definition.split(|c: char| !c.is_alphanumeric()).next().expect("a split has a first part");
+        let lines = &file.code[index..];
+        let last = lines.iter().position(|line| line.ends_with(['}', ';'])).expect("a definition ends");
+        structs.push(Struct { file, name, lines: &lines[..=last] });
+    }
+    structs
+}
+
+/// Finds locks and `locking` structs in lines. Several modules can have a struct with the same name, so a struct of
+/// another file counts only if this file has a path through its module.
+fn find_locks<'a>(
+    file: &RustFile,
+    lines: impl Iterator<Item = (usize, &'a str)>,
+    locking: &[Struct],
+) -> Vec<(usize, String)> {
+    let is_in_scope = |definition: &Struct| {
+        let module = definition.file.module().unwrap_or_default();
+        let [crate_name, .., module_name] = module[..] else { return false };
+        file.path == definition.file.path
+            || (file.path.starts_with(crate_name) && file.text.contains(&format!("{module_name}::")))
+    };
+    let mut found = Vec::new();
+    for (number, line) in lines {
+        for name in line.split(|c: char| !c.is_alphanumeric()).filter(|name| name.starts_with(char::is_uppercase)) {
+            if LOCKS.contains(&name)
+                || locking.iter().any(|definition| definition.name == name && is_in_scope(definition))
+            {
+                found.push((number, name.to_owned()));
+            }
+        }
+    }
+    found
 }
 
 /// The modules of one parent are compared with all that they contain. A cycle of single files is allowed.
