@@ -77,11 +77,11 @@ impl User {
     }
 
     fn copies(&mut self) {
-        self.manual.run("cluster add west");
-        self.manual.run("cluster add east");
-        self.manual.run("route add");
-        self.wait_until_workers_copy(3);
+        self.manual.run_with_any_numbers("cluster add west");
+        self.manual.run_with_any_numbers("cluster add east");
+        self.manual.run_with_any_numbers("route add");
         self.manual.run("route wait");
+        self.wait_until_workers_copy(3);
         self.manual.run_with_any_numbers("topic list");
     }
 
